@@ -4,9 +4,11 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X github.com/quorate/quorate/cli.Version=$(VERSION)
 FUZZTIME ?= 60s
 TORTURE_TIME ?= 10m
+# The latest release. The Go API must stay compatible with it.
+LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test unit e2e e2e-long lint fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: help build run test unit e2e e2e-long lint api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade protection migration beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -45,11 +47,14 @@ e2e-long: build ## the same, with every rule of messaging under ZooKeeper, too
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
 
 # tidy looks at modules that no build needs. Where they cannot be fetched it says so, and has no diff.
-lint: ## gofmt, go mod tidy, go vet, staticcheck
+lint: api ## gofmt, go mod tidy, go vet, staticcheck, and the target api
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
 	$(GO) vet ./... && $(GO) -C bench vet ./...
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
+
+api: ## check that the Go API is compatible with the latest release (apidiff)
+	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
 
 fmt: ## format the code
 	gofmt -w $$(git ls-files '*.go')

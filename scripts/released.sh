@@ -5,7 +5,7 @@
 #   scripts/released.sh COMMIT
 set -eu
 cd "$(dirname "$0")/.."
-commit=$(git rev-parse --verify "$1^{commit}")
+commit=$(./scripts/commit.sh "$1")
 dir=$PWD/.cache/released/$commit
 if [ ! -e "$dir/quorate" ]; then
 	mkdir -p "$dir/sources"

@@ -1,6 +1,6 @@
-// Package floors holds the order of the house: a package imports only from
-// floors below its own, rooms on one floor do not import each other, and a
-// foreign library has one door. ARCHITECTURE.md draws the floors.
+// Package floors tests the import rules: a package imports only from lower
+// layers, and only the listed packages import certain libraries.
+// ARCHITECTURE.md describes the layers.
 package floors
 
 import (
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -15,25 +16,37 @@ import (
 
 const module = "github.com/quorate/quorate/"
 
-// floor gives each room its floor. A package below a room (store/x) belongs to
-// that room unless it is listed itself. Packages inside one room may import
-// each other.
-var floor = map[string]int{
-	"properties": -2, "histogram": -2, "varint": -2, "filewatch": -2, "jasypt": -2, "keystore": -2,
-	"durable": -1, "access": -1, "home": -1, "sslcontext": -1,
-	"wal": 0, "message": 0, "selector": 0, "config": 0, "audit": 0, "auth": 0, "logline": 0, "tcp": 0, "duplex": 0,
-	"stomp/frame": 0, "openwire/wire": 0, "amqp/wire": 0, "mqtt/wire": 0,
-	"store": 1, "replica": 1, "client": 1, "openwire/peer": 1,
-	"broker": 2, "migrate": 2, "cluster": 2, "backup": 2,
-	"stomp": 3, "openwire": 3, "amqp": 3, "mqtt": 3, "transport": 3, "websocket": 3, "bridge": 3, "console": 3,
-	"node": 4,
-	"cli":  5,
-	"cmd":  6,
+// layers gives each package its layer. A subpackage (store/x) is part of its
+// parent unless it is listed itself. The parts of one package may import each
+// other. A package below internal/ is listed with its full path.
+var layers = map[string]int{
+	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
+
+	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
+
+	"wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,
+	"stomp/frame": 2, "openwire/wire": 2, "amqp/wire": 2, "mqtt/wire": 2,
+
+	"store": 3, "replica": 3, "client": 3, "openwire/peer": 3,
+
+	"broker": 4, "migrate": 4, "cluster": 4, "backup": 4,
+
+	"stomp": 5, "openwire": 5, "amqp": 5, "mqtt": 5, "transport": 5, "websocket": 5, "bridge": 5, "console": 5,
+
+	"node": 6,
+
+	"cli": 7,
+
+	"cmd": 8,
 }
 
-// doors names the rooms that may import a foreign package. The file system
-// seam of Pebble (vfs) has its own, wider door.
-var doors = map[string][]string{
+// testOnly lists the directories that hold tests and their helpers. They have
+// no layer: they may import any package, and the product must not import them.
+var testOnly = []string{"internal/floors", "internal/testkit", "test", "bench"}
+
+// importers names the packages that may import a library. More packages may
+// import Pebble's file system interface (vfs) than Pebble itself.
+var importers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":           {"store"},
 	"github.com/cockroachdb/pebble/v2/vfs":       {"durable", "store", "wal", "replica", "backup", "node", "cli"},
 	"go.etcd.io/raft/v3":                         {"replica"},
@@ -50,13 +63,14 @@ type pkg struct {
 	Imports    []string
 }
 
-func TestFloors(t *testing.T) {
+func TestLayers(t *testing.T) {
 	for _, p := range list(t) {
-		from, known := room(p.ImportPath)
+		if isTestOnly(p.ImportPath) {
+			continue
+		}
+		from, known := owner(p.ImportPath)
 		if !known {
-			if from != "internal" && from != "test" && from != "bench" {
-				t.Errorf("%s stands on no floor: give its room one in this test and in ARCHITECTURE.md", p.ImportPath)
-			}
+			t.Errorf("%s has no layer: add it to the table in this test and to ARCHITECTURE.md", p.ImportPath)
 			continue
 		}
 		for _, imp := range p.Imports {
@@ -65,43 +79,48 @@ func TestFloors(t *testing.T) {
 	}
 }
 
-func check(t *testing.T, from, path, imp string) {
+func check(t *testing.T, from, importer, imp string) {
 	t.Helper()
 	if strings.HasPrefix(imp, module) {
-		to, known := room(imp)
-		if !known {
-			t.Errorf("%s imports %s, which stands on no floor", path, imp)
-		} else if to != from && floor[to] >= floor[from] {
-			t.Errorf("%s (floor %d) imports %s (floor %d)", path, floor[from], imp, floor[to])
+		to, known := owner(imp)
+		switch {
+		case isTestOnly(imp):
+			t.Errorf("%s imports %s, which only tests may import", importer, imp)
+		case !known:
+			t.Errorf("%s imports %s, which has no layer", importer, imp)
+		case to != from && layers[to] >= layers[from]:
+			t.Errorf("%s (layer %d) imports %s (layer %d)", importer, layers[from], imp, layers[to])
 		}
 		return
 	}
 	longest := ""
-	for prefix := range doors {
-		if (imp == prefix || strings.HasPrefix(imp, prefix+"/")) && len(prefix) > len(longest) {
+	for prefix := range importers {
+		if within(imp, prefix) && len(prefix) > len(longest) {
 			longest = prefix
 		}
 	}
-	if longest != "" && !slices.Contains(doors[longest], from) {
-		t.Errorf("%s imports %s, whose door is %v", path, imp, doors[longest])
+	if longest != "" && !slices.Contains(importers[longest], from) {
+		t.Errorf("%s imports %s, which only %v may import", importer, imp, importers[longest])
 	}
 }
 
-// room names the room of an import path and reports whether it has a floor.
-func room(path string) (string, bool) {
-	rel := strings.TrimPrefix(path, module)
-	for r := rel; r != ""; {
-		if _, ok := floor[r]; ok {
-			return r, true
+// owner returns the entry of layers that an import path belongs to.
+func owner(importPath string) (string, bool) {
+	for dir := strings.TrimPrefix(importPath, module); dir != "."; dir = path.Dir(dir) {
+		if _, ok := layers[dir]; ok {
+			return dir, true
 		}
-		i := strings.LastIndexByte(r, '/')
-		if i < 0 {
-			break
-		}
-		r = r[:i]
 	}
-	first, _, _ := strings.Cut(rel, "/")
-	return first, false
+	return "", false
+}
+
+func isTestOnly(importPath string) bool {
+	return slices.ContainsFunc(testOnly, func(dir string) bool { return within(importPath, module+dir) })
+}
+
+// within reports whether an import path is dir or lies below it.
+func within(importPath, dir string) bool {
+	return importPath == dir || strings.HasPrefix(importPath, dir+"/")
 }
 
 func list(t *testing.T) []pkg {
