@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test unit e2e e2e-long lint api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade protection migration beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -47,11 +47,14 @@ e2e-long: build ## the same, with every rule of messaging under ZooKeeper, too
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
 
 # tidy looks at modules that no build needs. Where they cannot be fetched it says so, and has no diff.
-lint: api ## gofmt, go mod tidy, go vet, staticcheck, and the target api
+lint: api lint-other ## gofmt, go mod tidy, go vet, staticcheck, and the targets api and lint-other
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
 	$(GO) vet ./... && $(GO) -C bench vet ./...
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
+
+lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
+	./scripts/lint.sh
 
 api: ## check that the Go API is compatible with the latest release (apidiff)
 	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
@@ -183,7 +186,7 @@ openwire-recordings: ## record again what ActiveMQ's client and broker write, fo
 	java -cp "$$path" record/Vectors.java > vectors.new && mv vectors.new vectors.txt && \
 	java --add-opens java.base/java.lang=ALL-UNNAMED -cp "$$path" record/Sessions.java .
 
-deps: ## install the packages that the tests drive (Debian)
+deps: ## install the linters and the packages that the tests drive (Debian)
 	./scripts/deps.sh
 
 dist: ## build archives, .deb and .rpm of this commit into dist/, for each of ARCHS (amd64 arm64)

@@ -22,6 +22,8 @@ command -v javac >/dev/null 2>&1 || missing="$missing default-jdk-headless"
 command -v mvn >/dev/null 2>&1 || missing="$missing maven"
 command -v tshark >/dev/null 2>&1 || missing="$missing tshark"
 command -v chromium >/dev/null 2>&1 || missing="$missing chromium"
+command -v shellcheck >/dev/null 2>&1 || missing="$missing shellcheck"
+python3 -c 'import ensurepip' >/dev/null 2>&1 || missing="$missing python3-venv"
 # The race detector needs a C compiler; the binary itself is built without one.
 command -v cc >/dev/null 2>&1 || missing="$missing gcc libc6-dev"
 
@@ -60,5 +62,9 @@ if [ ! -e $node/node_modules ] || [ $node/package-lock.json -nt $node/node_modul
 		echo "The clients for Node are left out: there is no npm."
 	fi
 fi
+
+for language in javascript python java; do
+	./scripts/linters.sh $language >/dev/null || echo "The linters for $language cannot be installed."
+done
 
 ./scripts/activemq.sh >/dev/null || echo "ActiveMQ's own client cannot be fetched: the tests that drive it are left out"

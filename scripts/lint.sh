@@ -1,0 +1,118 @@
+#!/bin/sh
+# Lints JavaScript, shell, Python and Java files, and type-checks JavaScript and Python outside tests.
+# Without arguments it checks each file that was added after the commit named below.
+#
+#   scripts/lint.sh [FILE...]       paths are relative to the top of the repository
+set -eu
+cd "$(dirname "$0")/.."
+
+# The files of this commit predate the linters and are exempt, also after a rename.
+exempt=5d22405
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+new_files() {
+	commit=$(./scripts/commit.sh $exempt)
+	git -c core.quotePath=false diff --name-only --find-renames --diff-filter=A "$commit"
+	git -c core.quotePath=false ls-files --others --exclude-standard
+}
+
+# language FILE prints the language of a file, by its extension or its first line.
+language() {
+	case ${1##*/} in
+	*.js | *.mjs | *.cjs) echo javascript ;;
+	*.sh | *.bash) echo shell ;;
+	*.py) echo python ;;
+	*.java) echo java ;;
+	*.*) ;;
+	*) sed -nE -e '1s,^#!.*[/ ](ba|da)?sh( .*)?$,shell,p' -e '1s,^#!.*[/ ]python[0-9.]*( .*)?$,python,p' -e 1q "$1" ;;
+	esac
+}
+
+is_test() {
+	case /$1 in
+	/test/* | /internal/testkit/* | */testdata/* | *_test.* | *.test.* | */test_*.py) return 0 ;;
+	*) return 1 ;;
+	esac
+}
+
+# each LIST COMMAND... runs a command with the files of a list as its last arguments.
+each() {
+	list=$tmp/$1
+	shift
+	[ ! -s "$list" ] || tr '\n' '\0' <"$list" | xargs -0 "$@"
+}
+
+# installed PACKAGE COMMAND... reports whether a command from a Debian package works. Not every user
+# can install packages, so a missing package fails the check only in continuous integration.
+installed() {
+	package=$1
+	shift
+	"$@" >/dev/null 2>&1 && return
+	echo "$package is not installed, so some files were not checked. Run: make deps" >&2
+	[ -z "${CI:-}" ] || failed=1
+	return 1
+}
+
+check_shell() {
+	installed shellcheck command -v shellcheck || return 0
+	each shell shellcheck --external-sources --format=gcc || failed=1
+}
+
+check_javascript() {
+	installed npm command -v npm || return 0
+	modules=$(./scripts/linters.sh javascript)/node_modules
+	each javascript env "NODE_PATH=$modules" "$modules/.bin/eslint" --config tools/lint/eslint.config.cjs --max-warnings 0 || failed=1
+
+	each javascript-source "$modules/.bin/tsc" --noEmit --pretty false --allowJs --checkJs --strict --skipLibCheck \
+		--target es2022 --module preserve --moduleDetection force --lib es2023,dom,dom.iterable \
+		--baseUrl "$modules" --typeRoots "$modules/@types" --types node >"$tmp/tsc" && return
+	[ -s "$tmp/tsc" ] || failed=1
+	# tsc also reports the errors of imported files, which may be exempt. An indented line continues an error.
+	awk 'NR == FNR { checked[$0] = 1; next }
+		/^[^ ]/ { show = !match($0, /\([0-9]+,[0-9]+\): /) || (substr($0, 1, RSTART - 1) in checked) }
+		show { print; found = 1 }
+		END { exit found }' "$tmp/javascript-source" "$tmp/tsc" || failed=1
+}
+
+check_python() {
+	installed python3-venv python3 -c 'import ensurepip' || return 0
+	bin=$(./scripts/linters.sh python)/bin
+	each python "$bin/ruff" check --quiet --no-cache --output-format concise --config tools/lint/ruff.toml || failed=1
+	# One run per file, because scripts in different directories may have the same module name.
+	each python-source -n 1 "$bin/mypy" --strict --follow-imports silent --no-error-summary --cache-dir .cache/mypy || failed=1
+}
+
+check_java() {
+	installed maven command -v mvn || return 0
+	jars=$(./scripts/linters.sh java)
+	each java java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$jars/*" com.puppycrawl.tools.checkstyle.Main \
+		-c tools/lint/checkstyle.xml >"$tmp/checkstyle" && return
+	cat "$tmp/checkstyle"
+	failed=1
+}
+
+if [ $# -gt 0 ]; then
+	printf '%s\n' "$@" | sed -e "s|^$PWD/||" -e 's|^\./||' >"$tmp/files"
+else
+	new_files >"$tmp/files"
+fi
+while IFS= read -r file; do
+	if [ ! -f "$file" ]; then
+		[ $# -gt 0 ] || continue # a link to a directory
+		echo "$file is not a file. Paths are relative to the top of the repository." >&2
+		exit 2
+	fi
+	kind=$(language "$file")
+	[ -n "$kind" ] || continue
+	echo "$file" >>"$tmp/$kind"
+	is_test "$file" || echo "$file" >>"$tmp/$kind-source"
+done <"$tmp/files"
+
+failed=0
+[ ! -e "$tmp/shell" ] || check_shell
+[ ! -e "$tmp/javascript" ] || check_javascript
+[ ! -e "$tmp/python" ] || check_python
+[ ! -e "$tmp/java" ] || check_java
+exit $failed
