@@ -121,7 +121,8 @@ func (b *returning) step(ctx context.Context, op string) (more bool, err error) 
 		if st.Index < b.r.cfg.Store.ReignIndex() {
 			failed = max(failed, 1) // somebody may have seen it
 		}
-		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, st.Header)
+		m, header := b.r.storedAsCopy(m, st.Header)
+		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
 		on = append(on, returned{m, st.BodySize > 0, failed})
 		if st.BodySize <= store.PartSize {
 			bodies += st.BodySize

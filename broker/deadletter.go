@@ -57,7 +57,7 @@ func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, ca
 		return
 	}
 	s.findGrave(to, func(g grave) {
-		letter := deadLetter(m, box, to, causeText(m, e, box, cause), s.r.now())
+		letter := deadLetter(s.r.asCopy(m), box, to, causeText(m, e, box, cause), s.r.now())
 		s.graves.add(s, burial{box: box, entry: e, letter: letter, to: g})
 	})
 }
@@ -174,6 +174,7 @@ func between(name, prefix, suffix string) bool {
 // but that it is one.
 func brief(letter *message.Message) *message.Message {
 	c := *letter
+	c.Identity = ""
 	c.Properties = slices.Clone(letter.Properties)
 	for i := range c.Properties {
 		if c.Properties[i].Name == propCause {

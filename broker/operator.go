@@ -153,6 +153,8 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 	for i, m := range all {
 		if m.ID == "" {
 			m.ID = fmt.Sprintf("%s:1:1:%d", c.ID(), i+1)
+		} else {
+			m = r.asCopy(m)
 		}
 		if err = c.Send(m, nil, func(err error) { ended <- err }); err != nil {
 			break

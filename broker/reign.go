@@ -39,6 +39,7 @@ type reign struct {
 	places     places // in the bin
 	lingering  lingering
 	ids        atomic.Uint64 // for names that are unique within the reign
+	identities identities
 	accepted   atomic.Uint64 // connections
 	stopping   atomic.Bool   // clients are sent away, for the next master to serve them
 

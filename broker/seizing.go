@@ -57,9 +57,9 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		return Change{}, errorf(KindInvalidArgument, op, "the messages are in %s already", to)
 	}
 	return b.seize(ctx, op, name, s, func(r *reign, m *message.Message) (*sending, error) {
-		c := *m
+		c := r.asCopy(m)
 		c.Original, c.Destination = m.Destination, to
-		on := &sending{msg: &c, lasts: true}
+		on := &sending{msg: c, lasts: true}
 		return on, r.route(r.ctx, op, on, r.scheduler.c)
 	})
 }
@@ -81,7 +81,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if !r.returns(m) {
 			return nil, nil
 		}
-		back := &sending{msg: revive(m)}
+		back := &sending{msg: revive(r.asCopy(m))}
 		if sub := r.subscriptionNamed(m); sub != nil {
 			back.boxes = []*mailbox{sub}
 			return back, nil

@@ -259,7 +259,7 @@ func sent(o *op, res store.Result) error {
 
 // sendUnchecked logs a message again, without its number.
 func (o *op) sendUnchecked() {
-	o.send.producer = Producer{}
+	o.send.producer, o.send.msg = Producer{}, o.c.r.asCopy(o.send.msg)
 	var b store.Batch
 	o.send.log(o.c.r, &b)
 	o.c.r.cfg.Store.Propose(&b, o.outcome)

@@ -13,7 +13,7 @@ import (
 //	byte    version, 1
 //	uvarint present, a bit for each optional field below
 //	byte    destination kind, string destination name
-//	string  ID
+//	string  Identity if it is set, else ID (see storedNative)
 //	varint  timestamp, milliseconds
 //	byte    format<<4 | encoding
 //	byte    priority | 0x80 if persistent
@@ -70,7 +70,7 @@ func (m *Message) AppendHeader(b []byte) []byte {
 	b = append(b, headerVersion)
 	b = binary.AppendUvarint(b, present)
 	b = appendDestination(b, m.Destination)
-	b = appendString(b, m.ID)
+	b = appendString(b, m.Key())
 	b = binary.AppendVarint(b, m.Timestamp)
 	b = append(b, byte(m.Format)<<4|byte(m.Encoding))
 	prio := m.Priority & 0x7f
@@ -109,7 +109,7 @@ func (m *Message) AppendHeader(b []byte) []byte {
 
 // appendProperties appends those of the message and what Native has.
 func (m *Message) appendProperties(b []byte) []byte {
-	n := m.Native
+	n := m.storedNative()
 	if n == nil {
 		return appendProperties(b, m.Properties)
 	}
@@ -160,7 +160,7 @@ func (m *Message) present() uint64 {
 		{hasGroupSeq, m.GroupSeq != 0},
 		{hasUserID, m.UserID != ""},
 		{hasExpiration, m.Expiration != 0},
-		{hasProperties, len(m.Properties) > 0 || m.Native != nil},
+		{hasProperties, len(m.Properties) > 0 || m.Native != nil || m.Identity != ""},
 	} {
 		if f.set {
 			p |= f.bit
@@ -270,6 +270,7 @@ func DecodeHeader(b []byte) (*Message, error) {
 	if present&hasProperties != 0 {
 		m.Properties = d.properties(0)
 		m.takeNative()
+		m.takeIdentity()
 	}
 	if d.err == nil && len(d.b) != 0 {
 		d.fail("%d bytes left over", len(d.b))

@@ -155,7 +155,8 @@ const (
 // A Message is one message, header and body. The broker treats it as immutable
 // once it was sent; whoever changes a header copies the struct first.
 type Message struct {
-	ID            string      // unique, assigned by the door that the message came in by; see JMSMessageID
+	ID            string      // assigned by the protocol that received the message; copies keep it. See JMSMessageID
+	Identity      string      // set if duplicate detection must not use ID, as for a copy; see Key and WithIdentity
 	Destination   Destination // where it was sent
 	Original      Destination // where it was sent first, if it was forwarded or dead-lettered
 	ReplyTo       Destination
@@ -270,7 +271,7 @@ func (m *Message) Without(name string) *Message {
 
 // Size is an estimate of the memory that m holds, in bytes.
 func (m *Message) Size() int {
-	n := 256 + len(m.ID) + len(m.Destination.Name) + len(m.CorrelationID) + len(m.Body)
+	n := 256 + len(m.ID) + len(m.Identity) + len(m.Destination.Name) + len(m.CorrelationID) + len(m.Body)
 	if m.Native != nil {
 		n += len(m.Native.ID) + len(m.Native.Before) + len(m.Native.After)
 	}

@@ -22,7 +22,7 @@ func (c *conversation) incoming(w *wire.Message) (*message.Message, error) {
 			text: fmt.Sprintf("message %s has %d bytes, this connector takes %d at most (wireFormat.maxFrameSize)", w.MessageID, w.Excess, c.opt.MaxFrame)}
 	}
 	m := &message.Message{
-		ID: w.MessageID.String(), Destination: from(w.Destination), Original: from(w.OriginalDestination), ReplyTo: from(w.ReplyTo),
+		ID: w.MessageID.String(), Identity: c.identityOf(w), Destination: from(w.Destination), Original: from(w.OriginalDestination), ReplyTo: from(w.ReplyTo),
 		CorrelationID: w.CorrelationID, Type: w.JMSType, GroupID: w.GroupID, GroupSeq: w.GroupSequence, UserID: c.user, Blank: fromBlank(w.Blank),
 		Timestamp: w.Timestamp, Expiration: w.Expiration, Priority: min(w.Priority, 9), Persistent: w.Persistent, Format: message.Format(format),
 	}

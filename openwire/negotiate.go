@@ -41,6 +41,7 @@ func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
 	}
 	c.agreed = wire.Agree(c.offered(), theirs)
 	c.out.outgoing.ours = theirs.ProviderName == c.offered().ProviderName
+	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
 	c.Push(item{use: &c.agreed}) // from the next command on
 	c.send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: c.opt.BrokerID}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())})

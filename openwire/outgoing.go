@@ -24,6 +24,7 @@ type outgoing struct {
 	properties []byte
 	list       []wire.Property
 	ours       bool // the client is a program of this project, which refuses nothing
+	noTextView bool // the client speaks a version of the protocol before textViewVersion
 
 	// Most messages have the producer and the destination of the one before.
 	producer    *wire.ProducerID
@@ -69,25 +70,6 @@ func toBlank(b message.Blank) (theirs wire.Blank) {
 		}
 	}
 	return theirs
-}
-
-// setID makes an identifier of that of a message, which may have another form than
-// ActiveMQ's. Clients demand a producer all the same.
-func (o *outgoing) setID(m *message.Message, broker int64) {
-	id := m.ID
-	producer, sequence, ok := wire.ParseMessageID(id)
-	o.id = wire.MessageID{ProducerSequenceID: sequence, BrokerSequenceID: broker}
-	if !ok {
-		o.id.TextView, producer.ConnectionID = id, id
-	}
-	if m.Native != nil {
-		o.id.TextView = m.Native.ID // its sender may use it again, so clients tell messages by the rest
-	}
-	if o.producer == nil || *o.producer != producer {
-		another := producer
-		o.producer = &another
-	}
-	o.id.ProducerID = o.producer
 }
 
 func (o *outgoing) setBody(m *message.Message) {

@@ -130,8 +130,10 @@ func (c *conversation) producerOf(w *wire.Message) broker.Producer {
 		returned = fmt.Sprintf(" returned %d", n)
 	}
 	var p broker.Producer
-	if c.bridge != "" && id.ProducerSequenceID <= 0 && len(id.TextView)+len(returned) <= broker.MaxDuplicateID { // of a protocol that does not number messages
-		p.ID = id.TextView + returned
+	if c.bridge != "" && id.ProducerSequenceID <= 0 && id.TextView != "" { // of a protocol that does not number messages
+		if key := unnumberedKey(id); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
+			p.ID = key + returned
+		}
 	}
 	if id.ProducerSequenceID <= 0 || !c.failover && c.bridge == "" {
 		return p

@@ -1,0 +1,84 @@
+package openwire
+
+import (
+	"hash/fnv"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// textViewVersion is the first version of the protocol whose message ids have a TextView.
+const textViewVersion = 10
+
+// identityOf returns the Message.Identity of an incoming message, or "" if its JMSMessageID is its identity.
+func (c *conversation) identityOf(w *wire.Message) string {
+	id := w.MessageID
+	if c.bridge != "" && w.OriginalDestination != nil && w.Destination.Kind == wire.TypeQueue {
+		// The copies of a fan-out differ only in their queue. This broker may route several of them to one queue.
+		id = id.Tagged(w.Destination.Name)
+	}
+	if id.TextView == "" || textOnly(id) {
+		return ""
+	}
+	return id.Identity()
+}
+
+// textOnly reports whether setID made an identifier from an id that has no producer and sequence number.
+func textOnly(id *wire.MessageID) bool {
+	return id.ProducerSequenceID == 0 && id.ProducerID.ConnectionID == id.TextView
+}
+
+// unnumberedKey returns the key by which the store detects a resend of a bridged message that has no
+// sequence number. It returns "" for an id that an AMQP sender chose: earlier releases stored such an id
+// without the identity, and the sender may reuse it. The prefix keeps the key apart from duplicate-id headers.
+func unnumberedKey(id *wire.MessageID) string {
+	if strings.HasPrefix(id.Untagged().ProducerID.ConnectionID, "ID:AMQP_") {
+		return ""
+	}
+	return "\x00" + id.Identity()
+}
+
+// setID sets the identifier of the outgoing message. Clients require a producer even if the message's
+// id has another form than ActiveMQ's.
+func (o *outgoing) setID(m *message.Message, broker int64) {
+	key, shown := m.Key(), m.JMSMessageID()
+	if o.noTextView && m.Identity != "" {
+		if _, _, ok := wire.ParseMessageID(m.ID); ok {
+			key = m.ID // such a client derives the JMSMessageID from the identity
+		}
+	}
+	producer, sequence, ok := wire.ParseMessageID(key)
+	o.id = wire.MessageID{ProducerSequenceID: sequence, BrokerSequenceID: broker}
+	if !ok {
+		producer.ConnectionID = key
+	}
+	source := earlierDeadLetter(m)
+	if source != "" && !o.noTextView {
+		producer.ConnectionID = source + producer.ConnectionID
+	}
+	if !ok || key != shown || source != "" {
+		o.id.TextView = shown
+	}
+	if o.producer == nil || *o.producer != producer {
+		another := producer
+		o.producer = &another
+	}
+	o.id.ProducerID = o.producer
+}
+
+// earlierDeadLetter returns a prefix for the identity of a dead letter that an earlier release stored
+// without an identity of its own, and "" for any other message. The prefix stands for the queue or
+// durable subscription that the message came from.
+func earlierDeadLetter(m *message.Message) string {
+	if m.Identity != "" || m.Original.IsZero() {
+		return ""
+	}
+	if _, dead := m.Property("dlqDeliveryFailureCause"); !dead {
+		return ""
+	}
+	h := fnv.New64a()
+	h.Write([]byte(m.Original.String() + " " + text(m, "originalSubscription")))
+	return "ID:dlq-" + strconv.FormatUint(h.Sum64(), 36) + "-"
+}
