@@ -42,6 +42,7 @@ func (b *mailbox) purge() {
 		b.shard.perform(b) // what spills goes first
 	}
 	b.shard.clearSpill(b)
+	b.shard.r.shelf.state.clear(b.id, delayPrefix)
 	if b.machine == nil {
 		return
 	}

@@ -53,12 +53,13 @@ type Config struct {
 	// not block. nil: nobody is told.
 	LoggedIn func(info ConnInfo, refused error)
 
-	Destinations []message.Destination // queues and topics that are there from Start on
-	Virtual      Virtual
-	NoScheduler  bool // the properties AMQ_SCHEDULED_* mean nothing
-	MaxRepeat    int  // deliveries of one scheduled message at most; 0: no bound
-	NoAdvisories bool
-	NoDurables   bool // durable subscriptions are refused
+	Destinations  []message.Destination // queues and topics that are there from Start on
+	Virtual       Virtual
+	SelectorCache SelectorCache
+	NoScheduler   bool // the properties AMQ_SCHEDULED_* mean nothing
+	MaxRepeat     int  // deliveries of one scheduled message at most; 0: no bound
+	NoAdvisories  bool
+	NoDurables    bool // durable subscriptions are refused
 
 	GCPeriod     time.Duration // between two looks for inactive destinations; 0: never
 	GCSweep      int           // destinations that one look deletes at most; 0: no bound
@@ -75,6 +76,7 @@ type Stamp struct {
 	FutureOnly bool          // … unless the message would expire earlier by that
 	ZeroTTL    time.Duration // time to live of messages that have none; 0: none
 	MaxTTL     time.Duration // no time to live is longer; 0: no bound
+	Network    bool          // messages from other brokers are corrected, too
 }
 
 // Persistence says whether messages are persistent, whatever their senders say.

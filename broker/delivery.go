@@ -30,16 +30,18 @@ type Delivery struct {
 	counted bool // the client has reported that it failed; likewise
 	kept    bool // see Kept; likewise
 
+	attempts uint32 // delayed redeliveries so far
+
 	at int64 // when it was made, in milliseconds since 1970
 }
 
-// RedeliveryDelay is how long the policy has a message wait before it comes again, 0 if it has
-// none or the message comes for the first time.
+// RedeliveryDelay returns the length of the message's last redelivery delay. It is 0 if the broker
+// has never delayed the message.
 func (d *Delivery) RedeliveryDelay() time.Duration {
-	if d.Count == 0 || d.link == nil {
+	if d.attempts == 0 || d.link == nil {
 		return 0
 	}
-	return d.link.box.policy.RedeliveryDelay
+	return time.Duration(d.link.box.policy.redeliveryDelay(d.attempts)) * time.Millisecond
 }
 
 // Number returns the queue or durable subscription that the message waits in and its number there, which stay the same

@@ -7,6 +7,7 @@ import (
 // makeDestinations makes those that are to be there from the start.
 func (r *reign) makeDestinations() {
 	const op = "create destination"
+	defer close(r.directory.declared)
 	for _, d := range r.cfg.Destinations {
 		err := checkName(op, d)
 		switch {

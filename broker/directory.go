@@ -14,6 +14,8 @@ import (
 
 // A directory knows the destinations by name.
 type directory struct {
+	declared chan struct{} // closed when the destinations of the configuration exist; nil: there are none
+
 	seed     maphash.Seed
 	standard *Policy // of every destination, if it is the same for all
 
@@ -47,6 +49,9 @@ type subscriber struct{ client, name string }
 // load makes the mailboxes of what is in the store.
 func (d *directory) load(r *reign) {
 	d.seed = maphash.MakeSeed()
+	if len(r.cfg.Destinations) > 0 {
+		d.declared = make(chan struct{})
+	}
 	if r.cfg.Policies.uniform() {
 		p := r.cfg.Policies.For(message.Destination{Kind: message.Queue, Name: "any"})
 		d.standard = &p

@@ -233,6 +233,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	e.Count = st.Count
 	e.Inherited = st.Count == 0 && st.Index < l.s.r.cfg.Store.ReignIndex()
 	e.Redelivered = st.Count > 0 || e.Inherited
+	box.restoreDelay(e)
 	return e, nil
 }
 

@@ -136,6 +136,8 @@ func (b *mailbox) end() {
 	b.removed.Store(true)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		b.shard.forget(b)
+		b.shard.r.shelf.selectors.queueDeleted(b.id)
+		b.shard.r.shelf.state.clear(b.id, "")
 		if b.dest.Kind == message.Queue {
 			for _, l := range b.consumers() {
 				l.orphaned()

@@ -154,6 +154,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 			b.leg(box, both(c, box.wanted))
 		}
 	}
+	b.r.awaitVirtualQueues(d.Name)
 	dir.mu.RLock()
 	defer dir.mu.RUnlock()
 	for _, v := range b.r.cfg.Virtual.Topics {
@@ -169,13 +170,28 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 				continue
 			}
 			if v.SelectorAware {
-				b.leg(box, both(c, box.selected))
+				b.leg(box, both(c, b.r.shelf.selectors.condition(box)))
 			} else {
 				b.leg(box, c)
 			}
 		}
 	}
 	return nil
+}
+
+// awaitVirtualQueues waits until a new master knows which queues take from a topic: the configured
+// queues exist, and the stored selectors are loaded. Both steps also end when the broker stops.
+func (r *reign) awaitVirtualQueues(topic string) {
+	for i := range r.cfg.Virtual.Topics {
+		if v := &r.cfg.Virtual.Topics[i]; Match(v.Name, topic) {
+			if r.directory.declared != nil {
+				<-r.directory.declared
+			}
+			if v.SelectorAware {
+				<-r.shelf.selectors.loaded
+			}
+		}
+	}
 }
 
 func (b *router) leg(box *mailbox, c condition) {

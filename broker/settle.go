@@ -134,7 +134,7 @@ func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d 
 	case tx != nil:
 		tx.settle(o, a)
 	case how.Result != Consumed:
-		s.conn.submit(o)
+		s.conn.submitReturn(o)
 	default:
 		s.consume(o)
 	}

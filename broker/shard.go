@@ -223,6 +223,7 @@ func (s *shard) settle(box *mailbox, e *queue.Entry) {
 	if e.Volatile {
 		box.stats.volatile.Add(-1)
 	}
+	box.forgetDelay(e)
 	box.machine.Settle(e)
 	box.gate.open()
 }
@@ -335,6 +336,8 @@ func (s *shard) perform(box *mailbox) {
 			s.bury(box, f.Entry, f.Cause)
 		case queue.Count:
 			s.batch.SetCount(box.id, box.pos(f.Entry), f.Entry.Count)
+		case queue.Delay:
+			box.recordDelay(f.Entry, int64(f.N))
 		case queue.Purged:
 			box.stats.volatile.Add(-1)
 		case queue.Discard:
@@ -350,7 +353,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	m := e.Value.(*message.Message)
 	d := &Delivery{
 		Sub: sub, Message: m, Destination: box.destination(m), First: e.FirstInGroup,
-		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, link: l, entry: e, at: s.time,
+		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, link: l, entry: e, at: s.time,
 	}
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)

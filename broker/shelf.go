@@ -33,6 +33,9 @@ type shelf struct {
 	r      *reign
 	loaded chan struct{} // closed when what earlier masters have left is known
 
+	state     queueState
+	selectors selectorCache
+
 	mu       sync.Mutex
 	complete bool // likewise
 	box      *mailbox
@@ -57,6 +60,8 @@ func (sh *shelf) init(r *reign) {
 	sh.r, sh.loaded = r, make(chan struct{})
 	sh.topics, sh.older, sh.notes, sh.claims = map[string]*kept{}, map[string]int{}, map[string]map[string]*kept{}, map[[2]string]chan struct{}{}
 	sh.underway = map[string]*underway{}
+	sh.state.init(r)
+	sh.selectors.init(r)
 }
 
 // found takes the queue of the shelf, which is in the store.
@@ -73,6 +78,9 @@ func (sh *shelf) found(id store.QueueID) *mailbox {
 // load reads what earlier masters have left.
 func (sh *shelf) load() {
 	defer close(sh.loaded)
+	sh.r.wg.Go(sh.state.run)
+	sh.r.wg.Go(sh.selectors.run)
+	sh.r.wg.Go(sh.r.pruneDelays)
 	if sh.box == nil {
 		return
 	}
@@ -91,7 +99,9 @@ func (sh *shelf) load() {
 				sh.r.complain(err, "cannot read a retained message")
 				continue
 			}
-			sh.arrived(m, list[i].Pos, list[i].BodySize)
+			if !sh.state.load(m, list[i].Pos) {
+				sh.arrived(m, list[i].Pos, list[i].BodySize)
+			}
 		}
 		after = list[len(list)-1].Pos
 	}

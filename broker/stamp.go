@@ -8,7 +8,8 @@ func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent }
 // stamp gives m as the broker takes it: its times corrected as ActiveMQ's
 // timeStampingBrokerPlugin does, its persistence as the broker forces it. m
 // itself does not change. A message without a time was sent so on purpose and
-// keeps it so; a dead letter and what came from another broker keep their times.
+// keeps it so; a dead letter keeps its times, and so does a message from another
+// broker unless Stamp.Network is set.
 func (r *reign) stamp(m *message.Message) *message.Message {
 	c := *m
 	switch r.cfg.Force {
@@ -17,7 +18,7 @@ func (r *reign) stamp(m *message.Message) *message.Message {
 	case NeverPersistent:
 		c.Persistent = false
 	}
-	if s := &r.cfg.Stamp; s.On && m.Timestamp > 0 && !isDeadLetter(m) && local(m, nil) {
+	if s := &r.cfg.Stamp; s.On && m.Timestamp > 0 && !isDeadLetter(m) && (s.Network || local(m, nil)) {
 		s.times(&c, r.now())
 	}
 	return &c

@@ -142,7 +142,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	case spec.durable():
 		err = s.openDurable(all)
 	default:
-		err = s.open(all)
+		err = s.openRecorded(all)
 	}
 	if err != nil {
 		s.end(queue.Seen)

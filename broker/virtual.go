@@ -77,6 +77,17 @@ func (v *VirtualTopic) consumes(queue string) bool {
 	return first == begins || first == ">" || first == "*"
 }
 
+// feeds reports whether a queue of that name can take from one of the topics.
+func (v *VirtualTopic) feeds(queue string) bool {
+	topic, ok := strings.CutPrefix(queue, v.Prefix)
+	if !ok {
+		var consumer string
+		consumer, topic, ok = cutElements(queue, strings.Count(v.Prefix, "."))
+		ok = ok && Match(strings.TrimSuffix(v.Prefix, "."), consumer)
+	}
+	return ok && (isPattern(topic) || Match(v.Name, strings.TrimSuffix(topic, v.Postfix)))
+}
+
 // cutElements gives the first n elements of a name, and the others.
 func cutElements(name string, n int) (head, rest string, ok bool) {
 	at := 0
@@ -153,6 +164,7 @@ func (b *mailbox) consumers() []*link {
 
 // consumerCame and consumerWent keep who consumes from a mailbox.
 func (b *mailbox) consumerCame(l *link) {
+	b.shard.r.shelf.selectors.consumerAdded(l)
 	b.stats.consumers.Add(1)
 	for {
 		old := b.links.Load()
@@ -167,6 +179,7 @@ func (b *mailbox) consumerCame(l *link) {
 }
 
 func (b *mailbox) consumerWent(l *link) {
+	b.shard.r.shelf.selectors.consumerRemoved(l)
 	b.stats.consumers.Add(-1)
 	for {
 		old := b.links.Load()

@@ -43,18 +43,21 @@ func (h *dueHeap) Pop() any {
 	return e
 }
 
-// delay gives how long e, which has failed e.Count times, is to wait.
-func (l *Limits) delay(e *Entry) int64 {
+// delay returns how long e, which has just failed, has to wait.
+func (l *Limits) delay(e *Entry) int64 { return l.Delay(e.Count) }
+
+// Delay returns the delay before a redelivery in milliseconds. Attempts are numbered from 1.
+func (l *Limits) Delay(attempt uint32) int64 {
 	d := float64(l.RedeliveryDelay)
 	switch {
-	case l.RedeliveryBackOff <= 1 && e.Count > 1 && l.NextRedeliveryDelay > 0:
+	case l.RedeliveryBackOff <= 1 && attempt > 1 && l.NextRedeliveryDelay > 0:
 		d = float64(l.NextRedeliveryDelay)
 	case l.RedeliveryBackOff > 1:
-		for n := uint32(1); n < e.Count && d < 1e15; n++ {
+		for n := uint32(1); n < attempt && d < 1e15; n++ {
 			d *= l.RedeliveryBackOff
 		}
 	}
-	if l.MaxRedeliveryDelay > 0 {
+	if l.MaxRedeliveryDelay > 0 && attempt > 1 {
 		d = min(d, float64(l.MaxRedeliveryDelay))
 	}
 	return int64(d)
@@ -63,6 +66,26 @@ func (l *Limits) delay(e *Entry) int64 {
 // wait puts e, which has come back, aside for d milliseconds. Its group waits
 // with it.
 func (m *Machine) wait(e *Entry, d int64) {
+	m.setDelayed(e)
+	e.when = d
+	m.later.fresh = append(m.later.fresh, e)
+	if !e.Volatile {
+		m.emit(Effect{Action: Delay, Entry: e, N: int(d)})
+	}
+}
+
+// DelayUntil marks an entry that was read from the store as delayed until a time, in
+// milliseconds since 1970. The caller uses it before the machine gets the entry.
+func (e *Entry) DelayUntil(due int64) { e.when, e.deferred = due, true }
+
+// continueDelay delays a ready entry whose delay began earlier.
+func (m *Machine) continueDelay(e *Entry) {
+	e.deferred = false
+	m.setDelayed(e)
+	heap.Push(&m.later.heap, e)
+}
+
+func (m *Machine) setDelayed(e *Entry) {
 	if e.Group != "" {
 		m.groupWaits(e)
 	}
@@ -70,8 +93,6 @@ func (m *Machine) wait(e *Entry, d int64) {
 	if !e.Volatile {
 		e.Value = nil
 	}
-	e.when = d
-	m.later.fresh = append(m.later.fresh, e)
 }
 
 // revive makes ready what has waited long enough.

@@ -69,6 +69,7 @@ const (
 	Count                    // record the Count of the stored Entry
 	Purged                   // the volatile Entry came back after a purge, and is gone
 	Discard                  // the volatile Entry is lost, the N-th that this machine discards; its Value is the caller's to drop
+	Delay                    // record the Attempts of the stored Entry, and that it is delayed by N milliseconds
 )
 
 // A Cause says why a message is dead.

@@ -122,8 +122,10 @@ type Entry struct {
 	owed    bool // Delivered: its consumer has a credit less until it is settled
 	paid    bool // Held: that credit came back with the acknowledgement
 
-	Count    uint32 // failed deliveries
+	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
+	Attempts uint32 // delayed redeliveries by the queue; the retries of clients are not among them
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
+	deferred bool   // not Delayed now, but it must not be delivered before when
 	Size     int    // bytes in memory while Value is set
 	Missing  int    // bytes of the body that Value is without, if it is Bare
 	Expires  int64  // milliseconds since 1970, 0 never

@@ -165,6 +165,10 @@ func (m *Machine) insertAt(i int, e *Entry) {
 	m.countReady(e, 1)
 	m.count(e)
 	m.window.insert(i, e)
+	if e.deferred {
+		m.continueDelay(e)
+		return
+	}
 	m.note(e, i)
 }
 

@@ -554,9 +554,11 @@ func (w *model) returned(h holding, why Reason) {
 	case why == Lost && h.n.volatile:
 		h.n.failed = max(h.n.failed, 1)
 	case why == Failed:
-		if int(h.e.Count) < w.m.limits.MaxRedeliveries {
-			e := Entry{Count: h.e.Count + 1}
-			h.n.due = w.now + w.m.limits.delay(&e)
+		if int(h.e.Attempts) < w.m.limits.MaxRedeliveries {
+			h.n.due = w.now + w.m.limits.Delay(h.e.Attempts+1)
+		}
+		if h.n.volatile && w.m.limits.RedeliveryDelay > 0 {
+			h.n.failed = h.e.Attempts
 		}
 	}
 	if h.n.volatile && (why == Failed || why == Tried) {

@@ -64,6 +64,11 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, why Reason) {
 	}
 	if why == Tried || why == Failed {
 		e.Count++
+		if why == Failed && m.limits.RedeliveryDelay > 0 {
+			// The queue has its own budget. As in ActiveMQ, the client's count starts again from it.
+			e.Attempts++
+			e.Count = e.Attempts
+		}
 		if why == Failed && m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
 			m.die(e, Exhausted)
 			return

@@ -104,6 +104,7 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 // hold takes e, which waits, out of the way of all consumers.
 func (m *Machine) hold(e *Entry) {
 	group := e.state == Delayed && e.Group != ""
+	e.deferred = e.heaped > 0 // Release continues the delay
 	m.set(e, Held)
 	e.consumer = nil
 	if group {
@@ -118,6 +119,10 @@ func (m *Machine) Release(e *Entry) {
 	}
 	if e.Bare {
 		e.Value, e.Bare = nil, false
+	}
+	if e.deferred {
+		m.continueDelay(e)
+		return
 	}
 	m.set(e, Ready)
 }

@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/store"
+)
+
+// A message that waits for a delayed redelivery stays pending at its position in its queue. Its
+// number of attempts and the end of the delay are a record of the queueState, with the key
+// "m<lane>/<seq>" and the value "<attempts>/<milliseconds since 1970>". The record exists from the
+// first delay until the message leaves the queue.
+const delayPrefix = "m"
+
+func delayKey(p queue.Place) string {
+	return delayPrefix + strconv.Itoa(int(p.Lane)) + "/" + strconv.FormatUint(p.Seq, 10)
+}
+
+// parsePair decodes "<a>/<b>".
+func parsePair(s string, firstBits int) (a, b uint64, ok bool) {
+	first, second, _ := strings.Cut(s, "/")
+	a, errA := strconv.ParseUint(first, 10, firstBits)
+	b, errB := strconv.ParseUint(second, 10, 63)
+	return a, b, errA == nil && errB == nil
+}
+
+// recordDelay stores that a message is delayed by ms milliseconds from now.
+func (b *mailbox) recordDelay(e *queue.Entry, ms int64) {
+	r := b.shard.r
+	r.shelf.state.set(b.id, delayKey(e.Place), fmt.Sprintf("%d/%d", e.Attempts, r.now()+ms))
+}
+
+// forgetDelay deletes the record of a message that has left its queue.
+func (b *mailbox) forgetDelay(e *queue.Entry) {
+	if e.Attempts > 0 && !e.Volatile {
+		b.shard.r.shelf.state.set(b.id, delayKey(e.Place), "")
+	}
+}
+
+// restoreDelay applies the stored record to a message that was read from the store. The loader calls it.
+func (b *mailbox) restoreDelay(e *queue.Entry) {
+	r := b.shard.r
+	if e.Count == 0 || b.policy.RedeliveryDelay <= 0 || !r.shelf.state.awaitLoaded() {
+		return
+	}
+	attempts, due, ok := parsePair(r.shelf.state.get(b.id, delayKey(e.Place)), 32)
+	if !ok {
+		return
+	}
+	e.Attempts = uint32(attempts)
+	// The clock of the previous master may have been ahead, or the policy may have changed.
+	now := r.now()
+	if until := min(int64(due), now+b.policy.redeliveryDelay(e.Attempts)); until > now {
+		e.DelayUntil(until)
+	}
+}
+
+// redeliveryDelay returns the delay before the n-th redelivery in milliseconds.
+func (p *Policy) redeliveryDelay(n uint32) int64 {
+	l := queue.Limits{
+		RedeliveryDelay: p.RedeliveryDelay.Milliseconds(), NextRedeliveryDelay: p.NextRedeliveryDelay.Milliseconds(),
+		RedeliveryBackOff: p.RedeliveryBackOff, MaxRedeliveryDelay: p.MaxRedeliveryDelay.Milliseconds(),
+	}
+	return l.Delay(n)
+}
+
+// pruneDelays deletes the records of messages that left their queue without this master: a master of
+// an earlier version does not maintain the records.
+func (r *reign) pruneDelays() {
+	if !r.shelf.state.awaitLoaded() {
+		return
+	}
+	for _, rec := range r.shelf.state.list(delayPrefix) {
+		if r.ctx.Err() != nil {
+			return
+		}
+		lane, seq, ok := parsePair(strings.TrimPrefix(rec.key, delayPrefix), 8)
+		if !ok || seq == 0 {
+			continue
+		}
+		at := queue.Place{Lane: uint8(lane), Seq: seq}
+		list, err := r.cfg.Store.Load(rec.queue, before(at), 1, 1)
+		if err == nil && (len(list) == 0 || list[0].Pos != place(at)) {
+			r.shelf.state.set(rec.queue, rec.key, "")
+		}
+	}
+}
+
+// submitReturn submits a request that has returned messages to their queues. If the request may have
+// started a delay, the client's confirmation waits until the delay is in the log.
+func (c *Conn) submitReturn(o *op) {
+	var boxes []*mailbox
+	for _, a := range append([]acking{o.ack}, o.ack.more...) {
+		box := a.link.box
+		if _, why := o.ack.how.event(box); why == queue.Failed && box.id != 0 && box.policy.RedeliveryDelay > 0 {
+			boxes = append(boxes, box)
+		}
+	}
+	if len(boxes) == 0 {
+		c.submit(o)
+		return
+	}
+	o.c, o.applied = c, func(*op, store.Result) error { return nil }
+	c.pipe.add(o)
+	var left atomic.Int32
+	left.Store(int32(len(boxes)))
+	for _, box := range boxes {
+		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+			if box.machine != nil {
+				box.shard.perform(box)
+				box.shard.flush() // the count is logged before the record
+			}
+			if left.Add(-1) == 0 {
+				c.r.shelf.state.whenLogged(func(err error) { o.outcome(store.Result{}, err) })
+			}
+		}})
+	}
+}
