@@ -155,6 +155,10 @@ func (r *reign) end(op string, b *branch, v verdict, done func(error)) {
 			return
 		}
 	}
+	if prepared == nil {
+		// The index of retained messages must not find a message both by loading and by its arrival.
+		<-r.shelf.loaded
+	}
 	var batch store.Batch
 	if v.commit {
 		batch.CommitBranch(b.xid, v.operator, r.now())
@@ -189,8 +193,10 @@ func (r *reign) follow(b *branch, v verdict, touches []store.Touch, outs []store
 	tx, g := r.branches.get(b)
 	r.branches.set(b, nil, nil)
 	switch {
+	case g == nil && v.commit:
+		r.commitRecovered(touches, outs)
 	case g == nil:
-		r.appear(v, touches, outs)
+		r.rollBackRecovered(touches)
 	case v.commit:
 		// A message whose durable subscription has gone meanwhile is nowhere, which is
 		// right. Queues stay while a branch sends to them.
@@ -200,41 +206,6 @@ func (r *reign) follow(b *branch, v verdict, touches []store.Touch, outs []store
 	default:
 		g.undo(queue.Failed)
 	}
-}
-
-// appear tells the shards of messages that they do not know, because an earlier master had
-// prepared the branch: those that it sent, or those that it did not remove after all.
-func (r *reign) appear(v verdict, touches []store.Touch, outs []store.Outcome) {
-	for i, t := range touches {
-		if !v.commit {
-			if t.Queue != 0 {
-				r.there(t.Queue, t.Pos, false)
-			}
-			continue
-		}
-		for j, to := range t.Targets {
-			if seqs := outs[i].Seqs; j < len(seqs) && seqs[j] != 0 {
-				r.there(to.Queue, store.Pos{Lane: to.Lane, Seq: seqs[j]}, true)
-			}
-		}
-	}
-}
-
-// there tells a shard that it finds a message in the store.
-func (r *reign) there(id store.QueueID, p store.Pos, arrived bool) {
-	box := r.boxOf(id)
-	if box == nil {
-		return
-	}
-	if arrived {
-		box.stats.enqueued.Add(1)
-	}
-	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-		if !box.deleted.Load() {
-			box.tail = max(box.tail, uint64(p.Seq))
-			box.open().Restore(queue.Place{Lane: uint8(p.Lane), Seq: uint64(p.Seq)})
-		}
-	}})
 }
 
 // boxOf returns the mailbox of a queue in the store, nil if that was deleted.

@@ -50,6 +50,9 @@ type Touch struct {
 	Queue   QueueID
 	Pos     Pos
 	Header  []byte // of a message that it sends, now or later
+
+	BodySize int   // of that message, in bytes
+	Due      int64 // of a scheduled message, in milliseconds since 1970; otherwise 0
 }
 
 // Branch tells what is known of a branch.
@@ -96,9 +99,9 @@ func (s *Store) Touches(x Xid) []Touch {
 	for i := range st.ops {
 		switch o := &st.ops[i].op; o.typ {
 		case opEnqueue:
-			all[i].Targets, all[i].Header = o.targetList(), o.header
+			all[i].Targets, all[i].Header, all[i].BodySize = o.targetList(), o.header, int(o.size)
 		case opSchedule:
-			all[i].Header = o.header
+			all[i].Header, all[i].BodySize, all[i].Due = o.header, int(o.size), o.due
 		case opRemove:
 			all[i].Queue, all[i].Pos = o.queue, o.pos
 		}
