@@ -20,7 +20,7 @@ const (
 	propEnd    = "ACTION_END_TIME"
 
 	actionBrowse    = "BROWSE"    // a message to JMSReplyTo for each job
-	actionRemove    = "REMOVE"    // the job of scheduledJobId
+	actionRemove    = "REMOVE"    // the job that scheduledJobId names, by its job id or its JMSMessageID
 	actionRemoveAll = "REMOVEALL" // all jobs
 )
 
@@ -56,10 +56,8 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 	case actionRemove:
 		id, _ := m.Property(propJob)
 		name, _ := id.(string)
-		if n, ok := jobNamed(name); ok {
-			if err := c.mayRemoveJob(n); err != nil {
-				return err
-			}
+		var n store.JobID
+		if n, err = c.jobToRemove(name); err == nil && n != 0 {
 			var b store.Batch
 			b.Unschedule(n)
 			c.propose(&op{name: "remove job", done: done, applied: ignoring}, &b)

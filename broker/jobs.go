@@ -48,7 +48,7 @@ func describeJob(j *store.Job) (Job, error) {
 	return Job{At: j.JobPos, ID: jobName(j.ID), Message: m, BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
 }
 
-// RemoveJob removes a job by its scheduledJobId.
+// RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.
 func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	const op = "remove job"
 	r, n, err := b.job(op, id)
@@ -110,11 +110,14 @@ func (b *Broker) job(op, id string) (*reign, store.JobID, error) {
 	if r == nil {
 		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
 	}
-	n, ok := jobNamed(id)
-	if !ok {
-		return nil, 0, jobError(op, id, store.ErrNoJob)
+	if n, ok := jobNamed(id); ok {
+		return r, n, nil
 	}
-	return r, n, nil
+	n, err := r.jobOfMessage(op, id, func(*message.Message) error { return nil })
+	if err == nil && n == 0 {
+		err = jobError(op, id, store.ErrNoJob)
+	}
+	return r, n, err
 }
 
 func jobError(op, id string, err error) error {

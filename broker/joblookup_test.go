@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+func scheduledAs(id string, more ...message.Property) *message.Message {
+	m := scheduledTo(queueNamed("t.q"), id)
+	m.ID, m.Properties = id, append(m.Properties, more...)
+	return m
+}
+
+func (o *client) cancel(id string) error {
+	return o.manage(actionRemove, message.Property{Name: propJob, Value: id})
+}
+
+func (r *rig) wantJobs(ids ...string) {
+	r.t.Helper()
+	jobs, err := r.b.Jobs(store.JobPos{}, 100)
+	var got []string
+	for _, j := range jobs {
+		got = append(got, j.Message.ID)
+	}
+	if slices.Sort(got); err != nil || !slices.Equal(got, ids) {
+		r.t.Fatalf("the scheduled messages are %v (%v), want %v", got, err, ids)
+	}
+}
+
+func TestCancelByMessageID(t *testing.T) {
+	r := newRig(t, nil)
+	o := r.connect("")
+	amqp := scheduledAs("amqp")
+	amqp.Native = &message.Native{ID: "ID:chosen", Form: message.Lost}
+	o.send(amqp, nil)
+	o.send(scheduledAs("kept"), nil)
+	o.send(scheduledAs("operator"), nil)
+	o.send(scheduledAs("repeating", message.Property{Name: propPeriod, Value: "1000"}, message.Property{Name: propRepeat, Value: "5"}), nil)
+	tx, err := o.c.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.send(scheduledAs("transacted"), tx)
+	if err := wait(t, tx.Commit); err != nil {
+		t.Fatal(err)
+	}
+	r.failover()
+	o = r.connect("")
+	for _, id := range []string{"ID:chosen", "repeating", "transacted", "unknown", ""} {
+		if err := o.cancel(id); err != nil {
+			t.Errorf("cancel %q: %v", id, err)
+		}
+	}
+	if err := r.b.RemoveJob(t.Context(), "operator"); err != nil {
+		t.Error(err)
+	}
+	wantKind(t, r.b.RemoveJob(t.Context(), "operator"), KindNotFound)
+	r.wantJobs("kept")
+}
+
+func TestCancelByMessageIDNeedsPermission(t *testing.T) {
+	r := newRig(t, lock)
+	root, writer := r.login("root"), r.login("w")
+	root.send(persistent(queueNamed("t.q"), "creates the queue"), nil)
+	root.send(scheduledAs("same"), nil)
+	writer.send(scheduledAs("same"), nil)
+	wantKind(t, root.cancel("same"), KindInvalidArgument) // root may remove both
+	r.wantJobs("same", "same")
+	if err := writer.cancel("same"); err != nil {
+		t.Fatal(err)
+	}
+	wantKind(t, writer.cancel("same"), KindSecurity)
+	r.wantJobs("same")
+}
