@@ -18,14 +18,16 @@ type copies struct {
 	recent   map[copyKey]struct{} // confirmed
 	order    []copyKey            // of recent, a ring
 	next     int
+
+	returning delayLine // messages that go back to an ActiveMQ
 }
 
 type copyKey struct {
-	id string
-	of wire.Destination
+	identity string // not the JMSMessageID, which an application may choose
+	of       wire.Destination
 }
 
-func (p *passing) key() copyKey { return copyKey{p.id.String(), *p.of} }
+func (p *passing) key() copyKey { return copyKey{p.id.Identity(), *p.of} }
 
 // A way is the direction from one broker to another, by their identifiers.
 type way struct{ from, to string }
@@ -53,6 +55,13 @@ func (a *allCopies) join(f *flow) *copies {
 }
 
 func (a *allCopies) leave(f *flow) {
+	if a.remove(f) {
+		f.copies.returning.wait()
+	}
+}
+
+// remove reports whether the flow was the last one of its way.
+func (a *allCopies) remove(f *flow) (last bool) {
 	c := f.copies
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -61,6 +70,7 @@ func (a *allCopies) leave(f *flow) {
 	if c.flows = slices.DeleteFunc(c.flows, func(o *flow) bool { return o == f }); len(c.flows) == 0 {
 		delete(a.byWay, c.way)
 	}
+	return len(c.flows) == 0
 }
 
 // first returns the oldest flow of this way, and whether there are others.

@@ -3,7 +3,6 @@ package bridge
 import (
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -50,12 +49,16 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if p == nil {
 		return // it goes back to where it was
 	}
-	var err error
+	err := errCopy
+	if f.passes(p.demand, in) {
+		err = f.identify(in.Message, p.demand)
+	}
 	switch {
-	case !f.passes(p.demand, in):
-		err = errCopy
+	case err != nil:
 	case shared && isTopic(*in.Destination) || copied:
 		err = f.copies.send(p, in)
+	case f.returns(in.Message) && f.toActiveMQ():
+		f.sendLater(p, in)
 	default:
 		err = f.to.Send(f.addressed(in), p.settle)
 	}
@@ -65,6 +68,19 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	case err != nil:
 		p.settle(err)
 	}
+}
+
+// sendLater forwards a message after returnDelay.
+func (f *flow) sendLater(p *passing, in *wire.MessageDispatch) {
+	f.copies.returning.add(in.Message, f.to.Over(), func() {
+		err := f.to.Room()
+		if err == nil {
+			err = f.to.Send(f.addressed(in), p.settle)
+		}
+		if err != nil {
+			p.settle(err)
+		}
+	})
 }
 
 // pass notes that a message is under way. It returns nil if it must not be, and whether other
@@ -100,7 +116,7 @@ func interpreted(d *wire.Destination) bool {
 		func(s string) bool { return strings.HasPrefix(subject, s) })
 }
 
-// addressed makes a message of a delivery, as this side sends it. Its identifier stays.
+// addressed makes a message of a delivery, as this side sends it.
 func (f *flow) addressed(in *wire.MessageDispatch) *wire.Message {
 	m := in.Message
 	m.ProducerID, m.Destination, m.TargetConsumerID, m.RedeliveryCounter, m.FirstForConsumer = f.to.Producer(theProducer), in.Destination, nil, in.RedeliveryCounter, false
@@ -108,22 +124,8 @@ func (f *flow) addressed(in *wire.MessageDispatch) *wire.Message {
 		m.OriginalTransactionID = m.TransactionID
 	}
 	m.TransactionID = nil
-	if contains(m.BrokerPath, f.toID.Value) {
-		m.MessageID = renamed(m.MessageID, len(m.BrokerPath))
-	}
 	m.BrokerPath = append(slices.Clone(m.BrokerPath), f.fromID)
 	return m
-}
-
-// renamed returns another identifier for a message that goes back to a broker where it has been, which would take
-// it for one that is sent again. Applications see the same one.
-func renamed(id *wire.MessageID, way int) *wire.MessageID {
-	producer := wire.ProducerID{}
-	if id.ProducerID != nil {
-		producer = *id.ProducerID
-	}
-	producer.ConnectionID += "-back-" + strconv.Itoa(way)
-	return &wire.MessageID{TextView: id.String(), ProducerID: &producer, ProducerSequenceID: id.ProducerSequenceID}
 }
 
 // A passing is a message under way, without its body.

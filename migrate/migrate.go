@@ -49,10 +49,12 @@ type mover struct {
 	busy     map[[2]string]bool // durable subscriptions that are in use at the new broker
 	listed   map[string]bool    // jobs that the old broker had when it was last asked
 	plan     *Plan
-	moved    int // in this pass
-	arrived  int // messages that the new broker has confirmed, those of an interrupted command included
-	taken    int // messages that the old broker has given away, likewise
-	soon     int // scheduled messages that the old broker is about to deliver
+	history  history
+	circular map[string]bool // queues whose messages have returned to the old broker
+	moved    int             // in this pass
+	arrived  int             // messages that the new broker has confirmed, those of an interrupted command included
+	taken    int             // messages that the old broker has given away, likewise
+	soon     int             // scheduled messages that the old broker is about to deliver
 }
 
 func (m *mover) count(place string, messages, bytes int) {
@@ -155,6 +157,7 @@ func (m *mover) run(ctx context.Context) error {
 		return err
 	}
 	defer m.close()
+	m.circular = map[string]bool{}
 	for {
 		// At the end, too: what a killed command began may have come late.
 		if err := m.finish(ctx); err != nil {
@@ -189,7 +192,7 @@ func (m *mover) stays(ctx context.Context) error {
 		if err := m.from.measure(ctx, q); err != nil {
 			return err
 		}
-		if q.Messages > 0 {
+		if q.Messages > 0 && !q.forwarded {
 			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are with its consumers at the old broker", q.Messages)})
 		}
 	}
@@ -239,6 +242,9 @@ func (m *mover) open(ctx context.Context) (err error) {
 		return fmt.Errorf("the old broker: %w", err)
 	}
 	if m.to, err = m.as(ctx, &m.opt.To, clientID); err == nil {
+		err = m.to.markTagged(ctx)
+	}
+	if err == nil {
 		m.records, err = openRecords(ctx, m.to)
 	}
 	if err != nil {
@@ -271,7 +277,13 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	for i := range m.plan.Queues {
 		q := &m.plan.Queues[i]
-		if err := m.goOn("queue://"+q.Name, m.queue(ctx, q)); err != nil {
+		err := errForwarded
+		if !m.circular[q.Name] && !m.forwardedBack(there, q.Name) {
+			err = m.queue(ctx, q)
+			m.circular[q.Name] = errors.Is(err, errForwarded)
+		}
+		q.forwarded = errors.Is(err, errForwarded)
+		if err := m.goOn("queue://"+q.Name, err); err != nil {
 			return err
 		}
 	}
@@ -293,7 +305,7 @@ func (m *mover) subscriptions(ctx context.Context, set []*Subscription) error {
 // goOn notes a refusal, and returns all other errors.
 func (m *mover) goOn(place string, err error) error {
 	_, refused := errors.AsType[*peer.Refused](err)
-	if err == nil || !refused && !errors.Is(err, errInUse) || m.lost() {
+	if err == nil || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errForwarded) || m.lost() {
 		return err
 	}
 	m.plan.Left = append(m.plan.Left, Left{place, err.Error()})

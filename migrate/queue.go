@@ -17,14 +17,17 @@ const turn = 20 * time.Second
 // queue moves what a queue has for a consumer, batch by batch, until there is nothing or its turn is over.
 func (m *mover) queue(ctx context.Context, q *Queue) error {
 	place := &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
-	r, err := m.from.read(ctx, &wire.ConsumerInfo{Destination: place, DispatchAsync: true})
+	r, err := m.from.read(ctx, m.source(place))
 	if err != nil {
 		return err
 	}
-	w := &writer{link: m.to, queue: place}
+	w := &writer{link: m.to, queue: place, history: &m.history, unmarked: m.plan.unmarked}
 	over := time.Now().Add(cmp.Or(m.opt.turn, turn))
 	for {
 		b, err := r.gather(ctx)
+		if err == nil && m.returned(place, b) {
+			err = errForwarded
+		}
 		if err == nil && len(b.all) > 0 {
 			err = m.batch(ctx, r, w, b)
 		}

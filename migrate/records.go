@@ -39,7 +39,7 @@ func (r *record) message() (*wire.Message, error) {
 func namesOf(all []*wire.MessageDispatch) string {
 	var ids strings.Builder
 	for _, d := range all {
-		ids.WriteString(d.Message.MessageID.String())
+		ids.WriteString(id(d))
 		ids.WriteByte('\n')
 	}
 	return ids.String()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -293,17 +292,12 @@ func restamp(m *wire.Message, now time.Time) {
 	m.Timestamp = at
 }
 
-// scheduling returns what has the new broker schedule a message that waits in the queue. Its id is that of
-// the job, which is the message's own at an ActiveMQ up to 5.16, or else that of its place in the queue.
+// scheduling returns what has the new broker schedule a message that waits in the queue.
 func (m *mover) scheduling(waits *wire.MessageDispatch, j *job, now time.Time) (*wire.Message, error) {
 	w, err := j.message(now)
 	if err != nil {
 		return nil, err
 	}
-	name := j.id
-	if strings.HasPrefix(name, "ID:job-") || !strings.HasPrefix(name, "ID:") {
-		name = id(waits)
-	}
-	m.to.own(w).MessageID.TextView = name
+	w.ProducerID, w.MessageID = m.to.producer, scheduledID(j.id, waits.Message.MessageID)
 	return w, nil
 }

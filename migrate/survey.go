@@ -22,6 +22,10 @@ type Plan struct {
 	Left          []Left         `json:"left"`
 
 	bridges []Subscription // by which other brokers get messages for durable subscribers of their own
+
+	// unmarked says that an earlier release may have moved messages to this broker. It did not mark them,
+	// and the ActiveMQ that they came from may still remember them.
+	unmarked bool
 }
 
 // A Queue is one of the old broker.
@@ -30,6 +34,8 @@ type Queue struct {
 	Messages  int    `json:"messages"`
 	More      bool   `json:"more"`      // there are at least so many messages: ActiveMQ shows no more to who looks
 	Consumers int    `json:"consumers"` // that applications have there
+
+	forwarded bool // a bridge brings its messages back from the new broker
 }
 
 // A Subscription is a durable one.
@@ -59,7 +65,7 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 	if err := l.finished(ctx, seen); err != nil {
 		return nil, err
 	}
-	p := &Plan{}
+	p := &Plan{unmarked: l.ours() && seen.places[*recordQueue] && !seen.places[*taggedQueue]}
 	all, err := o.durables(ctx, seen)
 	if err != nil {
 		return nil, err
@@ -108,7 +114,7 @@ func (l *link) finished(ctx context.Context, seen *advised) error {
 
 // internal reports whether a queue belongs to a broker, not to applications.
 func internal(name string) bool {
-	return name == Records || name == Waiting || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
+	return name == Records || name == Waiting || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
 }
 
 // shown is how people know a destination.
@@ -120,8 +126,9 @@ func shown(d *wire.Destination) string {
 type advised struct {
 	places    map[wire.Destination]bool
 	consumers map[wire.Destination]int
-	durables  map[[2]string]bool // client and name of those in use
-	clients   map[string]string  // by connection: ActiveMQ does not name the client of a consumer
+	durables  map[[2]string]bool   // client and name of those in use
+	clients   map[string]string    // by connection: ActiveMQ does not name the client of a consumer
+	bridges   []*wire.ConsumerInfo // network subscriptions of queues
 }
 
 // silence is how long a broker may take to tell what it has.
@@ -131,7 +138,7 @@ const silence = 20 * time.Second
 // there already, in order, so that a temporary queue of our own is the last of it.
 func (l *link) advised(ctx context.Context) (*advised, error) {
 	const topics = "ActiveMQ.Advisory.Connection,ActiveMQ.Advisory.Queue,ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"
-	all := &advised{map[wire.Destination]bool{}, map[wire.Destination]int{}, map[[2]string]bool{}, map[string]string{}}
+	all := &advised{places: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
 	ctx, cancel := context.WithTimeoutCause(ctx, silence, errors.New("it does not tell which queues it has: it needs advisorySupport, and this user the right to read ActiveMQ.Advisory.>"))
 	defer cancel()
 	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: 1 << 30})
@@ -179,6 +186,9 @@ func (a *advised) take(m *wire.Message) (there wire.Destination) {
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++
+			if d.NetworkSubscription && d.Destination.Kind == wire.TypeQueue {
+				a.bridges = append(a.bridges, d)
+			}
 		}
 		if d.SubscriptionName != "" && d.ConsumerID != nil {
 			a.durables[[2]string{cmp.Or(d.ClientID, a.clients[d.ConsumerID.ConnectionID]), d.SubscriptionName}] = true

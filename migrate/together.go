@@ -47,6 +47,10 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
+	w, err := m.publisher(ctx, streams)
+	if err != nil {
+		return err
+	}
 	place := common(all)
 	arrived, left := m.records.ids(func(place string) bool { return strings.HasPrefix(place, topics) })
 	for {
@@ -57,7 +61,7 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 		if !more {
 			break
 		}
-		if err := m.merge(ctx, streams, place, arrived); err != nil {
+		if err := m.merge(ctx, w, streams, place, arrived); err != nil {
 			return err
 		}
 	}
@@ -70,6 +74,17 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 		return nil // who is missing may still have what has arrived
 	}
 	return m.records.settle(ctx, m.from, slices.DeleteFunc(left, func(r *record) bool { return r.place != place && place != topics }))
+}
+
+// publisher returns the writer that publishes the messages of the streams at the new broker.
+func (m *mover) publisher(ctx context.Context, streams []*stream) (*writer, error) {
+	kept, err := (&Options{From: m.opt.To}).durables(ctx, &advised{}) // without those that clear has removed
+	subscribed := slices.ContainsFunc(kept, func(k Subscription) bool {
+		return slices.ContainsFunc(streams, func(s *stream) bool {
+			return k.Topic == s.s.Topic || strings.ContainsAny(k.Topic+s.s.Topic, "*>,")
+		})
+	})
+	return &writer{link: m.to, path: m.from.path(), subscribed: subscribed, unmarked: m.plan.unmarked}, err
 }
 
 // topics begins what records call the place of subscriptions that move together.
@@ -155,8 +170,6 @@ func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err err
 	return more, nil
 }
 
-func id(d *wire.MessageDispatch) string { return d.Message.MessageID.String() }
-
 // A merger finds the common order of streams.
 type merger struct {
 	streams []*stream
@@ -208,7 +221,7 @@ func (g *merger) take(of []*stream) (dry bool) {
 }
 
 // merge moves the next messages, until a stream has to be filled or comes into being.
-func (m *mover) merge(ctx context.Context, streams []*stream, place string, arrived map[string]*record) error {
+func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string, arrived map[string]*record) error {
 	b, g := &batch{}, newMerger(streams)
 	for dry := false; !dry && !b.full(); {
 		d, of := g.next()
@@ -237,7 +250,7 @@ func (m *mover) merge(ctx context.Context, streams []*stream, place string, arri
 	}
 	sent := &record{name: newName(), from: m.from.String(), place: place, messages: len(b.all), ids: namesOf(b.all)}
 	if len(b.all) > 0 {
-		if err := (&writer{link: m.to}).write(ctx, b.all, sent); err != nil {
+		if err := w.write(ctx, b.all, sent); err != nil {
 			return err
 		}
 	}

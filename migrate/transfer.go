@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,24 +77,30 @@ type writer struct {
 	link   *link
 	queue  *wire.Destination // where the messages go; nil: to the topics that they came from
 	target *reader           // at a Quorate: consumer of the place that they are for
+	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
+
+	// These fields tell identify which identities the new broker may already know.
+	history    *history // nil for topics
+	subscribed bool     // the new broker kept durable subscriptions of the topics
+	unmarked   bool     // see Plan.unmarked
 }
 
-// carry returns a message as it goes to the new broker. Applications see the same id, brokers
-// another one: ActiveMQ would take a message that comes back for a duplicate.
-func (w *writer) carry(d *wire.MessageDispatch) *wire.Message {
+// carry returns a message as it goes to the new broker.
+func (w *writer) carry(d *wire.MessageDispatch) (*wire.Message, error) {
 	m := *d.Message
-	id := m.MessageID.String()
-	w.link.own(&m).MessageID.TextView = id
-	m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter)
-	m.BrokerPath, m.Cluster, m.OriginalTransactionID, m.TargetConsumerID = nil, nil, nil, nil
-	m.Arrival, m.BrokerInTime, m.BrokerOutTime, m.FirstForConsumer = 0, 0, 0, false
-	if w.queue != nil {
-		m.Destination = w.queue
+	if m.ProducerID, m.Destination = w.link.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
+		return nil, errors.New("the old broker delivered a message without an id or a destination")
 	}
+	if err := w.identify(&m); err != nil {
+		return nil, fmt.Errorf("message %s: %w", m.MessageID, err)
+	}
+	m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter)
+	m.BrokerPath, m.Cluster, m.OriginalTransactionID, m.TargetConsumerID = w.path, nil, nil, nil
+	m.Arrival, m.BrokerInTime, m.BrokerOutTime, m.FirstForConsumer = 0, 0, 0, false
 	if w.target != nil {
 		m.TargetConsumerID = w.target.info.ConsumerID
 	}
-	return &m
+	return &m, nil
 }
 
 // errTooLong is for a message that the new broker does not take.
@@ -124,7 +131,11 @@ func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *reco
 		return err
 	}
 	for _, d := range all {
-		if err := send(w.carry(d)); err != nil {
+		m, err := w.carry(d)
+		if err != nil {
+			return errors.Join(&peer.Refused{Message: err.Error()}, l.step(ctx, tx, wire.Rollback))
+		}
+		if err := send(m); err != nil {
 			return err
 		}
 	}

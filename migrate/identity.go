@@ -1,0 +1,135 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// id returns the key of a message in records and in the merge of subscriptions. It is the identity,
+// because an AMQP sender may give several messages the same JMSMessageID.
+func id(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
+
+// maxRemembered bounds the memory of a history.
+const maxRemembered = 1 << 20
+
+// A history remembers the identities that this run has moved from its queues, at least the
+// latest maxRemembered/2.
+type history struct {
+	seed         maphash.Seed
+	newer, older map[uint64]struct{}
+}
+
+func (h *history) key(queue *wire.Destination, m *wire.Message) uint64 {
+	if h.newer == nil {
+		h.seed, h.newer = maphash.MakeSeed(), map[uint64]struct{}{}
+	}
+	return maphash.String(h.seed, queue.Name+" "+m.MessageID.Untagged().Identity())
+}
+
+func (h *history) has(queue *wire.Destination, m *wire.Message) bool {
+	k := h.key(queue, m)
+	_, newer := h.newer[k]
+	_, older := h.older[k]
+	return newer || older
+}
+
+// add records a message, and reports whether its identity was moved from the queue before.
+func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) {
+	repeated = h.has(queue, m)
+	if len(h.newer) >= maxRemembered/2 {
+		h.older, h.newer = h.newer, map[uint64]struct{}{}
+	}
+	h.newer[h.key(queue, m)] = struct{}{}
+	return repeated
+}
+
+// identify gives a message the identifier that it has at the new broker.
+//
+// At a Quorate the message gets a new identity and keeps its JMSMessageID. An ActiveMQ gets the original
+// identifier, because its STOMP clients can acknowledge no other. If that ActiveMQ may still remember the
+// identifier, it would discard the message, so the message gets a new one.
+func (w *writer) identify(m *wire.Message) error {
+	known := w.history != nil && w.history.add(w.queue, m)
+	if w.link.ours() {
+		if known {
+			w.rename(m)
+		}
+		m.MessageID = m.MessageID.Tagged(w.link.ID().Value + " " + m.Destination.Name)
+		return nil
+	}
+	known = known || w.mayRemember(m)
+	if m.MessageID = m.MessageID.Untagged(); known {
+		w.rename(m)
+	}
+	if m.MessageID.IsCopy() {
+		return m.ShowIdentity()
+	}
+	return nil
+}
+
+// rename gives a message a new identity, and keeps its JMSMessageID.
+func (w *writer) rename(m *wire.Message) {
+	shown := m.MessageID.String()
+	w.link.own(m).MessageID.TextView = shown
+}
+
+// mayRemember reports whether the ActiveMQ may remember the identity of a message. A queue forgets a
+// message that a bridge or this command has taken from it. A topic does not.
+func (w *writer) mayRemember(m *wire.Message) bool {
+	bridged, tagged := passed(m.BrokerPath, w.link), m.MessageID.Untagged() != m.MessageID
+	if w.queue != nil {
+		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // it left by a fan-out
+	}
+	return w.subscribed && (bridged || w.unmarked || tagged)
+}
+
+// passed reports whether a broker path contains the broker of a link.
+func passed(path []*wire.BrokerID, l *link) bool {
+	id := l.Broker().BrokerID
+	return id != nil && slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && *b == *id })
+}
+
+// taggedQueue is an empty queue at a Quorate. It says that all messages which were ever moved there have
+// a tagged identity. A Quorate that has the queue Records without it was the target of an earlier release.
+var taggedQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records + ".Tagged"}
+
+// markTagged creates taggedQueue before the first move to a Quorate.
+func (l *link) markTagged(ctx context.Context) error {
+	if !l.ours() {
+		return nil
+	}
+	there, err := l.advised(ctx)
+	if err != nil || there.places[*recordQueue] {
+		return err
+	}
+	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: taggedQueue})
+	if err != nil {
+		return fmt.Errorf("create the queue %s at %s: %w", taggedQueue.Name, l, err)
+	}
+	return r.close(ctx)
+}
+
+// generatedJobID matches the job ids that are no message ids: those of Quorate and of ActiveMQ from 5.17 on.
+var generatedJobID = regexp.MustCompile(`^ID:job-|-\d+:\d+$`)
+
+// scheduledID returns the identifier of a scheduled message at the new broker. It is the job id if that is
+// the message's own id, as at an ActiveMQ up to 5.16. Otherwise it is the id of the message in the queue Waiting.
+func scheduledID(job string, waiting *wire.MessageID) *wire.MessageID {
+	id := &wire.MessageID{ProducerID: waiting.ProducerID, ProducerSequenceID: waiting.ProducerSequenceID}
+	if !strings.HasPrefix(job, "ID:") {
+		return id
+	}
+	if producer, sequence, ok := wire.ParseMessageID(job); ok {
+		return &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}
+	}
+	if !generatedJobID.MatchString(job) {
+		id.TextView = job // an AMQP sender chose it
+	}
+	return id
+}

@@ -1,0 +1,63 @@
+package migrate
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// errForwarded is returned for a queue whose messages would not stay at the new broker.
+var errForwarded = errors.New("a network connector forwards this queue from the new broker to the old one, so moved messages would return: " +
+	"move the queue's consumers to the new broker, remove the queue from staticallyIncludedDestinations, or remove the connector, and run this again")
+
+// source describes the consumer that takes the messages of a queue from the old broker. It presents
+// itself as a network subscription of the new broker, for two reasons. A bridge from the new broker
+// does not count it as demand, and so does not forward the moved messages back. And ActiveMQ
+// removes the messages that it consumes from its duplicate detection, so they can return later.
+func (m *mover) source(queue *wire.Destination) *wire.ConsumerInfo {
+	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.path()}
+}
+
+// path returns a broker path that contains the broker of the link.
+func (l *link) path() []*wire.BrokerID {
+	if id := l.Broker().BrokerID; id != nil {
+		return []*wire.BrokerID{id}
+	}
+	return nil
+}
+
+// forwardedBack reports whether a bridge takes the messages of a queue from the new broker to the old one.
+func (m *mover) forwardedBack(there *advised, queue string) bool {
+	return slices.ContainsFunc(there.bridges, func(c *wire.ConsumerInfo) bool {
+		path := c.BrokerPath
+		if f, ok := c.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok { // a static subscription of ActiveMQ has no path
+			path = append(slices.Clone(path), f.NetworkBrokerID)
+		}
+		return passed(path, m.from) && slices.ContainsFunc(strings.Split(c.Destination.Name, ","), func(pattern string) bool {
+			return matches(strings.Split(pattern, "."), strings.Split(queue, "."))
+		})
+	})
+}
+
+// matches reports whether the elements of a name match those of a wildcard pattern.
+func matches(pattern, name []string) bool {
+	for i, p := range pattern {
+		if p == ">" {
+			return true
+		}
+		if i == len(name) || p != "*" && p != name[i] {
+			return false
+		}
+	}
+	return len(pattern) == len(name)
+}
+
+// returned reports whether a batch contains a message that this run has already moved. A bridge
+// that started after the last look at the advisories causes that.
+func (m *mover) returned(queue *wire.Destination, b *batch) bool {
+	return slices.ContainsFunc(b.all, func(d *wire.MessageDispatch) bool {
+		return passed(d.Message.BrokerPath, m.to) && m.history.has(queue, d.Message)
+	})
+}
