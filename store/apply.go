@@ -159,7 +159,7 @@ func (s *Store) applyDelete(at wal.Index, o *op) Outcome {
 	} else {
 		delete(s.mu.byName, queueName{q.kind, q.name})
 	}
-	return Outcome{Queue: q.id, Index: at}
+	return Outcome{Queue: q.id, Index: at, Messages: q.depth}
 }
 
 // applyDeleteIdle deletes a queue that nothing is pending in.
@@ -179,10 +179,11 @@ func (s *Store) applyPurge(at wal.Index, o *op) Outcome {
 	s.mu.active.freed += int64(q.bytes)
 	s.emptyDelta(d)
 	d.purged = true
+	out := Outcome{Queue: q.id, Index: at, Messages: q.depth}
 	q.purged = q.next - 1
 	q.depth, q.bytes = 0, 0
 	q.locks = nil // their branches find nothing to remove
-	return Outcome{Queue: q.id, Index: at}
+	return out
 }
 
 func (s *Store) applyPause(at wal.Index, o *op) Outcome {
@@ -378,6 +379,7 @@ func (s *Store) applyRemove(at wal.Index, o *op) Outcome {
 		return out
 	}
 	s.remove(q, o.pos, &m)
+	out.Bin = q.binID()
 	return out
 }
 
@@ -436,7 +438,7 @@ func (s *Store) move(at wal.Index, o *op, q, to *queue) Outcome {
 	}
 	seq := s.add(to, o.to.Lane, e)
 	s.remove(q, o.pos, &m)
-	out.Seqs = []Seq{seq}
+	out.Seqs, out.Bin = []Seq{seq}, q.binID()
 	return out
 }
 

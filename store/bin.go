@@ -228,6 +228,7 @@ func (s *Store) applyBin(at wal.Index, o *op) Outcome {
 	case q.depth == 0:
 		return s.applyDelete(at, o)
 	case o.how == HowPurged:
+		out.Messages = q.depth
 		out.Bin = s.clearOut(q, o)
 	default:
 		s.delta(q)
@@ -235,9 +236,17 @@ func (s *Store) applyBin(at wal.Index, o *op) Outcome {
 		q.binned = o.binned(q)
 		q.kind = KindBinned
 		s.mu.bin(q)
-		out.Bin = q.id
+		out.Bin, out.Messages = q.id, q.depth
 	}
 	return out
+}
+
+// binID returns the id of a queue that is in the bin, and 0 for any other queue.
+func (q *queue) binID() QueueID {
+	if q.binned == nil {
+		return 0
+	}
+	return q.id
 }
 
 func (o *op) binned(q *queue) *Binned {

@@ -67,6 +67,9 @@ func (m *model) bin(at wal.Index, o *op) Outcome {
 		q.purged = q.next - 1
 		return out
 	}
+	if o.how != HowRemoved {
+		out.Messages = uint64(len(q.msgs))
+	}
 	b := *q
 	b.binned, b.kind = &Binned{Queue: o.queue, Kind: q.kind, How: o.how, User: string(o.name), Wall: o.wall}, KindBinned
 	if out.Bin = o.queue; o.how != HowDeleted {

@@ -145,8 +145,10 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 		} else if o.typ == opDeleteQueue && m.held(o.queue) {
 			out.Code = Locked
 		} else if o.typ != opPurgeQueue {
+			out.Messages = uint64(len(q.msgs))
 			delete(m.queues, o.queue)
 		} else {
+			out.Messages = uint64(len(q.msgs))
 			clear(q.msgs)
 			q.purged = q.next - 1
 		}
@@ -322,6 +324,11 @@ func (m *model) message(at wal.Index, o *op) Outcome {
 	if m.lockedIn(q, o.pos) {
 		out.Code = Locked
 		return out
+	}
+	for id, other := range m.queues {
+		if other == q && q.binned != nil && o.typ != opSetCount {
+			out.Bin = id
+		}
 	}
 	switch o.typ {
 	case opSetCount:

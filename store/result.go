@@ -81,11 +81,15 @@ type Outcome struct {
 	Code    Code
 	Created bool        // create: the queue is new
 	Branch  BranchState // with KnownBranch: the state that it is in
-	Bin     QueueID     // bin: where the messages are, 0 if there were none
+	Bin     QueueID     // bin: where the messages are, 0 if there were none; remove, shift: the bin entry that had the message, or 0
 	Queue   QueueID     // create: its id; the others: the queue they named (enqueue: the first target)
 	Seqs    []Seq       // enqueue, fire: for each target, 0 where the queue is gone; move, shift: one
 	Job     JobID       // schedule, fire, unschedule: the job
 	Index   wal.Index   // of the log's entry
+
+	// Messages is the number of messages that a purge or a deletion took from the queue,
+	// with or without the bin.
+	Messages uint64
 }
 
 // A Result has an outcome for each operation, in the order in which they were
