@@ -83,7 +83,8 @@ func (a *acking) remove(b *store.Batch) int {
 	n := 0
 	for _, e := range a.entries {
 		if !e.Volatile {
-			b.Remove(a.link.box.id, a.link.box.pos(e))
+			x := a.exit(a.how, e)
+			x.log(b)
 			n++
 		}
 	}
@@ -93,8 +94,26 @@ func (a *acking) remove(b *store.Batch) int {
 	return n
 }
 
-// settled tells the shards that the messages have left their queues for good.
-func (a *acking) settled() {
+// exit returns the exit of one of the consumed messages.
+func (a *acking) exit(how Outcome, e *queue.Entry) exit {
+	x := exit{box: a.link.box, reason: ReasonAcknowledged, entry: e, actor: a.link.sub.conn.label}
+	if how.Skipped {
+		x.reason, x.cause = ReasonSkipped, how.Cause
+	}
+	return x
+}
+
+// settled counts the consumed messages, and tells the shards that they have left. outs begins
+// with the outcomes of the operations that remove added. settled returns the remaining outcomes.
+func (a *acking) settled(how Outcome, outs []store.Outcome) []store.Outcome {
+	x := a.exit(how, nil)
+	for _, e := range a.entries {
+		if !e.Volatile && len(outs) > 0 {
+			x.entry = e
+			x.applied(&outs[0])
+			outs = outs[1:]
+		}
+	}
 	n := uint64(len(a.entries))
 	l := a.link
 	l.box.stats.dequeued.Add(n)
@@ -103,10 +122,11 @@ func (a *acking) settled() {
 	if t := l.topic.Load(); t != nil {
 		t.stats.dequeued.Add(n)
 	}
-	l.box.shard.inbox.post(event{kind: evSettle, box: l.box, entries: a.entries})
+	l.box.shard.inbox.post(event{kind: evSettle, box: l.box, entries: a.entries, reason: x.reason, note: x.cause, from: l.sub.conn})
 	for i := range a.more {
-		a.more[i].settled()
+		outs = a.more[i].settled(how, outs)
 	}
+	return outs
 }
 
 // tell tells the shards of the messages what became of them.

@@ -15,9 +15,11 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	out, err := r.logged(ctx, "purge", r.discarding(ctx, "purge", box, store.HowPurged), func(_ store.Outcome, err error) {
+	x := r.exitAll(ctx, "purge", box, ReasonPurged)
+	out, err := r.logged(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
 		if err == nil {
-			box.shard.inbox.post(event{kind: evFunc, box: box, call: box.purge})
+			x.applied(&out)
+			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
 		}
 	})
 	return there("purge", box, out, err)
@@ -36,8 +38,9 @@ func there(op string, box *mailbox, out store.Outcome, err error) error {
 }
 
 // purge empties the machine and the spill. Called by the shard.
-func (b *mailbox) purge() {
+func (b *mailbox) purge(x *exit) {
 	defer b.gate.open()
+	b.shard.releaseHeld(b)
 	if b.machine != nil {
 		b.shard.perform(b) // what spills goes first
 	}
@@ -49,7 +52,7 @@ func (b *mailbox) purge() {
 	for _, e := range b.machine.Outstanding() {
 		b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1)) // for the bin: somebody has seen it
 	}
-	b.stats.volatile.Store(int64(b.machine.Purge()))
+	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
 }
 
 // Pause stops the deliveries of a queue until Resume, across changes of master
@@ -93,7 +96,7 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 	if box.stats.consumers.Load() > 0 {
 		return consumed(box.dest)
 	}
-	out, err := r.deleteQueue(ctx, op, box, r.discarding(ctx, op, box, store.HowDeleted))
+	out, err := r.deleteQueue(ctx, op, r.exitAll(ctx, op, box, ReasonDeleted))
 	return there(op, box, out, err)
 }
 
@@ -119,15 +122,17 @@ func (c *Conn) Delete(d message.Destination, done func(error)) {
 	c.submit(failing(op, done, err))
 }
 
-// deleteQueue deletes a queue for good: the bin is for operators.
+// deleteQueue deletes a queue for a client. Its messages go to the bin.
 func (c *Conn) deleteQueue(op string, box *mailbox) error {
 	if box.stats.consumers.Load() > 0 {
 		return consumed(box.dest)
 	}
-	var b store.Batch
-	b.DeleteQueue(box.id)
-	out, err := c.r.deleteQueue(c.ctx, op, box, &b)
-	return there(op, box, out, err)
+	for {
+		out, err := c.r.deleteQueue(c.ctx, op, c.exitAll(op, box, ReasonDeleted))
+		if err != nil || out.Code != store.NotEmpty {
+			return there(op, box, out, err)
+		}
+	}
 }
 
 // unheard returns an error if somebody listens to a topic. Without that, nothing of it has to
@@ -172,9 +177,7 @@ func (c *Conn) deleteUnused(op, queue string) error {
 	if !box.unused() {
 		return errorf(KindInUse, op, "%s has consumers, or messages", box.dest)
 	}
-	var batch store.Batch
-	batch.DeleteIdle(box.id)
-	out, err := r.deleteQueue(c.ctx, op, box, &batch)
+	out, err := r.deleteQueue(c.ctx, op, &exit{box: box, reason: ReasonDeleted, onlyEmpty: true})
 	if err == nil && out.Code == store.NotEmpty {
 		return errorf(KindInUse, op, "%s has messages", box.dest)
 	}
@@ -188,7 +191,7 @@ func (r *reign) deleted(name string, box *mailbox) {
 		r.directory.dropQueue(box)
 	}
 	r.directory.mu.Unlock()
-	box.end()
+	box.end(ReasonDeleted)
 	r.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
 }
 

@@ -97,7 +97,7 @@ func (a *advisor) handle(e *Event) {
 	}
 	switch {
 	case t != nil && t.audience.Load() != nil:
-		t.publish(a.message(e, to), nil, 0)
+		t.publish(a.message(e, to), nil, 0, true)
 	case len(watchers) > 0:
 		give(a.message(e, to), watchers)
 	}

@@ -82,26 +82,11 @@ func (r *reign) keeps(ctx context.Context, op string) bool {
 	return r.cfg.Bin.Keep > 0 && r.raise(ctx, op) == nil
 }
 
-// discarding returns the batch that purges or deletes a mailbox: into the bin, if it is kept.
-func (r *reign) discarding(ctx context.Context, op string, box *mailbox, how store.How) *store.Batch {
-	var b store.Batch
-	switch {
-	case r.keeps(ctx, op):
-		r.rescue(ctx, box)
-		b.Bin(box.id, how, userOf(ctx), r.now())
-	case how == store.HowPurged:
-		b.PurgeQueue(box.id)
-	default:
-		b.DeleteQueue(box.id)
-	}
-	return &b
-}
-
 // mostRescued is how many messages that are not persistent a purge keeps: each has to be logged.
 const mostRescued = 10_000
 
 // rescue takes what only the master has to the bin.
-func (r *reign) rescue(ctx context.Context, box *mailbox) {
+func (r *reign) rescue(ctx context.Context, box *mailbox, reason Reason) {
 	some := make(chan bool, 1)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { some <- box.stats.volatile.Load() > 0 }})
 	select {
@@ -114,7 +99,7 @@ func (r *reign) rescue(ctx context.Context, box *mailbox) {
 	}
 	place, err := r.places.find(ctx, r, box)
 	if err == nil {
-		_, err = r.seized(ctx, "purge", Selection{Most: mostRescued}, &seizing{box: box, memory: true, bin: place})
+		_, err = r.seized(ctx, "purge", Selection{Most: mostRescued}, &seizing{box: box, reason: reason, memory: true, bin: place})
 	}
 	if err != nil {
 		r.complain(err, "cannot keep messages that are not persistent", "destination", box.dest.String())

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -151,19 +152,6 @@ func TestRemovedAfterForgotten(t *testing.T) {
 	}
 }
 
-// TestClientsHaveNoBin: what clients delete is gone. It takes no room in the bin, and no way back to an earlier version.
-func TestClientsHaveNoBin(t *testing.T) {
-	r := newRig(t, keeping)
-	c := r.connect("")
-	c.sends(queueNamed("q"), 1, 3)
-	if err := wait(t, func(done func(error)) { c.c.Delete(queueNamed("q"), done) }); err != nil {
-		t.Fatal(err)
-	}
-	if list := r.b.InBin(); len(list) != 0 || r.st.Level() >= store.BatchVersion {
-		t.Errorf("at level %d, in the bin: %+v", r.st.Level(), list)
-	}
-}
-
 // TestBringBackSubscription makes a durable subscription anew that an operator has deleted.
 func TestBringBackSubscription(t *testing.T) {
 	r := newRig(t, keeping)
@@ -306,7 +294,7 @@ func TestRemoveWithoutQuorum(t *testing.T) {
 // TestOverdue: the oldest goes first, when its time is over or there is too much.
 func TestOverdue(t *testing.T) {
 	now := time.UnixMilli(1e12)
-	r := &reign{cfg: &Config{Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
+	r := &reign{cfg: &Config{Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
 	in := func(id store.QueueID, age time.Duration, depth, bytes uint64) store.QueueInfo {
 		return store.QueueInfo{ID: id, Depth: depth, Bytes: bytes, Binned: &store.Binned{Wall: now.Add(-age).UnixMilli()}}
 	}

@@ -60,7 +60,7 @@ func (r *reign) binLimit() int64 {
 // before anything else.
 func (r *reign) overdue(all []store.QueueInfo) (ids []store.QueueID) {
 	limit := r.binLimit()
-	sum := int64(0)
+	sum, early := int64(0), uint64(0)
 	for i := range all {
 		if n := int64(all[i].Bytes); n <= limit {
 			sum += n
@@ -74,11 +74,17 @@ func (r *reign) overdue(all []store.QueueInfo) (ids []store.QueueID) {
 		late := age >= r.cfg.Bin.Keep || q.Depth == 0 && age >= 2*placeAge
 		switch {
 		case int64(q.Bytes) > limit:
-			ids = append(ids, q.ID)
 		case late || tight || sum > limit || len(all)-i > mostInBin:
-			ids = append(ids, q.ID)
 			sum -= int64(q.Bytes)
+		default:
+			continue
 		}
+		if ids = append(ids, q.ID); !late {
+			early += q.Depth
+		}
+	}
+	if early > 0 {
+		r.cfg.Logger.Warn("Deleting messages from the bin before binTime: the bin or the disk is full", "messages", early, "binLimit", limit)
 	}
 	return ids
 }

@@ -148,7 +148,7 @@ func (b *returning) log(ctx context.Context, op string, batch *store.Batch, on [
 			case store.Done:
 				r.done++
 				m := on[i]
-				b.to.stats.accept(m.msg, m.bare)
+				b.to.enqueued(m.msg, m.bare, out.Seqs[0], nil)
 				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, bare: m.bare, seq: uint64(out.Seqs[0]), failed: m.failed})
 			case store.Locked:
 				r.left++

@@ -65,6 +65,7 @@ type Config struct {
 	GCSweep      int           // destinations that one look deletes at most; 0: no bound
 	IdleDurables time.Duration // a durable subscription without a consumer for so long is deleted; 0: never
 	TempGrace    time.Duration // after Start, messages to unknown temporary destinations wait so long for them; 0: for protocols whose clients do not make theirs again
+	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	Stamp        Stamp
 	Force        Persistence
 }

@@ -31,6 +31,10 @@ type grave struct {
 type burial struct {
 	box    *mailbox
 	entry  *queue.Entry
+	msg    *message.Message // as it is in box
+	reason Reason
+	actor  *traceLabel      // the operator who moves it; may be nil
+	cause  string           // of a dead letter
 	letter *message.Message // nil: it is dropped
 	header []byte           // of the letter, or of what goes to the bin
 	bin    store.QueueID    // where a removed message goes; 0: nowhere
@@ -39,8 +43,12 @@ type burial struct {
 	back func() // of one that is sent back: called if there is no place for it after all
 	then func() // what follows, on the shard; may be nil
 
-	at   int  // its operation in the batch
-	move bool // … is a Move
+	at, last int // its first and last operation in the batch
+}
+
+// exit returns the exit of the message from its mailbox.
+func (b *burial) exit() *exit {
+	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header}
 }
 
 // burials are the dead messages of a shard. Only the shard touches them.
@@ -63,13 +71,20 @@ type digging struct {
 func (g *burials) add(s *shard, b burial) {
 	if b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.wanted(b.letter, nil) })
+		if len(b.to.boxes) == 0 && b.back == nil {
+			b.reason = ReasonDeadLetterTopic
+			if !b.entry.Volatile && b.to.topic.audience.Load() == nil {
+				s.binDeadLetter(b)
+				return
+			}
+		}
 	}
 	if b.back != nil && len(b.to.boxes) == 0 {
 		b.back()
 		return
 	}
 	if b.bin != 0 {
-		b.header = b.entry.Value.(*message.Message).AppendHeader(nil)
+		b.header = b.msg.AppendHeader(nil)
 		if len(b.header) > store.MaxHeader {
 			b.bin, b.header = 0, nil
 		}
@@ -93,6 +108,28 @@ func (g *burials) add(s *shard, b burial) {
 	s.over(&b)
 }
 
+// binDeadLetter moves a dead letter to the bin because its topic has no subscription that takes it.
+func (s *shard) binDeadLetter(b burial) {
+	b.count()
+	b.live() // the topic may keep it for retroactive subscriptions
+	b.letter, b.to = nil, grave{}
+	r := s.r
+	r.wg.Go(func() {
+		var err error
+		if r.keeps(r.ctx, graveOp) {
+			b.bin, err = r.places.find(r.ctx, r, b.box)
+		}
+		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
+			if err != nil {
+				b.box.held.rejecter = nil // no consumer ends the pause
+				s.hold(b.box, b.entry)
+				return
+			}
+			s.graves.add(s, b)
+		}})
+	})
+}
+
 // strand lets go of a message that cannot be moved: one that is stored stays out
 // of the way until the next reign, and its mailbox reads on.
 func (s *shard) strand(b *burial) {
@@ -102,6 +139,7 @@ func (s *shard) strand(b *burial) {
 	case b.back != nil:
 		b.back()
 	case b.entry.Volatile:
+		b.reason = ReasonFailedDiscarded
 		s.over(b)
 	default:
 		b.entry.Value = nil
@@ -119,65 +157,58 @@ func (b *burial) stored() []*mailbox {
 	return b.to.boxes
 }
 
-// log adds the burial to a batch. It returns the bytes of the body that nodes have to
-// take into memory for it: a large one stays where it is.
-func (b *burial) log(batch *store.Batch) (moved int) {
-	boxes := b.stored()
+// log adds the burial to a batch, and reports whether the message leaves. moved is the size
+// of the body if the nodes have to read it into memory: a large body stays where it is.
+func (b *burial) log(batch *store.Batch) (moved int, leaves bool) {
+	x := b.exit()
+	if x.body = b.msg.Body; b.letter != nil {
+		x.body = b.letter.Body
+	}
+	for _, box := range b.stored() {
+		x.targets = append(x.targets, store.Target{Queue: box.id, Lane: store.Lane(box.lane(b.letter))})
+	}
 	b.at = batch.Len()
-	if b.bin != 0 {
-		return b.discard(batch)
+	leaves = x.log(batch)
+	b.last = batch.Len() - 1
+	if size := len(x.body) + b.entry.Missing; !b.entry.Volatile && (b.bin != 0 || len(x.targets) == 1) && size <= store.PartSize {
+		moved = size
 	}
-	b.move = !b.entry.Volatile && len(boxes) == 1
-	if b.move {
-		batch.Move(b.box.id, b.box.pos(b.entry), boxes[0].id, store.Lane(boxes[0].lane(b.letter)), b.header)
-		if size := len(b.letter.Body) + b.entry.Missing; size <= store.PartSize {
-			return size
-		}
-		return 0
-	}
-	if len(boxes) > 0 {
-		targets := make([]store.Target, len(boxes))
-		for i, box := range boxes {
-			targets[i] = store.Target{Queue: box.id, Lane: store.Lane(box.lane(b.letter))}
-		}
-		batch.Enqueue(store.Enqueue{Targets: targets, Header: b.header, Body: b.letter.Body})
-	}
-	if !b.entry.Volatile {
-		batch.Remove(b.box.id, b.box.pos(b.entry))
-	}
-	return 0
+	return moved, leaves
 }
 
-// discard adds a message that goes to the bin.
-func (b *burial) discard(batch *store.Batch) (moved int) {
-	m := b.entry.Value.(*message.Message)
-	if b.entry.Volatile {
-		batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: b.bin}}, Header: b.header, Body: m.Body})
-		return 0
-	}
-	batch.Shift(b.box.id, b.box.pos(b.entry), b.bin, 0, b.entry.Count, b.header)
-	if size := len(m.Body) + b.entry.Missing; size <= store.PartSize {
-		return size
-	}
-	return 0
-}
-
-// propose logs what waits, as far as the bound allows.
+// propose logs the pending burials, as far as the bound allows.
 func (g *burials) propose(s *shard) {
 	for len(g.waiting) > 0 && g.flying < burialFlight {
 		var batch store.Batch
-		n, moved := 0, 0
-		for n < len(g.waiting) && n < burialBatch && batch.Size() < burialBytes && moved < burialBodies {
-			moved += g.waiting[n].log(&batch)
-			n++
+		var list []burial
+		n := 0
+		for moved := 0; n < len(g.waiting) && n < burialBatch && batch.Size() < burialBytes && moved < burialBodies; n++ {
+			b := g.waiting[n]
+			size, leaves := b.log(&batch)
+			if !leaves {
+				s.inbox.post(event{kind: evFunc, box: b.box, call: func() { s.stay(&b) }})
+				continue
+			}
+			moved += size
+			list = append(list, b)
 		}
-		list := slices.Clone(g.waiting[:n])
 		clear(g.waiting[:n])
 		if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
 			g.waiting = nil
 		}
-		g.flying++
-		s.r.cfg.Store.Propose(&batch, func(res store.Result, err error) { g.logged(s, list, res, err) })
+		if len(list) > 0 {
+			g.flying++
+			s.r.cfg.Store.Propose(&batch, func(res store.Result, err error) { g.logged(s, list, res, err) })
+		}
+	}
+}
+
+// stay keeps a message in its mailbox because its target is not in the store.
+func (s *shard) stay(b *burial) {
+	if b.back != nil {
+		b.back()
+	} else {
+		s.hold(b.box, b.entry)
 	}
 }
 
@@ -207,6 +238,9 @@ func (g *burials) logged(s *shard, list []burial, res store.Result, err error) {
 	var again []burial
 	done := list[:0]
 	for _, b := range list {
+		if !b.entry.Volatile {
+			b.exit().applied(&res.Ops[b.last])
+		}
 		if out := &res.Ops[b.at]; (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
 			again = append(again, b) // the dead letter queue, the place in the bin, or the mailbox, was deleted meanwhile
 			continue
@@ -232,7 +266,7 @@ func (b *burial) arrive(out *store.Outcome) {
 	b.count()
 	for i, box := range b.stored() {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
-			box.stats.accept(b.letter, b.entry.Bare)
+			box.enqueued(b.letter, b.entry.Bare, out.Seqs[i], nil)
 			box.shard.inbox.post(event{kind: evArrive, box: box, msg: b.letter, bare: b.entry.Bare, seq: uint64(out.Seqs[i])})
 		}
 	}
@@ -248,8 +282,7 @@ func (b *burial) publish() {
 	}
 	b.count()
 	for _, box := range b.to.boxes {
-		box.stats.accept(b.letter, false)
-		box.shard.inbox.post(event{kind: evVolatile, box: box, msg: b.letter})
+		box.enqueueVolatile(b.letter, nil, 0)
 	}
 	if b.to.topic != nil {
 		b.live()
@@ -267,7 +300,7 @@ func (b *burial) count() {
 
 // live hands the letter to the live subscriptions of its topic.
 func (b *burial) live() {
-	b.to.topic.publish(b.letter, nil, 0)
+	b.to.topic.publish(b.letter, nil, 0, len(b.to.boxes) > 0)
 }
 
 // exhume buries again what could not be moved because one of the two queues is
@@ -290,16 +323,17 @@ func (s *shard) exhume(b burial) {
 
 // over ends a burial.
 func (s *shard) over(b *burial) {
-	s.buried(b.box, b.entry)
+	s.buried(b.exit())
 	if b.then != nil {
 		b.then()
 	}
 }
 
 // buried ends a dead message.
-func (s *shard) buried(box *mailbox, e *queue.Entry) {
+func (s *shard) buried(x *exit) {
+	box := x.box
 	if box.machine != nil {
-		s.settle(box, e)
+		s.settle(x)
 		s.mark(box)
 	}
 	s.rested(box)

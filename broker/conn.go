@@ -49,6 +49,7 @@ type connection struct {
 	room   *queue.Room   // for what the Outlet has and has not written; nil: it writes at once
 	opened atomic.Uint64 // how often the room had space again
 	stats  counters
+	label  *traceLabel
 
 	producing producing
 	lastSub   atomic.Uint64 // number of a subscription
@@ -64,6 +65,7 @@ type connection struct {
 
 func newConn(shared *connection) *Conn {
 	shared.main, shared.over = &Conn{connection: shared}, make(chan struct{})
+	shared.label = connectionLabel(&shared.info)
 	return shared.main
 }
 

@@ -35,7 +35,7 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	}
 	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, again: true, then: func(p *page) {
 		if len(p.entries) == 0 {
-			s.buried(box, e) // gone from the store
+			s.buried(&exit{box: box, entry: e}) // it has left the store, and was counted then
 			return
 		}
 		s.buryMessage(box, e, p.entries[0].Value.(*message.Message), cause)
@@ -44,6 +44,10 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 
 func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, cause queue.Cause) {
 	to := box.deadLettersTo(m, e.Volatile, cause)
+	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(e.Volatile, cause) {
+		s.hold(box, e)
+		return
+	}
 	kind := MessageDead
 	switch {
 	case cause == queue.Expired:
@@ -52,29 +56,40 @@ func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, ca
 		kind = MessageDiscarded
 	}
 	s.r.observe(Event{Kind: kind, Destination: box.dest, Message: m})
+	b := burial{box: box, entry: e, msg: m, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
 	if to.IsZero() {
-		s.graves.add(s, burial{box: box, entry: e})
+		b.reason = deadLetterReasons[cause].discarded
+		s.graves.add(s, b)
 		return
 	}
 	s.findGrave(to, func(g grave) {
-		letter := deadLetter(s.r.asCopy(m), box, to, causeText(m, e, box, cause), s.r.now())
-		s.graves.add(s, burial{box: box, entry: e, letter: letter, to: g})
+		b.letter, b.to = deadLetter(s.r.asCopy(m), box, to, b.cause, s.r.now()), g
+		s.graves.add(s, b)
 	})
 }
 
-// deadLettersTo says where a dead message of the mailbox goes, the zero
-// Destination for nowhere. A dead letter that fails again goes to the shared queue, if that is
-// another one: queues of their own for those of such queues would never end. One that expires
-// is gone.
+// deadLetterReasons has the exit reasons for each cause, with and without a dead letter.
+var deadLetterReasons = [...]struct{ moved, discarded Reason }{
+	queue.Expired:   {ReasonExpired, ReasonExpiredDiscarded},
+	queue.Exhausted: {ReasonRedeliveryLimit, ReasonFailedDiscarded},
+	queue.Rejected:  {ReasonRejected, ReasonFailedDiscarded},
+	queue.Overflow:  {ReasonQueueFull, ReasonQueueFullDiscarded},
+}
+
+// discards reports whether the policy of the mailbox asks to discard a dead message.
+func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
+	p := &b.policy.DeadLetter
+	return p.Kind == DeadLetterDiscard || b.topic() || volatile && !p.ProcessNonPersistent ||
+		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
+}
+
+// deadLettersTo returns the destination for a dead message of the mailbox, or the zero
+// Destination if there is none. A dead letter that fails again goes to the shared queue, if that
+// is another queue: a chain of individual queues would never end. A dead letter that expires
+// has no destination.
 func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
 	p := &b.policy.DeadLetter
-	switch {
-	case p.Kind == DeadLetterDiscard,
-		cause == queue.Expired && !p.ProcessExpired,
-		cause != queue.Expired && !p.ProcessFailed,
-		volatile && !p.ProcessNonPersistent,
-		b.topic(),
-		(p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.grave() && isDeadLetter(m):
+	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.grave() && isDeadLetter(m) {
 		return message.Destination{}
 	}
 	to := p.destination(b)
@@ -82,6 +97,23 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 		return message.Destination{}
 	}
 	return to
+}
+
+// unroutableLetter returns the dead letter of a scheduled message that cannot reach its
+// destination. It returns nil if the policy of that destination discards such a message.
+func (r *reign) unroutableLetter(m *message.Message, cause error) *message.Message {
+	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}, policy: r.policy(m.Destination)}
+	if from.discards(!m.Persistent || m.Destination.Kind.IsTemp(), queue.Rejected) {
+		return nil
+	}
+	from.dest = m.Destination
+	p := from.policy.DeadLetter
+	p.TopicForQueues, p.TopicForTopics = false, false // a queue keeps the message without a subscriber
+	letter := deadLetter(m, from, p.destination(from), cause.Error(), r.now())
+	if len(letter.AppendHeader(nil)) > store.MaxHeader {
+		return brief(letter)
+	}
+	return letter
 }
 
 // topic reports whether the mailbox is a live subscription to a topic: what it

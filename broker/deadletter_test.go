@@ -150,8 +150,7 @@ func TestNonPersistentDeadLetters(t *testing.T) {
 	}
 }
 
-// What fails in a dead letter queue goes to the shared one, and is dropped there. What expires in
-// any of them is gone.
+// What fails in a dead letter queue goes to the shared one, and stays there.
 func TestDeadLettersDieTwice(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) {
@@ -167,6 +166,9 @@ func TestDeadLettersDieTwice(t *testing.T) {
 	r.reject(Spec{Destination: queueNamed("mine"), Prefetch: 1}, "")
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 1 })
 	r.reject(Spec{Destination: queueNamed("ActiveMQ.DLQ"), Prefetch: 1}, "")
+	if m := r.take(queueNamed("ActiveMQ.DLQ")); string(m.Body) != "1" {
+		t.Fatalf("the shared queue has %q, want 1", m.Body)
+	}
 	if n := r.depth(queueNamed("mine")); n != 1 {
 		t.Fatalf("%d dead letters, want 1", n)
 	}

@@ -11,19 +11,20 @@ import (
 // queue that is being deleted. That takes as long as a flush.
 const deletionPatience = time.Second
 
-// deleteQueue has a queue deleted by a batch of one operation. Until the log has
-// answered, who sends to the queue waits, and then makes it anew.
-func (r *reign) deleteQueue(ctx context.Context, op string, box *mailbox, b *store.Batch) (store.Outcome, error) {
-	ended := make(chan struct{})
+// deleteQueue deletes the queue of an exit. A sender to the queue waits until the log has
+// answered, and then creates the queue again.
+func (r *reign) deleteQueue(ctx context.Context, op string, x *exit) (store.Outcome, error) {
+	box, ended := x.box, make(chan struct{})
 	if !box.deletion.CompareAndSwap(nil, &ended) {
 		return store.Outcome{}, errorf(KindInUse, op, "%s is being deleted already", box.dest)
 	}
-	return r.logged(ctx, op, b, func(out store.Outcome, err error) {
+	return r.logged(ctx, op, x.batch(), func(out store.Outcome, err error) {
 		defer close(ended)
 		if err != nil || out.Code == store.NotEmpty || out.Code == store.Locked {
 			box.deletion.Store(nil)
 			return
 		}
+		x.applied(&out)
 		r.deleted(box.dest.Name, box)
 	})
 }

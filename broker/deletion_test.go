@@ -61,8 +61,9 @@ func TestCommitToADeletedQueue(t *testing.T) {
 	a.send(persistent(queueNamed("other"), "2"), tx)
 	a.send(persistent(queueNamed("q"), "3"), tx)
 	var b store.Batch
-	b.DeleteQueue(r.queueBox("q").id)
-	r.st.Propose(&b, func(store.Result, error) {})
+	x := exit{box: r.queueBox("q"), reason: ReasonDeleted}
+	x.log(&b)
+	r.st.Propose(&b, func(res store.Result, _ error) { x.applied(&res.Ops[0]) })
 	err = wait(t, tx.Commit)
 	wantKind(t, err, KindInvalidDestination)
 	if !strings.Contains(err.Error(), "ID:3") || strings.Contains(err.Error(), "ID:2") {

@@ -94,6 +94,7 @@ func (r *reign) shardOf(name string) *shard {
 
 func (r *reign) mailbox(d message.Destination, id store.QueueID, sub *store.Subscription) *mailbox {
 	b := &mailbox{id: id, name: d.Name, dest: d, durable: sub, policy: r.policy(d), shard: r.shardOf(d.Name)}
+	b.label = r.trace.place(d, sub, b.policy)
 	b.life.begin(r.now())
 	return b
 }
@@ -101,6 +102,7 @@ func (r *reign) mailbox(d message.Destination, id store.QueueID, sub *store.Subs
 // follow goes on with what the store has from earlier reigns.
 func (b *mailbox) follow(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
+	b.countRecovered(q.Depth)
 	if q.Depth > 0 && !b.policy.Prioritized {
 		b.base.Store(unknownLane)
 	}
@@ -125,7 +127,7 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 		all[key] = &roster{}
 	}
 	if all[key].add(b); !b.wild {
-		r.topicLocked(b.dest)
+		b.topicLedger = &r.topicLocked(b.dest).ledger
 	}
 	dir.generation.Add(1)
 	return b

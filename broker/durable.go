@@ -12,8 +12,8 @@ import (
 )
 
 // openDurable begins a durable topic subscription, created in the log if it is
-// new; one with another topic, selector or noLocal than before is made anew, as
-// JMS has it [JMS 1.1 §6.11.1].
+// new; one with another topic, selector or noLocal than before is replaced
+// [JMS 1.1 §6.11.1]. The backlog of the old subscription goes to the bin.
 func (s *Subscription) openDurable(all []message.Destination) error {
 	const op = "subscribe"
 	c := s.conn
@@ -87,7 +87,7 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 			if err := c.mayAll(access.Read, box.dest); err != nil {
 				return nil, err // it may be somebody else's
 			}
-			if err := c.r.dropDurable(c.ctx, op, box); err != nil && !box.going(c.ctx) {
+			if err := c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonSubscriptionReplaced) }); err != nil && !box.going(c.ctx) {
 				return nil, err
 			}
 		}
@@ -145,34 +145,31 @@ func subscriberOf(name string) subscriber {
 	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
 }
 
-// dropDurable deletes a durable subscription that nobody uses.
-func (r *reign) dropDurable(ctx context.Context, op string, box *mailbox) error {
-	var b store.Batch
-	b.DeleteQueue(box.id)
-	return r.endDurable(ctx, op, box, &b)
-}
-
-// endDurable has a durable subscription deleted by a batch of one operation.
-func (r *reign) endDurable(ctx context.Context, op string, box *mailbox, b *store.Batch) error {
+// dropDurable deletes a durable subscription that has no consumer. prepare is called when
+// no consumer can attach any more. If the exit is only for an empty subscription and a message
+// arrives first, the subscription stays and the error is nil.
+func (r *reign) dropDurable(ctx context.Context, op string, box *mailbox, prepare func() *exit) error {
 	if !box.retire() {
 		return inUse(box.durable)
 	}
-	_, err := r.logged(ctx, op, b, func(_ store.Outcome, err error) {
-		if err == nil {
-			r.forgetDurable(box)
-		}
-		box.retired(err)
-	})
+	x := prepare()
+	_, err := r.logged(ctx, op, x.batch(), func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) })
 	return err
 }
 
-// forgetDurable follows the deletion of a durable subscription in the log.
-func (r *reign) forgetDurable(box *mailbox) {
-	dir := &r.directory
+// durableDeleted handles the outcome of the deletion of a durable subscription.
+func (r *reign) durableDeleted(x *exit, out *store.Outcome, err error) {
+	box, dir := x.box, &r.directory
+	deleted := err == nil && out.Code != store.NotEmpty
+	defer box.retired(deleted)
+	if !deleted {
+		return
+	}
+	x.applied(out)
 	dir.mu.Lock()
 	r.removeDurable(box)
 	dir.mu.Unlock()
-	box.end()
+	box.end(x.reason)
 	r.observe(Event{Kind: SubscriptionRemoved, Destination: box.dest, Durable: box.durable})
 }
 
@@ -193,7 +190,7 @@ func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 	} else if box == nil {
 		err = same(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
 	} else {
-		err = c.r.dropDurable(c.ctx, op, box)
+		err = c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonUnsubscribed) })
 	}
 	c.submit(failing(op, done, err))
 }

@@ -112,9 +112,8 @@ func (r *reign) collectQueue(b *mailbox) {
 		r.restore(b, ended)
 		return
 	}
-	var batch store.Batch
-	batch.DeleteIdle(b.id)
-	_, err := r.logged(r.ctx, "delete inactive queue", &batch, func(out store.Outcome, err error) {
+	x := exit{box: b, reason: ReasonDeleted, onlyEmpty: true}
+	_, err := r.logged(r.ctx, "delete inactive queue", x.batch(), func(out store.Outcome, err error) {
 		if err != nil || out.Code != store.Done {
 			r.restore(b, ended)
 			return
@@ -161,7 +160,7 @@ func (r *reign) restore(b *mailbox, done chan struct{}) {
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		defer close(done)
 		if b.deleted.Load() {
-			b.shard.forget(b)
+			b.shard.forget(b, ReasonDeleted) // it has no non-persistent message
 			if info, ok := r.cfg.Store.Queue(b.id); ok {
 				b.tail = max(b.tail, uint64(info.Last))
 			}
@@ -188,6 +187,7 @@ func (r *reign) sendOn(b *mailbox, m *message.Message) {
 		next, err := r.queue(r.ctx, "send", b.dest)
 		if err != nil {
 			if r.ctx.Err() == nil {
+				r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
 				r.cfg.Logger.Error("a non-persistent message is lost: its queue was inactive and cannot be made again", "queue", b.dest.Name, "err", err)
 			}
 			return
@@ -247,7 +247,8 @@ func (r *reign) forgetTopic(name string) {
 
 // collectDurable deletes a durable subscription that was offline for too long.
 func (r *reign) collectDurable(b *mailbox) {
-	err := r.dropDurable(r.ctx, "delete idle subscription", b)
+	const op = "delete idle subscription"
+	err := r.dropDurable(r.ctx, op, b, func() *exit { return r.exitAll(r.ctx, op, b, ReasonSubscriptionExpired) })
 	switch {
 	case err == nil:
 		r.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),

@@ -108,7 +108,7 @@ func TestAMessageOnItsWayKeepsItsQueue(t *testing.T) {
 	var b store.Batch
 	m := persistent(queueNamed("q"), "2")
 	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id}}, Header: m.AppendHeader(nil), Body: m.Body})
-	r.st.Propose(&b, func(store.Result, error) {})
+	r.st.Propose(&b, func(store.Result, error) { box.countEnqueued() })
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
 	r.until("the shard has shut the queue", box.deleted.Load)
@@ -259,7 +259,7 @@ func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	var b store.Batch
 	m := persistent(queueNamed("q"), "2")
 	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id}}, Header: m.AppendHeader(nil), Body: m.Body})
-	r.st.Propose(&b, func(store.Result, error) {})
+	r.st.Propose(&b, func(store.Result, error) { box.countEnqueued() })
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
 	r.until("the shard has shut the queue", box.deleted.Load)

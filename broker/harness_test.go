@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -155,12 +156,37 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 	}
 	r.reign()
 	t.Cleanup(func() {
+		r.checkBalances()
 		r.b.Stop(ErrNotMaster)
 		close(l.stop)
 		l.wg.Wait()
 		st.Close()
 	})
 	return r
+}
+
+// checkBalances fails the test if the balance of a destination is wrong. It does nothing
+// while the test blocks the log or has stopped the broker.
+func (r *rig) checkBalances() {
+	r.t.Helper()
+	r.log.mu.Lock()
+	blocked := r.log.hold != nil || r.log.fail != nil
+	r.log.mu.Unlock()
+	if current := r.b.current(); blocked || current == nil || current.ctx.Err() != nil || r.t.Failed() {
+		return
+	}
+	for round := 0; ; round++ {
+		all := r.b.Destinations()
+		i := slices.IndexFunc(all, func(s DestinationStats) bool { return s.Balance.Unaccounted() != 0 })
+		if i < 0 {
+			return
+		}
+		if round == 1000 {
+			r.t.Errorf("%s: %d messages are unaccounted for: %+v", all[i].Destination, all[i].Balance.Unaccounted(), all[i].Balance)
+			return
+		}
+		r.quiet()
+	}
 }
 
 // reign begins a reign with a new broker.

@@ -102,7 +102,7 @@ func (l *link) orphaned() {
 func (l *link) detach(why queue.Reason) {
 	box := l.box
 	if box.topic() {
-		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box) }})
+		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonSubscriberClosed) }})
 		return
 	}
 	box.life.use(l.sub.conn.r.now())
@@ -110,6 +110,7 @@ func (l *link) detach(why queue.Reason) {
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if box.machine != nil {
 			box.machine.Leave(l.consumer, why)
+			box.shard.releaseHeld(box)
 		}
 	}})
 	// The next one attaches behind this event, so it may be let in at once.

@@ -44,6 +44,7 @@ type page struct {
 	err     error
 	bytes   int
 	looked  int
+	lost    int64 // messages that the spill could not read back
 }
 
 func (l *loader) init(s *shard) {
@@ -255,6 +256,9 @@ func (l *loader) body(box *mailbox, e *queue.Entry, st *store.Stored) (bool, err
 func (s *shard) loaded(box *mailbox, p *page) {
 	if p.err != nil && s.r.ctx.Err() == nil {
 		s.r.cfg.Logger.Error("cannot read pending messages", "destination", box.dest.String(), "err", p.err)
+	}
+	if p.lost > 0 && p.key == box.spill { // otherwise a purge or deletion has counted them
+		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
 	}
 	switch {
 	case p.then != nil && (p.err == nil || !p.again):

@@ -22,6 +22,8 @@ type mailbox struct {
 	policy   *Policy
 	shard    *shard
 	stats    counters
+	ledger   ledger
+	label    *traceLabel             // nil: its messages are not traced
 	removed  atomic.Bool             // it has ended: nothing is sent to it any more
 	deleted  atomic.Bool             // its shard knows so
 	active   atomic.Bool             // a durable subscription has its consumer
@@ -35,6 +37,8 @@ type mailbox struct {
 	shelf    *shelf                        // what comes here is kept there, and delivered to nobody
 	deletion atomic.Pointer[chan struct{}] // of a queue that is being deleted: closed when that has ended
 
+	topicLedger *ledger // of the topic, for a subscription to exactly one topic; otherwise nil
+
 	// What follows is the shard's own.
 	machine  *queue.Machine
 	tail     uint64 // last Seq that arrived, as events tell it: the store may be ahead
@@ -47,6 +51,7 @@ type mailbox struct {
 	alarmAt  int      // its place among the alarms, from 1; 0: none
 	expiry   int64    // when what has expired is looked for
 	pulls    []waiting
+	held     heldMessages
 	alone    int64     // since when nobody consumes but other brokers, see replay; 0: somebody does
 	dying    int       // messages that are dead and not yet gone
 	deferred []request // pages to be read when fewer are dying
@@ -131,11 +136,11 @@ func (b *mailbox) open() *queue.Machine {
 	return b.machine
 }
 
-// end lets go of a mailbox that is in the directory no more.
-func (b *mailbox) end() {
+// end releases a mailbox that has left the directory. Its non-persistent messages leave for the reason.
+func (b *mailbox) end(reason Reason) {
 	b.removed.Store(true)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
-		b.shard.forget(b)
+		b.shard.forget(b, reason)
 		b.shard.r.shelf.selectors.queueDeleted(b.id)
 		b.shard.r.shelf.state.clear(b.id, "")
 		if b.dest.Kind == message.Queue {

@@ -93,10 +93,7 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 		return err
 	}
 	const op = "unsubscribe"
-	if box.active.Load() {
-		return inUse(box.durable)
-	}
-	return r.endDurable(ctx, op, box, r.discarding(ctx, op, box, store.HowDeleted))
+	return r.dropDurable(ctx, op, box, func() *exit { return r.exitAll(ctx, op, box, ReasonDeleted) })
 }
 
 // self begins a connection of the broker itself, which nobody sees. It ends with Close.

@@ -18,7 +18,7 @@ func (r *reign) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 		switch {
 		case out.Code != store.Done: // a duplicate, or its durable subscription was deleted
 		case t.Header == nil:
-			r.consumedByRecovered(t.Queue)
+			r.consumedByRecovered(t, &out)
 		default:
 			s, err := r.recoveredSend(t, &out)
 			if err != nil {
@@ -66,8 +66,10 @@ func (r *reign) targetOf(id store.QueueID) *mailbox {
 
 // consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
 // that wait for space in its queue. The queue's machine never loaded the message: it was locked.
-func (r *reign) consumedByRecovered(id store.QueueID) {
-	if box := r.boxOf(id); box != nil {
+func (r *reign) consumedByRecovered(t *store.Touch, out *store.Outcome) {
+	if box := r.boxOf(t.Queue); box != nil {
+		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}
+		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
 		box.stats.dequeued.Add(1)
 		box.gate.open()
 	}

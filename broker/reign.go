@@ -38,6 +38,9 @@ type reign struct {
 	shelf      shelf
 	places     places // in the bin
 	lingering  lingering
+	totals     ledger // of all destinations
+	trace      traceLog
+	exitLog    exitLog
 	ids        atomic.Uint64 // for names that are unique within the reign
 	identities identities
 	accepted   atomic.Uint64 // connections
@@ -65,6 +68,8 @@ func newReign(ctx context.Context, cfg *Config) (*reign, error) {
 	r.conns.gone = map[string]ProtocolStats{}
 	r.branches.all = map[store.Xid]*branch{}
 	r.admission.limit = cfg.Limits.InFlight
+	r.trace.init(r)
+	r.exitLog.logger = cfg.Logger
 	r.advisor.init(r)
 	r.stamped = cfg.stamps()
 	r.usage.init(r)
@@ -85,6 +90,7 @@ func newReign(ctx context.Context, cfg *Config) (*reign, error) {
 	r.wg.Go(r.collect)
 	r.wg.Go(r.passOver)
 	r.wg.Go(r.keepBin)
+	r.wg.Go(r.account)
 	r.wg.Go(newSlowWatch(r).run)
 	if len(cfg.Destinations) > 0 {
 		r.wg.Go(r.makeDestinations)
@@ -105,6 +111,7 @@ func (r *reign) complain(err error, text string, args ...any) {
 
 func (r *reign) stop(err error) {
 	r.stopping.Store(true)
+	r.logDiscardedAtStop()
 	r.conns.Lock()
 	r.conns.closed = true
 	all := make([]*Conn, 0, len(r.conns.all))
@@ -117,6 +124,7 @@ func (r *reign) stop(err error) {
 	}
 	r.cancel()
 	r.wg.Wait()
+	r.exitLog.flush()
 	if r.cfg.Spill != nil {
 		if err := r.cfg.Spill.Clear(); err != nil { // nothing in it is anybody's any more
 			r.cfg.Logger.Warn("cannot drop spilled messages", "err", err)

@@ -183,23 +183,20 @@ func (s *scheduler) fire(j *store.Job) bool {
 		return true
 	}
 	o := occurrence{s: s, job: j.JobPos}
-	again, err := o.make(j, m, plan)
+	err = o.make(j, m, plan)
 	switch {
 	case errors.Is(err, store.ErrNoJob): // removed since the page was read
-		again = false
+		s.landed(j.JobPos)
+		return true
 	case err != nil && lost(err) || s.r.ctx.Err() != nil:
-		again = true
-	case err != nil && again:
+	case err != nil:
 		s.r.cfg.Logger.Error("cannot send a scheduled message yet", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 	default:
-		if err != nil { // as in ActiveMQ, that one is lost
-			s.r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
-		}
 		o.propose()
 		return true
 	}
 	s.landed(j.JobPos)
-	return !again
+	return false
 }
 
 func readJob(j *store.Job) (*message.Message, *schedule.Plan, error) {
@@ -217,10 +214,12 @@ type occurrence struct {
 	job  store.JobPos
 	fire store.Fire
 	send sending // msg is nil if nothing is delivered
+
+	unroutable *message.Message // that cannot reach its destination; send has its dead letter, if any
 }
 
-// make says what the firing does. again tells that an error may pass.
-func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan) (again bool, err error) {
+// make prepares the firing. After an error the job stays, and is tried again.
+func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan) (err error) {
 	r := o.s.r
 	now := r.cfg.Now()
 	deliver, next := plan.Step(j.Due, now.UnixMilli(), now.Location())
@@ -229,26 +228,47 @@ func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan)
 		o.fire.Spec = plan.Append(nil)
 	}
 	if !deliver {
-		return false, nil
+		return nil
 	}
 	m = r.occurrence(m, j, plan, now.UnixMilli())
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
-		return true, err
+		return err
 	}
 	send := sending{msg: m, size: int64(m.Size())}
-	if err := r.route(r.ctx, "deliver a scheduled message", &send, o.s.c); err != nil {
-		return false, err
+	err = o.admit("deliver a scheduled message", &send)
+	if err != nil && !lost(err) && r.ctx.Err() == nil {
+		r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+		o.unroutable = m
+		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
+			return nil
+		}
+		send = sending{msg: send.msg, size: send.size}
+		if send.only, err = r.queue(r.ctx, graveOp, send.msg.Destination); err == nil {
+			err = o.admit(graveOp, &send)
+		}
 	}
-	if err := r.admission.acquire(r.ctx, send.size); err != nil {
-		return true, err
-	}
-	if err := o.s.c.keep("deliver a scheduled message", &send); err != nil {
-		r.admission.release(send.size)
-		return false, err
+	if err != nil {
+		return err
 	}
 	o.send = send
-	o.fire.Header, o.fire.Targets = m.AppendHeader(nil), send.targets(nil)
-	return false, nil
+	o.fire.Header, o.fire.Targets = send.msg.AppendHeader(nil), send.targets(nil)
+	return nil
+}
+
+// admit finds the targets of a message, and waits until its bytes may be in flight.
+func (o *occurrence) admit(op string, send *sending) error {
+	r := o.s.r
+	if err := r.route(r.ctx, op, send, o.s.c); err != nil {
+		return err
+	}
+	if err := r.admission.acquire(r.ctx, send.size); err != nil {
+		return err
+	}
+	err := o.s.c.keep(op, send)
+	if err != nil {
+		r.admission.release(send.size)
+	}
+	return err
 }
 
 // propose logs the firing. What follows from it follows in the log's order.
@@ -264,6 +284,9 @@ func (o *occurrence) done(err error) {
 	}
 	o.s.landed(o.job)
 	if !lost(err) {
+		if m := o.send.msg; m != nil {
+			o.s.r.notEnqueued(ReasonDestinationDeleted, m.Destination, nil, m, o.s.c)
+		}
 		o.s.r.cfg.Logger.Warn("a scheduled message was not delivered", "job", jobName(o.job.ID), "err", err)
 	}
 }
@@ -276,6 +299,9 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 	}
 	if o.fire.Next != 0 {
 		o.s.arrived(store.JobPos{Due: o.fire.Next, ID: o.job.ID})
+	}
+	if m := o.unroutable; m != nil {
+		o.s.r.notEnqueued(ReasonUnroutable, m.Destination, nil, m, o.s.c)
 	}
 	if o.send.msg == nil {
 		return nil

@@ -37,7 +37,7 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 	if err != nil {
 		return Change{}, err
 	}
-	z := &seizing{box: box}
+	z := &seizing{box: box, reason: ReasonRemoved}
 	if r.keeps(ctx, op) {
 		if z.bin, err = r.places.find(ctx, r, box); err != nil {
 			return Change{}, err
@@ -77,7 +77,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	wants := func(m *message.Message) bool { // one that an operator has moved from a dead letter queue to this one is not to go back there
 		return revivable(m) && (box.grave() || !r.cfg.Policies.grave(m.Original.Name))
 	}
-	return r.seized(ctx, op, s, &seizing{box: box, wants: wants, to: func(r *reign, m *message.Message) (*sending, error) {
+	return r.seized(ctx, op, s, &seizing{box: box, reason: ReasonRetried, wants: wants, to: func(r *reign, m *message.Message) (*sending, error) {
 		if !r.returns(m) {
 			return nil, nil
 		}
@@ -138,6 +138,8 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 type seizing struct {
 	queue.Seizure
 	box    *mailbox
+	reason Reason
+	actor  *traceLabel
 	left   int                         // to be taken at most
 	mark   queue.Place                 // what came since is not meant
 	to     forwarder                   // nil: the messages are removed …
@@ -156,7 +158,7 @@ func (b *Broker) seize(ctx context.Context, op, name string, s Selection, to for
 	if err != nil {
 		return Change{}, err
 	}
-	return r.seized(ctx, op, s, &seizing{box: box, to: to})
+	return r.seized(ctx, op, s, &seizing{box: box, reason: ReasonMoved, to: to})
 }
 
 // seized has an operation done, whose mailbox and way for messages are set.
@@ -170,6 +172,7 @@ func (r *reign) seized(ctx context.Context, op string, s Selection, z *seizing) 
 	if err != nil {
 		return Change{}, err
 	}
+	z.actor = operatorLabel(userOf(ctx))
 	z.left, z.mark, z.done = s.Most, mark, make(chan Change, 1)
 	if s.Most <= 0 {
 		z.left = math.MaxInt
@@ -183,6 +186,7 @@ func (r *reign) seized(ctx context.Context, op string, s Selection, z *seizing) 
 			return !e.Since(z.mark) && match(e) && (z.wants == nil || z.wants(e.Value.(*message.Message)))
 		}}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		box.shard.releaseHeld(box)
 		if s.UpTo == "" { // what it sends must not come round again
 			z.mark = box.open().Mark()
 		}
@@ -236,7 +240,7 @@ func (z *seizing) taken(list []*queue.Entry, busy int, next bool) {
 		z.box.shard.r.wg.Go(func() { z.send(list) })
 	default:
 		for _, e := range list {
-			z.box.shard.graves.add(z.box.shard, burial{box: z.box, entry: e, bin: z.bin, then: func() {
+			z.box.shard.graves.add(z.box.shard, burial{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, then: func() {
 				z.box.stats.dequeued.Add(1)
 				z.moved()
 			}})
@@ -258,9 +262,9 @@ func (z *seizing) send(list []*queue.Entry) {
 				z.stays(e)
 				return
 			}
-			s.graves.add(s, burial{box: z.box, entry: e, letter: on.msg, to: grave{boxes: on.boxes}, back: func() { z.stays(e) }, then: func() {
+			s.graves.add(s, burial{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: grave{boxes: on.boxes}, back: func() { z.stays(e) }, then: func() {
 				for _, t := range on.topics {
-					s.r.following(t.topic).publish(on.msg, nil, 0)
+					s.r.following(t.topic).publish(on.msg, nil, 0, true)
 				}
 				z.moved()
 			}})

@@ -278,23 +278,29 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 			if s.producer.New {
 				return &Error{Kind: KindInvalidArgument, Op: "send", Detail: "message " + s.msg.ID, Err: errNumberUsed}
 			}
+			c.duplicate(s)
 			return nil
 		default:
 			return errorf(KindInternal, "send", "the message did not enter %s: %v", s.msg.Destination, out.Code)
 		}
 		if s.later != nil {
 			c.r.scheduler.arrived(store.JobPos{Due: s.later.due, ID: out.Job})
+			c.r.trace.scheduled(s.msg, out.Job, c)
 			return nil
 		}
-		arrived = s.arrive(out)
+	}
+	for i := range s.topics {
+		c.r.trace.published(s.topics[i].topic, s.msg, c)
 	}
 	bytes := s.size
 	if out != nil {
-		bytes = 0
+		arrived, bytes = s.arrive(out, c), 0
 	}
+	rest := s.boxes[s.stored:]
+	enqueued := arrived > 0 || len(rest) > 0
 	for i := len(s.topics) - 1; i >= 0; i-- {
 		t := c.r.following(s.topics[i].topic)
-		heard := t.publish(s.msg, c, bytes)
+		heard := t.publish(s.msg, c, bytes, enqueued)
 		if heard {
 			bytes = 0
 		}
@@ -302,15 +308,13 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 			c.advise(s, t, heard)
 		}
 	}
-	rest := s.boxes[s.stored:]
 	for i, box := range rest {
-		ev := event{kind: evVolatile, box: box, msg: s.msg}
+		admitted := int64(0)
 		if i == len(rest)-1 {
-			ev.bytes, bytes = bytes, 0
+			admitted, bytes = bytes, 0
 		}
-		box.stats.accept(s.msg, false)
 		c.adviseQueue(s, box)
-		box.shard.inbox.post(ev)
+		box.enqueueVolatile(s.msg, c, admitted)
 	}
 	if bytes > 0 {
 		c.r.admission.release(bytes)
@@ -321,7 +325,30 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 	if out != nil && arrived == 0 && len(rest) == 0 && len(s.topics) == 0 {
 		return errorf(KindInvalidDestination, "send", "%s was deleted", s.msg.Destination)
 	}
+	c.countMissing(s, out)
 	return nil
+}
+
+// duplicate counts a message that is confirmed and dropped because the store had it before.
+func (c *Conn) duplicate(s *sending) {
+	l := c.r.ledgerOf(s.msg.Destination)
+	if l == nil && len(s.boxes) > 0 {
+		l = &s.boxes[0].ledger
+	}
+	c.r.notEnqueued(ReasonDuplicate, s.msg.Destination, l, s.msg, c)
+}
+
+// countMissing counts a confirmed message without a target, and each target that was deleted
+// before the log applied the message.
+func (c *Conn) countMissing(s *sending, out *store.Outcome) {
+	if to := s.msg.Destination; len(s.boxes)+len(s.topics) == 0 {
+		c.r.notEnqueued(ReasonNoRoute, to, c.r.ledgerOf(to), s.msg, c)
+	}
+	for i, box := range s.boxes[:s.stored] {
+		if out != nil && (i >= len(out.Seqs) || out.Seqs[i] == 0) {
+			c.r.notEnqueued(ReasonDestinationDeleted, box.dest, box.topicLedger, s.msg, c)
+		}
+	}
 }
 
 // bodySize is the length of the body, or 1 if only the log has it.
@@ -347,7 +374,7 @@ func (s *sending) missed(out *store.Outcome) bool {
 
 // arrive tells the shards where the store put a message, and says in how many
 // mailboxes it is.
-func (s *sending) arrive(out *store.Outcome) (n int) {
+func (s *sending) arrive(out *store.Outcome, from *Conn) (n int) {
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
 			n++
@@ -355,7 +382,7 @@ func (s *sending) arrive(out *store.Outcome) (n int) {
 				box.shelf.arrived(s.msg, store.Pos{Lane: store.Lane(box.lane(s.msg)), Seq: out.Seqs[i]}, s.bodySize())
 				continue
 			}
-			box.stats.accept(s.msg, s.bare)
+			box.enqueued(s.msg, s.bare, out.Seqs[i], from)
 			box.shard.inbox.post(event{kind: evArrive, box: box, msg: s.msg, bare: s.bare, seq: uint64(out.Seqs[i]), failed: s.failed})
 		}
 	}

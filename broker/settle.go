@@ -32,7 +32,11 @@ func (r Result) open() bool { return r == Received || r == Retrying || r == Kept
 // An Outcome is a Result with what is to be noted about it.
 type Outcome struct {
 	Result Result
-	Cause  string // of Rejected and Poisoned: noted in the dead letter
+	Cause  string // of Rejected and Poisoned: noted in the dead letter; with Skipped: noted in the trace
+
+	// Skipped says, with Consumed, that no application saw the messages because the subscription
+	// does not apply to them. They are counted as ReasonSkipped.
+	Skipped bool
 }
 
 // event says what the shard of a message has to be told.
@@ -145,15 +149,15 @@ func (s *Subscription) consume(o *op) {
 	o.applied, o.undo = acked, unacked
 	var b store.Batch
 	if o.ack.remove(&b) == 0 {
-		o.local = func() { o.ack.settled() }
+		o.local = func() { o.ack.settled(o.ack.how, nil) }
 		s.conn.submit(o)
 		return
 	}
 	s.conn.propose(o, &b)
 }
 
-func acked(o *op, _ store.Result) error {
-	o.ack.settled()
+func acked(o *op, res store.Result) error {
+	o.ack.settled(o.ack.how, res.Ops)
 	return nil
 }
 

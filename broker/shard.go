@@ -37,21 +37,23 @@ const (
 
 // An event is something that a shard is told.
 type event struct {
-	kind     eventKind
-	box      *mailbox
-	links    []*link // whose subscriptions a message is published to
-	from     *Conn   // who published
-	msg      *message.Message
-	bare     bool // msg is without its body, which is in the store
-	seq      uint64
-	failed   uint32 // deliveries of msg in vain, elsewhere
-	bytes    int64  // given back to the admission when handled
-	consumer *queue.Consumer
-	entries  []*queue.Entry
-	why      queue.Reason // of evReturn
-	note     string       // of evReject
-	page     *page
-	call     func()
+	kind        eventKind
+	box         *mailbox
+	links       []*link // whose subscriptions a message is published to
+	from        *Conn   // who published
+	msg         *message.Message
+	bare        bool // msg is without its body, which is in the store
+	seq         uint64
+	failed      uint32 // deliveries of msg in vain, elsewhere
+	bytes       int64  // given back to the admission when handled
+	consumer    *queue.Consumer
+	entries     []*queue.Entry
+	why         queue.Reason // of evReturn
+	note        string       // of evReject and evSettle
+	reason      Reason       // of evSettle
+	publication *publication // of evPublish; nil: nobody needs to know whether a subscription selects msg
+	page        *page
+	call        func()
 }
 
 // A shard is the event loop of some of the mailboxes: the only goroutine that
@@ -155,13 +157,16 @@ func (s *shard) handle(ev *event) {
 		if ev.box.policy.Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
 			s.r.observe(Event{Kind: MessageDelivered, Destination: ev.box.dest, Message: ev.msg})
 		}
-		s.volatile(ev.box, ev.msg)
+		s.volatile(ev.box, ev.msg, ev.from)
 	case evPublish:
+		selected := false
 		for _, l := range ev.links {
 			if (!l.sub.spec.NoLocal || !l.sub.conn.is(ev.from)) && selects(l.sub.selector, ev.msg) {
-				s.volatile(l.box, ev.msg)
+				s.volatile(l.box, ev.msg, ev.from)
+				selected = true
 			}
 		}
+		ev.publication.report(selected, ev.msg, ev.from)
 	case evLoaded:
 		s.loaded(ev.box, ev.page)
 	case evFunc:
@@ -190,11 +195,11 @@ func (s *shard) acknowledge(ev *event) {
 			if ev.box.policy.Advise.Consumed {
 				s.consumed(ev.box, e)
 			}
-			s.settle(ev.box, e)
+			s.settle(&exit{box: ev.box, reason: ev.reason, entry: e, actor: labelOf(ev.from), cause: ev.note})
 		case evReturn:
 			m.GiveBack(e, ev.consumer, ev.why)
 		case evReject:
-			e.Note = ev.note
+			e.Note, ev.box.held.rejecter = ev.note, ev.consumer
 			m.Reject(e, ev.consumer)
 		case evExtend:
 			m.Extend(e, ev.consumer)
@@ -215,27 +220,37 @@ func (s *shard) consumed(box *mailbox, e *queue.Entry) {
 	}
 }
 
-// settle ends a message.
-func (s *shard) settle(box *mailbox, e *queue.Entry) {
+// settle takes a message that has left out of its machine. A non-persistent message is
+// counted here. A stored message was counted when the log applied its removal.
+func (s *shard) settle(x *exit) {
+	box, e := x.box, x.entry
 	if e.State() == queue.Gone {
 		return
 	}
 	if e.Volatile {
-		box.stats.volatile.Add(-1)
+		x.msg, _ = e.Value.(*message.Message)
+		x.countVolatile(1)
 	}
 	box.forgetDelay(e)
 	box.machine.Settle(e)
 	box.gate.open()
 }
 
-func (s *shard) volatile(box *mailbox, m *message.Message) {
+// volatile adds a non-persistent message to a mailbox. from may be nil.
+func (s *shard) volatile(box *mailbox, m *message.Message, from *Conn) {
 	if box.deleted.Load() {
 		if box.life.ended() {
 			s.r.sendOn(box, m)
+		} else if !box.topic() {
+			s.r.notEnqueued(ReasonDestinationDeleted, box.dest, nil, m, from)
 		}
 		return
 	}
 	box.stats.volatile.Add(1)
+	box.countEnqueued()
+	if !box.topic() { // a topic records one event for all its live subscriptions
+		s.r.trace.enqueued(box, m, 0, from)
+	}
 	box.open().ArriveVolatile(box.entry(m, 0))
 	s.mark(box)
 }
@@ -288,6 +303,9 @@ func (s *shard) act(box *mailbox, now int64) {
 	if box.policy.Replay {
 		box.replay(now)
 	}
+	if box.held.until != 0 && now >= box.held.until {
+		s.releaseHeld(box)
+	}
 	s.expire(box, now)
 	if n, bytes := box.excess(); n > 0 || bytes > 0 {
 		m.Trim(n, bytes)
@@ -298,7 +316,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	if len(box.pulls) > 0 {
 		s.pulled(box, now)
 	}
-	s.alarms.at(box, earliest(m.Due(), box.expiry, box.nextPull(), box.replayAt(now)))
+	s.alarms.at(box, earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
 }
 
 // earliest gives the first of some times, of which 0 is none.
@@ -339,7 +357,7 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Delay:
 			box.recordDelay(f.Entry, int64(f.N))
 		case queue.Purged:
-			box.stats.volatile.Add(-1)
+			(&exit{box: box, reason: ReasonPurged, entry: f.Entry}).countVolatile(1)
 		case queue.Discard:
 			s.discarded(box, f)
 		}
@@ -362,6 +380,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	if !e.Volatile && !advise.Consumed {
 		e.Value = nil // the store has it
 	}
+	s.r.trace.delivered(d, m) // before the push, which may lead to an acknowledgement at once
 	if !sub.push(d) {
 		d.Written()
 		return // the consumer's removal is on its way, and gives e back
@@ -380,7 +399,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 // discarded follows the loss of a message that a topic's subscription had too
 // many of.
 func (s *shard) discarded(box *mailbox, f *queue.Effect) {
-	box.stats.volatile.Add(-1)
+	(&exit{box: box, reason: ReasonSlowSubscriber, entry: f.Entry, msg: f.Entry.Value.(*message.Message)}).countVolatile(1)
 	box.stats.discarded.Add(1)
 	if box.policy.Advise.Discarding {
 		ev := Event{Kind: MessageDiscarded, Destination: box.dest, Message: f.Entry.Value.(*message.Message), Count: f.N}

@@ -80,12 +80,12 @@ func (b *mailbox) retireLocked() bool {
 	return true
 }
 
-// retired follows the deletion. After an error the subscription is what it was.
-func (b *mailbox) retired(err error) {
+// retired ends an attempt to delete the subscription. If it was not deleted, consumers may attach again.
+func (b *mailbox) retired(deleted bool) {
 	b.sharing.Lock()
 	defer b.sharing.Unlock()
 	close(b.sharing.gone)
-	if err != nil {
+	if !deleted {
 		b.sharing.gone = nil
 		b.active.Store(false)
 	}
@@ -108,13 +108,13 @@ func (b *mailbox) going(ctx context.Context) bool {
 
 // pass deletes a subscription whose last consumer has left. It does not block.
 func (r *reign) pass(box *mailbox) {
-	var b store.Batch
-	b.DeleteQueue(box.id)
-	r.cfg.Store.Propose(&b, func(_ store.Result, err error) {
+	x := &exit{box: box, reason: ReasonSubscriberClosed}
+	r.cfg.Store.Propose(x.batch(), func(res store.Result, err error) {
+		var out *store.Outcome
 		if err == nil {
-			r.forgetDurable(box)
+			out = &res.Ops[0]
 		}
-		box.retired(err)
+		r.durableDeleted(x, out, err)
 		if err != nil { // passOver tries again
 			r.complain(err, "cannot delete a shared subscription that nobody uses", "client", box.durable.Client, "subscription", box.durable.Name)
 		}

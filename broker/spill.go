@@ -75,7 +75,7 @@ func (l *loader) spilled(p *page) error {
 		n, bytes := p.next()
 		list, err := l.s.r.cfg.Spill.Load(uint64(p.key), spillPlace(p.last), n, bytes)
 		if lost := (*store.SpillLostError)(nil); errors.As(err, &lost) {
-			p.box.stats.volatile.Add(-int64(lost.Messages))
+			p.lost += int64(lost.Messages)
 			p.box.stats.spilled.Add(-lost.Bytes)
 			l.s.r.cfg.Logger.Error("non-persistent messages are lost", "destination", p.box.dest.String(), "messages", lost.Messages, "err", err)
 			continue

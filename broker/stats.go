@@ -93,6 +93,7 @@ type DestinationStats struct {
 	Policy      *Policy             // that holds; not to be changed
 	Owner       string              // connection of a temporary one
 	Durables    int                 // durable subscriptions to a topic, which are not among Consumers
+	Balance     Balance
 	Counts
 }
 
@@ -246,7 +247,8 @@ func (d *directory) allTopics() []*topic {
 }
 
 func (r *reign) topicStatus(t *topic, inFlight int) DestinationStats {
-	s := DestinationStats{Durables: len(r.directory.durablesOf(t.dest.Name)), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy}
+	durables := r.directory.durablesOf(t.dest.Name)
+	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy}
 	if t.owner != nil {
 		s.Owner = t.owner.ID()
 	}
@@ -261,6 +263,7 @@ func (b *mailbox) status(inFlight int) DestinationStats {
 	s.DeadLetters = b.grave()
 	if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
 		s.Pending += info.Depth
+		s.Balance.Pending = s.Pending
 		s.Bytes = info.Bytes
 		s.Paused = info.Paused
 	}
@@ -274,6 +277,7 @@ func (b *mailbox) counted(inFlight int) DestinationStats {
 		Counts: b.stats.counts(), Pending: uint64(max(b.stats.volatile.Load(), 0)),
 		Spilled: uint64(max(b.stats.spilled.Load(), 0)),
 	}
+	s.Balance = b.ledger.balance(s.Pending)
 	if b.owner != nil {
 		s.Owner = b.owner.ID()
 	}

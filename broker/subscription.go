@@ -352,7 +352,7 @@ func (s *Subscription) watch(d message.Destination) {
 	s.pattern = append(s.pattern, d)
 	dir.watchers[s] = struct{}{}
 	if d.Kind.IsTopic() {
-		s.listenLocked(d)
+		s.listenLocked(d, nil)
 	}
 	dir.mu.Unlock()
 	s.find(d) // what comes from here on is met
@@ -417,21 +417,25 @@ func (s *Subscription) watching(d message.Destination) bool {
 }
 
 // listenLocked makes the mailbox of what a live subscription to topics has not
-// got yet. The directory's lock is held.
-func (s *Subscription) listenLocked(d message.Destination) {
+// got yet. t is nil for a name with wildcards. The directory's lock is held.
+func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	if s.live != nil {
 		return
 	}
 	r := s.conn.r
 	name := fmt.Sprintf("%s#%d", d.Name, r.ids.Add(1))
 	s.box = &mailbox{name: name, dest: d, policy: r.policy(d), shard: r.shardOf(name)}
+	s.box.label = r.trace.place(d, nil, s.box.policy)
+	if s.pool == nil { // the subscription takes from this topic alone
+		s.box.topicLedger = &t.ledger
+	}
 	s.live = s.link(s.box)
 	s.attach(s.live)
 }
 
 // joinLocked takes what is published on a topic. The directory's lock is held.
 func (s *Subscription) joinLocked(t *topic) {
-	s.listenLocked(t.dest)
+	s.listenLocked(t.dest, t)
 	for _, o := range s.topics {
 		if o == t {
 			return

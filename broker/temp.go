@@ -55,7 +55,9 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 		return d, c.usable(op)
 	}
 	if kind == message.TempTopic {
-		dir.temps[d] = &topic{dest: d, owner: c.main, policy: c.r.policy(d)}
+		t := c.r.newTopic(d)
+		t.owner = c.main
+		dir.temps[d] = t
 	} else {
 		b := c.r.mailbox(d, 0, nil)
 		b.owner = c.main
@@ -157,7 +159,7 @@ func (r *reign) deleteTemp(d message.Destination) {
 	delete(r.directory.temps, d)
 	r.directory.mu.Unlock()
 	if box, ok := x.(*mailbox); ok {
-		box.end()
+		box.end(ReasonTemporaryDeleted)
 	}
 	r.observe(Event{Kind: DestinationRemoved, Destination: d})
 }

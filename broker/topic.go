@@ -9,10 +9,13 @@ import (
 
 // A topic is a name that feeds subscriptions. Nothing of it is in the store.
 type topic struct {
+	r        *reign
 	dest     message.Destination
 	owner    *Conn // of a temporary topic
 	policy   *Policy
 	stats    counters
+	ledger   ledger
+	label    *traceLabel // nil: its messages are not traced
 	life     life
 	recovery *recovery                // of the last messages, nil if the policy has none
 	audience atomic.Pointer[audience] // copied on write under the directory's lock; nil: nobody
@@ -22,8 +25,9 @@ type topic struct {
 // An audience is the live subscriptions of a topic, by shard: a message is one
 // event for each shard, however many listen there.
 type audience struct {
-	parts []part
-	n     int
+	parts      []part
+	n          int
+	unfiltered int // subscriptions that take every message
 }
 
 type part struct {
@@ -52,10 +56,11 @@ func (t *topic) join(l *link) {
 		defer v.mu.Unlock()
 		v.replay(l)
 	}
-	next := &audience{n: 1}
+	next := &audience{n: 1, unfiltered: l.unfiltered()}
 	found := false
 	if old := t.audience.Load(); old != nil {
 		next.n = old.n + 1
+		next.unfiltered += old.unfiltered
 		next.parts = append(next.parts, old.parts...)
 		for i := range next.parts {
 			if p := &next.parts[i]; p.shard == l.box.shard {
@@ -101,7 +106,7 @@ func (t *topic) drop(l *link) {
 	if i < 0 {
 		return
 	}
-	next := &audience{n: old.n - 1, parts: slices.Clone(old.parts)}
+	next := &audience{n: old.n - 1, unfiltered: old.unfiltered - l.unfiltered(), parts: slices.Clone(old.parts)}
 	if len(links) == 1 {
 		next.parts = slices.Delete(next.parts, at, at+1)
 	} else {
@@ -121,14 +126,46 @@ func without(links []*link, i int) []*link {
 	return append(rest, links[i+1:]...)
 }
 
-// publish hands a message to the live subscriptions. bytes of the admission are
-// given back by the last shard that has it; it reports whether there is one.
-func (t *topic) publish(m *message.Message, from *Conn, bytes int64) bool {
-	t.stats.accept(m, false)
-	if t.recovery == nil && t.audience.Load() == nil {
-		return false
+// unfiltered returns 1 if the subscription takes every message, otherwise 0.
+func (l *link) unfiltered() int {
+	if l.sub.selector == nil && !l.sub.spec.NoLocal {
+		return 1
 	}
-	if m.Destination != t.dest {
+	return 0
+}
+
+// A publication collects from several shards whether any subscription selected a message.
+type publication struct {
+	topic    *topic
+	shards   atomic.Int32 // that have not reported
+	selected atomic.Bool
+}
+
+// report is called once by each shard. p may be nil.
+func (p *publication) report(selected bool, m *message.Message, from *Conn) {
+	if p == nil {
+		return
+	}
+	if selected {
+		p.selected.Store(true)
+	}
+	if p.shards.Add(-1) == 0 && !p.selected.Load() {
+		p.topic.noSubscription(m, from)
+	}
+}
+
+func (t *topic) noSubscription(m *message.Message, from *Conn) {
+	t.ledger.add(ReasonNoSubscription, 1)
+	t.r.totals.add(ReasonNoSubscription, 1)
+	t.r.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.label, labelOf(from), "")
+}
+
+// publish hands a message to the live subscriptions, and reports whether there are any. The
+// last shard that gets the message returns bytes to the admission. enqueued says that a queue or
+// a durable subscription has the message; otherwise it is counted if no subscription selects it.
+func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bool) bool {
+	t.stats.accept(m, false)
+	if m.Destination != t.dest && (t.recovery != nil || t.audience.Load() != nil) {
 		c := *m
 		if c.Original.IsZero() {
 			c.Original = m.Destination
@@ -143,10 +180,18 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64) bool {
 	}
 	a := t.audience.Load()
 	if a == nil {
+		if !enqueued {
+			t.noSubscription(m, from)
+		}
 		return false
 	}
+	var pub *publication
+	if !enqueued && a.unfiltered == 0 {
+		pub = &publication{topic: t}
+		pub.shards.Store(int32(len(a.parts)))
+	}
 	for i, p := range a.parts {
-		ev := event{kind: evPublish, links: p.links, msg: m, from: from}
+		ev := event{kind: evPublish, links: p.links, msg: m, from: from, publication: pub}
 		if i == len(a.parts)-1 {
 			ev.bytes = bytes
 		}
@@ -193,14 +238,18 @@ func (r *reign) topic(op string, d message.Destination) (*topic, error) {
 	return r.topicLocked(d), nil
 }
 
+func (r *reign) newTopic(d message.Destination) *topic {
+	p := r.policy(d)
+	return &topic{r: r, dest: d, policy: p, recovery: newRecovery(r, d, p), label: r.trace.place(d, nil, p)}
+}
+
 // topicLocked gives a topic, which all subscriptions with a pattern that matches
 // it join when it is made. The directory's lock is held.
 func (r *reign) topicLocked(d message.Destination) *topic {
 	dir := &r.directory
 	t := dir.topics[d.Name]
 	if t == nil {
-		p := r.policy(d)
-		t = &topic{dest: d, policy: p, recovery: newRecovery(r, d, p)}
+		t = r.newTopic(d)
 		t.life.begin(r.now())
 		dir.topics[d.Name] = t
 		dir.topicsCame.Add(1)

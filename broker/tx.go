@@ -310,9 +310,10 @@ func (t *Tx) effect(g *gathering, res store.Result) (missed error) {
 			missed = &Error{Kind: KindOf(err), Op: "commit", Detail: "all is committed but message " + s.msg.ID, Err: err}
 		}
 	}
+	outs := res.Ops[n:]
 	for _, a := range g.acks {
 		if a.how.Result == Consumed {
-			a.settled()
+			outs = a.settled(a.how, outs)
 		} else {
 			a.tell(a.how)
 		}

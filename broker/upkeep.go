@@ -114,9 +114,11 @@ func (b *mailbox) excess() (n, bytes int) {
 	return n, bytes
 }
 
-// forget drops a mailbox that has ended, with all that it holds.
-func (s *shard) forget(box *mailbox) {
+// forget drops a mailbox that has ended. Its non-persistent messages leave for the reason.
+func (s *shard) forget(box *mailbox, reason Reason) {
 	box.deleted.Store(true)
+	(&exit{box: box, reason: reason}).countVolatile(box.stats.volatile.Load())
+	s.releaseHeld(box)
 	box.gate.open()
 	s.clearSpill(box)
 	s.alarms.at(box, 0)

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/broker/queue"
+)
+
+const (
+	// holdTime is how long a rejected dead letter is not delivered. Without the pause, a consumer
+	// that always rejects it would get it again in a tight loop.
+	holdTime = 30 * time.Second
+	// maxHeld is the number of held messages above which a queue reads no further pages.
+	maxHeld = 20_000
+)
+
+// heldMessages are dead letters that a consumer has rejected in their dead letter queue. They
+// have no further queue to go to, so they stay pending. They are delivered again after holdTime,
+// or as soon as a consumer of the queue closes. Only the shard uses them.
+type heldMessages struct {
+	entries []*queue.Entry
+	until   int64 // milliseconds since 1970; 0: no message is held
+
+	rejecter *queue.Consumer // that rejected a message of the mailbox last
+}
+
+// hold keeps a message in its queue that the machine has given up as dead.
+func (s *shard) hold(box *mailbox, e *queue.Entry) {
+	if !e.Volatile {
+		e.Value = nil // the store has it
+	}
+	e.Redelivered, e.Inherited = true, false
+	h := &box.held
+	if h.entries = append(h.entries, e); len(h.entries) <= maxHeld {
+		s.rested(box)
+	}
+	switch {
+	case h.rejecter != nil && h.rejecter.Gone(): // it closed while the message was read from the store
+		h.until = s.now()
+	case h.until == 0:
+		h.until = s.now() + holdTime.Milliseconds()
+	}
+	s.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the next dispatch sets the alarm
+	if s.r.usage.tell("held " + box.name) {
+		s.r.cfg.Logger.Warn("A consumer rejected a message that has no further dead letter queue: the message stays in its queue", "destination", box.dest.String())
+	}
+}
+
+// releaseHeld makes the held messages of a mailbox deliverable again.
+func (s *shard) releaseHeld(box *mailbox) {
+	entries := box.held.entries
+	box.held.entries, box.held.until = nil, 0
+	for i, e := range entries {
+		if i >= maxHeld {
+			s.rested(box)
+		}
+		if box.machine != nil {
+			box.machine.Release(e)
+		}
+	}
+}

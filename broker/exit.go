@@ -1,0 +1,149 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// An exit is the departure of messages from a queue or a subscription. It has two steps:
+//
+//  1. log adds the removal to a batch. No other code may do so; TestOneExit checks that.
+//  2. count updates the balance, the trace and the server log after the messages have left.
+//
+// A non-persistent message needs no removal from the store. The shard counts it in shard.settle.
+type exit struct {
+	box    *mailbox
+	reason Reason
+	entry  *queue.Entry     // nil: all messages of the mailbox
+	msg    *message.Message // of entry; nil if it is not in memory
+	actor  *traceLabel      // the consumer or operator that caused the exit; may be nil
+	cause  string           // for the trace; may be empty
+
+	// The message is kept in targets or in the bin. header and body are its new contents.
+	targets []store.Target
+	bin     store.QueueID
+	header  []byte
+	body    []byte
+
+	// These fields apply to an exit of all messages.
+	toBin     bool
+	user      string // recorded in the bin
+	onlyEmpty bool   // the store refuses the deletion if a message is pending
+}
+
+// log adds the exit to a batch. The last operation that it adds removes the stored
+// messages. A reason that promises to keep the message removes nothing without a target.
+// log reports whether the message leaves.
+func (x *exit) log(b *store.Batch) bool {
+	box, e := x.box, x.entry
+	switch {
+	case e == nil:
+		x.logAll(b)
+		return true
+	case x.reason.fate() == fateMoved && len(x.targets) == 0:
+		return false
+	case e.Volatile && x.bin != 0:
+		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: x.bin}}, Header: x.header, Body: x.body})
+	case x.bin != 0:
+		b.Shift(box.id, box.pos(e), x.bin, 0, e.Count, x.header)
+	case len(x.targets) == 1 && !e.Volatile:
+		b.Move(box.id, box.pos(e), x.targets[0].Queue, x.targets[0].Lane, x.header)
+	default:
+		if len(x.targets) > 0 {
+			b.Enqueue(store.Enqueue{Targets: x.targets, Header: x.header, Body: x.body})
+		}
+		if !e.Volatile {
+			b.Remove(box.id, box.pos(e))
+		}
+	}
+	return true
+}
+
+// logAll adds a purge, or the deletion of the mailbox, to a batch.
+func (x *exit) logAll(b *store.Batch) {
+	id, purge := x.box.id, x.reason == ReasonPurged
+	switch {
+	case x.onlyEmpty:
+		b.DeleteIdle(id)
+	case x.toBin && purge:
+		b.Bin(id, store.HowPurged, x.user, x.box.shard.r.now())
+	case x.toBin:
+		b.Bin(id, store.HowDeleted, x.user, x.box.shard.r.now())
+	case purge:
+		b.PurgeQueue(id)
+	default:
+		b.DeleteQueue(id)
+	}
+}
+
+// batch returns a new batch with the exit as its only operation.
+func (x *exit) batch() *store.Batch {
+	b := new(store.Batch)
+	x.log(b)
+	return b
+}
+
+// applied counts the stored messages that the removal took from the mailbox. It is
+// called in log order.
+func (x *exit) applied(out *store.Outcome) {
+	switch {
+	case x.entry == nil:
+		x.count(out.Messages, true)
+	case removed(out):
+		x.count(1, true)
+	}
+}
+
+// removed reports whether an operation took one message from its queue. A message that
+// was purged first has left already, even if the operation found it in the bin.
+func removed(out *store.Outcome) bool { return out.Code == store.Done && out.Bin == 0 }
+
+// count records that n messages have left: stored ones, or non-persistent ones.
+func (x *exit) count(n uint64, stored bool) {
+	if n == 0 {
+		return
+	}
+	box, r := x.box, x.box.shard.r
+	box.ledger.add(x.reason, n)
+	if box.topicLedger != nil {
+		box.topicLedger.add(x.reason, n)
+	}
+	r.totals.add(x.reason, n)
+	r.trace.exit(x, stored)
+	if reasons[x.reason].level != notLogged {
+		r.exitLog.note(exitLogKey{box.dest, box.durable, x.reason}, n, x.msg)
+	}
+}
+
+// countVolatile records that n non-persistent messages have left.
+func (x *exit) countVolatile(n int64) {
+	x.box.stats.volatile.Add(-n)
+	x.count(uint64(max(n, 0)), false)
+}
+
+// exitAll prepares the exit of all messages of a mailbox. If the reason calls for the bin,
+// it first moves the non-persistent messages there, which blocks.
+func (r *reign) exitAll(ctx context.Context, op string, box *mailbox, reason Reason) *exit {
+	x := &exit{box: box, reason: reason, user: userOf(ctx)}
+	x.actor = operatorLabel(x.user)
+	if reason.fate() == fateBin && r.keeps(ctx, op) {
+		x.toBin = true
+		r.rescue(ctx, box, reason)
+	}
+	return x
+}
+
+// exitAll prepares the exit of all messages of a mailbox that a client deletes. An empty
+// mailbox does not use the bin, because the first use of the bin ends the option to
+// downgrade. The store then answers NotEmpty if a message arrives first, and the caller retries.
+func (c *Conn) exitAll(op string, box *mailbox, reason Reason) *exit {
+	x := &exit{box: box, reason: reason, onlyEmpty: true}
+	if reason.fate() != fateBin || box.pending() > 0 {
+		x = c.r.exitAll(WithUser(c.ctx, c.UserID()), op, box, reason)
+	}
+	x.actor = c.label
+	return x
+}

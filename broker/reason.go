@@ -1,0 +1,149 @@
+package broker
+
+import (
+	"iter"
+	"log/slog"
+)
+
+// A Reason says why a message left a queue or a subscription, or why a confirmed message
+// was not enqueued. The zero value is no reason. docs/guarantees.md lists all reasons.
+type Reason uint8
+
+// The reasons. Metrics and the JSON API use their names, see String.
+const (
+	ReasonAcknowledged Reason = iota + 1
+	ReasonSkipped
+	ReasonExpired
+	ReasonRedeliveryLimit
+	ReasonRejected
+	ReasonQueueFull
+	ReasonExpiredDiscarded
+	ReasonFailedDiscarded
+	ReasonQueueFullDiscarded
+	ReasonDeadLetterTopic
+	ReasonMoved
+	ReasonRetried
+	ReasonRemoved
+	ReasonPurged
+	ReasonDeleted
+	ReasonUnsubscribed
+	ReasonSubscriptionReplaced
+	ReasonSubscriptionExpired
+	ReasonSubscriberClosed
+	ReasonSlowSubscriber
+	ReasonTemporaryDeleted
+	ReasonSpillLost
+
+	ReasonDuplicate
+	ReasonNoSubscription
+	ReasonNoRoute
+	ReasonDestinationDeleted
+	ReasonUnroutable
+
+	reasonLimit // one more than the last reason
+)
+
+// A fate says what happens to a message for a Reason.
+type fate uint8
+
+const (
+	fateDestroyed   fate = iota + 1 // the message is not kept
+	fateMoved                       // the message enters another queue in the same log entry
+	fateBin                         // the message goes to the bin, unless the bin is disabled
+	fateNotEnqueued                 // the message never entered the queue
+)
+
+// notLogged is the log level of a reason that is normal operation or that a user asked for.
+const notLogged = slog.LevelDebug - 1
+
+var reasons = [reasonLimit]struct {
+	name        string
+	fate        fate
+	level       slog.Level
+	description string
+}{
+	ReasonAcknowledged: {"acknowledged", fateDestroyed, notLogged,
+		"A consumer acknowledged the message."},
+	ReasonSkipped: {"skipped", fateDestroyed, notLogged,
+		"The subscription does not apply to the message, or another subscription of the same consumer delivered it."},
+	ReasonExpired: {"expired", fateMoved, slog.LevelInfo,
+		"The message expired and was dead-lettered."},
+	ReasonRedeliveryLimit: {"redelivery_limit", fateMoved, slog.LevelWarn,
+		"The message exceeded the redelivery limit and was dead-lettered."},
+	ReasonRejected: {"rejected", fateMoved, slog.LevelWarn,
+		"A consumer rejected the message or could not take it, and the message was dead-lettered."},
+	ReasonQueueFull: {"queue_full", fateMoved, slog.LevelWarn,
+		"The queue exceeded its limit, and its oldest message was dead-lettered."},
+	ReasonExpiredDiscarded: {"expired_discarded", fateDestroyed, slog.LevelInfo,
+		"The message expired, and the dead letter policy does not keep it."},
+	ReasonFailedDiscarded: {"failed_discarded", fateDestroyed, slog.LevelWarn,
+		"The message was rejected or exceeded the redelivery limit, and the dead letter policy does not keep it."},
+	ReasonQueueFullDiscarded: {"queue_full_discarded", fateDestroyed, slog.LevelWarn,
+		"The queue exceeded its limit, and the dead letter policy does not keep its oldest message."},
+	ReasonDeadLetterTopic: {"dead_letter_topic", fateBin, slog.LevelWarn,
+		"The dead letter policy names a topic, and no durable subscription of that topic matches the message."},
+	ReasonMoved: {"moved", fateMoved, notLogged,
+		"An operator moved the message to another destination."},
+	ReasonRetried: {"retried", fateMoved, notLogged,
+		"An operator moved the dead letter back to its original destination."},
+	ReasonRemoved: {"removed", fateBin, notLogged,
+		"An operator removed the message."},
+	ReasonPurged: {"purged", fateBin, notLogged,
+		"An operator purged the queue."},
+	ReasonDeleted: {"deleted", fateBin, slog.LevelInfo,
+		"An operator deleted the queue or subscription, or a client deleted the queue."},
+	ReasonUnsubscribed: {"unsubscribed", fateDestroyed, notLogged,
+		"The owner deleted the durable subscription."},
+	ReasonSubscriptionReplaced: {"subscription_replaced", fateBin, slog.LevelWarn,
+		"The owner subscribed again with another topic, selector or noLocal flag."},
+	ReasonSubscriptionExpired: {"subscription_expired", fateDestroyed, slog.LevelWarn,
+		"The durable subscription was offline for longer than offlineDurableSubscriberTimeout."},
+	ReasonSubscriberClosed: {"subscriber_closed", fateDestroyed, notLogged,
+		"The last consumer of a non-durable subscription closed."},
+	ReasonSlowSubscriber: {"slow_subscriber", fateDestroyed, slog.LevelWarn,
+		"A non-durable subscription exceeded its pending message limit."},
+	ReasonTemporaryDeleted: {"temporary_deleted", fateDestroyed, notLogged,
+		"The owner deleted the temporary queue or disconnected."},
+	ReasonSpillLost: {"spill_lost", fateDestroyed, slog.LevelError,
+		"A non-persistent message could not be read back from temporary storage."},
+
+	ReasonDuplicate: {"duplicate", fateNotEnqueued, slog.LevelInfo,
+		"The producer sent the message again, or repeated a duplicate-id."},
+	ReasonNoSubscription: {"no_subscription", fateNotEnqueued, notLogged,
+		"No subscription of the topic matched the message."},
+	ReasonNoRoute: {"no_route", fateNotEnqueued, slog.LevelWarn,
+		"No filter of the composite destination matched the message."},
+	ReasonDestinationDeleted: {"destination_deleted", fateNotEnqueued, slog.LevelWarn,
+		"The queue or subscription was deleted before the message reached it."},
+	ReasonUnroutable: {"unroutable", fateNotEnqueued, slog.LevelWarn,
+		"The destination of a scheduled message could not be created when the message was due."},
+}
+
+// Reasons returns all reasons: first those of exits, then those of messages that were not enqueued.
+func Reasons() iter.Seq[Reason] {
+	return func(yield func(Reason) bool) {
+		for r := ReasonAcknowledged; r < reasonLimit && yield(r); r++ {
+		}
+	}
+}
+
+// String returns the name of the reason, such as "redelivery_limit", or "" for the zero value.
+func (r Reason) String() string {
+	if r >= reasonLimit {
+		return ""
+	}
+	return reasons[r].name
+}
+
+// Description returns one sentence that explains the reason to an operator.
+func (r Reason) Description() string {
+	if r >= reasonLimit {
+		return ""
+	}
+	return reasons[r].description
+}
+
+// IsExit reports whether messages with this reason were enqueued and have left.
+func (r Reason) IsExit() bool { return r > 0 && r < reasonLimit && r.fate() != fateNotEnqueued }
+
+func (r Reason) fate() fate { return reasons[r].fate }

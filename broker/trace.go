@@ -1,0 +1,224 @@
+package broker
+
+import (
+	"hash/maphash"
+	"sync"
+	"unsafe"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// defaultTraceBytes holds about 260,000 events. A message that is sent, delivered and
+// acknowledged makes three.
+const defaultTraceBytes = 8 << 20
+
+// traceChunkRecords is the number of records that are allocated, and forgotten, together.
+const traceChunkRecords = 1024
+
+// A traceLog is the bounded history of message events on the master. It is on the path of
+// every message, so a record is 32 bytes without pointers: the garbage collector does not scan it.
+// A record has a hash of the message id, and refers to names by their index in its chunk.
+type traceLog struct {
+	r     *reign
+	limit int // bytes; 0: tracing is off
+	seed  maphash.Seed
+
+	mu        sync.Mutex
+	chunks    []*traceChunk // the oldest first; only the last one changes
+	serial    uint64        // of the last chunk
+	bytes     int
+	truncated bool // a chunk was forgotten
+}
+
+type traceChunk struct {
+	records []traceRecord
+	labels  []*traceLabel // labels[0] is nil
+	bytes   int
+}
+
+type traceRecord struct {
+	id    uint64 // hash of the JMSMessageID; 0: the message was not in memory, see seq
+	seq   uint64 // of a stored message in its mailbox; 0 for a non-persistent message
+	at    int64  // milliseconds since 1970
+	place uint16 // the destination
+	actor uint16
+	cause uint16
+	kind  traceKind
+	why   Reason
+}
+
+// A traceKind is the stored form of a TraceKind.
+type traceKind uint8
+
+const (
+	tracePublished traceKind = iota
+	traceScheduled
+	traceEnqueued
+	traceNotEnqueued
+	traceDelivered
+	traceRedelivered
+	traceLeft
+	traceAllStoredLeft   // applies to every stored message that was in the place
+	traceAllVolatileLeft // applies to every non-persistent message that was in the place
+)
+
+// A traceLabel names a destination, a client or a cause. It keeps no mailbox or connection alive.
+type traceLabel struct {
+	destination message.Destination
+	durable     *store.Subscription
+	client      TraceClient
+	cause       string
+
+	serial uint64 // of the last chunk that has the label; guarded by traceLog.mu
+	index  uint16 // in that chunk
+}
+
+func (l *traceLabel) size() int {
+	c := &l.client
+	n := int(unsafe.Sizeof(*l)) + len(l.destination.Name) + len(l.cause) + len(c.Connection) + len(c.ClientID) + len(c.User) + len(c.Remote)
+	if d := l.durable; d != nil {
+		n += len(d.Client) + len(d.Name) + len(d.Selector)
+	}
+	return n
+}
+
+// operatorLabel returns the label of an operator, nil if the name is not known.
+func operatorLabel(user string) *traceLabel {
+	if user == "" {
+		return nil
+	}
+	return &traceLabel{client: TraceClient{User: user}}
+}
+
+// connectionLabel returns the label of a connection.
+func connectionLabel(info *ConnInfo) *traceLabel {
+	return &traceLabel{client: TraceClient{Connection: info.ID, ClientID: info.ClientID, User: info.User, Protocol: info.Protocol, Remote: info.Remote}}
+}
+
+// labelOf returns the label of a connection, which may be nil.
+func labelOf(c *Conn) *traceLabel {
+	if c == nil {
+		return nil
+	}
+	return c.label
+}
+
+func (t *traceLog) init(r *reign) {
+	t.r, t.seed, t.limit = r, maphash.MakeSeed(), int(max(r.cfg.TraceBytes, 0))
+	if r.cfg.TraceBytes == 0 {
+		t.limit = defaultTraceBytes
+	}
+}
+
+// place returns the label of a destination, nil if its messages are not traced.
+func (t *traceLog) place(d message.Destination, durable *store.Subscription, p *Policy) *traceLabel {
+	if t.limit == 0 || isAdvisory(d) {
+		return nil
+	}
+	return &traceLabel{destination: d, durable: durable}
+}
+
+func (t *traceLog) hash(id string) uint64 { return maphash.String(t.seed, id) | 1 }
+
+// add appends a record. m and actor may be nil. Nothing is recorded without a place.
+func (t *traceLog) add(rec traceRecord, m *message.Message, place, actor *traceLabel, cause string) {
+	if place == nil {
+		return
+	}
+	if m != nil {
+		rec.id = t.hash(m.JMSMessageID())
+	}
+	if rec.at == 0 {
+		rec.at = t.r.now()
+	}
+	t.mu.Lock()
+	c := t.current()
+	rec.place, rec.actor = t.intern(c, place), t.intern(c, actor)
+	if cause != "" {
+		rec.cause = t.intern(c, &traceLabel{cause: cause})
+	}
+	c.records = append(c.records, rec)
+	t.mu.Unlock()
+}
+
+// current returns a chunk with space for one more record. It forgets the oldest chunks when
+// the history exceeds its limit. Long labels close a chunk early. mu is held.
+func (t *traceLog) current() *traceChunk {
+	const recordBytes = traceChunkRecords * int(unsafe.Sizeof(traceRecord{}))
+	if n := len(t.chunks); n > 0 && len(t.chunks[n-1].records) < traceChunkRecords && t.chunks[n-1].bytes < 4*recordBytes {
+		return t.chunks[n-1]
+	}
+	for len(t.chunks) > 1 && t.bytes+recordBytes > t.limit {
+		t.bytes -= t.chunks[0].bytes
+		t.chunks[0], t.chunks, t.truncated = nil, t.chunks[1:], true
+	}
+	c := &traceChunk{records: make([]traceRecord, 0, traceChunkRecords), labels: make([]*traceLabel, 1, 32), bytes: recordBytes}
+	t.chunks = append(t.chunks, c)
+	t.bytes += c.bytes
+	t.serial++
+	return c
+}
+
+// intern returns the index of a label in the last chunk. mu is held.
+func (t *traceLog) intern(c *traceChunk, l *traceLabel) uint16 {
+	if l == nil {
+		return 0
+	}
+	if l.serial != t.serial {
+		l.serial, l.index = t.serial, uint16(len(c.labels))
+		c.labels = append(c.labels, l)
+		c.bytes += l.size()
+		t.bytes += l.size()
+	}
+	return l.index
+}
+
+func (t *traceLog) published(to *topic, m *message.Message, from *Conn) {
+	t.add(traceRecord{kind: tracePublished}, m, to.label, labelOf(from), "")
+}
+
+func (t *traceLog) scheduled(m *message.Message, job store.JobID, from *Conn) {
+	t.add(traceRecord{kind: traceScheduled}, m, t.placeNamed(m.Destination), labelOf(from), jobName(job))
+}
+
+func (t *traceLog) enqueued(box *mailbox, m *message.Message, seq store.Seq, from *Conn) {
+	t.add(traceRecord{kind: traceEnqueued, seq: uint64(seq)}, m, box.label, labelOf(from), "")
+}
+
+func (t *traceLog) notEnqueued(why Reason, to message.Destination, m *message.Message, from *Conn) {
+	t.add(traceRecord{kind: traceNotEnqueued, why: why}, m, t.placeNamed(to), labelOf(from), "")
+}
+
+// placeNamed returns the label of a destination that need not exist.
+func (t *traceLog) placeNamed(d message.Destination) *traceLabel {
+	switch q, topic := t.r.find(d); {
+	case q != nil:
+		return q.label
+	case topic != nil:
+		return topic.label
+	}
+	return t.place(d, nil, t.r.policy(d))
+}
+
+func (t *traceLog) delivered(d *Delivery, m *message.Message) {
+	rec := traceRecord{kind: traceDelivered, at: d.at}
+	if d.Redelivered {
+		rec.kind = traceRedelivered
+	}
+	_, rec.seq = d.Number()
+	t.add(rec, m, d.link.box.label, d.Sub.conn.label, "")
+}
+
+func (t *traceLog) exit(x *exit, stored bool) {
+	rec := traceRecord{kind: traceLeft, why: x.reason}
+	switch {
+	case x.entry == nil && stored:
+		rec.kind = traceAllStoredLeft
+	case x.entry == nil:
+		rec.kind = traceAllVolatileLeft
+	case stored:
+		rec.seq = x.entry.Seq
+	}
+	t.add(rec, x.msg, x.box.label, x.actor, x.cause)
+}

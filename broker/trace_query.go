@@ -1,0 +1,285 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	maxTraceEvents = 1000            // of one Trace: a topic may have many subscribers
+	maxTraceCopies = 1000            // of one Trace
+	traceSearch    = 5 * time.Second // is the time limit for the search of the store
+)
+
+// A Trace is the answer to "what happened to this message?". Messages with the same id
+// share one trace.
+type Trace struct {
+	// Events come from the memory of the master, the oldest first. A failover erases them.
+	Events []TraceEvent
+	// Since is the start of the history. Earlier events are not known. It is zero if tracing is off.
+	Since time.Time
+	// Omitted is the number of events that were left out, between the first and the last 500.
+	Omitted int
+
+	// Copies are the copies that the store has now. They survive a failover.
+	Copies []StoredCopy
+	// SearchComplete is false if the search for Copies reached its time or size limit.
+	SearchComplete bool
+}
+
+// A TraceKind says what a TraceEvent records.
+type TraceKind string
+
+// The kinds of a TraceEvent.
+const (
+	TracePublished   TraceKind = "published"    // Client sent the message to a topic
+	TraceScheduled   TraceKind = "scheduled"    // Client sent the message for later delivery; Cause is the job id
+	TraceEnqueued    TraceKind = "enqueued"     // a copy entered a queue or durable subscription; Client is its producer, if any
+	TraceNotEnqueued TraceKind = "not_enqueued" // the message was confirmed and not enqueued, for Reason
+	TraceDelivered   TraceKind = "delivered"    // the message was delivered to Client
+	TraceRedelivered TraceKind = "redelivered"  // the same, with the redelivered flag
+	TraceLeft        TraceKind = "left"         // a copy left for Reason; Client is the consumer or operator, if known
+)
+
+var traceKinds = [...]TraceKind{
+	tracePublished: TracePublished, traceScheduled: TraceScheduled, traceEnqueued: TraceEnqueued, traceNotEnqueued: TraceNotEnqueued,
+	traceDelivered: TraceDelivered, traceRedelivered: TraceRedelivered,
+	traceLeft: TraceLeft, traceAllStoredLeft: TraceLeft, traceAllVolatileLeft: TraceLeft,
+}
+
+// A TraceEvent is one step in the life of a message.
+type TraceEvent struct {
+	At          time.Time
+	Kind        TraceKind
+	Destination message.Destination
+	Durable     *store.Subscription // nil unless the event is in a durable subscription; read-only
+	Client      TraceClient
+	Reason      Reason
+	Cause       string // further detail, such as the cause of a dead letter
+}
+
+// A TraceClient identifies a connection. An operator has only User. The zero value is the broker itself.
+type TraceClient struct {
+	Connection, ClientID, User, Protocol, Remote string
+}
+
+// A StoredCopy is a copy of a message in the replicated store.
+type StoredCopy struct {
+	Destination message.Destination
+	Durable     *store.Subscription // nil unless the copy is in a durable subscription; read-only
+	Message     *message.Message    // without its body
+	DeadLetter  string              // the cause, if the copy is a dead letter
+	Failures    uint32              // failed deliveries
+	Locked      bool                // a prepared XA transaction has acknowledged the copy
+	Bin         uint64              // the Discard.ID, if the copy is in the bin
+	Job         string              // the job id, if the copy is a scheduled message
+	Due         time.Time           // of a scheduled message
+}
+
+// Trace returns the history and the stored copies of the messages with a JMSMessageID. The
+// prefixes that JMS adds to an AMQP message id may be left out.
+func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
+	const op = "trace message"
+	r := b.current()
+	if r == nil {
+		return Trace{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+	}
+	if id == "" {
+		return Trace{}, errorf(KindInvalidArgument, op, "the message id is empty")
+	}
+	ids := idSpellings(id)
+	var t Trace
+	t.Events, t.Omitted, t.Since = r.trace.events(ids)
+	ctx, cancel := context.WithTimeout(ctx, traceSearch)
+	defer cancel()
+	search := copySearch{store: r.cfg.Store, ids: ids, text: []byte(id)}
+	var err error
+	if t.SearchComplete, err = search.run(ctx); err != nil {
+		return t, &Error{Kind: KindInternal, Op: op, Err: err}
+	}
+	t.Copies = search.found
+	return t, nil
+}
+
+// idSpellings returns the JMSMessageIDs that a user may mean [AMQP JMS Mapping 3.2.1.1].
+func idSpellings(id string) []string {
+	if strings.HasPrefix(id, "ID:") {
+		return []string{id}
+	}
+	return []string{id, "ID:" + id, "ID:AMQP_NO_PREFIX:" + id, "ID:AMQP_ULONG:" + id, "ID:AMQP_UUID:" + id, "ID:AMQP_BINARY:" + id}
+}
+
+// snapshot returns the chunks as they are now, and the start of the history.
+func (t *traceLog) snapshot() (chunks []traceChunk, since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.chunks {
+		chunks = append(chunks, *c)
+	}
+	switch {
+	case t.truncated:
+		since = time.UnixMilli(chunks[0].records[0].at)
+	case t.limit > 0:
+		since = t.r.began
+	}
+	return chunks, since
+}
+
+// events returns the events of the messages with one of the ids.
+func (t *traceLog) events(ids []string) (events []TraceEvent, omitted int, since time.Time) {
+	chunks, since := t.snapshot()
+	f := traceFilter{open: map[*traceLabel][]uint64{}}
+	for _, id := range ids {
+		f.hashes = append(f.hashes, t.hash(id))
+	}
+	for _, c := range chunks {
+		for i := range c.records {
+			if rec := &c.records[i]; f.matches(rec, c.labels[rec.place]) {
+				events = append(events, c.event(rec))
+			}
+		}
+		if over := len(events) - maxTraceEvents; over > 0 {
+			events, omitted = slices.Delete(events, maxTraceEvents/2, maxTraceEvents/2+over), omitted+over
+		}
+	}
+	return events, omitted, since
+}
+
+func (c *traceChunk) event(rec *traceRecord) TraceEvent {
+	place := c.labels[rec.place]
+	e := TraceEvent{At: time.UnixMilli(rec.at), Kind: traceKinds[rec.kind], Destination: place.destination, Durable: place.durable, Reason: rec.why}
+	if actor := c.labels[rec.actor]; actor != nil {
+		e.Client = actor.client
+	}
+	if cause := c.labels[rec.cause]; cause != nil {
+		e.Cause = cause.cause
+	}
+	return e
+}
+
+// A traceFilter selects the records of a message. An acknowledgement or a purge is recorded
+// without the message id, so the filter remembers in which places the message is pending.
+type traceFilter struct {
+	hashes []uint64
+	open   map[*traceLabel][]uint64 // the sequence numbers of the pending copies; 0 for a non-persistent copy
+}
+
+func (f *traceFilter) matches(rec *traceRecord, place *traceLabel) bool {
+	named := slices.Contains(f.hashes, rec.id)
+	switch rec.kind {
+	case traceEnqueued, traceDelivered, traceRedelivered:
+		if named && !slices.Contains(f.open[place], rec.seq) {
+			f.open[place] = append(f.open[place], rec.seq)
+		}
+	case traceLeft:
+		if named || rec.seq != 0 {
+			return f.close(place, func(seq uint64) bool { return seq == rec.seq }) || named
+		}
+	case traceAllStoredLeft:
+		return f.close(place, func(seq uint64) bool { return seq != 0 })
+	case traceAllVolatileLeft:
+		return f.close(place, func(seq uint64) bool { return seq == 0 })
+	}
+	return named
+}
+
+// close forgets the pending copies that left, and reports whether there were any.
+func (f *traceFilter) close(place *traceLabel, left func(seq uint64) bool) bool {
+	before := f.open[place]
+	if !slices.ContainsFunc(before, left) {
+		return false
+	}
+	f.open[place] = slices.DeleteFunc(before, left)
+	return true
+}
+
+// A copySearch reads the headers of the stored messages to find the copies of one message.
+type copySearch struct {
+	store Store
+	ids   []string
+	text  []byte // occurs in the encoded header of each copy, so that other headers need no decoding
+	found []StoredCopy
+}
+
+// run reports whether it searched the whole store. It begins with the smallest queues, so
+// that one large backlog does not use up the time of all others.
+func (s *copySearch) run(ctx context.Context) (complete bool, err error) {
+	queues := append(s.store.Queues(), s.store.InBin()...)
+	slices.SortStableFunc(queues, func(a, b store.QueueInfo) int { return int(int64(a.Depth) - int64(b.Depth)) })
+	for i := range queues {
+		if q := &queues[i]; q.Depth > 0 && (q.Subscription == nil || *q.Subscription != shelfOf) {
+			if complete, err := s.queue(ctx, q); !complete {
+				return false, err
+			}
+		}
+	}
+	return s.jobs(ctx)
+}
+
+func (s *copySearch) more(ctx context.Context) bool {
+	return ctx.Err() == nil && len(s.found) < maxTraceCopies
+}
+
+func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bool, err error) {
+	where := StoredCopy{Destination: message.Destination{Kind: message.Queue, Name: q.Name}, Durable: q.Subscription}
+	if q.Subscription != nil {
+		where.Destination = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
+	}
+	if q.Binned != nil {
+		where.Bin = uint64(q.ID)
+	}
+	for after := (store.Pos{}); s.more(ctx); {
+		page, err := s.store.Load(q.ID, after, scanBatch, scanBytes)
+		if err != nil || len(page) == 0 {
+			return err == nil, err
+		}
+		for i := range page {
+			where.Failures, where.Locked = page[i].Count, page[i].Locked
+			if err := s.consider(page[i].Header, where); err != nil {
+				return false, err
+			}
+		}
+		after = page[len(page)-1].Pos
+	}
+	return false, nil
+}
+
+func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
+	for after := (store.JobPos{}); s.more(ctx); {
+		page, err := s.store.Jobs(after, jobPage, jobBytes)
+		if err != nil || len(page) == 0 {
+			return err == nil, err
+		}
+		for i := range page {
+			if err := s.consider(page[i].Header, StoredCopy{Job: jobName(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
+				return false, err
+			}
+		}
+		after = page[len(page)-1].JobPos
+	}
+	return false, nil
+}
+
+// consider adds a stored message to the result if it has one of the ids.
+func (s *copySearch) consider(header []byte, c StoredCopy) error {
+	if !bytes.Contains(header, s.text) {
+		return nil
+	}
+	m, err := message.DecodeHeader(header)
+	if err != nil || !slices.Contains(s.ids, m.JMSMessageID()) {
+		return err
+	}
+	if c.Message = m; c.Job != "" {
+		c.Destination = m.Destination
+	}
+	cause, _ := m.Property(propCause)
+	c.DeadLetter, _ = cause.(string)
+	s.found = append(s.found, c)
+	return nil
+}
