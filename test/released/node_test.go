@@ -1,0 +1,151 @@
+package released
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
+)
+
+const patience = time.Minute
+
+const policies = `<destinationPolicy><policyMap><policyEntries>
+	<policyEntry queue="*.priorities" prioritizedMessages="true"/>
+	<policyEntry queue="*.redelivered" initialRedeliveryDelay="1"/>
+	<policyEntry queue="*.rejected"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>
+</policyEntries></policyMap></destinationPolicy>`
+
+// A node is a cluster of one node whose data comes from a release.
+type node struct {
+	*proc.Node
+	cluster      *proc.Cluster
+	release      string
+	observations observations
+	clock        time.Duration // the offset of the node's clock from the real time
+}
+
+func newNode(t *testing.T, release, binary string) *node {
+	t.Helper()
+	setup := proc.Setup{Nodes: 1, OpenWire: true, Elements: policies, Lab: binary == ""}
+	if has(release, "5d22405") {
+		setup.AMQP, setup.MQTT = true, true
+	}
+	c := proc.New(t, setup)
+	c.Nodes[0].Binary = binary
+	return &node{Node: c.Nodes[0], cluster: c, release: release, observations: observations{Values: map[string]map[string]string{}}}
+}
+
+func deadline(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func (n *node) store() string { return filepath.Join(n.Dir, "leveldb") }
+
+func (n *node) start(t *testing.T) {
+	t.Helper()
+	mark := 0
+	if n.Log != nil {
+		mark = n.Log.Mark()
+	}
+	n.cluster.Start()
+	if n.Lab {
+		// Bin entries expire and jobs become due, so today's node runs at the time of the recording.
+		n.clock = time.Until(n.observations.Time)
+		ok(t, n.Clock(n.clock))
+	}
+	must(n.Log.Wait(deadline(t), mark, "Clients are accepted"))(t)
+}
+
+func (n *node) stop(t *testing.T) {
+	t.Helper()
+	ok(t, n.Stop(deadline(t)))
+	if line := n.Log.Find(0, "| ERROR |"); line != "" {
+		t.Errorf("the node logged an error: %s", line)
+	}
+}
+
+// command runs a command of the node's binary and returns its standard output.
+func (n *node) command(t *testing.T, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(deadline(t), cmp.Or(n.Binary, must(proc.Binary())(t)), args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("quorate %s: %v\n%s%s", strings.Join(args, " "), err, out, &stderr)
+	}
+	return string(out)
+}
+
+// each runs a subtest for every feature of the node's release.
+func (n *node) each(t *testing.T, place string, do func(feature, *scene)) {
+	for _, f := range features {
+		if has(n.release, f.since) {
+			t.Run(place+"/"+f.name, func(t *testing.T) { do(f, &scene{T: t, node: n, place: place, ctx: deadline(t)}) })
+		}
+	}
+}
+
+// A scene is the context in which one copy of a feature is written or checked.
+type scene struct {
+	*testing.T
+	node  *node
+	place string // inIndex or inLog
+	ctx   context.Context
+}
+
+// name returns a name that is unique to this copy of the feature.
+func (s *scene) name(name string) string { return s.place + "." + name }
+
+func (s *scene) queue(name string) string { return "/queue/" + s.name(name) }
+
+func (s *scene) topic(name string) string { return "/topic/" + s.name(name) }
+
+// operator runs a command against the running node.
+func (s *scene) operator(args ...string) string {
+	s.Helper()
+	return s.node.command(s.T, append(args, "--data", s.node.Dir)...)
+}
+
+// list runs a listing command and decodes its JSON output.
+func list[T any](s *scene, args ...string) (rows []T) {
+	s.Helper()
+	ok(s, json.Unmarshal([]byte(s.operator(append(args, "--json")...)), &rows))
+	return rows
+}
+
+func (s *scene) equal(what string, got, want any) {
+	s.Helper()
+	if !reflect.DeepEqual(got, want) {
+		s.Fatalf("%s:\n got %.300s\nwant %.300s", what, fmt.Sprint(got), fmt.Sprint(want))
+	}
+}
+
+// observe records values that the release chose.
+func (s *scene) observe(key string, values map[string]string) {
+	s.node.observations.Values[s.name(key)] = values
+}
+
+// asObserved requires every value that observe recorded. A later release may add values.
+func (s *scene) asObserved(key string, values map[string]string) {
+	s.Helper()
+	observed := s.node.observations.Values[s.name(key)]
+	if len(observed) == 0 {
+		s.Fatalf("the archive has no observation %q", s.name(key))
+	}
+	for name, want := range observed {
+		if got := values[name]; got != want {
+			s.Errorf("%s: %s is %q, and was %q in the release", key, name, got, want)
+		}
+	}
+}

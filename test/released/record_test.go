@@ -1,0 +1,90 @@
+package released
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	recordRelease = flag.String("record", "", "write the archive of this release")
+	recordBinary  = flag.String("binary", "", "the binary of that release")
+)
+
+const observationsFile = "observations.json"
+
+// observations are what a recording saves beside the store and the backup.
+type observations struct {
+	Time   time.Time                    // the end of the recording
+	Values map[string]map[string]string // values that the release chose, such as message ids
+}
+
+// TestRecord makes the archive of a release with that release's binary. The same binary must then
+// pass the checks, so the checks describe the behaviour of the release. The first release is an
+// exception, because its commands do not print JSON.
+func TestRecord(t *testing.T) {
+	release := *recordRelease
+	if release == "" {
+		t.Skip("make record-release runs this")
+	}
+	if !slices.Contains(releases, release) || *recordBinary == "" {
+		t.Fatalf("-record must be one of %v, and -binary must name its binary", releases)
+	}
+	n, dir := newNode(t, release, *recordBinary), t.TempDir()
+	backup := func(args ...string) {
+		if hasBackups(release) {
+			n.command(t, append([]string{"backup", filepath.Join(dir, "backup"), "--data", n.Dir}, args...)...)
+		}
+	}
+	write := func(f feature, s *scene) { f.write(s) }
+
+	n.start(t)
+	n.each(t, inIndex, write)
+	if release == releases[0] {
+		t.Run("fill the log", func(t *testing.T) { fillLog(&scene{T: t, node: n, ctx: deadline(t)}) })
+	}
+	n.stop(t) // writes the index
+	n.start(t)
+	backup()
+	n.each(t, inLog, write)
+	backup("--log")
+	ok(t, n.Kill())
+	n.observations.Time = time.Now()
+	if t.Failed() {
+		return
+	}
+
+	ok(t, os.CopyFS(filepath.Join(dir, "store"), os.DirFS(n.store())))
+	ok(t, os.RemoveAll(filepath.Join(dir, "store", "BALLAST"))) // reserved disk space, which a node allocates again
+	ok(t, os.WriteFile(filepath.Join(dir, observationsFile), must(json.MarshalIndent(n.observations, "", " "))(t), 0o644))
+	index := n.command(t, "store", "dump", "--index", n.store())
+	if !strings.Contains(index, inIndex+".queue") || strings.Contains(index, inLog+".queue") {
+		t.Fatalf("the index must hold the first copy only; record again on an idle machine:\n%s", index)
+	}
+
+	var packed bytes.Buffer
+	archive := zip.NewWriter(&packed)
+	ok(t, archive.AddFS(os.DirFS(dir)))
+	ok(t, archive.Close())
+	ok(t, os.WriteFile(archivePath(release), packed.Bytes(), 0o644))
+	if release != releases[0] {
+		checkArchive(t, release, *recordBinary)
+	}
+}
+
+// fillLog makes the first release write its index. That release does so after 48 MiB of log, and not when it stops.
+func fillLog(s *scene) {
+	c, body := s.stomp(), strings.Repeat("x", 200<<10)
+	id := c.subscribe("/queue/filler")
+	for range (48 << 20) / len(body) {
+		c.send("/queue/filler", body)
+		c.consume(id, body)
+	}
+}
