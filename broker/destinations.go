@@ -9,6 +9,7 @@ func (r *reign) makeDestinations() {
 	const op = "create destination"
 	defer close(r.directory.declared)
 	for _, d := range r.cfg.Destinations {
+		d = r.dotted(d)
 		err := checkName(op, d)
 		switch {
 		case err != nil:

@@ -18,6 +18,8 @@ type Entry struct {
 	// Explain, by the names of the fields' tags; At where the entry was.
 	Said map[string]string
 	At   string
+
+	Interceptor Interceptor
 }
 
 // A Redelivery is an entry of ActiveMQ's redeliveryPlugin. It replaces the part

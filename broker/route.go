@@ -15,6 +15,7 @@ type route struct {
 	legs       []leg
 	topics     []stop
 	plain      []*mailbox // the mailboxes of legs, if none has a condition
+	persistent bool       // the Interceptor of a destination makes messages persistent
 }
 
 // A leg leads to a mailbox, for the messages that condition holds for.
@@ -69,6 +70,10 @@ func (r *reign) route(ctx context.Context, op string, s *sending, from *Conn) er
 	rt, err := r.routeTo(ctx, op, s.msg.Destination, from)
 	if err != nil {
 		return err
+	}
+	if rt.persistent && !s.msg.Persistent {
+		m := *s.msg
+		m.Persistent, s.msg = true, &m
 	}
 	if s.boxes = rt.plain; rt.plain == nil {
 		for _, l := range rt.legs {

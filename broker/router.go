@@ -93,6 +93,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if b.asks {
 		return nil
 	}
+	b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(d)
 	if d.Kind.IsTopic() {
 		return b.topic(op, d, c)
 	}
@@ -120,7 +121,7 @@ func (b *router) forward(ctx context.Context, op string, d message.Destination, 
 			continue
 		}
 		for k, f := range comp.Forward {
-			if err := b.to(ctx, op, f.Destination, both(c, selecting(comp.filters[k]))); err != nil {
+			if err := b.to(ctx, op, b.r.dotted(f.Destination), both(c, selecting(comp.filters[k]))); err != nil {
 				return false, nil, err
 			}
 		}
@@ -169,6 +170,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 			if !v.takes(name, d.Name) {
 				continue
 			}
+			b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(box.dest)
 			if v.SelectorAware {
 				b.leg(box, both(c, b.r.shelf.selectors.condition(box)))
 			} else {

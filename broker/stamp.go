@@ -3,7 +3,7 @@ package broker
 import "github.com/quorate/quorate/message"
 
 // stamps reports whether stamp may change a message.
-func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent }
+func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent || cfg.Policies.stamps() }
 
 // stamp gives m as the broker takes it: its times corrected as ActiveMQ's
 // timeStampingBrokerPlugin does, its persistence as the broker forces it. m
@@ -18,8 +18,10 @@ func (r *reign) stamp(m *message.Message) *message.Message {
 	case NeverPersistent:
 		c.Persistent = false
 	}
-	if s := &r.cfg.Stamp; s.On && m.Timestamp > 0 && !isDeadLetter(m) && (s.Network || local(m, nil)) {
-		s.times(&c, r.now())
+	for _, s := range [...]Stamp{r.cfg.Stamp, r.cfg.Policies.interceptor(m.Destination).Stamp} {
+		if s.On && m.Timestamp > 0 && !isDeadLetter(m) && (s.Network || local(m, nil)) {
+			s.times(&c, r.now())
+		}
 	}
 	return &c
 }

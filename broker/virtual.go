@@ -13,6 +13,9 @@ type Virtual struct {
 	Topics     []VirtualTopic // nil: DefaultVirtualTopic
 	Composites []Composite
 	Mirror     *Mirror
+
+	// PathSeparators are characters that become dots in the destination names of clients.
+	PathSeparators string
 }
 
 // A VirtualTopic is a topic whose messages are copied to queues: those that

@@ -50,6 +50,8 @@ queue://orders.us  1        SIZE2  0          1         0         0        0    
 		{"queue resume orders.us", "resumed orders.us\n"},
 		{"queue groups orders.us", "GROUP  CONSUMER  OUTSTANDING  WAITING\n"},
 		{"queue drop-group orders.us g", "took 0 groups of orders.us from their consumers\n"},
+		{"queue selectors orders.us", "SELECTOR\n"},
+		{"queue drop-selector orders.us", "deleted 0 cached selectors of orders.us\n"},
 		{"queue retry orders.us", "sent 0 messages of orders.us back where they died\n"},
 		{"queue purge orders.eu", "purged orders.eu\n"},
 		{"queue delete orders.us", "deleted orders.us\n"},
@@ -83,7 +85,7 @@ func TestEmptyWords(t *testing.T) {
 	for _, queue := range []string{"orders", "a:b"} {
 		st.Send(t, queue, "hello")
 	}
-	for _, args := range [][]string{{"queue", "drop-group", "orders", ""}, {"purge", "--msgsel", "", "orders"}, {"message", "remove", "orders", "--selector", " "}, {"queue", "purge", "orders "}, {"purge", "a_b"}, {"bstat", "other"}} {
+	for _, args := range [][]string{{"queue", "drop-group", "orders", ""}, {"queue", "drop-selector", "orders", ""}, {"queue", "drop-selector", "orders", "a = 1"}, {"purge", "--msgsel", "", "orders"}, {"message", "remove", "orders", "--selector", " "}, {"queue", "purge", "orders "}, {"purge", "a_b"}, {"bstat", "other"}} {
 		if out, _, code := quorate(t, append(args, "--data", os.Getenv("QUORATE_DATA"))...); code == 0 {
 			t.Errorf("%q: %s", args, out)
 		}

@@ -29,6 +29,8 @@ func queueCommand() *cobra.Command {
 		queueOperation("delete", "deleted", "Delete a queue with all that is in it", "One with consumers is refused."),
 		queueRetryCommand(),
 		queueDropGroupCommand(),
+		queueSelectorsCommand(),
+		queueDropSelectorCommand(),
 		createCommand("queue"),
 		queueWhyCommand(),
 	)

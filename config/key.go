@@ -33,20 +33,21 @@ type setter func(t *target, text string) (note string, err error)
 // target is what a key writes to: the configuration, and what the loader is at
 // of the things that a file has several of.
 type target struct {
-	cfg        *Config
-	conn       *Connector
-	policy     *Policy
-	redelivery *Redelivery
-	topic      *VirtualTopic
-	composite  *Composite
-	forward    *Forward
-	mirror     *Mirror
-	access     accessing
-	account    *account
-	permission *access.Entry
-	network    *Network
-	line       int  // of the element or attribute
-	kind       Kind // that it speaks of, if it does
+	cfg         *Config
+	conn        *Connector
+	policy      *Policy
+	interceptor headerInterceptor // of policy
+	redelivery  *Redelivery
+	topic       *VirtualTopic
+	composite   *Composite
+	forward     *Forward
+	mirror      *Mirror
+	access      accessing
+	account     *account
+	permission  *access.Entry
+	network     *Network
+	line        int  // of the element or attribute
+	kind        Kind // that it speaks of, if it does
 
 	percents percents
 	ssl      ssl
@@ -97,7 +98,7 @@ func setDefaults(t *target, prefix string) {
 }
 
 // scopes are the first parts of the names of keys that exist several times.
-var scopes = []string{"connector", "policy", "redelivery", "virtualTopic", "composite", "forward", "mirroredQueue", "user", "permission", "network"}
+var scopes = []string{"connector", "policy", "interceptor", "redelivery", "virtualTopic", "composite", "forward", "mirroredQueue", "user", "permission", "network"}
 
 func (k *Key) scoped() bool {
 	scope, _, _ := strings.Cut(k.Name, ".")

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Element paths of what concerns messages and is no policyEntry.
@@ -14,6 +15,7 @@ const (
 	pathPlugins      = "broker/plugins"
 	pathStamp        = pathPlugins + "/timeStampingBrokerPlugin"
 	pathForce        = pathPlugins + "/forcePersistencyModeBrokerPlugin"
+	pathSeparator    = pathPlugins + "/destinationPathSeparatorPlugin"
 	pathDrop         = pathPlugins + "/discardingDLQBrokerPlugin"
 
 	pathRedeliveryPlugin  = pathPlugins + "/redeliveryPlugin"
@@ -81,6 +83,12 @@ var messagingKeys = []Key{
 	{Name: "messaging.futureOnly", XML: []string{pathStamp + "@futureOnly"},
 		Type: "true or false", Default: "false", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.FutureOnly }),
 		Doc: "Whether times of messages are only corrected where that makes them expire later."},
+	{Name: "messaging.processNetworkMessages", XML: []string{pathStamp + "@processNetworkMessages"},
+		Type: "true or false", Default: "false", Since: next, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.Network }),
+		Doc: "Whether the times of messages from other brokers are corrected, too."},
+	{Name: "messaging.pathSeparator", XML: []string{pathSeparator, pathSeparator + "@pathSeparator"},
+		Type: "text", Without: "`/` with the plugin", Since: next, set: setPathSeparator,
+		Doc: "The character that becomes a dot in the destination names of clients. A queue or durable subscription that already exists under the unconverted name keeps that name."},
 	{Name: "messaging.persistenceFlag", XML: []string{pathForce, pathForce + "@persistenceFlag"},
 		Type: "true or false", Without: "clients say which messages are persistent", Since: first, set: setForce,
 		Doc: "Makes every message persistent, or none: `false`, if the element has no attribute."},
@@ -155,6 +163,18 @@ func setForce(t *target, s string) (string, error) {
 		}
 	}
 	t.cfg.Messaging.Force = map[bool]string{true: "persistent", false: "nonPersistent"}[force]
+	return "", nil
+}
+
+// setPathSeparator takes the element as well, for ActiveMQ's default.
+func setPathSeparator(t *target, s string) (string, error) {
+	if s == "destinationPathSeparatorPlugin" {
+		s = "/"
+	}
+	if utf8.RuneCountInString(s) != 1 || strings.ContainsAny(s, ",*>") {
+		return "", fmt.Errorf("%q is not a path separator: want one character other than a comma, * and >", clip(s))
+	}
+	t.cfg.Messaging.PathSeparators = s
 	return "", nil
 }
 

@@ -37,8 +37,8 @@ var routingKeys = []Key{
 		set: boolean(func(t *target) *bool { return &t.topic.Local }),
 		Doc: "Whether the queues get no copies of what came from another broker of a network: it copies for its own queues."},
 	{Name: "virtualTopic.setOriginalDestination", XML: []string{pathVirtualTopic + "@setOriginalDestination"}, Type: "true or false", Default: "true", Since: first,
-		set: boolean(func(t *target) *bool { return &t.topic.Original }),
-		Doc: "Whether copies name the topic as their original destination."},
+		set: setOriginalDestination,
+		Doc: "Copies always name the queue as their destination and the topic as their original destination, even with `false`."},
 
 	{Name: "composite.name", XML: []string{pathCompositeQueue + "@name", pathCompositeTopic + "@name"}, Type: "pattern", Without: "it has to be given", Since: first,
 		set: pattern(func(t *target) *string { return &t.composite.Name }),
@@ -65,6 +65,13 @@ var routingKeys = []Key{
 	{Name: "mirroredQueue.postfix", XML: []string{pathMirror + "@postfix"}, Type: "text", Without: "nothing", Since: first,
 		set: affix(func(t *target) *string { return &t.mirror.Postfix }),
 		Doc: "What stands behind it."},
+}
+
+func setOriginalDestination(t *target, s string) (_ string, err error) {
+	if t.topic.Original, err = parseBool(s); err != nil || t.topic.Original {
+		return "", err
+	}
+	return "copies always name the queue as their destination and the topic as their original destination", nil
 }
 
 // pattern takes a name with wildcards.

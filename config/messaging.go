@@ -19,6 +19,9 @@ type Messaging struct {
 	Destinations []Destination // that are there from the start
 	Virtual      Virtual
 
+	SelectorCache  SelectorCache
+	PathSeparators string // each of these characters in a destination's name becomes a dot
+
 	Scheduler  bool
 	NoDurables bool // durable subscriptions are refused
 	MaxRepeat  int  // 0: no bound
@@ -33,6 +36,8 @@ type Messaging struct {
 	Force string // persistent, nonPersistent, or empty: as clients say
 
 	useVirtualTopics, useMirroredQueues bool
+
+	interceptors map[Destination]headerInterceptor // by the kind and pattern of their policy
 }
 
 // Drop is the discardingDLQBrokerPlugin: whose dead letters are thrown away.
@@ -50,4 +55,5 @@ type Stamp struct {
 	FutureOnly bool
 	ZeroTTL    time.Duration // of messages without a time to live; 0: none
 	MaxTTL     time.Duration // 0: no bound
+	Network    bool          // messages from other brokers are stamped, too
 }

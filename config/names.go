@@ -139,7 +139,8 @@ func misplaced(name string) string {
 var classNames = map[string]string{
 	"KahaDBStore": "kahaDB", "KahaDBPersistenceAdapter": "kahaDB", "LevelDBStore": "levelDB", "LevelDBPersistenceAdapter": "levelDB",
 	"ElectingLevelDBStore": "replicatedLevelDB", "ReplicatedLevelDBPersistenceAdapter": "replicatedLevelDB",
-	"SpringSslContext": "sslContext", "DestinationPathSeparatorBroker": "destinationPathSeparatorPlugin",
+	"SubQueueSelectorCacheBrokerPlugin": "virtualSelectorCacheBrokerPlugin",
+	"SpringSslContext":                  "sslContext", "DestinationPathSeparatorBroker": "destinationPathSeparatorPlugin",
 }
 
 // byClass turns a Spring bean of one of ActiveMQ's classes into the element that

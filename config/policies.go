@@ -23,19 +23,21 @@ func (l *loader) policyEntry(e *element, path string) {
 	isDefault := l.isDefault
 	p := PolicyOf("", "")
 	p.Line = e.line
-	l.target.policy = &p
+	l.target.policy, l.target.interceptor = &p, headerInterceptor{}
 	defer func() { l.target.policy = nil }()
 	l.attributesAndChildren(e, path)
 	l.effects(e, &p)
 	m := &l.target.cfg.Messaging
 	if isDefault {
 		m.DefaultPolicy = &p
+		m.setInterceptor(&p, l.target.interceptor)
 		return
 	}
 	for _, d := range l.matching(e) {
 		q := p
 		q.Kind, q.Pattern = d.Kind, d.Name
 		m.Policies = append(m.Policies, q)
+		m.setInterceptor(&q, l.target.interceptor)
 	}
 	if len(m.Policies) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))
@@ -66,6 +68,27 @@ func (l *loader) effects(e *element, p *Policy) {
 	}
 }
 
+// pathRetained is a recovery policy that adds retained messages to the policy inside it.
+const pathRetained = pathRecovery + "/retainedMessageSubscriptionRecoveryPolicy"
+
+// wrappedRecovery reads the policy inside pathRetained as if it stood alone.
+func (l *loader) wrappedRecovery(e *element, _ string) {
+	l.spell(e, pathRecovery)
+	l.childrenOf(e, pathRecovery)
+}
+
+// limitBackOff gives maximumRedeliveryDelay the meaning that it has in ActiveMQ: it limits only the
+// back-off, and never below redeliveryDelay.
+func (r *Redelivery) limitBackOff() {
+	switch {
+	case r.MaxDelay == 0 || r.MaxDelay >= r.Next:
+	case r.BackOff > 1:
+		r.MaxDelay = r.Next
+	default:
+		r.MaxDelay = 0
+	}
+}
+
 // redeliveryPolicy takes up one of the redeliveryPlugin.
 func (l *loader) redeliveryPolicy(e *element, path string) {
 	isDefault := l.isDefault
@@ -82,6 +105,7 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 			delete(r.Said, "backOffMultiplier")
 		}
 	}
+	r.limitBackOff()
 	m := &l.target.cfg.Messaging
 	if isDefault {
 		m.DefaultRedelivery = &r

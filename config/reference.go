@@ -164,6 +164,7 @@ var sectionTitles = map[string][2]string{
 	"directory":     {"Permissions in a directory", "Attributes of the `<cachedLDAPAuthorizationMap>` of an `authorizationPlugin`. See [access.md](access.md#permissions-in-a-directory)."},
 	"messaging":     {"Messages", "Attributes of `<broker>` and of plugins that concern messages."},
 	"policy":        {"Policies of destinations", "Attributes of a `<policyEntry>` and of the elements in it. It holds for the destinations that its pattern matches: `.` separates, `*` is one element, `>` the rest; `tempQueue=\"true\"` and `tempTopic=\"true\"` are for temporary ones. The most specific entry holds, alone: what it does not say is not taken from another one. `<defaultEntry>` is for what no entry matches. `quorate explain queue NAME` tells what holds for a destination, and where each value comes from."},
+	"interceptor":   {"Header interceptors", "Attributes of `<headerMessageInterceptorStrategy>` in the `<messageInterceptorStrategy>` of a `<policyEntry>`."},
 	"redelivery":    {"Redelivery", "Attributes of a `<redeliveryPolicy>` of the `redeliveryPlugin`. Its entries are chosen like those of policies, and replace what the policy says of redeliveries."},
 	"virtualTopic":  {"Virtual topics", "A `<virtualTopic>`. As in ActiveMQ, `<destinationInterceptors>` replaces the default, which makes `VirtualTopic.>` virtual."},
 	"composite":     {"Composite destinations", "A `<compositeQueue>` or `<compositeTopic>`."},

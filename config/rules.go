@@ -71,7 +71,6 @@ func init() { // the entering functions lead back to this table
 		"broker/managementContext":          ignored(noJMX),
 		"broker/shutdownHooks":              ignored("Java beans cannot be loaded; a stop is graceful without them"),
 		"broker/proxyConnectors":            ignored(notYet),
-		"broker/jmsBridgeConnectors":        ignored(notYet),
 		"broker/services":                   ignored("Java beans cannot be loaded"),
 		"broker/ioExceptionHandler":         ignored("a node with a failed disk leaves the cluster by itself"),
 		"broker/plugins":                    honoured((*loader).attributesAndChildren),
@@ -83,21 +82,19 @@ func init() { // the entering functions lead back to this table
 		"broker/transportConnectorURIs":     ignored("use transportConnectors"),
 		"broker/dataDirectoryFile":          refused("it says where the messages are: use the attribute dataDirectory"),
 
-		"broker/plugins/statisticsBrokerPlugin":           ignored(notYet),
-		"broker/plugins/destinationPathSeparatorPlugin":   ignored("elements of names are separated by dots; a name with other separators is one element"),
-		"broker/plugins/traceBrokerPathPlugin":            ignored(notYet),
-		"broker/plugins/loggingBrokerPlugin":              ignored(notYet),
-		"broker/plugins/openTelemetryPlugin":              ignored(notYet),
-		"broker/plugins/runtimeConfigurationPlugin":       ignored("logins and permissions are read again without it; any other change of the file takes a restart"),
-		"broker/plugins/virtualSelectorCacheBrokerPlugin": ignored(notYet),
-		"broker/plugins/connectionDotFilePlugin":          ignored(notYet),
-		"broker/plugins/destinationDotFilePlugin":         ignored(notYet),
-		"broker/plugins/camelRoutesBrokerPlugin":          ignored("Java routes cannot be loaded"),
-		"broker/plugins/destinationsPlugin":               ignored("destinations are kept in the store"),
-		"broker/plugins/multicastTraceBrokerPlugin":       ignored(notYet),
-		"broker/plugins/udpTraceBrokerPlugin":             ignored(notYet),
-		"broker/plugins/bean":                             refused("Java plugins cannot be loaded, and it may be what guards the broker"),
-		"broker/plugins/ref":                              refused("there is no such bean beside the broker, and it may be what guards it"),
+		"broker/plugins/statisticsBrokerPlugin":     ignored(notYet),
+		"broker/plugins/traceBrokerPathPlugin":      ignored(notYet),
+		"broker/plugins/loggingBrokerPlugin":        ignored(notYet),
+		"broker/plugins/openTelemetryPlugin":        ignored(notYet),
+		"broker/plugins/runtimeConfigurationPlugin": ignored("logins and permissions are read again without it; any other change of the file takes a restart"),
+		"broker/plugins/connectionDotFilePlugin":    ignored(notYet),
+		"broker/plugins/destinationDotFilePlugin":   ignored(notYet),
+		"broker/plugins/camelRoutesBrokerPlugin":    ignored("Java routes cannot be loaded"),
+		"broker/plugins/destinationsPlugin":         ignored("destinations are kept in the store"),
+		"broker/plugins/multicastTraceBrokerPlugin": ignored(notYet),
+		"broker/plugins/udpTraceBrokerPlugin":       ignored(notYet),
+		"broker/plugins/bean":                       refused("Java plugins cannot be loaded, and it may be what guards the broker"),
+		"broker/plugins/ref":                        refused("there is no such bean beside the broker, and it may be what guards it"),
 
 		pathConnector + "/messageAuthorizationPolicy": refused(openDoor),
 	}
@@ -111,6 +108,7 @@ func init() { // the entering functions lead back to this table
 	maps.Copy(attributes, networkAttributes)
 	connectorRules(attributes)
 	internalRules(elements, attributes)
+	lossRules(elements, attributes)
 }
 
 // attributes are the attributes and connector options that are known and not
@@ -134,7 +132,7 @@ var attributes = map[string]rule{
 	pathBroker + "@shutdownOnMasterFailure":                ignored("a slave takes over"),
 	pathBroker + "@passiveSlave":                           ignored("a slave takes over"),
 	pathBroker + "@splitSystemUsageForProducersConsumers":  ignored("producers and consumers share the limits"),
-	pathBroker + "@allowTempAutoCreationOnSend":            ignored(notYet),
+	pathBroker + "@allowTempAutoCreationOnSend":            ignored("a send to a temporary destination that does not exist fails with an error; after a failover it first waits for the destination"),
 	pathBroker + "@useTempMirroredQueues":                  ignored(notYet),
 	pathBroker + "@systemExitOnShutdown":                   ignored("a stopped node ends its process"),
 	pathBroker + "@tmpDataDirectory":                       ignored("non-persistent messages spill into the store's directory"),

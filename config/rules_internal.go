@@ -9,7 +9,7 @@ const noObject = "an object of ActiveMQ itself, which does not exist here"
 // parts are given each other.
 var internals = map[string]string{
 	pathBroker: `adminView brokerContext brokerId brokerObjectName consumerSystemUsage destinationFactory destroyApplicationContextOnStop
-		networkConnectorURIs persistenceTaskRunnerFactory producerSystemUsage regionBroker schedulerDirectoryFile startException taskRunnerFactory vmConnectorURI`,
+		persistenceTaskRunnerFactory producerSystemUsage regionBroker schedulerDirectoryFile startException taskRunnerFactory vmConnectorURI`,
 	pathUsage:                              `adapter executor jobSchedulerStore name parent sendFailIfNoSpaceExplicitySet tempStore`,
 	pathUsage + "/memoryUsage/memoryUsage": `executor limiter name parent percentUsage percentUsageMinDelta pollingTime portion usage usagePortion`,
 	pathUsage + "/storeUsage/storeUsage":   `executor limiter name parent percentUsage percentUsageMinDelta pollingTime store usagePortion`,
@@ -21,6 +21,8 @@ var internals = map[string]string{
 	pathMultiKahaDB:                        `brokerName brokerService scheduledThreadPoolExecutor transactionStore usageManager`,
 	pathRedeliveryPlugin:                   `adminConnectionContext next`,
 	pathStamp:                              `adminConnectionContext next`,
+	pathSeparator:                          `adminConnectionContext next`,
+	pathRetained:                           `broker`,
 	pathSlowDispatch:                       `brokerService`,
 	pathSlowAck:                            `brokerService`,
 	pathMirror:                             `brokerService`,

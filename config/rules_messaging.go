@@ -39,8 +39,7 @@ func messagingElements() map[string]rule {
 		pathSlowDispatch:                      group(),
 		pathSlowAck:                           group(),
 
-		pathRecovery + "/queryBasedSubscriptionRecoveryPolicy":      ignored("its query is a Java bean, which cannot be loaded"),
-		pathRecovery + "/retainedMessageSubscriptionRecoveryPolicy": ignored("retained messages are always kept"),
+		pathRecovery + "/queryBasedSubscriptionRecoveryPolicy": ignored("its query is a Java bean, which cannot be loaded"),
 
 		pathPolicy + "/dispatchPolicy":                                       group(),
 		pathPolicy + "/dispatchPolicy/roundRobinDispatchPolicy":              mapped("consumers of a queue are served in turn; of a topic each gets every message"),
@@ -59,7 +58,13 @@ func messagingElements() map[string]rule {
 		pathPolicy + "/pendingQueuePolicy":             ignored(onDisk),
 		pathPolicy + "/pendingSubscriberPolicy":        ignored(onDisk),
 		pathPolicy + "/pendingDurableSubscriberPolicy": ignored(onDisk),
-		pathPolicy + "/messageInterceptorStrategy":     ignored("messages are not changed on their way; timeStampingBrokerPlugin and forcePersistencyModeBrokerPlugin are understood"),
+
+		pathMessageInterceptor:                group(),
+		pathHeaderInterceptor:                 group(),
+		pathMessageInterceptor + "/bean":      ignored("Java beans cannot be loaded"),
+		pathRetained:                          {verdict: Mapped, reason: "retained messages are always kept", enter: (*loader).attributesAndChildren},
+		pathRetained + "/wrapped":             honoured((*loader).wrappedRecovery),
+		pathShared + "/deadLetterQueue/topic": ignored("dead letters go to the queue ActiveMQ.DLQ; for topics, use individualDeadLetterStrategy"),
 
 		pathRedeliveryPlugin:                           group(),
 		pathRedeliveryPlugin + "/redeliveryPolicyMap":  group(),
@@ -77,20 +82,17 @@ func messagingElements() map[string]rule {
 
 		pathInterceptors: honoured((*loader).interceptors),
 		pathInterceptors + "/virtualDestinationInterceptor": group(),
-		pathInterceptors + "/bean":                          ignored("Java beans cannot be loaded"),
-		pathVirtual:                                         group(),
-		pathVirtualTopic:                                    honoured((*loader).virtualTopic),
-		pathCompositeQueue:                                  honoured((*loader).composite),
-		pathCompositeTopic:                                  honoured((*loader).composite),
-		pathVirtual + "/bean":                               ignored("Java beans cannot be loaded"),
-		pathMirror:                                          honoured((*loader).mirror),
+		pathVirtual:        group(),
+		pathVirtualTopic:   honoured((*loader).virtualTopic),
+		pathCompositeQueue: honoured((*loader).composite),
+		pathCompositeTopic: honoured((*loader).composite),
+		pathMirror:         honoured((*loader).mirror),
 	}
 	for _, p := range forwardParents {
 		elements[p] = group()
 		for _, name := range []string{"/queue", "/topic", "/filteredDestination"} {
 			elements[p+name] = honoured((*loader).forward)
 		}
-		elements[p+"/bean"] = ignored("Java beans cannot be loaded")
 	}
 	for _, k := range keys {
 		for _, p := range k.XML {
@@ -148,8 +150,9 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@advancedMessageStatisticsEnabled":  ignored("statistics are always kept"),
 	pathPolicy + "@advancedNetworkStatisticsEnabled":  ignored("statistics are always kept"),
 
-	pathBridgeFilter + "@rateLimit":    ignored("a bridge takes as many messages as prefetchSize of its connector says"),
-	pathBridgeFilter + "@rateDuration": ignored("a bridge takes as many messages as prefetchSize of its connector says"),
+	pathBridgeFilter + "@selectorAware": ignored("messages stay here while any local consumer is connected, whatever its selector"),
+	pathBridgeFilter + "@rateLimit":     ignored("a bridge takes as many messages as prefetchSize of its connector says"),
+	pathBridgeFilter + "@rateDuration":  ignored("a bridge takes as many messages as prefetchSize of its connector says"),
 
 	pathShared + "@enableAudit":             ignored(duplicates),
 	pathShared + "@maxAuditDepth":           ignored(duplicates),
@@ -175,8 +178,9 @@ var messagingAttributes = map[string]rule{
 	pathRedelivery + "@collisionAvoidanceFactor":  ignored("redeliveries of different messages are spread by their own times"),
 	pathRedelivery + "@preDispatchCheck":          ignored("for clients"),
 
-	pathStamp + "@processNetworkMessages": ignored("messages from other brokers keep their times"),
-	pathDrop + "@reportInterval":          ignored("statistics count what is dropped"),
+	pathSelectorCache + "@persistFile":     mapped("the selectors are kept in the replicated store; ActiveMQ's file is not read"),
+	pathSelectorCache + "@persistInterval": mapped("a selector is stored before its subscription is confirmed"),
+	pathDrop + "@reportInterval":           ignored("statistics count what is dropped"),
 
 	pathDestinations + "/queue@DLQ": ignored("a queue is one of dead letters when a policy sends some there"),
 

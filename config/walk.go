@@ -281,6 +281,11 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown plugin; it may be what guards the broker"
 	case guards(parent):
 		f.Reason = "unknown element in <" + within + ">; it may say who may do what"
+	case routes(parent) && misplaced(e.name) == "" && e.name != "description":
+		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations"
+		if n != "" {
+			f.Reason += "; did you mean " + n + "?"
+		}
 	case parent != "beans" && e.name == "property":
 		f.Reason = fmt.Sprintf("it sets a part of <%s>, which may be what guards it: write that as an attribute or an element", within)
 	case parent != "beans" && misplaced(e.name) != "":

@@ -19,8 +19,8 @@ func Messaging(cfg *config.Config) (broker.Config, error) {
 		Destinations: destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
-		Stamp: broker.Stamp{On: m.Stamp.On, FutureOnly: m.Stamp.FutureOnly, ZeroTTL: m.Stamp.ZeroTTL, MaxTTL: m.Stamp.MaxTTL},
-		Force: persistence[m.Force],
+		Stamp: broker.Stamp(m.Stamp), Force: persistence[m.Force],
+		SelectorCache: broker.SelectorCache(m.SelectorCache),
 	}, err
 }
 

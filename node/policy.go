@@ -72,7 +72,9 @@ func policies(cfg *config.Config) broker.Policies {
 }
 
 func entry(p *config.Policy, src source) broker.Entry {
-	return broker.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.said(p.Said), At: src.line(p.Line)}
+	h := src.cfg.Messaging.HeaderInterceptor(p)
+	return broker.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.said(p.Said), At: src.line(p.Line),
+		Interceptor: broker.Interceptor{ForcePersistent: h.ForcePersistent, Stamp: broker.Stamp(h.Stamp)}}
 }
 
 // redelivery has all values from its entry: what is not written is the entry's

@@ -13,7 +13,7 @@ import (
 // is checked here, since the room that reads the file does not know it.
 func virtual(cfg *config.Config) (broker.Virtual, error) {
 	v, src := &cfg.Messaging.Virtual, sourceOf(cfg)
-	out := broker.Virtual{Topics: []broker.VirtualTopic{}} // none is not the default
+	out := broker.Virtual{Topics: []broker.VirtualTopic{}, PathSeparators: cfg.Messaging.PathSeparators} // none is not the default
 	at := func(line int) string {
 		if line == 0 {
 			return "" // it is there by default

@@ -48,6 +48,8 @@ func init() { // the document is made of them
 			n, err := c.s.DropGroup(c.Context(), c.PathValue("name"), c.FormValue("group"))
 			return Groups{n}, err
 		}},
+		{"GET", "/queues/{name}/selectors", "list the cached selectors of a virtual topic's queue", model.Monitor, nil, nil, []string{}, cachedSelectors},
+		{"DELETE", "/queues/{name}/selectors", "delete cached selectors", model.Admin, []parameter{{"selector", "string", "a selector; without this parameter: all"}}, nil, DeletedSelectors{}, deleteCachedSelectors},
 		{"POST", "/queues/{name}/pause", "stop the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/queues/{name}/resume", "let the deliveries of a queue go on", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
 		{"POST", "/queues/{name}/purge", "remove all messages of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},

@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+)
+
+// dotted replaces Virtual.PathSeparators in a destination's name by dots, as ActiveMQ's
+// destinationPathSeparatorPlugin does. Every request of a client converts its destination
+// before the permission check.
+func (r *reign) dotted(d message.Destination) message.Destination {
+	separators := r.cfg.Virtual.PathSeparators
+	if separators == "" || d.Kind.IsTemp() || !strings.ContainsAny(d.Name, separators) {
+		return d
+	}
+	all, err := d.Split()
+	if err != nil {
+		return d // the request reports the error
+	}
+	for i, one := range all {
+		if !one.Kind.IsTemp() && strings.ContainsAny(one.Name, separators) && !r.directory.stores(one) {
+			all[i].Name = joinWithDots(one.Name, separators)
+		}
+	}
+	return message.Join(all)
+}
+
+func joinWithDots(name, separators string) string {
+	var parts []string
+	for part := range strings.FieldsFuncSeq(name, func(c rune) bool { return strings.ContainsRune(separators, c) }) {
+		if part = strings.TrimSpace(part); part != "" {
+			parts = append(parts, part)
+		}
+	}
+	return strings.Join(parts, ".")
+}
+
+// dottedMessage returns m with a converted destination. m itself does not change.
+func (r *reign) dottedMessage(m *message.Message) *message.Message {
+	d := r.dotted(m.Destination)
+	if d == m.Destination {
+		return m
+	}
+	c := *m
+	c.Destination = d
+	return &c
+}
+
+// stores reports whether a queue or a durable subscription exists under exactly this name. Such a
+// name was created without the plug-in. It is not converted, so that its messages stay reachable.
+func (d *directory) stores(to message.Destination) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if to.Kind == message.Queue {
+		return d.queues[to.Name] != nil
+	}
+	if !isPattern(to.Name) {
+		return !d.durables[to.Name].empty()
+	}
+	for _, box := range d.subs {
+		if slices.Contains(strings.Split(box.durable.Topic, ","), to.Name) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,69 @@
+package config
+
+import "time"
+
+const (
+	pathMessageInterceptor = pathPolicy + "/messageInterceptorStrategy"
+	pathHeaderInterceptor  = pathMessageInterceptor + "/headerMessageInterceptorStrategy"
+)
+
+// HeaderInterceptor is the headerMessageInterceptorStrategy of a policyEntry.
+type HeaderInterceptor struct {
+	ForcePersistent bool
+	Stamp           Stamp // On is forceExpiration
+}
+
+// headerInterceptor holds the attributes as they were written.
+type headerInterceptor struct {
+	forceMode, nonPersistent bool
+	stamp                    Stamp
+}
+
+// setInterceptor stores the interceptor of a policy. A later entry for the same pattern replaces it.
+func (m *Messaging) setInterceptor(p *Policy, h headerInterceptor) {
+	key := Destination{Kind: p.Kind, Name: p.Pattern}
+	if h == (headerInterceptor{}) {
+		delete(m.interceptors, key)
+		return
+	}
+	if m.interceptors == nil {
+		m.interceptors = map[Destination]headerInterceptor{}
+	}
+	m.interceptors[key] = h
+}
+
+// HeaderInterceptor returns the changes that one of the policies makes to incoming messages.
+func (m *Messaging) HeaderInterceptor(p *Policy) HeaderInterceptor {
+	h := m.interceptors[Destination{Kind: p.Kind, Name: p.Pattern}]
+	return HeaderInterceptor{ForcePersistent: h.forceMode && !h.nonPersistent, Stamp: h.stamp}
+}
+
+var headerInterceptorKeys = []Key{
+	onInterceptor("forceDeliveryMode", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.forceMode }),
+		"Whether messages for the policy's destinations become persistent. All copies of such a message become persistent."),
+	onInterceptor("persistent", "true or false", "true", setInterceptorMode,
+		"With `false`, messages keep the delivery mode of their sender. ActiveMQ makes them non-persistent."),
+	onInterceptor("forceExpiration", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.On }),
+		"Whether the broker's clock sets the timestamp and the expiration of messages that clients send directly to the policy's destinations."),
+	onInterceptor("zeroExpirationOverride", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.ZeroTTL }, 0, longest),
+		"The time to live of messages that have none, with `forceExpiration`. 0: they do not expire."),
+	onInterceptor("expirationCeiling", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.MaxTTL }, 0, longest),
+		"The maximum time to live, with `forceExpiration`. 0: no limit."),
+	onInterceptor("futureOnly", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.FutureOnly }),
+		"Whether `forceExpiration` only applies if the message then expires later."),
+	onInterceptor("processNetworkMessages", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.Network }),
+		"Whether `forceExpiration` also applies to messages from other brokers."),
+}
+
+func onInterceptor(name, kind, def string, set setter, doc string) Key {
+	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: next, set: set, Doc: doc}
+}
+
+func setInterceptorMode(t *target, s string) (string, error) {
+	persistent, err := parseBool(s)
+	t.interceptor.nonPersistent = !persistent
+	if err != nil || persistent {
+		return "", err
+	}
+	return "messages that clients send as persistent stay persistent", nil
+}
