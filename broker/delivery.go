@@ -30,6 +30,8 @@ type Delivery struct {
 	counted bool // the client has reported that it failed; likewise
 	kept    bool // see Kept; likewise
 
+	priority uint8 // see KeepPriority; likewise
+
 	attempts uint32 // delayed redeliveries so far
 
 	at int64 // when it was made, in milliseconds since 1970

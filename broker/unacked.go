@@ -1,0 +1,68 @@
+package broker
+
+import "slices"
+
+// An Unacked describes an outstanding delivery. A protocol uses it to find the deliveries that an
+// acknowledgement covers.
+type Unacked struct {
+	ID       uint64 // of the Delivery
+	Priority uint8  // of the message
+	Retrying bool   // the client has reported a failure, and redelivers the message by itself
+}
+
+// KeepPriority records the priority of the message for AppendUnacked. An Outlet that needs it calls this
+// in Deliver.
+func (d *Delivery) KeepPriority() {
+	d.Sub.mu.Lock()
+	d.priority = d.Message.Priority
+	d.Sub.mu.Unlock()
+}
+
+// AppendUnacked appends the deliveries that Settle would take for the same range and transaction, in
+// the order of their IDs. Deliveries that tx has already acknowledged are included. tx may be nil.
+func (s *Subscription) AppendUnacked(list []Unacked, first, last uint64, tx *Tx) []Unacked {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.between(first, last) {
+		if !d.taken && (d.tx == nil || d.tx == tx) && (!d.kept || first == last) {
+			list = append(list, Unacked{ID: d.ID, Priority: d.priority, Retrying: d.counted})
+		}
+	}
+	return list
+}
+
+// Holds reports whether a delivery is outstanding. An acknowledgement in a transaction that has not
+// ended leaves it outstanding.
+func (s *Subscription) Holds(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := s.between(id, id)
+	return len(list) > 0 && !list[0].taken
+}
+
+// Withdraw takes the acknowledgement of a single delivery out of its open transaction, so that Settle
+// can give the delivery another outcome. It does nothing if there is no such acknowledgement.
+// The subscription must have Spec.Redelivers.
+func (s *Subscription) Withdraw(id uint64) {
+	var tx *Tx
+	s.mu.Lock()
+	if list := s.between(id, id); len(list) > 0 {
+		tx = list[0].tx
+	}
+	s.mu.Unlock()
+	if tx == nil {
+		return
+	}
+	var found *acking
+	tx.mu.Lock()
+	for i, a := range slices.Backward(tx.acks) {
+		if len(a.held) == 1 && a.held[0].Sub == s && a.held[0].ID == id {
+			found, tx.acks = a, slices.Delete(tx.acks, i, i+1)
+			break
+		}
+	}
+	tx.mu.Unlock()
+	if found != nil {
+		found.undo(lostAck)
+	}
+}
