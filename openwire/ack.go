@@ -1,6 +1,8 @@
 package openwire
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -63,55 +65,31 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 	if k.sub == nil {
 		return false
 	}
-	first, last, others := k.span(a)
+	set := k.resolve(a, how.Result, tx)
+	individual := a.AckType == wire.AckIndividual && tx != nil
+	if individual || how.Result == broker.Received {
+		k.noteResent(a)
+	}
 	switch {
-	case duplicate(a):
-	case how.Result == broker.Received:
-		k.received(a, last)
-	case how.Result == broker.Consumed && (tx == nil || !k.before(a.LastMessageID) && !k.before(a.FirstMessageID)):
-		k.again = nil // else the transaction may be rolled back, and the client names them so once more
+	case individual:
+		k.book.noteIndividual(tx, set.last)
+	case how.Result == broker.Expired && k.book.tx != nil:
+		// The client acknowledges a message in its transaction before it checks the expiry.
+		k.sub.Withdraw(set.last)
+		k.book.inTx = slices.DeleteFunc(k.book.inTx, func(d uint64) bool { return d == set.last })
+	case set.incomplete && tx != nil:
+		tx.Fail(invalid("consumer %v acknowledged %d messages, and does not hold all of them", a.ConsumerID, a.MessageCount))
+		set = ackSet{}
 	}
-	for _, d := range others {
-		k.sub.Settle(d, d, how, tx, nil)
+	if n := len(set.list) - 1; n >= 0 { // the last call carries the response
+		k.settleList(set.list[:n], how, tx)
+		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
-	k.sub.Settle(first, last, how, tx, k.c.settle(r))
+	k.sub.Settle(set.first, set.last, how, tx, k.c.settle(r))
 	if k.pull != nil && (duplicate(a) || how.Result == broker.Received && a.FirstMessageID == nil) {
 		_ = k.pull() // the client had the message that it got for this, and waits for another one
 	}
 	return true
-}
-
-// span returns the deliveries that an acknowledgement covers: a range, and others besides.
-// first is 0 for the oldest that the client has, last is 0 if there are none.
-func (k *consumer) span(a *wire.MessageAck) (first, last uint64, others []uint64) {
-	last = k.delivery(a.LastMessageID)
-	switch {
-	case a.AckType == wire.AckIndividual:
-		return last, last, nil
-	case a.FirstMessageID != nil:
-		first = k.delivery(a.FirstMessageID)
-	}
-	if first == 0 || last == 0 || !k.before(a.FirstMessageID) {
-		return first, last, nil
-	}
-	// The client names messages as an earlier connection brought them. On this one, others may
-	// stand between those that it was given twice. Of the others it has seen none, or all up to
-	// the last one if that came on this connection.
-	all := !k.before(a.LastMessageID)
-	for _, d := range k.again {
-		if d >= first && (d < last) != all && d != last {
-			others = append(others, d)
-		}
-	}
-	if all {
-		return 0, last, others
-	}
-	return last, last, others
-}
-
-// before reports whether a message was given on an earlier connection.
-func (k *consumer) before(id *wire.MessageID) bool {
-	return id != nil && k.c.delivery(id.BrokerSequenceID) == 0
 }
 
 // delivery returns the broker's number of the delivery with a broker sequence, 0 if that
@@ -123,37 +101,6 @@ func (c *conversation) delivery(sequence int64) uint64 {
 		return 0
 	}
 	return d
-}
-
-// A messageKey is a message, whichever connection brought it.
-type messageKey struct {
-	producer wire.ProducerID
-	sequence int64
-}
-
-func keyOf(id *wire.MessageID) messageKey { return messageKey{*id.ProducerID, id.ProducerSequenceID} }
-
-// delivery returns the broker's number of the last delivery of a message.
-func (k *consumer) delivery(id *wire.MessageID) uint64 {
-	d := k.c.delivery(id.BrokerSequenceID)
-	if d == 0 && id.ProducerID != nil {
-		d = k.again[keyOf(id)]
-	}
-	return d
-}
-
-// received remembers the deliveries that a client says it has, until it consumes others. One
-// whose transaction was open during a failover gets its messages again, says so one by one,
-// and then acknowledges them as they came the first time.
-func (k *consumer) received(a *wire.MessageAck, delivery uint64) {
-	id := a.LastMessageID
-	if !k.c.failover || id.ProducerID == nil || delivery == 0 || a.MessageCount > 1 {
-		return
-	}
-	if k.again == nil {
-		k.again = make(map[messageKey]uint64)
-	}
-	k.again[keyOf(id)] = delivery
 }
 
 // cause returns the text that is noted in a dead letter.

@@ -23,9 +23,9 @@ type consumer struct {
 	// calls is held during Settle and Close, of which the broker takes one at a time. It
 	// guards the fields below.
 	calls sync.Mutex
-	sub   *broker.Subscription  // nil if it was refused
-	pull  func() error          // repeats the last MessagePull; nil: there was none
-	again map[messageKey]uint64 // deliveries that the client has received twice, see received
+	sub   *broker.Subscription // nil if it was refused
+	pull  func() error         // repeats the last MessagePull; nil: there was none
+	book  ackBook
 }
 
 // subscribe begins a subscription. After a failover the client begins with a prefetch of
@@ -90,6 +90,9 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 	k := d.Sub.Value().(*consumer)
 	if d.End {
 		k.over.Store(true)
+	} else {
+		d.KeepPriority()
+		k.book.delivered(d.Message.Priority)
 	}
 	c.Push(item{delivery: d, consumer: k})
 }
@@ -163,7 +166,11 @@ func (k *consumer) end(last int64, done func(error)) {
 		}
 		return
 	}
-	k.sub.CloseAfter(k.c.seen(last), done)
+	seen := k.c.seen(last)
+	if seen > 0 {
+		k.returnOutOfOrder(uint64(seen))
+	}
+	k.sub.CloseAfter(seen, done)
 }
 
 // seen returns the last delivery that a client has seen, from the broker sequence that it reports. It

@@ -43,6 +43,8 @@ type conversation struct {
 
 	newest atomic.Uint64 // the highest ID of a delivery that the client was given
 
+	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
+
 	unasked func(error) // settles every request that wants no response
 
 	lines    lines

@@ -65,7 +65,7 @@ func TestReplayAmongOthers(t *testing.T) {
 // client had.
 func TestReplayGoesOn(t *testing.T) {
 	p, id, had, now := interrupted(t, Options{})
-	p.end(1, wire.CommitOnePhase, had[0], now[1])
+	p.end(1, wire.CommitOnePhase, had[0], had[1], now[1])
 	p.left(id)
 }
 

@@ -1,0 +1,223 @@
+package openwire
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+const maxPriority = 9
+
+// An ackBook has what a consumer must remember to find the deliveries that an acknowledgement names.
+// consumer.calls guards all fields but priorities.
+type ackBook struct {
+	priorities atomic.Uint32 // a bit for each priority that was delivered
+
+	held     []broker.Unacked    // a buffer
+	doubtful map[uint64]struct{} // deliveries that an ambiguous range may have covered
+	missing  int                 // how many of them it did cover
+
+	// The deliveries that the latest transaction acknowledged one by one. After a rollback the client
+	// names them as a range.
+	tx   *broker.Tx
+	inTx []uint64
+
+	resent resent
+}
+
+// delivered records the priority of a delivery.
+func (b *ackBook) delivered(priority uint8) {
+	if bit := uint32(1) << min(priority, maxPriority); b.priorities.Load()&bit == 0 {
+		b.priorities.Or(bit)
+	}
+}
+
+// mixed reports whether the consumer got messages of different priorities.
+func (b *ackBook) mixed() bool {
+	p := b.priorities.Load()
+	return p&(p-1) != 0
+}
+
+func byID(a, b broker.Unacked) int { return cmp.Compare(a.ID, b.ID) }
+
+func find(held []broker.Unacked, id uint64) (broker.Unacked, bool) {
+	i, ok := slices.BinarySearchFunc(held, broker.Unacked{ID: id}, byID)
+	if !ok {
+		return broker.Unacked{ID: id}, false
+	}
+	return held[i], true
+}
+
+// An ackSet is the deliveries that an acknowledgement applies to: a list, and all from first to last.
+type ackSet struct {
+	list        []broker.Unacked
+	first, last uint64 // first is 0 for the oldest delivery; last is 0 for none
+	incomplete  bool   // the client also means messages that are not in the set
+}
+
+// unacked lists the outstanding deliveries that were written to the client. The result is valid until
+// the next call.
+func (k *consumer) unacked(first, last uint64, tx *broker.Tx) []broker.Unacked {
+	k.book.held = k.sub.AppendUnacked(k.book.held[:0], first, min(last, k.c.newest.Load()), tx)
+	return k.book.held
+}
+
+// resolve returns the deliveries that an acknowledgement of any type applies to. calls is held.
+func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.Tx) ackSet {
+	b := &k.book
+	last := k.delivery(a.LastMessageID, a.Destination)
+	if a.AckType == wire.AckIndividual || a.AckType == wire.AckUnmatched || a.FirstMessageID == nil && a.MessageCount == 1 && a.AckType != wire.AckStandard {
+		return ackSet{first: last, last: last}
+	}
+	if a.FirstMessageID == nil { // the protocol defines this as "from the oldest"
+		return ackSet{last: last}
+	}
+	first, count := k.delivery(a.FirstMessageID, nil), int(a.MessageCount)
+	settles := result == broker.Consumed && tx == nil
+	switch {
+	case first == last && count <= 1 && (b.missing == 0 || !settles):
+		return ackSet{first: last, last: last}
+	case k.browser:
+		return ackSet{first: min(first, last), last: max(first, last)}
+	case result == broker.Received:
+		return k.resolveReceived(first, last, count)
+	case result != broker.Consumed && count > 0 && len(b.inTx) == count && b.inTx[0] == first && b.inTx[count-1] == last:
+		return k.only(slices.Sorted(slices.Values(b.inTx)), tx)
+	case k.before(a.FirstMessageID) || k.before(a.LastMessageID):
+		return k.resolveAcrossConnections(a, first, last, tx)
+	}
+	// In a transaction, a Java client that reorders messages acknowledges them one by one.
+	if first <= last && (tx != nil || !b.mixed() && b.missing == 0) {
+		held := k.unacked(first, last, tx)
+		if n := len(held); n > 0 && held[0].ID == first && held[n-1].ID == last && (n == count || count <= 0) {
+			return ackSet{first: first, last: last}
+		}
+	}
+	return k.resolveRange(first, last, count, result, tx)
+}
+
+// only returns the set of the outstanding deliveries among ids, which are sorted.
+func (k *consumer) only(ids []uint64, tx *broker.Tx) ackSet {
+	return ackSet{list: slices.DeleteFunc(k.unacked(ids[0], ids[len(ids)-1], tx), func(u broker.Unacked) bool {
+		_, ok := slices.BinarySearch(ids, u.ID)
+		return !ok
+	})}
+}
+
+// resolveReceived returns the deliveries whose prefetch credit a "delivered" acknowledgement returns.
+// Too little credit would stop the consumer, so the set includes all that the application may have.
+func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
+	if !k.book.mixed() {
+		if first > last {
+			first, last = 0, first
+		}
+		return ackSet{first: first, last: last}
+	}
+	held := k.unacked(0, math.MaxUint64, nil)
+	r := ackRange{count: count}
+	r.first, _ = find(held, first)
+	r.last, _ = find(held, last)
+	if _, fits := r.inDeliveryOrder(held); fits && !k.c.byPriority.Load() {
+		return ackSet{first: first, last: last}
+	}
+	return ackSet{list: slices.DeleteFunc(held, func(u broker.Unacked) bool { return precedes(r.last, u) && u.ID != first })}
+}
+
+// resolveRange resolves a range whose messages may have reached the application in another order.
+func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx *broker.Tx) ackSet {
+	b, held := &k.book, k.unacked(0, math.MaxUint64, tx)
+	settles := result == broker.Consumed && tx == nil
+	r := ackRange{count: count}
+	if settles {
+		r.count, r.doubtful = count+b.missing, b.doubtful
+	}
+	var hasFirst, hasLast bool
+	r.first, hasFirst = find(held, first)
+	r.last, hasLast = find(held, last)
+	if !hasFirst || !hasLast { // the count includes messages that are settled already
+		set := ackSet{incomplete: true}
+		for _, u := range held {
+			if r.names(u) || !b.mixed() && first < u.ID && u.ID < last && !u.Retrying {
+				set.list = append(set.list, u)
+			}
+		}
+		return set
+	}
+	res := r.resolve(held, k.c.byPriority.Load())
+	if res.reordered {
+		k.c.byPriority.Store(true)
+	}
+	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.again}
+	switch {
+	case settles:
+		k.doubt(res.doubtful, res.missing)
+	case result == broker.Rejected:
+		// The client will not name these messages again. A dead letter queue keeps all candidates.
+		set.list = append(set.list, res.doubtful...)
+		slices.SortFunc(set.list, byID)
+	}
+	return set
+}
+
+// doubt records that the client has acknowledged n of some deliveries. They stay outstanding until a
+// later acknowledgement shows which ones, but they no longer count against the prefetch limit.
+func (k *consumer) doubt(list []broker.Unacked, n int) {
+	b := &k.book
+	b.doubtful, b.missing = nil, n
+	if n == 0 {
+		return
+	}
+	b.doubtful = make(map[uint64]struct{}, len(list))
+	for _, u := range list {
+		b.doubtful[u.ID] = struct{}{}
+	}
+	k.settleList(list, broker.Outcome{Result: broker.Received}, nil)
+}
+
+// settleList settles each of some deliveries.
+func (k *consumer) settleList(list []broker.Unacked, how broker.Outcome, tx *broker.Tx) {
+	for _, u := range list {
+		k.sub.Settle(u.ID, u.ID, how, tx, nil)
+	}
+}
+
+// noteIndividual records a delivery that a transaction has acknowledged by itself.
+func (b *ackBook) noteIndividual(tx *broker.Tx, delivery uint64) {
+	if b.tx != tx {
+		b.tx, b.inTx = tx, b.inTx[:0]
+	}
+	if len(b.inTx) < maxNamed {
+		b.inTx = append(b.inTx, delivery)
+	}
+}
+
+// returnOutOfOrder prepares the end of a consumer whose application received the delivery last most
+// recently. The broker assumes that the application saw exactly the deliveries up to that one. This
+// function returns those for which that may be wrong, marked as redelivered and without a failure.
+// calls is held.
+func (k *consumer) returnOutOfOrder(last uint64) {
+	b := &k.book
+	if k.browser || !b.mixed() && b.missing == 0 && len(b.inTx) == 0 {
+		return
+	}
+	held := k.unacked(0, math.MaxUint64, nil)
+	latest, unsettled := find(held, last)
+	inTx := slices.Sorted(slices.Values(b.inTx))
+	byPriority, transacted := k.c.byPriority.Load(), k.pace.Load() == paceTransactions || b.tx != nil
+	held = slices.DeleteFunc(held, func(u broker.Unacked) bool {
+		if u.ID <= last {
+			return !byPriority || u.Priority >= latest.Priority
+		}
+		_, doubtful := b.doubtful[u.ID]
+		_, rolledBack := slices.BinarySearch(inTx, u.ID)
+		return !doubtful && !rolledBack && (!unsettled || transacted || u.Priority <= latest.Priority)
+	})
+	if len(held) > 0 {
+		k.sub.SetPrefetch(0) // or they come back to this consumer at once
+		k.settleList(held, broker.Outcome{Result: broker.Returned}, nil)
+	}
+}

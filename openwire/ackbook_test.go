@@ -1,0 +1,178 @@
+package openwire
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// prefetched has a consumer hold the messages "1", "2", … with these priorities.
+func prefetched(t *testing.T, priorities ...uint8) (p *peer, id *wire.ConsumerID, pick func(...int) []*wire.MessageDispatch) {
+	t.Helper()
+	_, address := serve(t, broker.Config{}, Options{})
+	p = login(t, address, "c")
+	id = p.consume("q", 1, int32(len(priorities)))
+	var got []*wire.MessageDispatch
+	for i, priority := range priorities {
+		text := strconv.Itoa(i + 1)
+		m := p.message("q", text)
+		m.Priority = priority
+		p.ask(m)
+		got = append(got, p.receive(text)...)
+	}
+	return p, id, func(numbers ...int) (list []*wire.MessageDispatch) {
+		for _, n := range numbers {
+			list = append(list, got[n-1])
+		}
+		return list
+	}
+}
+
+func (p *peer) transaction(number int64) *wire.LocalTransactionID {
+	return &wire.LocalTransactionID{Value: number, ConnectionID: wire.ConnectionID{Value: p.id}}
+}
+
+// ackEach acknowledges messages one by one in a transaction, as with transactedIndividualAck.
+func (p *peer) ackEach(number int64, all ...*wire.MessageDispatch) {
+	p.t.Helper()
+	for _, d := range all {
+		a := ack(wire.AckIndividual, d)
+		a.FirstMessageID, a.TransactionID = nil, p.transaction(number)
+		p.ask(a)
+	}
+}
+
+func (p *peer) finish(number int64, step wire.TransactionStep) {
+	p.t.Helper()
+	p.ask(&wire.TransactionInfo{TransactionID: p.transaction(number), Step: step})
+}
+
+func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		priorities []uint8
+		redelivers []int   // the client reports these as rolled back first
+		acks       [][]int // in the order in which the application saw the messages
+		left       []string
+	}{
+		{"skips a lower priority", []uint8{9, 4, 9}, nil, [][]int{{1, 3}}, []string{"2"}},
+		{"ends before it begins", []uint8{4, 4, 9}, nil, [][]int{{3, 1}}, []string{"2"}},
+		{"includes a later message", []uint8{4, 4, 9, 4}, nil, [][]int{{1, 3, 2}}, []string{"4"}},
+		{"includes an earlier message", []uint8{4, 9, 0, 4, 4}, nil, [][]int{{2, 1, 4}}, []string{"3", "5"}},
+		{"in the order of delivery", []uint8{4, 0, 9, 4}, nil, [][]int{{1, 2, 3}}, []string{"4"}},
+		{"two orders fit", []uint8{4, 0, 4, 9}, nil, [][]int{{1, 4, 3}}, []string{"2", "4"}},
+		{"a later range decides for priorities", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 4, 3}, {5}}, []string{"2"}},
+		{"a later range decides for the order of delivery", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 2, 3}, {4}}, []string{"5"}},
+		{"skips a message that waits for its redelivery", []uint8{4, 4, 4, 4}, []int{1, 2}, [][]int{{1, 3, 4}}, []string{"2+1"}},
+		{"ends with a redelivered message", []uint8{4, 4, 4}, []int{1}, [][]int{{2, 1}}, []string{"3"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, id, pick := prefetched(t, c.priorities...)
+			if c.redelivers != nil {
+				p.ask(ack(wire.AckRedelivered, pick(c.redelivers...)...))
+			}
+			for _, seen := range c.acks {
+				p.ask(ack(wire.AckStandard, pick(seen...)...))
+			}
+			p.left(id, c.left...)
+		})
+	}
+}
+
+func TestDeliveredByPriorityOpensTheWindow(t *testing.T) {
+	p, _, pick := prefetched(t, 4, 9)
+	p.send("q", "3", "4")
+	p.ask(ack(wire.AckDelivered, pick(2, 1)...))
+	p.receive("3", "4")
+}
+
+func TestPoisonAfterIndividualAcknowledgements(t *testing.T) {
+	p, id, pick := prefetched(t, 4, 0, 4, 9)
+	p.ackEach(1, pick(1, 4, 3)...)
+	p.finish(1, wire.Rollback)
+	p.ask(ack(wire.AckPoison, pick(1, 4, 3)...))
+	p.consume("ActiveMQ.DLQ", 3, 10)
+	p.receive("1", "3", "4")
+	p.left(id, "2")
+}
+
+func TestCloseMarksWhatWasSeenOutOfOrder(t *testing.T) {
+	p, id, pick := prefetched(t, 4, 4, 9) // the application sees 3 and 1
+	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(1)[0].Message.MessageID.BrokerSequenceID})
+	p.consume("q", 2, 10)
+	p.receive("1+1", "2", "3+1")
+}
+
+func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
+	for _, step := range []wire.TransactionStep{wire.CommitOnePhase, wire.Rollback} {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		m := p.message("q", "1")
+		m.Expiration = time.Now().Add(time.Hour).UnixMilli()
+		p.ask(m)
+		id := p.consume("q", 1, 10)
+		got := p.receive("1")
+		p.ackEach(1, got...)
+		p.ask(ack(wire.AckExpired, got...))
+		p.finish(1, step)
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1")
+		p.left(id)
+	}
+}
+
+// reconnected has a consumer receive messages, and come back to the next master.
+func reconnected(t *testing.T, texts ...string) (p *peer, old []*wire.MessageDispatch) {
+	t.Helper()
+	n, address := serve(t, broker.Config{}, Options{})
+	p = login(t, address, "c", failover(false))
+	p.send("q", texts...)
+	p.consume("q", 1, 10)
+	old = p.receive(texts...)
+	n.Failover()
+	sent := p.sent
+	p = login(t, address, "c", failover(true))
+	p.sent = sent
+	return p, old
+}
+
+func TestResentAndConfirmedIndividually(t *testing.T) {
+	p, old := reconnected(t, "1", "2", "3")
+	id := p.consume("q", 1, 10)
+	p.ackEach(1, p.receive("1+1", "2+1", "3+1")[:2]...)
+	p.finish(1, wire.Rollback)
+	p.ackEach(2, old[0])
+	p.finish(2, wire.CommitOnePhase)
+	p.ask(ack(wire.AckPoison, old[1]))
+	p.consume("ActiveMQ.DLQ", 3, 10)
+	p.receive("2")
+	p.left(id, "3+1")
+}
+
+func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
+	for name, order := range map[string][]int{"first": {0, 1}, "in the middle": {1, 0, 2}, "last": {1, 0}} {
+		t.Run(name, func(t *testing.T) {
+			p, all := reconnected(t, "1")
+			other := p.consume("q", 5, 10)
+			p.ask(ack(wire.AckIndividual, p.receive("1+1")...))
+			p.ask(&wire.RemoveInfo{ObjectID: other, LastDeliveredSequenceID: wire.NothingDelivered})
+			p.send("q", "2", "3")
+			id := p.consume("q", 1, 10)
+			all = append(all, p.receive("2", "3")...)
+			var batch []*wire.MessageDispatch
+			for _, i := range order {
+				batch = append(batch, all[i])
+			}
+			a := ack(wire.AckStandard, batch...)
+			a.TransactionID = p.transaction(1)
+			p.ask(a)
+			if e := p.refused(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
+				t.Errorf("the commit failed with %+v", e)
+			}
+			p.left(id, "2", "3")
+		})
+	}
+}

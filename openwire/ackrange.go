@@ -1,0 +1,142 @@
+package openwire
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/broker"
+)
+
+// An ackRange is the first and the last message that an application has received since the previous
+// acknowledgement, and their number. The order is that of the application, which may differ from the
+// order of delivery:
+//
+//   - A client with messagePrioritySupported takes the highest priority from its prefetch buffer first.
+//   - A client with nonBlockingRedelivery puts a message that was rolled back behind newer ones.
+//
+// Clients do not report these options. One rule holds for all of them: the first delivery of a message
+// reaches the application before every later delivery of the same or a lower priority.
+type ackRange struct {
+	first, last broker.Unacked
+	count       int                 // including the acknowledged deliveries among doubtful
+	doubtful    map[uint64]struct{} // deliveries that an earlier range may have covered
+}
+
+// precedes reports whether every client passes a to the application before b.
+func precedes(a, b broker.Unacked) bool { return a.ID < b.ID && a.Priority >= b.Priority }
+
+func (r *ackRange) isDoubtful(u broker.Unacked) bool {
+	_, ok := r.doubtful[u.ID]
+	return ok
+}
+
+func (r *ackRange) names(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
+
+// inDeliveryOrder returns the deliveries that a client means if it keeps the order of delivery.
+// ok is false if their number is not the count.
+func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unacked, ok bool) {
+	for _, u := range held {
+		if u.ID <= r.last.ID && (u.ID >= r.first.ID || r.isDoubtful(u)) {
+			covered = append(covered, u)
+		}
+	}
+	return covered, r.first.ID <= r.last.ID && len(covered) == r.count
+}
+
+// classify returns the deliveries that the range covers in any order of the client, and those that it
+// covers in some orders.
+func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.Unacked) {
+	lastIsRedelivered := r.last.Retrying || precedes(r.last, r.first)
+	for _, u := range held {
+		switch {
+		case r.names(u):
+			certain = append(certain, u)
+		case u.Retrying:
+			possible = append(possible, u)
+		case precedes(u, r.first):
+			if r.isDoubtful(u) {
+				certain = append(certain, u)
+			}
+		case precedes(u, r.last):
+			certain = append(certain, u)
+		case lastIsRedelivered || !precedes(r.last, u):
+			possible = append(possible, u)
+		}
+	}
+	return certain, possible
+}
+
+// fitsPriorityOrder reports whether the count is also right for a client that has emptied its buffer of
+// all priorities above that of the last message.
+func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
+	n := len(certain)
+	for _, u := range possible {
+		if u.Priority > r.last.Priority && !u.Retrying {
+			n++
+		}
+	}
+	return n == r.count
+}
+
+// A resolution is what is known about the deliveries of an ackRange.
+type resolution struct {
+	covered   []broker.Unacked // in the order of their IDs
+	doubtful  []broker.Unacked // the client means `missing` of these
+	missing   int
+	reordered bool // the range proves that the client sorts by priority
+}
+
+// resolve finds the deliveries among held that the range covers. held has the outstanding deliveries in the
+// order of their IDs. byPriority is true if the client is known to sort by priority.
+func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
+	certain, possible := r.classify(held)
+	inOrder, fits := r.inDeliveryOrder(held)
+	if fits && !byPriority && !r.fitsPriorityOrder(certain, possible) {
+		return resolution{covered: inOrder}
+	}
+	regular := len(certain) <= r.count && !slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Retrying })
+	// Some of them may wait for a redelivery that the client has not reported. That explains a surplus only
+	// once: the next range takes all that the application has seen.
+	if len(certain) > r.count && len(r.doubtful) == 0 {
+		possible = slices.DeleteFunc(slices.Clone(certain), r.names)
+		certain = slices.DeleteFunc(certain, func(u broker.Unacked) bool { return !r.names(u) })
+		for i := range possible {
+			possible[i].Retrying = true
+		}
+	}
+	res := resolution{covered: certain}
+	res.choose(possible, r.count-len(certain))
+	res.reordered = regular && !fits && len(r.doubtful) == 0 && len(res.covered)+res.missing == r.count &&
+		slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Priority != r.last.Priority })
+	return res
+}
+
+// choose adds the candidates that are in every choice of n of them. A choice that lacks a delivery also
+// lacks all that the delivery precedes, unless the client redelivers one of the two.
+func (res *resolution) choose(candidates []broker.Unacked, n int) {
+	if n <= 0 {
+		return
+	}
+	n = min(n, len(candidates))
+	res.missing = n
+	var later [maxPriority + 1]int // by priority
+	for _, u := range slices.Backward(candidates) {
+		excluded := 1
+		if p := min(u.Priority, maxPriority); !u.Retrying {
+			for _, k := range later[:p+1] {
+				excluded += k
+			}
+			later[p]++
+		}
+		if len(candidates)-excluded < n {
+			res.covered = append(res.covered, u)
+			res.missing--
+		} else {
+			res.doubtful = append(res.doubtful, u)
+		}
+	}
+	if res.missing == 0 {
+		res.doubtful = nil
+	}
+	slices.SortFunc(res.covered, byID)
+	slices.Reverse(res.doubtful)
+}

@@ -1,0 +1,124 @@
+package openwire
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// resent has the deliveries of messages that the client already had on an earlier connection. A
+// consumer whose transaction was open during a failover gets its messages again and confirms each one,
+// with "delivered" or with an individual acknowledgement. It keeps the first copies, and names those in
+// all later acknowledgements.
+type resent struct {
+	all   map[messageKey][]resentCopy // a wildcard consumer may hold copies from several queues
+	size  int
+	limit int // the size at which settled deliveries are removed
+}
+
+type resentCopy struct {
+	delivery uint64
+	from     message.Destination
+}
+
+// A messageKey is a message, whichever connection brought it.
+type messageKey struct {
+	producer wire.ProducerID
+	sequence int64
+}
+
+func keyOf(id *wire.MessageID) messageKey { return messageKey{*id.ProducerID, id.ProducerSequenceID} }
+
+// before reports whether a message was given on an earlier connection.
+func (k *consumer) before(id *wire.MessageID) bool {
+	return id != nil && k.c.delivery(id.BrokerSequenceID) == 0
+}
+
+// delivery returns the broker's number of the delivery that a message id stands for, or 0 if there is
+// none. in is the destination of the message, or nil if the client does not name it.
+func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
+	d := k.c.delivery(id.BrokerSequenceID)
+	if d != 0 || id.ProducerID == nil {
+		return d
+	}
+	for _, c := range k.book.resent.all[keyOf(id)] {
+		if (in == nil || c.from == from(in)) && k.sub.Holds(c.delivery) {
+			return c.delivery
+		}
+	}
+	return 0
+}
+
+// noteResent records the delivery of an acknowledgement that may confirm a resent message.
+func (k *consumer) noteResent(a *wire.MessageAck) {
+	id, r := a.LastMessageID, &k.book.resent
+	if !k.c.again || id.ProducerID == nil || a.MessageCount > 1 {
+		return
+	}
+	c := resentCopy{delivery: k.c.delivery(id.BrokerSequenceID), from: k.from}
+	if a.Destination != nil {
+		c.from = from(a.Destination)
+	}
+	if c.delivery == 0 || k.sub.Fresh(c.delivery) || slices.Contains(r.all[keyOf(id)], c) {
+		return
+	}
+	if r.size >= r.limit {
+		k.pruneResent()
+	}
+	r.all[keyOf(id)] = append(r.all[keyOf(id)], c)
+	r.size++
+}
+
+// pruneResent removes the deliveries that are settled.
+func (k *consumer) pruneResent() {
+	r := &k.book.resent
+	kept := make(map[messageKey][]resentCopy)
+	r.size = 0
+	for key, copies := range r.all {
+		if copies = slices.DeleteFunc(copies, func(c resentCopy) bool { return !k.sub.Holds(c.delivery) }); len(copies) > 0 {
+			kept[key] = copies
+			r.size += len(copies)
+		}
+	}
+	r.all, r.limit = kept, 2*r.size+64
+}
+
+// resolveAcrossConnections resolves a range that names a message of an earlier connection. first and last
+// are 0 for a message that this connection has not brought again. The range has the resent messages, and
+// then those of this connection up to the last one.
+func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
+	resent := map[uint64]bool{}
+	for copies := range maps.Values(k.book.resent.all) {
+		for _, c := range copies {
+			resent[c.delivery] = true
+		}
+	}
+	held, count := k.unacked(0, math.MaxUint64, tx), int(a.MessageCount)
+	latest, _ := find(held, last)
+	continues := !k.before(a.LastMessageID)
+	// Outside a transaction the count includes an unknown number of old messages, so it cannot show the order.
+	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.book.mixed()
+	if byPriority && continues {
+		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // those left out must not stop the consumer
+	}
+	isEnd := func(u broker.Unacked) bool { return u.ID == first || u.ID == last }
+	isNew := func(u broker.Unacked) bool {
+		return continues && !resent[u.ID] && u.ID < last && (!byPriority || precedes(u, latest))
+	}
+	// After a rollback, the application may have received only some of the resent messages again.
+	for _, covers := range []func(broker.Unacked) bool{
+		func(u broker.Unacked) bool { return resent[u.ID] },
+		func(u broker.Unacked) bool { return resent[u.ID] && u.ID >= first && (continues || u.ID <= last) },
+	} {
+		list := slices.DeleteFunc(slices.Clone(held), func(u broker.Unacked) bool { return !isEnd(u) && !isNew(u) && !covers(u) })
+		if len(list) <= count {
+			return ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
+		}
+	}
+	list := slices.DeleteFunc(held, func(u broker.Unacked) bool { return !isEnd(u) })
+	return ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
+}
