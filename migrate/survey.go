@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -72,6 +73,8 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 	}
 	for _, s := range all {
 		if strings.HasPrefix(s.Name, "NC-DS_") { // a network connector makes its own
+			// ActiveMQ's advisory of a bridge's consumer names the subscriber's client id, not the bridge's.
+			s.InUse = s.InUse || slices.Contains(slices.Collect(maps.Values(seen.clients)), s.Client)
 			p.bridges = append(p.bridges, s)
 		} else {
 			p.Subscriptions = append(p.Subscriptions, s)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -42,7 +43,7 @@ func unnumberedKey(id *wire.MessageID) string {
 
 // setID sets the identifier of the outgoing message. Clients require a producer even if the message's
 // id has another form than ActiveMQ's.
-func (o *outgoing) setID(m *message.Message, broker int64) {
+func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 	key, shown := m.Key(), m.JMSMessageID()
 	if o.noTextView && m.Identity != "" {
 		if _, _, ok := wire.ParseMessageID(m.ID); ok {
@@ -50,7 +51,7 @@ func (o *outgoing) setID(m *message.Message, broker int64) {
 		}
 	}
 	producer, sequence, ok := wire.ParseMessageID(key)
-	o.id = wire.MessageID{ProducerSequenceID: sequence, BrokerSequenceID: broker}
+	o.id = wire.MessageID{ProducerSequenceID: sequence, BrokerSequenceID: brokerSequence}
 	if !ok {
 		producer.ConnectionID = key
 	}
@@ -66,6 +67,18 @@ func (o *outgoing) setID(m *message.Message, broker int64) {
 		o.producer = &another
 	}
 	o.id.ProducerID = o.producer
+}
+
+// separateFanOut gives a fan-out copy an identity of its own if the consumer reads several destinations.
+// A Java client keeps one duplicate window for all topics of a consumer, and one list of delivered messages
+// for all of its queues. Bridges need the common identity to recognise overlapping subscriptions.
+func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
+	if o.ours || o.noTextView || d.Original().IsZero() || !strings.ContainsAny(k.from.Name, "*>,") {
+		return
+	}
+	sequence := o.id.BrokerSequenceID
+	o.id = *o.id.Tagged(d.Destination.Name)
+	o.id.BrokerSequenceID = sequence
 }
 
 // earlierDeadLetter returns a prefix for the identity of a dead letter that an earlier release stored

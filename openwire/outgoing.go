@@ -43,6 +43,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 		o.command.RedeliveryCounter = max(o.command.RedeliveryCounter, 1)
 	}
 	o.setID(m, base+int64(d.ID))
+	o.separateFanOut(k, d)
 	o.message = wire.Message{
 		Kind: types[m.Format], ProducerID: o.id.ProducerID, Destination: o.command.Destination, OriginalDestination: to(d.Original()), MessageID: &o.id,
 		GroupID: m.GroupID, GroupSequence: m.GroupSeq, CorrelationID: m.CorrelationID, Persistent: m.Persistent, Expiration: m.Expiration,

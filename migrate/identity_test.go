@@ -1,0 +1,155 @@
+package migrate
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// asActiveMQ returns an address at which the command takes the broker for an ActiveMQ.
+func (s *side) asActiveMQ(name string) Broker {
+	return Broker{URL: "tcp://" + s.node.Serve(func(ctx context.Context, conn net.Conn) {
+		_ = openwire.Serve(ctx, solo.Foreign(conn), s.node.Broker, openwire.Options{BrokerName: name}) // a test sees what the client sees
+	})}
+}
+
+// ids consumes a queue and returns the identifiers of its messages, which must all have different identities.
+func (s *side) ids(name string) (all []*wire.MessageID) {
+	s.t.Helper()
+	seen := map[string]bool{}
+	for _, d := range s.take(s.client(""), &wire.ConsumerInfo{Destination: queue(name)}) {
+		id := d.Message.MessageID
+		if seen[id.Identity()] {
+			s.t.Errorf("two messages have the identity %s", id.Identity())
+		}
+		seen[id.Identity()], all = true, append(all, id)
+	}
+	return all
+}
+
+// Two messages with one identity, as an earlier release stored copies, are two messages at the new broker.
+func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
+	from, to, o := sides(t)
+	l := from.client("")
+	m := l.own(text(queue("q"), "x"))
+	for range 2 {
+		if err := l.Ask(limited(t), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	move(t, o)
+	got := to.ids("q")
+	if len(got) != 2 || slices.ContainsFunc(got, func(id *wire.MessageID) bool {
+		return id.String() != m.MessageID.String() || id.Identity() == m.MessageID.Identity()
+	}) {
+		t.Errorf("%s arrived as %v", m.MessageID, got)
+	}
+}
+
+// ActiveMQ's STOMP clients can acknowledge only a message without a TextView.
+func TestIDsOnTheWayBack(t *testing.T) {
+	for _, earlierRelease := range []bool{false, true} {
+		old, cluster, o := sides(t)
+		o.From = old.asActiveMQ("old")
+		if earlierRelease {
+			cluster.drained(Records) // that release created only this queue
+		}
+		moved, native := text(queue("q"), "moved"), text(queue("q"), "native")
+		old.send(moved)
+		move(t, o)
+		cluster.send(native, text(queue("archive"), "copy"))
+		if _, err := cluster.node.Broker.Copy(limited(t), "archive", broker.Selection{}, message.Destination{Kind: message.Queue, Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+		move(t, Options{From: o.To, To: o.From})
+		got := old.ids("q")
+		if len(got) != 3 || slices.ContainsFunc(got, func(id *wire.MessageID) bool { return id.TextView != "" }) {
+			t.Fatalf("arrived: %v", got)
+		}
+		if got[0].String() != moved.MessageID.String() || (got[1].String() == native.MessageID.String()) == earlierRelease {
+			t.Errorf("earlier release %v: %s and %s arrived as %v", earlierRelease, moved.MessageID, native.MessageID, got)
+		}
+	}
+}
+
+func TestSubscriptionsWithRepeatedChosenID(t *testing.T) {
+	from, to, o := sides(t)
+	o.To = to.asActiveMQ("new")
+	durable := func(s *side, client string) []string {
+		l := s.client(client)
+		defer l.leave()
+		return s.texts(l, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	}
+	durable(from, "a")
+	durable(from, "b")
+	l, want := from.client(""), []string{"1", "2", "3"}
+	for _, body := range want {
+		m := l.own(text(topic("t"), body))
+		m.MessageID.TextView = "ID:AMQP_ULONG:1"
+		if err := l.Ask(limited(t), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	move(t, o)
+	for _, client := range []string{"a", "b"} {
+		if got := durable(to, client); !slices.Equal(got, want) {
+			t.Errorf("%s received %v, want %v", client, got, want)
+		}
+	}
+}
+
+// A queue that a bridge forwards to the old broker is refused. A bridge to a third broker does not matter.
+func TestBridgeBackToTheOldBroker(t *testing.T) {
+	from, to, o := sides(t)
+	for name, broker := range map[string]string{"back.>": "old", "on.>": "third"} {
+		if _, err := to.client("").read(limited(t), &wire.ConsumerInfo{Destination: queue(name), BrokerPath: []*wire.BrokerID{{Value: broker}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	from.fill(queue("back.q"), 2)
+	from.fill(queue("on.q"), 2)
+	left := move(t, o).Left
+	if len(left) != 1 || left[0].Place != "queue://back.q" || !strings.Contains(left[0].Why, "network connector") {
+		t.Errorf("left: %v", left)
+	}
+	if stayed, moved := from.drained("back.q"), to.drained("on.q"); len(stayed) != 2 || len(moved) != 2 {
+		t.Errorf("%v stayed, %v moved", stayed, moved)
+	}
+}
+
+// A message that returns during the run ends the move of its queue, and is counted once.
+func TestMessageReturnsDuringTheRun(t *testing.T) {
+	from, to, o := sides(t)
+	from.fill(queue("q"), 1)
+	moved := 0
+	o.Moved = func(_ string, messages, _ int) {
+		moved += messages
+		m := to.take(to.client(""), &wire.ConsumerInfo{Destination: queue("q")})[0].Message
+		m.BrokerPath = []*wire.BrokerID{{Value: "new"}}
+		if err := from.client("").Ask(limited(t), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if left := move(t, o).Left; moved != 1 || len(left) != 1 || left[0].Why != errForwarded.Error() || len(from.drained("q")) != 1 {
+		t.Errorf("%d moved, left: %v", moved, left)
+	}
+}
+
+func TestScheduledID(t *testing.T) {
+	waiting := &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:w", SessionID: 1, Value: 1}, ProducerSequenceID: 9}
+	for job, want := range map[string]string{
+		"ID:host-1-2-3:1:1:1:5": "ID:host-1-2-3:1:1:1:5", "ID:AMQP_ULONG:1": "ID:AMQP_ULONG:1", "ID:job-4": "ID:w:1:1:9", "ID:host-1-2-3:4": "ID:w:1:1:9", "7": "ID:w:1:1:9",
+	} {
+		if got := scheduledID(job, waiting).String(); got != want {
+			t.Errorf("job %s: %s, want %s", job, got, want)
+		}
+	}
+}

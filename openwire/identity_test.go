@@ -1,0 +1,130 @@
+package openwire
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// copies checks that deliveries show one JMSMessageID, and that no Java client would take one for another.
+type copies struct {
+	t     *testing.T
+	shown string
+	seen  map[string]bool
+}
+
+func copiesOf(t *testing.T, m *wire.Message) *copies {
+	return &copies{t, m.MessageID.String(), map[string]bool{}}
+}
+
+func (c *copies) check(all ...*wire.MessageDispatch) {
+	c.t.Helper()
+	for _, d := range all {
+		id := d.Message.MessageID
+		if id.String() != c.shown || c.seen[id.Identity()] {
+			c.t.Fatalf("received %s with the identity %s, want %s with none of %v", id, id.Identity(), c.shown, c.seen)
+		}
+		c.seen[id.Identity()] = true
+	}
+}
+
+func TestDeadLettersHaveTheirOwnIdentity(t *testing.T) {
+	n, address := serve(t, broker.Config{}, Options{})
+	p := login(t, address, "ID:c")
+	m := p.message("a,b,c", "order")
+	p.ask(m)
+	seen := copiesOf(t, m)
+	for i, queue := range []string{"a", "b", "c"} {
+		p.consume(queue, int64(i+1), 10)
+		p.ask(ack(wire.AckPoison, p.next()))
+	}
+	p.consume("ActiveMQ.DLQ", 4, 10)
+	before := []*wire.MessageDispatch{p.next(), p.next(), p.next()}
+	seen.check(before...)
+
+	n.Failover()
+	p = login(t, address, "ID:d")
+	p.consume("ActiveMQ.DLQ", 1, 10)
+	for _, d := range before {
+		if got, want := p.next().Message.MessageID, d.Message.MessageID; got.Identity() != want.Identity() || got.String() != want.String() {
+			t.Errorf("%s (%s) is %s (%s) after a failover", want, want.Identity(), got, got.Identity())
+		}
+	}
+}
+
+func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
+	n, address := serve(t, broker.Config{}, Options{})
+	p := login(t, address, "ID:c")
+	m := p.message("archive", "order")
+	p.ask(m)
+	seen, work := copiesOf(t, m), message.Destination{Kind: message.Queue, Name: "work"}
+	seen.seen[m.MessageID.Identity()] = true
+	p.consume("work", 1, 10)
+	for range 2 {
+		if done, err := n.Broker.Copy(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); done != 1 || err != nil {
+			t.Fatalf("copied %d, %v", done, err)
+		}
+		seen.check(p.next())
+	}
+	if c, err := n.Broker.Move(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); c.Done != 1 || err != nil {
+		t.Fatalf("moved %+v, %v", c, err)
+	}
+	moved := p.next()
+	seen.check(moved)
+
+	dlq := p.consume("ActiveMQ.DLQ", 2, 10)
+	p.ask(ack(wire.AckPoison, moved))
+	seen.check(p.next())
+	p.ask(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
+	if done, err := n.Broker.Retry(t.Context(), "ActiveMQ.DLQ"); done != 1 || err != nil {
+		t.Fatalf("retried %d, %v", done, err)
+	}
+	seen.check(p.next())
+}
+
+func TestFanOutToOneConsumer(t *testing.T) {
+	for _, kind := range []wire.Type{wire.TypeQueue, wire.TypeTopic} {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "ID:c")
+		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
+		m := p.message("to.a,to.b", "order")
+		m.Destination.Kind = kind
+		p.ask(m)
+		copiesOf(t, m).check(p.next(), p.next())
+	}
+}
+
+// A client that starts with the identifiers of an earlier one sends new messages, also for the next broker.
+func TestReusedProducerID(t *testing.T) {
+	_, address := serve(t, broker.Config{}, Options{})
+	var m *wire.Message
+	for range 2 {
+		p := login(t, address, "ID:c", func(i *wire.ConnectionInfo) { i.FaultTolerant = true })
+		m = p.message("q", "order")
+		p.ask(m)
+		p.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
+	}
+	p := login(t, address, "ID:reader")
+	p.consume("q", 1, 10)
+	copiesOf(t, m).check(p.next(), p.next())
+}
+
+func TestDeadLettersOfThePreviousRelease(t *testing.T) {
+	seen := &copies{t, "ID:c:1:1:1", map[string]bool{}}
+	for _, from := range []struct{ name, subscription string }{{"a", ""}, {"b", ""}, {"b", "client:one"}, {"b", "client:two"}} {
+		m := &message.Message{ID: seen.shown, Original: message.Destination{Kind: message.Topic, Name: from.name},
+			Properties: []message.Property{{Name: "dlqDeliveryFailureCause", Value: ""}, {Name: "originalSubscription", Value: from.subscription}}}
+		seen.check(new(outgoing).dispatch(&consumer{}, &broker.Delivery{Message: m, Destination: message.Destination{Kind: message.Queue, Name: "dlq"}}, 0))
+	}
+}
+
+// A client of an old protocol version derives the JMSMessageID from the identity.
+func TestCopyWithoutTextView(t *testing.T) {
+	o := &outgoing{noTextView: true}
+	o.setID((&message.Message{ID: "ID:c:1:1:1"}).WithIdentity("ID:copy:1:1:1"), 0)
+	if got := o.id.Identity(); got != "ID:c:1:1:1" {
+		t.Errorf("the client sees %s", got)
+	}
+}
