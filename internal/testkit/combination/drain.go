@@ -1,0 +1,294 @@
+package combination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A drainer consumes everything that is left after the last step.
+type drainer struct {
+	*run
+	readers      map[readerKey]*deadLetterReader
+	pending      map[string]int // of all brokers, at the last poll
+	lastDelivery time.Time
+}
+
+type readerKey struct {
+	broker int
+	queue  string
+}
+
+type deadLetterReader struct {
+	receiver
+	lastDelivery time.Time
+	protocol     string
+}
+
+// drain has two phases. First the scenario's consumers must receive all of their messages on the
+// connections that they have. Then new consumers with plain options must leave all brokers empty.
+func (r *run) drain() error {
+	r.logf("-- drain with the scenario's consumers")
+	d := &drainer{run: r, readers: map[readerKey]*deadLetterReader{}}
+	defer d.closeReaders()
+	if err := d.prepare(); err != nil {
+		return err
+	}
+	if err := d.until(func() bool { return len(d.awaitedByAll()) == 0 }); err != nil {
+		return err
+	}
+	undelivered := d.awaitedByAll()
+	sightings := map[*entry]int{}
+	for _, e := range undelivered {
+		sightings[e] = e.sightings()
+	}
+
+	r.logf("-- drain with plain consumers")
+	if err := d.replaceConsumers(); err != nil {
+		return err
+	}
+	emptyPolls := 0
+	err := d.until(func() bool {
+		if emptyPolls++; len(d.pending) > 0 {
+			emptyPolls = 0
+		}
+		return emptyPolls >= 2 && (r.ledger.complete() || len(undelivered) > 0 && time.Since(d.lastDelivery) > r.patience/4)
+	})
+	if err != nil {
+		return err
+	}
+	for _, e := range undelivered {
+		switch {
+		case len(r.ledger.missing(e)) > 0: // the ledger reports it
+		case e.sightings() > sightings[e]:
+			r.findings = append(r.findings, Finding{stranded, e.String()})
+		default: // closing an at-most-once consumer has made the copy optional
+			r.findings = append(r.findings, Finding{lost, e.String()})
+		}
+	}
+	if len(d.pending) > 0 {
+		r.findings = append(r.findings, Finding{leftover, fmt.Sprint(d.pending)})
+	}
+	return nil
+}
+
+// prepare ends what the steps left open. It then sends one more message to each destination,
+// which stays in any subscription that nobody reads.
+func (d *drainer) prepare() error {
+	r := d.run
+	steps := []func(*run, Step) error{(*run).mendLinks, (*run).commitSends, onQueue((*run).resume), onQueue((*run).moveBack), onQueue((*run).restore)}
+	if r.operator.unmigrated {
+		steps = append(steps, onQueue((*run).migrate))
+	}
+	for _, do := range steps {
+		if err := do(r, Step{}); err != nil {
+			return err
+		}
+	}
+	for _, c := range r.consumers {
+		if err := r.ack(c); err != nil {
+			return err
+		}
+	}
+	if r.is("ack=xa") || r.is("transaction=xa") {
+		for i := range r.Settings.brokers() {
+			if err := r.recoverBranches(i, ""); err != nil {
+				return err
+			}
+		}
+	}
+	for _, c := range r.consumers {
+		if c.deleted {
+			continue
+		}
+		if err := r.open(c); err != nil {
+			return err
+		}
+	}
+	for _, step := range []Step{{}, {Options: []string{"second"}}} {
+		e, m := r.compose(step)
+		r.sendPlain(0, e, m)
+	}
+	if len(r.operator.archived) > 0 {
+		return d.addPlainConsumer(0, archiveQueue, archiveQueue.String())
+	}
+	return nil
+}
+
+// awaited returns the messages that a consumer must still receive without reconnecting.
+func (r *run) awaited(c *consumer) (entries []*entry) {
+	// The Java client refuses a message that it delivered before a failover. Outside a transaction,
+	// the broker cannot tell whether the application is done with it, and waits for the client to leave.
+	refuses := r.disruptive && c.reconnects() && !c.confirms()
+	for _, e := range r.ledger.entries {
+		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
+		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !(refuses && e.at(c.target).delivered > 0) {
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}
+
+func (d *drainer) awaitedByAll() (entries []*entry) {
+	for _, c := range d.consumers {
+		for _, e := range d.awaited(c) {
+			if !slices.Contains(entries, e) {
+				entries = append(entries, e)
+			}
+		}
+	}
+	return entries
+}
+
+func (d *drainer) replaceConsumers() error {
+	for _, c := range d.consumers {
+		if c.live() {
+			continue // a new subscription would be empty
+		}
+		d.disconnect(c)
+		plain := Settings{}
+		if c.from.topic {
+			plain = Settings{"consumer": c.options.get("consumer"), "noLocal": c.options.get("noLocal"), "qos": c.options.get("qos")}
+			if plain.is("consumer=openwire") {
+				plain["ack"] = "transacted"
+			}
+		} else {
+			c.selector = ""
+		}
+		c.options = plain
+	}
+	if old := d.oldBroker(); old >= 0 && d.is(queueDestinations) {
+		return d.addPlainConsumer(old, destination{name: operatedQueue(d.Settings)}, d.consumers[0].target)
+	}
+	return nil
+}
+
+func (d *drainer) addPlainConsumer(broker int, from destination, target string) error {
+	gate, err := d.newProxy(broker)
+	if err == nil {
+		d.consumers = append(d.consumers, &consumer{subscription: subscription{from: from}, index: len(d.consumers), broker: broker, target: target, gate: gate})
+	}
+	return err
+}
+
+// until polls all consumers and dead letter queues until done returns true, or nothing has arrived for too long.
+func (d *drainer) until(done func() bool) error {
+	began := time.Now()
+	for d.lastDelivery = began; time.Since(d.lastDelivery) < d.patience; {
+		if time.Since(began) > 10*d.patience {
+			return errors.New("the deliveries do not end")
+		}
+		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/8, 250*time.Millisecond)
+		if err := errors.Join(d.ctx.Err(), d.pollConsumers(wait), d.pollBrokers()); err != nil {
+			return err
+		}
+		if done() {
+			return nil
+		}
+	}
+	return nil
+}
+
+func (d *drainer) pollConsumers(wait time.Duration) error {
+	const batch = 20
+	for _, c := range d.consumers {
+		if c.deleted {
+			sleep(d.ctx, wait)
+			continue
+		}
+		for range batch {
+			e, err := d.take(c, wait)
+			if err == nil && e != nil {
+				d.lastDelivery, err = time.Now(), d.ack(c)
+			}
+			if err != nil {
+				return err
+			} else if e == nil {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) pendingAt(b broker) (pending map[string]int, err error) {
+	err = r.insist("list pending messages", func(ctx context.Context) (err error) {
+		pending, err = b.pending(ctx)
+		return err
+	})
+	maps.DeleteFunc(pending, func(name string, _ int) bool { return strings.HasPrefix(name, "queue://barrier.") })
+	return pending, err
+}
+
+func (d *drainer) pollBrokers() error {
+	d.pending = map[string]int{}
+	for i, b := range d.brokers {
+		pending, err := d.pendingAt(b)
+		if err != nil {
+			return err
+		}
+		for name, n := range pending {
+			d.pending[name+" at "+brokerName(i)] = n
+		}
+		for _, queue := range deadLetterQueues(pending) {
+			d.readDeadLetters(readerKey{i, queue})
+		}
+	}
+	return nil
+}
+
+// readDeadLetters gives up after an error. The next poll connects again.
+func (d *drainer) readDeadLetters(key readerKey) {
+	protocol := d.Settings.get("deadLetterReader")
+	if reader := d.readers[key]; reader != nil && reader.protocol == "openwire" && time.Since(reader.lastDelivery) > 2*time.Second {
+		// The Java client may refuse dead letters that have one message id. They must then stay for another reader.
+		d.closeReader(key)
+		protocol = "stomp"
+	}
+	err := d.try("read "+key.queue, func(ctx context.Context) error {
+		if d.readers[key] == nil {
+			options := Settings{"consumer": protocol, "url": "failover", "ack": "transacted"}
+			conn, err := d.runner.dialReceiver(ctx, d.gates[key.broker].addr(), subscription{from: destination{name: key.queue}, options: options})
+			if err != nil {
+				return err
+			}
+			d.readers[key] = &deadLetterReader{conn, time.Now(), protocol}
+		}
+		for reader := d.readers[key]; ; {
+			body, err := reader.receive(ctx, 20*time.Millisecond)
+			if err != nil || body == "" {
+				return err
+			}
+			d.logf("%s at %s has %s", key.queue, brokerName(key.broker), body)
+			d.lastDelivery, reader.lastDelivery = time.Now(), time.Now()
+			if err = reader.commit(ctx); outcomeOf(err) != refused {
+				d.ledger.find(body).dead++
+			}
+			if err != nil {
+				return err
+			}
+		}
+	})
+	if err != nil {
+		d.closeReader(key)
+	}
+}
+
+func (d *drainer) closeReader(key readerKey) {
+	if reader := d.readers[key]; reader != nil {
+		ctx, cancel := d.limit()
+		defer cancel()
+		reader.close(ctx)
+		delete(d.readers, key)
+	}
+}
+
+func (d *drainer) closeReaders() {
+	for key := range d.readers {
+		d.closeReader(key)
+	}
+}

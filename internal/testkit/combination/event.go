@@ -1,0 +1,118 @@
+package combination
+
+import (
+	"context"
+	"time"
+)
+
+// broken records that a consumer's connection has ended.
+func (r *run) broken(c *consumer) {
+	r.interrupt(c)
+	if !c.reconnects() {
+		r.disconnect(c)
+	}
+}
+
+func (r *run) producerBroken() {
+	if !r.is("producer=openwire") || !r.is("url=failover") {
+		r.closeProducer()
+	}
+}
+
+// cut keeps a consumer disconnected until its next step.
+func (r *run) cut(c *consumer) error {
+	c.gate.cut()
+	r.broken(c)
+	return nil
+}
+
+func (r *run) cutProducer(Step) error {
+	r.producer.gate.cut()
+	r.producer.gate.mend()
+	r.producerBroken()
+	return nil
+}
+
+func (r *run) armLostReply(Step) error {
+	r.loseReply = true
+	return nil
+}
+
+// withLostReply lets the requests of a step reach the broker, drops the replies, and then cuts the clients' connections.
+func withLostReply(do func(*run, Step) error) func(*run, Step) error {
+	return func(r *run, step Step) error {
+		r.loseReply = false
+		gates := []*proxy{r.producer.gate}
+		for _, c := range r.consumers {
+			gates = append(gates, c.gate)
+		}
+		for _, gate := range gates {
+			gate.muted.Store(true)
+		}
+		done := make(chan struct{})
+		time.AfterFunc(200*time.Millisecond, func() {
+			defer close(done)
+			for _, gate := range gates {
+				gate.cut()
+				gate.mend()
+			}
+		})
+		err := do(r, step)
+		<-done
+		r.producerBroken()
+		for _, c := range r.consumers {
+			r.broken(c)
+		}
+		return err
+	}
+}
+
+func (r *run) cutLink(step Step) error {
+	if len(r.links) == 0 {
+		return nil
+	}
+	i := step.Index % len(r.links)
+	r.links[i].cut()
+	r.linksDown[i] = true
+	for _, c := range r.consumers {
+		if c.live() && !r.Settings.on("forceDurable") {
+			r.interrupt(c)
+		}
+	}
+	return nil
+}
+
+// mendLinks waits for the bridges if the step has the index 0. Otherwise the next steps race with their reconnect.
+func (r *run) mendLinks(step Step) error {
+	if len(r.linksDown) == 0 {
+		return nil
+	}
+	for _, link := range r.links {
+		link.mend()
+	}
+	clear(r.linksDown)
+	if step.Index != 0 {
+		return nil
+	}
+	return r.barrier(r.consumers[0].broker)
+}
+
+func (r *run) restart(step Step) error {
+	i := step.Index % r.Settings.brokers()
+	ctx, cancel := context.WithTimeout(r.ctx, startLimit)
+	defer cancel()
+	if err := r.brokers[i].restart(ctx, step.Verb); err != nil {
+		return err
+	}
+	if i == 0 {
+		r.producerBroken()
+	}
+	for _, c := range r.consumers {
+		if c.broker == i {
+			r.broken(c)
+		} else if c.live() {
+			r.interrupt(c)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,213 @@
+package combination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+)
+
+// A run is one execution of a scenario. One goroutine performs all of its steps.
+type run struct {
+	Scenario
+	ctx      context.Context
+	runner   *Runner
+	patience time.Duration
+	began    time.Time
+	dir      string
+
+	brokers []broker // the network, followed by the old broker of a migration
+	gates   []*proxy // one for each broker, for connections that no event cuts
+	links   []*proxy // one for each bridge
+	proxies []*proxy // all of them
+
+	producer  producer
+	consumers []*consumer
+	operator  operator
+	linksDown map[int]bool
+	loseReply bool // during the next step
+	barriers  int
+
+	// disruptive is true if a connection may break, so that handled messages may come again.
+	disruptive bool
+	ledger     ledger
+	findings   []Finding
+	trace      []string
+}
+
+// verbs are the steps of the text form.
+var verbs = map[string]func(*run, Step) error{
+	"send":           (*run).send,
+	"prepare-sends":  (*run).prepareSends,
+	"commit-sends":   (*run).commitSends,
+	"rollback-sends": (*run).rollbackSends,
+	"cancel":         (*run).cancel,
+	"wait":           (*run).wait,
+
+	"receive":     onConsumer((*run).receive),
+	"prepare":     onConsumer((*run).prepare),
+	"ack":         onConsumer((*run).ack),
+	"rollback":    onConsumer((*run).rollback),
+	"reject":      onConsumer((*run).reject),
+	"close":       onConsumer((*run).close),
+	"cut":         onConsumer((*run).cut),
+	"change":      onConsumer((*run).change),
+	"unsubscribe": onConsumer((*run).unsubscribe),
+	"relocate":    onConsumer((*run).relocate),
+
+	"purge":     onQueue((*run).discard),
+	"remove":    onQueue((*run).discard),
+	"restore":   onQueue((*run).restore),
+	"move":      onQueue((*run).move),
+	"move-back": onQueue((*run).moveBack),
+	"archive":   onQueue((*run).archive),
+	"copy":      onQueue((*run).copy),
+	"pause":     onQueue((*run).pause),
+	"resume":    onQueue((*run).resume),
+	"send-old":  onQueue((*run).sendOld),
+	"migrate":   onQueue((*run).migrate),
+	"retry":     (*run).retryDeadLetters,
+
+	"cut-producer": (*run).cutProducer,
+	"lost-reply":   (*run).armLostReply,
+	"link-cut":     (*run).cutLink,
+	"link-mend":    (*run).mendLinks,
+	"restart":      (*run).restart,
+	"crash":        (*run).restart,
+	"failover":     (*run).restart,
+}
+
+func newRun(ctx context.Context, runner *Runner, s Scenario, patience time.Duration) *run {
+	r := &run{Scenario: s, ctx: ctx, runner: runner, patience: patience, began: time.Now(), linksDown: map[int]bool{}}
+	r.disruptive = s.uses("cut", "lost-reply", "restart", "crash", "failover", "purge", "remove")
+	r.ledger.discards = r.is("deadLetters=discard")
+	// ActiveMQ forwards a message again after an interruption, and once for each overlapping subscription.
+	r.ledger.atLeastOnce = r.is(networked) && (runner.ActiveMQ || r.is("oldBroker=activemq") && (r.disruptive || s.uses("link-cut")))
+	if r.is("deadLetters=redeliveryPlugin") && !r.disruptive {
+		// The plugin grants further attempts after the client has given up.
+		r.ledger.minDeliveries = 2
+		if r.is("consumer=openwire") {
+			r.ledger.minDeliveries = jmsAttempts + 1
+		}
+	}
+	return r
+}
+
+func (r *run) is(condition string) bool { return r.Settings.is(condition) }
+
+func (r *run) logf(format string, args ...any) {
+	r.trace = append(r.trace, fmt.Sprintf("%6.3f ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
+}
+
+// limit returns the context for one call of a client or a broker.
+func (r *run) limit() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(r.ctx, max(2*r.patience, time.Minute))
+}
+
+// try performs a call that an event may cause to fail. A call that never returns is a finding.
+func (r *run) try(what string, f func(context.Context) error) error {
+	ctx, cancel := r.limit()
+	defer cancel()
+	err := f(ctx)
+	if err != nil {
+		r.logf("%s: %v", what, err)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		r.findings = append(r.findings, Finding{interrupted, what + " did not return"})
+	}
+	return err
+}
+
+// insist repeats a call until it succeeds. Its error ends the run.
+func (r *run) insist(what string, f func(context.Context) error) error {
+	ctx, cancel := r.limit()
+	defer cancel()
+	if err := retry(ctx, func() error { return f(ctx) }); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+func (r *run) newProxy(broker int) (*proxy, error) {
+	p, err := newProxy(r.brokers[broker].addrs())
+	if err == nil {
+		r.proxies = append(r.proxies, p)
+	}
+	return p, err
+}
+
+func (r *run) start() (err error) {
+	if r.dir, err = os.MkdirTemp(r.runner.dir, ""); err != nil {
+		return err
+	}
+	if err := r.startBrokers(); err != nil {
+		return err
+	}
+	if r.producer.gate, err = r.newProxy(0); err != nil {
+		return err
+	}
+	for i := range r.Settings.consumers() {
+		c, err := r.addConsumer(i, r.Settings.brokerOf(i))
+		if err != nil {
+			return err
+		}
+		if err := r.open(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) perform() error {
+	for _, step := range r.Steps {
+		r.logf("-- %v", step)
+		do := verbs[step.Verb]
+		if r.loseReply {
+			do = withLostReply(do)
+		}
+		if err := do(r, step); err != nil {
+			return fmt.Errorf("%v: %w", step, err)
+		}
+	}
+	return nil
+}
+
+func (r *run) result(err error) Result {
+	result := Result{Findings: r.findings, Trace: r.trace}
+	switch {
+	case errors.Is(err, errUnserved):
+		result.Findings = append(result.Findings, Finding{unserved, err.Error()})
+	case err != nil:
+		result.Findings = append(result.Findings, Finding{interrupted, err.Error()})
+	default:
+		result.Findings = slices.Concat(r.ledger.check(), r.findings)
+	}
+	for _, e := range r.ledger.entries {
+		if e.sent == confirmed {
+			result.Confirmed++
+		}
+	}
+	for _, b := range r.brokers {
+		if q, ok := b.(*quorate); ok {
+			result.Trace = append(result.Trace, q.warnings()...)
+		}
+	}
+	return result
+}
+
+func (r *run) stop() {
+	r.ctx = context.WithoutCancel(r.ctx)
+	r.closeProducer()
+	for _, c := range r.consumers {
+		r.disconnect(c)
+	}
+	for _, p := range r.proxies {
+		p.close()
+	}
+	for _, b := range r.brokers {
+		b.stop()
+	}
+	_ = os.RemoveAll(r.dir) // Runner.Close reports what cannot be removed
+}

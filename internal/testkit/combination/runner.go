@@ -1,0 +1,79 @@
+package combination
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+)
+
+// A Runner runs scenarios, several at once if asked. Each scenario gets new brokers, because it has
+// its own configuration and may restart them. All scenarios share the JVMs.
+type Runner struct {
+	Binary   string // the Quorate program
+	ActiveMQ bool   // run against real ActiveMQ brokers instead, without the operator's commands
+
+	dir     string
+	ports   portPool
+	clients *jvm
+	brokers struct {
+		once sync.Once
+		jvm  *jvm
+		err  error
+	}
+}
+
+// javaClient is the version of ActiveMQ's client.
+const javaClient = "5.19.12"
+
+// Start prepares the runner. The error is ErrNoJava if ActiveMQ's client is not available.
+func (r *Runner) Start() (err error) {
+	// Memory is faster than a disk, and no scenario cuts the power.
+	if r.dir, err = os.MkdirTemp("/dev/shm", "quorate-combinations-"); err != nil {
+		if r.dir, err = os.MkdirTemp("", "quorate-combinations-"); err != nil {
+			return err
+		}
+	}
+	if r.clients, err = startJVM(r.dir, "Clients", "jms.sh", javaClient); err != nil {
+		return errors.Join(err, os.RemoveAll(r.dir))
+	}
+	return nil
+}
+
+func (r *Runner) activeMQs() (*jvm, error) {
+	b := &r.brokers
+	b.once.Do(func() { b.jvm, b.err = startJVM(r.dir, "Brokers", "beside.sh") })
+	return b.jvm, b.err
+}
+
+// Close ends the JVMs and removes all data. No scenario may be running.
+func (r *Runner) Close() error {
+	err := r.clients.stop()
+	if r.brokers.jvm != nil {
+		err = errors.Join(err, r.brokers.jvm.stop())
+	}
+	return errors.Join(err, os.RemoveAll(r.dir))
+}
+
+// A Result is the verdict on one run of a scenario.
+type Result struct {
+	Findings  []Finding
+	Confirmed int      // messages that a broker confirmed
+	Trace     []string // what the clients did, followed by the brokers' warnings
+}
+
+// Run performs a scenario. Patience is how long the final drain waits without any delivery before
+// it reports a missing message. A run without findings does not wait that long.
+func (r *Runner) Run(ctx context.Context, s Scenario, patience time.Duration) Result {
+	x := newRun(ctx, r, s, patience)
+	defer x.stop()
+	err := x.start()
+	if err == nil {
+		err = x.perform()
+	}
+	if err == nil {
+		err = x.drain()
+	}
+	return x.result(err)
+}

@@ -1,0 +1,87 @@
+// Package combinations runs generated scenarios against real brokers. See docs/combinations.md.
+package combinations
+
+import (
+	"errors"
+	"flag"
+	"math"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/testkit/combination"
+	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/seed"
+)
+
+var (
+	duration = flag.Duration("time", 0, "how long to start scenarios; 0 runs the covering array")
+	first    = flag.Int("first", 0, "the number of the first scenario")
+	scenario = flag.String("scenario", "", "run only this scenario")
+	activeMQ = flag.Bool("activemq", false, "run against a real ActiveMQ")
+	parallel = flag.Int("scenarios", min(4*runtime.NumCPU(), 16), "how many scenarios run at once")
+	patience = flag.Duration("patience", 30*time.Second, "how long to wait for a missing message")
+	shrinks  = flag.Int("shrink", 0, "how many failures to shrink")
+)
+
+func startRunner(t *testing.T) *combination.Runner {
+	t.Helper()
+	r := &combination.Runner{ActiveMQ: *activeMQ}
+	var err error
+	if !r.ActiveMQ {
+		if r.Binary, err = proc.Binary(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := r.Start(); errors.Is(err, combination.ErrNoJava) && *duration == 0 {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := r.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return r
+}
+
+func TestCombinations(t *testing.T) {
+	runner := startRunner(t)
+	if *scenario != "" {
+		runScenario(t, runner)
+		return
+	}
+	generator := combination.NewGenerator(seed.Of(t))
+	search := &combination.Search{
+		Runner: runner, Generator: generator, First: *first, Count: generator.Covering(),
+		Duration: *duration, Parallel: *parallel, Patience: *patience, Shrinks: *shrinks,
+		Report: func(f combination.Failure) { t.Error(f) },
+	}
+	if *duration > 0 {
+		search.Count = math.MaxInt
+	}
+	totals := search.Run(t.Context())
+	t.Logf("%d scenarios (the first %d cover all pairs), %d confirmed messages, %d failures",
+		totals.Scenarios, generator.Covering(), totals.Messages, totals.Failures)
+	if totals.Messages < totals.Scenarios {
+		t.Error("the brokers confirmed too few messages for the run to prove anything")
+	}
+}
+
+func runScenario(t *testing.T, runner *combination.Runner) {
+	s, err := combination.Parse(*scenario)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := combination.Failure{Scenario: s, Result: runner.Run(t.Context(), s, *patience), Like: -1}
+	if len(f.Result.Findings) == 0 {
+		t.Log("\n" + strings.Join(f.Result.Trace, "\n"))
+		return
+	}
+	if *shrinks > 0 {
+		f.Shrunk = runner.Shrink(t.Context(), f, *patience)
+	}
+	t.Error(f)
+}
