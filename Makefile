@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -161,10 +161,21 @@ monitors: build ## check metrics, dashboard, alert rules and Helm chart with a r
 	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart$$|TestProxies$$' -v ./test && \
 	QUORATE_BINARY=$(CURDIR)/bin/quorate $(GO) -C test/monitors test -count=1 .
 
-# The first release is the one that clusters may still run.
-RELEASED ?= fa9011f
-upgrade: build ## replace the nodes of a cluster of RELEASED one by one by today's under load, and go back
-	binary=$$(./scripts/released.sh $(RELEASED)) && QUORATE_RELEASED=$$binary $(GO) test -count=1 -timeout 60m -run TestUpgrade -v ./test
+# The releases that clusters may still run.
+RELEASED ?= fa9011f $(LAST_RELEASE)
+upgrade: build ## for each commit in RELEASED, upgrade a cluster node by node under load, and downgrade it again
+	for commit in $(RELEASED); do \
+		binary=$$(./scripts/released.sh $$commit) && \
+		QUORATE_RELEASED=$$binary QUORATE_RELEASED_COMMIT=$$commit $(GO) test -count=1 -timeout 60m -run TestUpgrade -v ./test || exit; \
+	done
+
+RELEASE ?= $(LAST_RELEASE)
+record-release: ## record the store and the backup in test/released/testdata with the binary of RELEASE (the latest)
+	binary=$$(./scripts/released.sh $(RELEASE)) && $(GO) test -count=1 -run TestRecord ./test/released -record $(RELEASE) -binary $$binary
+
+KILLS ?= 20
+test-article: deps build ## kill the master of a ZooKeeper cluster KILLS (20) times, with Java clients and a bridge to ActiveMQ, and account for every message (root)
+	QUORATE_ARTICLE=$(KILLS) $(GO) test -count=1 -timeout 0 -run TestArticleAccounting -v ./test
 
 protection: build ## give clusters under all kinds of load users and TLS, node by node
 	QUORATE_PROTECTION=1 $(GO) test -count=1 -timeout 30m -run TestProtectedWhileItServes -v ./test

@@ -55,6 +55,38 @@ type installed struct {
 	home string
 }
 
+// install creates an installation with this activemq.xml. The node is stopped at the end of the test.
+func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *installed {
+	t.Helper()
+	bin, err := proc.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Debian's ActiveMQ may be installed, with settings that count for every installation.
+	host.Prefix = append(host.Prefix, "sh", "-c", `mount --bind "$0" /etc/default && exec "$@"`, t.TempDir())
+	n := &installed{t, ctx, host, filepath.Join(t.TempDir(), "activemq")}
+	for _, dir := range []string{"bin", "conf"} {
+		if err := os.MkdirAll(filepath.Join(n.home, dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink(bin, filepath.Join(n.home, "bin/activemq")); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"activemq.xml": xml, "credentials.properties": "activemq.username=system\n",
+	} {
+		if err := os.WriteFile(filepath.Join(n.home, "conf", name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Cleanup(func() {
+		n.ctx = context.Background()
+		n.task("stop")
+	})
+	return n
+}
+
 // task runs a task of bin/activemq from the root directory, as an init script does.
 func (n *installed) task(name string, args ...string) {
 	n.Helper()
@@ -101,35 +133,9 @@ func TestArticleAsWritten(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	net := hosts.New(t, 3)
 	zk := zookeeper.New(t, zookeeper.Options{Hosts: net.Hosts, Config: articleZoo})
-	bin, err := proc.Binary()
-	if err != nil {
-		t.Fatal(err)
-	}
 	var nodes []*installed
 	for _, host := range net.Hosts {
-		// Debian's ActiveMQ may be installed, with settings that count for every installation.
-		host.Prefix = append(host.Prefix, "sh", "-c", `mount --bind "$0" /etc/default && exec "$@"`, t.TempDir())
-		n := &installed{t, ctx, host, filepath.Join(t.TempDir(), "activemq")}
-		for _, dir := range []string{"bin", "conf"} {
-			if err := os.MkdirAll(filepath.Join(n.home, dir), 0o755); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := os.Symlink(bin, filepath.Join(n.home, "bin/activemq")); err != nil {
-			t.Fatal(err)
-		}
-		for name, text := range map[string]string{
-			"activemq.xml": fmt.Sprintf(articleStore, zk.Connect(), host.IP), "credentials.properties": "activemq.username=system\n",
-		} {
-			if err := os.WriteFile(filepath.Join(n.home, "conf", name), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		nodes = append(nodes, n)
-		t.Cleanup(func() {
-			n.ctx = context.Background()
-			n.task("stop")
-		})
+		nodes = append(nodes, install(ctx, t, host, fmt.Sprintf(articleStore, zk.Connect(), host.IP)))
 	}
 	for _, n := range nodes {
 		n.task("start", "--wait", "0s")

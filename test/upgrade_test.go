@@ -27,10 +27,25 @@ func TestUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	drivers(t, func(t *testing.T, setup proc.Setup) {
-		setup.OpenWire = true // the earlier version leaves that port closed
+		setup.OpenWire = true // the first release leaves that port closed
+		if os.Getenv("QUORATE_RELEASED_COMMIT") != firstRelease {
+			setup.AMQP, setup.MQTT = true, true
+		}
 		t.Run("slaves first", func(t *testing.T) { upgrade(t, setup, false, earlier, today, earlier) })
 		t.Run("master first", func(t *testing.T) { upgrade(t, setup, true, earlier, today, earlier) })
 	})
+}
+
+// firstRelease is the commit of the release that speaks only STOMP.
+const firstRelease = "fa9011f"
+
+// upgradeTraffic returns the traffic for a cluster. Later releases get every kind of traffic over all four protocols.
+func upgradeTraffic(c *proc.Cluster, setup proc.Setup) load.Traffic {
+	if !setup.AMQP {
+		return load.Traffic{Addrs: c.Addrs(), Kinds: steady, Depths: c.Depths}
+	}
+	return load.Traffic{Addrs: c.Addrs(), MQTT: c.MQTT(), Depths: c.Depths,
+		OpenWire: load.OpenWire{Addrs: c.OpenWire(), Share: 0.3}, AMQP: load.OpenWire{Addrs: c.AMQP(), Share: 0.3}}
 }
 
 // steady are the kinds of traffic that the first release served without a fault.
@@ -46,7 +61,7 @@ func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...strin
 	}
 	c.Start()
 	stock := fillStock(ctx, t, c)
-	traffic := load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Kinds: steady, Depths: c.Depths})
+	traffic := load.StartAll(ctx, upgradeTraffic(c, setup))
 	defer traffic.Stop()
 	for _, version := range versions[1:] {
 		if err := traffic.Confirmed(ctx, 500); err != nil {

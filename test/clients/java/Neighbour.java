@@ -4,8 +4,8 @@ import org.apache.activemq.broker.TransportConnector;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
 
 /**
- * Runs a broker of ActiveMQ that keeps its messages on disk, until it is killed. Arguments: its port for OpenWire, and a
- * directory. It recognises what a bridge sends again, if each producer sends to one queue.
+ * Runs a broker of ActiveMQ that keeps its messages on disk, until it is killed. Arguments: its port for OpenWire, a
+ * directory, and optionally an IP address. It recognises what a bridge sends again, if each producer sends to one queue.
  */
 public class Neighbour {
     public static void main(String[] args) throws Exception {
@@ -15,7 +15,7 @@ public class Neighbour {
         KahaDBPersistenceAdapter store = new KahaDBPersistenceAdapter();
         store.setDirectory(new File(args[1]));
         broker.setPersistenceAdapter(store);
-        TransportConnector port = broker.addConnector("tcp://127.0.0.1:" + args[0]);
+        TransportConnector port = broker.addConnector("tcp://" + (args.length > 2 ? args[2] : "127.0.0.1") + ":" + args[0]);
         port.setAuditNetworkProducers(true);
         broker.start();
         broker.waitUntilStarted();
