@@ -23,6 +23,8 @@ type Destination struct {
 	Expired      uint64 `json:"expired"`
 	Dead         uint64 `json:"dead"`
 	Paused       bool   `json:"paused,omitempty"`
+
+	Balance *Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
 }
 
 // A Group is a message group of a queue and the consumer that has it.

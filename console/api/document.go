@@ -78,6 +78,8 @@ func (d *schemas) of(t reflect.Type) any {
 		return d.of(t.Elem())
 	case t.Kind() == reflect.Slice:
 		return dict{"type": "array", "items": d.of(t.Elem())}
+	case t.Kind() == reflect.Map && t.Elem().Kind() != reflect.Interface:
+		return dict{"type": "object", "additionalProperties": d.of(t.Elem())}
 	case t.Kind() == reflect.Map:
 		return dict{"type": "object", "additionalProperties": true}
 	case t.Kind() == reflect.Struct:
@@ -99,6 +101,9 @@ func (d *schemas) object(t reflect.Type) any {
 	name := t.Name()
 	if _, of, generic := strings.Cut(name, "["); generic { // a list of something
 		name = strings.TrimSuffix(of[strings.LastIndexByte(of, '.')+1:], "]") + "List"
+	}
+	if t == reflect.TypeFor[Destination]() { // console.Destination has the same name and other fields
+		name = "QueueOrTopic"
 	}
 	ref := dict{"$ref": "#/components/schemas/" + name}
 	if d.all[name] != nil {

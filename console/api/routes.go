@@ -97,7 +97,7 @@ func init() { // the document is made of them
 		{"POST", "/transactions/{name}/commit", "commit a prepared transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll a prepared transaction back", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = append(append(routes, copying...), sites...)
+	routes = slices.Concat(routes, copying, sites)
 }
 
 func transfer(c *call) (any, error) {
@@ -121,7 +121,7 @@ func overview(c *call) (any, error) {
 		Broker: c.s.Status().Broker, Version: c.s.Status().Version, Uptime: c.s.Uptime().Seconds(), Queues: t.Queues, Topics: t.Topics, Messages: t.Messages, InFlight: t.InFlight,
 		Scheduled: u.Jobs, Consumers: t.Consumers, Producers: t.Producers, Connections: t.Connections, Enqueued: t.Enqueued, Dequeued: t.Dequeued, Expired: t.Expired, Dead: t.Dead,
 		Memory: Limit{u.Memory, u.MemoryLimit}, Store: Limit{u.Store, u.StoreLimit}, Temp: Limit{u.Temp, u.TempLimit}, Bin: Limit{u.Bin, u.BinLimit},
-		Blocked: []Blocked{}, Warnings: append([]model.Warning{}, c.s.Warnings()...),
+		Blocked: []Blocked{}, Warnings: append([]model.Warning{}, c.s.Warnings()...), Totals: model.BalanceOf(b.Totals()).ReasonCounts,
 	}
 	for _, w := range b.Blocked() {
 		o.Blocked = append(o.Blocked, Blocked{w.Conn, c.s.Client(w.Conn), w.Destination.String(), w.Since, w.Why})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/message"
 )
@@ -41,6 +42,8 @@ type Overview struct {
 	Bin         Limit           `json:"bin"` // what was purged, removed or deleted, beside store
 	Blocked     []Blocked       `json:"blocked"`
 	Warnings    []model.Warning `json:"warnings"`
+
+	Totals console.ReasonCounts `json:"totals"` // of all destinations since the node became master, including deleted ones
 }
 
 // A Limit is what is used of one, in bytes.
@@ -77,6 +80,8 @@ type Destination struct {
 	Paused      bool       `json:"paused"`
 	DeadLetters bool       `json:"deadLetters"`      // it is a dead letter queue
 	Oldest      *time.Time `json:"oldest,omitempty"` // sending of the first message; only where one destination is asked for, or with oldest=true
+
+	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
 }
 
 func destinationOf(d *broker.DestinationStats) Destination {
@@ -84,6 +89,7 @@ func destinationOf(d *broker.DestinationStats) Destination {
 		Name: d.Destination.Name, Messages: d.Pending, InFlight: d.InFlight, Bytes: d.Bytes, Memory: d.Memory, Consumers: d.Consumers, Producers: d.Producers,
 		Enqueued: d.Enqueued, Dispatched: d.Dispatched, Dequeued: d.Dequeued, Expired: d.Expired, Dead: d.Dead,
 		AverageSize: d.Sizes.Mean(), AverageWait: d.Waits.Mean(), Paused: d.Paused, DeadLetters: d.DeadLetters,
+		Balance: model.BalanceOf(d.Balance),
 	}
 }
 
@@ -316,10 +322,13 @@ type Subscription struct {
 	Messages uint64 `json:"messages"`
 	InFlight int    `json:"inFlight"`
 	Dequeued uint64 `json:"dequeued"`
+
+	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
 }
 
 func subscriptionOf(d *broker.DestinationStats) Subscription {
-	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued}
+	return Subscription{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, Shared: broker.IsShared(d.Durable), Active: d.Active, Messages: d.Pending, InFlight: d.InFlight, Dequeued: d.Dequeued,
+		Balance: model.BalanceOf(d.Balance)}
 }
 
 // A Discard is what went into the bin with one operation.

@@ -21,6 +21,7 @@ func (m *Model) Everything() ([]console.Destination, error) {
 			Name: s.Destination.String(), Pending: s.Pending, Bytes: s.Bytes, Paused: s.Paused,
 			Consumers: s.Consumers, Producers: s.Producers,
 			Enqueued: s.Enqueued, Dispatched: s.Dispatched, Dequeued: s.Dequeued, Expired: s.Expired, Dead: s.Dead,
+			Balance: BalanceOf(s.Balance),
 		}
 		if d := s.Durable; d != nil {
 			out[i].Subscription, out[i].Client = d.Name, d.Client

@@ -42,6 +42,8 @@ type Node struct {
 	done  chan struct{}
 	err   error
 	asked bool // to end
+
+	unbalanced error // the wrong balances that were found so far
 }
 
 // Start starts the process. Its output goes to n.Log.
@@ -177,8 +179,10 @@ func (n *Node) Pause() error {
 // Resume lets a paused process go on.
 func (n *Node) Resume() error { return n.signal(syscall.SIGCONT) }
 
-// Stop asks the process to end in order, and waits.
+// Stop asks the process to end in order, and waits. It first checks the message balances,
+// and a wrong one fails the test in its cleanup.
 func (n *Node) Stop(ctx context.Context) error {
+	n.auditBalances(ctx)
 	if err := n.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
@@ -215,10 +219,15 @@ func (n *Node) RSS() (int64, error) {
 	return rss * int64(os.Getpagesize()), nil
 }
 
-// Cleanup kills what runs at the end of the test, and shows the last lines of
-// each log when the test failed.
+// Cleanup checks the message balances at the end of the test and kills the nodes. It shows
+// the last lines of each log if the test failed.
 func Cleanup(t testing.TB, nodes []*Node) {
 	t.Cleanup(func() {
+		for _, n := range nodes { // before any node is killed: the master needs its quorum
+			if err := n.finalBalances(); err != nil {
+				t.Error(err)
+			}
+		}
 		for _, n := range nodes {
 			if n.Running() {
 				_ = n.Resume()
