@@ -210,11 +210,11 @@ func (c *Conn) MaySend(d message.Destination) error {
 	if d.IsZero() {
 		return nil
 	}
-	return c.maySendAll(d)
+	return c.maySendAll(c.r.dotted(d))
 }
 
 // MayCreate is MaySend for a client that creates a destination before it uses it.
-func (c *Conn) MayCreate(d message.Destination) error { return c.mayMakeAll(d) }
+func (c *Conn) MayCreate(d message.Destination) error { return c.mayMakeAll(c.r.dotted(d)) }
 
 // mayMake asks whether the user may create a destination, unless it is there. Topics of
 // advisories are made by the broker.

@@ -106,6 +106,7 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 // connection's requests.
 func (c *Conn) Delete(d message.Destination, done func(error)) {
 	const op = "delete"
+	d = c.r.dotted(d)
 	asked := d
 	if d.Kind != message.Topic {
 		asked.Kind = message.Queue // whose name is looked up

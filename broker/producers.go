@@ -33,7 +33,7 @@ type producer struct {
 // A producer ends with RemoveProducer or with the connection.
 func (c *Conn) AddProducer(id string, to message.Destination) {
 	c.producing.named.Store(true)
-	c.addProducer(id, to)
+	c.addProducer(id, c.r.dotted(to))
 }
 
 func (c *Conn) addProducer(id string, to message.Destination) {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,4 +130,68 @@ func (v *recovery) replay(l *link) {
 			l.box.shard.inbox.post(event{kind: evPublish, links: []*link{l}, msg: k.msg})
 		}
 	}
+}
+
+// recoverDurable replays the kept messages of its topics to a retroactive durable subscription that
+// has never received a message. Like the kept messages, the replayed copies are only in memory.
+func (s *Subscription) recoverDurable(all []message.Destination) {
+	r, box := s.conn.r, s.place()
+	unused := func() bool {
+		info, ok := r.cfg.Store.Queue(box.id)
+		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0
+	}
+	if box == nil || !r.cfg.Policies.recovers() || !unused() {
+		return
+	}
+	var replay []*message.Message
+	for _, t := range r.directory.recovering(all) {
+		if !s.spec.Retroactive && !t.policy.AlwaysRetroactive {
+			continue
+		}
+		v := t.recovery
+		v.mu.Lock()
+		v.trim()
+		for _, k := range v.kept {
+			if (!s.spec.NoLocal || s.conn.id != k.from) && selects(s.selector, k.msg) {
+				replay = append(replay, k.msg)
+			}
+		}
+		v.mu.Unlock()
+	}
+	if !unused() { // a message that arrived meanwhile may be among the kept ones
+		return
+	}
+	for _, m := range replay {
+		box.enqueueVolatile(m, nil, 0)
+	}
+}
+
+// recovers reports whether any policy keeps messages for retroactive subscriptions.
+func (ps *Policies) recovers() bool {
+	keeps := func(e Entry) bool { return e.Policy.Recovery != RecoverNothing }
+	return ps.Default != nil && keeps(*ps.Default) || slices.ContainsFunc(ps.Entries, keeps)
+}
+
+// recovering returns the topics that match one of the names and keep messages.
+func (d *directory) recovering(names []message.Destination) []*topic {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	var found []*topic
+	add := func(t *topic) {
+		if t != nil && t.recovery != nil && !slices.Contains(found, t) {
+			found = append(found, t)
+		}
+	}
+	for _, name := range names {
+		if !isPattern(name.Name) {
+			add(d.topics[name.Name])
+			continue
+		}
+		for _, t := range d.topics {
+			if t.recovery != nil && Match(name.Name, t.dest.Name) {
+				add(t)
+			}
+		}
+	}
+	return found
 }

@@ -124,3 +124,21 @@ func TestKeptMessagesKeepTheirTopic(t *testing.T) {
 		t.Fatalf("%d bytes of memory are counted", n)
 	}
 }
+
+func TestNewDurableSubscriptionIsRetroactive(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 2 })}
+	})
+	c := r.connect("c")
+	c.sends(topicNamed("t.a"), 1, 3)
+	c.subscribe(Spec{Destination: topicNamed("t.a"), DurableName: "plain"})
+	c.nothing(r)
+	for _, name := range []string{"t.a", "t.>"} {
+		spec := Spec{Destination: topicNamed(name), DurableName: name, Retroactive: true}
+		s := c.subscribe(spec)
+		ack(t, c.expect("2", "3")[1], true)
+		s.Close(nil)
+		c.subscribe(spec)
+		c.nothing(r)
+	}
+}

@@ -112,6 +112,9 @@ func (s *Subscription) place() *mailbox {
 // sendTo is SendFrom for a message that may have a place of its own.
 func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	m, p := s.msg, &s.producer
+	if c.r.cfg.Virtual.PathSeparators != "" && s.only == nil {
+		m = c.r.dottedMessage(m)
+	}
 	if err := c.usable("send"); err != nil {
 		return err
 	}

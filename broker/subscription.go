@@ -114,6 +114,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, err
 	}
 	opened := c.opened.Load()
+	spec.Destination = c.r.dotted(spec.Destination)
 	sel, err := parseSelector(op, spec.Selector)
 	if err != nil {
 		return nil, err
@@ -140,7 +141,9 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 			err = s.openBrowser(all)
 		}
 	case spec.durable():
-		err = s.openDurable(all)
+		if err = s.openDurable(all); err == nil {
+			s.recoverDurable(all)
+		}
 	default:
 		err = s.openRecorded(all)
 	}

@@ -64,3 +64,11 @@ func TestSettingsThatPreventLossAreNeverIgnored(t *testing.T) {
 		}
 	}
 }
+
+func TestVirtualDestSubsIsRefused(t *testing.T) {
+	readMessaging(t, `useVirtualDestSubs="false"`, "")
+	_, _, err := Load(Sources{document: []byte(`<broker useVirtualDestSubs="true"/>`)})
+	if err == nil || !strings.Contains(err.Error(), "staticallyIncludedDestinations") {
+		t.Errorf("got %v, want a refusal that names the alternative", err)
+	}
+}

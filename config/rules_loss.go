@@ -1,6 +1,9 @@
 package config
 
-import "strings"
+import (
+	"errors"
+	"strings"
+)
 
 // This file has the settings that Quorate cannot implement and must not ignore, because messages
 // would be lost without them.
@@ -50,6 +53,15 @@ func (l *loader) bridgesTopics(e *element, seen map[*element]bool) bool {
 		}
 	}
 	return l.bridgesTopics(l.beansByID[e.attr("bean")+e.attr("local")+e.attr("ref")], seen)
+}
+
+func setVirtualDestSubs(_ *target, s string) (string, error) {
+	on, err := parseBool(s)
+	if on {
+		err = errors.New("it is not supported, and other brokers would drop the messages for the virtual destinations of this broker: " +
+			"remove it, and let the bridges forward the consumers' queues, or list the topics in staticallyIncludedDestinations")
+	}
+	return "", err
 }
 
 // routes reports whether the elements below a path decide where messages go.

@@ -109,7 +109,6 @@ const groupMap = "a message group keeps its consumer as long as that is there, h
 // messagingAttributes are the attributes that are known of them and not keys.
 var messagingAttributes = map[string]rule{
 	pathBroker + "@offlineDurableSubscriberTaskSchedule":       ignored("durable subscriptions that are idle for too long are looked for by the broker's own scan"),
-	pathBroker + "@useVirtualDestSubs":                         ignored(noVirtual),
 	pathBroker + "@useVirtualDestSubsOnCreation":               ignored(noVirtual),
 	pathBroker + "@anonymousProducerAdvisorySupport":           ignored("advisories of producers name the destinations that they send to"),
 	pathBroker + "@enableMessageExpirationOnActiveDurableSubs": ignored("durable subscriptions are looked through for expired messages, active or not"),

@@ -1,0 +1,29 @@
+package broker
+
+import "testing"
+
+func TestPathSeparator(t *testing.T) {
+	r := newRig(t, nil)
+	old := r.connect("old")
+	old.send(persistent(queueNamed("old/queue"), "in the queue"), nil)
+	durable := Spec{Destination: topicNamed("old/topic"), DurableName: "d"}
+	old.subscribe(durable).Close(nil)
+	old.send(persistent(durable.Destination, "in the subscription"), nil)
+
+	r.cfg.Virtual.PathSeparators = "/"
+	r.failover()
+	c := r.connect("old")
+	c.subscribe(Spec{Destination: queueNamed("old/queue")})
+	c.expect("in the queue")
+	c.subscribe(durable)
+	c.expect("in the subscription")
+
+	c.subscribe(Spec{Destination: topicNamed("prices/>"), DurableName: "prices"})
+	c.send(persistent(topicNamed("prices/eu/oil"), "wildcard"), nil)
+	if d := c.expect("wildcard")[0]; d.Destination != topicNamed("prices.eu.oil") {
+		t.Errorf("delivered from %s", d.Destination)
+	}
+	c.subscribe(Spec{Destination: queueNamed("Consumer/A/VirtualTopic/orders")})
+	c.send(persistent(topicNamed("VirtualTopic.orders"), "virtual"), nil)
+	c.expect("virtual")
+}
