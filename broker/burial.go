@@ -423,7 +423,7 @@ func (r *reign) grave(d message.Destination) (grave, bool) {
 		if err != nil {
 			return grave{}, false
 		}
-		return grave{boxes: r.directory.durablesOf(d.Name), topic: t}, true
+		return grave{boxes: r.deadLetterTargets(d.Name), topic: t}, true
 	}
 	r.directory.mu.RLock()
 	defer r.directory.mu.RUnlock()

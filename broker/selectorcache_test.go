@@ -160,3 +160,23 @@ func TestFirstMessageReachesConfiguredVirtualQueues(t *testing.T) {
 	})
 	r.wantRegions(fmt.Sprintf("Consumer.%d.VirtualTopic.orders", queues-1), "asia", "eu", "us")
 }
+
+func TestDeadLetterTopicFeedsItsVirtualQueues(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
+			p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "VirtualTopic.DLQ."
+		})}}
+	})
+	queues := []string{"Consumer.A.VirtualTopic.DLQ.q", "Consumer.B.VirtualTopic.DLQ.>"}
+	for _, queue := range queues {
+		r.visit(queue, "")
+	}
+	c := r.connect("")
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	c.send(persistent(queueNamed("q"), "x"), nil)
+	rejectDelivery(t, c.expect("x")[0])
+	for _, queue := range queues {
+		c.subscribe(Spec{Destination: queueNamed(queue)})
+		c.expect("x")
+	}
+}

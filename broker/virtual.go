@@ -138,8 +138,31 @@ func (c *composite) unmatched(m *message.Message, _ *Conn) bool {
 	return true
 }
 
-// wanted reports whether a durable subscription wants a message.
+// deadLetterTargets returns the mailboxes that store the dead letters of a dead letter topic: its
+// durable subscriptions, and its queues if it is a virtual topic. selectorAware does not apply.
+func (r *reign) deadLetterTargets(topic string) []*mailbox {
+	dir := &r.directory
+	boxes := slices.Clip(dir.durablesOf(topic))
+	dir.mu.RLock()
+	defer dir.mu.RUnlock()
+	for _, v := range r.cfg.Virtual.Topics {
+		if !Match(v.Name, topic) {
+			continue
+		}
+		for name, box := range dir.queues {
+			if v.takes(name, topic) && !slices.Contains(boxes, box) {
+				boxes = append(boxes, box)
+			}
+		}
+	}
+	return boxes
+}
+
+// wanted reports whether a durable subscription wants a message. A queue wants every message.
 func (b *mailbox) wanted(m *message.Message, from *Conn) bool {
+	if b.durable == nil {
+		return true
+	}
 	if b.durable.NoLocal && from != nil && b.durable.Client == from.info.ClientID {
 		return false
 	}
