@@ -15,6 +15,8 @@
 // where it came from once the other side has confirmed it. So nothing is lost, whatever breaks, and
 // what was under way then is sent again under the same identifier, by which the other side knows it.
 //
+// DESIGN.md describes how durable subscriptions are restored after a reconnect, and when they are deleted.
+//
 // Each direction has connections of its own, so that neither waits for the other one's way back.
 package bridge
 
@@ -48,6 +50,7 @@ type Terms struct {
 	RemoteUser, RemotePassword string // at the other one
 	Excluded, Included         []message.Destination
 	Static                     []message.Destination
+	ForceDurable               []message.Destination // the entries of Included and Static that have ?forceDurable=true
 	InitialDelay, MaxDelay     time.Duration
 	BackOff                    float64
 	MaxAttempts                int // 0 or less: any number
@@ -55,7 +58,11 @@ type Terms struct {
 }
 
 // A Durable is a durable subscription of this broker.
-type Durable struct{ Client, Name, Topic string }
+type Durable struct {
+	Client, Name, Topic string
+	Selector            string
+	NoLocal             bool
+}
 
 // Near is this broker, as its bridges need it.
 type Near struct {
@@ -64,8 +71,13 @@ type Near struct {
 	Dial    func() net.Conn  // returns a connection to it
 	Durable func() []Durable // its durable subscriptions
 	Logger  *slog.Logger
-	claims  *claims
-	copies  *allCopies
+	// Connectors has the names of all connectors that will be passed to Connect. Subscriptions that were created under
+	// another name are drained and deleted.
+	Connectors []string
+
+	registry *registry
+	claims   *claims
+	copies   *allCopies
 }
 
 // A Network is all bridges of this broker.
@@ -81,6 +93,7 @@ type Network struct {
 // New returns a Network without bridges.
 func New(near Near) *Network {
 	near.claims, near.copies = newClaims(), &allCopies{byWay: map[way]*copies{}}
+	near.registry = &registry{draining: map[leftover]bool{}}
 	n := &Network{near: near}
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
 	return n
@@ -90,9 +103,14 @@ func New(near Near) *Network {
 func (n *Network) Connect(t *Terms, brokers []Far) {
 	n.names = append(n.names, t.Name)
 	logline.NetworkStarted.Log(n.near.Logger, t.Name, n.near.Name)
+	var added []*Bridge
 	for _, far := range brokers {
 		b := &Bridge{near: &n.near, terms: t, far: far}
-		n.bridges = append(n.bridges, b)
+		added = append(added, b)
+	}
+	n.bridges = append(n.bridges, added...)
+	n.near.registry.add(added)
+	for _, b := range added {
 		n.work.Go(func() { b.run(n.ctx) })
 	}
 }

@@ -16,12 +16,13 @@ type claims struct {
 }
 
 // A claim is a consumer with what it wants, and the broker where it wants that. A durable subscriber
-// is known by its name, whatever its consumer.
+// is known by its name and its broker, whatever its consumer.
 type claim struct {
 	consumer wire.ConsumerID
 	durable  subscriber
 	of       message.Destination
 	from     string
+	at       string // the broker of a durable subscriber
 }
 
 // A claimant is a flow that heard of a consumer, and what it heard.
@@ -41,6 +42,8 @@ func (c *claims) take(k claim, by claimant) bool {
 	if i < 0 {
 		i = len(all)
 		c.held[k] = append(all, by)
+	} else {
+		all[i] = by
 	}
 	return i == 0
 }
@@ -65,11 +68,11 @@ func (c *claims) release(f *flow, which func(*wire.ConsumerInfo) bool) (next []c
 }
 
 // claimOf returns the claim to a consumer. A subscription of a network names the one that it is for.
-func claimOf(info *wire.ConsumerInfo, of message.Destination, from string) claim {
+func claimOf(info *wire.ConsumerInfo, of message.Destination, from, to string) claim {
 	k := claim{of: of, from: from}
 	switch path := info.NetworkConsumerPath; {
-	case info.SubscriptionName != "":
-		k.durable = subscriber{info.ClientID, info.SubscriptionName}
+	case isDurable(info):
+		k.durable, k.at = subscriberOf(info), to
 	case len(path) > 0 && path[0] != nil:
 		k.consumer = *path[0]
 	default:
@@ -84,8 +87,9 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
 		return true
 	}
-	first := f.near.claims.take(claimOf(info, d, f.fromID.Value), claimant{f, info})
-	return first || info.SubscriptionName != "" && slices.ContainsFunc(f.mu.demands.byName[protocolDestination(d)], (*demand).durable)
+	first := f.near.claims.take(claimOf(info, d, f.fromID.Value, f.toID.Value), claimant{f, info})
+	of := protocolDestination(d)
+	return first || (isDurable(info) || f.mu.demands.forced(of)) && f.mu.demands.stores(of)
 }
 
 // leave has other flows serve consumers that this one has claimed. mu must not be held.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/client"
@@ -39,7 +40,12 @@ func (b *Bridge) once(ctx context.Context) error {
 	for _, f := range flows {
 		f.begin()
 	}
+	connected, disconnect := context.WithCancel(ctx)
+	var leftovers sync.WaitGroup
+	leftovers.Go(func() { b.drainLeftovers(connected, flows[0]) })
 	err = b.watch(ctx, flows)
+	disconnect()
+	leftovers.Wait()
 	b.mu.Lock()
 	for i, f := range flows { // what they did still counts
 		n, _, _ := f.progress()
@@ -125,39 +131,63 @@ func (b *Bridge) connectTo(ctx context.Context, address string) ([]*flow, error)
 
 // flow makes the two connections of one direction: to the other broker, or from there.
 func (b *Bridge) flow(ctx context.Context, address string, inward bool) (*flow, error) {
-	t, f := b.terms, newFlow(b.near, b.terms, inward)
-	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity,
-		Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: b.near.Name}, BrokerName: b.near.Name, BrokerURL: b.near.URL, NetworkConnection: true, NetworkProperties: askDurables},
-		Login:  wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
-	way := "outbound"
-	if inward {
-		way = "inbound"
+	f := newFlow(b.near, b.terms, inward)
+	if err := b.login(ctx, address, f); err != nil {
+		return nil, err
 	}
-	far.Login.ClientID = t.Name + "_" + b.near.Name + "_" + way
+	return f, nil
+}
+
+// inbound follows the name of the target broker in the client id of a bridge's durable subscriptions, as in ActiveMQ.
+const inbound = "_inbound"
+
+// clientIDs returns the client ids of a flow at this broker and at the other one, whose name is far.
+func (f *flow) clientIDs(far string) (here, there string) {
+	ours, theirs := f.terms.Name+"_"+far+inbound+"_", f.terms.Name+"_"+f.near.Name
+	switch {
+	case f.fromClient != "" && f.inward: // the flow drains a leftover
+		return f.fromClient + "_drain_" + far, f.fromClient
+	case f.fromClient != "":
+		return f.fromClient, f.fromClient + "_drain"
+	case f.inward:
+		return ours + "duplex_" + f.near.Name, theirs + inbound
+	}
+	return ours + f.near.Name, theirs + "_outbound"
+}
+
+// introduction returns the command that introduces this broker to another one, and asks for its durable subscriptions.
+func (n *Near) introduction() *wire.BrokerInfo {
+	return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: n.Name}, BrokerName: n.Name, BrokerURL: n.URL, NetworkConnection: true, NetworkProperties: askDurables}
+}
+
+// login opens the two connections of a flow.
+func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
+	t, inward := f.terms, f.inward
+	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.introduction(),
+		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
+	f.address = address
+	_, far.Login.ClientID = f.clientIDs("")
 	// They let a client id in again when they are done with what its last connection has sent. So a message
 	// that is sent again does not meet the first copy on its way into their store.
 	if err := b.open(ctx, address, f, far); err != nil {
-		return nil, fmt.Errorf("%s: %w", address, err)
+		return fmt.Errorf("%s: %w", address, err)
 	}
 	them := f.far.Broker()
 	if them.BrokerID == nil || them.BrokerID.Value == b.near.Name {
 		f.far.Break(errSelf)
-		return nil, errSelf
+		return errSelf
 	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1,
 		Broker: &wire.BrokerInfo{BrokerID: them.BrokerID, BrokerName: them.BrokerName, BrokerURL: them.BrokerURL, NetworkConnection: true},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
-	near.Login.ClientID = t.Name + "_" + them.BrokerName + "_inbound_" + b.near.Name
-	if inward {
-		near.Login.ClientID = t.Name + "_" + them.BrokerName + "_inbound_duplex_" + b.near.Name
-	}
+	near.Login.ClientID, _ = f.clientIDs(them.BrokerName)
 	local, err := peer.Open(ctx, b.near.Dial(), near)
 	if err != nil {
 		f.far.Break(err)
-		return nil, fmt.Errorf("this broker does not let its own bridge in, which needs a userName and password that hold here, too: %w", err)
+		return fmt.Errorf("this broker does not let its own bridge in, which needs a userName and password that hold here, too: %w", err)
 	}
 	f.join(local, near.Login.ClientID, far.Login.ClientID)
-	return f, nil
+	return nil
 }
 
 // askDurables has the other broker tell which durable subscriptions it has. From 5.19 on ActiveMQ leaves out those of a bridge

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -19,15 +20,17 @@ type demand struct {
 	info     wire.ConsumerInfo // of the first consumer; Destination and Selector are those of the demand
 	static   bool              // wanted in any case
 	of       map[wire.ConsumerID]part
-	whole    int                     // of them want all that it takes
-	durables map[subscriber]struct{} // they are served also while they are away
+	whole    int                 // of them want all that it takes
+	durables map[subscriber]part // they are served also while they are away
 	subscription
+	durableState
 }
 
 // A part is that of one consumer in a demand.
 type part struct {
-	info  *wire.ConsumerInfo
-	whole bool // it wants all that the demand takes
+	info    *wire.ConsumerInfo
+	whole   bool // it wants all that the demand takes
+	durable bool // it needs a durable subscription
 }
 
 func (d *demand) durable() bool { return d.info.SubscriptionName != "" }
@@ -53,16 +56,23 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // those with wildcards, which stand in byName as well
 	changed  []*demand
+
+	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
+	complete    bool                              // subscribers includes those that are offline
+	foreign     bool                              // the target broker is not a Quorate
 }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
-	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}}
+	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, subscribers: map[subscriber]*wire.ConsumerInfo{}}
 }
 
 // near reports whether what came this way may go on: not too far, and not back.
 func (t *table) near(path []*wire.BrokerID) bool {
-	return within(path, t.terms.ConsumerTTL) && !contains(path, t.from)
+	return within(path, t.terms.ConsumerTTL) && len(path) < mostHops && !contains(path, t.from)
 }
+
+// mostHops ends a loop of subscriptions in a network without a consumerTTL, where merged paths no longer name every broker.
+const mostHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
@@ -70,46 +80,72 @@ func contains(path []*wire.BrokerID, id string) bool {
 	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && b.Value == id })
 }
 
-// static adds what is wanted in any case.
-func (t *table) static(d message.Destination) {
-	if !t.permits(d) {
-		return
+// static adds the entry of staticallyIncludedDestinations that has an index. A topic is added as a consumer that never
+// leaves, so that it shares a durable subscription to the same topic.
+func (t *table) static(index int, d message.Destination) {
+	of := protocolDestination(d)
+	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &of, NetworkSubscription: true}
+	switch {
+	case !t.permits(d):
+	case isTopic(of):
+		t.want(info, of)
+	case !slices.ContainsFunc(t.byName[of], func(d *demand) bool { return d.static }):
+		t.new(info, of, false).static = true
 	}
-	one := t.new(&wire.ConsumerInfo{NetworkSubscription: true}, protocolDestination(d))
-	one.static = true
 }
 
-// add takes a consumer of the other side.
+// add takes a consumer or a durable subscriber of the other side, from an advisory or from its list.
 func (t *table) add(info *wire.ConsumerInfo) {
-	if info.Browser || info.ConsumerID == nil || info.Destination == nil || !t.near(info.BrokerPath) {
+	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.near(info.BrokerPath) {
 		return
 	}
-	all, err := destination(info.Destination).Split()
-	if err != nil {
-		return
+	for of := range t.destinations(info) {
+		if t.terms.DynamicOnly && isListed(info) && !t.stores(of) {
+			continue // an offline subscriber keeps a subscription, but does not create one
+		}
+		if t.serves(info, destination(&of)) {
+			t.want(info, of)
+		}
+	}
+}
+
+// destinations returns the destinations of a consumer that the connector forwards.
+func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination] {
+	return func(yield func(wire.Destination) bool) {
+		all, err := destination(info.Destination).Split()
+		if err != nil {
+			return
+		}
+		for _, d := range all {
+			d.Name, _, _ = strings.Cut(d.Name, "?") // options of the consumer
+			if d.Name != "" && t.permits(d) && !yield(protocolDestination(d)) {
+				return
+			}
+		}
+	}
+}
+
+// stores reports whether the flow has a durable subscription that covers a topic.
+func (t *table) stores(of wire.Destination) bool {
+	return slices.ContainsFunc(t.covering(of), (*demand).durable)
+}
+
+// want gives a consumer its part in the demands that serve it, or a demand of its own, and returns those demands. Durable
+// subscribers are served by durable subscriptions only, which serve all others, too.
+func (t *table) want(info *wire.ConsumerInfo, of wire.Destination) []*demand {
+	durable := isDurable(info) || t.forced(of)
+	all := slices.DeleteFunc(t.covering(of), func(d *demand) bool {
+		revives := durable && of == *d.info.Destination && !t.covered(d)
+		return !t.shares(d, info, of) || durable && !d.durable() || d.replaced && !revives
+	})
+	if len(all) == 0 {
+		all = append(all, t.new(info, of, durable))
 	}
 	for _, d := range all {
-		d.Name, _, _ = strings.Cut(d.Name, "?") // options of the consumer
-		if d.Name != "" && t.permits(d) && t.serves(info, d) {
-			t.want(info, protocolDestination(d))
-		}
+		d.join(part{info, of == *d.info.Destination, durable})
+		t.change(d)
 	}
-}
-
-// want gives a consumer its part in the demands that serve it, or a demand of its own. Durable
-// subscribers are served by durable subscriptions only, which serve all others, too.
-func (t *table) want(info *wire.ConsumerInfo, of wire.Destination) {
-	served := false
-	for _, d := range t.covering(of) {
-		if t.shares(d, info, of) && (d.durable() || info.SubscriptionName == "") {
-			served = true
-			d.join(info, of)
-			t.touch(d)
-		}
-	}
-	if !served {
-		t.new(info, of).join(info, of)
-	}
+	return all
 }
 
 // shares reports whether a consumer is served by a demand that others have as well. The messages of
@@ -124,12 +160,12 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, of wire.Destination) 
 	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
 }
 
-func (d *demand) join(info *wire.ConsumerInfo, of wire.Destination) {
-	if info.SubscriptionName != "" {
-		d.durables[subscriber{info.ClientID, info.SubscriptionName}] = struct{}{}
-	} else if !d.of[*info.ConsumerID].whole {
-		p := part{info, of == *d.info.Destination}
-		if d.of[*info.ConsumerID] = p; p.whole {
+func (d *demand) join(p part) {
+	if s := subscriberOf(p.info); isDurable(p.info) {
+		p.whole = p.whole || d.durables[s].whole
+		d.durables[s] = p
+	} else if !d.of[*p.info.ConsumerID].whole {
+		if d.of[*p.info.ConsumerID] = p; p.whole {
 			d.whole++
 		}
 	}
@@ -142,22 +178,33 @@ func (d *demand) lose(id wire.ConsumerID) {
 	delete(d.of, id)
 }
 
-func (t *table) new(info *wire.ConsumerInfo, of wire.Destination) *demand {
-	d := &demand{info: *info, of: map[wire.ConsumerID]part{}, durables: map[subscriber]struct{}{}}
-	d.info.Destination = &of
-	if t.terms.Conduit || isTopic(of) {
-		d.info.Selector = "" // others may join who select something else
+// new adds a demand for a consumer. A subscription to a topic is shared, so it takes none of the consumer's options
+// that leave out messages.
+func (t *table) new(consumer *wire.ConsumerInfo, of wire.Destination, durable bool) *demand {
+	info := *consumer
+	if isTopic(of) {
+		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
 	}
-	if d.durable() {
-		d.info.SubscriptionName = durablePrefix + t.name + "_" + of.Name
+	if t.terms.Conduit {
+		info.Selector = "" // others may join who select something else
 	}
+	if info.Destination = &of; durable {
+		info.SubscriptionName = durablePrefix + t.name + "_" + of.Name
+	}
+	return t.insert(info)
+}
+
+func (t *table) insert(info wire.ConsumerInfo) *demand {
+	d, of := &demand{info: info, of: map[wire.ConsumerID]part{}, durables: map[subscriber]part{}}, *info.Destination
 	t.byName[of] = append(t.byName[of], d)
-	if strings.ContainsAny(of.Name, "*>") {
+	if isPattern(of.Name) {
 		t.patterns = append(t.patterns, d)
 	}
-	t.touch(d)
+	t.change(d)
 	return d
 }
+
+func isPattern(name string) bool { return strings.ContainsAny(name, "*>") }
 
 // durablePrefix begins the names of durable subscriptions that bridges have. The name of this broker
 // and the topic follow.
@@ -178,7 +225,7 @@ func (t *table) covering(of wire.Destination) []*demand {
 
 // covers reports whether a pattern matches all that another one does.
 func covers(pattern, other string) bool {
-	if strings.HasSuffix(other, ">") && !strings.HasSuffix(pattern, ">") {
+	if strings.HasSuffix(other, ">") && (!strings.HasSuffix(pattern, ">") || strings.Count(pattern, ".") > strings.Count(other, ".")) {
 		return false
 	}
 	return broker.Match(pattern, other)
@@ -189,17 +236,7 @@ func (t *table) remove(id wire.ConsumerID) {
 	for d := range t.each() {
 		if _, there := d.of[id]; there {
 			d.lose(id)
-			t.touch(d)
-		}
-	}
-}
-
-// forget takes a durable subscription that was deleted.
-func (t *table) forget(s subscriber) {
-	for d := range t.each() {
-		if _, there := d.durables[s]; there {
-			delete(d.durables, s)
-			t.touch(d)
+			t.change(d)
 		}
 	}
 }
@@ -246,9 +283,7 @@ func (t *table) narrow(d *demand) {
 
 // permits reports whether the connector forwards a destination.
 func (t *table) permits(d message.Destination) bool {
-	among := func(list []message.Destination) bool {
-		return slices.ContainsFunc(list, func(p message.Destination) bool { return p.Kind == d.Kind && broker.Match(p.Name, d.Name) })
-	}
+	among := func(list []message.Destination) bool { return firstMatch(list, d) >= 0 }
 	c := t.terms
 	switch {
 	case d.Kind.IsTemp():
@@ -259,6 +294,11 @@ func (t *table) permits(d message.Destination) bool {
 		return true
 	}
 	return len(c.Included) == 0 || among(c.Included)
+}
+
+// firstMatch returns the index of the first pattern that matches a destination, or -1.
+func firstMatch(patterns []message.Destination, d message.Destination) int {
+	return slices.IndexFunc(patterns, func(p message.Destination) bool { return p.Kind == d.Kind && broker.Match(p.Name, d.Name) })
 }
 
 func isTopic(d wire.Destination) bool {
@@ -286,7 +326,9 @@ func protocolDestination(d message.Destination) wire.Destination {
 func (d *demand) consumers() []*wire.ConsumerID {
 	var all []*wire.ConsumerID
 	for id := range maps.Keys(d.of) {
-		all = append(all, &id)
+		if id.ConnectionID != staticID {
+			all = append(all, &id)
+		}
 	}
 	return all
 }

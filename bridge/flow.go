@@ -2,11 +2,8 @@ package bridge
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -26,6 +23,7 @@ type flow struct {
 	terms  *Terms
 	inward bool // to this broker
 
+	address    string // of the other broker
 	from, to   *peer.Peer
 	far, here  *peer.Peer // the same two: the other broker, and this one
 	fromID     *wire.BrokerID
@@ -41,13 +39,16 @@ type flow struct {
 		forwarded uint64
 		underWay  int
 		trouble   string
-		known     *wire.BrokerSubscriptionInfo // durable subscriptions at the other broker, if that tells
+		known     []*wire.ConsumerInfo // durable subscriptions at the other broker
+		told      bool                 // the other broker has sent that list
+		restored  bool                 // the flow's subscriptions at the source broker are in the table
 		began     bool
 		byNumber  map[int64]*demand             // of subscriptions
 		temps     map[wire.Destination]struct{} // of the other side, made at from
 		gone      map[wire.Destination]struct{} // of them, deleted there and not here yet
 		ending    bool
 		idle      chan struct{} // closed when nothing is under way any more; nil: nobody waits
+		empty     chan struct{} // closed when the flow has no subscription; nil: nobody waits
 	}
 }
 
@@ -63,7 +64,7 @@ func (f *flow) handler(ofSink bool) func(wire.Data) {
 	if ofSink {
 		return f.hear
 	}
-	return f.take
+	return f.receive
 }
 
 // join completes the flow with the connection to this broker.
@@ -75,6 +76,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 	// Each broker introduces itself; this one's identifier is its name.
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
+	f.mu.demands.foreign = !isQuorate(f.to)
 	f.copies = f.near.copies.join(f)
 	close(f.joined)
 }
@@ -83,15 +85,8 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 func (f *flow) begin() {
 	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(theProducer)}, nil) // an error says that the connection has ended, which is noticed
 	f.mu.Lock()
-	for _, d := range f.terms.Static {
-		f.mu.demands.static(d)
-	}
-	if !f.terms.DynamicOnly && !f.terms.StaticOnly {
-		f.remember()
-		f.correct()
-	}
 	f.mu.began = true
-	f.pursue()
+	f.reconcile()
 	f.mu.Unlock()
 	if f.terms.StaticOnly {
 		return
@@ -101,11 +96,15 @@ func (f *flow) begin() {
 		topics += "," + advisories + "TempQueue," + advisories + "TempTopic"
 	}
 	_ = f.to.Send(&wire.ConsumerInfo{ConsumerID: f.to.Consumer(listener), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: heardAtOnce, DispatchAsync: true}, func(err error) {
-		if err != nil && f.to.Err() == nil {
+		if err == nil {
+			f.refresh()
+		} else if f.to.Err() == nil {
 			f.complain("what consumers want is not known: " + err.Error())
 		}
 	})
 }
+
+func isQuorate(p *peer.Peer) bool { return p.Offered().ProviderName == "Quorate" }
 
 const (
 	advisories  = "ActiveMQ.Advisory."
@@ -127,11 +126,11 @@ func (f *flow) hear(c wire.Data) {
 	switch gone := d.Message.DataStructure.(type) { // before the flow learns it: another one may hand the consumer over just now
 	case *wire.RemoveInfo:
 		if id, ok := gone.ObjectID.(*wire.ConsumerID); ok {
-			f.leave(func(info *wire.ConsumerInfo) bool { return info.SubscriptionName == "" && *info.ConsumerID == *id })
+			f.leave(func(info *wire.ConsumerInfo) bool { return !isDurable(info) && *info.ConsumerID == *id })
 		}
 	case *wire.RemoveSubscriptionInfo:
 		f.leave(func(info *wire.ConsumerInfo) bool {
-			return info.SubscriptionName != "" && info.SubscriptionName == gone.SubscriptionName && info.ClientID == gone.ClientID
+			return isDurable(info) && info.SubscriptionName == gone.SubscriptionName && info.ClientID == gone.ClientID
 		})
 	}
 	f.learn(d.Message.DataStructure)
@@ -190,71 +189,6 @@ func (f *flow) deleteTemps() {
 			delete(f.mu.gone, d)
 			delete(f.mu.temps, d)
 			_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &d, OperationType: wire.RemoveDestination}, func(error) {})
-		}
-	}
-}
-
-// remember adds the durable subscriptions that this broker knows of and nobody tells of: those of its
-// own clients, or those that the flow has made before. mu is held.
-func (f *flow) remember() {
-	for _, d := range f.near.Durable() {
-		if ofNetwork := strings.HasPrefix(d.Name, durablePrefix); f.inward == ofNetwork || !f.inward && d.Client != f.fromClient {
-			continue
-		}
-		if !f.inward && !f.mu.demands.permits(message.Destination{Kind: message.Topic, Name: d.Topic}) { // any more: it would fill up
-			_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: d.Client, SubscriptionName: d.Name}, func(error) {})
-			continue
-		}
-		f.mu.demands.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: d.Client}, ClientID: d.Client, SubscriptionName: d.Name,
-			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: d.Topic}})
-	}
-}
-
-// told takes the list of durable subscriptions of the other broker, which may come before the flow begins.
-func (f *flow) told(info *wire.BrokerSubscriptionInfo) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.mu.known = info
-	if f.mu.began && !f.terms.DynamicOnly && !f.terms.StaticOnly {
-		f.correct()
-		f.pursue()
-	}
-}
-
-// correct replaces what is remembered of durable subscriptions at the other broker by what that one
-// says, if it does. mu is held.
-func (f *flow) correct() {
-	switch {
-	case f.mu.known == nil:
-		return
-	case f.inward:
-		f.tidy()
-		return
-	}
-	for _, info := range f.mu.known.SubscriptionInfos {
-		if info != nil && !strings.HasPrefix(info.SubscriptionName, durablePrefix) { // which stand for others, further away
-			f.mu.demands.add(info)
-		}
-	}
-	for _, d := range f.near.Durable() {
-		if d.Client == f.fromClient {
-			f.mu.demands.forget(subscriber{d.Client, d.Name})
-		}
-	}
-}
-
-// tidy deletes the durable subscriptions that this flow has had at the other broker for subscribers here who
-// have left while there was no bridge: they would fill up. mu is held.
-func (f *flow) tidy() {
-	here := f.near.Durable()
-	for _, s := range f.mu.known.SubscriptionInfos {
-		if s == nil || s.Destination == nil || s.ClientID != f.fromClient || !strings.HasPrefix(s.SubscriptionName, durablePrefix) {
-			continue
-		}
-		if !slices.ContainsFunc(here, func(d Durable) bool {
-			return d.Topic == s.Destination.Name && !strings.HasPrefix(d.Name, durablePrefix)
-		}) {
-			_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: s.ClientID, SubscriptionName: s.SubscriptionName}, func(error) {})
 		}
 	}
 }

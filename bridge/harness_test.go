@@ -71,7 +71,7 @@ func (s *site) dial() net.Conn {
 func (s *site) durables() (all []Durable) {
 	for _, d := range s.Broker.Destinations() {
 		if d.Durable != nil {
-			all = append(all, Durable{d.Durable.Client, d.Durable.Name, d.Durable.Topic})
+			all = append(all, Durable{d.Durable.Client, d.Durable.Name, d.Durable.Topic, d.Durable.Selector, d.Durable.NoLocal})
 		}
 	}
 	return all

@@ -46,25 +46,38 @@ func (f *flow) pursue() {
 		}
 	}
 	f.deleteTemps()
+	if f.mu.empty != nil && len(f.mu.demands.byName) == 0 {
+		close(f.mu.empty)
+		f.mu.empty = nil
+	}
 }
 
 // step does what is next for one demand. mu is held.
 func (f *flow) step(d *demand) {
+	if d.durable() {
+		f.stepDurable(d)
+		return
+	}
 	wanted := d.wanted() && !d.paused && !d.tooWide()
+	switch {
+	case d.phase != closed:
+		f.stepOpen(d, wanted)
+	case wanted:
+		f.subscribe(d)
+	case !d.wanted():
+		f.mu.demands.drop(d)
+	case d.tooWide():
+		f.mu.demands.narrow(d)
+	}
+}
+
+// stepOpen closes a subscription that is not wanted or is outdated, when its messages in flight are confirmed. mu is held.
+func (f *flow) stepOpen(d *demand, wanted bool) {
 	switch d.phase {
-	case closed:
-		switch {
-		case wanted:
-			f.subscribe(d)
-		case !d.wanted():
-			f.forget(d)
-		case d.tooWide():
-			f.mu.demands.narrow(d)
-		}
 	case open:
 		if !wanted || f.outdated(d) {
-			d.phase, d.left = draining, false
-			f.step(d)
+			d.phase, d.left, d.probing = draining, false, false
+			f.stepOpen(d, wanted)
 		}
 	case draining:
 		if wanted && !d.left && !f.outdated(d) {
@@ -76,9 +89,13 @@ func (f *flow) step(d *demand) {
 }
 
 // outdated reports whether a subscription has to begin anew for a Quorate to know whether somebody consumes
-// there: messages go back to where they came from only then, see replayWhenNoConsumers.
+// there: messages go back to where they came from only then, see replayWhenNoConsumers. A durable subscription is
+// opened again, with its backlog, when its broker path has changed: brokers further upstream decide by that path.
 func (f *flow) outdated(d *demand) bool {
-	return d.static && d.consumed != (len(d.of) > 0) && !isTopic(*d.info.Destination) && f.from.Offered().ProviderName == "Quorate"
+	if d.durable() {
+		return comparePaths(d.path, d.info.BrokerPath) != 0
+	}
+	return d.static && d.consumed != (len(d.of) > 0) && !isTopic(*d.info.Destination) && isQuorate(f.from)
 }
 
 // subscribe asks for the messages of a demand, but for those that were at the other side already.
@@ -110,7 +127,7 @@ func (f *flow) subscribe(d *demand) {
 // that it is one.
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
 	id, of := f.from.Consumer(d.number), destination(d.info.Destination)
-	if i := strings.LastIndexByte(of.Name, ':'); i > 0 && of.Kind.IsTemp() && f.from.Offered().ProviderName != "Quorate" {
+	if i := strings.LastIndexByte(of.Name, ':'); i > 0 && of.Kind.IsTemp() && !isQuorate(f.from) {
 		id.ConnectionID = of.Name[:i]
 	}
 	return id
@@ -135,26 +152,21 @@ func (f *flow) subscribed(d *demand, err error) {
 		d.phase = closed
 		delete(f.mu.byNumber, d.number)
 		f.pause(d, err)
+	} else {
+		d.exists = d.durable()
 	}
-	f.mu.demands.touch(d)
+	f.mu.demands.change(d)
 	f.pursue()
 }
 
 // pause ends a subscription for a while: it, or a message of it, was refused. mu is held.
 func (f *flow) pause(d *demand, why error) {
 	f.complainLocked(destination(d.info.Destination).String() + ": " + why.Error())
-	if d.paused {
+	if d.drained = false; d.paused {
 		return
 	}
 	d.paused, d.delay = true, min(max(2*d.delay, firstPause), mostPause)
-	time.AfterFunc(d.delay, func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if d.paused = false; f.from.Err() == nil {
-			f.mu.demands.touch(d)
-			f.pursue()
-		}
-	})
+	f.later(d.delay, d, func() { d.paused = false })
 }
 
 // unsubscribe ends a subscription that has nothing under way. What it still holds was refused or not
@@ -170,13 +182,4 @@ func (f *flow) unsubscribe(d *demand) {
 			f.pursue()
 		}
 	})
-}
-
-// forget takes a demand off the table that nobody has any more, and deletes its durable
-// subscription. mu is held.
-func (f *flow) forget(d *demand) {
-	f.mu.demands.drop(d)
-	if d.durable() {
-		_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: f.fromClient, SubscriptionName: d.info.SubscriptionName}, func(error) {})
-	}
 }

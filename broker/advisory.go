@@ -141,6 +141,9 @@ func (p *properties) consumer(s *Subscription) {
 	p.text("consumerId", s.ID())
 	p.text("selector", spec.Selector)
 	p.text("subscriptionName", spec.DurableName)
+	if spec.Group != "" || spec.durable() && spec.DurableName == "" { // clientId and subscriptionName do not identify the subscription
+		p.text("subscriptionOwner", s.owner())
+	}
 	p.number("prefetchSize", spec.Prefetch)
 	if spec.Priority != 0 {
 		p.number("priority", spec.Priority)

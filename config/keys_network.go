@@ -1,7 +1,9 @@
 package config
 
 import (
+	"fmt"
 	"math"
+	"strings"
 	"time"
 )
 
@@ -115,9 +117,22 @@ func setNetworkTTL(t *target, s string) (string, error) {
 	return "", nil
 }
 
-// setNetworkDestination adds to the list that the loader is at.
+// setNetworkDestination adds to the list that the loader is at. Options after a list of names apply to each name.
 func setNetworkDestination(t *target, s string) (string, error) {
-	for _, name := range parseList(s) {
+	n := t.network
+	names, options, _ := strings.Cut(s, "?")
+	if !strings.Contains(options, "=") {
+		names, options = s, ""
+	}
+	durable, err := n.destinationOptions(options, t.kind, t.line)
+	if err != nil {
+		return "", err
+	}
+	all := parseList(names)
+	if len(all) == 0 && options != "" {
+		return "", fmt.Errorf("%q names no destination", clip(s))
+	}
+	for _, name := range all {
 		name, err := bareName(name, t.kind)
 		if err == nil {
 			err = checkPattern(name)
@@ -125,7 +140,29 @@ func setNetworkDestination(t *target, s string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		*t.network.into = append(*t.network.into, Destination{Kind: t.kind, Name: name, Line: t.line})
+		d := Destination{Kind: t.kind, Name: name, Line: t.line}
+		if *n.into = append(*n.into, d); durable {
+			n.ForceDurable = append(n.ForceDurable, d)
+		}
 	}
 	return "", nil
+}
+
+// destinationOptions reads the options after the name of a destination, and reports whether forceDurable applies to it.
+func (n *Network) destinationOptions(options string, kind Kind, line int) (durable bool, err error) {
+	for option := range strings.SplitSeq(options, "&") {
+		name, value, _ := strings.Cut(strings.TrimSpace(option), "=")
+		switch {
+		case name == "":
+		case name != "forceDurable":
+			n.ignore(line, "destination", name, unknownOption(name, []string{"forceDurable"}))
+		case kind != Topic || n.into == &n.Excluded:
+			n.ignore(line, "destination", name, "it applies only to a topic that is included")
+		default:
+			if durable, err = parseBool(value); err != nil {
+				return false, fmt.Errorf("%s: %w", name, err)
+			}
+		}
+	}
+	return durable, nil
 }

@@ -40,6 +40,8 @@ type Network struct {
 	Included []Destination // if there are any, of what is forwarded for consumers
 	Static   []Destination // what is forwarded in any case
 
+	ForceDurable []Destination // the topics of Included and Static that have ?forceDurable=true
+
 	// After a bridge broke or could not be built: the wait, which grows to MaxDelay.
 	InitialDelay, MaxDelay time.Duration
 	BackOff                float64
@@ -50,6 +52,19 @@ type Network struct {
 
 	exponential bool
 	into        *[]Destination // what the loader is at
+	ignored     []Finding      // options without an effect that are not reported yet
+}
+
+// ignore notes an option of a destination or an address that has no effect. The value is left out, because it may be a secret.
+func (n *Network) ignore(line int, of, name, reason string) {
+	n.ignored = append(n.ignored, Finding{Line: line, What: of + " option " + clip(name), Verdict: Ignored, Reason: reason})
+}
+
+func unknownOption(name string, known []string) string {
+	if near := nearest(name, known); near != "" {
+		return "unknown option; did you mean " + near + "?"
+	}
+	return "unknown option"
 }
 
 // A NetworkBroker is one broker, or several of which one is the master.
@@ -75,6 +90,10 @@ func (l *loader) network(e *element, path string) {
 		}
 	}
 	l.childrenOf(e, path)
+	for _, f := range n.ignored {
+		l.report.add(f)
+	}
+	n.ignored = nil
 	n.settle()
 	all := &l.target.cfg.Networks
 	if name := n.Name; slices.ContainsFunc(*all, func(o Network) bool { return o.Name == name }) {
@@ -126,7 +145,11 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	if err != nil {
 		return false
 	}
-	l.networkOptions(&f, c.query, path)
+	if c.scheme == "static" || c.scheme == "simple" {
+		l.networkOptions(&f, c.query, path)
+	} else { // add has read the options of the addresses
+		l.networkOptions(&f, withoutAddressOptions(c.query), path)
+	}
 	return len(n.Brokers) > 0
 }
 
@@ -145,7 +168,7 @@ func (n *Network) find(c *composite) (note string, err error) {
 		for _, part := range c.parts {
 			one, err := parseComposite(part)
 			if err == nil {
-				err = n.add(&one)
+				err = n.add(&one, true)
 			}
 			if err != nil {
 				return "", err
@@ -156,18 +179,20 @@ func (n *Network) find(c *composite) (note string, err error) {
 		if len(c.parts) < 2 {
 			return "", fmt.Errorf("masterslave names %d broker: want the master and its slaves", len(c.parts))
 		}
-		c.scheme = "failover"
-		err := n.add(c)
+		nodes := *c
+		nodes.scheme = "failover"
+		err := n.add(&nodes, false)
 		if err == nil {
 			n.Brokers[0].Randomize = false
 		}
 		return "", err
 	}
-	return "the same as static:(" + c.scheme + ":…)", n.add(c)
+	return "the same as static:(" + c.scheme + ":…)", n.add(c, false)
 }
 
-// add takes one broker, or several in failover:(…), of which one is the master.
-func (n *Network) add(c *composite) error {
+// add takes one broker, or several in failover:(…), of which one is the master. nested is false if the
+// options of c are also those of the connector, which networkOptions reports.
+func (n *Network) add(c *composite, nested bool) error {
 	b := NetworkBroker{URL: c.text, Inactivity: 30 * time.Second}
 	parts := []string{c.text}
 	if c.scheme == "failover" {
@@ -198,12 +223,56 @@ func (n *Network) add(c *composite) error {
 		if err := b.options(query); err != nil {
 			return err
 		}
+		if nested || c.scheme == "failover" {
+			n.ignoreOptions(query)
+		}
 	}
 	if err := b.options(strings.ReplaceAll(c.queryOf("failover"), "nested.", "")); err != nil {
 		return err
 	}
+	if nested {
+		n.ignoreOptions(c.queryOf("failover"))
+	}
 	n.Brokers = append(n.Brokers, b)
 	return nil
+}
+
+// addressOptions are the options of an address that have an effect.
+var addressOptions = []string{"wireFormat.maxInactivityDuration", "socket.verifyHostName", "transport.verifyHostName", "verifyHostName"}
+
+// tuningOptions are options of ActiveMQ's TCP and failover transports that no message depends on.
+var tuningOptions = append([]string{
+	"connectionTimeout", "soTimeout", "soWriteTimeout", "soLinger", "keepAlive", "tcpNoDelay", "socketBufferSize", "ioBufferSize", "trace", "daemon",
+	"closeAsync", "useLocalHost", "useInactivityMonitor", "useKeepAlive", "keepAliveResponseRequired", "dynamicManagement", "diffServ", "typeOfService",
+	"initialReconnectDelay", "maxReconnectDelay", "maxReconnectAttempts", "useExponentialBackOff", "backOffMultiplier", "reconnectDelayExponent",
+	"warnAfterReconnectAttempts", "priorityURIs", "backupPoolSize", "maxCacheSize", "reconnectSupported", "updateURIsURL",
+}, passing...)
+
+const tunesConnections = "it tunes ActiveMQ's own connections"
+
+// ignoreOptions notes the options of an address or of a nested failover URI that have no effect.
+func (n *Network) ignoreOptions(query string) {
+	for option := range strings.SplitSeq(query, "&") {
+		switch name, _, _ := strings.Cut(option, "="); {
+		case name == "" || name == "randomize" || isAddressOption(name):
+		case strings.Contains(name, ".") || slices.Contains(tuningOptions, name):
+			n.ignore(n.Line, "address", name, tunesConnections)
+		default:
+			n.ignore(n.Line, "address", name, unknownOption(name, slices.Concat(addressOptions, tuningOptions)))
+		}
+	}
+}
+
+func isAddressOption(name string) bool {
+	return slices.Contains(addressOptions, strings.TrimPrefix(name, "nested."))
+}
+
+// withoutAddressOptions returns the options of a query that are not those of an address.
+func withoutAddressOptions(query string) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(query, "&"), func(option string) bool {
+		name, _, _ := strings.Cut(option, "=")
+		return isAddressOption(name)
+	}), "&")
 }
 
 // options takes those of an address that change more than the speed of ActiveMQ's own client.
@@ -240,8 +309,8 @@ func (l *loader) networkOptions(of *Finding, query, path string) {
 		}
 		f := Finding{Line: of.Line, What: fmt.Sprintf("network option %s=%s", clip(name), clip(value))}
 		l.value(&f, path+"@uri?"+name, value, func() {
-			if strings.Contains(name, ".") || slices.Contains(passing, name) {
-				f.Verdict, f.Reason = Ignored, "it tunes ActiveMQ's own connections"
+			if strings.Contains(name, ".") || slices.Contains(tuningOptions, name) {
+				f.Verdict, f.Reason = Ignored, tunesConnections
 				l.report.add(f)
 				return
 			}

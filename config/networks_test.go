@@ -57,6 +57,42 @@ func TestNetworkURIs(t *testing.T) {
 	}
 }
 
+// Each option after a destination or an address has an effect or is reported.
+func TestNetworkOptions(t *testing.T) {
+	cfg, report := reportOf(t, `<broker brokerName="b"><networkConnectors>
+		<networkConnector uri="static:(failover:(tcp://a:1?keepAlive=true,tcp://b:2?verifyHostname=false)?randomize=false&amp;timout=3)">
+		<excludedDestinations><topic physicalName="x?forceDurable=true"/></excludedDestinations>
+		<dynamicallyIncludedDestinations><topic physicalName="a,b.>?forceDurable=true"/><topic physicalName="c?forceDurable=false"/>
+			<topic physicalName="d?forcedurable=true"/></dynamicallyIncludedDestinations>
+		<staticallyIncludedDestinations><topic physicalName="e?other=1&amp;forceDurable=true"/></staticallyIncludedDestinations>
+		</networkConnector></networkConnectors></broker>`)
+	var forced []string
+	for _, d := range cfg.Networks[0].ForceDurable {
+		forced = append(forced, d.Name)
+	}
+	if want := []string{"a", "b.>", "e"}; !slices.Equal(forced, want) {
+		t.Errorf("forceDurable applies to %q, want %q", forced, want)
+	}
+	want := []string{
+		"address option keepAlive: it tunes", "address option verifyHostname: unknown option; did you mean verifyHostName?",
+		"address option timout: unknown option; did you mean timeout?", "destination option forceDurable: it applies only to a topic that is included",
+		"destination option forcedurable: unknown option; did you mean forceDurable?", "destination option other: unknown option",
+	}
+	for _, line := range want {
+		if !strings.Contains(report, "ignored: "+line) {
+			t.Errorf("the report lacks %q:\n%s", line, report)
+		}
+	}
+	if n := strings.Count(report, "ignored: "); n != len(want) {
+		t.Errorf("%d options are ignored, want %d:\n%s", n, len(want), report)
+	}
+	cfg, report = reportOf(t, `<broker><networkConnectors><networkConnector uri="static:(tcp://a)"><staticallyIncludedDestinations>
+		<topic physicalName="a?forceDurable=ture"/></staticallyIncludedDestinations></networkConnector></networkConnectors></broker>`)
+	if cfg != nil || !strings.Contains(report, `forceDurable: "ture" is neither true nor false`) {
+		t.Errorf("a misspelled value is accepted:\n%s", report)
+	}
+}
+
 // What lets messages go back to consumers at another broker is a part of the policy.
 func TestReplay(t *testing.T) {
 	cfg, report := reportOf(t, `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue=">"><networkBridgeFilterFactory>

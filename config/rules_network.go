@@ -38,7 +38,7 @@ var networkAttributes = map[string]rule{
 	pathNetwork + "@checkDuplicateMessagesOnDuplex": mapped("a message that comes twice is always recognised, by its id"),
 	pathNetwork + "@dispatchAsync":                  ignored(oneWay),
 	pathNetwork + "@useCompression":                 ignored("messages are sent as they are"),
-	pathNetwork + "@syncDurableSubs":                ignored("a durable subscription of the other broker counts from when its consumer has been there once"),
+	pathNetwork + "@syncDurableSubs":                mapped("durable subscriptions are always synchronized when a bridge connects"),
 	pathNetwork + "@useVirtualDestSubs":             ignored(noVirtual),
 	pathNetwork + "@destinationFilter":              ignored("dynamicallyIncludedDestinations says what is forwarded"),
 	pathNetwork + "@advisoryPrefetchSize":           ignored("advisories are always taken at once"),

@@ -27,7 +27,11 @@ func (n *Node) bridges(b *broker.Broker) *networks {
 	all := &networks{}
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.world.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
-	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, URL: n.brokerURL(), Logger: n.log,
+	var names []string
+	for i := range n.cfg.Networks {
+		names = append(names, n.cfg.Networks[i].Name)
+	}
+	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, URL: n.brokerURL(), Logger: n.log, Connectors: names,
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
@@ -74,7 +78,7 @@ func (a vm) String() string { return "vm://" + string(a) }
 func durables(b *broker.Broker) (all []bridge.Durable) {
 	for _, d := range b.Destinations() {
 		if d.Durable != nil {
-			all = append(all, bridge.Durable{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic})
+			all = append(all, bridge.Durable{Client: d.Durable.Client, Name: d.Durable.Name, Topic: d.Durable.Topic, Selector: d.Durable.Selector, NoLocal: d.Durable.NoLocal})
 		}
 	}
 	return all
@@ -86,7 +90,7 @@ func terms(c *config.Network) *bridge.Terms {
 		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
 		DynamicOnly: c.DynamicOnly, StaticOnly: c.StaticOnly, Temporary: c.Temporary, LowPriority: c.LowPriority, Priority: c.Priority, OnceQueues: c.OnceQueues, OnceTopics: c.OnceTopics,
 		User: c.User, Password: c.Password, RemoteUser: c.RemoteUser, RemotePassword: c.RemotePassword,
-		Excluded: destinations(c.Excluded), Included: destinations(c.Included), Static: destinations(c.Static),
+		Excluded: destinations(c.Excluded), Included: destinations(c.Included), Static: destinations(c.Static), ForceDurable: destinations(c.ForceDurable),
 		InitialDelay: c.InitialDelay, MaxDelay: c.MaxDelay, BackOff: c.BackOff, MaxAttempts: c.MaxAttempts, MinConnectTime: c.MinConnectTime,
 	}
 	if t.RemoteUser == "" {

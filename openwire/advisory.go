@@ -57,7 +57,9 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: brokers(text(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
-	if info.SubscriptionName != "" {
+	if owner := text(m, "subscriptionOwner"); owner != "" {
+		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
+	} else if info.SubscriptionName != "" {
 		info.ClientID = text(m, "clientId")
 	}
 	return info

@@ -15,9 +15,14 @@ import (
 // directions (duplex) brings messages and takes none. The bridges of package bridge are such
 // clients, too, and take messages as well as bring them.
 
-// meet takes the introduction of another broker. A client's has no effect.
+// meet takes the introduction of another broker. A client's has no effect. After the login, an
+// introduction only requests the list of durable subscriptions again.
 func (c *conversation) meet(info *wire.BrokerInfo) {
-	if !info.NetworkConnection || c.bc != nil {
+	if !info.NetworkConnection {
+		return
+	}
+	if c.bc != nil {
+		c.tellDurables()
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection

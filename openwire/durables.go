@@ -1,51 +1,80 @@
 package openwire
 
 import (
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/properties"
 )
 
-// A broker that introduces itself may ask which durable subscriptions there are (syncDurableSubs),
-// of the topics that dynamicallyIncludedDestinations names. It is told after its login.
+// A broker that introduces itself may ask for the durable subscriptions (syncDurableSubs) to the topics in its
+// dynamicallyIncludedDestinations. The list is sent after the login. ActiveMQ deletes each of its own durable
+// subscriptions that has no subscriber in the list, including the backlog, so the list must be complete.
 
-// asksDurables reports whether a broker wants to know, and for which topics. It says so in the
-// properties of its network connector.
-func asksDurables(asked string) (topics []message.Destination, asks bool) {
-	properties := map[string]string{}
-	for line := range strings.Lines(asked) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		properties[name] = strings.ReplaceAll(value, `\`, "") // Java escapes the colons
-	}
-	if properties["syncDurableSubs"] != "true" {
-		return nil, false
-	}
-	for one := range strings.SplitSeq(strings.Trim(properties["dynamicallyIncludedDestinations"], "[]"), ",") {
-		if d, err := message.ParseDestination(strings.TrimSpace(one)); err == nil && d.Kind == message.Topic {
-			topics = append(topics, d)
-		}
-	}
-	return topics, true
+// askedTopics are the topics of a request for the list.
+type askedTopics struct {
+	all    []string
+	forced []string // have ?forceDurable=true: every consumer counts as a durable subscriber
 }
 
-// tellDurables answers a broker that asks.
+// asksDurables reports whether the properties of a network connector ask for the list, and for which topics.
+func asksDurables(asked string) (topics askedTopics, asks bool) {
+	values := map[string]string{}
+	for _, p := range properties.Parse([]byte(asked)) {
+		values[p.Name] = p.Value
+	}
+	for one := range strings.SplitSeq(strings.Trim(values["dynamicallyIncludedDestinations"], "[]"), ",") {
+		name, options, _ := strings.Cut(strings.TrimSpace(one), "?")
+		if d, err := message.ParseDestination(name); err == nil && d.Kind == message.Topic {
+			topics.all = append(topics.all, d.Name)
+			if slices.Contains(strings.Split(strings.ToLower(options), "&"), "forcedurable=true") {
+				topics.forced = append(topics.forced, d.Name)
+			}
+		}
+	}
+	return topics, values["syncDurableSubs"] == "true"
+}
+
+// matching returns the topics of a subscription that match a pattern. A subscription may name several topics, separated by commas.
+func matching(patterns []string, topics string) []string {
+	if slices.Contains(patterns, ">") {
+		return []string{topics}
+	}
+	return slices.DeleteFunc(strings.Split(topics, ","), func(name string) bool {
+		return !slices.ContainsFunc(patterns, func(p string) bool { return broker.Match(p, name) })
+	})
+}
+
+// tellDurables sends the list to a broker that asks for it.
 func (c *conversation) tellDurables() {
 	topics, asks := asksDurables(c.asked)
 	if !asks || c.agreed.Version < 12 {
 		return
 	}
-	answer := &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName}
-	for _, s := range c.bc.Durables() {
-		if !slices.ContainsFunc(topics, func(t message.Destination) bool { return broker.Match(t.Name, s.Topic) }) {
-			continue
+	var list []*wire.ConsumerInfo
+	durables, consumers := c.bc.TopicDemand()
+	for _, s := range durables {
+		for _, name := range matching(topics.all, s.Topic) {
+			// The ids must differ: ActiveMQ ignores a second consumer with the same id.
+			id := &wire.ConsumerID{ConnectionID: "OFFLINE-" + c.bc.ID(), SessionID: 1, Value: int64(len(list))}
+			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
+				ClientID: s.Client, SubscriptionName: s.Name, BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal})
 		}
-		answer.SubscriptionInfos = append(answer.SubscriptionInfos, &wire.ConsumerInfo{
-			ConsumerID: &wire.ConsumerID{ConnectionID: "OFFLINE"}, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic},
-			ClientID: s.Client, SubscriptionName: s.Name, Selector: s.Selector, NoLocal: s.NoLocal,
-		})
 	}
-	c.send(answer)
+	for _, s := range consumers {
+		for _, name := range matching(topics.forced, s.Destination.Name) {
+			list = append(list, &wire.ConsumerInfo{ConsumerID: consumerID(s.ID), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
+				BrokerPath: brokers(s.Via), NetworkSubscription: s.Via != ""})
+		}
+	}
+	if len(list) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions
+		c.opt.Logger.Warn("There are too many durable subscriptions to list them for another broker: it learns of each when its subscriber connects",
+			"broker", c.bridge, "subscriptions", len(list), "limit", math.MaxInt16)
+		return
+	}
+	c.send(&wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: list})
 }

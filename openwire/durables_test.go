@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -24,6 +25,30 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 	}
 	if s := list.SubscriptionInfos[0]; s.ClientID != "c" || s.SubscriptionName != "news.eu" || s.Selector != "a = 1" || s.Destination.Name != "news.eu" {
 		t.Errorf("%+v", s)
+	}
+}
+
+// ActiveMQ deletes its subscription, with the backlog, if the list lacks the subscriber. So the list has subscriptions
+// to several topics, those to topics with options, and the plain consumers of forceDurable topics.
+func TestListOfSubscriptionsIsComplete(t *testing.T) {
+	_, address := serve(t, broker.Config{}, Options{})
+	p := login(t, address, "c")
+	for i, s := range [][2]string{{"news,other", "two"}, {"forced", "durable"}, {"forced", ""}, {"news", ""}} {
+		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
+			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s[0]}})
+	}
+	b := dial(t, address, wire.Options{})
+	b.say(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
+		NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
+	b.say(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+	var got []string
+	ids := map[wire.ConsumerID]bool{}
+	for _, s := range b.want(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos {
+		got, ids[*s.ConsumerID] = append(got, s.Destination.Name+"/"+s.SubscriptionName), true
+	}
+	slices.Sort(got)
+	if want := []string{"forced/", "forced/durable", "news/two"}; !slices.Equal(got, want) || len(ids) != len(want) {
+		t.Errorf("got %q with %d consumer ids, want %q", got, len(ids), want)
 	}
 }
 

@@ -1,0 +1,375 @@
+package bridge
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A link carries messages from source to target, over a connector of the source or a duplex connector of the target.
+type link struct {
+	source, target *site
+	fetched        bool
+}
+
+// bothWays runs a test with each kind of link.
+func bothWays(t *testing.T, test func(t *testing.T, l link)) {
+	t.Parallel()
+	for name, fetched := range map[string]bool{"forwarded": false, "fetched": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, link{start(t, "source"), start(t, "target"), fetched})
+		})
+	}
+}
+
+func (l link) owner() *site {
+	if l.fetched {
+		return l.target
+	}
+	return l.source
+}
+
+func (l link) up(change ...func(*Terms)) {
+	if l.fetched {
+		l.target.connect(l.source, slices.Concat([]func(*Terms){duplex}, change)...)
+	} else {
+		l.source.connect(l.target, change...)
+	}
+}
+
+func (l link) down() {
+	l.owner().network.Stop()
+	l.owner().anew()
+}
+
+// outage publishes messages while the link is down.
+func (l link) outage(topic string, texts []string, change ...func(*Terms)) {
+	l.down()
+	l.source.send(l.source.client(), "/topic/"+topic, texts...)
+	l.up(change...)
+}
+
+// bridged waits until the subscriptions of bridges at a broker are to exactly these topics.
+func (s *site) bridged(topics ...string) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("subscriptions of bridges to %q at %s", topics, s.name), func() bool {
+		var got []string
+		for _, d := range s.durables() {
+			if ofBridge(d.Name) {
+				got = append(got, d.Topic)
+			}
+		}
+		slices.Sort(got)
+		return slices.Equal(got, topics)
+	})
+}
+
+// subscribe opens a subscription and disconnects. The client id of a durable one is also its name, unless info has a name.
+func (s *site) subscribe(id, topic string, info wire.ConsumerInfo) {
+	s.t.Helper()
+	var p *peer.Peer
+	s.await("a login", func() bool {
+		conn, err := net.Dial("tcp", s.address)
+		if err == nil {
+			p, err = peer.Open(s.ctx(), conn, peer.Options{Login: wire.ConnectionInfo{ClientID: id}})
+		}
+		return err == nil
+	})
+	defer p.Close()
+	if info.SubscriptionName == "" && !info.BlankSubscription {
+		info.SubscriptionName = id
+	}
+	info.ConsumerID, info.Destination = p.Consumer(1), &wire.Destination{Kind: wire.TypeTopic, Name: topic}
+	if err := p.Ask(s.ctx(), &info); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// resume connects the subscriber that subscribe created.
+func (s *site) resume(id, topic string) *client.Subscription {
+	s.t.Helper()
+	return s.consume(s.client(func(o *client.Options) { o.ClientID = id }), client.Spec{Destination: "/topic/" + topic, Durable: id})
+}
+
+// holds waits until the durable subscriptions of a client id have so many pending messages.
+func (s *site) holds(id string, n uint64) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool {
+		return slices.ContainsFunc(s.Broker.Destinations(), func(d broker.DestinationStats) bool {
+			return d.Durable != nil && d.Durable.Client == id && d.Pending == n
+		})
+	})
+}
+
+func topics(names ...string) (all []message.Destination) {
+	for _, name := range names {
+		all = append(all, message.Destination{Kind: message.Topic, Name: name})
+	}
+	return all
+}
+
+// The options of a subscriber do not cost it the backlog of an outage.
+func TestBacklogWithOptions(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		l.up()
+		l.target.subscribe("nolocal", "a", wire.ConsumerInfo{NoLocal: true})
+		l.target.subscribe("selector", "a", wire.ConsumerInfo{Selector: "x IS NULL"})
+		l.target.subscribe("blank", "b", wire.ConsumerInfo{BlankSubscription: true})
+		l.target.subscribe("two", "c,d", wire.ConsumerInfo{})
+		l.source.bridged("a", "b", "c", "d")
+		for _, topic := range []string{"a", "b", "d"} {
+			l.outage(topic, numbers(1, 5))
+		}
+		for _, id := range []string{"nolocal", "selector", "blank", "two"} {
+			l.target.holds(id, 5)
+		}
+	})
+}
+
+// Earlier versions copied noLocal into the subscription of the bridge.
+func TestBacklogOfEarlierVersion(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		id := "NC_target_inbound_source"
+		if l.fetched {
+			id = "NC_target_inbound"
+		}
+		l.source.subscribe(id, "t", wire.ConsumerInfo{SubscriptionName: durablePrefix + l.owner().name + "_t", NoLocal: true})
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		l.outage("t", numbers(1, 5))
+		l.target.receive(l.target.resume("ann", "t"), numbers(1, 5)...)
+	})
+}
+
+// A subscriber three brokers away gets the backlog, even if the next link is down as well. The subscriptions end with it.
+func TestBacklogOverThreeHops(t *testing.T) {
+	bothWays(t, func(t *testing.T, first link) {
+		far := func(t *Terms) { t.MessageTTL, t.ConsumerTTL, t.Duplex = 3, 3, true }
+		second := link{first.target, start(t, "third"), first.fetched}
+		third := link{second.target, start(t, "fourth"), first.fetched}
+		for _, l := range []link{first, second, third} {
+			l.up(far)
+		}
+		third.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		first.source.bridged("t")
+		second.down()
+		first.outage("t", numbers(1, 5), far)
+		second.source.await("the backlog", func() bool {
+			return slices.ContainsFunc(second.source.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Durable != nil && d.Pending == 5 })
+		})
+		second.up(far)
+		third.target.holds("ann", 5)
+		third.target.unsubscribe("ann", "ann")
+		for _, l := range []link{third, second, first} {
+			l.source.bridged()
+		}
+	})
+}
+
+// The subscriptions of a ring of brokers do not keep each other after the subscriber has left during an outage.
+func TestRingLeavesNothing(t *testing.T) {
+	t.Parallel()
+	ring := []*site{start(t, "a"), start(t, "b"), start(t, "c")}
+	restart := func(between func()) {
+		for _, s := range ring {
+			s.network.Stop()
+			s.anew()
+		}
+		between()
+		for i, s := range ring {
+			s.connect(ring[(i+1)%3], func(t *Terms) { t.MessageTTL, t.ConsumerTTL = -1, -1 })
+		}
+	}
+	restart(func() {
+		ring[0].subscribe("ann", "t", wire.ConsumerInfo{})
+		ring[1].subscribe("bob", "t", wire.ConsumerInfo{})
+	})
+	for _, s := range ring {
+		s.bridged("t")
+	}
+	restart(func() {
+		ring[0].unsubscribe("ann", "ann")
+		ring[1].unsubscribe("bob", "bob")
+	})
+	for _, s := range ring {
+		s.bridged()
+	}
+}
+
+// A wide subscription replaces a narrow one, and the narrow one returns when the wide subscriber leaves. No message is lost or duplicated.
+func TestWideAndNarrow(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		l.up()
+		l.target.subscribe("eu", "prices.eu", wire.ConsumerInfo{})
+		l.source.bridged("prices.eu")
+		l.down()
+		l.target.subscribe("all", "prices.>", wire.ConsumerInfo{})
+		l.outage("prices.eu", numbers(1, 5))
+		l.source.bridged("prices.>")
+		l.down()
+		l.target.unsubscribe("all", "all")
+		l.outage("prices.eu", numbers(6, 10))
+		l.source.bridged("prices.eu")
+		l.source.send(l.source.client(), "/topic/prices.eu", "11")
+		l.target.receive(l.target.resume("eu", "prices.eu"), numbers(1, 11)...)
+	})
+}
+
+// A subscription without a subscriber is drained before it is deleted, even while messages keep arriving.
+func TestDrainBeforeDelete(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		small := func(t *Terms) { t.Prefetch = 2 }
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		l.up(small)
+		l.source.bridged("t")
+		l.down()
+		l.target.unsubscribe("ann", "ann")
+		live := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t"})
+		l.outage("t", numbers(1, 50), small)
+		l.target.receive(live, numbers(1, 50)...)
+		here, next := l.source.client(), 51
+		l.source.await("the deletion", func() bool {
+			l.source.send(here, "/topic/t", numbers(next, next)...)
+			l.target.receive(live, numbers(next, next)...)
+			next++
+			return len(l.source.durables()) == 0
+		})
+		l.source.send(here, "/topic/t", "last")
+		l.target.receive(live, "last")
+	})
+}
+
+// A subscriber that changes its topic takes the subscription of the bridge with it.
+func TestSubscriberChangesTopic(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		l.up()
+		l.target.subscribe("ann", "old", wire.ConsumerInfo{})
+		l.source.bridged("old")
+		l.target.subscribe("ann", "new", wire.ConsumerInfo{})
+		l.source.bridged("new")
+	})
+}
+
+type discard struct{}
+
+func (discard) Deliver(*broker.Delivery) {}
+func (discard) Close(error)              {}
+
+// A shared subscription has the same identity in advisories and in the list, so its deletion is noticed.
+func TestSharedSubscription(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		l.up()
+		l.target.subscribe("marker", "a", wire.ConsumerInfo{})
+		l.source.bridged("a")
+		conn, err := l.target.Broker.Connect(broker.ConnInfo{ClientID: "member"}, discard{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		owner := broker.SharedBy("", true)
+		sub, err := conn.Subscribe(broker.Spec{Destination: topics("t")[0], DurableName: "audit", Group: owner})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.source.bridged("a", "t")
+		l.outage("t", numbers(1, 5))
+		l.target.holds(owner, 5)
+		sub.Close(nil)
+		conn.RemoveDurable(owner, "audit", nil)
+		l.source.bridged("a")
+	})
+}
+
+// Subscribers with the same client id and name at two brokers are two subscribers.
+func TestSameSubscriberAtTwoBrokers(t *testing.T) {
+	t.Parallel()
+	source, targets := start(t, "source"), []*site{start(t, "b"), start(t, "c")}
+	for _, s := range targets {
+		source.connect(s)
+		s.subscribe("ann", "t", wire.ConsumerInfo{})
+	}
+	source.bridged("t", "t")
+	source.send(source.client(), "/topic/t", numbers(1, 5)...)
+	for _, s := range targets {
+		s.holds("ann", 5)
+	}
+}
+
+// With dynamicOnly a subscription waits for its subscriber, and is deleted if the subscriber no longer exists.
+func TestDynamicOnly(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		dynamic := func(t *Terms) { t.DynamicOnly = true }
+		l.target.subscribe("ann", "a", wire.ConsumerInfo{})
+		l.target.subscribe("bob", "b", wire.ConsumerInfo{})
+		l.up()
+		l.source.bridged("a", "b")
+		l.down()
+		l.target.unsubscribe("bob", "bob")
+		l.target.subscribe("cat", "c", wire.ConsumerInfo{})
+		l.outage("a", numbers(1, 5), dynamic)
+		l.source.bridged("a")
+		l.target.holds("ann", 0)
+		l.target.receive(l.target.resume("ann", "a"), numbers(1, 5)...)
+	})
+}
+
+// With forceDurable a plain consumer gets the messages of an outage. The subscription ends with the consumer, unless the topic is static.
+func TestForceDurable(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		forced := func(t *Terms) {
+			t.Included, t.Static, t.ForceDurable = topics("a.plain", "a.>"), topics("static"), topics("a.>", "static")
+		}
+		l.up(forced)
+		there := l.target.client()
+		l.target.consume(there, client.Spec{Destination: "/topic/a.plain"})
+		sub := l.target.consume(there, client.Spec{Destination: "/topic/a.b"})
+		l.source.bridged("a.b", "static")
+		l.outage("a.b", numbers(1, 5), forced)
+		l.target.receive(sub, numbers(1, 5)...)
+		if err := sub.Unsubscribe(l.target.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		l.source.bridged("static")
+	})
+}
+
+// After a change of the configuration, the backlog is forwarded, or dead-lettered if its topic is now excluded.
+func TestChangedConfiguration(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(*Terms)
+		left   []string
+	}{
+		"renamed":      {func(t *Terms) { t.Name = "other" }, []string{"t"}},
+		"not included": {func(t *Terms) { t.Included = topics("other") }, nil},
+		"static only":  {func(t *Terms) { t.StaticOnly = true }, nil},
+		"not duplex":   {func(t *Terms) { t.Duplex, t.Included = false, topics("other") }, nil},
+		"excluded":     {func(t *Terms) { t.Excluded = topics("t") }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bothWays(t, func(t *testing.T, l link) {
+				l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+				l.up()
+				l.source.bridged("t")
+				l.outage("t", numbers(1, 5), c.change)
+				if name == "excluded" {
+					l.source.receive(l.source.consume(l.source.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), numbers(1, 5)...)
+				} else {
+					l.target.receive(l.target.resume("ann", "t"), numbers(1, 5)...)
+				}
+				l.source.await("the deletion", func() bool {
+					return !slices.ContainsFunc(l.source.durables(), func(d Durable) bool { return strings.HasPrefix(d.Client, "NC_") })
+				})
+				l.source.bridged(c.left...)
+			})
+		})
+	}
+}

@@ -1,0 +1,259 @@
+package bridge
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// durableState is the state of a demand whose subscription is durable. DESIGN.md describes its life cycle.
+type durableState struct {
+	exists   bool // the source broker stores the subscription
+	restored bool // the subscription is from an earlier connection
+	excluded bool // the connector now excludes the topic; constant
+
+	// Computed by review.
+	stale   bool             // review must run before the fields below are used
+	needed  bool             // false: the subscription is drained and deleted
+	covers  bool             // the subscription makes those of narrower topics unnecessary
+	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
+	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
+
+	// The steps of a deletion. See retire.go.
+	awaiting   bool      // forceDurable: consumers have some time to reconnect
+	scheduled  bool      // the timer of the next probe runs
+	probing    bool      // a probe was sent
+	replaced   bool      // consumers no longer join the demand
+	successors []*demand // the demands that took over its consumers
+	drained    bool      // the subscription was empty after its successors had subscribed
+}
+
+// listedID is the consumer id of a durable subscriber that is known from a broker's list and not from an advisory.
+var listedID = wire.ConsumerID{ConnectionID: "listed"}
+
+// staticID is the connection id of the consumers that represent staticallyIncludedDestinations.
+const staticID = "static"
+
+// unknownBroker is an element of a broker path whose identifier is unknown or differs between consumers.
+var unknownBroker = &wire.BrokerID{Value: "?"}
+
+func isDurable(info *wire.ConsumerInfo) bool {
+	return info.SubscriptionName != "" || info.BlankSubscription
+}
+
+func isListed(info *wire.ConsumerInfo) bool { return *info.ConsumerID == listedID }
+
+func ofBridge(subscription string) bool { return strings.HasPrefix(subscription, durablePrefix) }
+
+func subscriberOf(info *wire.ConsumerInfo) subscriber {
+	return subscriber{info.ClientID, info.SubscriptionName}
+}
+
+// forced reports whether forceDurable applies to a destination. As in ActiveMQ, the first matching entry of
+// dynamicallyIncludedDestinations decides, and then the first one of staticallyIncludedDestinations.
+func (t *table) forced(of wire.Destination) bool {
+	if len(t.terms.ForceDurable) == 0 || of.Kind != wire.TypeTopic || strings.HasPrefix(of.Name, advisories) {
+		return false
+	}
+	for _, list := range [][]message.Destination{t.terms.Included, t.terms.Static} {
+		if i := firstMatch(list, destination(&of)); i >= 0 {
+			return slices.Contains(t.terms.ForceDurable, list[i])
+		}
+	}
+	return false
+}
+
+// restore adds the demand for a subscription that the source broker already stores. The demand keeps the stored topic,
+// selector and noLocal, because a broker discards the backlog of a subscription that is opened with other values.
+// It returns nil if the table already has the subscription.
+func (t *table) restore(s *wire.ConsumerInfo) *demand {
+	if slices.ContainsFunc(t.byName[*s.Destination], func(d *demand) bool { return d.info.SubscriptionName == s.SubscriptionName }) {
+		return nil
+	}
+	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
+	d.exists, d.restored = true, true
+	d.excluded = firstMatch(t.terms.Excluded, destination(s.Destination)) >= 0
+	d.replaced = d.excluded
+	return d
+}
+
+// list takes all durable subscriptions of the target broker. source is the name of the source broker.
+func (t *table) list(all []*wire.ConsumerInfo, source string) {
+	present := map[subscriber]bool{}
+	for _, s := range all {
+		info := &wire.ConsumerInfo{ConsumerID: &listedID, Destination: s.Destination, ClientID: s.ClientID, SubscriptionName: s.SubscriptionName,
+			BlankSubscription: s.SubscriptionName == "", BrokerPath: s.BrokerPath}
+		present[subscriberOf(info)] = true
+		if ofBridge(s.SubscriptionName) && len(s.BrokerPath) == 0 {
+			if strings.Contains(s.ClientID, "_"+source+inbound) {
+				continue // it forwards to the source broker
+			}
+			info.BrokerPath = []*wire.BrokerID{unknownBroker}
+		}
+		t.add(info)
+	}
+	for s, info := range t.subscribers {
+		if isListed(info) && !present[s] {
+			t.forget(s)
+		}
+	}
+	t.settle()
+}
+
+// settle notes that the table knows all durable subscribers that count, so restored subscriptions without one can be deleted.
+func (t *table) settle() {
+	t.complete = true
+	for d := range t.each() {
+		t.change(d)
+	}
+}
+
+// record notes the latest description of a durable subscriber. It reports false if the table has a better one.
+func (t *table) record(info *wire.ConsumerInfo) bool {
+	s := subscriberOf(info)
+	old := t.subscribers[s]
+	if old != nil && old != info && isListed(info) {
+		return false
+	}
+	// In advisories ActiveMQ may omit the client id, or give that of a subscriber at another broker.
+	if unique := !t.foreign || s.client != "" && !ofBridge(s.name); old != nil && (unique || isListed(old)) {
+		t.forget(s) // its topic or its path may have changed
+	}
+	t.subscribers[s] = info
+	return true
+}
+
+// forget removes a durable subscriber whose subscription was deleted.
+func (t *table) forget(s subscriber) {
+	info := t.subscribers[s]
+	if info == nil {
+		return
+	}
+	delete(t.subscribers, s)
+	for of := range t.destinations(info) {
+		for _, d := range t.covering(of) {
+			if _, there := d.durables[s]; there {
+				delete(d.durables, s)
+				t.change(d)
+			}
+		}
+	}
+}
+
+// change notes that the consumers or the existence of a subscription have changed.
+func (t *table) change(d *demand) {
+	d.stale = true
+	t.touch(d)
+}
+
+// review decides whether a durable subscription is needed. The result does not depend on the order in which
+// subscribers became known: a topic has a subscription if a subscriber asks for exactly that topic and no wider
+// subscription serves it.
+func (t *table) review(d *demand) {
+	exact, connected := false, false
+	var paths [][]*wire.BrokerID
+	for p := range d.parts() {
+		exact, connected = exact || p.whole && p.durable, connected || !isListed(p.info)
+		if paths = append(paths, p.info.BrokerPath); exact && connected && len(p.info.BrokerPath) == 0 {
+			break // further consumers change nothing
+		}
+	}
+	if paths != nil {
+		d.path = mergePaths(paths)
+	}
+	d.stale = false
+	d.needed = exact && !t.covered(d) || d.restored && !t.complete && !d.excluded
+	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected
+	if d.needed {
+		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil
+	}
+	if now := exact && d.exists; now != d.covers {
+		d.covers = now
+		t.changeNarrower(d)
+	}
+}
+
+// covered reports whether a wider durable subscription stores all messages of a demand.
+func (t *table) covered(d *demand) bool {
+	return slices.ContainsFunc(t.covering(*d.info.Destination), func(w *demand) bool {
+		return w.covers && *w.info.Destination != *d.info.Destination
+	})
+}
+
+func (t *table) changeNarrower(wide *demand) {
+	pattern := wide.info.Destination.Name
+	if !isPattern(pattern) {
+		return
+	}
+	for d := range t.each() {
+		if d != wide && d.durable() && covers(pattern, d.info.Destination.Name) {
+			t.change(d)
+		}
+	}
+}
+
+// evict moves the consumers of a durable subscription that is not needed to other demands.
+func (t *table) evict(d *demand) {
+	all := slices.Collect(d.parts())
+	clear(d.of)
+	clear(d.durables)
+	d.whole, d.replaced = 0, true
+	t.change(d)
+	successors := map[*demand]bool{}
+	for _, p := range all {
+		for of := range t.destinations(p.info) {
+			if of.Kind != wire.TypeTopic || !covers(d.info.Destination.Name, of.Name) {
+				continue
+			}
+			for _, s := range t.want(p.info, of) {
+				if s != d && !successors[s] {
+					successors[s], d.successors = true, append(d.successors, s)
+				}
+			}
+		}
+	}
+}
+
+// parts returns the consumers and the durable subscribers of a demand.
+func (d *demand) parts() iter.Seq[part] {
+	return func(yield func(part) bool) {
+		for _, p := range d.durables {
+			if !yield(p) {
+				return
+			}
+		}
+		for _, p := range d.of {
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// mergePaths returns one broker path for several consumers. It has the length of the shortest path, and names only the brokers
+// that are on every path. A broker further upstream therefore ignores the subscription only if it would ignore each consumer.
+func mergePaths(paths [][]*wire.BrokerID) []*wire.BrokerID {
+	merged := slices.Clone(slices.MinFunc(paths, comparePaths))
+	for i, id := range merged {
+		if id == nil || slices.ContainsFunc(paths, func(p []*wire.BrokerID) bool { return !contains(p, id.Value) }) {
+			merged[i] = unknownBroker
+		}
+	}
+	return merged
+}
+
+// comparePaths orders broker paths by length, and then by their identifiers.
+func comparePaths(a, b []*wire.BrokerID) int {
+	if len(a) != len(b) {
+		return len(a) - len(b)
+	}
+	return slices.CompareFunc(a, b, func(x, y *wire.BrokerID) int {
+		if x == nil || y == nil {
+			return 0
+		}
+		return strings.Compare(x.Value, y.Value)
+	})
+}

@@ -1,0 +1,143 @@
+package bridge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// A leftover is a client id under which a connector of this broker created durable subscriptions for the other broker of a bridge. No
+// bridge may use the id any more: the connector was renamed, leads to another broker or is no longer duplex, or this broker was renamed.
+type leftover struct {
+	client    string
+	far       string // name of the other broker
+	connector string // empty if this broker had another name
+	inward    bool   // the subscriptions are at the other broker
+}
+
+// A registry knows which bridges use which client ids.
+type registry struct {
+	mu       sync.Mutex
+	bridges  []*Bridge
+	draining map[leftover]bool
+}
+
+func (r *registry) add(bridges []*Bridge) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bridges = append(r.bridges, bridges...)
+}
+
+// owner reports whether a bridge uses a client id. known is false while the connector has a bridge that has never connected.
+func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
+	r.mu.Lock()
+	all := slices.DeleteFunc(slices.Clone(r.bridges), func(b *Bridge) bool { return b.terms.Name != l.connector })
+	r.mu.Unlock()
+	known = len(all) > 0 || !slices.Contains(configured, l.connector)
+	for _, b := range all {
+		if l.inward && !b.terms.Duplex {
+			continue
+		}
+		far := b.State().Broker
+		if far == l.far {
+			return true, true
+		}
+		known = known && far != ""
+	}
+	return false, known
+}
+
+// reserve reports whether the caller is the only bridge that drains a leftover. It must call release then.
+func (r *registry) reserve(l leftover) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.draining[l] {
+		return false
+	}
+	r.draining[l] = true
+	return true
+}
+
+func (r *registry) release(l leftover) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.draining, l)
+}
+
+// leftovers returns the client ids of the subscriptions that connectors of this broker have between the two brokers of an outward flow.
+func (f *flow) leftovers() []leftover {
+	far, found := f.far.Broker().BrokerName, map[leftover]bool{}
+	for _, d := range f.near.Durable() {
+		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
+		if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
+			if broker != f.near.Name {
+				connector = ""
+			}
+			found[leftover{d.Client, far, connector, false}] = true
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range f.mu.known {
+		connector, ok := strings.CutSuffix(s.ClientID, "_"+f.near.Name+inbound)
+		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+f.near.Name+"_") {
+			found[leftover{s.ClientID, far, connector, true}] = true
+		}
+	}
+	return slices.Collect(maps.Keys(found))
+}
+
+// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It returns when none remains or ctx ends.
+func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
+	r := b.near.registry
+	for all := out.leftovers(); len(all) > 0; {
+		all = slices.DeleteFunc(all, func(l leftover) bool {
+			owned, known := r.owner(l, b.near.Connectors)
+			if owned || !known || ctx.Err() != nil || !r.reserve(l) {
+				return owned
+			}
+			defer r.release(l)
+			err := b.drainLeftover(ctx, out.address, l)
+			if err != nil && ctx.Err() == nil {
+				out.complain("the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#"))
+			}
+			return err == nil
+		})
+		if len(all) > 0 && pause(ctx, firstPause) != nil {
+			return
+		}
+	}
+}
+
+// drainLeftover runs a flow that owns the subscriptions of a leftover and has no consumers. It returns nil when all of them are deleted.
+func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) error {
+	terms := *b.terms
+	terms.StaticOnly, terms.Static, terms.ForceDurable = true, nil, nil
+	f := newFlow(b.near, &terms, l.inward)
+	f.fromClient = l.client
+	empty := make(chan struct{})
+	f.mu.empty = empty
+	dial, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	if err := b.login(dial, address, f); err != nil {
+		return err
+	}
+	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", terms.Name, "broker", f.from.Broker().BrokerName, "client", l.client)
+	defer f.end()
+	f.begin()
+	select {
+	case <-empty:
+		return nil
+	case <-f.from.Over():
+		return f.from.Err()
+	case <-f.to.Over():
+		return f.to.Err()
+	case <-ctx.Done():
+		if context.Cause(ctx) == errDeposed {
+			f.here.Break(errDeposed)
+		}
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,84 @@
+package bridge
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// reconcile computes the subscriptions of a flow from the configuration and from the durable subscriptions that the two
+// brokers store. It runs at every connect and whenever a broker sends its list. The flow remembers nothing from
+// earlier connections. mu is held.
+func (f *flow) reconcile() {
+	source, target := f.near.subscriptions(), f.mu.known
+	targetKnown := f.mu.told
+	if f.inward {
+		source, target, targetKnown = target, source, true
+	}
+	t := &f.mu.demands
+	if !f.mu.restored && (!f.inward || f.mu.told) {
+		f.mu.restored = true
+		f.restore(source)
+	}
+	for i, d := range f.terms.Static {
+		t.static(i, d)
+	}
+	switch {
+	case f.terms.StaticOnly:
+		t.settle()
+	case targetKnown:
+		t.list(target, f.from.Broker().BrokerName)
+	}
+	f.pursue()
+}
+
+// restore adds a demand for each subscription that the flow owns at the source broker. mu is held.
+func (f *flow) restore(stored []*wire.ConsumerInfo) {
+	for _, s := range stored {
+		if s.ClientID != f.fromClient || !ofBridge(s.SubscriptionName) {
+			continue
+		}
+		switch d := f.mu.demands.restore(s); {
+		case d == nil:
+		case d.excluded:
+			f.near.Logger.Warn("A network connector excludes a topic that it forwarded before: pending messages go to the dead letter queue",
+				"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", s.SubscriptionName)
+		case f.mu.demands.forced(*s.Destination):
+			f.awaitConsumers(d)
+		}
+	}
+}
+
+// subscriptions returns the durable subscriptions of this broker in the form in which other brokers list theirs.
+func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
+	for _, d := range n.Durable() {
+		all = append(all, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: d.Topic},
+			ClientID: d.Client, SubscriptionName: d.Name, Selector: d.Selector, NoLocal: d.NoLocal})
+	}
+	return all
+}
+
+// told takes the list of durable subscriptions of the other broker. The first list usually arrives before the flow begins.
+func (f *flow) told(info *wire.BrokerSubscriptionInfo) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.told = true
+	f.mu.known = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
+		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic
+	})
+	if f.mu.began {
+		f.reconcile()
+	}
+}
+
+// refresh reads the target's durable subscriptions again when the flow has subscribed to its advisories. A subscription that was
+// created or deleted between the login and that moment is in neither the first list nor an advisory. ActiveMQ sends only one list.
+func (f *flow) refresh() {
+	if f.inward {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.reconcile()
+	} else if isQuorate(f.to) {
+		_ = f.to.Send(f.near.introduction(), nil) // the end of the connection is noticed elsewhere
+	}
+}

@@ -1,0 +1,152 @@
+package bridge
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+const (
+	// probeInterval is the time before and between the checks whether an unneeded durable subscription is empty. A subscriber that
+	// is deleted and created again within this time keeps the bridge's subscription.
+	probeInterval = time.Second
+	// consumerWait is how long the backlog of a forceDurable topic waits for a consumer after a reconnect. After a restart
+	// of the target broker, the bridge is often connected before the consumers are.
+	consumerWait = 3 * time.Second
+)
+
+// stepDurable is step for a demand with a durable subscription. mu is held.
+func (f *flow) stepDurable(d *demand) {
+	t := &f.mu.demands
+	if d.stale {
+		t.review(d)
+	}
+	read := !d.paused && !d.dormant && !d.drained && (d.wanted() || !d.awaiting)
+	switch {
+	case d.phase != closed:
+		f.stepOpen(d, read)
+		if d.phase == open && !d.needed {
+			f.scheduleProbe(d)
+		}
+	case !d.needed && !d.exists:
+		if t.drop(d); d.wanted() {
+			t.evict(d)
+		}
+	case d.drained:
+		f.delete(d)
+	case read:
+		d.info.BrokerPath = d.path
+		f.subscribe(d)
+	}
+}
+
+// later changes a demand after a delay, unless the connection has ended by then.
+func (f *flow) later(delay time.Duration, d *demand, change func()) {
+	time.AfterFunc(delay, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.from.Err() == nil {
+			change()
+			f.mu.demands.touch(d)
+			f.pursue()
+		}
+	})
+}
+
+// awaitConsumers keeps a restored subscription unread for consumerWait, or until a consumer joins it. mu is held.
+func (f *flow) awaitConsumers(d *demand) {
+	d.awaiting = true
+	f.later(consumerWait, d, func() { d.awaiting = false })
+}
+
+// scheduleProbe starts the timer of the next probe. mu is held.
+func (f *flow) scheduleProbe(d *demand) {
+	if d.scheduled {
+		return
+	}
+	d.scheduled = true
+	f.later(probeInterval, d, func() {
+		d.scheduled = false
+		unready := func(s *demand) bool { return s.wanted() && !s.exists && s.phase != open }
+		if d.phase == open && !d.needed && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
+			f.probe(d)
+		}
+	})
+}
+
+// probe asks the source broker whether a subscription is empty. The answer to a pull is a dispatch without a message if no message is pending.
+// ActiveMQ answers a pull only while the prefetch is 0. mu is held.
+func (f *flow) probe(d *demand) {
+	d.probing = true
+	id, of := f.consumer(d), d.info.Destination
+	for _, c := range []wire.Command{
+		&wire.ConsumerControl{ConsumerID: id, Destination: of},
+		&wire.MessagePull{ConsumerID: id, Destination: of, Timeout: -1},
+		&wire.ConsumerControl{ConsumerID: id, Destination: of, Prefetch: int32(f.terms.Prefetch)},
+	} {
+		_ = f.from.Send(c, nil) // the end of the connection is noticed elsewhere
+	}
+}
+
+// emptied takes the answer that a subscription has no pending message. If it still serves consumers, they move to other
+// subscriptions, and a later probe must find it empty again.
+func (f *flow) emptied(id *wire.ConsumerID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	d := f.demandOf(id)
+	if d == nil || !d.probing || d.phase != open {
+		return
+	}
+	d.probing, d.drained = false, !d.wanted()
+	f.mu.demands.evict(d)
+	f.pursue()
+}
+
+// delete deletes a durable subscription that is drained and closed. No other function deletes one. mu is held.
+func (f *flow) delete(d *demand) {
+	d.phase = closing
+	_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: f.fromClient, SubscriptionName: d.info.SubscriptionName}, func(err error) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.from.Err() != nil {
+			return
+		}
+		if d.phase, d.drained = closed, false; err != nil {
+			f.pause(d, err)
+		} else {
+			d.exists, d.restored = false, false
+		}
+		f.mu.demands.change(d)
+		f.pursue()
+	})
+}
+
+// receive takes the commands of the source broker. It handles those that belong to the deletion of a subscription, and
+// passes the others to take.
+func (f *flow) receive(c wire.Data) {
+	switch in, _ := c.(*wire.MessageDispatch); {
+	case in == nil:
+		f.take(c)
+	case in.Message == nil:
+		f.emptied(in.ConsumerID)
+	case f.excludes(in):
+		f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckPoison, errExcluded)
+	default:
+		f.take(c)
+	}
+}
+
+var errExcluded = errors.New("the network connector excludes the topic")
+
+// excludes reports whether a message is from the backlog of a topic that the connector now excludes, and would be forwarded otherwise.
+func (f *flow) excludes(in *wire.MessageDispatch) bool {
+	if len(f.terms.Excluded) == 0 || in.Destination == nil || in.Message.MessageID == nil {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	d := f.demandOf(in.ConsumerID)
+	return d != nil && d.excluded && f.passes(d, in)
+}
