@@ -68,6 +68,8 @@ type Policy struct {
 	MaxDestinations int           `attr:"maxDestinations"` // that match the entry; 0: no bound
 
 	Advise Advise
+
+	NoTrace bool `attr:"disableMessageTrace"` // the history of message events leaves this destination out
 }
 
 // pendingBytes is PendingBytes as a bound: without one of its own a destination has

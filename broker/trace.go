@@ -113,7 +113,7 @@ func (t *traceLog) init(r *reign) {
 
 // place returns the label of a destination, nil if its messages are not traced.
 func (t *traceLog) place(d message.Destination, durable *store.Subscription, p *Policy) *traceLabel {
-	if t.limit == 0 || isAdvisory(d) {
+	if t.limit == 0 || p.NoTrace || isAdvisory(d) {
 		return nil
 	}
 	return &traceLabel{destination: d, durable: durable}

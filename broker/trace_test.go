@@ -122,6 +122,7 @@ func TestTraceIsBounded(t *testing.T) {
 func TestTraceCanBeDisabled(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"broker": func(c *Config) { c.TraceBytes = -1 },
+		"policy": withPolicy(func(p *Policy) { p.NoTrace = true }),
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, change)

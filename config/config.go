@@ -202,6 +202,7 @@ type Usage struct {
 	Transaction       int64         // of one transaction, and of all that are open
 	BinTime           time.Duration // how long what was purged, removed or deleted can be brought back; 0: not at all
 	BinLimit          int64         // disk for that; 0: a tenth of Store
+	TraceLimit        int64         // memory for the message trace; 0: no trace
 	FailIfNoSpace     bool          // a send that meets a full store is refused at once instead of waiting
 	FailIfNoSpaceWait time.Duration // … or after this long
 }

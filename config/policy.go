@@ -74,6 +74,7 @@ type Policy struct {
 	RecoverySize      int64  // messages or bytes
 	RecoveryTime      time.Duration
 	AlwaysRetroactive bool
+	NoTrace           bool // the message trace leaves the destination out
 
 	Slow Slow
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ func Messaging(cfg *config.Config) (broker.Config, error) {
 		Destinations: destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
-		Stamp: broker.Stamp(m.Stamp), Force: persistence[m.Force],
+		Stamp: broker.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
 		SelectorCache: broker.SelectorCache(m.SelectorCache),
 	}, err
 }

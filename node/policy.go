@@ -134,5 +134,5 @@ func subscriptions(out *broker.Policy, p *config.Policy) {
 	out.PendingLimit, out.PendingRate = p.PendingLimit, p.PendingRate
 	out.Eviction, out.EvictionProperty = broker.Eviction(p.Eviction), p.EvictionProperty
 	out.Recovery, out.RecoverySize, out.RecoveryTime = broker.Recovery(p.Recovery), p.RecoverySize, p.RecoveryTime
-	out.AlwaysRetroactive = p.AlwaysRetroactive
+	out.AlwaysRetroactive, out.NoTrace = p.AlwaysRetroactive, p.NoTrace
 }
