@@ -138,7 +138,7 @@ type answer struct {
 // see takes a message that the browser has come to.
 func (v *viewing) see(e *queue.Entry) {
 	m := e.Value.(*message.Message)
-	if v.ID != "" && m.ID != v.ID || v.Match != nil && !v.Match(m) {
+	if v.ID != "" && !hasID(m, v.ID) || v.Match != nil && !v.Match(m) {
 		return
 	}
 	if v.counts {

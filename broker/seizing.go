@@ -130,7 +130,7 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 		after = first.Before()
 	}
 	return func(e *queue.Entry) bool {
-		return (places == nil || places[e.Place]) && (s.ID == "" || e.Value.(*message.Message).ID == s.ID) && selectsEntry(sel, e)
+		return (places == nil || places[e.Place]) && (s.ID == "" || hasID(e.Value.(*message.Message), s.ID)) && selectsEntry(sel, e)
 	}, after, upTo, nil
 }
 

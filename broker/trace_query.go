@@ -93,27 +93,46 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	if id == "" {
 		return Trace{}, errorf(KindInvalidArgument, op, "the message id is empty")
 	}
-	ids := idSpellings(id)
+	ids, texts := idSpellings(id)
 	var t Trace
 	t.Events, t.Omitted, t.Since = r.trace.events(ids)
 	ctx, cancel := context.WithTimeout(ctx, traceSearch)
 	defer cancel()
-	search := copySearch{store: r.cfg.Store, ids: ids, text: []byte(id)}
+	search := copySearch{store: r.cfg.Store, ids: ids, texts: texts}
 	var err error
 	if t.SearchComplete, err = search.run(ctx); err != nil {
 		return t, &Error{Kind: KindInternal, Op: op, Err: err}
 	}
 	t.Copies = search.found
+	// The history knows a message only by its JMSMessageID, not by the id that the broker assigned.
+	if len(t.Events) == 0 && len(t.Copies) > 0 {
+		t.Events, t.Omitted, t.Since = r.trace.events([]string{t.Copies[0].Message.JMSMessageID()})
+	}
 	return t, nil
 }
 
-// idSpellings returns the JMSMessageIDs that a user may mean [AMQP JMS Mapping 3.2.1.1].
-func idSpellings(id string) []string {
-	if strings.HasPrefix(id, "ID:") {
-		return []string{id}
+// idSpellings returns the JMSMessageIDs that a user may mean, and the texts of which each
+// contains one. Clients show the same id with and without prefixes [AMQP JMS Mapping 3.2.1.1].
+func idSpellings(id string) (ids []string, texts [][]byte) {
+	bare, unprefixed := strings.CutPrefix(id, "ID:AMQP_NO_PREFIX:") // Qpid JMS
+	if !unprefixed {
+		bare = strings.TrimPrefix(id, "ID:")
 	}
-	return []string{id, "ID:" + id, "ID:AMQP_NO_PREFIX:" + id, "ID:AMQP_ULONG:" + id, "ID:AMQP_UUID:" + id, "ID:AMQP_BINARY:" + id}
+	if bare == "" {
+		return []string{id}, [][]byte{[]byte(id)}
+	}
+	ids, texts = []string{id, bare, "ID:" + bare, "ID:AMQP_NO_PREFIX:" + bare}, [][]byte{[]byte(bare)}
+	if bare == id || unprefixed {
+		uuid, binary := strings.ToLower(bare), strings.ToUpper(bare)
+		ids = append(ids, "ID:AMQP_STRING:"+bare, "ID:AMQP_ULONG:"+bare, "ID:AMQP_UUID:"+uuid, "ID:AMQP_BINARY:"+binary)
+		texts = append(texts, []byte(uuid), []byte(binary))
+	}
+	return ids, slices.CompactFunc(texts, bytes.Equal)
 }
+
+// hasID reports whether a message has an id: its JMSMessageID, or the id that the broker
+// assigned to an AMQP message whose sender chose the JMSMessageID.
+func hasID(m *message.Message, id string) bool { return m.ID == id || m.JMSMessageID() == id }
 
 // snapshot returns the chunks as they are now, and the start of the history.
 func (t *traceLog) snapshot() (chunks []traceChunk, since time.Time) {
@@ -203,7 +222,7 @@ func (f *traceFilter) close(place *traceLabel, left func(seq uint64) bool) bool 
 type copySearch struct {
 	store Store
 	ids   []string
-	text  []byte // occurs in the encoded header of each copy, so that other headers need no decoding
+	texts [][]byte // one occurs in the encoded header of each copy, so that other headers need no decoding
 	found []StoredCopy
 }
 
@@ -268,11 +287,11 @@ func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
 
 // consider adds a stored message to the result if it has one of the ids.
 func (s *copySearch) consider(header []byte, c StoredCopy) error {
-	if !bytes.Contains(header, s.text) {
+	if !slices.ContainsFunc(s.texts, func(text []byte) bool { return bytes.Contains(header, text) }) {
 		return nil
 	}
 	m, err := message.DecodeHeader(header)
-	if err != nil || !slices.Contains(s.ids, m.JMSMessageID()) {
+	if err != nil || !slices.ContainsFunc(s.ids, func(id string) bool { return hasID(m, id) }) {
 		return err
 	}
 	if c.Message = m; c.Job != "" {

@@ -16,9 +16,10 @@ import (
 )
 
 func messageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "message", Short: "Look at the messages of a queue; send, move, copy, remove and retry them"}
+	c := &cobra.Command{Use: "message", Short: "Look at the messages of a queue; trace, send, move, copy, remove and retry them"}
 	c.AddCommand(
 		messageListCommand(),
+		messageTraceCommand(),
 		messageSendCommand(),
 		messageOperation("move", "Move messages of a queue to another destination"),
 		messageOperation("copy", "Copy messages of a queue to another destination"),

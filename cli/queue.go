@@ -22,6 +22,7 @@ func queueCommand() *cobra.Command {
 	c := &cobra.Command{Use: "queue", Short: "Look at queues and topics, purge, pause, delete, retry"}
 	c.AddCommand(
 		queueListCommand(),
+		showCommand("queue"),
 		queueGroupsCommand(),
 		queueOperation("purge", "purged", "Remove all that waits in a queue", "What is with consumers stays with them. It takes no time, however much there is.\n'quorate bin' brings it back."),
 		queueOperation("pause", "paused", "Deliver nothing from a queue until it is resumed", "Messages can still be sent to it. The pause outlives a change of master."),
@@ -65,7 +66,10 @@ func queueListCommand() *cobra.Command {
 		Use:   "list [PATTERN]",
 		Short: "List queues, topics and durable subscriptions with what is pending",
 		Long: `Lists the destinations of the master that match PATTERN, with ActiveMQ's
-wildcards: ORDERS.> or *.EU. Advisory topics are left out unless --all is given.`,
+wildcards: ORDERS.> or *.EU. Advisory topics are left out unless --all is given.
+
+A row ends with the counts of all reasons except "acknowledged", such as purged=3.
+'quorate queue show' explains them.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	l := listingOf(c)
@@ -100,7 +104,7 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 		if d.Paused {
 			state = "paused"
 		}
-		rows = append(rows, []string{name, count(d.Pending), size(int64(d.Bytes)), strconv.Itoa(d.Consumers), count(d.Enqueued), count(d.Dequeued), count(d.Expired), count(d.Dead), state})
+		rows = append(rows, []string{name, count(d.Pending), size(int64(d.Bytes)), strconv.Itoa(d.Consumers), count(d.Enqueued), count(d.Dequeued), count(d.Expired), count(d.Dead), joined(" ", state, unusualCounts(d.Balance))})
 	}
 	return printTable(out, []string{"DESTINATION", "PENDING", "SIZE", "CONSUMERS", "ENQUEUED", "DEQUEUED", "EXPIRED", "DEAD", ""}, rows,
 		func(_, column int, cell string) string {

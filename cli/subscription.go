@@ -12,7 +12,7 @@ import (
 
 func subscriptionCommand() *cobra.Command {
 	c := &cobra.Command{Use: "subscription", Short: "Look at durable subscriptions, create and delete them"}
-	c.AddCommand(subscriptionListCommand(), subscriptionCreateCommand(), subscriptionDeleteCommand())
+	c.AddCommand(subscriptionListCommand(), subscriptionShowCommand(), subscriptionCreateCommand(), subscriptionDeleteCommand())
 	return c
 }
 
@@ -29,9 +29,9 @@ func subscriptionListCommand() *cobra.Command {
 					if o.Active {
 						state = "connected"
 					}
-					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector})
+					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector, unusualCounts(o.Balance)})
 				}
-				return printTable(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR"}, rows, nil)
+				return printWithCounts(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR"}, rows)
 			}, err
 		})
 	}

@@ -13,7 +13,7 @@ import (
 
 func topicCommand() *cobra.Command {
 	c := &cobra.Command{Use: "topic", Short: "Look at topics, create and delete them"}
-	c.AddCommand(topicListCommand(), createCommand("topic"), topicDeleteCommand())
+	c.AddCommand(topicListCommand(), showCommand("topic"), createCommand("topic"), topicDeleteCommand())
 	completeNames(c, "topics")
 	return c
 }
@@ -27,9 +27,9 @@ func topicListCommand() *cobra.Command {
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {
-					rows = append(rows, []string{d.Name, strconv.Itoa(d.Consumers), strconv.Itoa(d.Producers), count(d.Enqueued), count(d.Dequeued)})
+					rows = append(rows, []string{d.Name, strconv.Itoa(d.Consumers), strconv.Itoa(d.Producers), count(d.Enqueued), count(d.Dequeued), unusualCounts(d.Balance)})
 				}
-				return printTable(out, []string{"TOPIC", "CONSUMERS", "PRODUCERS", "ENQUEUED", "DEQUEUED"}, rows, nil)
+				return printWithCounts(out, []string{"TOPIC", "CONSUMERS", "PRODUCERS", "ENQUEUED", "DEQUEUED"}, rows)
 			}, err
 		})
 	}

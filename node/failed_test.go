@@ -101,6 +101,7 @@ func runFlags(t *testing.T, world World, flags map[string]string) (*Node, *conso
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
 	t.Cleanup(func() {
+		checkBalances(t, cfg)
 		cancel()
 		if err := <-ended; err != nil {
 			t.Errorf("%s: %v", flags["bind"], err)

@@ -39,6 +39,7 @@ func running(t *testing.T, xml string) *Node {
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(context.Background()) }()
 	t.Cleanup(func() {
+		checkBalances(t, cfg)
 		n.Stop()
 		if err := <-ended; err != nil {
 			t.Error(err)

@@ -109,6 +109,7 @@ func alone(t *testing.T, file string) *Node {
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(context.Background()) }()
 	t.Cleanup(func() {
+		checkBalances(t, cfg)
 		n.Stop()
 		if err := <-ended; err != nil {
 			t.Error(err)

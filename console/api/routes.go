@@ -97,7 +97,7 @@ func init() { // the document is made of them
 		{"POST", "/transactions/{name}/commit", "commit a prepared transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll a prepared transaction back", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, copying, sites)
+	routes = slices.Concat(routes, accounting, copying, sites)
 }
 
 func transfer(c *call) (any, error) {

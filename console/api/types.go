@@ -132,7 +132,7 @@ const previewed = 1000
 
 func messageOf(m *model.Session, s *broker.Seen, most int) Message {
 	o := Message{
-		Place: string(s.Place), ID: s.Message.ID, Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
+		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
 		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: moment(s.Message.Timestamp), Expires: moment(s.Message.Expiration),
 		Priority: int(s.Message.Priority), Persistent: s.Message.Persistent, Redelivered: s.Redelivered, Failures: s.Count,
 		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: bodyOf(s.Message, most),

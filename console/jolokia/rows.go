@@ -97,7 +97,7 @@ func row(s *broker.Seen) object {
 		mode = "PERSISTENT"
 	}
 	o := object{
-		{"JMSDestination", address(m.Destination)}, {"JMSMessageID", m.ID}, {"JMSCorrelationID", orNull(m.CorrelationID)},
+		{"JMSDestination", address(m.Destination)}, {"JMSMessageID", m.JMSMessageID()}, {"JMSCorrelationID", orNull(m.CorrelationID)},
 		{"JMSReplyTo", address(m.ReplyTo)}, {"JMSType", orNull(m.Type)}, {"JMSDeliveryMode", mode},
 		{"JMSExpiration", m.Expiration}, {"JMSPriority", int(m.Priority)}, {"JMSRedelivered", s.Redelivered},
 		{"JMSTimestamp", time.UnixMilli(m.Timestamp).Format("2006-01-02T15:04:05Z07:00")},

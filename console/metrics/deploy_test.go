@@ -23,6 +23,7 @@ func TestDeployedNames(t *testing.T) {
 	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, reader{}); err != nil {
 		t.Fatal(err)
 	}
+	subscribe(t, s)
 	text := scrape(t, s, "?per_object=true")
 	for _, file := range []string{"alerts.yml", "grafana.json"} {
 		data, err := os.ReadFile("../../deploy/monitoring/" + file)

@@ -12,7 +12,6 @@ import (
 	"bytes"
 	"context"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,6 +44,7 @@ func Handler() http.Handler {
 		if b, err := s.Serving(); err == nil {
 			t := model.Sum(b)
 			p.broker(s, t)
+			p.totals(b)
 			p.protocols(b)
 			if q.Get("aliases") == "true" {
 				p.one("activemq_broker_uptime_milliseconds", "Time since this node became the master.", float64(s.Uptime().Milliseconds()))
@@ -212,17 +212,15 @@ func (p *page) objects(s *model.Session, all []broker.DestinationStats, most int
 				list = append(list, d)
 			}
 		}
-		left := max(len(list)-most, 0)
-		if left > 0 {
-			slices.SortStableFunc(list, busiest)
-			list = list[:most]
-		}
-		p.one("activemq_"+kind.String()+"_series_left_out", "Destinations without series of their own, see max_objects.", float64(left))
-		p.table("activemq_"+kind.String()+"_", list, aliases)
+		prefix := "activemq_" + kind.String() + "_"
+		list = p.limit(prefix, list, most)
+		p.table(prefix, list, aliases)
+		p.balances(prefix, list)
 		if kind == message.Queue {
 			p.ages(s, list)
 		}
 	}
+	p.subscriptions(all, most)
 }
 
 // ages writes how old the first message of each queue is that has any.

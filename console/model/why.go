@@ -179,7 +179,7 @@ func (q *inquiry) passed() {
 	}
 	first := q.waiting[0]
 	if !first.Due.IsZero() {
-		q.say("delayed", "", []string{"message " + first.Message.ID}, "the first message waits for its redelivery at %s, after %d failures", first.Due.Format(time.RFC3339), first.Count)
+		q.say("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message waits for its redelivery at %s, after %d failures", first.Due.Format(time.RFC3339), first.Count)
 	}
 	if first.Parked {
 		who, conns := q.owner(first.Message.GroupID)
@@ -202,7 +202,7 @@ func (q *inquiry) owner(group string) (who, conns []string) {
 	for _, t := range q.taken { // the group was taken from a consumer that still has some of it
 		if t.Message.GroupID == group {
 			id := t.Consumer.Conn().ID()
-			return []string{fmt.Sprintf("%s still has message %s of the group", q.m.Client(id), t.Message.ID)}, []string{id}
+			return []string{fmt.Sprintf("%s still has message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
 		}
 	}
 	return nil, nil

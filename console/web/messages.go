@@ -245,7 +245,7 @@ func write(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 		kind = "application/json"
 	}
 	h.Set("Content-Type", kind)
-	h["destination"], h["id"] = []string{d.Destination.String()}, []string{m.ID}
+	h["destination"], h["id"] = []string{d.Destination.String()}, []string{m.JMSMessageID()}
 	for _, p := range m.Properties {
 		if mayBeHeader(p.Name) {
 			h[p.Name] = []string{fmt.Sprint(p.Value)}

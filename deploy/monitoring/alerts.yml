@@ -139,6 +139,26 @@ groups:
         annotations:
           summary: "{{ $labels.broker }} has {{ $value | humanize }} more dead letters than a quarter of an hour ago"
           description: "Each one says why it died. `quorate queue retry` sends them back when the cause is mended."
+      - alert: QuorateMessagesDiscarded
+        # Expired messages are not included: their producers asked for the expiry.
+        expr: |
+          increase(activemq_broker_exits_total{reason=~"failed_discarded|queue_full_discarded|subscription_expired|slow_subscriber|spill_lost"}[15m]) > 0
+          or increase(activemq_broker_not_enqueued_total{reason=~"no_route|destination_deleted"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.broker }} discarded {{ $value | humanize }} messages in 15 minutes: {{ $labels.reason }}"
+          description: "No consumer acknowledged these messages. The master's log names the destinations, and `quorate message trace ID` shows what happened to one message."
+      - alert: QuorateBalanceWrong
+        # A scrape can see a small difference while messages move, but not at every scrape for 10 minutes.
+        expr: |
+          activemq_queue_balance_unaccounted != 0
+          or label_replace(activemq_topic_balance_unaccounted != 0, "destination", "topic://$1", "destination", "(.*)")
+          or activemq_subscription_balance_unaccounted != 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The message balance of {{ $labels.destination }} on {{ $labels.broker }} is wrong by {{ $value }}"
+          description: "Enqueued is not pending plus exits. This is a defect of the broker: keep the master's log and the output of `quorate queue list --json`, and report it."
       - alert: QuorateQueueWithoutConsumers
         expr: |
           activemq_queue_consumers{destination!~"(ActiveMQ[.])?DLQ([.].*)?"} == 0

@@ -127,3 +127,25 @@ tests:
           - {labels: '{alertname="QuorateQueueWithoutConsumers", destination="forgotten"}', value: 1}
           - {labels: '{alertname="QuorateMessagesWait", destination="forgotten"}', value: 1}
           - {labels: '{alertname="QuorateLoginsFail"}', value: 1}
+
+  - name: discarded messages and a wrong balance
+    interval: 15s
+    input_series:
+      - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="acknowledged"}', values: '0+100x80'}
+      - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="slow_subscriber"}', values: '5x80'}
+      - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="failed_discarded"}', values: '0x60 1x20'}
+      - {series: 'activemq_broker_not_enqueued_total{broker="b", instance="n1", reason="duplicate"}', values: '0+1x80'}
+      - {series: 'activemq_broker_not_enqueued_total{broker="b", instance="n1", reason="no_route"}', values: '0+1x80'}
+      - {series: 'activemq_queue_balance_unaccounted{broker="b", instance="n1", destination="busy"}', values: '0x20 2 -1 1 0x30 3x27'}
+      - {series: 'activemq_queue_balance_unaccounted{broker="b", instance="n1", destination="orders"}', values: '0x10 1x70'}
+      - {series: 'activemq_topic_balance_unaccounted{broker="b", instance="n1", destination="orders"}', values: '-2x80'}
+      - {series: 'activemq_subscription_balance_unaccounted{broker="b", instance="n1", destination="prices", client="c", subscription="s"}', values: '4x80'}
+    promql_expr_test:
+      - expr: count by (alertname, reason, destination) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateMessagesDiscarded", reason="failed_discarded"}', value: 1}
+          - {labels: '{alertname="QuorateMessagesDiscarded", reason="no_route"}', value: 1}
+          - {labels: '{alertname="QuorateBalanceWrong", destination="orders"}', value: 1}
+          - {labels: '{alertname="QuorateBalanceWrong", destination="topic://orders"}', value: 1}
+          - {labels: '{alertname="QuorateBalanceWrong", destination="prices"}', value: 1}

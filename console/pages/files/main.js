@@ -9,16 +9,19 @@ import connections from "./views/connections.js";
 import scheduled from "./views/scheduled.js";
 import transactions from "./views/transactions.js";
 import bin from "./views/bin.js";
+import trace from "./views/trace.js";
+import { subscription, topic } from "./views/balance.js";
 
 const views = {
   cluster: ["Cluster", cluster],
   queues: ["Queues", (path, query) => [destinations, queue, message][Math.min(path.length - 1, 2)](path, query)],
-  topics: ["Topics", destinations],
-  subscriptions: ["Subscribers", subscribers],
+  topics: ["Topics", (path, query) => (path.length > 1 ? topic : destinations)(path, query)],
+  subscriptions: ["Subscribers", (path, query) => (path.length > 1 ? subscription : subscribers)(path, query)],
   connections: ["Connections", connections],
   scheduled: ["Scheduled", scheduled],
   transactions: ["Transactions", transactions],
   bin: ["Bin", bin],
+  trace: ["Trace", trace],
 };
 
 const every = 2000; // milliseconds between two looks

@@ -20,6 +20,7 @@ func (r *trial) finish() {
 	}
 	ctx, end := context.WithTimeout(context.WithoutCancel(r.ctx), wholeAgain)
 	defer end()
+	r.balances(ctx)
 	last := r.witness.Master()
 	nodes := slices.DeleteFunc(r.world.Members(), func(n *proc.Node) bool { return n == last })
 	if last != nil { // it ends last, so that nobody else begins to lead
@@ -33,6 +34,13 @@ func (r *trial) finish() {
 		dirs = append(dirs, filepath.Join(n.Dir, "leveldb"))
 	}
 	r.compare(ctx, dirs)
+}
+
+// balances reports each wrong message balance of the master as a violation.
+func (r *trial) balances(ctx context.Context) {
+	if err := r.world.Cluster.CheckBalances(ctx); err != nil {
+		r.violation("%v", err)
+	}
 }
 
 // compare reads every record of the stopped nodes' stores, and compares what they

@@ -217,6 +217,7 @@ func (r *trial) judge() {
 	for _, bad := range r.traffic.Judge(ctx) {
 		r.violation("%s", bad)
 	}
+	r.balances(ctx)
 	r.leaks(ctx)
 	if err := undo(); err != nil {
 		r.Fatalf("laboratory: %v", err)

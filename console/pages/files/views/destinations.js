@@ -6,6 +6,7 @@ import { act } from "../act.js";
 import { list } from "../list.js";
 import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
+import { otherOutcomes } from "../balance.js";
 
 const rates = new Rates();
 
@@ -13,7 +14,7 @@ const rates = new Rates();
 export default function destinations([kind], query) {
   const one = kind.slice(0, -1);
   const queues = kind === "queues";
-  const name = queues ? (d) => el("a", { href: to([kind, d.name]) }, d.name) : (d) => el("span", {}, d.name);
+  const name = (d) => el("a", { href: to([kind, d.name]) }, d.name);
   const columns = [
     { label: "Name", sort: "name", value: (d) => d.name + (d.paused ? " (paused)" : ""), cell: (d) => el("span", {}, name(d), d.paused && el("span", { class: "badge" }, "paused"), d.deadLetters && el("span", { class: "badge" }, "dead letters")) },
     queues && { label: "Messages", sort: "messages", number: true, value: (d) => count(d.messages) },
@@ -22,6 +23,7 @@ export default function destinations([kind], query) {
     { label: "Consumers", sort: "consumers", number: true, value: (d) => count(d.consumers) },
     { label: "Enqueued", sort: "enqueued", number: true, value: (d) => count(d.enqueued) },
     { label: "Dequeued", sort: "dequeued", number: true, value: (d) => count(d.dequeued) },
+    otherOutcomes,
     { label: "In and out", value: (d) => d.tick, cell: (d) => rates.line(kind + d.name, `Messages in and out of ${d.name}`) },
     !queues && { label: "", value: () => "", cell: (d) => el("span", { class: "actions" },
       button("Send …", () => sendTo(view.root, [kind, d.name]), { role: "operator" }), button("Delete …", () => drop(d.name), { role: "admin", danger: true })) },

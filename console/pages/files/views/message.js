@@ -15,6 +15,7 @@ export default function message([, queue, place]) {
       JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "With consumer": m.consumer, Size: bytes(m.size) };
     root.replaceChildren(
       el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", el("a", { href: to(path) }, queue), " / message"),
+      el("p", {}, el("a", { href: to(["trace"], { id: m.id }) }, "Trace this message")),
       el("div", { class: "two" },
         el("div", {}, el("h2", {}, "Headers"), el("table", { class: "facts" }, Object.entries(headers).filter(([, v]) => v !== "" && v != null).map(row))),
         el("div", {}, el("h2", {}, "Properties"), el("table", { class: "facts" }, Object.entries(m.properties).map(row)), !Object.keys(m.properties).length && el("p", { class: "empty" }, "None."))),

@@ -7,6 +7,7 @@ import { table } from "../table.js";
 import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
 import { messages } from "../messages.js";
+import { balanceSection } from "../balance.js";
 
 const rates = new Rates();
 
@@ -27,11 +28,12 @@ export default function queue([, name], query) {
     { label: "Acknowledged", number: true, value: (c) => count(c.dequeued) },
   ], { key: (c) => c.id, empty: "Nobody consumes from this queue." });
   const content = messages(path, query);
+  const balance = balanceSection();
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", name, " ", badges),
       button("Send …", () => sendTo(root, path), { role: "operator" }), pause,
       button("Purge …", purge, { role: "operator", danger: true }), button("Delete …", drop, { role: "admin", danger: true })),
-    tiles, el("h2", {}, "Why is it not moving?"), why, el("h2", {}, "Consumers"), consumers.root, content.root);
+    tiles, el("h2", {}, "Why is it not moving?"), why, balance.root, el("h2", {}, "Consumers"), consumers.root, content.root);
   content.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
 
   /** Says how many messages go, and whether the bin has room for them. */
@@ -78,7 +80,7 @@ export default function queue([, name], query) {
       tile("Size", bytes(q.bytes)));
     tell(reasons);
     consumers.fill(clients);
-    await content.refresh(q);
+    await Promise.all([balance.fill(q.balance), content.refresh(q)]);
   }
 
   /** Shows the reasons. Those that stay the same are left alone, and a button that has the focus keeps it. */

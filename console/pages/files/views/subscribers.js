@@ -1,9 +1,10 @@
-import { button, el } from "../dom.js";
+import { button, el, to } from "../dom.js";
 import { post, remove } from "../api.js";
 import { count } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
 import { list } from "../list.js";
+import { otherOutcomes } from "../balance.js";
 
 /** Durable subscriptions. */
 export default function subscribers(path, query) {
@@ -25,8 +26,9 @@ export default function subscribers(path, query) {
   const view = list(["subscriptions"], query, {
     title: "Durable subscribers", empty: "There is no such subscription.", key: (s) => `${s.client}\n${s.name}`, actions: [create], seen: (all) => (latest = all),
     columns: [
-      { label: "Client id", value: (s) => s.client }, { label: "Name", value: (s) => s.name }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector },
+      { label: "Client id", value: (s) => s.client }, { label: "Name", value: (s) => s.name, cell: (s) => el("a", { href: to(["subscriptions", s.name], { client: s.client }) }, s.name) }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector },
       { label: "State", value: (s) => (s.active ? "connected" : "away") + (s.shared ? ", shared" : "") }, { label: "Waiting", number: true, value: (s) => count(s.messages) }, { label: "Dequeued", number: true, value: (s) => count(s.dequeued) },
+      otherOutcomes,
       { label: "", value: () => "", cell: (s) => el("span", { class: "actions" }, button("Delete …", () => drop(s), { role: "admin", danger: true })) },
     ],
   });

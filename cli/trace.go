@@ -1,0 +1,161 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/console/api"
+)
+
+// The exit statuses of message trace if it finds neither an event nor a stored copy.
+const (
+	traceNotFound   exit = 3 // the history and the whole store were searched
+	traceIncomplete exit = 4 // the history is disabled, or the search of the store is incomplete
+)
+
+const traceTime = time.DateTime + ".000"
+
+func messageTraceCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "trace ID", Short: "Show what happened to a message", Args: cobra.ExactArgs(1),
+		Long: `Shows when a message arrived and from whom, where it was copied, to whom it was
+delivered, how it left, and where its stored copies are now. ID is the JMSMessageID,
+or the message-id of an AMQP message.
+
+The history is bounded and is in the memory of the master. A failover erases it.
+
+Exit status:
+  0  an event or a stored copy was found
+  1  the master could not be asked
+  3  the message is not in the store, and not in the history since its start
+  4  nothing was found, but the history is disabled or the search is incomplete`,
+	}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if args[0] == "" {
+			return usageError{errors.New("the message id is empty")}
+		}
+		var t api.Trace
+		err := l.show(c, func() (any, func(io.Writer) error, error) {
+			t = api.Trace{}
+			err := l.api(c.Context(), http.MethodGet, []string{"trace"}, url.Values{"id": args}, nil, &t)
+			return t, func(out io.Writer) error { return printTrace(out, &t) }, err
+		})
+		if err != nil || l.watch > 0 {
+			return err
+		}
+		return traceStatus(&t)
+	}
+	return c
+}
+
+func traceStatus(t *api.Trace) error {
+	switch {
+	case len(t.Events) > 0 || len(t.Copies) > 0:
+		return nil
+	case t.Since == nil || !t.SearchComplete:
+		return traceIncomplete
+	}
+	return traceNotFound
+}
+
+func printTrace(out io.Writer, t *api.Trace) error {
+	var events, copies [][]string
+	for i := range t.Events {
+		e := &t.Events[i]
+		events = append(events, []string{e.At.Local().Format(traceTime), e.Kind, locationText(e.Location), clientText(e.Client), eventDetail(e)})
+	}
+	for i := range t.Copies {
+		c := &t.Copies[i]
+		copies = append(copies, []string{locationText(c.Location), c.State, copyDetail(c)})
+	}
+	history, stored := "History (disabled)", "Stored copies"
+	if t.Since != nil {
+		history = "History since " + t.Since.Local().Format(traceTime)
+	}
+	if !t.SearchComplete {
+		stored += " (incomplete search)"
+	}
+	if err := printSection(out, history, []string{"TIME", "EVENT", "DESTINATION", "CLIENT", "DETAIL"}, events); err != nil {
+		return err
+	}
+	if err := printSection(out, stored, []string{"DESTINATION", "STATE", "DETAIL"}, copies); err != nil {
+		return err
+	}
+	for _, note := range t.Notes {
+		if _, err := fmt.Fprintln(out, printable(note)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printSection prints a title, a table and an empty line.
+func printSection(out io.Writer, title string, headings []string, rows [][]string) error {
+	var b strings.Builder
+	b.WriteString(paintFor(out).in(bold, title+":") + "\n")
+	if len(rows) == 0 {
+		b.WriteString("nothing found\n")
+	} else if err := printTable(&b, headings, rows, nil); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(out, b.String())
+	return err
+}
+
+func locationText(l api.Location) string {
+	if l.Subscription == "" {
+		return l.Destination
+	}
+	return fmt.Sprintf("%s (%s of %s)", l.Destination, l.Subscription, l.SubscriptionClient)
+}
+
+func clientText(c *api.TraceClient) string {
+	if c == nil {
+		return "-"
+	}
+	name := labelled("client ", c.ClientID)
+	if name == "" && c.Address == "" {
+		name = labelled("connection ", c.Connection)
+	}
+	return joined(", ", labelled("user ", c.User), name, joined(" ", c.Protocol, c.Address))
+}
+
+func eventDetail(e *api.TraceEvent) string {
+	if e.Kind == "scheduled" {
+		return labelled("job ", e.Cause)
+	}
+	return joined(" ", joined(": ", e.Reason, e.Description), labelled("Cause: ", e.Cause))
+}
+
+func copyDetail(c *api.StoredCopy) string {
+	parts := []string{labelled("bin entry ", c.Bin), labelled("job ", c.Job), labelled("first sent to ", c.Original)}
+	if c.Due != nil {
+		parts = append(parts, "due "+c.Due.Local().Format(time.DateTime))
+	}
+	if c.Failures > 0 {
+		parts = append(parts, fmt.Sprintf("failed deliveries: %d", c.Failures))
+	}
+	return joined(", ", append(parts, labelled("cause: ", c.Cause))...)
+}
+
+// labelled returns a value with its label, or "" for an empty value.
+func labelled(label, value string) string {
+	if value == "" {
+		return ""
+	}
+	return label + value
+}
+
+// joined joins the parts that are not empty.
+func joined(separator string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), separator)
+}

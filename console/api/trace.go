@@ -1,0 +1,188 @@
+package api
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// accounting has the routes that show what happened to messages. They need the same role as browsing.
+var accounting = []route{
+	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "the JMSMessageID, or the message-id of an AMQP message"}}, nil, Trace{}, trace},
+	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
+	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, Subscription{}, oneSubscription},
+}
+
+// A Trace shows what happened to the messages with one id. An empty trace does not prove
+// that no such message existed: see Notes.
+type Trace struct {
+	ID             string       `json:"id"`
+	Events         []TraceEvent `json:"events"`          // from the memory of the master, the oldest first
+	Since          *time.Time   `json:"since,omitempty"` // the start of the history; nil if the history is disabled
+	Omitted        int          `json:"omitted"`         // events that were left out of the middle of Events
+	Copies         []StoredCopy `json:"copies"`          // in the replicated store now
+	SearchComplete bool         `json:"searchComplete"`  // false: Copies may be incomplete
+	Notes          []string     `json:"notes"`           // the limits of this answer, for a person to read
+}
+
+// A Location is a queue, a topic or a durable subscription.
+type Location struct {
+	Destination        string `json:"destination"` // of a durable subscription, its topic
+	Subscription       string `json:"subscription,omitempty"`
+	SubscriptionClient string `json:"subscriptionClient,omitempty"`
+}
+
+// A TraceEvent is one step in the life of a message.
+type TraceEvent struct {
+	At   time.Time `json:"at"`
+	Kind string    `json:"kind"` // published, scheduled, enqueued, not_enqueued, delivered, redelivered or left
+	Location
+	Client      *TraceClient `json:"client,omitempty"` // the producer, consumer or operator; nil if the broker acted itself
+	Reason      string       `json:"reason,omitempty"` // of not_enqueued and left
+	Description string       `json:"description,omitempty"`
+	Cause       string       `json:"cause,omitempty"` // why the message was dead-lettered or skipped, or the job id of a scheduled message
+}
+
+// A TraceClient identifies a connection. An operator has only User.
+type TraceClient struct {
+	Connection string `json:"connection,omitempty"`
+	ClientID   string `json:"clientId,omitempty"`
+	User       string `json:"user,omitempty"`
+	Protocol   string `json:"protocol,omitempty"`
+	Address    string `json:"address,omitempty"`
+}
+
+// A StoredCopy is a copy of a message in the replicated store.
+type StoredCopy struct {
+	Location
+	State    string     `json:"state"`              // pending, dead_letter, prepared (acknowledged in a prepared XA transaction), bin or scheduled
+	Original string     `json:"original,omitempty"` // the destination that the message was first sent to
+	Sent     *time.Time `json:"sent,omitempty"`
+	Cause    string     `json:"cause,omitempty"` // of a dead letter
+	Failures uint32     `json:"failures"`        // failed deliveries
+	Bin      string     `json:"bin,omitempty"`   // the id of the bin entry
+	Job      string     `json:"job,omitempty"`   // the job id of a scheduled message
+	Due      *time.Time `json:"due,omitempty"`
+}
+
+// An ExitReason explains the name of a reason.
+type ExitReason struct {
+	Name        string `json:"name"`
+	Description string `json:"description"`
+	Exit        bool   `json:"exit"` // false: the reason counts messages that were not enqueued
+}
+
+func exitReasons(*call) (any, error) {
+	var all []ExitReason
+	for r := range broker.Reasons() {
+		all = append(all, ExitReason{r.String(), r.Description(), r.IsExit()})
+	}
+	return all, nil
+}
+
+func oneSubscription(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	client, name := c.FormValue("client"), c.FormValue("name")
+	for _, f := range b.Find((*broker.Found).Durable) {
+		// JSON shows U+FFFD for each byte that is not UTF-8, and users ask for the name that they see.
+		if d := f.Counted().Durable; string([]rune(d.Client)) == client && string([]rune(d.Name)) == name {
+			stats := f.Stats()
+			return subscriptionOf(&stats), nil
+		}
+	}
+	return nil, fmt.Errorf("%w: client %q has no durable subscription %q", model.ErrMissing, client, name)
+}
+
+func trace(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	id := c.FormValue("id")
+	t, err := b.Trace(c.Context(), id)
+	if err != nil {
+		return nil, err
+	}
+	return traceOf(id, &t), nil
+}
+
+func traceOf(id string, t *broker.Trace) Trace {
+	out := Trace{ID: id, Events: []TraceEvent{}, Omitted: t.Omitted, Copies: []StoredCopy{}, SearchComplete: t.SearchComplete, Notes: traceNotes(t)}
+	if !t.Since.IsZero() {
+		out.Since = &t.Since
+	}
+	for i := range t.Events {
+		out.Events = append(out.Events, traceEventOf(&t.Events[i]))
+	}
+	for i := range t.Copies {
+		out.Copies = append(out.Copies, storedCopyOf(&t.Copies[i]))
+	}
+	return out
+}
+
+// traceNotes returns the limits of a trace, so that the command and the console state the same ones.
+func traceNotes(t *broker.Trace) []string {
+	var notes []string
+	if len(t.Events) == 0 && len(t.Copies) == 0 {
+		notes = append(notes, "Nothing is known about this id. This does not prove that the message never arrived.")
+	}
+	if t.Since.IsZero() {
+		notes = append(notes, "The history is disabled (usage.traceLimit is 0). Only stored copies are shown.")
+	} else {
+		notes = append(notes, "The history is in the memory of the master, and a failover or restart erases it. Stored copies survive both.")
+		if len(t.Events) == 0 {
+			notes = append(notes, "The history has no events from before its start, and none of destinations with disableMessageTrace.")
+		}
+	}
+	if t.Omitted > 0 {
+		notes = append(notes, fmt.Sprintf("%d events in the middle of the history are not shown.", t.Omitted))
+	}
+	if !t.SearchComplete {
+		notes = append(notes, "The search of the store is incomplete: it reached its time or size limit. More copies may exist.")
+	}
+	if len(t.Copies) == 0 {
+		notes = append(notes, "Pending non-persistent messages are not in the store, so only the history shows them.")
+	}
+	return notes
+}
+
+func locationOf(d message.Destination, durable *store.Subscription) Location {
+	l := Location{Destination: d.String()}
+	if durable != nil {
+		l.Subscription, l.SubscriptionClient = durable.Name, durable.Client
+	}
+	return l
+}
+
+func traceEventOf(e *broker.TraceEvent) TraceEvent {
+	out := TraceEvent{At: e.At, Kind: string(e.Kind), Location: locationOf(e.Destination, e.Durable),
+		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause}
+	if c := e.Client; c != (broker.TraceClient{}) {
+		out.Client = &TraceClient{Connection: c.Connection, ClientID: c.ClientID, User: c.User, Protocol: c.Protocol, Address: c.Remote}
+	}
+	return out
+}
+
+func storedCopyOf(c *broker.StoredCopy) StoredCopy {
+	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
+		Sent: moment(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
+	switch {
+	case c.Job != "":
+		out.State, out.Job, out.Due = "scheduled", c.Job, moment(c.Due.UnixMilli())
+	case c.Bin != 0:
+		out.State, out.Bin = "bin", strconv.FormatUint(c.Bin, 10)
+	case c.Locked:
+		out.State = "prepared"
+	case c.DeadLetter != "":
+		out.State = "dead_letter"
+	}
+	return out
+}

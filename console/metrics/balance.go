@@ -1,0 +1,89 @@
+package metrics
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/quorate/quorate/broker"
+)
+
+// totals writes the counts by reason of the whole broker. It includes reasons with a count
+// of 0, because increase() does not see the first step of a new series.
+func (p *page) totals(b *broker.Broker) {
+	totals := b.Totals()
+	var exits, others []broker.Reason
+	for r := range broker.Reasons() {
+		if r.IsExit() {
+			exits = append(exits, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	sample := func(r *broker.Reason) (string, float64) {
+		return labels("reason", r.String()), float64(totals.Count(*r))
+	}
+	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became the master.", exits, sample)
+	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became the master.", others, sample)
+}
+
+// subscriptions writes the balances of durable subscriptions: if there are more than most,
+// those with the most messages.
+func (p *page) subscriptions(all []broker.DestinationStats, most int) {
+	var list []*broker.DestinationStats
+	for i := range all {
+		if all[i].Durable != nil {
+			list = append(list, &all[i])
+		}
+	}
+	p.balances("activemq_subscription_", p.limit("activemq_subscription_", list, most))
+}
+
+// limit returns the destinations that get series, and writes how many do not.
+func (p *page) limit(prefix string, list []*broker.DestinationStats, most int) []*broker.DestinationStats {
+	left := max(len(list)-most, 0)
+	if left > 0 {
+		slices.SortStableFunc(list, busiest)
+		list = list[:most]
+	}
+	p.one(prefix+"series_left_out", "Destinations without series of their own, see max_objects.", float64(left))
+	return list
+}
+
+// A labelledBalance is the balance of one destination with the labels of its series.
+type labelledBalance struct {
+	labels string
+	*broker.Balance
+}
+
+// balances writes the balance of each destination.
+func (p *page) balances(prefix string, list []*broker.DestinationStats) {
+	all := make([]labelledBalance, len(list))
+	for i, d := range list {
+		all[i] = labelledBalance{labels("destination", d.Destination.Name), &d.Balance}
+		if s := d.Durable; s != nil {
+			all[i].labels += "," + labels("client", s.Client, "subscription", s.Name)
+		}
+	}
+	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, or were pending when this node became the master.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Enqueued) })
+	each(p, prefix+"balance_pending", "Messages that have not left.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Pending) })
+	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Unaccounted()) })
+	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, broker.Balance.Exits)
+	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, broker.Balance.NotEnqueued)
+}
+
+// byReason writes a series for each destination and each reason that has occurred there.
+func (p *page) byReason(name, help string, all []labelledBalance, counts func(broker.Balance) iter.Seq2[broker.Reason, uint64]) {
+	begun := false
+	for _, b := range all {
+		for reason, n := range counts(*b.Balance) {
+			if !begun {
+				p.begin(name, help)
+				begun = true
+			}
+			p.sample(name, p.label+","+b.labels+`,reason="`+reason.String()+`"`, float64(n))
+		}
+	}
+}

@@ -1,0 +1,39 @@
+// The pages of one topic and of one durable subscription.
+
+import { el, to } from "../dom.js";
+import { get } from "../api.js";
+import { balanceSection } from "../balance.js";
+
+/** @typedef {{root: HTMLElement, refresh: () => Promise<void>}} View */
+
+/**
+ * @param {HTMLElement} list the link to the list that the page belongs to
+ * @param {string} title
+ * @param {() => Promise<{balance: import("../balance.js").Balance}>} read
+ * @returns {View}
+ */
+function page(list, title, read) {
+  const balance = balanceSection();
+  return { root: el("section", {}, el("h1", {}, list, " / ", title), balance.root), refresh: async () => balance.fill((await read()).balance) };
+}
+
+/**
+ * The page of a topic.
+ * @param {string[]} path
+ * @returns {View}
+ */
+export function topic([, name]) {
+  const view = page(el("a", { href: to(["topics"]) }, "Topics"), name, () => get(["topics", name]));
+  view.root.append(el("p", {}, el("small", {}, "A topic counts one message for each subscription that received a copy. Subscriptions with a wildcard are not included.")));
+  return view;
+}
+
+/**
+ * The page of a durable subscription.
+ * @param {string[]} path
+ * @param {Record<string, string>} query
+ * @returns {View}
+ */
+export function subscription([, name], { client = "" }) {
+  return page(el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), client ? `${name} of ${client}` : name, () => get(["subscription"], { client, name }));
+}

@@ -1,0 +1,56 @@
+package web_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/window"
+	"github.com/quorate/quorate/message"
+)
+
+// TestPagesAccountForMessages follows the links from the lists to each balance, and from a
+// message to its trace.
+func TestPagesAccountForMessages(t *testing.T) {
+	if os.Getenv("QUORATE_PAGES") == "" {
+		t.Skip("make compat runs this")
+	}
+	s := open(t, false)
+	page, address := window.Open(t.Context(), t), strings.TrimPrefix(s.url, "http://")
+	const id, queue = `ID:<b id="markup">/a?b=c&d#e%`, "<i>in</i>"
+	if _, err := s.Broker.Post(t.Context(), &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: queue}, Persistent: true}); err != nil {
+		t.Fatal(err)
+	}
+	page.Visit(address, "#/queues")
+	page.Call("/queues/<i>in<%2Fi>/move", `{"all":true,"to":"queue://out"}`)
+	page.Call("/subscriptions", `{"client":"c/1?","name":"red/all","topic":"prices","selector":"color = 'red'"}`)
+	page.Call("/topics/prices/messages", `{"properties":{"color":"red"}}`)
+	page.Call("/topics/prices/messages", `{}`)
+	follow := func(text string) {
+		page.Until(`(e => e && (e.click(), true))([...document.querySelectorAll("main a")].find(e => e.textContent === %s))`, text)
+	}
+
+	page.See("td", "moved 1")
+	follow(queue)
+	page.See(".balance tr", "Left: moved1An operator moved the message")
+	page.See(".balance tr", "Unaccounted0")
+	page.Visit(address, "#/topics")
+	follow("prices")
+	page.See(".balance tr", "Not enqueued: no_subscription1")
+	page.Visit(address, "#/subscriptions")
+	follow("red/all")
+	page.See(".balance tr", "Pending1")
+
+	page.Visit(address, "#/queues/out")
+	page.Click(`td a[href^="#/queues/out/"]`)
+	follow("Trace this message")
+	page.See(".trace tr", "leftqueue://"+queue+"user adminmoved: An operator moved")
+	page.See(".trace tr", "queue://outpendingfirst sent to queue://"+queue)
+	page.See(".trace h2", "History since")
+	page.Absent("#markup, main i")
+	page.Until(`document.querySelector("input[type=search]").value === %s`, id)
+
+	page.Until(`document.querySelector("input[type=search]").value = "ID:other"`)
+	page.Press("Trace")
+	page.See(".trace li", "does not prove that the message never arrived")
+}
