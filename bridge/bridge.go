@@ -51,6 +51,7 @@ type Terms struct {
 	Excluded, Included         []message.Destination
 	Static                     []message.Destination
 	ForceDurable               []message.Destination // the entries of Included and Static that have ?forceDurable=true
+	VirtualDemand              bool                  // consumers of the targets of a virtual destination count as its consumers
 	InitialDelay, MaxDelay     time.Duration
 	BackOff                    float64
 	MaxAttempts                int // 0 or less: any number

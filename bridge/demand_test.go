@@ -101,6 +101,23 @@ func TestDemand(t *testing.T) {
 	}
 }
 
+// A subscriber that ActiveMQ announced without a client id is removed only if a new list lacks its name and topic.
+func TestPruneAnonymousSubscribers(t *testing.T) {
+	s := tell(nil)
+	s.table.foreign = true
+	announce := func(client, topic string) *wire.ConsumerInfo {
+		return &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic}, ClientID: client, SubscriptionName: "s", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}}
+	}
+	kept, deleted := announce("", "kept"), announce("", "deleted")
+	for _, info := range []*wire.ConsumerInfo{kept, deleted, announce("", "newer")} {
+		s.table.add(info)
+	}
+	s.table.prune(map[*wire.ConsumerInfo]bool{kept: true, deleted: true}, []*wire.ConsumerInfo{announce("ann", "kept")})
+	if got, want := s.wanted(), "topic://kept=NC-DS_near_kept, topic://newer=NC-DS_near_newer"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // What the lists of a connector say, as ActiveMQ weighs them: exclusion first, then what is forwarded in any case.
 func TestPermits(t *testing.T) {
 	s := tell(func(t *Terms) {

@@ -118,8 +118,7 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 	if old != nil && old != info && isListed(info) {
 		return false
 	}
-	// In advisories ActiveMQ may omit the client id, or give that of a subscriber at another broker.
-	if unique := !t.foreign || s.client != "" && !ofBridge(s.name); old != nil && (unique || isListed(old)) {
+	if old != nil && (!t.ambiguous(s) || isListed(old)) {
 		t.forget(s) // its topic or its path may have changed
 	}
 	t.subscribers[s] = info

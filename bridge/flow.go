@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -31,6 +32,7 @@ type flow struct {
 	fromClient string        // client id at from: that of durable subscriptions
 	copies     *copies       // shared with other flows between the same brokers
 	joined     chan struct{} // closed when both connections are known
+	doubts     chan struct{} // signals that doubted has entries
 
 	mu struct {
 		sync.Mutex
@@ -39,9 +41,10 @@ type flow struct {
 		forwarded uint64
 		underWay  int
 		trouble   string
-		known     []*wire.ConsumerInfo // durable subscriptions at the other broker
-		told      bool                 // the other broker has sent that list
-		restored  bool                 // the flow's subscriptions at the source broker are in the table
+		known     []*wire.ConsumerInfo        // durable subscriptions at the other broker
+		told      bool                        // the other broker has sent that list
+		restored  bool                        // the flow's subscriptions at the source broker are in the table
+		doubted   map[*wire.ConsumerInfo]bool // subscribers that may have been deleted, see doubt
 		began     bool
 		byNumber  map[int64]*demand             // of subscriptions
 		temps     map[wire.Destination]struct{} // of the other side, made at from
@@ -53,7 +56,8 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{})}
+	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), doubts: make(chan struct{}, 1)}
+	f.mu.doubted = map[*wire.ConsumerInfo]bool{}
 	f.mu.last = firstDemand - 1
 	f.mu.byNumber, f.mu.temps, f.mu.gone = map[int64]*demand{}, map[wire.Destination]struct{}{}, map[wire.Destination]struct{}{}
 	return f
@@ -92,6 +96,9 @@ func (f *flow) begin() {
 		return
 	}
 	topics := advisories + "Consumer.>"
+	if f.terms.VirtualDemand {
+		topics += "," + virtualConsumers + ">"
+	}
 	if f.terms.Temporary {
 		topics += "," + advisories + "TempQueue," + advisories + "TempTopic"
 	}
@@ -107,8 +114,9 @@ func (f *flow) begin() {
 func isQuorate(p *peer.Peer) bool { return p.Offered().ProviderName == "Quorate" }
 
 const (
-	advisories  = "ActiveMQ.Advisory."
-	heardAtOnce = 1000 // advisories
+	advisories       = "ActiveMQ.Advisory."
+	virtualConsumers = advisories + "VirtualDestination.Consumer."
+	heardAtOnce      = 1000 // advisories
 )
 
 // hear takes what the broker says that messages go to: who consumes there.
@@ -123,14 +131,18 @@ func (f *flow) hear(c wire.Data) {
 	}
 	<-f.joined
 	f.acknowledge(f.to, d.ConsumerID, d.Destination, d.Message.MessageID, wire.AckStandard, nil)
-	switch gone := d.Message.DataStructure.(type) { // before the flow learns it: another one may hand the consumer over just now
+	switch about := d.Message.DataStructure.(type) { // before the flow learns it: another one may hand the consumer over just now
+	case *wire.ConsumerInfo:
+		if of := d.Message.Destination; of != nil && strings.HasPrefix(of.Name, virtualConsumers) {
+			about.SubscriptionName, about.BlankSubscription = "", false // the name is that of a subscription to another topic
+		}
 	case *wire.RemoveInfo:
-		if id, ok := gone.ObjectID.(*wire.ConsumerID); ok {
+		if id, ok := about.ObjectID.(*wire.ConsumerID); ok {
 			f.leave(func(info *wire.ConsumerInfo) bool { return !isDurable(info) && *info.ConsumerID == *id })
 		}
 	case *wire.RemoveSubscriptionInfo:
 		f.leave(func(info *wire.ConsumerInfo) bool {
-			return isDurable(info) && info.SubscriptionName == gone.SubscriptionName && info.ClientID == gone.ClientID
+			return isDurable(info) && info.SubscriptionName == about.SubscriptionName && info.ClientID == about.ClientID
 		})
 	}
 	f.learn(d.Message.DataStructure)
@@ -149,6 +161,7 @@ func (f *flow) learn(about wire.Data) {
 		}
 	case *wire.RemoveSubscriptionInfo:
 		f.mu.demands.forget(subscriber{info.ClientID, info.SubscriptionName})
+		f.doubt(info.SubscriptionName)
 	case *wire.DestinationInfo:
 		f.temporary(info)
 	}

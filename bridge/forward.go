@@ -64,6 +64,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	}
 	switch {
 	case errors.Is(err, errCopy):
+		p.skipped = true
 		p.settle(nil)
 	case err != nil:
 		p.settle(err)
@@ -130,18 +131,20 @@ func (f *flow) addressed(in *wire.MessageDispatch) *wire.Message {
 
 // A passing is a message under way, without its body.
 type passing struct {
-	f      *flow
-	demand *demand
-	by     *wire.ConsumerID
-	of     *wire.Destination
-	id     *wire.MessageID
-	copied bool       // it is known to copies
-	others []*passing // copies of it that other subscriptions have brought
+	f       *flow
+	demand  *demand
+	by      *wire.ConsumerID
+	of      *wire.Destination
+	id      *wire.MessageID
+	copied  bool       // it is known to copies
+	skipped bool       // the other side does not get it from this subscription
+	others  []*passing // copies of it that other subscriptions have brought
 }
 
 // settle has the outcome of a message at the other side, which counts for its copies as well.
 func (p *passing) settle(err error) {
 	for _, one := range append(p.f.copies.end(p, err == nil), p) {
+		one.skipped = one.skipped || one != p
 		one.f.settled(one, err)
 	}
 }
@@ -159,7 +162,7 @@ func (f *flow) settled(p *passing, err error) {
 	f.mu.underWay--
 	switch {
 	case err == nil:
-		f.acknowledge(f.from, p.by, p.of, p.id, wire.AckIndividual, nil)
+		f.consume(p)
 		if f.mu.forwarded++; d.delay != 0 {
 			d.delay, f.mu.trouble = 0, ""
 		}
@@ -168,7 +171,8 @@ func (f *flow) settled(p *passing, err error) {
 		f.acknowledge(f.from, p.by, p.of, p.id, wire.AckPoison, err)
 	case isTopic(*p.of) && !d.durable(): // a pause would lose those behind it, too
 		f.complainLocked(destination(p.of).String() + ": " + err.Error())
-		f.acknowledge(f.from, p.by, p.of, p.id, wire.AckIndividual, nil)
+		p.skipped = true
+		f.consume(p)
 	default:
 		f.pause(d, err)
 	}
@@ -178,6 +182,16 @@ func (f *flow) settled(p *passing, err error) {
 		close(f.mu.idle)
 		f.mu.idle = nil
 	}
+}
+
+// consume removes a message from the source broker. A Quorate counts a skipped message separately. ActiveMQ has no such
+// acknowledgement for a single message.
+func (f *flow) consume(p *passing) {
+	how := wire.AckIndividual
+	if p.skipped && isQuorate(f.from) {
+		how = wire.AckUnmatched
+	}
+	f.acknowledge(f.from, p.by, p.of, p.id, how, nil)
 }
 
 // hopeless reports whether a message will be refused each time: it is too long, or its

@@ -52,6 +52,9 @@ var networkKeys = []Key{
 	{Name: "network.staticBridge", XML: []string{pathNetwork + "@staticBridge"}, Type: "true or false", Default: "false", Since: next,
 		set: boolean(func(t *target) *bool { return &t.network.StaticOnly }),
 		Doc: "Whether only `staticallyIncludedDestinations` are forwarded, whatever consumers there are."},
+	{Name: "network.useVirtualDestSubs", XML: []string{pathNetwork + "@useVirtualDestSubs"}, Type: "true or false", Default: "false", Since: next,
+		set: boolean(func(t *target) *bool { return &t.network.VirtualDemand }),
+		Doc: "Whether a virtual topic or composite destination of the other broker is forwarded when one of its target queues has a consumer. The other broker must be an ActiveMQ with `useVirtualDestSubs=\"true\"`."},
 	{Name: "network.bridgeTempDestinations", XML: []string{pathNetwork + "@bridgeTempDestinations"}, Type: "true or false", Default: "true", Since: next,
 		set: boolean(func(t *target) *bool { return &t.network.Temporary }),
 		Doc: "Whether replies to temporary destinations of the other side find their way."},
@@ -81,7 +84,7 @@ var networkKeys = []Key{
 		Doc: "That user's password."},
 	{Name: "network.destination", XML: under(networkLists, "/queue@physicalName", "/topic@physicalName", "/queue@name", "/topic@name"), Type: "pattern", Without: "it has to be given", Since: next,
 		set: setNetworkDestination,
-		Doc: "A queue or topic in `<excludedDestinations>`, which are never forwarded; in `<dynamicallyIncludedDestinations>`, beside which no others are forwarded for consumers; or in `<staticallyIncludedDestinations>`, which are forwarded in any case."},
+		Doc: "A queue or topic in `<excludedDestinations>`, which are never forwarded; in `<dynamicallyIncludedDestinations>`, beside which no others are forwarded for consumers; or in `<staticallyIncludedDestinations>`, which are forwarded in any case. With `?forceDurable=true` after the name of an included topic, the bridge uses a durable subscription for all its consumers, so that no persistent message is lost while the connection is down."},
 
 	{Name: "network.initialReconnectDelay", XML: []string{pathNetwork + "@uri?initialReconnectDelay"}, Type: "duration", Default: "1s", Since: next,
 		set: duration(func(t *target) *time.Duration { return &t.network.InitialDelay }, time.Millisecond, time.Hour),

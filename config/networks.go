@@ -33,6 +33,8 @@ type Network struct {
 	OnceQueues   bool // a consumer that several bridges know of is served by one
 	OnceTopics   bool
 
+	VirtualDemand bool // useVirtualDestSubs
+
 	User, Password             string // at both brokers
 	RemoteUser, RemotePassword string // at the other one, if RemoteUser is not empty
 

@@ -39,7 +39,6 @@ var networkAttributes = map[string]rule{
 	pathNetwork + "@dispatchAsync":                  ignored(oneWay),
 	pathNetwork + "@useCompression":                 ignored("messages are sent as they are"),
 	pathNetwork + "@syncDurableSubs":                mapped("durable subscriptions are always synchronized when a bridge connects"),
-	pathNetwork + "@useVirtualDestSubs":             ignored(noVirtual),
 	pathNetwork + "@destinationFilter":              ignored("dynamicallyIncludedDestinations says what is forwarded"),
 	pathNetwork + "@advisoryPrefetchSize":           ignored("advisories are always taken at once"),
 	pathNetwork + "@advisoryAckPercentage":          ignored("advisories are always taken at once"),

@@ -90,7 +90,7 @@ func terms(c *config.Network) *bridge.Terms {
 		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
 		DynamicOnly: c.DynamicOnly, StaticOnly: c.StaticOnly, Temporary: c.Temporary, LowPriority: c.LowPriority, Priority: c.Priority, OnceQueues: c.OnceQueues, OnceTopics: c.OnceTopics,
 		User: c.User, Password: c.Password, RemoteUser: c.RemoteUser, RemotePassword: c.RemotePassword,
-		Excluded: destinations(c.Excluded), Included: destinations(c.Included), Static: destinations(c.Static), ForceDurable: destinations(c.ForceDurable),
+		Excluded: destinations(c.Excluded), Included: destinations(c.Included), Static: destinations(c.Static), ForceDurable: destinations(c.ForceDurable), VirtualDemand: c.VirtualDemand,
 		InitialDelay: c.InitialDelay, MaxDelay: c.MaxDelay, BackOff: c.BackOff, MaxAttempts: c.MaxAttempts, MinConnectTime: c.MinConnectTime,
 	}
 	if t.RemoteUser == "" {

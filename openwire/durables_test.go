@@ -40,6 +40,7 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	b := dial(t, address, wire.Options{})
 	b.say(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
 		NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
+	b.say(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // as ActiveMQ does before its login
 	b.say(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
 	var got []string
 	ids := map[wire.ConsumerID]bool{}

@@ -33,6 +33,8 @@ func beforeLogin(d wire.Data) bool {
 	switch d.(type) {
 	case *wire.ConnectionInfo, *wire.ConnectionControl, *wire.BrokerInfo, *wire.KeepAliveInfo, *wire.ShutdownInfo:
 		return true
+	case *wire.BrokerSubscriptionInfo: // an ActiveMQ with syncDurableSubs sends its own list first; it has no effect
+		return true
 	}
 	return false
 }

@@ -1,0 +1,116 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// ActiveMQ's advisory for a STOMP, MQTT or AMQP subscriber has no client id, and the one for a bridge may have another client's. Its
+// advisory for the deletion has the real client id, so the two do not match. The bridge then reads the list of subscriptions again.
+// That needs a new connection, because ActiveMQ sends the list only at the login.
+
+// ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
+func (t *table) ambiguous(s subscriber) bool {
+	return t.foreign && (s.client == "" || ofBridge(s.name))
+}
+
+// doubt notes the ambiguous subscribers that the deletion of a subscription with this name may refer to. mu is held.
+func (f *flow) doubt(name string) {
+	t := &f.mu.demands
+	if !t.foreign || !f.mu.told {
+		return
+	}
+	for d := range t.each() {
+		for s, p := range d.durables {
+			if s.name == name && t.ambiguous(s) && !isListed(p.info) {
+				f.mu.doubted[p.info] = true
+			}
+		}
+	}
+	if len(f.mu.doubted) > 0 {
+		select {
+		case f.doubts <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// resolveDoubts removes doubted subscribers that a new list does not have, until ctx ends.
+func (b *Bridge) resolveDoubts(ctx context.Context, f *flow) {
+	for pause(ctx, probeInterval) == nil {
+		select {
+		case <-f.doubts:
+		case <-ctx.Done():
+			return
+		}
+		f.mu.Lock()
+		doubted := maps.Clone(f.mu.doubted) // a subscriber that is announced from now on may be missing from the list
+		clear(f.mu.doubted)
+		f.mu.Unlock()
+		list, err := b.readList(ctx, f.address)
+		if err != nil {
+			if ctx.Err() == nil {
+				b.near.Logger.Warn("Cannot read the durable subscriptions of another broker: a deleted one is served until the next connect", "connector", b.terms.Name, "url", b.far.URL, "error", err)
+			}
+			continue
+		}
+		f.told(list)
+		f.mu.Lock()
+		f.mu.demands.prune(doubted, f.mu.known)
+		f.pursue()
+		f.mu.Unlock()
+	}
+}
+
+// prune removes each doubted subscriber unless the list has a subscription with its name and topic.
+func (t *table) prune(doubted map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) {
+	type named struct{ name, topic string }
+	present := map[named]bool{}
+	for _, s := range list {
+		present[named{s.SubscriptionName, s.Destination.Name}] = true
+	}
+	for d := range t.each() {
+		for s, p := range d.durables {
+			if doubted[p.info] && !present[named{s.name, p.info.Destination.Name}] {
+				if delete(d.durables, s); t.subscribers[s] == p.info {
+					delete(t.subscribers, s)
+				}
+				t.change(d)
+			}
+		}
+	}
+}
+
+// readList logs in at the other broker only to get its list of durable subscriptions.
+func (b *Bridge) readList(ctx context.Context, address string) (*wire.BrokerSubscriptionInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	lists := make(chan *wire.BrokerSubscriptionInfo, 1)
+	conn, err := client.Connect(ctx, &b.far.Target, address, nil)
+	if err != nil {
+		return nil, err
+	}
+	p, err := peer.Open(ctx, conn, peer.Options{Broker: b.near.introduction(), Login: wire.ConnectionInfo{UserName: b.terms.RemoteUser, Password: b.terms.RemotePassword},
+		Handle: func(c wire.Data) {
+			if list, ok := c.(*wire.BrokerSubscriptionInfo); ok && len(lists) == 0 {
+				lists <- list
+			}
+		}})
+	if err != nil {
+		return nil, err
+	}
+	defer p.Close()
+	select {
+	case list := <-lists:
+		return list, nil
+	case <-p.Over():
+		return nil, p.Err()
+	case <-ctx.Done():
+		return nil, errors.New("the broker has not sent the list")
+	}
+}
