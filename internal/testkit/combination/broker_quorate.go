@@ -44,8 +44,9 @@ func (q *quorate) start(ctx context.Context, elements string) error {
 		if err := os.WriteFile(dir+".xml", brokerFile(q.name, dir, addr, "", elements+store), 0o644); err != nil {
 			return err
 		}
-		n := &proc.Node{Name: filepath.Base(dir), Stomp: addr, Binary: q.runner.Binary,
-			Args: []string{"console", "--config", dir + ".xml", "--console", q.console(i)}}
+		// With the default sizes a node reserves 176 MB, which takes most of its start time.
+		n := &proc.Node{Name: filepath.Base(dir), Dir: dir, Binary: q.runner.Binary,
+			Args: []string{"console", "--config", dir + ".xml", "--console", q.console(i), "--segment-size", "1mb", "--generation-size", "2mb"}}
 		if err := n.Start(); err != nil {
 			return err
 		}
@@ -162,6 +163,18 @@ func (q *quorate) pending(ctx context.Context) (map[string]int, error) {
 		}
 	}
 	return counts, err
+}
+
+// checkBalances returns nil for a release that has no balances.
+func (q *quorate) checkBalances(ctx context.Context) error {
+	var errs []error
+	for _, n := range q.nodes {
+		errs = append(errs, n.CheckBalances(ctx))
+		if line := n.Log.Find(0, "The message balance is wrong"); line != "" {
+			errs = append(errs, errors.New(line))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // warnings returns the log lines that help to understand a failure.

@@ -73,6 +73,9 @@ func (r *run) drain() error {
 	if len(d.pending) > 0 {
 		r.findings = append(r.findings, Finding{leftover, fmt.Sprint(d.pending)})
 	}
+	for _, b := range r.brokers {
+		r.checkBalances(b)
+	}
 	return nil
 }
 

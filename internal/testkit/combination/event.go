@@ -99,6 +99,7 @@ func (r *run) mendLinks(step Step) error {
 
 func (r *run) restart(step Step) error {
 	i := step.Index % r.Settings.brokers()
+	r.checkBalances(r.brokers[i])
 	ctx, cancel := context.WithTimeout(r.ctx, startLimit)
 	defer cancel()
 	if err := r.brokers[i].restart(ctx, step.Verb); err != nil {

@@ -174,6 +174,15 @@ func (r *run) perform() error {
 	return nil
 }
 
+// checkBalances compares a broker's own counters with each other. A restart resets them.
+func (r *run) checkBalances(b broker) {
+	if q, ok := b.(*quorate); ok {
+		if err := q.checkBalances(r.ctx); err != nil {
+			r.findings = append(r.findings, Finding{unbalanced, err.Error()})
+		}
+	}
+}
+
 func (r *run) result(err error) Result {
 	result := Result{Findings: r.findings, Trace: r.trace}
 	switch {
