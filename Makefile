@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -111,6 +111,11 @@ site-load: build ## how far a second site is behind one of NODES (3) that passes
 
 fuzz: ## run every fuzzer for FUZZTIME (60s)
 	./scripts/fuzz.sh $(FUZZTIME)
+
+# SEED=n, BINARY=path, ACTIVEMQ=version, SCENARIO='text', SHRINK=n (failures to shrink)
+test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## run generated combinations of features for TIME (10m) and account for every message; see docs/combinations.md
+	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(GO) test -count=1 -timeout 0 -v ./test/combinations \
+		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
 # DRIVER=peers|zookeeper, NODES=3|5, SEED=…, RATE=…, CLUSTERS=…, FAULTS=a,b,c (FAULTS=list prints them)
 torture: deps ## do harm of every kind to real clusters for TORTURE_TIME (10m), and judge; see docs/torture.md

@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 var (
 	duration = flag.Duration("time", 0, "how long to start scenarios; 0 runs the covering array")
 	first    = flag.Int("first", 0, "the number of the first scenario")
-	scenario = flag.String("scenario", "", "run only this scenario")
+	scenario = flag.String("scenario", "", "run only these scenarios, separated by |")
 	activeMQ = flag.Bool("activemq", false, "run against a real ActiveMQ")
 	parallel = flag.Int("scenarios", min(4*runtime.NumCPU(), 16), "how many scenarios run at once")
 	patience = flag.Duration("patience", 30*time.Second, "how long to wait for a missing message")
@@ -50,7 +51,11 @@ func startRunner(t *testing.T) *combination.Runner {
 func TestCombinations(t *testing.T) {
 	runner := startRunner(t)
 	if *scenario != "" {
-		runScenario(t, runner)
+		var runs sync.WaitGroup
+		for text := range strings.SplitSeq(*scenario, "|") {
+			runs.Go(func() { runScenario(t, runner, text) })
+		}
+		runs.Wait()
 		return
 	}
 	generator := combination.NewGenerator(seed.Of(t))
@@ -70,14 +75,15 @@ func TestCombinations(t *testing.T) {
 	}
 }
 
-func runScenario(t *testing.T, runner *combination.Runner) {
-	s, err := combination.Parse(*scenario)
+func runScenario(t *testing.T, runner *combination.Runner, text string) {
+	s, err := combination.Parse(text)
 	if err != nil {
-		t.Fatal(err)
+		t.Error(err)
+		return
 	}
 	f := combination.Failure{Scenario: s, Result: runner.Run(t.Context(), s, *patience), Like: -1}
 	if len(f.Result.Findings) == 0 {
-		t.Log("\n" + strings.Join(f.Result.Trace, "\n"))
+		t.Logf("no findings in %v\n| %s", s, strings.Join(f.Result.Trace, "\n| "))
 		return
 	}
 	if *shrinks > 0 {
