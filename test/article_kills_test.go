@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/balances"
 	"github.com/quorate/quorate/internal/testkit/hosts"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
@@ -71,9 +72,12 @@ func TestArticleAccounting(t *testing.T) {
 		t.Fatalf("the clients: %v", err)
 	}
 	records.check(t)
+	if err := balances.Check(ctx, filepath.Join(acceptingNode(ctx, t, nodes).home, "data/quorate.sock")); err != nil {
+		t.Error(err) // checked here, because the cleanup may stop two slaves before it reaches the master
+	}
 	for _, n := range nodes {
 		for line := range strings.Lines(n.log()) {
-			if strings.Contains(line, "| ERROR |") {
+			if strings.Contains(line, "| ERROR |") || strings.Contains(line, "The message balance is wrong") {
 				t.Errorf("%s: %s", n.host.IP, line)
 			}
 		}
@@ -92,7 +96,7 @@ func startRemoteBroker(ctx context.Context, t *testing.T, classes, ip string) st
 	}
 	port := strconv.Itoa(ports[0])
 	broker := &proc.Node{Name: "activemq", Dir: t.TempDir(), Binary: "java"}
-	broker.Args = slices.Concat(smallJVM, []string{"-cp", classes, "Neighbour", port, filepath.Join(broker.Dir, "kahadb"), ip})
+	broker.Args = slices.Concat(smallJVM, []string{"-Dneighbour.noSync=true", "-cp", classes, "Neighbour", port, filepath.Join(broker.Dir, "kahadb"), ip})
 	proc.Cleanup(t, []*proc.Node{broker})
 	if err := broker.Start(); err != nil {
 		t.Fatal(err)

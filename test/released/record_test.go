@@ -20,7 +20,7 @@ var (
 
 const observationsFile = "observations.json"
 
-// observations are what a recording saves beside the store and the backup.
+// observations holds the values that a recording saves beside the store and the backup.
 type observations struct {
 	Time   time.Time                    // the end of the recording
 	Values map[string]map[string]string // values that the release chose, such as message ids

@@ -48,7 +48,7 @@ var features = []feature{
 	{"retained messages", "5d22405", writeRetained, checkRetained},
 }
 
-// has reports whether a release has what came with the release since.
+// has reports whether a release includes the features of the release since.
 func has(release, since string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, since)
 }

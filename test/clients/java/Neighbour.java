@@ -14,6 +14,10 @@ public class Neighbour {
         broker.setUseJmx(false);
         KahaDBPersistenceAdapter store = new KahaDBPersistenceAdapter();
         store.setDirectory(new File(args[1]));
+        if (Boolean.getBoolean("neighbour.noSync")) { // for tests that never kill this broker
+            store.setJournalDiskSyncStrategy("never");
+            store.setEnableIndexDiskSyncs(false);
+        }
         broker.setPersistenceAdapter(store);
         TransportConnector port = broker.addConnector("tcp://" + (args.length > 2 ? args[2] : "127.0.0.1") + ":" + args[0]);
         port.setAuditNetworkProducers(true);
