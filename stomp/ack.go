@@ -132,15 +132,20 @@ func (sub *subscription) at(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(sub.unacked, id, func(u unacked, id uint64) int { return cmp.Compare(u.d.ID, id) })
 }
 
-// byMessageID looks behind the last one that was found first: clients acknowledge in
-// order, and within a transaction nothing leaves the list.
+// byMessageID returns the oldest delivery with a message id, and prefers those that no transaction has
+// acknowledged. Several messages may have one id, and the client may not have read the later ones.
 func (sub *subscription) byMessageID(id string) *broker.Delivery {
-	n := len(sub.unacked)
-	for i := range n {
-		i = (i + sub.found) % n
-		if sub.unacked[i].messageID == id {
-			sub.found = i + 1
-			return sub.unacked[i].d
+	for sub.staged < len(sub.unacked) && sub.unacked[sub.staged].tx != nil {
+		sub.staged++
+	}
+	for _, u := range sub.unacked[sub.staged:] {
+		if u.messageID == id && u.tx == nil {
+			return u.d
+		}
+	}
+	for _, u := range sub.unacked {
+		if u.messageID == id {
+			return u.d
 		}
 	}
 	return nil
@@ -166,6 +171,7 @@ func (sub *subscription) settle(d *broker.Delivery, cumulative bool, t *transact
 
 // drop takes unacked[from:to] out of the list.
 func (sub *subscription) drop(from, to int) {
+	sub.staged = min(sub.staged, from)
 	if from > 0 {
 		sub.unacked = slices.Delete(sub.unacked, from, to)
 		return
@@ -195,6 +201,7 @@ func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
 
 // release lets go of what a transaction has acknowledged. session.mu is held.
 func (sub *subscription) release(t *transaction, committed bool) {
+	sub.staged = 0
 	if committed {
 		sub.unacked = slices.DeleteFunc(sub.unacked, func(u unacked) bool { return u.tx == t })
 		if len(sub.unacked) == 0 {

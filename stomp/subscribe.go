@@ -35,7 +35,7 @@ type subscription struct {
 	owner       *broker.Subscription
 	calls       sync.Mutex  // the broker takes one of Ack, Reject and Close at a time
 	unacked     []unacked   // in the order of delivery; guarded by session.mu
-	found       int         // of unacked, behind the last one that was looked up; likewise
+	staged      int         // so many at the start of unacked are known to be in transactions; likewise
 	closed      atomic.Bool // nothing of it is written any more
 }
 

@@ -1,0 +1,24 @@
+package stomp
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+)
+
+// Before STOMP 1.2 an ACK names a message id, which several messages may have.
+func TestAckOfSharedMessageIDTakesTheOldest(t *testing.T) {
+	for _, tx := range []*transaction{nil, {}} {
+		sub := &subscription{}
+		for id := range uint64(4) {
+			sub.unacked = append(sub.unacked, unacked{d: &broker.Delivery{ID: id}, messageID: "same"})
+		}
+		for want := range uint64(4) {
+			d := sub.byMessageID("same")
+			if d == nil || d.ID != want {
+				t.Fatalf("the ACK takes %+v, want delivery %d", d, want)
+			}
+			sub.settle(d, true, tx)
+		}
+	}
+}
