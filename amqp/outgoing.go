@@ -101,9 +101,6 @@ func (w *writer) sendNext() bool {
 		}
 		p.message = w.message
 	}
-	if k != nil && (k.settled || k.browser) {
-		k.settle(d.ID, d.ID, broker.Outcome{}, nil, nil) // nobody else will
-	}
 	w.encodeParts(s, p)
 	return true
 }
@@ -114,6 +111,10 @@ func (w *writer) encodeParts(s *session, p *parts) {
 	c.Leased = true
 	for {
 		c.Buf, p.message = wire.AppendTransfer(c.Buf, s.channel, &p.transfer, p.message, min(c.frame, largest))
+		// A presettled message is consumed with its last frame. Until then the client cannot have seen it.
+		if k := p.consumer; p.message == nil && (k.settled || k.browser) {
+			k.settle(p.delivery.ID, p.delivery.ID, broker.Outcome{}, nil, nil)
+		}
 		c.mu.Lock()
 		s.window--
 		s.nextOutgoing++

@@ -32,13 +32,14 @@ func (s *session) settled(d *wire.Disposition) {
 	for _, u := range all {
 		u.alone = u.consumer.taking > 0 || spurned
 		switch {
+		case !final(d):
 		case tx != nil:
 			u.consumer.staged++
 			if tx.settled = append(tx.settled, u); d.Settled {
 				u.gone = true
 				delete(s.unsettled, u.id)
 			}
-		case final(d):
+		default:
 			delete(s.unsettled, u.id)
 			if u.spurned = spurned && u.marked != (place{}); u.spurned {
 				u.consumer.spare(u.marked)
@@ -61,8 +62,12 @@ func (s *session) settled(d *wire.Disposition) {
 
 // final reports whether the client is done with messages: it has settled them, or reached an outcome.
 func final(d *wire.Disposition) bool {
-	_, received := d.State.(*wire.Received)
-	return d.Settled || d.State != nil && !received
+	state := d.State
+	if within, ok := state.(*wire.TransactionalState); ok {
+		state = within.Outcome
+	}
+	_, received := state.(*wire.Received)
+	return d.Settled || state != nil && !received
 }
 
 // between returns what the client has of a range of deliveries, in their order. mu is held.
@@ -161,12 +166,15 @@ func (s *session) settleWithin(d *wire.Disposition, state *wire.TransactionalSta
 		s.fail(wire.UnknownTransaction, "there is no transaction %x", state.TxnID)
 		return
 	}
-	how := outcome(state.Outcome)
-	if state.Outcome == nil {
-		how = broker.Outcome{Result: broker.Consumed}
+	if !final(d) {
+		return
 	}
 	for _, run := range runs(all) {
-		run[0].consumer.settle(run[0].delivery, run[len(run)-1].delivery, how, tx.tx, nil)
+		k, result := run[0].consumer, state.Outcome
+		if result == nil {
+			result = k.outcome // as outside a transaction
+		}
+		k.settle(run[0].delivery, run[len(run)-1].delivery, outcome(result), tx.tx, nil)
 	}
 	if d.Settled || len(all) == 0 {
 		return
