@@ -55,6 +55,8 @@ type mailbox struct {
 	alone    int64     // since when nobody consumes but other brokers, see replay; 0: somebody does
 	dying    int       // messages that are dead and not yet gone
 	deferred []request // pages to be read when fewer are dying
+
+	noLocalChanged atomic.Bool // see Subscription.SetNoLocal
 }
 
 func (b *mailbox) limits() queue.Limits {

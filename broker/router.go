@@ -149,7 +149,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 	}
 	dir := &b.r.directory
 	for _, box := range dir.durablesOf(d.Name) {
-		if box.selector == nil && !box.durable.NoLocal {
+		if box.selector == nil && !box.noLocal() {
 			b.leg(box, c)
 		} else {
 			b.leg(box, both(c, box.wanted))

@@ -163,7 +163,7 @@ func (b *mailbox) wanted(m *message.Message, from *Conn) bool {
 	if b.durable == nil {
 		return true
 	}
-	if b.durable.NoLocal && from != nil && b.durable.Client == from.info.ClientID {
+	if b.noLocal() && from != nil && b.durable.Client == from.info.ClientID {
 		return false
 	}
 	return selects(b.selector, m)

@@ -254,6 +254,15 @@ func (c *conversation) deleteSession() {
 		}
 	}
 	c.mu.Unlock()
+	if len(all) > 0 {
+		// The next connection may interrupt the deletion. It then finds an expired session, and not half of one.
+		if c.expire(0); c.bc.Followed() {
+			return
+		}
+		if notes, err = c.bc.Notes(c.clientID); err != nil {
+			return
+		}
+	}
 	for _, s := range all {
 		_ = c.forget(s)
 	}

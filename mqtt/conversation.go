@@ -57,10 +57,11 @@ type conversation struct {
 		sync.Mutex
 		subs       map[string]*subscription // by filter
 		flight     window
-		introduced int  // bytes of retained messages that are not written
-		greeted    bool // the client has its CONNACK, or is about to
-		lost       bool // see lose
-		referred   bool // the client is to use another server; its session goes on there
+		refused    map[uint16]bool // identifiers of QoS 2 whose latest message was refused
+		introduced int             // bytes of retained messages that are not written
+		greeted    bool            // the client has its CONNACK, or is about to
+		lost       bool            // see lose
+		referred   bool            // the client is to use another server; its session goes on there
 	}
 	out writer
 }

@@ -62,6 +62,9 @@ func (c *conversation) send(p *wire.Publish, done func(error)) error {
 	}
 	note := received(p)
 	old := c.received[p.ID]
+	if c.takeRefusal(p.ID) && old == note {
+		old = "" // the identifier is free again [MQTT-4.3.3-9]
+	}
 	if old == note && !c.lasting {
 		return c.answered(done, nil)
 	}
@@ -144,11 +147,33 @@ func (c *conversation) acceptance(p *wire.Publish) func(error) {
 			c.push(item{ack: kind, id: id, answer: true})
 		case silent(err):
 		case c.version >= wire.V5:
+			if kind == wire.TypePubrec {
+				c.noteRefusal(id)
+			}
 			c.push(item{ack: kind, id: id, code: codeOf(err), answer: true})
 		default:
 			c.fail(err)
 		}
 	}
+}
+
+// noteRefusal records that the message with an identifier got a PUBREC with an error.
+func (c *conversation) noteRefusal(id uint16) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.refused == nil {
+		c.mu.refused = make(map[uint16]bool)
+	}
+	c.mu.refused[id] = true
+}
+
+// takeRefusal reports whether the previous message with an identifier was refused, and clears that record.
+func (c *conversation) takeRefusal(id uint16) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	refused := c.mu.refused[id]
+	delete(c.mu.refused, id)
+	return refused
 }
 
 // release ends an exchange of QoS 2 [MQTT-4.3.3].

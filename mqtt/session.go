@@ -83,11 +83,12 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 			all[i].noLocal = noted.noLocal
 		}
 		s := all[i]
-		if s.noted != "" || waits(s.qos) != waits(noted.qos) { // of one that was replaced
+		if s.noted != "" || !waits(s.qos) && waits(noted.qos) { // of one that was replaced
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
 		}
 		s.noted, s.wanted, s.firstID, s.id, s.asPublished = n, noted.qos, noted.firstID, noted.id, noted.asPublished
+		s.setNoLocal(noted.noLocal)
 	}
 	for _, n := range notes {
 		filter, ok := strings.CutPrefix(n, owed)

@@ -19,6 +19,7 @@ type subscription struct {
 	qos    byte // with which it began: its place has that in its name
 	place
 	noLocal bool        // not what the client publishes
+	flipped bool        // noLocal is the opposite of what the durable subscription was created with
 	firstID uint16      // of its range of packet identifiers, see identifiers.go; 0: it has none
 	noted   string      // see session.go
 	member  bool        // that the client takes part in a shared subscription is noted
@@ -223,8 +224,8 @@ func (c *conversation) present(s *subscription, m *message.Message) bool {
 // waits reports whether messages of a subscription with a QoS wait for a client that is away.
 func waits(qos byte) bool { return qos > 0 }
 
-// take begins the subscription to a filter. One to the same filter goes on, with all that waits for the client [MQTT-3.8.4-3]. One is replaced if
-// messages wait for only one of the two.
+// take begins the subscription to a filter. One to the same filter goes on, with all that waits for the client [MQTT-3.8.4-3]. A subscription
+// is replaced only if it began with QoS 0 and now needs more, or if it is not stored and No Local changes.
 func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	if c.version >= wire.V5 && strings.HasPrefix(f.Topic, share) {
 		if err := checkShared(f); err != nil {
@@ -234,7 +235,10 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	c.mu.Lock()
 	old := c.mu.subs[f.Topic]
 	c.mu.Unlock()
-	if old != nil && waits(old.qos) == waits(f.QoS) && old.noLocal == f.NoLocal {
+	if old != nil && (old.durable != "" || old.from.Kind == message.Queue) {
+		old.setNoLocal(f.NoLocal)
+	}
+	if old != nil && (waits(old.qos) || !waits(f.QoS)) && old.noLocal == f.NoLocal {
 		c.identify(old, f, p)
 		c.reserve(old)
 		return c.remember(old)
@@ -252,6 +256,15 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 		c.disclaim(s)
 	}
 	return err
+}
+
+// setNoLocal changes No Local of a stored subscription. It has no effect on a queue.
+func (s *subscription) setNoLocal(on bool) {
+	s.flipped = s.flipped != (s.noLocal != on)
+	s.noLocal = on
+	if s.sub != nil {
+		s.sub.SetNoLocal(on)
+	}
 }
 
 // identify gives a subscription what may change with each SUBSCRIBE.
@@ -283,7 +296,7 @@ func (c *conversation) open(s *subscription) error {
 	}
 	c.mu.subs[s.filter] = s
 	c.mu.Unlock()
-	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, NoLocal: s.noLocal, Value: s}
+	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, NoLocal: s.noLocal != s.flipped, Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
 		select { // an earlier connection of the client is about to let go, or the last member of a shared one has left
@@ -297,6 +310,7 @@ func (c *conversation) open(s *subscription) error {
 		c.remove(s)
 		return err
 	}
+	sub.SetNoLocal(s.noLocal)
 	s.calls.Lock()
 	s.sub = sub
 	s.calls.Unlock()

@@ -175,6 +175,8 @@ func (c *conversation) acknowledged(a *wire.Ack) {
 	c.mu.Unlock()
 	c.paid(p.sub)
 	switch {
+	case !p.released && a.Code.Failed():
+		p.settleAs(broker.Outcome{Result: broker.Poisoned, Cause: fmt.Sprintf("an MQTT client refused the message with reason code %#x", byte(a.Code))}, nil)
 	case !p.released:
 		p.settle(nil)
 	case p.at != (number{}) && !stays:
@@ -227,7 +229,10 @@ func (c *conversation) releaseTo(p *parcel) {
 }
 
 // settle tells the broker that the client has the message.
-func (p *parcel) settle(done func(error)) {
+func (p *parcel) settle(done func(error)) { p.settleAs(broker.Outcome{}, done) }
+
+// settleAs reports the outcome of a message to the broker.
+func (p *parcel) settleAs(how broker.Outcome, done func(error)) {
 	if p.delivery == nil {
 		if done != nil {
 			done(nil)
@@ -236,7 +241,7 @@ func (p *parcel) settle(done func(error)) {
 	}
 	p.sub.calls.Lock()
 	defer p.sub.calls.Unlock()
-	p.delivery.Sub.Settle(p.delivery.ID, p.delivery.ID, broker.Outcome{}, nil, done)
+	p.delivery.Sub.Settle(p.delivery.ID, p.delivery.ID, how, nil, done)
 }
 
 // drop takes a message out of the window that is not written.
@@ -257,10 +262,10 @@ func (c *conversation) drop(p *parcel) {
 	}
 }
 
-// skip passes over a message that the client does not take. It counts as delivered.
-func (c *conversation) skip(p *parcel) {
+// skip passes over a message that the client does not get.
+func (c *conversation) skip(p *parcel, how broker.Outcome) {
 	c.drop(p)
-	p.settle(nil)
+	p.settleAs(how, nil)
 }
 
 // introduced makes room for more retained messages. mu is held.

@@ -71,13 +71,13 @@ func (w *writer) deliver(p *parcel) error {
 	}
 	pub, from := c.outgoing(p), len(c.Buf)
 	if hidden(p.sub.topics(), pub.Topic) {
-		c.skip(p)
+		c.skip(p, broker.Outcome{Skipped: true, Cause: "a wildcard at the start of an MQTT filter does not match a topic that begins with $"})
 		return nil
 	}
 	c.Buf = pub.AppendHead(c.Buf, c.version)
 	if most := c.largest; most > 0 && len(c.Buf)-from+len(pub.Payload) > most { // [MQTT-3.1.2-25]
 		c.Buf = c.Buf[:from]
-		c.skip(p)
+		c.skip(p, broker.Outcome{Result: broker.Poisoned, Cause: "the message is larger than the Maximum Packet Size of its MQTT client"})
 		return nil
 	}
 	if len(pub.Payload) < bigPayload {
