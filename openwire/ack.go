@@ -1,8 +1,6 @@
 package openwire
 
 import (
-	"slices"
-
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -65,6 +63,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 	if k.sub == nil {
 		return false
 	}
+	k.withdraw(a)
 	set := k.resolve(a, how.Result, tx)
 	individual := a.AckType == wire.AckIndividual && tx != nil
 	if individual || how.Result == broker.Received {
@@ -73,10 +72,9 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 	switch {
 	case individual:
 		k.book.noteIndividual(tx, set.last)
-	case how.Result == broker.Expired && k.book.tx != nil:
-		// The client acknowledges a message in its transaction before it checks the expiry.
-		k.sub.Withdraw(set.last)
-		k.book.inTx = slices.DeleteFunc(k.book.inTx, func(d uint64) bool { return d == set.last })
+		k.checkStray(a.LastMessageID, set.last, tx)
+	case a.AckType == wire.AckPoison && a.MessageCount == 1:
+		k.clearSuspect(set.last)
 	case set.incomplete && tx != nil:
 		tx.Fail(invalid("consumer %v acknowledged %d messages, and does not hold all of them", a.ConsumerID, a.MessageCount))
 		set = ackSet{}

@@ -27,6 +27,7 @@ type ackBook struct {
 	inTx []uint64
 
 	resent resent
+	stray  strayAcks
 }
 
 // delivered records the priority of a delivery.
@@ -80,6 +81,9 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	settles := result == broker.Consumed && tx == nil
 	switch {
 	case first == last && count <= 1 && (b.missing == 0 || !settles):
+		if settles && b.mixed() {
+			k.detectPriorityOrder(last)
+		}
 		return ackSet{first: last, last: last}
 	case k.browser:
 		return ackSet{first: min(first, last), last: max(first, last)}
@@ -100,6 +104,17 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	return k.resolveRange(first, last, count, result, tx)
 }
 
+// detectPriorityOrder checks whether an acknowledged delivery has overtaken one of a lower priority.
+func (k *consumer) detectPriorityOrder(id uint64) {
+	if k.c.byPriority.Load() || k.pooled() {
+		return
+	}
+	held := k.unacked(0, id, nil)
+	if acked, ok := find(held, id); ok && slices.ContainsFunc(held, func(u broker.Unacked) bool { return !u.Retrying && u.Priority < acked.Priority }) {
+		k.c.byPriority.Store(true)
+	}
+}
+
 // only returns the set of the outstanding deliveries among ids, which are sorted.
 func (k *consumer) only(ids []uint64, tx *broker.Tx) ackSet {
 	return ackSet{list: slices.DeleteFunc(k.unacked(ids[0], ids[len(ids)-1], tx), func(u broker.Unacked) bool {
@@ -118,13 +133,17 @@ func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 		return ackSet{first: first, last: last}
 	}
 	held := k.unacked(0, math.MaxUint64, nil)
-	r := ackRange{count: count}
-	r.first, _ = find(held, first)
-	r.last, _ = find(held, last)
-	if _, fits := r.inDeliveryOrder(held); fits && !k.c.byPriority.Load() {
+	latest, _ := find(held, last)
+	inRange := 0
+	for _, u := range held {
+		if first <= u.ID && u.ID <= last {
+			inRange++
+		}
+	}
+	if inRange == count && !k.c.byPriority.Load() {
 		return ackSet{first: first, last: last}
 	}
-	return ackSet{list: slices.DeleteFunc(held, func(u broker.Unacked) bool { return precedes(r.last, u) && u.ID != first })}
+	return ackSet{list: slices.DeleteFunc(held, func(u broker.Unacked) bool { return precedes(latest, u) && u.ID != first })}
 }
 
 // resolveRange resolves a range whose messages may have reached the application in another order.
@@ -193,6 +212,37 @@ func (b *ackBook) noteIndividual(tx *broker.Tx, delivery uint64) {
 	if len(b.inTx) < maxNamed {
 		b.inTx = append(b.inTx, delivery)
 	}
+}
+
+// withdraw takes a delivery out of an open transaction if a later acknowledgement contradicts the
+// individual one there. The Java client does that in two cases:
+//
+//   - It acknowledges a message before it checks the expiry.
+//   - It confirms a resent message while another thread rolls back. The confirmation then lands in the next
+//     transaction, or in the one that has just ended, although the application has to handle the message again.
+func (k *consumer) withdraw(a *wire.MessageAck) {
+	b := &k.book
+	if b.tx == nil || duplicate(a) {
+		return
+	}
+	last := k.delivery(a.LastMessageID, a.Destination)
+	switch a.AckType {
+	case wire.AckExpired:
+		b.inTx = slices.DeleteFunc(b.inTx, func(d uint64) bool { return d == last })
+	case wire.AckRedelivered, wire.AckPoison:
+		if k.before(a.FirstMessageID) && a.MessageCount > 1 { // the range has all resent messages
+			for _, d := range k.book.resent.deliveries() {
+				k.sub.Withdraw(d)
+			}
+		}
+	case wire.AckIndividual:
+		if _, local := a.TransactionID.(*wire.LocalTransactionID); !local || !k.before(a.LastMessageID) {
+			return
+		}
+	default:
+		return
+	}
+	k.sub.Withdraw(last)
 }
 
 // returnOutOfOrder prepares the end of a consumer whose application received the delivery last most

@@ -62,11 +62,14 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 		{"ends before it begins", []uint8{4, 4, 9}, nil, [][]int{{3, 1}}, []string{"2"}},
 		{"includes a later message", []uint8{4, 4, 9, 4}, nil, [][]int{{1, 3, 2}}, []string{"4"}},
 		{"includes an earlier message", []uint8{4, 9, 0, 4, 4}, nil, [][]int{{2, 1, 4}}, []string{"3", "5"}},
+		{"has the count of its span by chance", []uint8{0, 4, 0, 4}, nil, [][]int{{2, 1, 4}}, []string{"3"}},
+		{"follows a single message that overtook another", []uint8{4, 9, 0, 4, 9, 9}, nil, [][]int{{2}, {1, 5, 4}}, []string{"3", "5", "6"}},
 		{"in the order of delivery", []uint8{4, 0, 9, 4}, nil, [][]int{{1, 2, 3}}, []string{"4"}},
 		{"two orders fit", []uint8{4, 0, 4, 9}, nil, [][]int{{1, 4, 3}}, []string{"2", "4"}},
 		{"a later range decides for priorities", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 4, 3}, {5}}, []string{"2"}},
 		{"a later range decides for the order of delivery", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 2, 3}, {4}}, []string{"5"}},
 		{"skips a message that waits for its redelivery", []uint8{4, 4, 4, 4}, []int{1, 2}, [][]int{{1, 3, 4}}, []string{"2+1"}},
+		{"includes a redelivery that was not reported", []uint8{4, 4, 4, 4}, nil, [][]int{{2, 1, 3}}, []string{"4"}},
 		{"ends with a redelivered message", []uint8{4, 4, 4}, []int{1}, [][]int{{2, 1}}, []string{"3"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -150,6 +153,58 @@ func TestResentAndConfirmedIndividually(t *testing.T) {
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("2")
 	p.left(id, "3+1")
+}
+
+// strayAck has a transaction name the old copy of "2" before that is resent, and roll back.
+func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
+	t.Helper()
+	p, old = reconnected(t, "1", "2")
+	id = p.consume("q", 1, 10)
+	now = p.receive("1+1", "2+1")
+	p.ackEach(1, old[1])
+	p.finish(1, wire.Rollback)
+	p.ackEach(2, now[1]) // the confirmation, or the application
+	return p, id, old, now
+}
+
+func TestStrayConfirmation(t *testing.T) {
+	commit := func(p *peer) wire.Command {
+		return &wire.TransactionInfo{TransactionID: p.transaction(2), Step: wire.CommitOnePhase}
+	}
+	t.Run("the client has dropped the message", func(t *testing.T) {
+		p, id, _, now := strayAck(t)
+		p.ackEach(2, now[0])
+		p.refused(commit(p))
+		p.ackEach(3, now[0])
+		p.finish(3, wire.CommitOnePhase)
+		again := p.receive("2+1")
+		if was, is := now[1].Message.MessageID, again[0].Message.MessageID; is.TextView != was.String() || keyOf(is) == keyOf(was) {
+			t.Errorf("the message %+v comes again as %+v", was, is)
+		}
+		p.ask(refusal(again[0]))
+		p.ackEach(4, p.receive("2+1")...)
+		p.finish(4, wire.CommitOnePhase)
+		p.left(id)
+	})
+	t.Run("the application has both messages", func(t *testing.T) {
+		p, id, _, now := strayAck(t)
+		p.ackEach(2, now[0])
+		p.refused(commit(p))
+		p.ackEach(3, now[1], now[0])
+		p.finish(3, wire.CommitOnePhase)
+		p.left(id)
+	})
+	t.Run("the application has only that message", func(t *testing.T) {
+		p, id, _, _ := strayAck(t)
+		p.ask(commit(p))
+		p.left(id, "1+1")
+	})
+	t.Run("it lands in a transaction that never ends", func(t *testing.T) {
+		p, id, old, _ := strayAck(t)
+		p.ackEach(3, old[1])
+		p.finish(3, wire.CommitOnePhase)
+		p.left(id, "1+1")
+	})
 }
 
 func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {

@@ -32,11 +32,16 @@ func (r *ackRange) isDoubtful(u broker.Unacked) bool {
 func (r *ackRange) names(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
 
 // inDeliveryOrder returns the deliveries that a client means if it keeps the order of delivery.
-// ok is false if their number is not the count.
+// ok is false if their number is not the count, or if the client may have received an earlier delivery
+// after the first one.
 func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unacked, ok bool) {
 	for _, u := range held {
-		if u.ID <= r.last.ID && (u.ID >= r.first.ID || r.isDoubtful(u)) {
+		switch {
+		case u.ID > r.last.ID:
+		case u.ID >= r.first.ID || r.isDoubtful(u):
 			covered = append(covered, u)
+		default:
+			return nil, false
 		}
 	}
 	return covered, r.first.ID <= r.last.ID && len(covered) == r.count
@@ -55,6 +60,9 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 		case precedes(u, r.first):
 			if r.isDoubtful(u) {
 				certain = append(certain, u)
+			} else { // ActiveMQ 5.15 does not report the first redelivery
+				u.Retrying = true
+				possible = append(possible, u)
 			}
 		case precedes(u, r.last):
 			certain = append(certain, u)

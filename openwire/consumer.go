@@ -35,6 +35,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 		return invalid("a ConsumerInfo without a consumer id or a destination")
 	}
 	k := &consumer{c: c, id: *info.ConsumerID, from: from(info.Destination), browser: info.Browser}
+	k.book.stray.possible = c.again && c.newest.Load() == 0 // restored consumers come before all deliveries
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), Pull: info.PrefetchSize == 0 && !info.Browser, DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),

@@ -50,6 +50,7 @@ type conversation struct {
 	lines    lines
 	repeated repeated // branches
 	had      had
+	aliases  aliases
 
 	mu struct {
 		sync.Mutex

@@ -92,11 +92,16 @@ func duplicate(a *wire.MessageAck) bool {
 // refuse returns what becomes of a message that the client had before.
 func (c *conversation) refuse(k *consumer, a *wire.MessageAck) broker.Outcome {
 	delivery := c.delivery(a.LastMessageID.BrokerSequenceID)
-	if delivery == 0 || a.LastMessageID.ProducerID == nil {
+	switch {
+	case a.LastMessageID.ProducerID == nil:
 		return broker.Outcome{Result: broker.Kept}
-	}
-	if k.fresh(delivery) {
+	case k.fresh(delivery):
 		return broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before it came to this queue again"}
+	case k.acksIndividuallyInTransactions() && c.agreed.Version >= textViewVersion:
+		c.aliases.add(keyOf(a.LastMessageID))
+		return broker.Outcome{Result: broker.Returned}
+	case delivery == 0:
+		return broker.Outcome{Result: broker.Kept}
 	}
 	key, h := k.copyOf(a, a.LastMessageID), &c.had
 	r := undecided{by: k, delivery: delivery, from: key.from}

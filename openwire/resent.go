@@ -1,7 +1,6 @@
 package openwire
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -23,6 +22,15 @@ type resent struct {
 type resentCopy struct {
 	delivery uint64
 	from     message.Destination
+}
+
+func (r *resent) deliveries() (list []uint64) {
+	for _, copies := range r.all {
+		for _, c := range copies {
+			list = append(list, c.delivery)
+		}
+	}
+	return list
 }
 
 // A messageKey is a message, whichever connection brought it.
@@ -92,10 +100,8 @@ func (k *consumer) pruneResent() {
 // then those of this connection up to the last one.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
 	resent := map[uint64]bool{}
-	for copies := range maps.Values(k.book.resent.all) {
-		for _, c := range copies {
-			resent[c.delivery] = true
-		}
+	for _, d := range k.book.resent.deliveries() {
+		resent[d] = true
 	}
 	held, count := k.unacked(0, math.MaxUint64, tx), int(a.MessageCount)
 	latest, _ := find(held, last)

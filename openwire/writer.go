@@ -56,7 +56,9 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		d.Written()
 		return nil
 	}
-	c.Buf, err = w.encoder.Append(c.Buf, w.outgoing.dispatch(it.consumer, d, c.base))
+	command := w.outgoing.dispatch(it.consumer, d, c.base)
+	c.aliases.apply(command.Message)
+	c.Buf, err = w.encoder.Append(c.Buf, command)
 	if errors.Is(err, wire.ErrTooBig) {
 		c.opt.Logger.Warn("message cannot be sent to an OpenWire client", "remote", c.remote, "message", d.Message.ID, "error", err)
 		d.Written()
