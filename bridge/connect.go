@@ -167,6 +167,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	f.address = address
 	_, far.Login.ClientID = f.clientIDs("")
+	f.unaudited.dial = b.dialUnaudited(address, far)
 	// They let a client id in again when they are done with what its last connection has sent. So a message
 	// that is sent again does not meet the first copy on its way into their store.
 	if err := b.open(ctx, address, f, far); err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -88,7 +89,7 @@ func (c *copies) oldest() *flow {
 
 // send forwards a message unless a copy of it was. All of this way go through the connection of one flow:
 // through several they would lose their order.
-func (c *copies) send(p *passing, in *wire.MessageDispatch) error {
+func (c *copies) send(via *peer.Peer, p *passing, in *wire.MessageDispatch) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := p.key()
@@ -99,8 +100,7 @@ func (c *copies) send(p *passing, in *wire.MessageDispatch) error {
 	if _, there := c.recent[k]; there {
 		return errCopy
 	}
-	by := c.oldest()
-	err := by.to.Send(by.addressed(in), p.settle)
+	err := c.oldest().transmit(via, p, in)
 	if err == nil {
 		c.underWay[k], p.copied = p, true
 	}

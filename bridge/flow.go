@@ -31,6 +31,7 @@ type flow struct {
 	toID       *wire.BrokerID
 	fromClient string        // client id at from: that of durable subscriptions
 	copies     *copies       // shared with other flows between the same brokers
+	unaudited  unaudited     // a second connection to an ActiveMQ
 	joined     chan struct{} // closed when both connections are known
 	doubts     chan struct{} // signals that doubted has entries
 
@@ -237,6 +238,7 @@ func (f *flow) end() {
 	closing.Go(func() { f.from.CloseAfter(last) })
 	closing.Go(f.to.Close)
 	closing.Wait()
+	f.unaudited.close()
 	f.near.copies.leave(f)
 	f.leave(func(*wire.ConsumerInfo) bool { return true })
 }

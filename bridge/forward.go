@@ -49,18 +49,19 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if p == nil {
 		return // it goes back to where it was
 	}
+	var via *peer.Peer
 	err := errCopy
 	if f.passes(p.demand, in) {
-		err = f.identify(in.Message, p.demand)
+		via, err = f.prepare(in.Message, p.demand)
 	}
 	switch {
 	case err != nil:
 	case shared && isTopic(*in.Destination) || copied:
-		err = f.copies.send(p, in)
+		err = f.copies.send(via, p, in)
 	case f.returns(in.Message) && f.toActiveMQ():
-		f.sendLater(p, in)
+		f.sendLater(via, p, in)
 	default:
-		err = f.to.Send(f.addressed(in), p.settle)
+		err = f.transmit(via, p, in)
 	}
 	switch {
 	case errors.Is(err, errCopy):
@@ -72,11 +73,11 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 }
 
 // sendLater forwards a message after returnDelay.
-func (f *flow) sendLater(p *passing, in *wire.MessageDispatch) {
+func (f *flow) sendLater(via *peer.Peer, p *passing, in *wire.MessageDispatch) {
 	f.copies.returning.add(in.Message, f.to.Over(), func() {
-		err := f.to.Room()
+		err := via.Room()
 		if err == nil {
-			err = f.to.Send(f.addressed(in), p.settle)
+			err = f.transmit(via, p, in)
 		}
 		if err != nil {
 			p.settle(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,6 +115,12 @@ func TestIDsAtActiveMQ(t *testing.T) {
 		if original, _ := seen.Message.Property(wire.OriginalIDProperty); seen.Message.ID == id || original != id {
 			t.Errorf("a copy for unknown consumers is %+v", seen.Message)
 		}
+	}
+
+	if !slices.ContainsFunc(far.Broker.Connections(), func(c broker.ConnStats) bool {
+		return strings.HasSuffix(c.ClientID, "_copies") && c.Via == "" && c.Enqueued == 2
+	}) {
+		t.Errorf("the copies did not use a client connection: %+v", far.Broker.Connections())
 	}
 
 	sub := far.consume(far.client(), client.Spec{Destination: "/queue/jms"})

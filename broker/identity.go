@@ -9,27 +9,34 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// identities generates the identifiers of messages that the broker itself creates or copies. They
-// have the form of an ActiveMQ message id, with one producer for each term as master. Java clients and
-// other brokers can therefore track them in the same bounded windows as the messages of any producer.
+// identities generates the identities of copies. They have the form of an ActiveMQ message id, with one
+// producer for each term as master. Java clients and other brokers can therefore track them in the same
+// bounded windows as the messages of any producer.
 type identities struct {
-	once     sync.Once
-	producer string
-	last     atomic.Uint64
+	once sync.Once
+	name string
+	last atomic.Uint64
 }
 
-// newIdentity returns an identifier that no other message has.
-func (r *reign) newIdentity() string {
-	ids := &r.identities
-	ids.once.Do(func() { ids.producer = r.name("ID:") + ":1:1:" })
-	return ids.producer + strconv.FormatUint(ids.last.Add(1), 10)
+// next returns a number that this master has not used before.
+func (ids *identities) next(r *reign) string {
+	ids.once.Do(func() { ids.name = r.name("") })
+	return strconv.FormatUint(ids.last.Add(1), 10)
+}
+
+// repeatID returns the id of a repeat of a scheduled message. Each repeat has a producer of its own,
+// because ActiveMQ's auditNetworkProducers requires the messages of one producer to arrive in order.
+func (r *reign) repeatID() string {
+	n := r.identities.next(r)
+	return "ID:" + r.identities.name + ":" + n + ":1:1:1"
 }
 
 // asCopy returns m with a new identity and the same JMSMessageID. Call it whenever the broker
 // enqueues a message that was enqueued before. Otherwise a Java client or the next broker discards
 // the copy as a duplicate. The identity is stored in the header, so it survives a failover.
 func (r *reign) asCopy(m *message.Message) *message.Message {
-	return m.WithIdentity(r.newIdentity())
+	n := r.identities.next(r)
+	return m.WithIdentity(message.CopyPrefix + r.identities.name + ":1:1:" + n)
 }
 
 // storedAsCopy is asCopy for a stored message, and also returns the new header. A message whose

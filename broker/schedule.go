@@ -163,7 +163,7 @@ func (r *reign) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan
 	}
 	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: jobName(j.ID)})
 	if plan.Repeat != 0 || plan.Cron != "" {
-		c.ID, c.Identity = r.newIdentity(), ""
+		c.ID, c.Identity = r.repeatID(), ""
 		if m.Native != nil {
 			native := *m.Native
 			native.ID, c.Native = "", &native

@@ -1,5 +1,8 @@
 package message
 
+// CopyPrefix begins the Identity of a copy that a broker has made.
+const CopyPrefix = "ID:copy-"
+
 // Key returns the identifier by which duplicate detection knows the message: Identity if it is set,
 // and ID otherwise.
 func (m *Message) Key() string {

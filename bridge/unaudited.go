@@ -1,0 +1,112 @@
+package bridge
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// An unaudited is a second connection to an ActiveMQ, on which the bridge is an ordinary client.
+//
+// With auditNetworkProducers, ActiveMQ discards a message from a network connection unless its sequence
+// number is the highest that it has stored for the producer. That would destroy messages that return to the
+// ActiveMQ, and copies, which share one producer for all queues. The connection is opened for the first such message.
+type unaudited struct {
+	dial func() (*peer.Peer, error)
+
+	mu      sync.Mutex // held during dial
+	peer    *peer.Peer
+	closed  bool
+	watcher sync.WaitGroup
+}
+
+// dialUnaudited returns the function that opens the unaudited connection of a flow.
+func (b *Bridge) dialUnaudited(address string, far peer.Options) func() (*peer.Peer, error) {
+	o := peer.Options{Inactivity: far.Inactivity, Login: far.Login}
+	o.Login.ClientID += "_copies"
+	return func() (*peer.Peer, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), dialTime)
+		defer cancel()
+		conn, err := client.Connect(ctx, &b.far.Target, address, nil)
+		if err != nil {
+			return nil, err
+		}
+		p, err := peer.Open(ctx, conn, o)
+		if err == nil {
+			_ = p.Send(&wire.ProducerInfo{ProducerID: p.Producer(theProducer)}, nil) // after an error the next Send fails, too
+		}
+		return p, err
+	}
+}
+
+// open returns the connection. If it breaks, main is broken too, so that the bridge reconnects.
+func (u *unaudited) open(main *peer.Peer) (*peer.Peer, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.closed {
+		return nil, net.ErrClosed
+	}
+	if u.peer == nil {
+		p, err := u.dial()
+		if err != nil {
+			return nil, fmt.Errorf("open a second connection for copies and returning messages: %w", err)
+		}
+		u.peer = p
+		u.watcher.Go(func() {
+			<-p.Over()
+			main.Break(p.Err())
+		})
+	}
+	return u.peer, nil
+}
+
+// close is called after the main connection has ended.
+func (u *unaudited) close() {
+	u.mu.Lock()
+	p := u.peer
+	u.closed = true
+	u.mu.Unlock()
+	if p != nil {
+		p.Close()
+	}
+	u.watcher.Wait()
+}
+
+// outOfSequence reports whether an ActiveMQ may have stored the sequence number of a message, or a higher one.
+func (f *flow) outOfSequence(m *wire.Message) bool {
+	id := m.MessageID
+	return f.returns(m) || id.TextView != "" &&
+		(id.Untagged() != id || id.IsCopy() || strings.HasPrefix(id.Identity(), message.CopyPrefix))
+}
+
+// prepare gives a message its identifier at the receiving broker. It returns the connection to send it on,
+// or nil for the network connection. It waits while that connection does not accept more.
+func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
+	second := f.toActiveMQ() && f.outOfSequence(m)
+	if err := f.identify(m, d); err != nil || !second {
+		return nil, err
+	}
+	first, _ := f.copies.first() // as in copies.send, one connection keeps the order
+	via, err := first.unaudited.open(first.to)
+	if err == nil {
+		err = via.Room()
+	}
+	return via, err
+}
+
+// transmit sends a message on the connection that prepare returned.
+func (f *flow) transmit(via *peer.Peer, p *passing, in *wire.MessageDispatch) error {
+	m := f.addressed(in)
+	if via == nil {
+		return f.to.Send(m, p.settle)
+	}
+	m.ProducerID = via.Producer(theProducer)
+	return via.Send(m, p.settle)
+}
