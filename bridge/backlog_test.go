@@ -373,3 +373,38 @@ func TestChangedConfiguration(t *testing.T) {
 		})
 	}
 }
+
+// A message that a durable subscription does not send back to its origin is counted as skipped.
+func TestSkippedMessagesAreCounted(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	near.subscribe("ann", "t", wire.ConsumerInfo{})
+	far.subscribe("bob", "t", wire.ConsumerInfo{})
+	near.connect(far, duplex)
+	near.bridged("t")
+	far.bridged("t")
+	near.send(near.client(), "/topic/t", numbers(1, 3)...)
+	far.holds("bob", 3)
+	far.await("three skipped messages", func() bool {
+		return slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool {
+			return d.Durable != nil && ofBridge(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3
+		})
+	})
+}
+
+// A failover of either broker takes the same path as a reconnect.
+func TestBacklogThroughFailovers(t *testing.T) {
+	bothWays(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{NoLocal: true})
+		l.up()
+		l.source.bridged("t")
+		here := l.source.client()
+		for i, s := range []*site{l.target, l.source} {
+			l.target.Hold(true, false)
+			l.source.send(here, "/topic/t", numbers(5*i+1, 5*i+5)...)
+			s.Failover()
+			l.target.Hold(false, false)
+			l.target.holds("ann", uint64(5*i+5))
+		}
+	})
+}

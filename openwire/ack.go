@@ -52,7 +52,7 @@ func (c *conversation) outcome(k *consumer, a *wire.MessageAck, result broker.Re
 	case result == broker.Consumed:
 		c.goOn(k, a, tx != nil)
 	}
-	return broker.Outcome{Result: result}
+	return broker.Outcome{Result: result, Skipped: a.AckType == wire.AckUnmatched}
 }
 
 // settle tells the broker what became of the messages that an acknowledgement is about. It
