@@ -238,7 +238,10 @@ func write(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 	body := model.Read(m)
 	text := body.Text
 	kind := "text/plain; charset=utf-8"
+	binary := text == "" && len(body.Raw) > 0 // the message is consumed, so the client gets its bytes
 	switch {
+	case binary:
+		kind, text = "application/octet-stream", string(body.Raw)
 	case strings.EqualFold(r.FormValue("xml"), "true"), strings.HasPrefix(text, "<"):
 		kind = "application/xml; charset=utf-8"
 	case strings.EqualFold(r.FormValue("json"), "true"):
@@ -251,7 +254,7 @@ func write(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 			h[p.Name] = []string{fmt.Sprint(p.Value)}
 		}
 	}
-	if rest, ok := strings.CutPrefix(text, "<?"); ok { // its declaration says an encoding that is not that of the answer
+	if rest, ok := strings.CutPrefix(text, "<?"); ok && !binary { // its declaration says an encoding that is not that of the answer
 		_, text, _ = strings.Cut(rest, "?>")
 	}
 	_, _ = io.WriteString(w, text)

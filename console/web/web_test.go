@@ -302,6 +302,20 @@ func TestFeeds(t *testing.T) {
 	}
 }
 
+// A message that is not text is consumed by the request, so the answer has its bytes.
+func TestBinaryMessageByHTTP(t *testing.T) {
+	s := open(t, true)
+	for _, m := range []message.Message{{Format: message.Bytes}, {Format: message.Object, Encoding: message.OpenWire}} {
+		m.Destination, m.Body = destination("binary"), []byte("<?\xff?>\x00")
+		if _, err := s.Broker.Post(t.Context(), &m); err != nil {
+			t.Fatal(err)
+		}
+		if code, body := s.do(ask{path: "/api/message/binary?type=queue&readTimeout=20000", user: "user"}); code != 200 || body != string(m.Body) {
+			t.Errorf("format %d: %d %q, want %q", m.Format, code, body, m.Body)
+		}
+	}
+}
+
 // TestMessages sends and receives as shell scripts do.
 func TestMessages(t *testing.T) {
 	s := open(t, true)
