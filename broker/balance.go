@@ -168,6 +168,12 @@ func (r *reign) notEnqueued(reason Reason, to message.Destination, l *ledger, m 
 	}
 }
 
+// CountRefused records a message that the protocol confirms although the broker has not accepted
+// it, because the protocol cannot report the refusal.
+func (c *Conn) CountRefused(m *message.Message) {
+	c.r.notEnqueued(ReasonRefused, m.Destination, c.r.ledgerOf(m.Destination), m, c)
+}
+
 // ledgerOf returns the ledger of a destination, nil if the destination does not exist.
 func (r *reign) ledgerOf(d message.Destination) *ledger {
 	switch q, t := r.find(d); {

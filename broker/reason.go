@@ -39,6 +39,7 @@ const (
 	ReasonNoRoute
 	ReasonDestinationDeleted
 	ReasonUnroutable
+	ReasonRefused
 
 	reasonLimit // one more than the last reason
 )
@@ -117,6 +118,8 @@ var reasons = [reasonLimit]struct {
 		"The queue or subscription was deleted before the message reached it."},
 	ReasonUnroutable: {"unroutable", fateNotEnqueued, slog.LevelWarn,
 		"The destination of a scheduled message could not be created when the message was due."},
+	ReasonRefused: {"refused", fateNotEnqueued, slog.LevelWarn,
+		"An MQTT client published to a forbidden, invalid or reserved topic, and the protocol required a confirmation."},
 }
 
 // Reasons returns all reasons: first those of exits, then those of messages that were not enqueued.

@@ -284,6 +284,17 @@ func TestRetained(t *testing.T) {
 	}
 }
 
+// A PUBLISH that is confirmed and dropped appears in the broker's totals.
+func TestDroppedPublishIsCounted(t *testing.T) {
+	n, address := serve(t, broker.Config{}, Options{})
+	pub, _ := login(t, address, "pub")
+	pub.publish("$reserved", "1")
+	pub.publish("a/>", "2") // a wildcard in the broker's names
+	if got := n.Broker.Totals().Count(broker.ReasonRefused); got != 2 {
+		t.Errorf("%d refused messages, want 2", got)
+	}
+}
+
 // TestDollarTopics: topics whose names begin with $ are for those who ask for them [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
 	_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})

@@ -32,6 +32,7 @@ func (c *conversation) publish(p *wire.Publish) (err error) {
 	}
 	done := c.acceptance(p)
 	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
+		c.bc.CountRefused(c.message(p))
 		return c.answered(done, nil) // they are the server's [MQTT-4.7.2]; ActiveMQ says nothing either
 	}
 	if !c.produces { // one for all topics, as with ActiveMQ, so who reads "#" is not told of one for each topic
@@ -49,6 +50,7 @@ func (c *conversation) publish(p *wire.Publish) (err error) {
 	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic, "error", err)
 	delete(c.received, p.ID)
 	if c.version < wire.V5 {
+		c.bc.CountRefused(c.message(p))
 		err = nil // there is no word for it but the end of the connection, after which the client would send it again
 	}
 	return c.answered(done, err)
