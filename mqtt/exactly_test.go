@@ -3,6 +3,7 @@ package mqtt
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -289,7 +290,7 @@ func TestDroppedPublishIsCounted(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
 	pub.publish("$reserved", "1")
-	pub.publish("a/>", "2") // a wildcard in the broker's names
+	pub.publish(strings.Repeat("a", 20_000), "2") // longer than a destination name may be
 	if got := n.Broker.Totals().Count(broker.ReasonRefused); got != 2 {
 		t.Errorf("%d refused messages, want 2", got)
 	}
