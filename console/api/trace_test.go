@@ -48,6 +48,9 @@ func TestTrace(t *testing.T) {
 	if e := got.Events[3]; e.Client == nil || e.Client.User != "ann" || e.Description != broker.ReasonPurged.Description() {
 		t.Errorf("the purge is %+v", e)
 	}
+	if e := got.Events[1]; e.Client == nil || e.Client.User != "ann" {
+		t.Errorf("the move is %+v", e)
+	}
 	if got.Since == nil || !got.SearchComplete {
 		t.Errorf("got %+v", got)
 	}

@@ -120,7 +120,7 @@ func (s *Session) Remove(ctx context.Context, name string, sel broker.Selection)
 // Move moves messages of a queue to another destination.
 func (s *Session) Move(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
-	return s.handle("move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(ctx, name, sel, to) })
+	return s.handle("move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(s.named(ctx), name, sel, to) })
 }
 
 // Copy sends copies of messages to another destination.
@@ -137,7 +137,7 @@ func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, t
 
 // Retry sends dead letters back to where they died.
 func (s *Session) Retry(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
-	return s.handle("retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(ctx, name, sel) })
+	return s.handle("retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(s.named(ctx), name, sel) })
 }
 
 // about says in the audit log which messages were meant.
