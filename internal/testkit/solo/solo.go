@@ -68,6 +68,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	n.Broker = broker.New(cfg)
 	n.Reign()
 	t.Cleanup(func() {
+		n.checkBalances()
 		n.Hold(false, true)
 		n.cancel()
 		n.Broker.Stop(broker.ErrUnknown)
