@@ -35,7 +35,7 @@ func startRunner(t *testing.T) *combination.Runner {
 			t.Fatal(err)
 		}
 	}
-	if err := r.Start(); errors.Is(err, combination.ErrNoJava) && *duration == 0 {
+	if err := r.Start(t.Context()); errors.Is(err, combination.ErrNoJava) && *duration == 0 {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

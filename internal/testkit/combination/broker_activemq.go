@@ -32,7 +32,8 @@ func (a *activeMQ) addrs() []string { return a.ports }
 
 func (a *activeMQ) start(ctx context.Context, elements string) error {
 	elements += fmt.Sprintf(`<persistenceAdapter><kahaDB directory="%s/kahadb" journalMaxFileLength="1mb"/></persistenceAdapter>`, a.dir)
-	file := brokerFile(a.name, a.dir, a.ports[0], `useJmx="false" useShutdownHook="false" start="false"`, elements)
+	// Without the transformer, clients of other protocols get AMQP messages in their encoded form.
+	file := brokerFile(a.name, a.dir, a.ports[0]+"?transport.transformer=jms", `useJmx="false" useShutdownHook="false" start="false"`, elements)
 	if err := os.WriteFile(a.dir+".xml", file, 0o644); err != nil {
 		return err
 	}

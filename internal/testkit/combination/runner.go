@@ -3,6 +3,7 @@ package combination
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"time"
@@ -28,7 +29,7 @@ type Runner struct {
 const javaClient = "5.19.12"
 
 // Start prepares the runner. The error is ErrNoJava if ActiveMQ's client is not available.
-func (r *Runner) Start() (err error) {
+func (r *Runner) Start(ctx context.Context) (err error) {
 	// Memory is faster than a disk, and no scenario cuts the power.
 	if r.dir, err = os.MkdirTemp("/dev/shm", "quorate-combinations-"); err != nil {
 		if r.dir, err = os.MkdirTemp("", "quorate-combinations-"); err != nil {
@@ -37,6 +38,11 @@ func (r *Runner) Start() (err error) {
 	}
 	if r.clients, err = startJVM(r.dir, "Clients", "jms.sh", javaClient); err != nil {
 		return errors.Join(err, os.RemoveAll(r.dir))
+	}
+	// The first connection loads the client's classes. On a busy machine that takes longer than a scenario allows for a call.
+	warmUp := Scenario{Settings{"producer": "openwire", "consumer": "openwire", "ack": "xa", "url": "failover"}, []Step{{Verb: "send"}}}
+	if result := r.Run(ctx, warmUp, startLimit); len(result.Findings) > 0 {
+		return errors.Join(fmt.Errorf("the simplest scenario fails: %v", result.Findings), r.Close())
 	}
 	return nil
 }
