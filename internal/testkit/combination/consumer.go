@@ -18,6 +18,8 @@ type consumer struct {
 
 	held   []*copies // received and not yet settled
 	branch string    // the prepared XA branch that contains the held messages
+	// orphaned is true if the connection that prepared the branch has ended. Only recovery can then commit it.
+	orphaned bool
 
 	established bool // the producer's broker routes messages to the target
 	changed     bool // the selector is not the first one
@@ -78,7 +80,7 @@ func (r *run) disconnect(c *consumer) {
 	c.gate.mend()
 	c.conn.close(ctx)
 	c.conn = nil
-	if c.branch == "" {
+	if c.orphaned = c.branch != ""; !c.orphaned {
 		r.settle(c, refused)
 	}
 	r.interrupt(c)
@@ -102,7 +104,7 @@ func (r *run) settle(c *consumer, o outcome) {
 			copies.min = 0
 		}
 	}
-	c.held, c.branch = nil, ""
+	c.held, c.branch, c.orphaned = nil, "", false
 }
 
 // take receives one message. It returns nil if none arrives or the connection has ended.
@@ -167,11 +169,13 @@ func (r *run) ack(c *consumer) error {
 	}
 	c.gate.mend()
 	err := errConnectionLost
-	if c.conn != nil {
+	if c.conn != nil && !c.orphaned {
 		err = r.try(fmt.Sprint(c, " acknowledge"), c.conn.commit)
 	}
 	if err != nil && c.branch != "" {
-		r.disconnect(c)
+		if !c.orphaned {
+			r.disconnect(c)
+		}
 		if err = r.recoverBranches(c.broker, c.branch); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func (r *run) producerBroken() {
 	}
 }
 
-// cut keeps a consumer disconnected until its next step.
+// cut keeps a consumer disconnected until its next step or a wait.
 func (r *run) cut(c *consumer) error {
 	c.gate.cut()
 	r.broken(c)

@@ -193,7 +193,7 @@ func (s *script) event(name string) {
 	case "restart", "crash", "failover":
 		s.interrupt(Step{Verb: name, Index: s.rng.IntN(s.row.brokers())})
 	case "lost-reply":
-		s.insertAt(Step{Verb: name}, 0, "send", "prepare-sends", "commit-sends", "prepare", "ack")
+		s.insertAt([]Step{{Verb: name}}, 0, "send", "prepare-sends", "commit-sends", "prepare", "ack")
 	case "cut":
 		s.interrupt(Step{Verb: name, Index: s.consumer()})
 		if s.sometimes() {
@@ -205,21 +205,26 @@ func (s *script) event(name string) {
 }
 
 // interrupt prefers the moments at which a client or the broker has unfinished work.
+// The next step either races with the clients' reconnect or follows it.
 func (s *script) interrupt(step Step) {
+	steps := []Step{step}
+	if s.sometimes() {
+		steps = append(steps, Step{Verb: "wait"})
+	}
 	if s.rng.IntN(4) == 0 {
-		s.insert(step)
+		s.insert(steps...)
 		return
 	}
-	s.insertAt(step, 1, "receive", "rollback", "reject", "prepare", "prepare-sends")
+	s.insertAt(steps, 1, "receive", "rollback", "reject", "prepare", "prepare-sends")
 }
 
-// insertAt places a step before (offset 0) or after (offset 1) a step with one of the verbs.
+// insertAt places steps before (offset 0) or after (offset 1) a step with one of the verbs.
 // All verbs that occur are equally likely.
-func (s *script) insertAt(step Step, offset int, verbs ...string) {
+func (s *script) insertAt(steps []Step, offset int, verbs ...string) {
 	for _, verb := range shuffled(s.rng, verbs) {
 		for _, i := range s.rng.Perm(len(s.steps)) {
 			if s.steps[i].Verb == verb {
-				s.steps = slices.Insert(s.steps, i+offset, step)
+				s.steps = slices.Insert(s.steps, i+offset, steps...)
 				return
 			}
 		}

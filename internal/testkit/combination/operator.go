@@ -176,7 +176,7 @@ func (r *run) migrate(*quorate, Step) error {
 	r.operator.unmigrated = false
 	err := r.try("migrate", func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, r.runner.Binary, "migrate", "tcp://"+r.gates[r.oldBroker()].addr(),
-			"--to", "tcp://"+r.gates[0].addr(), "--queue", operatedQueue(r.Settings), "--quiet").CombinedOutput()
+			"--to", "tcp://"+r.gates[0].addr(), "--queue", operatedQueue(r.Settings)).CombinedOutput()
 		r.logf("migrate: %s", strings.Join(strings.Fields(string(out)), " "))
 		if err != nil && ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", err, ctx.Err())

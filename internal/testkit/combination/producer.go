@@ -271,8 +271,11 @@ func (r *run) cancel(Step) error {
 	return nil
 }
 
-// wait lets expiring messages expire and delayed messages become due.
+// wait lets expiring messages expire, delayed messages become due, and clients reconnect.
 func (r *run) wait(Step) error {
+	for _, c := range r.consumers {
+		c.gate.mend()
+	}
 	sleep(r.ctx, timeToLive+shortDelay)
 	return nil
 }
