@@ -60,7 +60,7 @@ func onConsumer(f func(*run, *consumer) error) func(*run, Step) error {
 
 // connect ends a cut of the consumer's connection, and subscribes if necessary.
 func (r *run) connect(c *consumer) error {
-	c.gate.mend()
+	c.gate.reopen()
 	if c.conn != nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (r *run) disconnect(c *consumer) {
 	}
 	ctx, cancel := r.limit()
 	defer cancel()
-	c.gate.mend()
+	c.gate.reopen()
 	c.conn.close(ctx)
 	c.conn = nil
 	if c.orphaned = c.branch != ""; !c.orphaned {
@@ -153,7 +153,7 @@ func (r *run) prepare(c *consumer) error {
 	if !c.options.is("ack=xa") || len(c.held) == 0 || c.branch != "" {
 		return nil
 	}
-	c.gate.mend()
+	c.gate.reopen()
 	var err error
 	if c.branch, err = r.prepareBranch(c.conn.(*jmsClient)); err != nil {
 		r.settle(c, refused)
@@ -167,7 +167,7 @@ func (r *run) ack(c *consumer) error {
 	if err := r.prepare(c); err != nil || len(c.held) == 0 {
 		return err
 	}
-	c.gate.mend()
+	c.gate.reopen()
 	err := errConnectionLost
 	if c.conn != nil && !c.orphaned {
 		err = r.try(fmt.Sprint(c, " acknowledge"), c.conn.commit)
@@ -196,7 +196,7 @@ func (r *run) rollback(c *consumer) error {
 	if len(c.held) == 0 {
 		return nil
 	}
-	c.gate.mend()
+	c.gate.reopen()
 	r.settle(c, refused)
 	if c.conn != nil && r.try(fmt.Sprint(c, " rollback"), c.conn.rollback) != nil {
 		r.disconnect(c)
@@ -204,7 +204,7 @@ func (r *run) rollback(c *consumer) error {
 	return nil
 }
 
-// reject fails the held messages for good. A JMS application does so by rolling back until its client gives up.
+// reject fails the held messages permanently. A JMS application does so by rolling back until its client gives up.
 func (r *run) reject(c *consumer) error {
 	conn, ok := c.conn.(rejecter)
 	if !ok {

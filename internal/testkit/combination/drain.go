@@ -16,7 +16,10 @@ type drainer struct {
 	readers      map[readerKey]*deadLetterReader
 	pending      map[string]int // of all brokers, at the last poll
 	lastDelivery time.Time
+	idlePolls    int // since the last delivery
 }
+
+func (d *drainer) delivered() { d.lastDelivery, d.idlePolls = time.Now(), 0 }
 
 type readerKey struct {
 	broker int
@@ -83,7 +86,7 @@ func (r *run) drain() error {
 // which stays in any subscription that nobody reads.
 func (d *drainer) prepare() error {
 	r := d.run
-	steps := []func(*run, Step) error{(*run).mendLinks, (*run).commitSends, onQueue((*run).resume), onQueue((*run).moveBack), onQueue((*run).restore)}
+	steps := []func(*run, Step) error{(*run).restoreLinks, (*run).commitSends, onQueue((*run).resume), onQueue((*run).moveBack), onQueue((*run).restore)}
 	if r.operator.unmigrated {
 		steps = append(steps, onQueue((*run).migrate))
 	}
@@ -180,9 +183,11 @@ func (d *drainer) addPlainConsumer(broker int, from destination, target string) 
 
 // until polls all consumers and dead letter queues until done returns true, or nothing has arrived for too long.
 func (d *drainer) until(done func() bool) error {
+	// On an overloaded machine the polls slow down with the brokers, so counting them extends the wait.
+	const minPolls = 25
 	began := time.Now()
-	for d.lastDelivery = began; time.Since(d.lastDelivery) < d.patience; {
-		if time.Since(began) > 10*d.patience {
+	for d.delivered(); time.Since(d.lastDelivery) < d.patience || d.idlePolls < minPolls; d.idlePolls++ {
+		if d.lastDelivery.Sub(began) > 10*d.patience {
 			return errors.New("the deliveries do not end")
 		}
 		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/8, 250*time.Millisecond)
@@ -206,7 +211,8 @@ func (d *drainer) pollConsumers(wait time.Duration) error {
 		for range batch {
 			e, err := d.take(c, wait)
 			if err == nil && e != nil {
-				d.lastDelivery, err = time.Now(), d.ack(c)
+				d.delivered()
+				err = d.ack(c)
 			}
 			if err != nil {
 				return err
@@ -267,7 +273,8 @@ func (d *drainer) readDeadLetters(key readerKey) {
 				return err
 			}
 			d.logf("%s at %s has %s", key.queue, brokerName(key.broker), body)
-			d.lastDelivery, reader.lastDelivery = time.Now(), time.Now()
+			d.delivered()
+			reader.lastDelivery = time.Now()
 			if err = reader.commit(ctx); outcomeOf(err) != refused {
 				d.ledger.find(body).dead++
 			}

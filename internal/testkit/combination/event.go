@@ -28,7 +28,7 @@ func (r *run) cut(c *consumer) error {
 
 func (r *run) cutProducer(Step) error {
 	r.producer.gate.cut()
-	r.producer.gate.mend()
+	r.producer.gate.reopen()
 	r.producerBroken()
 	return nil
 }
@@ -54,7 +54,7 @@ func withLostReply(do func(*run, Step) error) func(*run, Step) error {
 			defer close(done)
 			for _, gate := range gates {
 				gate.cut()
-				gate.mend()
+				gate.reopen()
 			}
 		})
 		err := do(r, step)
@@ -82,13 +82,13 @@ func (r *run) cutLink(step Step) error {
 	return nil
 }
 
-// mendLinks waits for the bridges if the step has the index 0. Otherwise the next steps race with their reconnect.
-func (r *run) mendLinks(step Step) error {
+// restoreLinks waits for the bridges if the step has the index 0. Otherwise the next steps race with their reconnect.
+func (r *run) restoreLinks(step Step) error {
 	if len(r.linksDown) == 0 {
 		return nil
 	}
 	for _, link := range r.links {
-		link.mend()
+		link.reopen()
 	}
 	clear(r.linksDown)
 	if step.Index != 0 {
@@ -100,7 +100,7 @@ func (r *run) mendLinks(step Step) error {
 func (r *run) restart(step Step) error {
 	i := step.Index % r.Settings.brokers()
 	r.checkBalances(r.brokers[i])
-	ctx, cancel := context.WithTimeout(r.ctx, startLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, longLimit)
 	defer cancel()
 	if err := r.brokers[i].restart(ctx, step.Verb); err != nil {
 		return err

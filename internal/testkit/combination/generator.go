@@ -189,7 +189,7 @@ func (s *script) event(name string) {
 	switch name {
 	case "none":
 	case "link-cut":
-		s.insert(Step{Verb: name, Index: s.rng.IntN(s.row.brokers() - 1)}, s.message(false), Step{Verb: "link-mend", Index: s.rng.IntN(2)})
+		s.insert(Step{Verb: name, Index: s.rng.IntN(s.row.brokers() - 1)}, s.message(false), Step{Verb: "link-restore", Index: s.rng.IntN(2)})
 	case "restart", "crash", "failover":
 		s.interrupt(Step{Verb: name, Index: s.rng.IntN(s.row.brokers())})
 	case "lost-reply":

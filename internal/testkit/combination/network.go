@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// startLimit allows for the first start of ActiveMQ on a busy machine.
-const startLimit = 3 * time.Minute
+// longLimit allows for the start of a broker or a migration on a busy machine.
+const longLimit = 5 * time.Minute
 
 func brokerName(i int) string { return string(rune('A' + i)) }
 
@@ -72,7 +72,7 @@ func (r *run) startBrokers() error {
 		r.links = append(r.links, link)
 		connectors[from] = append(connectors[from], networkConnector(r.Settings, "to"+brokerName(to), link.addr(), to < from))
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, startLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, longLimit)
 	defer cancel()
 	for i, b := range slices.Backward(r.brokers) {
 		if err := b.start(ctx, brokerElements(r.Settings, connectors[i])); err != nil {

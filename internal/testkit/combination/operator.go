@@ -174,7 +174,9 @@ func (r *run) sendOld(*quorate, Step) error {
 // migrate moves the queue from the old broker to the producer's. If the command fails, the drain finds the messages at the old broker.
 func (r *run) migrate(*quorate, Step) error {
 	r.operator.unmigrated = false
-	err := r.try("migrate", func(ctx context.Context) error {
+	err := r.try("migrate", func(context.Context) error {
+		ctx, cancel := context.WithTimeout(r.ctx, longLimit) // the command makes many calls
+		defer cancel()
 		out, err := exec.CommandContext(ctx, r.runner.Binary, "migrate", "tcp://"+r.gates[r.oldBroker()].addr(),
 			"--to", "tcp://"+r.gates[0].addr(), "--queue", operatedQueue(r.Settings)).CombinedOutput()
 		r.logf("migrate: %s", strings.Join(strings.Fields(string(out)), " "))

@@ -274,7 +274,7 @@ func (r *run) cancel(Step) error {
 // wait lets expiring messages expire, delayed messages become due, and clients reconnect.
 func (r *run) wait(Step) error {
 	for _, c := range r.consumers {
-		c.gate.mend()
+		c.gate.reopen()
 	}
 	sleep(r.ctx, timeToLive+shortDelay)
 	return nil

@@ -83,7 +83,7 @@ func (p *proxy) track(c net.Conn) bool {
 	return !p.down
 }
 
-// cut closes all connections, and refuses new ones until mend is called.
+// cut closes all connections, and refuses new ones until reopen is called.
 func (p *proxy) cut() {
 	p.mu.Lock()
 	conns := p.conns
@@ -95,7 +95,7 @@ func (p *proxy) cut() {
 	p.muted.Store(false)
 }
 
-func (p *proxy) mend() {
+func (p *proxy) reopen() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = false

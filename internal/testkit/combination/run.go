@@ -73,7 +73,7 @@ var verbs = map[string]func(*run, Step) error{
 	"cut-producer": (*run).cutProducer,
 	"lost-reply":   (*run).armLostReply,
 	"link-cut":     (*run).cutLink,
-	"link-mend":    (*run).mendLinks,
+	"link-restore": (*run).restoreLinks,
 	"restart":      (*run).restart,
 	"crash":        (*run).restart,
 	"failover":     (*run).restart,

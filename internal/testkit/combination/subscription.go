@@ -88,9 +88,10 @@ func (r *run) open(c *consumer) error {
 
 // probe sends messages until the consumer receives one of them.
 func (r *run) probe(c *consumer) error {
+	const minProbes = 8
 	var probes []*entry
 	deadline := time.Now().Add(r.patience)
-	for wait := 50 * time.Millisecond; time.Now().Before(deadline) && r.ctx.Err() == nil; wait = min(2*wait, time.Second) {
+	for wait := 50 * time.Millisecond; (time.Now().Before(deadline) || len(probes) < minProbes) && r.ctx.Err() == nil; wait = min(2*wait, time.Second) {
 		step := Step{}
 		if c.from.name == "t.>" {
 			step.Options = []string{"second"}
