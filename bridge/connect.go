@@ -41,11 +41,12 @@ func (b *Bridge) once(ctx context.Context) error {
 		f.begin()
 	}
 	connected, disconnect := context.WithCancel(ctx)
-	var leftovers sync.WaitGroup
-	leftovers.Go(func() { b.drainLeftovers(connected, flows[0]) })
+	var upkeep sync.WaitGroup
+	upkeep.Go(func() { b.drainLeftovers(connected, flows[0]) })
+	upkeep.Go(func() { b.resolveDoubts(connected, flows[0]) })
 	err = b.watch(ctx, flows)
 	disconnect()
-	leftovers.Wait()
+	upkeep.Wait()
 	b.mu.Lock()
 	for i, f := range flows { // what they did still counts
 		n, _, _ := f.progress()

@@ -89,11 +89,8 @@ func (f *flow) leftovers() []leftover {
 	return slices.Collect(maps.Keys(found))
 }
 
-// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It also runs resolveDoubts, and returns when ctx ends.
+// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It returns when ctx ends.
 func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
-	var doubts sync.WaitGroup
-	doubts.Go(func() { b.resolveDoubts(ctx, out) })
-	defer doubts.Wait()
 	r := b.near.registry
 	for all := out.leftovers(); len(all) > 0; {
 		all = slices.DeleteFunc(all, func(l leftover) bool {

@@ -30,7 +30,7 @@ type Delivery struct {
 	counted bool // the client has reported that it failed; likewise
 	kept    bool // see Kept; likewise
 
-	priority uint8 // see KeepPriority; likewise
+	priority uint8 // of Message, which the Outlet may drop
 
 	attempts uint32 // delayed redeliveries so far
 

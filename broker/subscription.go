@@ -586,6 +586,7 @@ func (s *Subscription) push(d *Delivery) bool {
 	d.ID = s.conn.lastID.Add(1)
 	s.pulling.Store(false)
 	if !d.End {
+		d.priority = d.Message.Priority
 		s.pending = append(s.pending, d)
 	}
 	s.mu.Unlock()

@@ -10,14 +10,6 @@ type Unacked struct {
 	Retrying bool   // the client has reported a failure, and redelivers the message by itself
 }
 
-// KeepPriority records the priority of the message for AppendUnacked. An Outlet that needs it calls this
-// in Deliver.
-func (d *Delivery) KeepPriority() {
-	d.Sub.mu.Lock()
-	d.priority = d.Message.Priority
-	d.Sub.mu.Unlock()
-}
-
 // AppendUnacked appends the deliveries that Settle would take for the same range and transaction, in
 // the order of their IDs. Deliveries that tx has already acknowledged are included. tx may be nil.
 func (s *Subscription) AppendUnacked(list []Unacked, first, last uint64, tx *Tx) []Unacked {

@@ -92,7 +92,6 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 	if d.End {
 		k.over.Store(true)
 	} else {
-		d.KeepPriority()
 		k.book.delivered(d.Message.Priority)
 	}
 	c.Push(item{delivery: d, consumer: k})
