@@ -49,6 +49,7 @@ public final class Clients {
     private XAResource resource;
     private String branch;
     private boolean prepared;
+    private volatile Thread receiving;
 
     private Clients() {
     }
@@ -88,6 +89,7 @@ public final class Clients {
         if (!clientId.isEmpty()) {
             connection.setClientID(clientId);
         }
+        connection.setClientInternalExceptionListener(this::endReceive);
         connection.start();
         if (xa) {
             XASession xaSession = ((XAConnection) connection).createXASession();
@@ -125,7 +127,13 @@ public final class Clients {
 
     private String receive(long wait) throws JMSException, XAException {
         begin();
-        Message message = consumer.receive(wait);
+        Message message;
+        receiving = Thread.currentThread();
+        try {
+            message = consumer.receive(wait);
+        } finally {
+            receiving = null;
+        }
         if (message == null) {
             return "";
         }
@@ -136,6 +144,17 @@ public final class Clients {
             return new String(body, StandardCharsets.UTF_8);
         }
         return ((TextMessage) message).getText();
+    }
+
+    /**
+     * Works around a fault of the client. With a prefetch of 0 and messagePrioritySupported, a message that has expired
+     * on arrival causes a NullPointerException, and receive never returns. The interrupt makes receive fail instead.
+     */
+    private void endReceive(Throwable fault) {
+        Thread thread = receiving;
+        if (fault instanceof NullPointerException && thread != null) {
+            thread.interrupt();
+        }
     }
 
     private static Xid xid(String name) {
