@@ -11,8 +11,8 @@ import (
 type Interceptor struct {
 	// ForcePersistent makes a message persistent if its route includes one of the destinations.
 	ForcePersistent bool
-	// Stamp applies to the messages that are sent directly to one of the destinations.
-	Stamp Stamp
+	// Stamps apply, in order, to the messages that are sent directly to one of the destinations.
+	Stamps []Stamp
 }
 
 // interceptor returns the Interceptor of a destination.
@@ -25,8 +25,8 @@ func (ps *Policies) interceptor(d message.Destination) Interceptor {
 
 // stamps reports whether any entry changes the times of messages.
 func (ps *Policies) stamps() bool {
-	return ps.Default != nil && ps.Default.Interceptor.Stamp.On ||
-		slices.ContainsFunc(ps.Entries, func(e Entry) bool { return e.Interceptor.Stamp.On })
+	return ps.Default != nil && len(ps.Default.Interceptor.Stamps) > 0 ||
+		slices.ContainsFunc(ps.Entries, func(e Entry) bool { return len(e.Interceptor.Stamps) > 0 })
 }
 
 // forcesPersistent reports whether messages for d become persistent.

@@ -32,7 +32,7 @@ func TestStampSavesMessagesFromASlowClock(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"plug-in": func(c *Config) { c.Stamp = Stamp{On: true, Network: true} },
 		"policy": func(c *Config) {
-			c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{Stamp: Stamp{On: true, Network: true}}}
+			c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{{On: true, Network: true}}}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -45,5 +45,21 @@ func TestStampSavesMessagesFromASlowClock(t *testing.T) {
 			c.subscribe(Spec{Destination: m.Destination})
 			c.expect("x")
 		})
+	}
+}
+
+func TestStampsApplyInOrder(t *testing.T) {
+	c := newRig(t, func(c *Config) {
+		c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{
+			{On: true, ZeroTTL: 5 * time.Hour}, {On: true, ZeroTTL: time.Hour, MaxTTL: 3 * time.Hour},
+		}}}
+	}).connect("")
+	m := persistent(queueNamed("q"), "x")
+	m.Timestamp = time.Now().UnixMilli()
+	c.send(m, nil)
+	c.subscribe(Spec{Destination: m.Destination})
+	got := c.expect("x")[0].Message
+	if ttl := time.Duration(got.Expiration-got.Timestamp) * time.Millisecond; ttl != 3*time.Hour {
+		t.Errorf("the time to live is %v, want 3h", ttl)
 	}
 }

@@ -18,10 +18,14 @@ func (r *reign) stamp(m *message.Message) *message.Message {
 	case NeverPersistent:
 		c.Persistent = false
 	}
-	for _, s := range [...]Stamp{r.cfg.Stamp, r.cfg.Policies.interceptor(m.Destination).Stamp} {
+	apply := func(s Stamp) {
 		if s.On && m.Timestamp > 0 && !isDeadLetter(m) && (s.Network || local(m, nil)) {
 			s.times(&c, r.now())
 		}
+	}
+	apply(r.cfg.Stamp)
+	for _, s := range r.cfg.Policies.interceptor(m.Destination).Stamps {
+		apply(s)
 	}
 	return &c
 }

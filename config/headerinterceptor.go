@@ -1,16 +1,23 @@
 package config
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	pathMessageInterceptor = pathPolicy + "/messageInterceptorStrategy"
 	pathHeaderInterceptor  = pathMessageInterceptor + "/headerMessageInterceptorStrategy"
+	pathChain              = pathMessageInterceptor + "/chainMessageInterceptorStrategy"
 )
 
-// HeaderInterceptor is the headerMessageInterceptorStrategy of a policyEntry.
+// chainLists are the names of the list in a chain: those of its setter and of its getter in ActiveMQ.
+var chainLists = []string{"messageStrategies", "messageInterceptorStrategies"}
+
+// HeaderInterceptor is the combined effect of the headerMessageInterceptorStrategy elements of a policyEntry.
 type HeaderInterceptor struct {
 	ForcePersistent bool
-	Stamp           Stamp // On is forceExpiration
+	Stamps          []Stamp // one for each element with forceExpiration, in order
 }
 
 // headerInterceptor holds the attributes as they were written.
@@ -19,23 +26,52 @@ type headerInterceptor struct {
 	stamp                    Stamp
 }
 
+// headerInterceptor reads a headerMessageInterceptorStrategy and appends it to those of the current policy.
+// The last one with forceDeliveryMode decides the delivery mode.
+func (l *loader) headerInterceptor(e *element, path string) {
+	t := &l.target
+	t.interceptor = headerInterceptor{}
+	l.attributesAndChildren(e, path)
+	if t.interceptor.forceMode {
+		t.chain.ForcePersistent = !t.interceptor.nonPersistent
+	}
+	if t.interceptor.stamp.On {
+		t.chain.Stamps = append(t.chain.Stamps, t.interceptor.stamp)
+	}
+}
+
+// interceptorChain reads a chainMessageInterceptorStrategy. Its strategies are in a list or directly inside it.
+func (l *loader) interceptorChain(e *element, path string) {
+	for _, a := range e.attrs {
+		l.attribute(e, a, path)
+	}
+	for _, c := range e.children {
+		one := &element{name: e.name, line: e.line, children: []*element{c}}
+		if slices.Contains(chainLists, c.name) {
+			l.childrenOf(one, path)
+		} else {
+			l.spell(one, pathMessageInterceptor)
+			l.childrenOf(one, pathMessageInterceptor)
+		}
+	}
+}
+
 // setInterceptor stores the interceptor of a policy. A later entry for the same pattern replaces it.
-func (m *Messaging) setInterceptor(p *Policy, h headerInterceptor) {
+func (m *Messaging) setInterceptor(p *Policy, h HeaderInterceptor) {
 	key := Destination{Kind: p.Kind, Name: p.Pattern}
-	if h == (headerInterceptor{}) {
+	if !h.ForcePersistent && len(h.Stamps) == 0 {
 		delete(m.interceptors, key)
 		return
 	}
 	if m.interceptors == nil {
-		m.interceptors = map[Destination]headerInterceptor{}
+		m.interceptors = map[Destination]HeaderInterceptor{}
 	}
 	m.interceptors[key] = h
 }
 
 // HeaderInterceptor returns the changes that one of the policies makes to incoming messages.
 func (m *Messaging) HeaderInterceptor(p *Policy) HeaderInterceptor {
-	h := m.interceptors[Destination{Kind: p.Kind, Name: p.Pattern}]
-	return HeaderInterceptor{ForcePersistent: h.forceMode && !h.nonPersistent, Stamp: h.stamp}
+	return m.interceptors[Destination{Kind: p.Kind, Name: p.Pattern}]
 }
 
 var headerInterceptorKeys = []Key{
@@ -56,7 +92,7 @@ var headerInterceptorKeys = []Key{
 }
 
 func onInterceptor(name, kind, def string, set setter, doc string) Key {
-	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: next, set: set, Doc: doc}
+	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: third, set: set, Doc: doc}
 }
 
 func setInterceptorMode(t *target, s string) (string, error) {

@@ -36,7 +36,8 @@ type target struct {
 	cfg         *Config
 	conn        *Connector
 	policy      *Policy
-	interceptor headerInterceptor // of policy
+	interceptor headerInterceptor
+	chain       HeaderInterceptor // the interceptors of policy that have been read
 	redelivery  *Redelivery
 	topic       *VirtualTopic
 	composite   *Composite

@@ -21,11 +21,14 @@ const (
 	pathUsage       = "broker/systemUsage/systemUsage"
 )
 
-// first is the version that all keys so far came with.
+// first is the first released version.
 const first = "0.1"
 
-// next is the version that is being made.
+// next is the version after first.
 const next = "0.2"
+
+// third is the version that is being made.
+const third = "0.3"
 
 const (
 	kib = 1 << 10
@@ -174,7 +177,7 @@ var usageKeys = []Key{
 		Type: "size", Without: "a tenth of `usage.store`", Since: next, set: size(func(t *target) *int64 { return &t.cfg.Usage.BinLimit }, mib, math.MaxInt64),
 		Doc: "Disk for them, beside `usage.store`. The oldest go first, and all of them when the disk gets full. Ours, not ActiveMQ's."},
 	{Name: "usage.traceLimit", Flag: "trace-limit", Env: "QUORATE_TRACE_LIMIT", XML: []string{pathUsage + "@traceLimit"},
-		Type: "size", Default: "8 mb", Since: next, set: size(func(t *target) *int64 { return &t.cfg.Usage.TraceLimit }, 0, 4096*mib),
+		Type: "size", Default: "8 mb", Since: third, set: size(func(t *target) *int64 { return &t.cfg.Usage.TraceLimit }, 0, 4096*mib),
 		Doc: "Memory of the master for the history that `quorate message trace` shows. One megabyte holds about 32,000 events. 0 disables the history. Quorate only."},
 	{Name: "usage.sendFailIfNoSpace", XML: []string{pathUsage + "@sendFailIfNoSpace"},
 		Type: "true or false", Default: "false", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Usage.FailIfNoSpace }),

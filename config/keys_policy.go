@@ -192,7 +192,7 @@ var policyKeys = []Key{
 		Doc: "How long messages are kept for that."}),
 	policyFlag("alwaysRetroactive", "false", func(p *Policy) *bool { return &p.AlwaysRetroactive },
 		"Whether every subscriber is retroactive."),
-	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false", Since: next,
+	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false", Since: third,
 		set: boolean(func(t *target) *bool { return &t.policy.NoTrace }),
 		Doc: "Leaves the destination out of the message trace, so that a busy destination does not displace the history of the others. Quorate only."}),
 

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,16 +29,26 @@ func TestSettingsThatPreventLossAreRead(t *testing.T) {
 		`<plugins><destinationPathSeparatorPlugin pathSeparator="|"/></plugins>`:       func(m *Messaging) bool { return m.PathSeparators == "|" },
 		`<plugins><timeStampingBrokerPlugin processNetworkMessages="true"/></plugins>`: func(m *Messaging) bool { return m.Stamp == Stamp{On: true, Network: true} },
 		inPolicy(`<messageInterceptorStrategy><headerMessageInterceptorStrategy forceDeliveryMode="true" forceExpiration="true" expirationCeiling="1000"/></messageInterceptorStrategy>`): func(m *Messaging) bool {
-			return m.HeaderInterceptor(&m.Policies[0]) == HeaderInterceptor{ForcePersistent: true, Stamp: Stamp{On: true, MaxTTL: time.Second}}
+			return reflect.DeepEqual(m.HeaderInterceptor(&m.Policies[0]), HeaderInterceptor{ForcePersistent: true, Stamps: []Stamp{{On: true, MaxTTL: time.Second}}})
 		},
 		inPolicy(`<messageInterceptorStrategy><headerMessageInterceptorStrategy forceDeliveryMode="true" persistent="false"/></messageInterceptorStrategy>`): func(m *Messaging) bool {
-			return m.HeaderInterceptor(&m.Policies[0]) == HeaderInterceptor{}
+			return reflect.DeepEqual(m.HeaderInterceptor(&m.Policies[0]), HeaderInterceptor{})
 		},
 		inPolicy(`<subscriptionRecoveryPolicy><retainedMessageSubscriptionRecoveryPolicy><wrapped><fixedCountSubscriptionRecoveryPolicy maximumSize="7"/></wrapped></retainedMessageSubscriptionRecoveryPolicy></subscriptionRecoveryPolicy>`): func(m *Messaging) bool {
 			return m.Policies[0].Recovery == recoverCount && m.Policies[0].RecoverySize == 7
 		},
 		`<plugins><redeliveryPlugin><redeliveryPolicyMap><redeliveryPolicyMap><defaultEntry><redeliveryPolicy redeliveryDelay="60000" maximumRedeliveryDelay="1000"/></defaultEntry></redeliveryPolicyMap></redeliveryPolicyMap></redeliveryPlugin></plugins>`: func(m *Messaging) bool {
 			return m.DefaultRedelivery.Next == time.Minute && m.DefaultRedelivery.MaxDelay == 0
+		},
+		`<destinationPolicy><policyMap><entries><policyEntry queue="q" queuePrefetch="7"/></entries></policyMap></destinationPolicy>`: func(m *Messaging) bool {
+			return len(m.Policies) == 1 && m.Policies[0].Pattern == "q" && m.Policies[0].Said["queuePrefetch"] > 0
+		},
+		redeliveries + `<entries><redeliveryPolicy queue="q" maximumRedeliveries="3"/></entries>` + redeliveriesEnd: func(m *Messaging) bool {
+			return len(m.Redeliveries) == 1 && m.Redeliveries[0].Pattern == "q" && m.Redeliveries[0].Max == 3
+		},
+		inVirtualDestinations(`<compositeQueue name="c"><forwardTo><bean class="org.apache.activemq.command.ActiveMQTopic"><constructor-arg value="t"/></bean></forwardTo></compositeQueue>`): func(m *Messaging) bool {
+			to := m.Virtual.Composites[0].Forward
+			return len(to) == 1 && to[0].Kind == Topic && to[0].Name == "t"
 		},
 	} {
 		if m := readMessaging(t, "", text); !holds(m) {
@@ -49,18 +61,65 @@ func TestSettingsThatPreventLossAreNeverIgnored(t *testing.T) {
 	const queueBridge = `<jmsBridgeConnectors><jmsQueueConnector><outboundQueueBridges><outboundQueueBridge outboundQueueName="q"/></outboundQueueBridges></jmsQueueConnector></jmsBridgeConnectors>`
 	for text, reason := range map[string]string{
 		queueBridge: "", // its messages stay in the queue
-		strings.ReplaceAll(queueBridge, "Queue", "Topic"):                                                           "bridged topic would be lost",
-		`<destinationInterceptors><bean class="com.example.Copier"/></destinationInterceptors>`:                     "would receive nothing",
-		inVirtualDestinations(`<bean class="com.example.Copier"/>`):                                                 "would receive nothing",
-		inVirtualDestinations(`<virtualTopc name="t.>"/>`):                                                          "did you mean virtualTopic",
-		`<networkConnectorURIs><value>static:(tcp://b:61616)</value></networkConnectorURIs>`:                        "<networkConnector>",
-		`<destinationPolicy><policyMap><entries><policyEntry queue=">"/></entries></policyMap></destinationPolicy>`: "<policyEntries>",
-		inPolicy(`<messageInterceptorStrategy><chainMessageInterceptorStrategy/></messageInterceptorStrategy>`):     "chain",
-		`<plugins><destinationPathSeparatorPlugin pathSeparator=""/></plugins>`:                                     "want one character",
+		strings.ReplaceAll(queueBridge, "Queue", "Topic"):                                                                                       "bridged topic would be lost",
+		`<destinationInterceptors><bean class="com.example.Copier"/></destinationInterceptors>`:                                                 "would receive nothing",
+		inVirtualDestinations(`<bean class="com.example.Copier"/>`):                                                                             "would receive nothing",
+		inVirtualDestinations(`<virtualTopc name="t.>"/>`):                                                                                      "did you mean virtualTopic",
+		inVirtualDestinations(`<compositeQueue name="c"><forwardTo><bean class="com.example.Target"/></forwardTo></compositeQueue>`):            "would receive nothing",
+		inVirtualDestinations(`<group><virtualTopic name="t.>"/></group>`):                                                                      "may not reach",
+		inVirtualDestinations(`<virtualTopic><prefix>C.*.</prefix></virtualTopic>`):                                                             "may not reach",
+		`<destinationInterceptors><auditInterceptor/></destinationInterceptors>`:                                                                "may not reach",
+		`<destinationInterceptors><description>text</description><note/></destinationInterceptors>`:                                             "",
+		inVirtualDestinations(`<virtualTopic name="t.>"><concurrentSend>true</concurrentSend><meta key="owner" value="sales"/></virtualTopic>`): "",
+		`<networkConnectorURIs><value>nonsense</value></networkConnectorURIs>`:                                                                  "is not a URI",
+		`<plugins><destinationPathSeparatorPlugin pathSeparator=""/></plugins>`:                                                                 "want one character",
 	} {
 		_, _, err := Load(Sources{document: []byte("<broker>" + text + "</broker>"), Flags: map[string]string{"memory": "400 mb"}})
 		if (err != nil) != (reason != "") || err != nil && !strings.Contains(err.Error(), reason) {
 			t.Errorf("%s: got %v, want %q", text, err, reason)
+		}
+	}
+}
+
+func TestInterceptorChain(t *testing.T) {
+	const strategies = `<headerMessageInterceptorStrategy forceDeliveryMode="true" persistent="false" forceExpiration="true" zeroExpirationOverride="5000"/>
+		<bean class="com.example.Check"/>
+		<chainMessageInterceptorStrategy><messageStrategies><headerMessageInterceptorStrategy forceDeliveryMode="true"/></messageStrategies></chainMessageInterceptorStrategy>
+		<headerMessageInterceptorStrategy forceExpiration="true" expirationCeiling="1000"/>`
+	want := HeaderInterceptor{ForcePersistent: true, Stamps: []Stamp{{On: true, ZeroTTL: 5 * time.Second}, {On: true, MaxTTL: time.Second}}}
+	for _, chain := range []string{strategies, "<messageStrategies>" + strategies + "</messageStrategies>"} {
+		m := readMessaging(t, "", inPolicy("<messageInterceptorStrategy><chainMessageInterceptorStrategy>"+chain+"</chainMessageInterceptorStrategy></messageInterceptorStrategy>"))
+		if got := m.HeaderInterceptor(&m.Policies[0]); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, want %+v", chain, got, want)
+		}
+	}
+}
+
+func TestNetworkConnectorURIs(t *testing.T) {
+	const (
+		explicit = `<networkConnectors><networkConnector uri="static:(tcp://a:1)"/></networkConnectors>`
+		list     = `<value>static:(tcp://b:1,tcp://c:1)</value><value>static:(tcp://d:1)</value>`
+	)
+	for _, text := range []string{
+		`<broker networkConnectorURIs="static:(tcp://b:1,tcp://c:1), static:(tcp://d:1)">` + explicit + `</broker>`,
+		`<broker><networkConnectorURIs>` + list + `</networkConnectorURIs>` + explicit + `</broker>`,
+		`<beans><list id="uris">` + list + `</list><broker networkConnectorURIs="#uris">` + explicit + `</broker></beans>`,
+	} {
+		cfg, _, err := Load(Sources{document: []byte(text), Flags: map[string]string{"memory": "400 mb"}})
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		var got []string
+		for _, n := range cfg.Networks {
+			for _, b := range n.Brokers {
+				got = append(got, n.Name+" "+b.Addresses[0])
+			}
+			if n.Duplex || !n.Conduit || n.MessageTTL != 1 {
+				t.Errorf("%s: connector %s lacks the defaults", text, n.Name)
+			}
+		}
+		if want := []string{"NC a:1", "NC-2 b:1", "NC-2 c:1", "NC-3 d:1"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
 }

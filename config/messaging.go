@@ -37,7 +37,7 @@ type Messaging struct {
 
 	useVirtualTopics, useMirroredQueues bool
 
-	interceptors map[Destination]headerInterceptor // by the kind and pattern of their policy
+	interceptors map[Destination]HeaderInterceptor // by the kind and pattern of their policy
 }
 
 // Drop is the discardingDLQBrokerPlugin: whose dead letters are thrown away.

@@ -23,21 +23,21 @@ func (l *loader) policyEntry(e *element, path string) {
 	isDefault := l.isDefault
 	p := PolicyOf("", "")
 	p.Line = e.line
-	l.target.policy, l.target.interceptor = &p, headerInterceptor{}
+	l.target.policy, l.target.chain = &p, HeaderInterceptor{}
 	defer func() { l.target.policy = nil }()
 	l.attributesAndChildren(e, path)
 	l.effects(e, &p)
 	m := &l.target.cfg.Messaging
 	if isDefault {
 		m.DefaultPolicy = &p
-		m.setInterceptor(&p, l.target.interceptor)
+		m.setInterceptor(&p, l.target.chain)
 		return
 	}
 	for _, d := range l.matching(e) {
 		q := p
 		q.Kind, q.Pattern = d.Kind, d.Name
 		m.Policies = append(m.Policies, q)
-		m.setInterceptor(&q, l.target.interceptor)
+		m.setInterceptor(&q, l.target.chain)
 	}
 	if len(m.Policies) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))

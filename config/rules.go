@@ -36,7 +36,7 @@ var elements map[string]rule
 
 func init() { // the entering functions lead back to this table
 	elements = map[string]rule{
-		pathBroker: honoured((*loader).attributesAndChildren),
+		pathBroker: honoured((*loader).broker),
 
 		pathAdapters:   honoured((*loader).persistence),
 		pathReplicated: honoured((*loader).adapter),

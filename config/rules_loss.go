@@ -1,27 +1,61 @@
 package config
 
 import (
+	"cmp"
 	"errors"
+	"regexp"
+	"slices"
 	"strings"
 )
 
-// This file has the settings that Quorate cannot implement and must not ignore, because messages
-// would be lost without them.
+// This file has the rules for settings that must not be ignored, because messages would be lost without them.
 
 const javaRouting = "Java beans cannot be loaded, and without this bean the destinations that it forwards to would receive nothing"
 
 func lossRules(elements, attributes map[string]rule) {
-	for _, parent := range append([]string{pathInterceptors, pathVirtual}, forwardParents...) {
-		elements[parent+"/bean"] = refused(javaRouting)
+	elements[pathInterceptors+"/bean"], elements[pathVirtual+"/bean"] = refused(javaRouting), refused(javaRouting)
+	for _, parent := range forwardParents {
+		elements[parent+"/bean"] = rule{silent: true, enter: (*loader).forwardBean}
 	}
-	for parent, list := range map[string]string{pathPolicyMap: "policyEntries", pathRedeliveryMap: "redeliveryPolicyEntries"} {
-		elements[parent+"/entries"] = refused("its policies would not apply: write <" + list + ">")
-	}
-	const uris = "these brokers would receive no messages: write a <networkConnector> for each URI"
-	elements["broker/networkConnectorURIs"], attributes["broker@networkConnectorURIs"] = refused(uris), refused(uris)
+	elements[pathPolicyMap+"/entries"] = readAs(pathPolicyMap + "/policyEntries")
+	elements[pathRedeliveryMap+"/entries"] = readAs(pathRedeliveryMap + "/redeliveryPolicyEntries")
+	elements[pathBroker+"/"+networkURIs] = rule{verdict: Honoured, leaf: true} // see uriConnectors
+	attributes[pathBroker+"@"+networkURIs] = rule{verdict: Honoured}
 	elements["broker/jmsBridgeConnectors"] = rule{silent: true, enter: (*loader).jmsBridges}
-	elements[pathMessageInterceptor+"/chainMessageInterceptorStrategy"] = refused(
-		"a chain is not supported, and it may make messages persistent: write its headerMessageInterceptorStrategy alone")
+	elements[pathChain] = honoured((*loader).interceptorChain)
+	for _, list := range chainLists {
+		elements[pathChain+"/"+list] = readAs(pathMessageInterceptor)
+	}
+}
+
+// readAs returns the rule of an element that has the same content as the element at another path.
+func readAs(path string) rule {
+	return honoured(func(l *loader, e *element, _ string) {
+		l.spell(e, path)
+		l.attributesAndChildren(e, path)
+	})
+}
+
+// destinationClasses maps the Java classes of destinations to their elements.
+var destinationClasses = map[string]string{
+	"org.apache.activemq.command.ActiveMQQueue": "queue",
+	"org.apache.activemq.command.ActiveMQTopic": "topic",
+}
+
+// forwardBean reads a bean in <forwardTo>. Only a queue or a topic with its name can be read without Java.
+func (l *loader) forwardBean(e *element, path string) {
+	kind := destinationClasses[e.attr("class")]
+	if kind == "" || len(e.children) != 1 {
+		l.finding(e, Refused, javaRouting)
+		return
+	}
+	arg := e.children[0]
+	if arg.name != "constructor-arg" && arg.attr("name") != "physicalName" {
+		l.finding(e, Refused, javaRouting)
+		return
+	}
+	name := cmp.Or(arg.attr("value"), strings.Join(values(arg), ","))
+	l.known(&element{name: kind, line: e.line, attrs: []attribute{{name: "physicalName", value: name, line: arg.line}}}, strings.TrimSuffix(path, "bean")+kind)
 }
 
 // jmsBridges judges <jmsBridgeConnectors>. Without a queue bridge, messages stay in their queue.
@@ -64,7 +98,19 @@ func setVirtualDestSubs(_ *target, s string) (string, error) {
 	return "", err
 }
 
-// routes reports whether the elements below a path decide where messages go.
-func routes(path string) bool {
-	return path == pathInterceptors || strings.HasPrefix(path, pathInterceptors+"/")
+// routingName matches the names of elements that define a route or load a Java bean.
+var routingName = regexp.MustCompile(`(?i)intercept|virtual|composite|forward|mirror|destination|queue|topic|^(bean|ref)$`)
+
+// mayRoute reports whether an unknown element may decide where messages go. That is the case inside
+// <destinationInterceptors> if it resembles a known element or a key, or if it contains a route or a Java bean.
+func mayRoute(e *element, parent string) bool {
+	if parent != pathInterceptors && !strings.HasPrefix(parent, pathInterceptors+"/") {
+		return false
+	}
+	near := nearest(e.name, knownUnder(parent, "/"))
+	return near != "" && elements[parent+"/"+near].verdict != Ignored || byXML[parent+"@"+e.name] != nil || containsRoute(e)
+}
+
+func containsRoute(e *element) bool {
+	return routingName.MatchString(e.name) || e.attr("class") != "" || slices.ContainsFunc(e.children, containsRoute)
 }

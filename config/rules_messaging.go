@@ -60,7 +60,7 @@ func messagingElements() map[string]rule {
 		pathPolicy + "/pendingDurableSubscriberPolicy": ignored(onDisk),
 
 		pathMessageInterceptor:                group(),
-		pathHeaderInterceptor:                 group(),
+		pathHeaderInterceptor:                 honoured((*loader).headerInterceptor),
 		pathMessageInterceptor + "/bean":      ignored("Java beans cannot be loaded"),
 		pathRetained:                          {verdict: Mapped, reason: "retained messages are always kept", enter: (*loader).attributesAndChildren},
 		pathRetained + "/wrapped":             honoured((*loader).wrappedRecovery),

@@ -38,6 +38,12 @@ func (l *loader) beans(root *element) {
 	}
 }
 
+// broker reads <broker>.
+func (l *loader) broker(e *element, path string) {
+	l.attributesAndChildren(e, path)
+	l.uriConnectors(e)
+}
+
 // besideBroker judges what stands beside the broker and is not a part of it.
 func (l *loader) besideBroker(e *element) {
 	if l.importedBy[e] != nil { // the <import> speaks for it
@@ -281,7 +287,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown plugin; it may be what guards the broker"
 	case guards(parent):
 		f.Reason = "unknown element in <" + within + ">; it may say who may do what"
-	case routes(parent) && misplaced(e.name) == "" && e.name != "description":
+	case misplaced(e.name) == "" && mayRoute(e, parent):
 		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations"
 		if n != "" {
 			f.Reason += "; did you mean " + n + "?"

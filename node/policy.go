@@ -73,8 +73,12 @@ func policies(cfg *config.Config) broker.Policies {
 
 func entry(p *config.Policy, src source) broker.Entry {
 	h := src.cfg.Messaging.HeaderInterceptor(p)
+	var stamps []broker.Stamp
+	for _, s := range h.Stamps {
+		stamps = append(stamps, broker.Stamp(s))
+	}
 	return broker.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.said(p.Said), At: src.line(p.Line),
-		Interceptor: broker.Interceptor{ForcePersistent: h.ForcePersistent, Stamp: broker.Stamp(h.Stamp)}}
+		Interceptor: broker.Interceptor{ForcePersistent: h.ForcePersistent, Stamps: stamps}}
 }
 
 // redelivery has all values from its entry: what is not written is the entry's
