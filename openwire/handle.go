@@ -45,6 +45,9 @@ func (c *conversation) dispatch(l *line, r request, d wire.Data) {
 	case *wire.Message:
 		c.publish(l, r, d)
 	case *wire.MessageAck:
+		if c.confirmsOutsideBranch(d) {
+			d.AckType = wire.AckDelivered
+		}
 		c.acknowledge(l, r, d)
 	case *wire.MessagePull:
 		c.answer(r, c.pull(d))

@@ -86,6 +86,13 @@ func (s *repeated) wasRefused(id wire.TransactionID) bool {
 	return ok && *x == s.refused
 }
 
+// any reports whether the client has repeated a branch on this connection.
+func (s *repeated) any() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.all != nil
+}
+
 // take reports whether the begin of a branch is a repeated one.
 func (s *repeated) take(id *wire.XATransactionID) bool {
 	s.mu.Lock()

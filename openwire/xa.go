@@ -85,6 +85,18 @@ func (c *conversation) beginBranch(l *line, id *wire.XATransactionID) error {
 	return err
 }
 
+// confirmsOutsideBranch reports whether an acknowledgement only confirms a resent message. A Java client
+// with individual acknowledgements confirms such a message under the id of its open branch. If the
+// application has ended the branch meanwhile, the id is missing. The branch is then rolled back, so the
+// acknowledgement must not consume the message.
+func (c *conversation) confirmsOutsideBranch(a *wire.MessageAck) bool {
+	if !c.again || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.repeated.any() {
+		return false
+	}
+	k, delivery := c.consumer(a.ConsumerID), c.delivery(a.LastMessageID.BrokerSequenceID)
+	return k != nil && delivery != 0 && !k.fresh(delivery)
+}
+
 // unlessAgain returns err, or nil if the command is to have no effect.
 func unlessAgain(err error) error {
 	if errors.Is(err, errAgain) {

@@ -50,6 +50,24 @@ func (p *peer) steps(id *wire.XATransactionID, steps ...any) {
 	}
 }
 
+// The client confirms resent messages without a transaction id after its branch has ended.
+func TestConfirmationOutsideBranch(t *testing.T) {
+	p, old := reconnected(t, "1", "2")
+	id := p.consume("q", 1, 10)
+	x, y := branchID("x"), branchID("y")
+	p.steps(x, wire.Begin, "done", wire.End, "done")
+	for _, d := range p.receive("1+1", "2+1") {
+		p.ask(ack(wire.AckIndividual, d))
+	}
+	p.steps(x, wire.Rollback, "done")
+	p.steps(y, wire.Begin, "done")
+	handled := ack(wire.AckIndividual, old[0])
+	handled.TransactionID = y
+	p.ask(handled)
+	p.steps(y, wire.End, "done", wire.CommitOnePhase, "done")
+	p.left(id, "2+1")
+}
+
 // TestBranchSteps goes through what a transaction manager may do, in order and out of it.
 func TestBranchSteps(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
