@@ -64,6 +64,7 @@ func (r *run) discard(q *quorate, step Step) error {
 }
 
 // restore brings back only what the operator discarded. Any other message in the bin counts as lost.
+// A message that a consumer holds stays in the bin, so the drain restores again.
 func (r *run) restore(*quorate, Step) error {
 	for q := range r.operator.discarded {
 		err := r.insist("restore from the bin", func(ctx context.Context) error {
@@ -82,7 +83,6 @@ func (r *run) restore(*quorate, Step) error {
 			return err
 		}
 	}
-	clear(r.operator.discarded)
 	return nil
 }
 
