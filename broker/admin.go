@@ -130,6 +130,9 @@ func (c *Conn) deleteQueue(op string, box *mailbox) error {
 	}
 	for {
 		out, err := c.r.deleteQueue(c.ctx, op, c.exitAll(op, box, ReasonDeleted))
+		if out.Code == store.NotEmpty && box.pending() == 0 {
+			out.Code = store.Locked // the store also answers NotEmpty if a prepared branch sends to the queue
+		}
 		if err != nil || out.Code != store.NotEmpty {
 			return there(op, box, out, err)
 		}

@@ -77,9 +77,10 @@ func (r *reign) discard(q *store.QueueInfo) Discard {
 }
 
 // keeps reports whether what is discarded now goes to the bin. Where a node of an earlier version
-// takes part it cannot.
+// takes part it cannot. The end of the request is ignored, because the deletion that follows is
+// proposed in any case and would then bypass the bin.
 func (r *reign) keeps(ctx context.Context, op string) bool {
-	return r.cfg.Bin.Keep > 0 && r.raise(ctx, op) == nil
+	return r.cfg.Bin.Keep > 0 && r.raise(r.ctx, op) == nil
 }
 
 // mostRescued is how many messages that are not persistent a purge keeps: each has to be logged.

@@ -25,6 +25,9 @@ const (
 type grave struct {
 	boxes []*mailbox
 	topic *topic
+
+	route     *route   // of a composite destination, until burial.forward applies it
+	forwarded []*topic // further topics on that route
 }
 
 // A burial is one dead message on its way out of its mailbox.
@@ -69,11 +72,11 @@ type digging struct {
 
 // add takes a dead message. What has nothing to log has its effect at once.
 func (g *burials) add(s *shard, b burial) {
-	if b.letter != nil && b.to.topic != nil {
+	if b.forward(); b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.wanted(b.letter, nil) })
 		if len(b.to.boxes) == 0 && b.back == nil {
 			b.reason = ReasonDeadLetterTopic
-			if !b.entry.Volatile && b.to.topic.audience.Load() == nil {
+			if !b.entry.Volatile && !b.hasSubscriber() {
 				s.binDeadLetter(b)
 				return
 			}
@@ -270,9 +273,7 @@ func (b *burial) arrive(out *store.Outcome) {
 			box.shard.inbox.post(event{kind: evArrive, box: box, msg: b.letter, bare: b.entry.Bare, seq: uint64(out.Seqs[i])})
 		}
 	}
-	if b.to.topic != nil {
-		b.live()
-	}
+	b.live()
 }
 
 // publish hands over a letter that is not logged.
@@ -284,9 +285,7 @@ func (b *burial) publish() {
 	for _, box := range b.to.boxes {
 		box.enqueueVolatile(b.letter, nil, 0)
 	}
-	if b.to.topic != nil {
-		b.live()
-	}
+	b.live()
 }
 
 // count counts a message that has left its mailbox with a letter.
@@ -298,9 +297,11 @@ func (b *burial) count() {
 	}
 }
 
-// live hands the letter to the live subscriptions of its topic.
+// live hands the letter to the live subscriptions of its topics.
 func (b *burial) live() {
-	b.to.topic.publish(b.letter, nil, 0, len(b.to.boxes) > 0)
+	for _, t := range b.to.topics() {
+		t.publish(b.letter, nil, 0, len(b.to.boxes) > 0)
+	}
 }
 
 // exhume buries again what could not be moved because one of the two queues is
@@ -384,7 +385,7 @@ func (s *shard) dig(d message.Destination, dig *digging) {
 	r := s.r
 	dig.failed = false
 	r.wg.Go(func() {
-		q, err := r.queue(r.ctx, graveOp, d)
+		g, err := r.makeGrave(d)
 		s.inbox.post(event{kind: evFunc, call: func() {
 			if err != nil {
 				if !dig.told {
@@ -396,7 +397,7 @@ func (s *shard) dig(d message.Destination, dig *digging) {
 			}
 			delete(s.graves.finding, d)
 			for _, fn := range dig.waiting {
-				fn(grave{boxes: []*mailbox{q}})
+				fn(g)
 			}
 			s.graves.propose(s)
 		}})
@@ -418,6 +419,9 @@ func (s *shard) digAgain() {
 
 // grave gives where dead letters for d go; false: that takes time.
 func (r *reign) grave(d message.Destination) (grave, bool) {
+	if r.isComposite(d) {
+		return grave{}, false
+	}
 	if d.Kind.IsTopic() {
 		t, err := r.topic(graveOp, d)
 		if err != nil {

@@ -28,8 +28,9 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 		box.stats.expired.Add(1)
 	}
 	box.dying++
-	// A queue takes the body over as it stands in the store, a topic is to get it.
-	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && box.deadLettersTo(m, e.Volatile, cause).Kind.IsTopic()) {
+	// A queue takes the body over as it stands in the store, a topic or a composite is to get it.
+	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
+	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, e.Volatile, cause))) {
 		s.buryMessage(box, e, m, cause)
 		return
 	}
@@ -92,7 +93,10 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.grave() && isDeadLetter(m) {
 		return message.Destination{}
 	}
-	to := p.destination(b)
+	to := p.destination(b, m)
+	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow) {
+		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
+	}
 	if to == b.dest && b.durable == nil {
 		return message.Destination{}
 	}
@@ -109,7 +113,7 @@ func (r *reign) unroutableLetter(m *message.Message, cause error) *message.Messa
 	from.dest = m.Destination
 	p := from.policy.DeadLetter
 	p.TopicForQueues, p.TopicForTopics = false, false // a queue keeps the message without a subscriber
-	letter := deadLetter(m, from, p.destination(from), cause.Error(), r.now())
+	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now())
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return brief(letter)
 	}
@@ -124,14 +128,19 @@ func (b *mailbox) topic() bool { return b.dest.Kind.IsTopic() && b.durable == ni
 // longer one is replaced by the shared queue.
 const maxGraveName = 1024
 
-// destination gives the dead letter destination of a mailbox's messages, called
+// shared returns the shared dead letter queue.
+func (p *DeadLetter) shared() message.Destination {
+	if p.Queue == "" || len(p.Queue) > store.MaxName { // that queue cannot be created
+		return message.Destination{Kind: message.Queue, Name: DefaultPolicy().DeadLetter.Queue}
+	}
+	return message.Destination{Kind: message.Queue, Name: p.Queue}
+}
+
+// destination gives the dead letter destination of a mailbox's message, called
 // as ActiveMQ calls it: prefix, name, for a durable subscription ".client:name"
 // if the policy says so, suffix.
-func (p *DeadLetter) destination(b *mailbox) message.Destination {
-	shared := message.Destination{Kind: message.Queue, Name: p.Queue}
-	if p.Queue == "" || len(p.Queue) > store.MaxName {
-		shared.Name = DefaultPolicy().DeadLetter.Queue // the other cannot be made
-	}
+func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destination {
+	shared := p.shared()
 	if p.Kind != DeadLetterIndividual {
 		return shared
 	}
@@ -139,13 +148,13 @@ func (p *DeadLetter) destination(b *mailbox) message.Destination {
 	if b.dest.Kind.IsTopic() {
 		prefix, suffix, topic = p.TopicPrefix, p.TopicSuffix, p.TopicForTopics
 	}
-	name := prefix + b.dest.Name
+	name := prefix + b.destination(m).Name
 	if p.PerDurable && b.durable != nil {
 		name += "." + b.durable.Client + ":" + b.durable.Name
 	}
 	name += suffix
 	switch {
-	case len(name) > maxGraveName:
+	case len(name) > maxGraveName || (message.Destination{Kind: message.Queue, Name: name}).Composite():
 		return shared
 	case topic:
 		return message.Destination{Kind: message.Topic, Name: name}

@@ -237,7 +237,9 @@ func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan)
 	send := sending{msg: m, size: int64(m.Size())}
 	err = o.admit("deliver a scheduled message", &send)
 	if err != nil && !lost(err) && r.ctx.Err() == nil {
-		r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+		if r.usage.tell("unroutable " + m.Destination.Name) {
+			r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+		}
 		o.unroutable = m
 		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
 			return nil

@@ -1,0 +1,70 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/message"
+)
+
+// isComposite reports whether the configuration forwards the messages of a destination.
+func (r *reign) isComposite(d message.Destination) bool {
+	return slices.ContainsFunc(r.cfg.Virtual.Composites, func(c Composite) bool {
+		return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name)
+	})
+}
+
+// makeGrave creates a dead letter destination and the destinations that it forwards to. It blocks.
+func (r *reign) makeGrave(d message.Destination) (g grave, err error) {
+	if d.Kind.IsTopic() {
+		g.topic, err = r.topic(graveOp, d)
+	} else {
+		g.boxes = make([]*mailbox, 1)
+		g.boxes[0], err = r.queue(r.ctx, graveOp, d)
+	}
+	if err != nil || !r.isComposite(d) {
+		return g, err
+	}
+	if g.route, err = r.routeTo(r.ctx, graveOp, d, nil); err != nil && r.usage.tell("forward "+d.Name) {
+		r.complain(err, "cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
+	}
+	return g, nil
+}
+
+// forward applies the route of a composite dead letter destination to one dead letter. If no other
+// queue or durable subscription takes the dead letter, it goes to the composite destination itself.
+func (b *burial) forward() {
+	g := &b.to
+	rt := g.route
+	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
+		return // no consumer is involved, so each round would multiply the copies
+	}
+	var boxes []*mailbox
+	for _, l := range rt.legs {
+		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
+			boxes = append(boxes, l.box)
+		}
+	}
+	if len(boxes) > 0 {
+		g.boxes, g.topic = boxes, nil
+	}
+	for _, s := range rt.topics {
+		if s.topic != g.topic && (s.condition == nil || s.condition(b.letter, nil)) {
+			g.forwarded = append(g.forwarded, s.topic)
+		}
+	}
+}
+
+// topics returns the topics whose non-durable subscribers receive the dead letter.
+func (g *grave) topics() []*topic {
+	if g.topic == nil {
+		return g.forwarded
+	}
+	return append(slices.Clip(g.forwarded), g.topic)
+}
+
+// hasSubscriber reports whether a connected subscriber selects the dead letter.
+func (b *burial) hasSubscriber() bool {
+	return slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
+		return slices.ContainsFunc(t.listeners(), func(l *link) bool { return selects(l.sub.selector, b.letter) })
+	})
+}

@@ -1,0 +1,118 @@
+package broker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/message"
+)
+
+func deadLetterTopics(p *Policy) {
+	p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true
+}
+
+func TestCompositeDeadLetterDestinationForwards(t *testing.T) {
+	q, all, red, alerts := queueNamed("q"), queueNamed("all"), queueNamed("red"), topicNamed("alerts")
+	for to, policy := range map[message.Destination]func(*Policy){
+		sharedDLQ:                          func(*Policy) {},
+		topicNamed("ActiveMQ.DLQ.Queue.q"): deadLetterTopics,
+	} {
+		t.Run(to.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, func(c *Config) {
+					withPolicy(policy)(c)
+					c.Virtual.Composites = []Composite{{Destination: to, ForwardOnly: true, Forward: []Forward{
+						{Destination: all}, {Destination: red, Selector: "color = 'red'"}, {Destination: alerts}, {Destination: q},
+					}}}
+				})
+				a, watcher := r.connect(""), r.connect("")
+				watcher.subscribe(Spec{Destination: alerts})
+				old := persistent(q, "1").With("color", "red")
+				old.Expiration = time.Now().Add(time.Second).UnixMilli()
+				a.send(old, nil)
+				advance(2 * time.Minute) // the expiry scan reads no bodies
+				a.send(persistent(q, "2"), nil)
+				a.subscribe(Spec{Destination: q})
+				r.settleAs(a.expect("2")[0], Outcome{Result: Poisoned})
+				r.wantBalance(q, 2, 0, counted{ReasonExpired: 1, ReasonRejected: 1})
+				r.wantBalance(all, 2, 2, counted{})
+				watcher.expect("1", "2")
+				r.failover()
+				r.wantBodies("all", "1", "2")
+				r.wantBodies("red", "1")
+				if n := r.depth(sharedDLQ); n != 0 {
+					t.Errorf("the shared queue has %d messages", n)
+				}
+			})
+		})
+	}
+}
+
+func TestDeadLetterThatNoFilterSelectsStays(t *testing.T) {
+	r, q := newRig(t, func(c *Config) {
+		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}}}}
+	}), queueNamed("q")
+	a := r.connect("")
+	a.sends(q, 1, 1)
+	a.subscribe(Spec{Destination: q})
+	r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+	r.wantBalance(sharedDLQ, 1, 1, counted{})
+}
+
+func TestDeadLetterThatNoSubscriberSelectsUsesTheBin(t *testing.T) {
+	r, q := newRig(t, withPolicy(deadLetterTopics)), queueNamed("q")
+	a := r.connect("")
+	a.subscribe(Spec{Destination: topicNamed("ActiveMQ.DLQ.>"), Selector: "color = 'red'"})
+	a.sends(q, 1, 1)
+	a.subscribe(Spec{Destination: q})
+	r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
+	r.wantInBin(1)
+}
+
+func TestExpiredDeadLettersDoNotMultiply(t *testing.T) {
+	readers := []string{"Consumer.A.VirtualTopic.DLQ.>", "Consumer.B.VirtualTopic.DLQ.>"}
+	for name, change := range map[string]func(*Config){
+		"virtual topic": withPolicy(func(p *Policy) {
+			deadLetterTopics(p)
+			p.DeadLetter.QueuePrefix, p.DeadLetter.Expiration = "VirtualTopic.DLQ.", time.Minute
+		}),
+		"composite queue": func(c *Config) {
+			withPolicy(func(p *Policy) { p.DeadLetter.Expiration = time.Minute })(c)
+			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, q := newRig(t, change), queueNamed("q")
+				for _, reader := range readers {
+					r.visit(reader, "")
+				}
+				a := r.connect("")
+				a.sends(q, 1, 1)
+				a.subscribe(Spec{Destination: q})
+				r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+				advance(6 * time.Minute)
+				r.wantTotals(counted{ReasonRejected: 1, ReasonExpired: 2, ReasonExpiredDiscarded: 2})
+			})
+		})
+	}
+}
+
+func TestIndividualDeadLetterQueueIsNamedAfterTheTopicOfTheMessage(t *testing.T) {
+	for _, c := range []struct{ subscribed, sent, want string }{
+		{"prices.>", "prices.eu", "ActiveMQ.DLQ.Topic.prices.eu"},
+		{"a,b", "b", "ActiveMQ.DLQ.Topic.b"},
+		{"a,b", "b,c", "ActiveMQ.DLQ"}, // no consumer could name a queue with a comma
+	} {
+		t.Run(c.sent, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual }))
+			a := r.connect("a")
+			a.subscribe(Spec{Destination: topicNamed(c.subscribed), DurableName: "s"})
+			a.sends(topicNamed(c.sent), 1, 1)
+			r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+			r.wantBalance(queueNamed(c.want), 1, 1, counted{})
+		})
+	}
+}
