@@ -81,8 +81,11 @@ func (b *mailbox) destination(m *message.Message) message.Destination {
 	if !b.dest.Kind.IsTopic() {
 		return b.dest
 	}
-	if b.durable != nil && !b.wild {
-		return b.dest
+	switch {
+	case b.durable == nil:
+		return m.Destination
+	case b.wild:
+		return b.subscribedTopic(m)
 	}
-	return m.Destination
+	return b.dest
 }
