@@ -153,3 +153,33 @@ func TestScheduledID(t *testing.T) {
 		}
 	}
 }
+
+// The copies of a message that was sent to two topics share an identity. Each subscriber receives its copies.
+func TestSubscriptionsWithMessageToTwoTopics(t *testing.T) {
+	from, to, o := sides(t)
+	o.To = to.asActiveMQ("new")
+	durable := func(s *side, name string) []string {
+		l := s.client(name)
+		defer l.leave()
+		return s.texts(l, &wire.ConsumerInfo{Destination: topic(name), SubscriptionName: "s"})
+	}
+	want := map[string][]string{"t.a": {"list", "copy"}, "t.b": {"list", "copy"}, "u.>": {"copy", "copy"}}
+	for name := range want {
+		durable(from, name)
+	}
+	from.send(text(topic("t.a,t.b"), "list"))
+	l := from.client("")
+	m := l.own(text(nil, "copy"))
+	for _, name := range []string{"t.a", "t.b", "u.a", "u.b"} { // as a bridge brings the copies
+		m.Destination = topic(name)
+		if err := l.Ask(limited(t), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	move(t, o)
+	for name, texts := range want {
+		if got := durable(to, name); !slices.Equal(got, texts) {
+			t.Errorf("the subscriber of %s received %v, want %v", name, got, texts)
+		}
+	}
+}

@@ -84,7 +84,7 @@ func (m *mover) publisher(ctx context.Context, streams []*stream) (*writer, erro
 			return k.Topic == s.s.Topic || strings.ContainsAny(k.Topic+s.s.Topic, "*>,")
 		})
 	})
-	return &writer{link: m.to, path: m.from.path(), subscribed: subscribed, unmarked: m.plan.unmarked}, err
+	return &writer{link: m.to, path: m.from.path(), subscribed: subscribed, unmarked: m.plan.unmarked, published: map[string][]string{}}, err
 }
 
 // topics begins what records call the place of subscriptions that move together.
@@ -240,11 +240,8 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		}
 		if one := arrived[id(d)]; one != nil {
 			one.known = true
-		} else {
-			b.add(d)
-			if g.behind[id(d)] > 0 {
-				arrived[id(d)] = &record{}
-			}
+		} else if one := w.unpublished(d, of, g.behind[id(d)] > 0); one != nil {
+			b.add(one)
 		}
 		dry = g.take(of)
 	}
@@ -267,6 +264,33 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		return nil
 	}
 	return m.records.end(ctx, sent.name)
+}
+
+// unpublished addresses a message to the topics on which the streams received it, except those that it was already published to.
+// It returns nil if no topic is left. The copies of a message that was sent to several topics share one identity.
+// again says that a stream has the message once more.
+func (w *writer) unpublished(d *wire.MessageDispatch, of []*stream, again bool) *wire.MessageDispatch {
+	all := w.published[id(d)]
+	before := len(all)
+	for _, s := range of {
+		one := s.ahead[s.taken]
+		to := cmp.Or(one.Message.Destination, one.Destination)
+		if to == nil || to.Kind != wire.TypeTopic {
+			return d
+		}
+		if !slices.Contains(all, to.Name) {
+			all = append(all, to.Name)
+		}
+	}
+	if again || before > 0 {
+		w.published[id(d)] = all
+	}
+	if len(all) == before {
+		return nil
+	}
+	one, m := *d, *d.Message
+	one.Message, m.Destination = &m, &wire.Destination{Kind: wire.TypeTopic, Name: strings.Join(all[before:], ",")}
+	return &one
 }
 
 // done acknowledges what a stream has given to the batch.

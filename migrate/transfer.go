@@ -79,6 +79,8 @@ type writer struct {
 	target *reader           // at a Quorate: consumer of the place that they are for
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
+	published map[string][]string // the topics of each published message that a subscription may deliver again
+
 	// These fields tell identify which identities the new broker may already know.
 	history    *history // nil for topics
 	subscribed bool     // the new broker kept durable subscriptions of the topics
