@@ -30,8 +30,31 @@ func (r *registry) add(bridges []*Bridge) {
 	r.bridges = append(r.bridges, bridges...)
 }
 
-// owner reports whether a bridge uses a client id. known is false while the connector has a bridge that has never connected.
+// owner reports whether a bridge uses a client id. known is false while a bridge that may use it has never connected.
+// Names may contain underscores, so the client id NC_dc_east may be that of the connector NC_dc for the broker east,
+// or that of NC for dc_east. Every reading is checked.
 func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
+	if l.inward || l.connector == "" {
+		return r.uses(l, configured)
+	}
+	names := l.connector + "_" + l.far
+	known = true
+	for i, c := range names {
+		if c != '_' {
+			continue
+		}
+		l.connector, l.far = names[:i], names[i+1:]
+		used, sure := r.uses(l, configured)
+		if used {
+			return true, true
+		}
+		known = known && sure
+	}
+	return false, known
+}
+
+// uses is owner for one pair of a connector and a broker.
+func (r *registry) uses(l leftover, configured []string) (owned, known bool) {
 	r.mu.Lock()
 	all := slices.DeleteFunc(slices.Clone(r.bridges), func(b *Bridge) bool { return b.terms.Name != l.connector })
 	r.mu.Unlock()
