@@ -11,20 +11,20 @@ import (
 
 // TopicDemand returns what another broker needs to decide which topics it forwards over this connection: the durable
 // subscriptions, and the connected consumers of topics that are not durable, with their Spec.ID filled in. It
-// includes only topics that the connection may read from or write to.
+// includes the durable subscriptions that the connection may read, and the subscribers that mayWatch allows.
 func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 	dir := &c.r.directory
 	dir.mu.RLock()
 	boxes := slices.Collect(maps.Values(dir.subs))
 	dir.mu.RUnlock()
 	for _, box := range boxes {
-		if c.mayUse(box.dest) {
+		if c.mayAll(access.Read, box.dest) == nil || c.mayWatch(box.dest) {
 			durables = append(durables, *box.durable)
 		}
 	}
 	for _, other := range c.r.connections() {
 		for _, s := range other.subscriptions() {
-			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.durable() && !isAdvisory(spec.Destination) && c.mayUse(spec.Destination) {
+			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.durable() && !isAdvisory(spec.Destination) && c.mayWatch(spec.Destination) {
 				spec.ID, spec.Value = s.ID(), nil
 				consumers = append(consumers, spec)
 			}
@@ -33,6 +33,13 @@ func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 	return durables, consumers
 }
 
-func (c *Conn) mayUse(d message.Destination) bool {
-	return c.mayAll(access.Read, d) == nil || c.mayAll(access.Write, d) == nil
+// mayWatch reports whether the connection may use a topic, and may also read the advisories about its consumers.
+func (c *Conn) mayWatch(d message.Destination) bool {
+	list, err := d.Split()
+	if err != nil || c.mayAll(access.Read, d) != nil && c.mayAll(access.Write, d) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(list, func(one message.Destination) bool {
+		return c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: advisoryPrefix + "Consumer.Topic." + one.Name}) != nil
+	})
 }
