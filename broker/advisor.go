@@ -80,7 +80,10 @@ func (a *advisor) run() {
 }
 
 func (a *advisor) handle(e *Event) {
-	if e.Kind == ConsumerAdded && e.Consumer.advised != 0 {
+	if e.virtual != nil && a.r.recreated(e) {
+		return
+	}
+	if e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 {
 		a.replay(e.Consumer)
 		if e.Consumer.introduced != nil {
 			a.introduced(e.Consumer)
@@ -224,6 +227,11 @@ func (a *advisor) present(of subjects, give func(Event)) {
 			}
 		}
 	}
+	if of.has(virtualSubject) {
+		for _, e := range a.r.virtualConsumers() {
+			give(e)
+		}
+	}
 	if !of.has("Connection") && !of.has("Consumer") && !of.has("Producer") {
 		return
 	}
@@ -284,7 +292,7 @@ func isAdvisory(d message.Destination) bool {
 // advisorySubjects are what stands behind the prefix in the names of advisory topics.
 var advisorySubjects = [...]string{
 	"Queue", "Topic", "TempQueue", "TempTopic", "Connection", "Consumer", "Producer", "Expired", "NoConsumer", "MessageDLQd",
-	"MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed", "SlowConsumer", "FastProducer", "FULL",
+	"MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed", "SlowConsumer", "FastProducer", "FULL", virtualSubject,
 }
 
 // subjects are a set of advisorySubjects.

@@ -37,6 +37,9 @@ var advisoryTopics = [...]struct {
 func advisoryTopic(e *Event) message.Destination {
 	d := e.Destination
 	name := advisoryPrefix
+	if e.virtual != nil {
+		name += virtualSubject + "."
+	}
 	switch e.Kind {
 	case DestinationAdded, DestinationRemoved:
 		name += advisoryKinds[d.Kind]
@@ -119,6 +122,10 @@ func (p *properties) about(e *Event) {
 	if e.Consumer != nil {
 		p.consumer(e.Consumer)
 		c, via = e.Consumer.conn, e.Consumer.spec.Via
+	}
+	if v := e.virtual; v != nil {
+		p.text("consumerId", v.id)
+		p.text("brokerPath", v.via)
 	}
 	if e.Durable != nil {
 		p.text("subscriptionName", e.Durable.Name)

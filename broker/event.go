@@ -67,12 +67,17 @@ type Event struct {
 	Count       int
 	Limit       string
 	Used        int64
+
+	virtual *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 }
 
 // observe tells who listens.
 func (r *reign) observe(e Event) {
 	r.cfg.Observe(e)
 	r.advisor.tell(e)
+	if r.cfg.Virtual.ConsumerDemand {
+		r.advisor.tellVirtual(&e)
+	}
 }
 
 // adviseQueue tells of a message that is not persistent, and for which nobody is there.

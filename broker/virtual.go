@@ -16,6 +16,11 @@ type Virtual struct {
 
 	// PathSeparators are characters that become dots in the destination names of clients.
 	PathSeparators string
+
+	// ConsumerDemand advises other brokers of a virtual destination while one of its targets has a consumer.
+	ConsumerDemand bool
+	// QueueDemand, together with ConsumerDemand, also does so while one of its target queues exists.
+	QueueDemand bool
 }
 
 // A VirtualTopic is a topic whose messages are copied to queues: those that

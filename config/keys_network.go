@@ -54,7 +54,7 @@ var networkKeys = []Key{
 		Doc: "Whether only `staticallyIncludedDestinations` are forwarded, whatever consumers there are."},
 	{Name: "network.useVirtualDestSubs", XML: []string{pathNetwork + "@useVirtualDestSubs"}, Type: "true or false", Default: "false", Since: third,
 		set: boolean(func(t *target) *bool { return &t.network.VirtualDemand }),
-		Doc: "Whether a virtual topic or composite destination of the other broker is forwarded when one of its target queues has a consumer. The other broker must be an ActiveMQ with `useVirtualDestSubs=\"true\"`."},
+		Doc: "Whether a virtual topic or composite destination of the other broker is forwarded when one of its target queues has a consumer. The other broker must have `useVirtualDestSubs=\"true\"`."},
 	{Name: "network.bridgeTempDestinations", XML: []string{pathNetwork + "@bridgeTempDestinations"}, Type: "true or false", Default: "true", Since: next,
 		set: boolean(func(t *target) *bool { return &t.network.Temporary }),
 		Doc: "Whether replies to temporary destinations of the other side find their way."},

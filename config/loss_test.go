@@ -124,10 +124,11 @@ func TestNetworkConnectorURIs(t *testing.T) {
 	}
 }
 
-func TestVirtualDestSubsIsRefused(t *testing.T) {
-	readMessaging(t, `useVirtualDestSubs="false"`, "")
-	_, _, err := Load(Sources{document: []byte(`<broker useVirtualDestSubs="true"/>`)})
-	if err == nil || !strings.Contains(err.Error(), "staticallyIncludedDestinations") {
-		t.Errorf("got %v, want a refusal that names the alternative", err)
+func TestVirtualDestSubs(t *testing.T) {
+	if v := readMessaging(t, `useVirtualDestSubs="true"`, "").Virtual; !v.ConsumerDemand || v.QueueDemand {
+		t.Errorf("useVirtualDestSubs gives %+v", v)
+	}
+	if v := readMessaging(t, `useVirtualDestSubs="true" useVirtualDestSubsOnCreation="true"`, "").Virtual; !v.ConsumerDemand || !v.QueueDemand {
+		t.Errorf("useVirtualDestSubsOnCreation gives %+v", v)
 	}
 }

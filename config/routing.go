@@ -14,6 +14,9 @@ type Virtual struct {
 	Topics     []VirtualTopic
 	Composites []Composite
 	Mirror     *Mirror
+
+	ConsumerDemand bool // useVirtualDestSubs
+	QueueDemand    bool // useVirtualDestSubsOnCreation
 }
 
 // A VirtualTopic is a topic whose messages are copied to the queues that are

@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -87,15 +86,6 @@ func (l *loader) bridgesTopics(e *element, seen map[*element]bool) bool {
 		}
 	}
 	return l.bridgesTopics(l.beansByID[e.attr("bean")+e.attr("local")+e.attr("ref")], seen)
-}
-
-func setVirtualDestSubs(_ *target, s string) (string, error) {
-	on, err := parseBool(s)
-	if on {
-		err = errors.New("it is not supported, and other brokers would drop the messages for the virtual destinations of this broker: " +
-			"remove it, and let the bridges forward the consumers' queues, or list the topics in staticallyIncludedDestinations")
-	}
-	return "", err
 }
 
 // routingName matches the names of elements that define a route or load a Java bean.

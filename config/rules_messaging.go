@@ -7,7 +7,6 @@ const (
 	onDisk       = "a backlog always waits on disk"
 	duplicates   = "duplicates are found by the replicated store"
 	oneOperation = "all copies of a message are one operation on the store"
-	noVirtual    = "consumers of its queues at other brokers draw the messages of a virtual topic, and not the topic's name"
 )
 
 func mapped(reason string) rule { return rule{verdict: Mapped, reason: reason, leaf: true} }
@@ -109,7 +108,6 @@ const groupMap = "a message group keeps its consumer as long as that is there, h
 // messagingAttributes are the attributes that are known of them and not keys.
 var messagingAttributes = map[string]rule{
 	pathBroker + "@offlineDurableSubscriberTaskSchedule":       ignored("durable subscriptions that are idle for too long are looked for by the broker's own scan"),
-	pathBroker + "@useVirtualDestSubsOnCreation":               ignored(noVirtual),
 	pathBroker + "@anonymousProducerAdvisorySupport":           ignored("advisories of producers name the destinations that they send to"),
 	pathBroker + "@enableMessageExpirationOnActiveDurableSubs": ignored("durable subscriptions are looked through for expired messages, active or not"),
 	pathBroker + "@timeBeforePurgeTempDestinations":            ignored("temporary destinations go with their connection"),

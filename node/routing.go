@@ -14,6 +14,7 @@ import (
 func virtual(cfg *config.Config) (broker.Virtual, error) {
 	v, src := &cfg.Messaging.Virtual, sourceOf(cfg)
 	out := broker.Virtual{Topics: []broker.VirtualTopic{}, PathSeparators: cfg.Messaging.PathSeparators} // none is not the default
+	out.ConsumerDemand, out.QueueDemand = v.ConsumerDemand, v.QueueDemand
 	at := func(line int) string {
 		if line == 0 {
 			return "" // it is there by default

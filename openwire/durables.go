@@ -17,8 +17,9 @@ import (
 
 // askedTopics are the topics of a request for the list.
 type askedTopics struct {
-	all    []string
-	forced []string // have ?forceDurable=true: every consumer counts as a durable subscriber
+	all     []string
+	forced  []string // have ?forceDurable=true: every consumer counts as a durable subscriber
+	virtual bool     // useVirtualDestSubs: the consumers of virtual destinations count, too
 }
 
 // asksDurables reports whether the properties of a network connector ask for the list, and for which topics.
@@ -36,6 +37,7 @@ func asksDurables(asked string) (topics askedTopics, asks bool) {
 			}
 		}
 	}
+	topics.virtual = values["useVirtualDestSubs"] == "true"
 	return topics, values["syncDurableSubs"] == "true"
 }
 
@@ -57,6 +59,9 @@ func (c *conversation) tellDurables() {
 	}
 	var list []*wire.ConsumerInfo
 	durables, consumers := c.bc.TopicDemand()
+	if topics.virtual {
+		consumers = append(consumers, c.bc.VirtualTopicDemand()...)
+	}
 	for _, s := range durables {
 		for _, name := range matching(topics.all, s.Topic) {
 			// The ids must differ: ActiveMQ ignores a second consumer with the same id.

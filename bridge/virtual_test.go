@@ -1,0 +1,89 @@
+package bridge
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
+)
+
+// virtualDemand forwards the virtual destinations, and not the queues of their consumers.
+func virtualDemand(t *Terms) {
+	t.VirtualDemand, t.Excluded = true, []message.Destination{queue("Consumer.>"), queue("target")}
+}
+
+// startVirtual starts a broker with the default virtual topic and two composite destinations that forward to the queue "target".
+func startVirtual(t *testing.T, onCreation bool) *site {
+	to := []broker.Forward{{Destination: queue("target")}}
+	return startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []broker.Composite{
+		{Destination: queue("orders"), Forward: to, ForwardOnly: true},
+		{Destination: message.Destination{Kind: message.Topic, Name: "news"}, Forward: to, ForwardOnly: true},
+	}}}, 0)
+}
+
+func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
+	near, far := start(t, "near"), startVirtual(t, false)
+	here, there := near.client(), far.client()
+	near.send(here, "/topic/VirtualTopic.T", "without demand")
+	// The first consumer is replayed to the new bridge. Its selector must not limit what its queue receives.
+	early := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T", Selector: "color = 'red'"})
+	near.connect(far, virtualDemand, func(t *Terms) { t.Conduit = false })
+	near.listened("topic://VirtualTopic.T", 1)
+	late := far.consume(there, client.Spec{Destination: "/queue/target"})
+	near.listened("topic://news", 1)
+
+	near.send(here, "/topic/VirtualTopic.T", "1", "2")
+	all := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
+	far.receive(all, "1", "2")
+	near.send(here, "/topic/news", "3")
+	far.receive(late, "3")
+	near.send(here, "/queue/orders", "4")
+	far.receive(late, "4")
+
+	for _, sub := range []*client.Subscription{early, all, late} {
+		if err := sub.Unsubscribe(far.ctx()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, d := range []string{"topic://VirtualTopic.T", "topic://news", "queue://orders"} {
+		near.listened(d, 0)
+	}
+}
+
+func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
+	near, far := start(t, "near"), startVirtual(t, true)
+	here := near.client()
+	far.send(far.client(), "/queue/target", "1")
+	far.Failover() // the new master knows the queue only from the store
+	near.connect(far, virtualDemand)
+	near.listened("topic://news", 1)
+	near.send(here, "/topic/news", "2")
+	there := far.client()
+	far.receive(far.consume(there, client.Spec{Destination: "/queue/target"}), "1", "2")
+
+	const name = "Consumer.A.VirtualTopic.T"
+	near.send(here, "/topic/VirtualTopic.T", "without demand")
+	far.send(there, "/queue/"+name, "3")
+	near.listened("topic://VirtualTopic.T", 1)
+	if err := far.Broker.Delete(far.ctx(), name); err != nil {
+		t.Fatal(err)
+	}
+	near.listened("topic://VirtualTopic.T", 0)
+}
+
+func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
+	near, far := start(t, "near"), startVirtual(t, true)
+	forced := func(t *Terms) {
+		t.Included = []message.Destination{{Kind: message.Topic, Name: "VirtualTopic.>"}}
+		t.ForceDurable = t.Included
+	}
+	sub := far.consume(far.client(), client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
+	near.connect(far, virtualDemand, forced)
+	near.await("the durable subscription", func() bool { return len(near.durables()) == 1 })
+	near.network.Stop()
+	near.send(near.client(), "/topic/VirtualTopic.T", "1", "2")
+	near.anew()
+	near.connect(far, virtualDemand, forced)
+	far.receive(sub, "1", "2")
+}

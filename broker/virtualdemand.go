@@ -1,0 +1,144 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/message"
+)
+
+// This file implements ActiveMQ's useVirtualDestSubs. A consumer of a target of a virtual destination is advised as a
+// consumer of the virtual destination itself, so that bridges forward the messages that are sent to it at other brokers.
+
+// virtualSubject is the element after the advisory prefix in the topics of these advisories.
+const virtualSubject = "VirtualDestination"
+
+var virtualIndex = slices.Index(advisorySubjects[:], virtualSubject)
+
+// A virtualConsumer represents a consumer or a queue as a consumer of one virtual destination. It has no selector and
+// is not durable. Its id differs from the real consumer's, because bridges keep one subscription for each id.
+type virtualConsumer struct {
+	id    string
+	via   string // the broker path of the real consumer
+	queue string // the name of the queue, if there is no real consumer
+}
+
+// tellVirtual queues the advisories of virtual destinations that follow from an event. Bridges depend on
+// them, so maxAdvisories does not apply.
+func (a *advisor) tellVirtual(e *Event) {
+	if a.watchers[virtualIndex].Load() == 0 {
+		return
+	}
+	for _, v := range a.r.virtualEvents(e) {
+		a.waiting.Add(1)
+		a.inbox.post(v)
+	}
+}
+
+// virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
+func (r *reign) virtualEvents(e *Event) (events []Event) {
+	var source virtualConsumer
+	kind := e.Kind
+	switch e.Kind {
+	case ConsumerAdded, ConsumerRemoved:
+		s := e.Consumer
+		if s.spec.Browser || isAdvisory(e.Destination) {
+			return nil
+		}
+		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
+	case DestinationAdded, DestinationRemoved:
+		if !r.cfg.Virtual.QueueDemand || e.Destination.Kind != message.Queue {
+			return nil
+		}
+		source = virtualConsumer{id: r.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
+		if kind = ConsumerAdded; e.Kind == DestinationRemoved {
+			kind = ConsumerRemoved
+		}
+	default:
+		return nil
+	}
+	for i, d := range r.virtualSources(e.Destination) {
+		v := source
+		v.id = "VIRTUAL-" + strconv.Itoa(i) + "-" + source.id
+		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
+	}
+	return events
+}
+
+// virtualSources returns the virtual destinations that forward to a destination, which may be a list or have wildcards.
+// As in ActiveMQ, each has its configured name: a virtual topic is the pattern of all its topics.
+func (r *reign) virtualSources(of message.Destination) (sources []message.Destination) {
+	targets, err := of.Split()
+	if err != nil {
+		return nil
+	}
+	add := func(source message.Destination, isTarget func(message.Destination) bool) {
+		if slices.ContainsFunc(targets, isTarget) && !slices.Contains(sources, source) {
+			sources = append(sources, source)
+		}
+	}
+	for _, v := range r.cfg.Virtual.Topics {
+		add(message.Destination{Kind: message.Topic, Name: v.Name}, func(d message.Destination) bool {
+			return d.Kind == message.Queue && (v.feeds(d.Name) || Match(d.Name, v.Prefix+v.Name+v.Postfix))
+		})
+	}
+	for _, c := range r.cfg.Virtual.Composites {
+		for _, f := range c.Forward {
+			forwards, err := f.Destination.Split()
+			if err != nil {
+				continue // no message can be sent to it
+			}
+			for _, to := range forwards {
+				dotted := to.Name // r.dotted would take the directory's lock
+				if separators := r.cfg.Virtual.PathSeparators; separators != "" {
+					dotted = joinWithDots(to.Name, separators)
+				}
+				add(c.Destination, func(d message.Destination) bool {
+					return d.Kind == to.Kind && (d.Name == to.Name || Match(d.Name, dotted) || Match(dotted, d.Name))
+				})
+			}
+		}
+	}
+	return sources
+}
+
+// recreated reports whether an event removes the demand of a deleted queue that exists again. The events of the deletion
+// and of the creation come from different goroutines, so they can arrive in either order.
+func (r *reign) recreated(e *Event) bool {
+	if e.Kind != ConsumerRemoved || e.virtual.queue == "" {
+		return false
+	}
+	r.directory.mu.RLock()
+	defer r.directory.mu.RUnlock()
+	return r.directory.queues[e.virtual.queue] != nil
+}
+
+// virtualConsumers returns a ConsumerAdded event for each current consumer of a virtual destination.
+func (r *reign) virtualConsumers() (events []Event) {
+	if !r.cfg.Virtual.ConsumerDemand {
+		return nil
+	}
+	for _, b := range r.directory.boxes() {
+		if b.durable == nil {
+			events = append(events, r.virtualEvents(&Event{Kind: DestinationAdded, Destination: b.dest})...)
+		}
+	}
+	for _, c := range r.connections() {
+		for _, s := range c.subscriptions() {
+			events = append(events, r.virtualEvents(&Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumersThere()})...)
+		}
+	}
+	return events
+}
+
+// VirtualTopicDemand returns the consumers that TopicDemand leaves out: those that are advised for virtual topics and
+// composite topics. Each has only an ID, a Destination and a Via.
+func (c *Conn) VirtualTopicDemand() (consumers []Spec) {
+	for _, e := range c.r.virtualConsumers() {
+		if e.Destination.Kind == message.Topic && c.mayUse(e.Destination) {
+			consumers = append(consumers, Spec{ID: e.virtual.id, Destination: e.Destination, Via: e.virtual.via})
+		}
+	}
+	return consumers
+}
