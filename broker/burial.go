@@ -385,7 +385,7 @@ func (s *shard) dig(d message.Destination, dig *digging) {
 	r := s.r
 	dig.failed = false
 	r.wg.Go(func() {
-		g, err := r.makeGrave(d)
+		g, err := r.createDeadLetterTarget(d)
 		s.inbox.post(event{kind: evFunc, call: func() {
 			if err != nil {
 				if !dig.told {

@@ -13,8 +13,8 @@ func (r *reign) isComposite(d message.Destination) bool {
 	})
 }
 
-// makeGrave creates a dead letter destination and the destinations that it forwards to. It blocks.
-func (r *reign) makeGrave(d message.Destination) (g grave, err error) {
+// createDeadLetterTarget creates a dead letter destination and the destinations that it forwards to. It blocks.
+func (r *reign) createDeadLetterTarget(d message.Destination) (g grave, err error) {
 	if d.Kind.IsTopic() {
 		g.topic, err = r.topic(graveOp, d)
 	} else {

@@ -116,3 +116,16 @@ func TestIndividualDeadLetterQueueIsNamedAfterTheTopicOfTheMessage(t *testing.T)
 		})
 	}
 }
+
+func TestDeadLetterUsesTheBinAfterItsEntryWasDeleted(t *testing.T) {
+	r, q := newRig(t, withPolicy(deadLetterTopics)), queueNamed("q")
+	a := r.connect("")
+	a.sends(q, 1, 2)
+	a.subscribe(Spec{Destination: q})
+	for i, d := range a.expect("1", "2") {
+		r.settleAs(d, Outcome{Result: Poisoned})
+		r.wantBalance(q, 2, uint64(1-i), counted{ReasonDeadLetterTopic: uint64(1 + i)})
+		r.wantInBin(1)
+		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
+	}
+}

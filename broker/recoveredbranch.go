@@ -70,6 +70,7 @@ func (r *reign) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 	if box := r.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}
 		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
+		r.shelf.state.set(box.id, delayKey(e.Place), "")
 		box.stats.dequeued.Add(1)
 		box.gate.open()
 	}

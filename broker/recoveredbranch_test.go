@@ -103,3 +103,22 @@ func TestRecoveredBranchIsCounted(t *testing.T) {
 		t.Errorf("%d dequeued and %d enqueued, want 1 and 2", dequeued, enqueued)
 	}
 }
+
+func TestRecoveredBranchDeletesTheDelayRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := delayRig(t, nil), queueNamed("q")
+		r.recoverBranch(func(a *client, tx *Tx) {
+			a.subscribe(Spec{Destination: q})
+			a.sends(q, 1, 1)
+			rejectDelivery(t, a.expect("1")[0])
+			advance(time.Hour)
+			d := a.expect("1")[0]
+			r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+		})
+		synctest.Wait() // the new master has pruned the records
+		r.connect("").mustCommit()
+		if n := r.storedRecords(); n != 0 {
+			t.Fatalf("%d records are left", n)
+		}
+	})
+}
