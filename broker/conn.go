@@ -137,11 +137,16 @@ func (c *Conn) Leave() {
 		disown(c, &c.mu.subs, s)
 		s.end(queue.Lost)
 	}
+	c.ReleaseClientID() // now that its durable subscriptions are free
+}
+
+// ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.
+func (c *Conn) ReleaseClientID() {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	if r.conns.clients[c.info.ClientID] == c.main {
-		delete(r.conns.clients, c.info.ClientID) // now that its durable subscriptions are free
+		delete(r.conns.clients, c.info.ClientID)
 	}
 }
 

@@ -63,6 +63,9 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 	if k.sub == nil {
 		return false
 	}
+	if tx != nil || how.Result == broker.Rejected {
+		k.adoptRedeliveries(a)
+	}
 	k.withdraw(a)
 	set := k.resolve(a, how.Result, tx)
 	individual := a.AckType == wire.AckIndividual && tx != nil
@@ -84,7 +87,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
 	k.sub.Settle(set.first, set.last, how, tx, k.c.settle(r))
-	if k.pull != nil && (duplicate(a) || how.Result == broker.Received && a.FirstMessageID == nil) {
+	if k.pull != nil && (duplicate(a) || how.Result == broker.Received && a.FirstMessageID == nil || individual && k.mayConfirm(a.LastMessageID, set.last, tx)) {
 		_ = k.pull() // the client had the message that it got for this, and waits for another one
 	}
 	return true

@@ -13,7 +13,7 @@ import (
 const maxPriority = 9
 
 // An ackBook has what a consumer must remember to find the deliveries that an acknowledgement names.
-// consumer.calls guards all fields but priorities.
+// consumer.calls guards all fields but priorities and redeliveries.
 type ackBook struct {
 	priorities atomic.Uint32 // a bit for each priority that was delivered
 
@@ -26,8 +26,9 @@ type ackBook struct {
 	tx   *broker.Tx
 	inTx []uint64
 
-	resent resent
-	stray  strayAcks
+	resent       resent
+	redeliveries redeliveries
+	stray        strayAcks
 }
 
 // delivered records the priority of a delivery.
@@ -165,6 +166,10 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 			}
 		}
 		return set
+	}
+	// Only a range that consumes needs the check for a second order that fits.
+	if inOrder, fits := r.inDeliveryOrder(held); fits && result != broker.Consumed && !k.c.byPriority.Load() {
+		return ackSet{list: inOrder}
 	}
 	res := r.resolve(held, k.c.byPriority.Load())
 	if res.reordered {

@@ -194,9 +194,11 @@ func TestStrayConfirmation(t *testing.T) {
 		p.finish(3, wire.CommitOnePhase)
 		p.left(id)
 	})
-	t.Run("the application has only that message", func(t *testing.T) {
-		p, id, _, _ := strayAck(t)
-		p.ask(commit(p))
+	t.Run("the transaction has only that message", func(t *testing.T) {
+		p, id, _, now := strayAck(t)
+		p.refused(commit(p))
+		p.ackEach(3, now[1])
+		p.finish(3, wire.CommitOnePhase)
 		p.left(id, "1+1")
 	})
 	t.Run("it lands in a transaction that never ends", func(t *testing.T) {

@@ -44,6 +44,7 @@ type conversation struct {
 	newest atomic.Uint64 // the highest ID of a delivery that the client was given
 
 	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
+	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
 	unasked func(error) // settles every request that wants no response
 

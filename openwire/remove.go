@@ -56,6 +56,7 @@ func (c *conversation) bye(r request, last int64) {
 		if silent(err) {
 			c.End(err)
 		} else if left.Add(-1) == 0 {
+			c.bc.ReleaseClientID() // the client may connect again before this connection has ended
 			c.answer(r, nil)
 		}
 	}

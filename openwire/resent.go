@@ -3,6 +3,7 @@ package openwire
 import (
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -71,28 +72,66 @@ func (k *consumer) noteResent(a *wire.MessageAck) {
 	if a.Destination != nil {
 		c.from = from(a.Destination)
 	}
-	if c.delivery == 0 || k.sub.Fresh(c.delivery) || slices.Contains(r.all[keyOf(id)], c) {
+	if c.delivery != 0 && !k.sub.Fresh(c.delivery) {
+		r.add(keyOf(id), c, k.sub)
+	}
+}
+
+// add records a delivery of sub.
+func (r *resent) add(key messageKey, c resentCopy, sub *broker.Subscription) {
+	if slices.Contains(r.all[key], c) {
 		return
 	}
 	if r.size >= r.limit {
-		k.pruneResent()
+		r.prune(sub)
 	}
-	r.all[keyOf(id)] = append(r.all[keyOf(id)], c)
+	r.all[key] = append(r.all[key], c)
 	r.size++
 }
 
-// pruneResent removes the deliveries that are settled.
-func (k *consumer) pruneResent() {
-	r := &k.book.resent
+// prune removes the deliveries that are settled.
+func (r *resent) prune(sub *broker.Subscription) {
 	kept := make(map[messageKey][]resentCopy)
 	r.size = 0
 	for key, copies := range r.all {
-		if copies = slices.DeleteFunc(copies, func(c resentCopy) bool { return !k.sub.Holds(c.delivery) }); len(copies) > 0 {
+		if copies = slices.DeleteFunc(copies, func(c resentCopy) bool { return !sub.Holds(c.delivery) }); len(copies) > 0 {
 			kept[key] = copies
 			r.size += len(copies)
 		}
 	}
 	r.all, r.limit = kept, 2*r.size+64
+}
+
+// redeliveries has all redelivered messages that were written to a consumer after a reconnect. The client
+// does not confirm one whose old copy it had rolled back, but it may name that old copy later.
+type redeliveries struct {
+	mu sync.Mutex
+	resent
+}
+
+// written records a delivery. The writer calls it.
+func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, from(sent.Destination)}, d.Sub)
+}
+
+// adoptRedeliveries treats the redeliveries of the old copies that an acknowledgement names as confirmed.
+// A range of more than two messages does not name all of them, and is left alone. calls is held.
+func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
+	if !k.c.again || a.MessageCount > 2 {
+		return
+	}
+	r := &k.book.redeliveries
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range []*wire.MessageID{a.FirstMessageID, a.LastMessageID} {
+		if k.before(id) && id.ProducerID != nil {
+			for _, c := range r.all[keyOf(id)] {
+				k.book.resent.add(keyOf(id), c, k.sub)
+			}
+		}
+	}
 }
 
 // resolveAcrossConnections resolves a range that names a message of an earlier connection. first and last

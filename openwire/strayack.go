@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -13,14 +14,22 @@ import (
 // copies. The commit would consume a message that the application has not handled.
 //
 // Such an acknowledgement looks like any other, but it is the first one of a restored consumer and names a
-// redelivered message. If that transaction acknowledges more messages, its commit fails. The client then
-// redelivers the messages that it really has, in order. Those that it skips go back to their queue.
+// redelivered message. If it follows a rollback, or if that transaction acknowledges more messages, the commit
+// fails. The client then redelivers the messages that it really has, in order. Those that it skips go back to
+// their queue. So do those that it neither reports as rolled back nor names within strayWait: it may
+// have dropped all of them.
 type strayAcks struct {
 	possible bool // the consumer is restored and has not acknowledged a delivery of this connection
 
 	tx       *broker.Tx
 	suspects []suspect // the acknowledgements of tx, in order
+
+	timer *time.Timer // runs sweepSuspects
+	idle  bool        // the previous sweep found tx ended, and the client has named no suspect since
 }
+
+// strayWait is longer than the default redelivery delay, as ActiveMQ 5.15 does not report a first rollback.
+const strayWait = 3 * time.Second
 
 type suspect struct {
 	delivery uint64
@@ -32,31 +41,71 @@ func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx
 	s := &k.book.stray
 	switch {
 	case delivery == 0 || id.ProducerID == nil:
+	case s.possible && k.before(id): // a confirmation names the new copy
 	case s.possible:
 		if s.possible = false; !k.sub.Fresh(delivery) {
 			s.tx, s.suspects = tx, []suspect{{delivery, keyOf(id)}}
+			s.timer = time.AfterFunc(strayWait, k.sweepSuspects)
+			if k.c.rolledBack.Load() { // the application may commit without having received anything
+				k.failStray(tx)
+			}
 		}
 	case tx != s.tx:
 		k.clearSuspect(delivery)
 	case len(s.suspects) < maxNamed && !slices.Contains(s.suspects, suspect{delivery, keyOf(id)}):
 		s.suspects = append(s.suspects, suspect{delivery, keyOf(id)})
-		tx.Fail(invalid("consumer %v has reconnected, and may have acknowledged a message that the application has not received", &k.id))
+		k.failStray(tx)
 	}
 }
 
-// clearSuspect records that the client has named a delivery again. The suspects before it go back to their
-// queue. They need an alias, or the client would confirm them again.
+func (k *consumer) failStray(tx *broker.Tx) {
+	tx.Fail(invalid("consumer %v has reconnected, and may have acknowledged a message that the application has not received", &k.id))
+}
+
+// clearSuspect records that the client has named a delivery again, and has skipped the suspects before it.
 func (k *consumer) clearSuspect(delivery uint64) {
 	s := &k.book.stray
-	i := slices.IndexFunc(s.suspects, func(x suspect) bool { return x.delivery == delivery })
-	if i < 0 {
+	if i := slices.IndexFunc(s.suspects, func(x suspect) bool { return x.delivery == delivery }); i >= 0 {
+		k.returnSuspects(s.suspects[:i])
+		s.suspects, s.idle = s.suspects[i+1:], false
+	}
+}
+
+// sweepSuspects returns the remaining suspects if their transaction has been over for strayWait.
+func (k *consumer) sweepSuspects() {
+	k.calls.Lock()
+	defer k.calls.Unlock()
+	s := &k.book.stray
+	s.suspects = slices.DeleteFunc(s.suspects, func(x suspect) bool { return !k.sub.Holds(x.delivery) })
+	if k.closed.Load() || len(s.suspects) == 0 {
 		return
 	}
-	for _, x := range s.suspects[:i] {
+	if s.idle {
+		k.returnSuspects(s.suspects)
+		s.suspects = nil
+		return
+	}
+	latest := s.suspects[len(s.suspects)-1].delivery
+	s.idle = len(k.unacked(latest, latest, nil)) > 0
+	s.timer.Reset(strayWait)
+}
+
+// returnSuspects sends suspects back to their queue, except those that the client has reported as rolled
+// back: it still has them. They need an alias, or the client would confirm them again.
+func (k *consumer) returnSuspects(list []suspect) {
+	for _, x := range list {
+		if held := k.unacked(x.delivery, x.delivery, nil); len(held) == 0 || held[0].Retrying {
+			continue
+		}
 		if k.c.agreed.Version >= textViewVersion {
 			k.c.aliases.add(x.key)
 		}
 		k.sub.Settle(x.delivery, x.delivery, broker.Outcome{Result: broker.Returned}, nil, nil)
 	}
-	s.suspects = s.suspects[i+1:]
+}
+
+// mayConfirm reports whether an individual acknowledgement may be the confirmation of a resent message.
+// A consumer without prefetch then still waits for a message. calls is held.
+func (k *consumer) mayConfirm(id *wire.MessageID, delivery uint64, tx *broker.Tx) bool {
+	return tx == k.book.stray.tx && !k.before(id) && !k.sub.Fresh(delivery)
 }

@@ -15,6 +15,9 @@ func (c *conversation) transact(l *line, r request, info *wire.TransactionInfo) 
 		c.recoverBranches(r)
 		return
 	}
+	if info.Step == wire.Rollback {
+		c.rolledBack.Store(true)
+	}
 	id, ok := info.TransactionID.(*wire.LocalTransactionID)
 	if x, ok := info.TransactionID.(*wire.XATransactionID); ok {
 		c.distribute(l, r, info, x)

@@ -65,6 +65,9 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		it.consumer.refuse(d, err)
 		return nil
 	}
+	if c.again && d.Redelivered && command.Message != nil {
+		it.consumer.book.redeliveries.written(d, command)
+	}
 	if d.ID > c.newest.Load() {
 		c.newest.Store(d.ID)
 	}
