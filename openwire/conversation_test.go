@@ -214,6 +214,23 @@ func TestPullOfDuplicates(t *testing.T) {
 	p.receive("3+1")
 }
 
+// A client with individual acknowledgements confirms the resent messages of its open transaction, and
+// does not pull again. Later transactions get only what they pull.
+func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
+	p, _ := reconnected(t, "1", "2", "3")
+	id := p.consume("q", 1, 0)
+	p.ask(&wire.MessagePull{ConsumerID: id})
+	p.ackEach(1, p.receive("1+1")...)
+	second := p.receive("2+1")
+	p.finish(1, wire.CommitOnePhase)
+	p.ackEach(2, second...)
+	p.finish(2, wire.CommitOnePhase)
+	p.consume("q", 2, 10)
+	if got := p.receive("3+1")[0].ConsumerID; *got == *id {
+		t.Error("the consumer got a message that it had not pulled")
+	}
+}
+
 // TestRefusedConsumer has a message that is too long come to a consumer whose subscription is
 // refused in the end.
 func TestRefusedConsumer(t *testing.T) {
