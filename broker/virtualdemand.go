@@ -136,7 +136,7 @@ func (r *reign) virtualConsumers() (events []Event) {
 // composite topics. Each has only an ID, a Destination and a Via.
 func (c *Conn) VirtualTopicDemand() (consumers []Spec) {
 	for _, e := range c.r.virtualConsumers() {
-		if e.Destination.Kind == message.Topic && c.mayUse(e.Destination) {
+		if e.Destination.Kind == message.Topic && c.mayWatch(e.Destination) {
 			consumers = append(consumers, Spec{ID: e.virtual.id, Destination: e.Destination, Via: e.virtual.via})
 		}
 	}
