@@ -119,8 +119,10 @@ func (s *shard) binDeadLetter(b burial) {
 	r := s.r
 	r.wg.Go(func() {
 		var err error
-		if r.keeps(r.ctx, graveOp) {
-			b.bin, err = r.places.find(r.ctx, r, b.box)
+		if r.cfg.Bin.Keep > 0 {
+			if err = r.raise(r.ctx, graveOp); err == nil { // fails while a node may run a version without the bin
+				b.bin, err = r.places.find(r.ctx, r, b.box)
+			}
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			if err != nil {

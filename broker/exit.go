@@ -132,6 +132,9 @@ func (r *reign) exitAll(ctx context.Context, op string, box *mailbox, reason Rea
 	if reason.fate() == fateBin && r.keeps(ctx, op) {
 		x.toBin = true
 		r.rescue(ctx, box, reason)
+	} else if reason.fate() == fateBin && r.cfg.Bin.Keep > 0 {
+		r.cfg.Logger.Warn("Deleting messages without the bin: a node is down or runs a version without the bin",
+			"destination", box.dest.String(), "reason", reason.String(), "messages", box.pending())
 	}
 	return x
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -325,6 +327,32 @@ func TestDeadLetterTopicWithoutSubscriberUsesTheBin(t *testing.T) {
 	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
 	r.back(Change{Done: 1})
 	a.expect("1")
+}
+
+// While the bin is not available, a dead letter without a subscriber stays in its queue.
+func TestDeadLetterTopicWaitsForTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var available atomic.Bool
+		r, q := newRig(t, func(c *Config) {
+			withPolicy(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true })(c)
+			c.Older = func() error {
+				if available.Load() {
+					return nil
+				}
+				return errors.New("a node is down")
+			}
+		}), queueNamed("q")
+		a := r.connect("")
+		a.sends(q, 1, 1)
+		a.subscribe(Spec{Destination: q})
+		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+		synctest.Wait()
+		r.wantBalance(q, 1, 1, counted{})
+		available.Store(true)
+		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+		r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
+		r.wantInBin(1)
+	})
 }
 
 // logLines collects the lines of a logger.
