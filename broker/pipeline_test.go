@@ -78,6 +78,7 @@ func TestOrderAcrossKindsWhileAnotherCompletes(t *testing.T) {
 	a, b := r.connect(""), r.connect("")
 	q := queueNamed("q")
 	a.sends(q, 0, 0)
+	r.quiet() // otherwise the log's goroutine may still be answering, and would run the blocking callback
 	busy, free := make(chan struct{}), make(chan struct{})
 	go a.c.submit(&op{name: "busy", done: func(error) { close(busy); <-free }})
 	await(t, busy)

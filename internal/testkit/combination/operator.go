@@ -2,6 +2,7 @@ package combination
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
@@ -60,7 +61,19 @@ func (r *run) discard(q *quorate, step Step) error {
 	if r.is(networked) || slices.ContainsFunc(r.consumers, func(c *consumer) bool { return c.conn != nil || c.branch != "" }) {
 		r.ledger.allow(r.consumers[0].target) // a message in flight can be both restored and consumed
 	}
+	if err := r.insist("wait for the bin", q.binAvailable); err != nil {
+		return err
+	}
 	return r.repeatable(q, operatedQueue(r.Settings), step.Verb, "")
+}
+
+// binAvailable fails while a discard would bypass the bin. The first use of the bin needs all nodes.
+func (q *quorate) binAvailable(ctx context.Context) error {
+	var overview struct{ Bin struct{ Limit int64 } }
+	if err := q.api(ctx, "GET", "/overview", nil, &overview); err != nil || overview.Bin.Limit > 0 {
+		return err
+	}
+	return errors.New("the bin is not available")
 }
 
 // restore brings back only what the operator discarded. Any other message in the bin counts as lost.
