@@ -54,6 +54,7 @@ type ledger struct {
 // An entry is the record of one message.
 type entry struct {
 	body     string
+	extra    int // copies for each target beyond the first, such as repeats
 	sent     outcome
 	began    time.Time // when the send began
 	blue     bool      // no selector accepts it
@@ -145,10 +146,10 @@ func (l *ledger) release(target string) {
 	}
 }
 
-// allow permits one more copy of each message that was sent so far.
+// allow permits one more copy of each occurrence of the messages that were sent so far.
 func (l *ledger) allow(target string) {
 	for _, e := range l.entries {
-		e.at(target).max++
+		e.at(target).max += 1 + e.extra
 	}
 }
 

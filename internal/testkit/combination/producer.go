@@ -62,6 +62,7 @@ func (r *run) compose(step Step) (*entry, outgoing) {
 	if r.is("destination=list") && r.is("consumers=1") {
 		times *= 2
 	}
+	e.extra = times - 1
 	for _, c := range r.consumers {
 		if e.copies[c.target] == nil && r.routes(c, m.to, e.blue) {
 			e.expect(c.target, times, r.guaranteed(c, e))
