@@ -49,7 +49,6 @@ func (c *conversation) dispatch(l *line, r request, d wire.Data) {
 			d.AckType = wire.AckDelivered
 		}
 		c.acknowledge(l, r, d)
-		c.repull(d)
 	case *wire.MessagePull:
 		c.answer(r, c.pull(d))
 	case *wire.TransactionInfo:

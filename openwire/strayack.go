@@ -20,7 +20,6 @@ import (
 // have dropped all of them.
 type strayAcks struct {
 	possible bool // the consumer is restored and has not acknowledged a delivery of this connection
-	firstTx  any  // identifies the first transaction after a reconnect; see repull
 
 	tx       *broker.Tx
 	suspects []suspect // the acknowledgements of tx, in order
