@@ -320,6 +320,7 @@ func TestLostWhileFetching(t *testing.T) {
 	l, fs := lineTo(h), vfs.NewMem()
 	h.Send(10)
 	follow(t, fs, l).same(h)
+	h.Send(1) // the follower needs a checkpoint only if it lacks an entry
 	l.cut.Store(true)
 	l.dies.Store(true)
 	s := follow(t, fs, l)
