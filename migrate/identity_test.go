@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -156,6 +157,13 @@ func TestScheduledID(t *testing.T) {
 
 // The copies of a message that was sent to two topics share an identity. Each subscriber receives its copies.
 func TestSubscriptionsWithMessageToTwoTopics(t *testing.T) {
+	for batch := range 4 {
+		t.Run(fmt.Sprint("interrupted in batch ", batch), func(t *testing.T) { moveMessageToTwoTopics(t, batch) })
+	}
+}
+
+// moveMessageToTwoTopics interrupts the first migration after it has sent a batch, unless batch is 0.
+func moveMessageToTwoTopics(t *testing.T, batch int) {
 	from, to, o := sides(t)
 	o.To = to.asActiveMQ("new")
 	durable := func(s *side, name string) []string {
@@ -175,6 +183,9 @@ func TestSubscriptionsWithMessageToTwoTopics(t *testing.T) {
 		if err := l.Ask(limited(t), m); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if batch > 0 && !killed(t, o, "sent", batch) {
+		t.Fatal("it was not interrupted")
 	}
 	move(t, o)
 	for name, texts := range want {

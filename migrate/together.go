@@ -53,6 +53,7 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 	}
 	place := common(all)
 	arrived, left := m.records.ids(func(place string) bool { return strings.HasPrefix(place, topics) })
+	w.resume(arrived)
 	for {
 		more, err := m.fill(ctx, streams)
 		if err != nil {
@@ -223,6 +224,7 @@ func (g *merger) take(of []*stream) (dry bool) {
 // merge moves the next messages, until a stream has to be filled or comes into being.
 func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string, arrived map[string]*record) error {
 	b, g := &batch{}, newMerger(streams)
+	var lines strings.Builder
 	for dry := false; !dry && !b.full(); {
 		d, of := g.next()
 		if d == nil {
@@ -238,14 +240,20 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 				}
 			}
 		}
+		for _, name := range w.published[id(d)] {
+			if one := arrived[id(d)+topicMark+name]; one != nil {
+				one.known = true
+			}
+		}
 		if one := arrived[id(d)]; one != nil {
 			one.known = true
 		} else if one := w.unpublished(d, of, g.behind[id(d)] > 0); one != nil {
 			b.add(one)
+			lines.WriteString(recordLines(one))
 		}
 		dry = g.take(of)
 	}
-	sent := &record{name: newName(), from: m.from.String(), place: place, messages: len(b.all), ids: namesOf(b.all)}
+	sent := &record{name: newName(), from: m.from.String(), place: place, messages: len(b.all), ids: lines.String()}
 	if len(b.all) > 0 {
 		if err := w.write(ctx, b.all, sent); err != nil {
 			return err
@@ -266,6 +274,30 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 	return m.records.end(ctx, sent.name)
 }
 
+// topicMark separates a message id from a topic in a line of a record. A line without it applies to all topics.
+const topicMark = "\x1f"
+
+// recordLines returns one line for each topic that a message is published to.
+func recordLines(d *wire.MessageDispatch) (lines string) {
+	to := d.Message.Destination
+	if to == nil || to.Kind != wire.TypeTopic {
+		return id(d) + "\n"
+	}
+	for name := range strings.SplitSeq(to.Name, ",") {
+		lines += id(d) + topicMark + name + "\n"
+	}
+	return lines
+}
+
+// resume notes the topics to which an interrupted migration has published its messages.
+func (w *writer) resume(arrived map[string]*record) {
+	for line := range arrived {
+		if id, name, ok := strings.Cut(line, topicMark); ok {
+			w.published[id] = append(w.published[id], name)
+		}
+	}
+}
+
 // unpublished addresses a message to the topics on which the streams received it, except those that it was already published to.
 // It returns nil if no topic is left. The copies of a message that was sent to several topics share one identity.
 // again says that a stream has the message once more.
@@ -278,8 +310,10 @@ func (w *writer) unpublished(d *wire.MessageDispatch, of []*stream, again bool) 
 		if to == nil || to.Kind != wire.TypeTopic {
 			return d
 		}
-		if !slices.Contains(all, to.Name) {
-			all = append(all, to.Name)
+		for name := range strings.SplitSeq(to.Name, ",") {
+			if !slices.Contains(all, name) {
+				all = append(all, name)
+			}
 		}
 	}
 	if again || before > 0 {
