@@ -240,13 +240,16 @@ func (g *burials) logged(s *shard, list []burial, res store.Result, err error) {
 		}})
 		return
 	}
-	var again []burial
+	var again, orphans []burial
 	done := list[:0]
 	for _, b := range list {
 		if !b.entry.Volatile {
 			b.exit().applied(&res.Ops[b.last])
 		}
-		if out := &res.Ops[b.at]; (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
+		if out := &res.Ops[b.at]; out.Code == store.NoQueue && b.last > b.at && removed(&res.Ops[b.last]) {
+			orphans = append(orphans, b)
+			continue
+		} else if (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
 			again = append(again, b) // the dead letter queue, the place in the bin, or the mailbox, was deleted meanwhile
 			continue
 		} else if b.letter != nil && out.Code == store.Done {
@@ -261,9 +264,33 @@ func (g *burials) logged(s *shard, list []burial, res store.Result, err error) {
 		for _, b := range again {
 			s.exhume(b)
 		}
+		for _, b := range orphans {
+			s.binOrphan(b)
+		}
 		g.flying--
 		g.propose(s)
 	}})
+}
+
+// binOrphan puts a message into the bin that has left its mailbox for several targets, all of which
+// were deleted first. The deletion would have put it there if it had arrived in time.
+func (s *shard) binOrphan(b burial) {
+	b.count()
+	b.live()
+	r := s.r
+	r.wg.Go(func() {
+		if r.keeps(r.ctx, graveOp) {
+			bin, err := r.places.find(r.ctx, r, b.box)
+			if err == nil {
+				x := exit{box: b.box, reason: ReasonRemoved, entry: &queue.Entry{Volatile: true}, bin: bin, header: b.msg.AppendHeader(nil), body: b.letter.Body}
+				_, err = r.logged(r.ctx, graveOp, x.batch(), nil)
+			}
+			if err != nil {
+				r.complain(err, "cannot put a message into the bin after its targets were deleted", "destination", b.box.dest.String(), "id", b.msg.ID)
+			}
+		}
+		s.inbox.post(event{kind: evFunc, box: b.box, call: func() { s.over(&b) }})
+	})
 }
 
 // arrive tells who gets the letter.

@@ -94,7 +94,7 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 		return message.Destination{}
 	}
 	to := p.destination(b, m)
-	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow) {
+	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to)) {
 		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
 	}
 	if to == b.dest && b.durable == nil {

@@ -13,6 +13,12 @@ func (r *reign) isComposite(d message.Destination) bool {
 	})
 }
 
+// mayReceiveFrom reports whether a dead letter topic may lead back to the mailbox.
+func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
+	r := b.shard.r
+	return r.isComposite(topic) || slices.Contains(r.deadLetterTargets(topic.Name), b)
+}
+
 // createDeadLetterTarget creates a dead letter destination and the destinations that it forwards to. It blocks.
 func (r *reign) createDeadLetterTarget(d message.Destination) (g grave, err error) {
 	if d.Kind.IsTopic() {
@@ -37,6 +43,9 @@ func (b *burial) forward() {
 	rt := g.route
 	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
 		return // no consumer is involved, so each round would multiply the copies
+	}
+	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.box == b.box }) {
+		return // the other targets have their copies already
 	}
 	var boxes []*mailbox
 	for _, l := range rt.legs {

@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 func deadLetterTopics(p *Policy) {
@@ -104,7 +106,7 @@ func TestIndividualDeadLetterQueueIsNamedAfterTheTopicOfTheMessage(t *testing.T)
 	for _, c := range []struct{ subscribed, sent, want string }{
 		{"prices.>", "prices.eu", "ActiveMQ.DLQ.Topic.prices.eu"},
 		{"a,b", "b", "ActiveMQ.DLQ.Topic.b"},
-		{"a,b", "b,c", "ActiveMQ.DLQ"}, // no consumer could name a queue with a comma
+		{"a,b", "b,c", "ActiveMQ.DLQ.Topic.b"},
 	} {
 		t.Run(c.sent, func(t *testing.T) {
 			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual }))
@@ -128,4 +130,85 @@ func TestDeadLetterUsesTheBinAfterItsEntryWasDeleted(t *testing.T) {
 		r.wantInBin(1)
 		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
 	}
+}
+
+// A rejected copy is not forwarded again: the other readers have their copies already.
+func TestRejectedDeadLettersDoNotMultiply(t *testing.T) {
+	one, other := "Consumer.A.VirtualTopic.DLQ.>", "Consumer.B.VirtualTopic.DLQ.>"
+	for name, c := range map[string]struct {
+		one, other string
+		change     func(*Config)
+	}{
+		"virtual topic": {one, other, withPolicy(func(p *Policy) {
+			deadLetterTopics(p)
+			p.DeadLetter.QueuePrefix = "VirtualTopic.DLQ."
+		})},
+		"composite queue": {"a", "b", func(c *Config) {
+			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("a")}, {Destination: queueNamed("b")}}}}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, q := newRig(t, c.change), queueNamed("q")
+				r.visit(c.one, "")
+				r.visit(c.other, "")
+				r.connect("").sends(q, 1, 1)
+				r.reject(Spec{Destination: q}, "")
+				r.reject(Spec{Destination: queueNamed(c.one), Prefetch: 1}, "")
+				synctest.Wait()
+				r.wantBodies(c.other, "1")
+				r.wantBodies(c.one)
+				r.wantBodies(sharedDLQ.Name, "1")
+			})
+		})
+	}
+}
+
+func TestMessageWhoseTargetsAreAllDeletedUsesTheBin(t *testing.T) {
+	q, both := queueNamed("q"), queueNamed("a,b")
+	for name, leave := range map[string]func(*rig){
+		"dead letter": func(r *rig) { r.reject(Spec{Destination: q}, "") },
+		"move": func(r *rig) {
+			_, err := r.b.Move(r.t.Context(), q.Name, Selection{}, both)
+			r.must(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var first *deletingStore
+				r := newRig(t, func(c *Config) {
+					first = &deletingStore{Store: c.Store}
+					c.Store = first
+					keeping(c)
+					c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: both}}}}
+				})
+				r.visit("a", "")
+				r.visit("b", "")
+				r.connect("").sends(q, 1, 1)
+				var deletion store.Batch
+				deletion.DeleteQueue(r.queueBox("a").id)
+				deletion.DeleteQueue(r.queueBox("b").id)
+				first.deletion.Store(&deletion)
+				leave(r)
+				synctest.Wait()
+				r.wantInBin(1)
+				r.wantBodies(q.Name)
+			})
+		})
+	}
+}
+
+// A deletingStore logs a deletion right before the next batch of two operations.
+type deletingStore struct {
+	Store
+	deletion atomic.Pointer[store.Batch]
+}
+
+func (s *deletingStore) Propose(b *store.Batch, done func(store.Result, error)) {
+	if b.Len() == 2 {
+		if deletion := s.deletion.Swap(nil); deletion != nil {
+			s.Store.Propose(deletion, func(store.Result, error) {})
+		}
+	}
+	s.Store.Propose(b, done)
 }
