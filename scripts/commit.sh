@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the full id of an earlier commit. If this copy of the repository lacks the commit,
-# the script explains how to get it.
+# Prints the full id of an earlier commit. A shallow clone first fetches its history. If the commit
+# is missing all the same, the script explains how to get it.
 #
 #   scripts/commit.sh COMMIT
 set -eu
@@ -14,7 +14,8 @@ shallow=$(git rev-parse --is-shallow-repository)
 if git rev-parse --quiet --verify "$name^{commit}"; then
 	exit 0
 elif [ "$shallow" = true ]; then
-	echo "This target needs commit $name, which this shallow clone lacks. Run: git fetch --unshallow" >&2
+	echo "This target needs commit $name, which this shallow clone lacks. Running: git fetch --unshallow" >&2
+	git fetch --quiet --unshallow >&2 && git rev-parse --verify "$name^{commit}" && exit 0
 else
 	echo "This target needs commit $name, which this clone lacks. Check the name, or run: git fetch" >&2
 fi
