@@ -130,9 +130,11 @@ func (r *run) awaited(c *consumer) (entries []*entry) {
 	// The Java client refuses a message that it delivered before a failover. Outside a transaction,
 	// the broker cannot tell whether the application is done with it, and waits for the client to leave.
 	refuses := r.disruptive && c.reconnects() && !c.confirms()
+	// With nonBlockingRedelivery, it does not report a message that it finds expired between two XA branches.
+	hidesExpiry := c.options.is("ack=xa") && c.options.on("nonBlockingRedelivery")
 	for _, e := range r.ledger.entries {
 		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
-		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !(refuses && e.at(c.target).delivered > 0) {
+		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !((refuses || hidesExpiry && e.expiring) && e.at(c.target).delivered > 0) {
 			entries = append(entries, e)
 		}
 	}
