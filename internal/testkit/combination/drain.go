@@ -132,9 +132,11 @@ func (r *run) awaited(c *consumer) (entries []*entry) {
 	refuses := r.disruptive && c.reconnects() && !c.confirms()
 	// With nonBlockingRedelivery, it does not report a message that it finds expired between two XA branches.
 	hidesExpiry := c.options.is("ack=xa") && c.options.on("nonBlockingRedelivery")
+	// A purged message that the consumer holds, and then finds expired, stays in the bin until the next restore.
+	binned := len(r.operator.discarded) > 0
 	for _, e := range r.ledger.entries {
 		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
-		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !((refuses || hidesExpiry && e.expiring) && e.at(c.target).delivered > 0) {
+		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !((refuses || (hidesExpiry || binned) && e.expiring) && e.at(c.target).delivered > 0) {
 			entries = append(entries, e)
 		}
 	}
@@ -168,6 +170,10 @@ func (d *drainer) replaceConsumers() error {
 			c.selector = ""
 		}
 		c.options = plain
+	}
+	// A purged message stays in the bin while a consumer holds it.
+	if err := onQueue((*run).restore)(d.run, Step{}); err != nil {
+		return err
 	}
 	if old := d.oldBroker(); old >= 0 && d.is(queueDestinations) {
 		return d.addPlainConsumer(old, destination{name: operatedQueue(d.Settings)}, d.consumers[0].target)

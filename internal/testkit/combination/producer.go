@@ -66,6 +66,8 @@ func (r *run) compose(step Step) (*entry, outgoing) {
 	for _, c := range r.consumers {
 		if e.copies[c.target] == nil && r.routes(c, m.to, e.blue) {
 			e.expect(c.target, times, r.guaranteed(c, e))
+		} else if e.copies[c.target] == nil && r.is("destination=selector-aware") && m.properties["AMQ_SCHEDULED_DELAY"] != "" {
+			e.expect(c.target, times, false) // it may be due after the drain has attached a consumer without a selector
 		}
 	}
 	return e, m
