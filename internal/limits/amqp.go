@@ -1,0 +1,20 @@
+package limits
+
+var amqp = []Limit{
+	{Resource: "Frame before the login", Scope: "frame", Source: "amqp.loginFrame", Unit: Bytes,
+		Beyond: "The connection is closed."},
+	{Resource: "Decoded values", Scope: "frame or message", Source: "amqp/wire.maxValues",
+		Beyond: "`amqp:decode-error`."},
+	{Resource: "Nesting of values", Scope: "frame", Source: "amqp/wire.maxDepth",
+		Beyond: "`amqp:decode-error`."},
+	{Resource: "Sessions", Scope: "connection", Source: "amqp.maxSessions",
+		Beyond: "The connection is closed with `amqp:resource-limit-exceeded`."},
+	{Resource: "Links", Scope: "session", Source: "amqp.maxLinks",
+		Beyond: "The session ends with `amqp:resource-limit-exceeded`."},
+	{Resource: "Open transactions", Scope: "connection", Source: "amqp.maxTransactions",
+		Beyond: "The declaration is rejected with `amqp:resource-limit-exceeded`."},
+	{Resource: "Unsettled deliveries", Scope: "session", Source: "amqp.withDefaults.Unsettled",
+		Beyond: "Dispatch to the session pauses."},
+	{Resource: "Frames not yet written", Scope: "connection", Source: "amqp.maxOwed",
+		Beyond: "The node stops reading from the connection."},
+}

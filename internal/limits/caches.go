@@ -1,0 +1,23 @@
+package limits
+
+var caches = []Limit{
+	{Resource: "Routes, in destinations reached", Scope: "broker", Source: "broker.maxRoutes",
+		Beyond: "The cache is emptied."},
+	{Resource: "Cached selectors of a virtual topic's queue", Scope: "queue", Source: "broker.maxQueueSelectors",
+		Beyond: "The queue receives every message of its virtual topic."},
+	{Resource: "Text of cached selectors", Scope: "broker", Source: "broker.maxSelectorBytes", Unit: Bytes,
+		Beyond: "The queue receives every message of its virtual topic."},
+	{Resource: "Producers known to duplicate detection", Scope: "cluster", Source: "node.producers",
+		Beyond: "The oldest producer is forgotten."},
+	{Resource: "Message identifiers known to duplicate detection", Scope: "cluster", Source: "node.messageIDs",
+		Beyond: "The oldest identifier is forgotten."},
+	{Resource: "Addresses with failed logins", Scope: "node", Source: "access.mostPlaces",
+		Beyond: "A tenth of the addresses is forgotten."},
+	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
+		Beyond: "The oldest events are overwritten."},
+}
+
+var logs = []Limit{
+	{Resource: "Audit log", Scope: "file", Key: "log.auditSize",
+		Beyond: "The file is rotated."},
+}

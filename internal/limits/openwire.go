@@ -1,0 +1,14 @@
+package limits
+
+var openWire = []Limit{
+	{Resource: "Frame before the login", Scope: "frame", Source: "openwire/wire.Login.Frame", Unit: Bytes,
+		Beyond: "The connection is closed."},
+	{Resource: "Decoded objects", Scope: "frame", Source: "openwire/wire.Default.Objects",
+		Beyond: "The connection is closed."},
+	{Resource: "Nesting of objects", Scope: "frame", Source: "openwire/wire.maxDepth",
+		Beyond: "The frame is refused."},
+	{Resource: "Open transactions", Scope: "session", Source: "openwire.maxTransactions",
+		Beyond: "The transaction is refused."},
+	{Resource: "Responses not yet written", Scope: "connection", Source: "openwire.maxOwed",
+		Beyond: "The node stops reading from the connection."},
+}
