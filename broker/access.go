@@ -14,6 +14,7 @@ import (
 type pass struct {
 	guard *access.Guard
 	user  *access.Identity
+	final bool // it is not renewed: it is for one piece of deferred work, or its user was removed
 }
 
 // longestName is how much of a name the logs have, in characters, if nobody gets in by it: a
@@ -56,13 +57,16 @@ func (b *Broker) enter(r *reign, info *ConnInfo) (*pass, error) {
 	if b.cfg.Access == nil || info.Trusted {
 		return nil, nil
 	}
+	if info.AsOwner {
+		return r.ownerPass(info.ClientID)
+	}
 	guard, asked := b.cfg.Access(), time.Now()
 	a.User, a.Suspect = info.User, b.failures.Suspect(info.Remote, asked)
 	id, err := guard.Enter(a)
 	if err == nil {
 		info.User = id.User
 		b.cfg.LoggedIn(*info, nil)
-		return &pass{guard, id}, nil
+		return &pass{guard: guard, user: id}, nil
 	}
 	select {
 	case <-info.Gone: // perhaps before the password was looked at

@@ -194,6 +194,7 @@ type ConnInfo struct {
 	Gone     <-chan struct{}      // closed when nobody waits for an answer any more; nil: never
 	Remote   string               // address of the peer
 	Trusted  bool                 // who it is was proved elsewhere, and has all rights
+	AsOwner  bool                 // no login: the connection has the current permissions of the owner of ClientID's session
 	Login    *Login               // of LogIn, which has seen User, Password and TLS; nil: they are looked at now
 	Via      string               // of a broker of a network: itself, as Spec.Via has it
 

@@ -76,6 +76,9 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 		dir.mu.RUnlock()
 		switch {
 		case box == nil:
+			if err := c.mayAddDurable(want.Client); err != nil {
+				return nil, err
+			}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
 			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want) }); err != nil {

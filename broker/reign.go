@@ -140,6 +140,10 @@ func (r *reign) connect(info ConnInfo, p *pass, out Outlet) (*Conn, error) {
 	c.pass.Store(p)
 	c.room = queue.NewRoom(maxUnwritten, c.reopened)
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
+	if err := c.mayUseClientID(); err != nil {
+		c.cancel()
+		return nil, err
+	}
 	for {
 		old, err := r.admit(c)
 		if err != nil {
@@ -178,7 +182,7 @@ func (r *reign) admit(c *Conn) (replaces *Conn, err error) {
 			return nil, same(KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", r.cfg.Name, id, o.info.Remote)
 		}
 		r.conns.clients[id] = c
-		if r.conns.came != nil && !info.Trusted {
+		if r.conns.came != nil && !info.Trusted && !info.AsOwner {
 			r.conns.came[id] = true
 		}
 	}

@@ -21,7 +21,7 @@ func (b *Broker) AccessChanged() {
 // renew exchanges the pass of a connection if the configuration has changed since.
 func (c *Conn) renew() {
 	old := c.pass.Load()
-	if old == nil {
+	if old == nil || old.final {
 		return
 	}
 	guard := c.r.cfg.Access()
@@ -30,10 +30,12 @@ func (c *Conn) renew() {
 	}
 	id := guard.Login.Again(old.user)
 	if id == nil {
+		// Requests that the protocol has already read must not use the old permissions.
+		c.pass.Store(&pass{guard: guard.WithoutPermissions(), user: old.user, final: true})
 		c.lock(errorf(KindSecurity, "", "User %s has to log in again.", old.user.User))
 		return
 	}
-	if !c.pass.CompareAndSwap(old, &pass{guard, id}) {
+	if !c.pass.CompareAndSwap(old, &pass{guard: guard, user: id}) {
 		c.renew()
 		return
 	}

@@ -38,6 +38,9 @@ func (c *conversation) connect(p *wire.Connect) error {
 		}
 		c.clientID = c.id
 	}
+	if strings.HasPrefix(c.clientID, share) { // the notes of shared subscriptions are stored under such names
+		return c.refuse(wrong(badClient, "a client identifier must not begin with %s", share))
+	}
 	c.names.virtual, c.fresh, c.lasting = c.opt.VirtualTopics, p.Clean, !p.Clean
 	if c.lasting {
 		c.expiry = math.MaxUint32
@@ -58,6 +61,14 @@ func (c *conversation) connect(p *wire.Connect) error {
 	c.mu.Lock()
 	c.bc = bc // the next connection of the client may end this one already
 	c.mu.Unlock()
+	if err := c.mayUseSession(); err != nil {
+		c.left.Do(func() {}) // the end of this connection must not change the session
+		bc.Close()
+		if silent(err) {
+			return err
+		}
+		return c.refuse(err)
+	}
 	if c.opt.UserIDs {
 		c.userID = bc.UserID()
 	}
@@ -113,8 +124,16 @@ func (c *conversation) resume(p *wire.Connect) error {
 	if err != nil {
 		return err
 	}
+	owners, notes := splitOwners(notes)
 	old, known := append(c.remembered(), c.memberships(notes)...), len(notes) > 0 // its lifetime is noted also of a session that has nothing
-	notes = c.noteLifetime(c.lapse(notes))
+	notes = c.lapse(notes)
+	stored := c.lasting || !c.fresh && (known || len(old) > 0)
+	if stored {
+		if err := c.noteOwner(owners, true); err != nil {
+			return err
+		}
+	}
+	notes = c.noteLifetime(notes)
 	ack := &wire.Connack{Present: !c.fresh && (known || len(old) > 0)}
 	if c.version >= wire.V5 {
 		ack.Properties = c.welcome(p)
@@ -136,6 +155,7 @@ func (c *conversation) resume(p *wire.Connect) error {
 			return nil
 		})
 	}
+	refused := false
 	for _, s := range old {
 		var err error
 		if c.fresh {
@@ -156,6 +176,10 @@ func (c *conversation) resume(p *wire.Connect) error {
 		if err != nil {
 			c.opt.Logger.Warn("An MQTT session has lost a subscription", "client", c.clientID, "filter", s.filter, "error", err)
 		}
+		refused = refused || broker.KindOf(err) == broker.KindSecurity
+	}
+	if !stored { // a subscription that the user may not delete keeps its owner
+		return c.noteOwner(owners, refused)
 	}
 	return nil
 }
@@ -264,7 +288,10 @@ func (c *conversation) deleteSession() {
 		}
 	}
 	for _, s := range all {
-		_ = c.forget(s)
+		if err := c.forget(s); broker.KindOf(err) == broker.KindSecurity {
+			c.opt.Logger.Warn("A subscription of an ended MQTT session is kept: its user may not delete it", "client", c.clientID, "filter", s.filter, "error", err)
+			notes = slices.DeleteFunc(notes, broker.IsOwnerNote)
+		}
 	}
 	if len(notes) > 0 {
 		c.bc.Forget(c.clientID, notes, nil)

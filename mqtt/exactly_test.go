@@ -150,7 +150,7 @@ func TestReleasedAndWaiting(t *testing.T) {
 		}
 		n.Failover()
 		second := parcel{at: number{first.queue, first.seq + 1, first.id + 1}}
-		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", func(c *conversation) {
+		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", asOwner, func(c *conversation) {
 			c.wait(func(done func(error)) error { return c.bc.Note("sub", second.note(), done) })
 		})
 		var got []string

@@ -86,8 +86,11 @@ func (s *sweeper) look(ctx context.Context) {
 			if !deserted(notes) || now-since >= desertion.Milliseconds() && s.disband(ctx, owner) {
 				continue
 			}
+		case s.o.Abandoned > 0 && now >= since+s.o.Abandoned.Milliseconds():
+			asClient(ctx, s.b, s.o, owner, asBroker, (*conversation).leave)
+			continue
 		case now >= s.end(since, notes):
-			endSession(ctx, s.b, s.o, owner)
+			asClient(ctx, s.b, s.o, owner, asOwner, (*conversation).leave)
 			continue
 		}
 		away[owner] = since
@@ -107,9 +110,6 @@ func (s *sweeper) end(since int64, notes []string) int64 {
 				end = since + seconds*1000
 			}
 		}
-	}
-	if s.o.Abandoned > 0 {
-		end = min(end, since+s.o.Abandoned.Milliseconds())
 	}
 	return end
 }
@@ -135,7 +135,9 @@ func unfinished(notes []string) (all []string) {
 
 // idle returns the notes of a session that has nothing.
 func idle(notes []string) []string {
-	if slices.ContainsFunc(notes, func(n string) bool { return !strings.HasPrefix(n, lasts) && !strings.HasPrefix(n, left) }) {
+	if slices.ContainsFunc(notes, func(n string) bool {
+		return !strings.HasPrefix(n, lasts) && !strings.HasPrefix(n, left) && !broker.IsOwnerNote(n)
+	}) {
 		return nil
 	}
 	return notes
@@ -160,7 +162,7 @@ func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(
 			break
 		}
 		notes := kind(all[client])
-		asClient(ctx, s.b, s.o, client, func(c *conversation) {
+		asClient(ctx, s.b, s.o, client, asOwner, func(c *conversation) {
 			c.wait(func(done func(error)) error {
 				c.bc.Forget(client, notes, done)
 				return nil
@@ -172,18 +174,21 @@ func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(
 	s.o.Logger.Warn(warning, "forgotten", before-n, "sessions", sessions, "limit", s.most)
 }
 
-// endSession deletes the session of a client.
-func endSession(ctx context.Context, b Broker, o Options, client string) {
-	asClient(ctx, b, o, client, (*conversation).leave)
-}
+// An authority says whose permissions apply to work on a session whose client is not connected.
+type authority bool
+
+const (
+	asOwner  authority = false // the client requested the work
+	asBroker authority = true  // the configuration requires the work, or the subscription belongs to no session
+)
 
 // asClient does something in the name of a client that is away. One that is there again is left alone.
-func asClient(ctx context.Context, b Broker, o Options, client string, do func(*conversation)) {
+func asClient(ctx context.Context, b Broker, o Options, client string, as authority, do func(*conversation)) {
 	conn, other := net.Pipe()
 	defer other.Close()
 	c := newConversation(ctx, conn, b, o)
 	c.version, c.clientID, c.names.virtual = wire.V5, client, true
-	bc, err := b.Connect(broker.ConnInfo{ID: c.id, Protocol: "mqtt+5", ClientID: client, Trusted: true}, c)
+	bc, err := b.Connect(broker.ConnInfo{ID: c.id, Protocol: "mqtt+5", ClientID: client, Trusted: as == asBroker, AsOwner: as == asOwner}, c)
 	if err != nil {
 		return
 	}

@@ -410,7 +410,7 @@ func TestDeletedSubscription(t *testing.T) {
 	device.subscribe(1, "t")
 	device.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	device.wantEnd()
-	asClient(t.Context(), n.Broker, Options{}.withDefaults(), "device", func(c *conversation) {
+	asClient(t.Context(), n.Broker, Options{}.withDefaults(), "device", asOwner, func(c *conversation) {
 		if err := c.outcome(func(done func(error)) { c.bc.RemoveDurable("device", "AT_LEAST_ONCE:t", done) }); err != nil {
 			t.Error(err)
 		}

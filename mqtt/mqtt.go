@@ -30,7 +30,7 @@ import (
 // Broker is what a conversation needs of the broker.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-	// Post publishes the will of a client that has gone.
+	// Post is not called. A will is published with the permissions of its user, by broker.Conn.SendDeferred.
 	Post(context.Context, *message.Message) (string, error)
 }
 

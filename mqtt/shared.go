@@ -34,7 +34,7 @@ func deserted(notes []string) bool {
 
 // disband ends a shared subscription, unless members are there. It reports whether it is gone.
 func (s *sweeper) disband(ctx context.Context, filter string) (gone bool) {
-	asClient(ctx, s.b, s.o, "", func(c *conversation) { gone = c.disband(c.newShared(filter, 0)) == nil })
+	asClient(ctx, s.b, s.o, "", asBroker, func(c *conversation) { gone = c.disband(c.newShared(filter, 0)) == nil })
 	return gone
 }
 
@@ -101,6 +101,9 @@ func (c *conversation) memberNotes(s *subscription) map[string]string {
 
 // join begins a shared subscription, or the client's part in it.
 func (c *conversation) join(s *subscription) error {
+	if err := c.bc.MayRead(s.from, true); err != nil { // the notes decide when the subscription is deleted
+		return err
+	}
 	if c.lasting && !s.member {
 		for owner, note := range c.memberNotes(s) {
 			if err := c.bc.Note(owner, note, nil); err != nil {

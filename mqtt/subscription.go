@@ -49,13 +49,16 @@ func (c *conversation) newSubscription(filter string, qos byte) *subscription {
 }
 
 // remembered returns the subscriptions that the client's session has in the broker.
-func (c *conversation) remembered() (all []*subscription) {
+func (c *conversation) remembered() []*subscription { return c.storedSubscriptions(c.names.virtual) }
+
+// storedSubscriptions returns the client's durable subscriptions, and its queues of virtual topics if queues is set.
+func (c *conversation) storedSubscriptions(queues bool) (all []*subscription) {
 	for _, d := range c.bc.OwnDurables() {
 		if filter, qos, ok := ofDurable(d.Name); ok {
 			all = append(all, &subscription{filter: filter, qos: qos, place: place{from: message.Destination{Kind: message.Topic, Name: d.Topic}, durable: d.Name}, noLocal: d.NoLocal})
 		}
 	}
-	if !c.names.virtual {
+	if !queues {
 		return all
 	}
 	for _, name := range c.bc.QueuesWith(queuesOf(c.clientID)) {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -19,6 +20,7 @@ const (
 // its answer: many clients tell by retained messages whether they are there, and the latest message has to be the right one.
 type will struct {
 	delay time.Duration // in MQTT 5: the client may be back by then
+	from  *broker.Conn  // whose user's current permissions apply
 	done  chan struct{} // closed when it is published, or void
 
 	// Guarded by wills.
@@ -76,11 +78,21 @@ func (c *conversation) takeWill(p *wire.Publish) error {
 		c.opt.Logger.Warn("MQTT will refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic, "error", err)
 		return nil
 	}
-	c.will = &will{message: m, done: make(chan struct{})}
+	c.will = &will{message: m, from: c.bc, done: make(chan struct{})}
 	if p.Properties.Has(wire.WillDelay) { // it does not outlive the session [MQTT-3.1.2-8]
 		c.will.delay = time.Duration(min(p.Properties.WillDelay, c.expiry)) * time.Second
 	}
 	return nil
+}
+
+// delayedWillTopic returns the topic of a delayed will that a new connection of the client would cancel.
+func (c *conversation) delayedWillTopic() (topic message.Destination, ok bool) {
+	wills.Lock()
+	defer wills.Unlock()
+	if w := wills.of[client{c.broker, c.clientID}]; w != nil && w.delay > 0 && w.message != nil {
+		return w.message.Destination, true
+	}
+	return topic, false
 }
 
 // inherit sees to the will of the client's connection before this one, which may not have come to it yet.
@@ -165,7 +177,8 @@ func (c *conversation) publishWill(ctx context.Context, w *will) {
 		m.Expiration += now - m.Timestamp
 	}
 	m.Timestamp = now
-	if _, err := c.broker.Post(ctx, m); err != nil && !silent(err) {
+	if err := w.from.SendDeferred(ctx, m); err != nil && !silent(err) {
+		w.from.CountRefused(m)
 		c.opt.Logger.Warn("An MQTT will was not published", "client", c.clientID, "topic", m.Destination.Name, "error", err)
 	}
 }

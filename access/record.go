@@ -1,0 +1,147 @@
+package access
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// A record is the stored form of an Identity. It contains no credential and no file name,
+// because it is replicated to nodes whose files may be in other directories.
+type record struct {
+	User      string `json:"user"`
+	Guest     bool   `json:"guest,omitempty"`     // the user did not prove the name
+	Certified bool   `json:"certified,omitempty"` // the user logged in with a certificate
+
+	// Modules has one letter for each login module, see classOf. The letter is in upper case
+	// if the module accepted the login. It is empty for a simpleAuthenticationPlugin.
+	Modules string   `json:"modules,omitempty"`
+	Groups  []string `json:"groups,omitempty"` // that external modules reported at the login
+}
+
+// The classes of login modules.
+const (
+	listModule     = "l" // has a list of users and groups, which can be consulted at any time
+	anyoneModule   = "g" // accepts everybody
+	externalModule = "x" // learns the groups only from a login: LDAP and tokens
+)
+
+func classOf(c Checker) string {
+	switch c.(type) {
+	case Guest:
+		return anyoneModule
+	case *Files, *Certificates:
+		return listModule
+	}
+	return externalModule
+}
+
+// Record returns a text that can be stored with work that runs after the login has ended.
+// [Guard.Resume] turns it into an Identity again.
+func (id *Identity) Record() string {
+	r := record{User: id.User, Guest: !id.Proven(), Certified: id.way.certified}
+	for i, m := range id.way.chain {
+		class := classOf(m.Check)
+		if i < len(id.way.said) && id.way.said[i].verdict == passed {
+			if class == externalModule {
+				r.Groups = append(r.Groups, id.way.said[i].groups...)
+			}
+			class = strings.ToUpper(class)
+		}
+		r.Modules += class
+	}
+	slices.Sort(r.Groups)
+	r.Groups = slices.Compact(r.Groups)
+	text, _ := json.Marshal(r) // strings and booleans always encode
+	return string(text)
+}
+
+// parseRecord returns the zero record, which matches no user, for a text that is not a record.
+func parseRecord(text string) (r record) {
+	if json.Unmarshal([]byte(text), &r) != nil {
+		return record{}
+	}
+	return r
+}
+
+// RecordedUser returns the user name in the result of [Identity.Record].
+func RecordedUser(text string) string { return parseRecord(text).User }
+
+// Matches reports whether a record was made for the same user. A guest never matches a user
+// who proved the same name.
+func (id *Identity) Matches(text string) bool {
+	r := parseRecord(text)
+	return r.User == strings.ToValidUTF8(id.User, "\uFFFD") && r.Guest != id.Proven()
+}
+
+// Resume returns the current identity of the user for whom a record was made, or nil if that
+// user can no longer log in. Groups in files are the current groups. Groups from LDAP or a
+// token are those of the recorded login, so Resume never waits for the network.
+func (g *Guard) Resume(text string) *Identity {
+	r := parseRecord(text)
+	switch l := g.Login.(type) {
+	case *Users:
+		if r.Guest {
+			return l.anonymous
+		}
+		if r.accepted(listModule) {
+			return l.all[r.User].id
+		}
+	case Modules:
+		return l.resume(r)
+	case Certified:
+		return l.resume(r)
+	case Dual:
+		if r.Certified {
+			return l.Secure.resume(r)
+		}
+		return l.Plain.resume(r)
+	}
+	return nil
+}
+
+// accepted reports whether a module of a class accepted the recorded login.
+// A simpleAuthenticationPlugin counts as a list, or as a guest module for an anonymous user.
+func (r record) accepted(class string) bool {
+	if r.Modules == "" {
+		return class == listModule && !r.Guest || class == anyoneModule && r.Guest
+	}
+	return strings.Contains(r.Modules, strings.ToUpper(class))
+}
+
+// resume consults only the modules that accepted the login, because another module may know
+// a different user of the same name. If the chain has changed, modules are matched by class.
+func (m Modules) resume(r record) *Identity {
+	classes := ""
+	for _, module := range m {
+		classes += classOf(module.Check)
+	}
+	sameChain := classes == strings.ToLower(r.Modules)
+	said := make([]answer, len(m))
+	id := m.run(r.User, func(i int, c Checker) answer {
+		switch class := classOf(c); {
+		case !r.accepted(class), sameChain && r.Modules[i] == class[0]:
+			said[i] = answer{verdict: abstained}
+		case class == externalModule:
+			said[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
+		case class == listModule:
+			said[i] = c.find(r.User)
+		default:
+			said[i] = c.again(r.User, answer{})
+		}
+		return said[i]
+	})
+	if id == nil {
+		return nil
+	}
+	id.way = way{chain: m, said: said, certified: r.Certified}
+	if !r.Guest && !id.Proven() { // a removed user does not continue as a guest
+		return nil
+	}
+	return id
+}
+
+// WithoutPermissions returns a guard that refuses every operation.
+func (g *Guard) WithoutPermissions() *Guard {
+	return &Guard{Login: g.Login, Permissions: &Permissions{Temp: &Entry{}}}
+}

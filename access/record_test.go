@@ -1,0 +1,95 @@
+package access
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// external stands for a module that learns groups only at a login. It accepts the password "external".
+type external struct{ Guest }
+
+func (external) check(a *Attempt) answer {
+	if a.Password != "external" {
+		return answer{}
+	}
+	return answer{verdict: passed, user: a.User, groups: []string{"remote"}}
+}
+
+func filesWith(t *testing.T, name, users, groups string) Module {
+	t.Helper()
+	f, _, err := NewFiles(name, []byte(users), "groups", []byte(groups), plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Module{Sufficient, f}
+}
+
+func usersWith(groups string) *Users {
+	u := NewUsers()
+	u.AllowAnonymous("anonymous", "public")
+	if groups != "" {
+		u.Add("ann", "pw", groups)
+	}
+	return u
+}
+
+// TestResume: a recorded user has the current groups of files, and the recorded groups of external modules.
+func TestResume(t *testing.T) {
+	sales, moved := filesWith(t, "a/users", "ann=pw", "sales=ann"), filesWith(t, "b/users", "ann=new", "stock=ann")
+	empty, namesake := filesWith(t, "a/users", "bob=pw", ""), filesWith(t, "c/users", "ann=other", "admins=ann")
+	remote, guest := Module{Sufficient, external{}}, Module{Sufficient, Guest{User: "guest", Group: "guests"}}
+	for name, c := range map[string]struct {
+		user, password string
+		then, now      Login
+		want           string // groups; empty: the user is gone
+	}{
+		"other groups":              {"ann", "pw", usersWith("sales"), usersWith("stock"), "stock"},
+		"removed":                   {"ann", "pw", usersWith("sales"), usersWith(""), ""},
+		"anonymous":                 {"", "", usersWith(""), usersWith(""), "public"},
+		"anonymous is switched off": {"", "", usersWith(""), NewUsers(), ""},
+		"moved to JAAS":             {"ann", "pw", usersWith("sales"), Modules{moved}, "stock"},
+		"another node's files":      {"ann", "pw", Modules{sales}, Modules{moved}, "stock"},
+		"module added":              {"ann", "pw", Modules{sales}, Modules{remote, sales}, "sales"},
+		"removed, guests allowed":   {"ann", "pw", Modules{sales, guest}, Modules{empty, guest}, ""},
+		"removed, a namesake stays": {"ann", "pw", Modules{sales, namesake}, Modules{empty, namesake}, ""},
+		"guest with a user's name":  {"ann", "wrong", Modules{sales, guest}, Modules{sales, guest}, "guests"},
+		"external":                  {"ann", "external", Modules{sales, remote}, Modules{sales, remote}, "remote"},
+		"external module removed":   {"ann", "external", Modules{sales, remote}, Modules{sales}, ""},
+		"dual":                      {"ann", "pw", Dual{Plain: Modules{sales}}, Dual{Plain: Modules{moved}}, "stock"},
+	} {
+		then := c.then.Login(&Attempt{User: c.user, Password: c.password})
+		text := then.Record()
+		if c.password != "" && strings.Contains(text, `"`+c.password+`"`) {
+			t.Errorf("%s: the record contains the password: %s", name, text)
+		}
+		now := (&Guard{Login: c.now}).Resume(text)
+		switch {
+		case now == nil && c.want == "":
+		case now == nil || !slices.Equal(now.Groups, Groups(c.want)) || c.want == "":
+			t.Errorf("%s: %+v, want the groups %q", name, now, c.want)
+		case !now.Matches(text):
+			t.Errorf("%s: %+v does not match its record %s", name, now, text)
+		}
+	}
+	chain := Modules{sales, guest}
+	if chain.Login(&Attempt{User: "ann", Password: "wrong"}).Matches(chain.Login(&Attempt{User: "ann", Password: "pw"}).Record()) {
+		t.Error("a guest who gives a user's name matches that user's record")
+	}
+}
+
+// FuzzResume: no text is resumed as a user who is not in the files.
+func FuzzResume(f *testing.F) {
+	f.Add(`{"user":"ann","modules":"Lg"}`)
+	f.Add(`{"user":"ann","modules":"İ","guest":true}`)
+	files, _, err := NewFiles("users", []byte("ann=pw"), "groups", nil, plain)
+	if err != nil {
+		f.Fatal(err)
+	}
+	g := &Guard{Login: Modules{{Sufficient, files}, {Sufficient, Guest{User: "guest"}}}}
+	f.Fuzz(func(t *testing.T, text string) {
+		if id := g.Resume(text); id != nil && id.Proven() && id.User != "ann" {
+			t.Errorf("%q is resumed as %+v", text, id)
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
+)
+
+// Deferred work runs after the request that caused it: a will, the expiry of a session, or a
+// scheduled message. It keeps a record of its user, and runs with that user's current permissions.
+
+// userRecord returns the stored form of the connection's user, or "" if permissions are not checked.
+func (c *Conn) userRecord() string {
+	if !c.judged() {
+		return ""
+	}
+	return c.pass.Load().user.Record()
+}
+
+// passFor returns the current permissions of a recorded user. A user who was removed has none.
+// The result is nil if the broker has no logins, or if the record is empty.
+func (r *reign) passFor(record string) *pass {
+	if r.cfg.Access == nil || record == "" {
+		return nil
+	}
+	guard := r.cfg.Access()
+	if id := guard.Resume(record); id != nil {
+		return &pass{guard: guard, user: id, final: true}
+	}
+	return &pass{guard: guard.WithoutPermissions(), user: &access.Identity{User: access.RecordedUser(record)}, final: true}
+}
+
+// onBehalfOf opens an internal connection that has the current permissions of a recorded user.
+func (r *reign) onBehalfOf(record string) *Conn {
+	c := r.self("")
+	c.pass.Store(r.passFor(record))
+	return c
+}
+
+// SendDeferred sends a message with the current permissions of the connection's user, and returns
+// when the message is confirmed. The connection may be closed. The message must have an ID.
+func (c *Conn) SendDeferred(ctx context.Context, m *message.Message) error {
+	if c.r.ctx.Err() != nil {
+		return &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
+	}
+	user := c.r.onBehalfOf(c.userRecord())
+	defer user.Close()
+	return user.await(ctx, func(done func(error)) error { return user.Send(m, nil, done) })
+}

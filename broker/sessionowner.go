@@ -1,0 +1,126 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
+)
+
+// A client id whose session outlives its connection (MQTT) has an owner. The owner is a note of
+// the client id, so it is replicated, and an earlier version ignores it.
+const ownerPrefix = "owner "
+
+// IsOwnerNote reports whether a note names the owner of a session.
+func IsOwnerNote(note string) bool { return strings.HasPrefix(note, ownerPrefix) }
+
+// OwnerNote returns the note that makes the connection's user the owner of a session.
+// It returns "" if the broker has no logins.
+func (c *Conn) OwnerNote() string {
+	if !c.judged() {
+		return ""
+	}
+	return ownerPrefix + c.userRecord()
+}
+
+// OwnsSession reports whether the notes of a session name the connection's user as its owner.
+// It reports true if the broker has no logins.
+func (c *Conn) OwnsSession(notes []string) bool {
+	return !c.judged() || slices.ContainsFunc(notes, func(note string) bool {
+		record, ok := strings.CutPrefix(note, ownerPrefix)
+		return ok && c.pass.Load().user.Matches(record)
+	})
+}
+
+// MayRead returns the error that a subscription to d would get because the user may not read d.
+func (c *Conn) MayRead(d message.Destination, durable bool) error {
+	all, err := c.r.dotted(d).Split()
+	if err != nil {
+		return &Error{Kind: KindInvalidDestination, Err: err}
+	}
+	for _, one := range all {
+		if err := c.mayRead(one, durable); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ownerNotes returns the owner notes of a client id. There are two while the owner changes.
+func (r *reign) ownerNotes(client string) (all []string, err error) {
+	sh := &r.shelf
+	select {
+	case <-sh.loaded:
+	case <-r.ctx.Done():
+		return nil, notServing()
+	}
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	for note := range sh.notes[client] {
+		if IsOwnerNote(note) {
+			all = append(all, note)
+		}
+	}
+	return all, nil
+}
+
+// ownerPass returns the current permissions of the owner of a session. A session without an owner
+// was stored by an earlier version or without logins, and the result is nil.
+func (r *reign) ownerPass(client string) (*pass, error) {
+	notes, err := r.ownerNotes(client)
+	if len(notes) == 0 {
+		return nil, err
+	}
+	return r.passFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
+}
+
+// mayUseClientID refuses the client id of another user's session, on every protocol, unless the user
+// may read all its durable subscriptions. The refusal does not name their topics.
+func (c *Conn) mayUseClientID() error {
+	if !c.judged() || c.info.ClientID == "" || c.info.AsOwner {
+		return nil
+	}
+	notes, err := c.r.ownerNotes(c.info.ClientID)
+	if len(notes) == 0 || c.OwnsSession(notes) {
+		return err
+	}
+	for _, s := range c.OwnDurables() {
+		if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: s.Topic}); err != nil {
+			return c.RefuseSession(err)
+		}
+	}
+	return nil
+}
+
+// mayAddDurable refuses a new durable subscription in another user's session, whose client would
+// receive its messages. A user who may read all topics may add one.
+func (c *Conn) mayAddDurable(client string) error {
+	if !c.judged() {
+		return nil
+	}
+	notes, err := c.r.ownerNotes(client)
+	if len(notes) == 0 || c.OwnsSession(notes) {
+		return err
+	}
+	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // Notes waits for a change of owner
+		return err
+	}
+	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {
+		return c.RefuseSession(err)
+	}
+	return nil
+}
+
+// RefuseSession logs why the user may not use the stored session of the connection's client id,
+// and returns the error for the client.
+func (c *Conn) RefuseSession(cause error) error {
+	if c.r.usage.tell("session refused") {
+		c.r.cfg.Logger.Warn("Client id refused: the user may not read the topics of its stored session",
+			"client", clip(c.info.ClientID), "user", clip(c.info.User), "remote", c.info.Remote, "error", clip(cause.Error()))
+	}
+	return same(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(c.info.ClientID))
+}
+
+// clip shortens a text that a client has chosen.
+func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*longestName)], "") }

@@ -1,0 +1,82 @@
+package mqtt
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+)
+
+// A stored session belongs to the user who last connected to it. Another user may connect with its
+// client id only with the permission to read all its topics, and then becomes the owner.
+
+// mayUseSession returns an error if the user may not resume, replace or change the client's stored
+// session. A session that an earlier version stored has no owner, so every user is another user.
+func (c *conversation) mayUseSession() error {
+	if c.bc.OwnsSession(nil) { // the broker has no logins
+		return nil
+	}
+	notes, err := c.bc.Notes(c.clientID)
+	if err != nil || c.bc.OwnsSession(notes) {
+		return err
+	}
+	for _, p := range c.sessionSources(notes) {
+		if err := c.bc.MayRead(p.from, p.durable != ""); err != nil {
+			return c.bc.RefuseSession(err)
+		}
+	}
+	return nil
+}
+
+// sessionSources returns the destinations that another user must be able to read.
+func (c *conversation) sessionSources(notes []string) (all []place) {
+	stored := map[string]bool{}
+	// The session may have been created through a connector with the other subscription strategy.
+	for _, s := range append(c.storedSubscriptions(c.names.virtual || len(notes) > 0), c.memberships(notes)...) {
+		all, stored[s.filter] = append(all, s.place), true
+	}
+	for _, n := range notes {
+		if f := strings.SplitN(n, " ", 7); strings.HasPrefix(n, about) && len(f) == 7 && !stored[f[6]] {
+			all = append(all, place{from: c.names.topic(f[6])})
+		}
+	}
+	if topic, ok := c.delayedWillTopic(); ok {
+		all = append(all, place{from: topic})
+	}
+	if len(all) == 0 && len(unfinished(notes)) > 0 && slices.ContainsFunc(notes, broker.IsOwnerNote) {
+		// The topics of unfinished QoS 2 exchanges are not stored.
+		all = append(all, place{from: message.Destination{Kind: message.Topic, Name: ">"}})
+	}
+	return all
+}
+
+// noteOwner stores the user as the owner of the session, and removes the notes of earlier owners.
+// If the session is not stored, it only removes them.
+func (c *conversation) noteOwner(earlier []string, stored bool) error {
+	own := ""
+	if stored {
+		own = c.bc.OwnerNote()
+	}
+	if own != "" && (c.fresh || !slices.Contains(earlier, own)) {
+		if err := c.bc.Note(c.clientID, own, nil); err != nil {
+			return err
+		}
+	}
+	if earlier = slices.DeleteFunc(slices.Clone(earlier), func(n string) bool { return n == own }); len(earlier) > 0 {
+		c.bc.Forget(c.clientID, earlier, nil)
+	}
+	return nil
+}
+
+// splitOwners separates the owner notes of a session from its other notes.
+func splitOwners(notes []string) (owners, others []string) {
+	for _, n := range notes {
+		if broker.IsOwnerNote(n) {
+			owners = append(owners, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	return owners, others
+}

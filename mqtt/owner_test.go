@@ -1,0 +1,244 @@
+package mqtt
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// A guardedNode has logins. The group "sales" has all permissions below "sales", and "all" has every permission.
+type guardedNode struct {
+	*solo.Node
+	t       *testing.T
+	address string
+	options Options
+	guard   atomic.Pointer[access.Guard]
+}
+
+func serveGuarded(t *testing.T, o Options) *guardedNode {
+	g := &guardedNode{t: t, options: o}
+	g.guard.Store(guardWith("sales"))
+	g.Node, g.address = serve(t, broker.Config{Access: g.guard.Load, NoAdvisories: true}, o)
+	return g
+}
+
+// guardWith returns a guard in which ann has the given groups. Without groups she does not exist.
+func guardWith(groupsOfAnn string) *access.Guard {
+	users := access.NewUsers()
+	for user, groups := range map[string]string{"ann": groupsOfAnn, "bob": "sales", "eve": "none", "root": "all"} {
+		if groups != "" {
+			users.Add(user, "pw", groups)
+		}
+	}
+	p := new(access.Permissions)
+	for _, kind := range []access.Kind{access.Queue, access.Topic} {
+		for pattern, group := range map[string]string{">": "all", "sales.>": "sales", "VirtualTopic.sales.>": "sales", "Consumer.*.VirtualTopic.sales.>": "sales"} {
+			p.Entries = append(p.Entries, access.Entry{Kind: kind, Pattern: pattern, Read: []string{group}, Write: []string{group}, Admin: []string{group}})
+		}
+	}
+	return &access.Guard{Login: users, Permissions: p}
+}
+
+func (g *guardedNode) setGroupsOfAnn(groups string) {
+	g.guard.Store(guardWith(groups))
+	g.Broker.AccessChanged()
+}
+
+func asUser(user string) func(*wire.Connect) {
+	return func(c *wire.Connect) { c.User, c.HasUser, c.Password, c.HasPass = user, true, []byte("pw"), true }
+}
+
+func cleanStart(c *wire.Connect) { c.Clean = true }
+
+// visit connects as "till", subscribes, and disconnects.
+func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...string) *wire.Connack {
+	g.t.Helper()
+	p, ack := login(g.t, g.address, "till", five(expiry), asUser(user))
+	if len(filters) > 0 && p.subscribe(qos, filters...)[0] != wire.Code(qos) {
+		g.t.Fatalf("%s cannot subscribe to %v", user, filters)
+	}
+	p.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	p.wantEnd()
+	return ack
+}
+
+// refuses checks that a user cannot connect as "till" in any way.
+func (g *guardedNode) refuses(user string) {
+	g.t.Helper()
+	for i, ways := range [][]func(*wire.Connect){{cleanStart}, {lasting}, {five(0)}, {five(1)}, {five(1), cleanStart}} {
+		c := &wire.Connect{Version: wire.V311, ClientID: "till"}
+		for _, change := range append(ways, asUser(user)) {
+			change(c)
+		}
+		p := dial(g.t, g.address, c.Version)
+		p.say(c)
+		if code := want[*wire.Connack](p).Code; code != wire.NotAuthorized && code != wire.RefusedAuthorized {
+			g.t.Fatalf("CONNECT %d of %s: code %s, want not authorized", i, user, code)
+		}
+		p.Close()
+	}
+}
+
+// failover returns when the new master has loaded the sessions.
+func (g *guardedNode) failover() {
+	g.Failover()
+	login(g.t, g.address, "other", asUser("root"))
+}
+
+// stored counts the subscriptions and queues that hold messages for "till".
+func (g *guardedNode) stored() int {
+	return durables(g.Node, "till") + durables(g.Node, "$share/g") + len(slices.DeleteFunc(g.Broker.Destinations(), func(d broker.DestinationStats) bool {
+		return d.Destination.Kind != message.Queue
+	}))
+}
+
+// TestSessionOwner: a user who may not read a session's topics cannot change the session, before or after a failover.
+func TestSessionOwner(t *testing.T) {
+	for name, c := range map[string]struct {
+		options   Options
+		qos       byte
+		filter    string
+		ownerless bool
+	}{
+		"durable":       {qos: 1, filter: "sales/#"},
+		"QoS 0":         {qos: 0, filter: "sales/#"},
+		"shared":        {qos: 1, filter: "$share/g/sales/#"},
+		"virtual topic": {qos: 1, filter: "sales/x", options: Options{VirtualTopics: true}},
+		"no owner":      {qos: 1, filter: "sales/#", ownerless: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := serveGuarded(t, c.options)
+			g.visit("ann", 7200, c.qos, c.filter)
+			if c.ownerless { // as an earlier version stores it
+				asClient(t.Context(), g.Broker, Options{}.withDefaults(), "", asBroker, func(c *conversation) {
+					owners, _ := splitOwners(g.Broker.Noted("")["till"])
+					_ = c.outcome(func(done func(error)) { c.bc.Forget("till", owners, done) })
+				})
+			}
+			sender, _ := login(t, g.address, "sender", asUser("root"))
+			sender.publish("sales/x", "order")
+			g.refuses("eve")
+			g.failover()
+			g.refuses("eve")
+			after(t, g.Broker, c.options, time.Hour)
+			device, ack := login(t, g.address, "till", five(7200), asUser("ann"))
+			if !ack.Present {
+				t.Fatal("the session has ended")
+			}
+			if c.qos > 0 {
+				device.receive("sales/x", "order")
+			}
+		})
+	}
+}
+
+// TestSessionChangesOwner: a user who may read the topics takes the session over, and then owns it.
+func TestSessionChangesOwner(t *testing.T) {
+	g := serveGuarded(t, Options{})
+	g.visit("ann", 60, 1, "sales/#")
+	g.setGroupsOfAnn("none")
+	if !g.visit("ann", 60, 1).Present {
+		t.Fatal("the owner cannot resume the session without the permission to read")
+	}
+	if !g.visit("bob", 60, 1).Present {
+		t.Fatal("a user who may read the topics cannot resume the session")
+	}
+	g.failover()
+	g.refuses("ann")
+}
+
+// TestExpiryHasCurrentPermissions: an expired session loses only the subscriptions that its owner may delete.
+func TestExpiryHasCurrentPermissions(t *testing.T) {
+	for _, o := range []Options{{}, {VirtualTopics: true}} {
+		for groups, kept := range map[string]int{"sales": 0, "none": 1, "": 1} {
+			g := serveGuarded(t, o)
+			g.visit("ann", 60, 1, "sales/x")
+			g.failover()
+			g.setGroupsOfAnn(groups)
+			after(t, g.Broker, o, time.Hour)
+			if got := g.stored(); got != kept {
+				t.Errorf("virtual topics %t, groups %q: %d subscriptions are kept, want %d", o.VirtualTopics, groups, got, kept)
+			}
+			o := o
+			o.Abandoned = time.Minute
+			if after(t, g.Broker, o, time.Hour); g.stored() != 0 {
+				t.Errorf("virtual topics %t, groups %q: offlineDurableSubscriberTimeout does not delete the session", o.VirtualTopics, groups)
+			}
+		}
+	}
+}
+
+// TestWillHasCurrentPermissions: a will is published only if its user may still write to the topic.
+func TestWillHasCurrentPermissions(t *testing.T) {
+	for groups, published := range map[string]bool{"sales": true, "none": false, "": false} {
+		g := serveGuarded(t, Options{})
+		watcher, _ := login(t, g.address, "watcher", asUser("root"))
+		watcher.subscribe(1, "sales/#")
+		device, _ := login(t, g.address, "till", five(7200), asUser("ann"), func(c *wire.Connect) {
+			c.Will = &wire.Publish{Topic: "sales/will", QoS: 1, Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
+		})
+		device.say(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // with the will
+		device.wantEnd()
+		g.refuses("eve") // who would cancel the will, or publish it early
+		g.setGroupsOfAnn(groups)
+		next, _ := login(t, g.address, "till", asUser("bob")) // a clean start publishes the will first
+		next.publish("sales/x", "next")
+		if published {
+			watcher.receive("sales/will", "gone")
+		}
+		watcher.receive("sales/x", "next")
+	}
+}
+
+type noOutlet struct{}
+
+func (noOutlet) Deliver(*broker.Delivery) {}
+func (noOutlet) Close(error)              {}
+
+// TestSessionOwnerOnOtherProtocols: another protocol offers no way into the session.
+func TestSessionOwnerOnOtherProtocols(t *testing.T) {
+	g := serveGuarded(t, Options{})
+	connect := func(user string) (*broker.Conn, error) {
+		return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+	}
+	g.visit("ann", 60, 1, "sales/#")
+	if _, err := connect("eve"); broker.KindOf(err) != broker.KindSecurity {
+		t.Errorf("a user without permissions uses the client id: %v", err)
+	}
+	c, err := connect("bob")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, err = c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: "sales.x"}, DurableName: "AT_LEAST_ONCE:sales/x"})
+	if broker.KindOf(err) != broker.KindSecurity {
+		t.Errorf("another user adds a subscription to the session: %v", err)
+	}
+}
+
+// TestSharedSubscriptionNotes: a refused member and a client id cannot change the notes of a shared subscription.
+func TestSharedSubscriptionNotes(t *testing.T) {
+	g := serveGuarded(t, Options{})
+	eve, _ := login(t, g.address, "eve", five(0), asUser("eve"))
+	if code := eve.subscribe(1, "$share/g/sales/#")[0]; code != wire.NotAuthorized {
+		t.Fatalf("SUBACK %s", code)
+	}
+	eve.settled()
+	if notes := g.Broker.Noted(""); len(notes) > 0 {
+		t.Errorf("a refused subscription left notes: %q", notes)
+	}
+	c := &wire.Connect{Version: wire.V311, ClientID: "$share/g/sales/#", Clean: true}
+	asUser("eve")(c)
+	p := dial(t, g.address, c.Version)
+	p.say(c)
+	if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {
+		t.Errorf("a client id that names a shared subscription: code %s", code)
+	}
+}
