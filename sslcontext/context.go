@@ -133,7 +133,7 @@ func (m *material) verify(chain []*x509.Certificate, now time.Time) error {
 func (m *material) vouch(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
 	leaf := chain[0]
 	if m.trusts(leaf) {
-		return nil
+		return m.revoked.listed(leaf)
 	}
 	others := x509.NewCertPool()
 	for _, c := range chain[1:] {

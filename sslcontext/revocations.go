@@ -3,13 +3,17 @@ package sslcontext
 import (
 	"bytes"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
-// revocations are the lists of a file.
+// revocations are the lists of a file. Their order has no meaning: a certificate is revoked if any
+// list of its issuer names it.
 type revocations []*revocationList
 
 type revocationList struct {
@@ -17,56 +21,103 @@ type revocationList struct {
 	revoked map[string]time.Time // by serial number
 }
 
-// readLists reads lists in PEM or a single one in DER.
+// readLists reads lists in PEM or in DER. A list that cannot be read is an error, because it may
+// be the one that revokes a certificate.
 func readLists(data []byte) (revocations, error) {
-	var ders [][]byte
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "X509 CRL" {
-			ders = append(ders, block.Bytes)
-		}
-	}
-	if ders == nil {
-		ders = [][]byte{data}
-	}
 	var r revocations
-	for _, der := range ders {
-		l, err := x509.ParseRevocationList(der)
+	for len(data) > 0 && data[0] == 0x30 { // an ASN.1 SEQUENCE
+		l, err := parseList(data)
 		if err != nil {
-			return nil, fmt.Errorf("it is no list of revoked certificates: %w", err)
+			return nil, err
 		}
-		list := &revocationList{l, make(map[string]time.Time, len(l.RevokedCertificateEntries))}
-		for _, e := range l.RevokedCertificateEntries {
-			list.revoked[string(e.SerialNumber.Bytes())] = e.RevocationTime
+		r, data = append(r, l), data[len(l.Raw):]
+	}
+	want := len(r) + bytes.Count(data, []byte("BEGIN X509 CRL"))
+	if want == len(r) && (r == nil || len(bytes.TrimSpace(data)) > 0) {
+		return nil, errors.New("it is no list of revoked certificates: want PEM or DER")
+	}
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "X509 CRL" {
+			continue
 		}
-		r = append(r, list)
+		l, err := parseList(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		r = append(r, l)
+	}
+	if len(r) != want { // pem.Decode skips damaged blocks
+		return nil, fmt.Errorf("only %d of its %d lists of revoked certificates are valid PEM", len(r), want)
 	}
 	return r, nil
 }
 
-// check goes through a chain up to the certificate that is trusted. As in Java each one needs a
-// valid list of its issuer.
+// parseList reads the list at the start of der.
+func parseList(der []byte) (*revocationList, error) {
+	var first asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &first); err == nil {
+		der = first.FullBytes
+	}
+	l, err := x509.ParseRevocationList(der)
+	if err != nil {
+		return nil, fmt.Errorf("it is no list of revoked certificates: %w", err)
+	}
+	list := &revocationList{l, make(map[string]time.Time, len(l.RevokedCertificateEntries))}
+	for _, e := range l.RevokedCertificateEntries {
+		list.revoked[string(e.SerialNumber.Bytes())] = e.RevocationTime
+	}
+	return list, nil
+}
+
+func (l *revocationList) expired(now time.Time) bool {
+	return !l.NextUpdate.IsZero() && now.After(l.NextUpdate)
+}
+
+var deltaIndicator = asn1.ObjectIdentifier{2, 5, 29, 27}
+
+// delta reports whether a list has only the changes since a complete list [RFC 5280 5.2.4].
+func (l *revocationList) delta() bool {
+	return slices.ContainsFunc(l.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(deltaIndicator) })
+}
+
+// check returns an error if a certificate of a chain is revoked. As in Java, each certificate below
+// the trusted one also needs a valid list of its issuer.
 func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
-	for i, c := range chain[:len(chain)-1] {
-		if err := r.one(c, chain[i+1], now); err != nil {
+	for i, c := range chain {
+		if err := r.listed(c); err != nil {
+			return err
+		}
+		if i == len(chain)-1 {
+			break
+		}
+		if err := r.covered(c, chain[i+1], now); err != nil {
 			return fmt.Errorf("the certificate of %s: %w", name(c), err)
 		}
 	}
 	return nil
 }
 
-func (r revocations) one(c, issuer *x509.Certificate, now time.Time) error {
+// listed returns an error if any list of a certificate's issuer names the certificate.
+func (r revocations) listed(c *x509.Certificate) error {
+	for _, l := range r {
+		if when, ok := l.revoked[string(c.SerialNumber.Bytes())]; ok && bytes.Equal(l.RawIssuer, c.RawIssuer) {
+			return fmt.Errorf("the certificate of %s: it was revoked on %s", name(c), when.Format(time.DateOnly))
+		}
+	}
+	return nil
+}
+
+// covered returns an error unless a certificate's issuer has a complete list that is valid now.
+func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 	why := errors.New("there is no list of revoked certificates of its issuer")
 	for _, l := range r {
-		if !bytes.Equal(l.RawIssuer, c.RawIssuer) {
+		if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.delta() {
 			continue
-		}
-		if when, ok := l.revoked[string(c.SerialNumber.Bytes())]; ok {
-			return fmt.Errorf("it was revoked on %s", when.Format(time.DateOnly))
 		}
 		switch err := l.CheckSignatureFrom(issuer); {
 		case err != nil:
 			why = fmt.Errorf("the list of revoked certificates is not by its issuer: %w", err)
-		case !l.NextUpdate.IsZero() && now.After(l.NextUpdate):
+		case l.expired(now):
 			why = fmt.Errorf("the list of revoked certificates ended on %s", l.NextUpdate.Format(time.DateOnly))
 		default:
 			return nil
@@ -75,10 +126,13 @@ func (r revocations) one(c, issuer *x509.Certificate, now time.Time) error {
 	return why
 }
 
-// aged tells of lists that count no more.
+// aged describes the expired lists that no valid list replaces.
 func (r revocations) aged(now time.Time) (out []string) {
 	for _, l := range r {
-		if !l.NextUpdate.IsZero() && now.After(l.NextUpdate) {
+		replaces := func(o *revocationList) bool {
+			return bytes.Equal(o.RawIssuer, l.RawIssuer) && !o.expired(now) && !o.delta()
+		}
+		if l.expired(now) && !slices.ContainsFunc(r, replaces) {
 			out = append(out, fmt.Sprintf("the list of %s ended on %s: nobody with a certificate of it gets in", l.Issuer, l.NextUpdate.Format(time.DateOnly)))
 		}
 	}
