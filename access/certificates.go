@@ -125,6 +125,18 @@ func (d Dual) accounts() map[string]account {
 	return all
 }
 
+// NeedsPassword reports whether every login on a connector, with or without TLS, needs a password or a token.
+// It is false where a connection alone is enough: for guests, and for logins by certificate.
+func (g *Guard) NeedsPassword(withTLS bool) bool {
+	switch g.Login.(type) {
+	case Certified:
+		return false
+	case Dual:
+		return !withTLS && !g.Open()
+	}
+	return !g.Open()
+}
+
 // Certificates is the TextFileCertificateLoginModule: a file has a user for each name of a
 // certificate's owner.
 type Certificates struct {

@@ -89,7 +89,7 @@ var connectorKeys = []Key{
 		Type: "duration", Default: "30s", Since: next, set: duration(func(t *target) *time.Duration { return &t.conn.DetectTimeout }, 0, time.Hour),
 		Doc: "How long a client of an `auto://` connector may take until its protocol is known."},
 	{Name: "connector.allowedOrigins", XML: []string{pathOption + "allowedOrigins", pathOption + "transport.allowedOrigins"},
-		Type: "list of words", Without: "all if users have to log in, else those of the node's own host", Since: next, set: setOrigins,
+		Type: "list of words", Without: "all if users log in with a password or token, else those of the node's own host", Since: next, set: setOrigins,
 		Doc: "Whose web pages may connect to a `ws://` connector: `https://shop.example`, or `shop.example` for all its ports; `*` is everybody. Ours, not ActiveMQ's."},
 	{Name: "connector.updateClusterClients", XML: []string{pathConnector + "@updateClusterClients"},
 		Type: "true or false", Default: "false", Since: next, set: boolean(func(t *target) *bool { return &t.conn.UpdateClients }),
