@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	loginFrame = 16 << 10 // bytes that a stranger may send in one frame
+	loginFrame = 32 << 10 // bytes of a frame before the login; the password may be a token of 16 KiB
 	channelMax = 32767    // as ActiveMQ has it
 )
 

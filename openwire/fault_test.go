@@ -54,7 +54,7 @@ func TestFaults(t *testing.T) {
 		do   func(*peer)
 		want string
 	}{
-		"a frame of 2 GB":          {do: raw(size(1<<31 - 1)...), want: "allowed are 16384"},
+		"a frame of 2 GB":          {do: raw(size(1<<31 - 1)...), want: "allowed are 32768"},
 		"a frame without a size":   {do: raw(size(0)...), want: "a size of 0"},
 		"an unknown command":       {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
 		"half a command":           {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},

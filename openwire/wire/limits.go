@@ -15,8 +15,8 @@ type Limits struct {
 func Default() Limits { return Limits{Frame: 100 << 20, Objects: 256 << 10} }
 
 // Login returns the limits for a peer that has not said who it is. A password
-// may be a token of some kilobytes.
-func Login() Limits { return Limits{Frame: 16 << 10, Objects: 64} }
+// may be a token of 16 KiB.
+func Login() Limits { return Limits{Frame: 32 << 10, Objects: 64} }
 
 // maxDepth bounds how deep structures, lists and maps may nest.
 const maxDepth = 16

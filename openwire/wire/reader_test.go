@@ -40,7 +40,7 @@ func TestRefused(t *testing.T) {
 		{"half a frame", frame(5, 1, 2), loose, io.ErrUnexpectedEOF},
 		{"size 0", frame(0), loose, ErrMalformed},
 		{"a negative size", frame(-1), loose, ErrMalformed},
-		{"a size above the limit", frame(16<<10 + 1), loose, ErrTooBig},
+		{"a size above the limit", frame(32<<10 + 1), loose, ErrTooBig},
 		{"null", frame(1, 0), loose, ErrMalformed},
 		{"an unknown type", frame(1, 200), loose, ErrMalformed},
 		{"a type of a later version", frame(1, byte(TypeBrokerSubscriptionInfo)), Options{Version: 11}, ErrMalformed},

@@ -112,10 +112,10 @@ func TestRefused(t *testing.T) {
 
 func TestLoginLimits(t *testing.T) {
 	for _, in := range []string{
-		"CONNECT\nlogin:" + strings.Repeat("x", 5<<10) + "\n\n\x00",
+		"CONNECT\nlogin:" + strings.Repeat("x", 33<<10) + "\n\n\x00",
 		"CONNECT\ncontent-length:9000\n\n",
 		"CONNECT\n\n" + strings.Repeat("x", 9<<10) + "\x00",
-		"CONNECT\na:" + strings.Repeat("x", 4000) + "\ncontent-length:5000\n\n",
+		"CONNECT\na:" + strings.Repeat("x", 30000) + "\ncontent-length:5000\n\n",
 	} {
 		r := NewReader(strings.NewReader(in))
 		r.SetLimits(Login())

@@ -26,9 +26,9 @@ func Default() Limits {
 	return Limits{Command: 1 << 10, Line: 10 << 10, Headers: 1000, Head: 64 << 10, Body: 100 << 20}
 }
 
-// Login returns the limits for a peer that has not said who it is.
+// Login returns the limits for a peer that has not logged in. They allow a token of 16 KiB as the passcode.
 func Login() Limits {
-	return Limits{Command: 1 << 10, Line: 4 << 10, Headers: 64, Head: 8 << 10, Body: 8 << 10, Frame: 8 << 10}
+	return Limits{Command: 1 << 10, Line: 32 << 10, Headers: 64, Head: 32 << 10, Body: 8 << 10, Frame: 32 << 10}
 }
 
 func malformed(format string, args ...any) error {
