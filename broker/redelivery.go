@@ -28,10 +28,15 @@ func parsePair(s string, firstBits int) (a, b uint64, ok bool) {
 	return a, b, errA == nil && errB == nil
 }
 
-// recordDelay stores that a message is delayed by ms milliseconds from now.
-func (b *mailbox) recordDelay(e *queue.Entry, ms int64) {
-	r := b.shard.r
-	r.shelf.state.set(b.id, delayKey(e.Place), fmt.Sprintf("%d/%d", e.Attempts, r.now()+ms))
+// recordDelays stores the delays among the current effects. The delivery counts enter the log first:
+// a client's confirmation waits only for the record, and restoreDelay skips a message without a count.
+func (s *shard) recordDelays(box *mailbox) {
+	s.flushCounts()
+	for i := range s.effects {
+		if f := &s.effects[i]; f.Action == queue.Delay {
+			s.r.shelf.state.set(box.id, delayKey(f.Entry.Place), fmt.Sprintf("%d/%d", f.Entry.Attempts, s.r.now()+int64(f.N)))
+		}
+	}
 }
 
 // forgetDelay deletes the record of a message that has left its queue.
@@ -112,7 +117,7 @@ func (c *Conn) submitReturn(o *op) {
 		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 			if box.machine != nil {
 				box.shard.perform(box)
-				box.shard.flush() // the count is logged before the record
+				box.shard.flush()
 			}
 			if left.Add(-1) == 0 {
 				c.r.shelf.state.whenLogged(func(err error) { o.outcome(store.Result{}, err) })

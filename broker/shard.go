@@ -341,6 +341,7 @@ func (s *shard) ring() {
 // perform does what a machine asks for.
 func (s *shard) perform(box *mailbox) {
 	s.effects = box.machine.Take(s.effects)
+	delays := false
 	for i := range s.effects {
 		f := &s.effects[i]
 		switch f.Action {
@@ -355,12 +356,15 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Count:
 			s.batch.SetCount(box.id, box.pos(f.Entry), f.Entry.Count)
 		case queue.Delay:
-			box.recordDelay(f.Entry, int64(f.N))
+			delays = true
 		case queue.Purged:
 			(&exit{box: box, reason: ReasonPurged, entry: f.Entry}).countVolatile(1)
 		case queue.Discard:
 			s.discarded(box, f)
 		}
+	}
+	if delays {
+		s.recordDelays(box)
 	}
 	clear(s.effects)
 }
@@ -414,6 +418,11 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 // flush logs the dead letters and the counts that changed.
 func (s *shard) flush() {
 	s.graves.propose(s)
+	s.flushCounts()
+}
+
+// flushCounts logs the delivery counts that changed.
+func (s *shard) flushCounts() {
 	if s.batch.Len() == 0 {
 		return
 	}
