@@ -17,11 +17,16 @@ type copies struct {
 	flows    []*flow // that take this way, the oldest first
 	underWay map[copyKey]*passing
 	recent   map[copyKey]struct{} // confirmed
-	order    []copyKey            // of recent, a ring
+	order    []copyKey            // of recent, a ring that grows to keep entries
+	keep     int
 	next     int
 
 	returning delayLine // messages that go back to an ActiveMQ
 }
+
+// keptCopies is the least number of confirmed messages that are remembered. The prefetch does not bound
+// how far one subscription can fall behind another.
+const keptCopies = 16384
 
 type copyKey struct {
 	identity string // not the JMSMessageID, which an application may choose
@@ -46,7 +51,7 @@ func (a *allCopies) join(f *flow) *copies {
 	defer a.mu.Unlock()
 	c := a.byWay[w]
 	if c == nil {
-		c = &copies{way: w, underWay: map[copyKey]*passing{}, recent: map[copyKey]struct{}{}, order: make([]copyKey, 2*f.terms.Prefetch)}
+		c = &copies{way: w, underWay: map[copyKey]*passing{}, recent: map[copyKey]struct{}{}, keep: max(2*f.terms.Prefetch, keptCopies)}
 		a.byWay[w] = c
 	}
 	c.mu.Lock()
@@ -120,9 +125,12 @@ func (c *copies) end(p *passing, confirmed bool) []*passing {
 	k := p.key()
 	delete(c.underWay, k)
 	if confirmed {
+		if c.next == len(c.order) {
+			c.order = append(c.order, copyKey{})
+		}
 		delete(c.recent, c.order[c.next])
 		c.recent[k], c.order[c.next] = struct{}{}, k
-		c.next = (c.next + 1) % len(c.order)
+		c.next = (c.next + 1) % c.keep
 	}
 	return p.others
 }

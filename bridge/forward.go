@@ -100,7 +100,14 @@ func (f *flow) pass(in *wire.MessageDispatch) (p *passing, copied bool) {
 	}
 	d.underWay++
 	f.mu.underWay++
-	return &passing{f: f, demand: d, by: in.ConsumerID, of: in.Destination, id: in.Message.MessageID}, isTopic(*in.Destination) && len(f.mu.demands.covering(*in.Destination)) > 1
+	if isTopic(*in.Destination) {
+		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
+			for _, o := range all {
+				o.overlaps = true
+			}
+		}
+	}
+	return &passing{f: f, demand: d, by: in.ConsumerID, of: in.Destination, id: in.Message.MessageID}, d.overlaps
 }
 
 // passes reports whether a message may go to the other side. Subscriptions see to that, but for

@@ -28,6 +28,7 @@ type subscription struct {
 	left     bool // messages came while it was draining, and go back
 	paused   bool // it has failed, and waits before it is tried again
 	consumed bool // the broker was told that somebody consumes there
+	overlaps bool // another subscription has had the same messages; its copies can outlive it
 	delay    time.Duration
 }
 
