@@ -133,3 +133,20 @@ func TestPermits(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
+
+// A subscriber can change its topics between the list at the login and the list that follows the subscription to advisories.
+func TestLaterListReplacesEarlierList(t *testing.T) {
+	s := tell(nil)
+	list := func(topics ...string) {
+		var all []*wire.ConsumerInfo
+		for _, name := range topics {
+			all = append(all, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, ClientID: "ann", SubscriptionName: "ann"})
+		}
+		s.table.list(all, "near")
+	}
+	list("old")
+	list("a", "b")
+	if got := s.wanted(); strings.Contains(got, "old") || !strings.Contains(got, "NC-DS_near_a") || !strings.Contains(got, "NC-DS_near_b") {
+		t.Fatalf("wanted: %s", got)
+	}
+}

@@ -83,7 +83,7 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 // list takes all durable subscriptions of the target broker. source is the name of the source broker.
 func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	present := map[subscriber]bool{}
-	for _, s := range all {
+	for _, s := range joinTopics(all) {
 		info := &wire.ConsumerInfo{ConsumerID: &listedID, Destination: s.Destination, ClientID: s.ClientID, SubscriptionName: s.SubscriptionName,
 			BlankSubscription: s.SubscriptionName == "", BrokerPath: s.BrokerPath}
 		present[subscriberOf(info)] = true
@@ -103,6 +103,20 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	t.settle()
 }
 
+// joinTopics returns one entry for each subscriber. A list has one entry for each topic of a subscriber.
+func joinTopics(all []*wire.ConsumerInfo) (joined []*wire.ConsumerInfo) {
+	seen := map[subscriber]*wire.ConsumerInfo{}
+	for _, s := range all {
+		if first := seen[subscriberOf(s)]; first != nil {
+			first.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: first.Destination.Name + "," + s.Destination.Name}
+			continue
+		}
+		one := *s
+		seen[subscriberOf(s)], joined = &one, append(joined, &one)
+	}
+	return joined
+}
+
 // settle notes that the table knows all durable subscribers that count, so restored subscriptions without one can be deleted.
 func (t *table) settle() {
 	t.complete = true
@@ -111,11 +125,11 @@ func (t *table) settle() {
 	}
 }
 
-// record notes the latest description of a durable subscriber. It reports false if the table has a better one.
+// record notes the latest description of a durable subscriber. It reports false for a list entry if an advisory has described the subscriber.
 func (t *table) record(info *wire.ConsumerInfo) bool {
 	s := subscriberOf(info)
 	old := t.subscribers[s]
-	if old != nil && old != info && isListed(info) {
+	if old != nil && !isListed(old) && isListed(info) {
 		return false
 	}
 	if old != nil && (!t.ambiguous(s) || isListed(old)) {
