@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // A Right is what an operation needs.
@@ -92,12 +94,13 @@ type Permissions struct {
 
 	cache struct {
 		sync.RWMutex
-		of map[Destination][]*Entry
+		of    map[Destination][]*Entry
+		bytes int
 	}
 }
 
-// maxCached bounds the destinations whose entries are remembered.
-const maxCached = 20_000
+// cacheOverhead is the size of an entry of the cache without its name and its list, in bytes.
+const cacheOverhead = 100
 
 // An Answer says whether somebody has a right, and why.
 type Answer struct {
@@ -154,9 +157,15 @@ func (p *Permissions) matching(d Destination) []*Entry {
 	}
 	p.cache.Lock()
 	defer p.cache.Unlock()
-	if p.cache.of == nil || len(p.cache.of) >= maxCached {
-		p.cache.of = map[Destination][]*Entry{}
+	size := cacheOverhead + len(d.Name) + 8*cap(all)
+	if size > limits.PermissionCache/100 {
+		return all
 	}
+	if p.cache.of == nil || p.cache.bytes+size > limits.PermissionCache {
+		p.cache.of, p.cache.bytes = map[Destination][]*Entry{}, 0
+	}
+	p.cache.bytes += size
+	d.Name = strings.Clone(d.Name) // it may be part of a much longer string
 	p.cache.of[d] = all
 	return all
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // TestEntries compares with the answers of ActiveMQ's own map.
@@ -89,11 +91,21 @@ func TestAsk(t *testing.T) {
 
 func TestCacheIsBounded(t *testing.T) {
 	p := &Permissions{Default: &Entry{Read: []string{"*"}}}
-	for i := range maxCached + 10 {
+	for i := range limits.PermissionCache / cacheOverhead {
 		p.matching(Destination{Queue, strings.Repeat("x", i%7) + string(rune('a'+i%26)) + string(rune(0x4e00+i))})
 	}
-	if n := len(p.cache.of); n > maxCached {
-		t.Errorf("%d destinations are remembered, at most %d should be", n, maxCached)
+	if n := len(p.cache.of); n >= limits.PermissionCache/cacheOverhead {
+		t.Errorf("all %d destinations are remembered", n)
+	}
+	for i := range 1000 {
+		p.matching(Destination{Topic, strings.Repeat("x", 10_000+i)})
+	}
+	bytes := 0
+	for d := range p.cache.of {
+		bytes += len(d.Name)
+	}
+	if bytes > limits.PermissionCache {
+		t.Errorf("the cache holds %d bytes of names, want at most %d", bytes, limits.PermissionCache)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -82,5 +83,5 @@ func (l *exitLog) write(key exitLogKey, n uint64, example *message.Message) {
 	if example != nil {
 		args = append(args, "id", example.JMSMessageID())
 	}
-	l.logger.Log(context.Background(), reasons[key.reason].level, text, args...)
+	l.logger.Log(logline.Complete(context.Background()), reasons[key.reason].level, text, args...)
 }

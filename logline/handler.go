@@ -48,12 +48,12 @@ type output struct {
 }
 
 // New gives a handler that writes whole lines to w, one Write each. format is
-// "text" or "json".
+// "text" or "json". It truncates long text and limits the rate of each log statement.
 func New(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	if format == "json" {
-		return slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level})
+		return newBounded(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
 	}
-	return &Handler{out: &output{w: w}, level: level}
+	return newBounded(&Handler{out: &output{w: w}, level: level})
 }
 
 // Open gives a logger as configured: format text or json, level by name, file

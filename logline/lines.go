@@ -33,7 +33,7 @@ type Line struct {
 // Log writes the line. args fill its format. The logger's own attributes are
 // not printed with it, except for the thread.
 func (l *Line) Log(log *slog.Logger, args ...any) {
-	log.LogAttrs(context.Background(), l.Level, l.Text(args...), slog.String(ComponentKey, l.Component))
+	log.LogAttrs(Complete(context.Background()), l.Level, l.Text(args...), slog.String(ComponentKey, l.Component))
 }
 
 // Text is the message with its arguments.

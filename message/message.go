@@ -5,13 +5,15 @@
 // canonical encoding, so that a selector can be evaluated over a backlog
 // without reading a single body. The body is opaque: Format says what kind of
 // JMS body it is, Encoding who laid out its bytes. The package knows bytes and
-// structs and nothing else; it imports nothing of the project.
+// structs and nothing else; of the project it imports only the limits.
 package message
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // Kind tells queues from topics and permanent destinations from temporary ones.
@@ -106,6 +108,9 @@ func (d Destination) Split() ([]Destination, error) {
 		}
 		if one.Name != "" {
 			all = append(all, one)
+		}
+		if len(all) > limits.CompositeParts {
+			return nil, fmt.Errorf("a name with more than %d destinations between commas", limits.CompositeParts)
 		}
 	}
 	if all == nil {

@@ -34,6 +34,8 @@ var broker = []Limit{
 		Beyond: "A retained message for another topic is refused."},
 	{Resource: "Advisories not yet published", Scope: "broker", Source: "broker.maxAdvisories",
 		Beyond: "Further advisories are dropped and counted in the log, except those that clients and bridges depend on."},
+	{Resource: "Destinations in a name with commas", Scope: "name", Value: CompositeParts,
+		Beyond: "The request is refused."},
 	{Resource: "Nesting of composite destinations", Scope: "message", Source: "broker.maxForwards",
 		Beyond: "The send is refused."},
 	{Resource: "Entries in the bin", Scope: "broker", Source: "broker.mostInBin",

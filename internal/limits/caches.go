@@ -1,6 +1,8 @@
 package limits
 
 var caches = []Limit{
+	{Resource: "Authorization entries by destination", Scope: "node", Value: PermissionCache, Unit: Bytes,
+		Beyond: "The cache is emptied."},
 	{Resource: "Routes, in destinations reached", Scope: "broker", Source: "broker.maxRoutes",
 		Beyond: "The cache is emptied."},
 	{Resource: "Cached selectors of a virtual topic's queue", Scope: "queue", Source: "broker.maxQueueSelectors",
@@ -18,6 +20,14 @@ var caches = []Limit{
 }
 
 var logs = []Limit{
+	{Resource: "Message", Scope: "line", Value: LogMessage, Unit: Bytes,
+		Beyond: "The middle is replaced by `[N bytes omitted]`."},
+	{Resource: "Value of an attribute", Scope: "attribute", Value: LogValue, Unit: Bytes,
+		Beyond: "The middle is replaced by `[N bytes omitted]`."},
+	{Resource: "Lines in a burst", Scope: "kind of line", Value: LogBurst,
+		Beyond: "The interval in the next row applies."},
+	{Resource: "Shortest interval after a burst", Scope: "kind of line", Value: int64(LogLineEvery), Unit: Duration,
+		Beyond: "Lines are [suppressed and counted](#log-output)."},
 	{Resource: "Audit log", Scope: "file", Key: "log.auditSize",
 		Beyond: "The file is rotated."},
 }

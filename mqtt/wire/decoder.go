@@ -23,6 +23,14 @@ func (d *decoder) fail(format string, args ...any) {
 	}
 }
 
+// more reports whether another element follows a list of n. It fails if the list would exceed its limit.
+func (d *decoder) more(n, limit int, what string) bool {
+	if d.err == nil && len(d.b) > 0 && n >= limit {
+		d.err, d.b = fmt.Errorf("%w: more than %d %s", ErrTooLarge, limit, what), nil
+	}
+	return d.err == nil && len(d.b) > 0
+}
+
 func (d *decoder) take(n int) []byte {
 	if n > len(d.b) {
 		d.fail("%d bytes wanted, %d left", n, len(d.b))

@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/quorate/quorate/internal/limits"
+
 // Properties are those of a packet of MQTT 5 [MQTT-2.2.2]. Each field has the zero value where it is missing, but
 // for those whose presence matters: Has tells.
 type Properties struct {
@@ -123,7 +125,7 @@ func (d *decoder) properties(t Type) *Properties {
 	rest := d.b
 	d.b = d.take(n)
 	p := new(Properties)
-	for d.err == nil && len(d.b) > 0 {
+	for n := 0; d.more(n, limits.MQTTProperties, "properties"); n++ {
 		d.property(t, p)
 	}
 	if d.err == nil {

@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/quorate/quorate/internal/limits"
+
 // A Filter is a part of a SUBSCRIBE.
 type Filter struct {
 	Topic          string
@@ -28,7 +30,7 @@ func (p *Subscribe) decode(d *decoder, flags byte) {
 	if len(d.b) == 0 {
 		d.fail("SUBSCRIBE without a topic filter [MQTT-3.8.3-3]")
 	}
-	for d.err == nil && len(d.b) > 0 {
+	for d.more(len(p.Filters), limits.MQTTFilters, "topic filters") {
 		f := Filter{Topic: d.text()}
 		o := d.byte()
 		f.QoS = o & 3
@@ -113,7 +115,7 @@ func (p *Unsubscribe) decode(d *decoder, flags byte) {
 	if len(d.b) == 0 {
 		d.fail("UNSUBSCRIBE without a topic filter [MQTT-3.10.3-2]")
 	}
-	for d.err == nil && len(d.b) > 0 {
+	for d.more(len(p.Filters), limits.MQTTFilters, "topic filters") {
 		p.Filters = append(p.Filters, d.text())
 	}
 }

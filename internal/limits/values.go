@@ -1,0 +1,24 @@
+package limits
+
+import "time"
+
+// The log. A statement is one place in the code that logs.
+const (
+	LogMessage     = 4 << 10                // bytes of the message of a line
+	LogValue       = 1 << 10                // bytes of one attribute
+	LogBurst       = 200                    // lines that one statement may write at once
+	LogLineEvery   = 500 * time.Millisecond // between further lines of that statement
+	LogSummaryTime = 10 * time.Second       // until suppressed lines are reported
+)
+
+// PermissionCache is the size in bytes of the cache of authorization entries by destination.
+const PermissionCache = 4 << 20
+
+// CompositeParts is the number of destinations in one name with commas.
+const CompositeParts = 10_000
+
+// The elements of one MQTT packet.
+const (
+	MQTTFilters    = 10_000 // of a SUBSCRIBE or an UNSUBSCRIBE
+	MQTTProperties = 10_000 // user properties and subscription identifiers
+)

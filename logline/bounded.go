@@ -1,0 +1,140 @@
+package logline
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+// stackKey names the attribute with the stack of a panic. It holds no text of a client, and is not truncated.
+const stackKey = "stack"
+
+// A bounded handler limits what clients can make a node log. It truncates long text, and limits the
+// rate of each log statement. The limits apply to all statements, so that a new one cannot be forgotten.
+type bounded struct {
+	next  slog.Handler
+	rates *rates
+}
+
+func newBounded(next slog.Handler) slog.Handler {
+	return &bounded{next, &rates{out: next, of: map[uintptr]*rate{}}}
+}
+
+type completeKey struct{}
+
+// Complete returns a context whose lines are never suppressed. It is for statements that limit their own rate.
+func Complete(ctx context.Context) context.Context {
+	return context.WithValue(ctx, completeKey{}, true)
+}
+
+func (h *bounded) Enabled(ctx context.Context, l slog.Level) bool { return h.next.Enabled(ctx, l) }
+
+func (h *bounded) Handle(ctx context.Context, r slog.Record) error {
+	short := slog.NewRecord(r.Time, r.Level, truncate(r.Message, limits.LogMessage), r.PC)
+	if r.Level >= slog.LevelInfo && ctx.Value(completeKey{}) == nil && !h.rates.allow(&short) {
+		return nil
+	}
+	r.Attrs(func(a slog.Attr) bool {
+		short.AddAttrs(truncateAttr(a))
+		return true
+	})
+	return h.next.Handle(ctx, short)
+}
+
+func (h *bounded) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &bounded{h.next.WithAttrs(truncateAttrs(attrs)), h.rates}
+}
+
+func (h *bounded) WithGroup(name string) slog.Handler {
+	return &bounded{h.next.WithGroup(name), h.rates}
+}
+
+func truncateAttrs(attrs []slog.Attr) []slog.Attr {
+	short := make([]slog.Attr, len(attrs))
+	for i, a := range attrs {
+		short[i] = truncateAttr(a)
+	}
+	return short
+}
+
+func truncateAttr(a slog.Attr) slog.Attr {
+	switch a.Value = a.Value.Resolve(); a.Value.Kind() {
+	case slog.KindGroup:
+		a.Value = slog.GroupValue(truncateAttrs(a.Value.Group())...)
+	case slog.KindString, slog.KindAny:
+		if text := a.Value.String(); len(text) > limits.LogValue && a.Key != stackKey {
+			a.Value = slog.StringValue(truncate(text, limits.LogValue))
+		}
+	}
+	return a
+}
+
+// truncate keeps about n bytes of s: its start, and its end, where an error has its cause.
+func truncate(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	head, tail := n/2, len(s)-n/2
+	for i := 1; i < utf8.UTFMax && !utf8.RuneStart(s[head]); i++ {
+		head--
+	}
+	for i := 1; i < utf8.UTFMax && !utf8.RuneStart(s[tail]); i++ {
+		tail++
+	}
+	return fmt.Sprintf("%s[%d bytes omitted]%s", s[:head], tail-head, s[tail:])
+}
+
+// rates holds a token bucket for each log statement. The key is the program counter and not the
+// message, because a message may contain text of a client.
+type rates struct {
+	out slog.Handler
+
+	mu sync.Mutex
+	of map[uintptr]*rate
+}
+
+type rate struct {
+	full       time.Time // when the bucket is full again
+	suppressed int
+	level      slog.Level // of the first suppressed line
+	message    string     // likewise
+}
+
+// allow reports whether a line may be written. Otherwise it counts the line for a summary.
+func (rs *rates) allow(r *slog.Record) bool {
+	now := time.Now()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	b := rs.of[r.PC]
+	if b == nil {
+		b = &rate{}
+		rs.of[r.PC] = b
+	}
+	if b.full.Before(now) {
+		b.full = now
+	}
+	if next := b.full.Add(limits.LogLineEvery); next.Sub(now) <= limits.LogBurst*limits.LogLineEvery {
+		b.full = next
+		return true
+	}
+	if b.suppressed++; b.suppressed == 1 {
+		b.level, b.message = r.Level, strings.Clone(truncate(r.Message, limits.LogValue))
+		time.AfterFunc(limits.LogSummaryTime, func() { rs.summarize(b) })
+	}
+	return false
+}
+
+func (rs *rates) summarize(b *rate) {
+	rs.mu.Lock()
+	r := slog.NewRecord(time.Now(), b.level, "Similar log lines were suppressed", 0)
+	r.AddAttrs(slog.Int("lines", b.suppressed), slog.String("first", b.message))
+	b.suppressed = 0
+	rs.mu.Unlock()
+	_ = rs.out.Handle(context.Background(), r) // a log that cannot be written has no place to report that
+}
