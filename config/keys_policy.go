@@ -75,7 +75,7 @@ const longest = 10 * 365 * 24 * time.Hour
 // last part of a name is what `quorate explain` calls the value.
 var policyKeys = []Key{
 	policyNumber("queuePrefetch", "1000", 0, math.MaxInt32, func(p *Policy) *int { return &p.QueuePrefetch },
-		"Messages that may be on their way to a queue's consumer, if it does not ask for a number itself. 0: it fetches them one by one."),
+		"Unacknowledged messages that a queue's consumer may hold, unless it sets a number other than its client's default. 0: the consumer pulls each message, or gets 1 if its client cannot pull. AMQP consumers use their link credit instead."),
 	policyNumber("topicPrefetch", "32767", 0, math.MaxInt32, func(p *Policy) *int { return &p.TopicPrefetch },
 		"The same for a topic's subscriber."),
 	policyNumber("durableTopicPrefetch", "100", 0, math.MaxInt32, func(p *Policy) *int { return &p.DurableTopicPrefetch },

@@ -26,6 +26,8 @@ type consumer struct {
 	sub   *broker.Subscription // nil if it was refused
 	pull  func() error         // repeats the last MessagePull; nil: there was none
 	book  ackBook
+
+	prefetch policyPrefetch
 }
 
 // subscribe begins a subscription. After a failover the client begins with a prefetch of
@@ -37,7 +39,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 	k := &consumer{c: c, id: *info.ConsumerID, from: from(info.Destination), browser: info.Browser}
 	k.book.stray.possible = c.again && c.newest.Load() == 0 // restored consumers come before all deliveries
 	spec := broker.Spec{
-		Destination: k.from, Prefetch: int(info.PrefetchSize), Pull: info.PrefetchSize == 0 && !info.Browser, DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
+		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),
 		Retroactive: info.Retroactive, MaxWaiting: int(max(info.MaximumPendingMessageLimit, 0)), Redelivers: true, ID: info.ConsumerID.String(), Value: k,
 		Via: pathText(info.BrokerPath),
@@ -53,6 +55,9 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 	if !c.addConsumer(k) {
 		return nil // the failover transport may repeat it
 	}
+	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
+	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)
+	spec.Pull = spec.Prefetch == 0 && !spec.Browser
 	c.blocking(l, func() { k.sub, err = l.conn.Subscribe(spec) })
 	if err != nil {
 		c.removeConsumer(k)
@@ -115,7 +120,11 @@ func (c *conversation) control(d *wire.ConsumerControl) error {
 		k.calls.Lock()
 		defer k.calls.Unlock()
 		if k.sub != nil {
-			k.sub.SetPrefetch(int(max(d.Prefetch, 0)))
+			spec := k.sub.Spec()
+			k.sub.SetPrefetch(k.choosePrefetch(&spec, int(max(d.Prefetch, 0))))
+			if k.pull != nil && k.prefetch.active && k.sub.Outstanding() == 0 {
+				return k.pull() // a pull that the client has repeated after a failover
+			}
 		}
 	}
 	return nil
@@ -142,12 +151,20 @@ func (c *conversation) pull(d *wire.MessagePull) error {
 		return nil
 	}
 	if k.browser {
+		if k.prefetch.active {
+			return k.pullAtLimit(wait)
+		}
 		if k.over.Load() && d.Timeout != 0 {
 			c.send(none)
 		}
 		return nil
 	}
-	k.pull = func() error { return k.sub.Flow(1, wait, func() { c.send(none) }) }
+	k.pull = func() error {
+		if k.prefetch.active {
+			return k.pullAtLimit(wait)
+		}
+		return k.sub.Flow(1, wait, func() { c.send(none) })
+	}
 	return k.pull()
 }
 

@@ -41,6 +41,7 @@ func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
 	}
 	c.agreed = wire.Agree(c.offered(), theirs)
 	c.out.outgoing.ours = theirs.ProviderName == c.offered().ProviderName
+	c.out.outgoing.java = theirs.ProviderName == "ActiveMQ"
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
 	c.Push(item{use: &c.agreed}) // from the next command on

@@ -24,6 +24,7 @@ type outgoing struct {
 	properties []byte
 	list       []wire.Property
 	ours       bool // the client is a program of this project, which refuses nothing
+	java       bool // the client is ActiveMQ's Java client
 	noTextView bool // the client speaks a version of the protocol before textViewVersion
 
 	// Most messages have the producer and the destination of the one before.

@@ -1,0 +1,21 @@
+package broker
+
+// PolicyPrefetch returns the prefetch limit that the destination policy sets for a subscription. It is
+// for protocols whose clients always send a number. The result may be 0: the consumer pulls each message.
+// The first destination of a composite one decides.
+func (c *Conn) PolicyPrefetch(spec *Spec) int {
+	d := c.r.dotted(spec.Destination)
+	if all, err := d.Split(); err == nil { // Subscribe reports the error
+		d = all[0]
+	}
+	switch p := c.r.policy(d); {
+	case spec.Browser:
+		return p.QueueBrowserPrefetch
+	case spec.durable():
+		return p.DurableTopicPrefetch
+	case d.Kind.IsTopic():
+		return p.TopicPrefetch
+	default:
+		return p.QueuePrefetch
+	}
+}

@@ -1,0 +1,124 @@
+package openwire
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// loginAs logs in as a client that names its provider, as the Java client does with "ActiveMQ".
+func loginAs(t testing.TB, address, id, provider string) *peer {
+	t.Helper()
+	p := dial(t, address, wire.Options{Version: wire.Newest, Tight: true, ProviderName: provider})
+	p.id = id
+	p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: id})
+	return p
+}
+
+// controlled sends a command, and returns the prefetch of the ConsumerControl that precedes the response.
+func (p *peer) controlled(d wire.Command) int32 {
+	p.t.Helper()
+	control, ok := p.request(d).(*wire.ConsumerControl)
+	if !ok {
+		p.t.Fatalf("%v was not answered by a ConsumerControl", d.Type())
+	}
+	if _, ok := p.response().(*wire.Response); !ok {
+		p.t.Fatalf("%v failed", d.Type())
+	}
+	return control.Prefetch
+}
+
+func servePrefetch(t *testing.T, n int) (*broker.Broker, string) {
+	policy := broker.DefaultPolicy()
+	policy.QueuePrefetch, policy.TopicPrefetch, policy.DurableTopicPrefetch, policy.QueueBrowserPrefetch = n, n+1, n+2, n+3
+	node, address := serve(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}, Options{})
+	return node.Broker, address
+}
+
+func TestPolicyPrefetchReplacesTheClientsDefault(t *testing.T) {
+	queue, topic := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
+	for name, c := range map[string]struct {
+		info wire.ConsumerInfo
+		want int32
+	}{
+		"queue":     {wire.ConsumerInfo{Destination: queue, PrefetchSize: 1000}, 2},
+		"topic":     {wire.ConsumerInfo{Destination: topic, PrefetchSize: 32767}, 3},
+		"durable":   {wire.ConsumerInfo{Destination: topic, PrefetchSize: 100, SubscriptionName: "d"}, 4},
+		"optimized": {wire.ConsumerInfo{Destination: topic, PrefetchSize: 1000, SubscriptionName: "d"}, 4},
+		"browser":   {wire.ConsumerInfo{Destination: queue, PrefetchSize: 500, Browser: true}, 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, address := servePrefetch(t, 2)
+			p := login(t, address, "c")
+			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
+			if !c.info.Browser {
+				if got := p.controlled(&c.info); got != c.want {
+					t.Errorf("the client is told %d, want %d", got, c.want)
+				}
+			}
+			for i := range 10 {
+				m := p.message("", fmt.Sprint(i))
+				m.Destination = c.info.Destination
+				p.ask(m)
+			}
+			if c.info.Browser {
+				p.controlled(&c.info)
+			}
+			for range c.want {
+				p.next()
+			}
+			if got := b.Consumers()[0]; got.Prefetch != int(c.want) || got.Outstanding != int(c.want) {
+				t.Errorf("prefetch %d with %d deliveries, want %d", got.Prefetch, got.Outstanding, c.want)
+			}
+		})
+	}
+}
+
+func TestExplicitPrefetchIsKept(t *testing.T) {
+	_, address := servePrefetch(t, 1)
+	p := login(t, address, "c")
+	p.send("q", "a", "b", "c")
+	p.consume("q", 1, 999)
+	p.receive("a", "b", "c")
+}
+
+func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
+	_, address := servePrefetch(t, 2)
+	p := login(t, address, "c")
+	p.send("q", "a", "b", "c")
+	if got := p.controlled(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
+		t.Errorf("the client is told %d, want 2", got)
+	}
+	p.receive("a", "b")
+	p.consume("q", 2, 1)
+	if d := p.receive("c")[0]; d.ConsumerID.Value != 2 {
+		t.Error("the first consumer got a third message")
+	}
+}
+
+// A Java consumer that acknowledges late pulls, and gets one message for each pull.
+func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
+	for _, limit := range []int{0, 1, 2} {
+		t.Run(fmt.Sprint(limit), func(t *testing.T) {
+			_, address := servePrefetch(t, limit)
+			p := loginAs(t, address, "c", "ActiveMQ")
+			texts := []string{"a", "b", "c", "d"}
+			p.send("q", texts...)
+			info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 1000}
+			if got := p.controlled(info); got != 0 {
+				t.Errorf("the client is told %d, want 0", got)
+			}
+			p.receive(texts[:limit]...) // a listener gets these without a pull
+			for _, text := range texts[limit:3] {
+				p.ask(&wire.MessagePull{ConsumerID: info.ConsumerID, Destination: info.Destination})
+				p.receive(text)
+			}
+			p.consume("q", 2, 1)
+			if d := p.receive("d")[0]; d.ConsumerID.Value != 2 {
+				t.Error("the first consumer got a message without a pull")
+			}
+		})
+	}
+}
