@@ -51,6 +51,7 @@ type answer struct {
 	user    string // whom the module knows somebody as
 	groups  []string
 	subject string // of the certificate that somebody has shown
+	token   grant
 }
 
 // Login asks the modules in their order, by the rules of JAAS. Who is let in has the
@@ -133,13 +134,16 @@ func (m Modules) accounts() map[string]account {
 
 func (m Modules) run(user string, ask func(int, Checker) answer) *Identity {
 	id := &Identity{User: user, Named: true}
-	in, failed := false, false
+	in, failed, byToken := false, false, false
 	for i, module := range m {
 		said := ask(i, module.Check)
 		switch v := said.verdict; {
 		case v == passed:
 			in = true
 			id.Principal = cmp.Or(id.Principal, said.user)
+			if _, ok := module.Check.(*tokens); ok && !byToken { // the token names the user, whatever the client says
+				id.User, id.Principal, byToken = said.user, said.user, true
+			}
 			for _, g := range said.groups {
 				if !slices.Contains(id.Groups, g) {
 					id.Groups = append(id.Groups, g)

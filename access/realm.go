@@ -84,6 +84,8 @@ func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
 		return c.certificates(from)
 	case ldapModule, ldapEncrypted:
 		return c.ldap(from)
+	case tokenModule, tokenModuleJAAS, oidcModule:
+		return c.tokens(from)
 	case guestModule:
 		if err := c.known(guestUser, guestGroup, "credentialsInvalidate"); err != nil {
 			return nil, nil, err
@@ -99,7 +101,7 @@ func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
 		g.NoPasswords = strings.EqualFold(with, "true")
 		return g, nil, nil
 	}
-	return nil, nil, fmt.Errorf("login module %s is not supported by this version: want %s, %s, %s or %s", c.Class, filesModule, certificateModule, guestModule, ldapModule)
+	return nil, nil, fmt.Errorf("login module %s is not supported by this version: want %s, %s, %s, %s or %s", c.Class, filesModule, certificateModule, guestModule, ldapModule, tokenModule)
 }
 
 // known refuses an option that means nothing to the module: it may be a slip of the pen

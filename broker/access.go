@@ -49,7 +49,7 @@ func notServing() error {
 // such a user. The password is gone afterwards.
 func (b *Broker) enter(r *reign, info *ConnInfo) (*pass, error) {
 	a := access.Attempt{Password: info.Password, TLS: info.TLS, Remote: info.Remote, Gone: info.Gone}
-	info.Password, info.TLS = "", nil
+	info.User, info.Password, info.TLS = access.WithoutToken(info.User), "", nil
 	if l := info.Login; l != nil {
 		info.Login, info.User = nil, l.user
 		return l.pass, nil

@@ -234,6 +234,7 @@ func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 		return nil, err
 	}
 	c.renew() // it was not known when the others were told of a change
+	c.endWithToken()
 	r.observe(Event{Kind: ConnectionStarted, Conn: c})
 	return c, nil
 }

@@ -85,6 +85,7 @@ func (w *accessWatch) look() {
 	}
 	w.files.Take()
 	w.wrong = ""
+	w.n.useTokenIssuers(cfg)
 	w.n.realm.Store(cfg.Console.Users)
 	if w.n.guard.Load() != nil {
 		if changes := w.n.takeGuard(cfg.Access); len(changes) > 0 {

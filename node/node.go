@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/oauth"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
@@ -57,6 +58,8 @@ type Node struct {
 	copies  *backup.Keeper
 
 	permitted sync.Once // closes asked
+
+	tokenKeys *oauth.Cache // the keys of token issuers
 
 	renewOnce sync.Once
 	renew     chan struct{} // closed when the node has to start anew, as a person decided
@@ -100,6 +103,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		id:    fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
 		asked: make(chan struct{}), stop: make(chan struct{}), renew: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
+	n.tokenKeys = oauth.NewCache(cfg.DataDir, log)
 	n.guard.Store(cfg.Access)
 	n.realm.Store(cfg.Console.Users)
 	n.model = model.New(n, world.Now)
@@ -116,6 +120,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.audit = audit.Open(n.cfg.Audit.File, n.cfg.Audit.Size, n.log)
 	defer n.audit.Close()
+	defer n.keepTokenKeys(ctx)()
 	if follows, err := n.follows(); err != nil || follows {
 		return n.followSite(ctx, endpoint, err)
 	}

@@ -42,6 +42,7 @@ type known struct {
 	by           *access.Guard // that it was right by
 	realm        *access.Guard // likewise
 	proven, told time.Time
+	expires      time.Time // of its token; zero for a password
 }
 
 var key = func() []byte {
@@ -67,6 +68,9 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		switch {
 		case err != nil:
 			w.Header().Set("WWW-Authenticate", `Basic realm="ActiveMQRealm", charset="UTF-8"`)
+			if _, given := bearer(r); given {
+				w.Header().Set("WWW-Authenticate", `Bearer realm="ActiveMQRealm", error="invalid_token"`) // [RFC 6750 3]
+			}
 			w.Header().Set("Connection", "close")
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
@@ -81,7 +85,7 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 
 // enter returns who has sent a request. A wrong login is answered late, as at the ports for clients.
 func (s *Server) enter(r *http.Request) (model.User, error) {
-	name, password, given := r.BasicAuth()
+	name, password, given := credentials(r)
 	if !given {
 		return model.User{}, errors.New("log in with user name and password")
 	}
@@ -141,6 +145,7 @@ func (s *Server) prove(r *http.Request, name, password string, guard, realm *acc
 	if realm != nil {
 		if id, err := realm.Enter(a); err == nil && id.Proven() {
 			k.user = roleOf(id, realmRoles)
+			k.expires, _ = id.Expiry()
 			return k, true
 		}
 	}
@@ -152,6 +157,7 @@ func (s *Server) prove(r *http.Request, name, password string, guard, realm *acc
 		return k, false
 	}
 	k.user = roleOf(id, groupRoles)
+	k.expires, _ = id.Expiry()
 	k.user.Client, k.user.OfBroker = true, true
 	return k, true
 }
@@ -184,7 +190,7 @@ func (l *logins) remember(id digest, by, realm *access.Guard, now time.Time) (kn
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.known[id]
-	if k == nil || k.by != by || k.realm != realm || now.Sub(k.proven) > provenFor {
+	if k == nil || k.by != by || k.realm != realm || now.Sub(k.proven) > provenFor || !k.expires.IsZero() && !now.Before(k.expires) {
 		return known{}, false
 	}
 	return *k, true

@@ -28,6 +28,8 @@ type reader struct {
 	mu   sync.Mutex
 	conn *broker.Conn // nil while it logs in
 
+	grant string // of the login that connected it, see grantOf
+
 	busy chan struct{} // holds a token while a request uses it
 	subs map[subject]*broker.Subscription
 	idle *time.Timer
@@ -149,7 +151,7 @@ func (rs *readers) take(s *model.Session, client string) (r *reader, leave func(
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
 	}
 	key := [2]string{s.User.Name, client}
-	r, fresh, err := rs.find(key)
+	r, fresh, err := rs.find(key, grantOf(s))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -171,11 +173,14 @@ func (rs *readers) take(s *model.Session, client string) (r *reader, leave func(
 
 // find returns the reader of a client id for one request. A fresh one has to connect, which others do not
 // wait for.
-func (rs *readers) find(key [2]string) (r *reader, fresh bool, err error) {
+func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r = rs.all[key]
 	if r != nil {
+		if r.grant != grant && len(r.busy) == 0 { // a busy reader refuses the request below
+			r.Close(nil)
+		}
 		select {
 		case <-r.over: // of an earlier master, or ended by somebody
 			r.end()
@@ -188,8 +193,12 @@ func (rs *readers) find(key [2]string) (r *reader, fresh bool, err error) {
 			return nil, false, errors.New("too many client ids are in use: end one with action=unsubscribe")
 		}
 		r, fresh = newReader(), true
+		r.grant = grant
 		r.idle = time.AfterFunc(idleReader, func() { rs.drop(key, r) })
 		rs.all[key] = r
+	}
+	if r.grant != grant {
+		return nil, false, errBusy
 	}
 	select {
 	case r.busy <- struct{}{}:

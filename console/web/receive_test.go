@@ -12,10 +12,10 @@ import (
 // TestSlowLogin: a login that a directory does not answer keeps no other client from receiving.
 func TestSlowLogin(t *testing.T) {
 	rs := &readers{all: map[[2]string]*reader{}}
-	if _, fresh, err := rs.find([2]string{"ann", "slow"}); !fresh || err != nil {
+	if _, fresh, err := rs.find([2]string{"ann", "slow"}, ""); !fresh || err != nil {
 		t.Fatal(fresh, err)
 	}
-	if _, _, err := rs.find([2]string{"ann", "slow"}); !errors.Is(err, errBusy) {
+	if _, _, err := rs.find([2]string{"ann", "slow"}, ""); !errors.Is(err, errBusy) {
 		t.Errorf("a second request while the first logs in: %v", err)
 	}
 	st := station.New(t, broker.Config{})

@@ -22,6 +22,7 @@ const module = "github.com/quorate/quorate/"
 var layers = map[string]int{
 	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
 	"internal/limits": 0,
+	"internal/oauth":  0,
 
 	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
 
@@ -53,6 +54,8 @@ var importers = map[string][]string{
 	"go.etcd.io/raft/v3":                         {"replica"},
 	"github.com/go-zookeeper/zk":                 {"cluster"},
 	"github.com/spf13/cobra":                     {"cli", "cmd"},
+	"github.com/go-jose/go-jose/v4":              {"internal/oauth"},
+	"github.com/pires/go-proxyproto":             {"transport"},
 	"github.com/gobwas/ws":                       {"websocket"},
 	"golang.org/x/crypto/bcrypt":                 {"access"},
 	"github.com/go-ldap/ldap/v3":                 {"access"},

@@ -1,0 +1,207 @@
+package access
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/oauth"
+)
+
+// The class names of the token module: two from ActiveMQ Classic's OAuth 2 module, and that of Artemis.
+const (
+	tokenModule     = "org.apache.activemq.oauth2.OAuth2LoginModule"
+	tokenModuleJAAS = classes + "OAuth2LoginModule"
+	oidcModule      = "org.apache.activemq.artemis.spi.core.security.jaas.OIDCLoginModule"
+)
+
+// tokenOptionNames are the options of the module. Each may have the prefix "oauth2.".
+var tokenOptionNames = []string{
+	"issuer", "audience", "provider", "jwksUrl", "jwksFile", "usernameClaim", "identityPaths", "groupsClaim", "rolesPaths", "roleMapping",
+	"requiredClaims", "maxClockSkew", "closeOnExpiry", "requireOAuth2MTLS", "cacheKeysSeconds", "metadataRetrySeconds", "httpTimeout",
+	"caCertificate", "tlsVersion", "allowPlainJWT", "userPrincipalClass", "rolePrincipalClass",
+}
+
+// tokenOptions reads the options of a token module, and keeps the first error.
+type tokenOptions struct {
+	Configured
+	from Reading
+	err  error
+}
+
+// tokens makes a token module of its options.
+func (c *Configured) tokens(from Reading) (Checker, []Remark, error) {
+	o := &tokenOptions{Configured: *c, from: from}
+	o.Options = slices.Clone(c.Options)
+	for i := range o.Options {
+		o.Options[i].Name = strings.TrimPrefix(o.Options[i].Name, "oauth2.")
+	}
+	if o.text("networkConnectionGroups") != "" {
+		return nil, nil, errors.New("networkConnectionGroups is not supported: restrict the user of a bridge with an authorizationPlugin")
+	}
+	if err := o.known(tokenOptionNames...); err != nil {
+		return nil, nil, err
+	}
+	t := &tokens{
+		verifier:    o.verifier(),
+		userClaims:  Groups(cmp.Or(o.text("usernameClaim"), o.text("identityPaths"), "sub")),
+		groupClaims: Groups(o.text("groupsClaim") + "," + o.text("rolesPaths")),
+		mapping:     o.mapping(),
+		blanks:      c.Class == oidcModule,
+		keepOpen:    !o.boolean("closeOnExpiry", true),
+	}
+	if t.groupClaims == nil && c.Class != oidcModule {
+		t.groupClaims = []string{"groups"}
+	}
+	v := &t.verifier
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %q %q %q %t", v.Issuer, v.Audiences, v.Required, v.Bound, t.userClaims, t.groupClaims, t.mapping, t.blanks))
+	t.settings = hex.EncodeToString(sum[:8])
+	remarks := o.keys(v)
+	return t, remarks, o.err
+}
+
+func (o *tokenOptions) fail(format string, args ...any) {
+	if o.err == nil {
+		o.err = fmt.Errorf(format, args...)
+	}
+}
+
+func (o *tokenOptions) text(name string) string {
+	v, _ := o.Option(name)
+	return strings.TrimSpace(v)
+}
+
+func (o *tokenOptions) boolean(name string, standard bool) bool {
+	text := strings.ToLower(o.text(name))
+	if text != "" && text != "true" && text != "false" {
+		o.fail("%s=%.40q: want true or false", name, text)
+	}
+	return text == "true" || text == "" && standard
+}
+
+// duration reads a whole number of units.
+func (o *tokenOptions) duration(name string, unit, standard, least, most time.Duration) time.Duration {
+	text := o.text(name)
+	if text == "" {
+		return standard
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < int64(least/unit) || n > int64(most/unit) {
+		o.fail("%s=%.40q: want a number from %d to %d", name, text, least/unit, most/unit)
+	}
+	return time.Duration(n) * unit
+}
+
+func (o *tokenOptions) verifier() oauth.Verifier {
+	v := oauth.Verifier{
+		Issuer:    cmp.Or(o.text("issuer"), o.text("provider")),
+		Audiences: Groups(o.text("audience")),
+		Early:     o.duration("maxClockSkew", time.Second, time.Minute, 0, time.Hour),
+		Late:      o.duration("maxClockSkew", time.Second, 0, 0, time.Hour),
+		Required:  Groups(o.text("requiredClaims")),
+		Bound:     o.boolean("requireOAuth2MTLS", false),
+	}
+	switch {
+	case v.Issuer == "":
+		o.fail(`it has no issuer: want the claim iss of the tokens, as in oauth2.issuer="https://login.example.com"`)
+	case o.boolean("allowPlainJWT", false):
+		o.fail("allowPlainJWT=true is not supported: anybody can write a token without a signature")
+	case v.Audiences == nil:
+		o.fail(`it has no audience, so tokens for any other application would log in: want the claim aud of the tokens, or audience="*" to accept all`)
+	case slices.Equal(v.Audiences, []string{"*"}):
+		v.Audiences = nil
+	}
+	return v
+}
+
+// mapping reads pairs of the form value=group.
+func (o *tokenOptions) mapping() map[string][]string {
+	m := map[string][]string{}
+	for _, pair := range Groups(o.text("roleMapping")) {
+		value, group, _ := strings.Cut(pair, "=")
+		if value, group = strings.TrimSpace(value), strings.TrimSpace(group); value == "" || group == "" {
+			o.fail("roleMapping has %.80q: want value=group", pair)
+		}
+		m[value] = append(m[value], group)
+	}
+	return m
+}
+
+// keys gives the verifier its keys: those of a file, of a URL, or of the issuer's discovery document.
+func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
+	s := oauth.Source{
+		Issuer: v.Issuer, Provider: cmp.Or(o.text("provider"), v.Issuer), URL: o.text("jwksUrl"),
+		Timeout: o.duration("httpTimeout", time.Millisecond, 5*time.Second, time.Millisecond, time.Minute),
+		Refresh: o.duration("cacheKeysSeconds", time.Second, time.Minute, time.Second, 30*24*time.Hour),
+		Retry:   o.duration("metadataRetrySeconds", time.Second, 5*time.Second, time.Second, time.Hour),
+	}
+	if o.text("jwksFile") != "" {
+		if s.URL != "" {
+			o.fail("it has both jwksUrl and jwksFile: want one of them")
+		}
+		var err error
+		if v.Keys, err = oauth.ParseKeys(o.file("jwksFile")); err != nil {
+			o.fail("jwksFile: %w", err)
+		}
+		return nil
+	}
+	u, err := url.Parse(s.Location())
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil {
+		o.fail("its keys cannot be located: want an https URL without a login in jwksUrl, provider or issuer, or a jwksFile")
+		return nil
+	}
+	s.TLS = o.tls()
+	v.Remote = oauth.NewRemote(s)
+	if u.Scheme == "https" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() {
+		return nil
+	}
+	return []Remark{{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: anybody who can alter that traffic can log in as any user", u.Host)}}
+}
+
+// tls returns the configuration for requests to the issuer.
+func (o *tokenOptions) tls() *tls.Config {
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
+	switch version := o.text("tlsVersion"); version {
+	case "", "TLS", "TLSv1.2", "TLSv1.3": // in Java, each of them allows TLS 1.2
+	default:
+		o.fail("tlsVersion=%.40q: want TLSv1.2 or TLSv1.3", version)
+	}
+	if err := o.from.Trust(cfg); err != nil {
+		o.fail("%w", err)
+	}
+	if o.text("caCertificate") == "" {
+		return cfg
+	}
+	data := o.file("caCertificate")
+	cfg.RootCAs = x509.NewCertPool()
+	if c, err := x509.ParseCertificate(data); err == nil {
+		cfg.RootCAs.AddCert(c)
+	} else if !cfg.RootCAs.AppendCertsFromPEM(data) {
+		o.fail("caCertificate has no certificate: want PEM or DER")
+	}
+	return cfg
+}
+
+// file reads the file that an option names. A relative name starts at the directory of login.config.
+func (o *tokenOptions) file(option string) []byte {
+	path := o.text(option)
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(o.from.Dir, path)
+	}
+	data, err := o.from.Read(path)
+	if err != nil {
+		o.fail("%s: %w", option, err)
+	}
+	return data
+}

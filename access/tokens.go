@@ -1,0 +1,155 @@
+package access
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/quorate/quorate/internal/oauth"
+)
+
+// maxTokenUser bounds the user name in a token, in bytes.
+const maxTokenUser = 1024
+
+// tokens is the login module that accepts a JSON Web Token as the password.
+type tokens struct {
+	verifier    oauth.Verifier
+	userClaims  []string            // the first one that a token has is the user name
+	groupClaims []string            // all of them add groups
+	mapping     map[string][]string // groups that replace a value of a group claim
+	blanks      bool                // blanks separate the groups in a string; otherwise commas do
+	keepOpen    bool                // connections outlive their token
+	settings    string              // a change of it requires a new login
+}
+
+// A grant is what a login by token adds to a module's answer.
+type grant struct {
+	expires  time.Time // zero: it is no login by token
+	settings string    // of the module at the login
+}
+
+func (t *tokens) check(a *Attempt) answer {
+	if !oauth.IsToken(a.Password) {
+		return answer{}
+	}
+	verified, err := t.verifier.Verify(oauth.Login{Token: a.Password, Certificate: ownerOf(a.TLS), Gone: a.Gone})
+	var user string
+	if err == nil {
+		user, err = t.user(verified)
+	}
+	if err != nil {
+		if a.trouble == nil || !errors.Is(err, oauth.ErrIssuer) { // with several issuers, the token's own has the reason
+			a.trouble = err
+		}
+		return answer{}
+	}
+	return answer{verdict: passed, user: user, groups: t.groups(verified), token: grant{verified.Expires, t.settings}}
+}
+
+func (t *tokens) user(verified *oauth.Token) (string, error) {
+	for _, claim := range t.userClaims {
+		switch name, _ := verified.Claim(claim).(string); {
+		case len(name) > maxTokenUser || strings.ContainsFunc(name, unicode.IsControl):
+			return "", fmt.Errorf("the claim %s of the token is no user name: want at most %d bytes without control characters", claim, maxTokenUser)
+		case name != "":
+			return name, nil
+		}
+	}
+	return "", fmt.Errorf("the token has no user name in the claim %s", strings.Join(t.userClaims, " or "))
+}
+
+func (t *tokens) groups(verified *oauth.Token) []string {
+	var groups []string
+	for _, claim := range t.groupClaims {
+		for _, name := range t.values(claim, verified.Claim(claim)) {
+			if mapped, ok := t.mapping[name]; ok {
+				groups = append(groups, mapped...)
+			} else {
+				groups = append(groups, name)
+			}
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// values returns the names in a claim, which is a list of strings or one string with separators.
+func (t *tokens) values(claim string, value any) (names []string) {
+	switch v := value.(type) {
+	case string:
+		if t.blanks || claim == "scope" || claim == "scp" { // [RFC 8693 4.2]
+			return strings.Fields(v)
+		}
+		return Groups(v)
+	case []any:
+		for _, one := range v {
+			if name, _ := one.(string); name != "" {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// find knows no users: only a token says who exists.
+func (t *tokens) find(string) answer { return answer{} }
+
+// again keeps the groups of the token. It ignores the expiry, which the holder of the identity
+// enforces: work that a user requested in time may run later.
+func (t *tokens) again(_ string, before answer) answer {
+	if before.token.settings != t.settings {
+		return answer{}
+	}
+	return before
+}
+
+func (t *tokens) name() string { return "tokens" }
+
+// Expiry returns when the token of a login expires, and whether its connection ends then. The time
+// is zero for a login without a token.
+func (id *Identity) Expiry() (at time.Time, closes bool) {
+	for i, said := range id.way.said {
+		if t, ok := id.way.chain[i].Check.(*tokens); ok && !said.token.expires.IsZero() {
+			return said.token.expires, !t.keepOpen
+		}
+	}
+	return time.Time{}, false
+}
+
+// TokenIssuers returns the remote key sources of the guard's token modules. The guard may be nil.
+func (g *Guard) TokenIssuers() (all []*oauth.Remote) {
+	for _, t := range g.tokenModules() {
+		if t.verifier.Remote != nil {
+			all = append(all, t.verifier.Remote)
+		}
+	}
+	return all
+}
+
+func (g *Guard) tokenModules() (all []*tokens) {
+	if g == nil {
+		return nil
+	}
+	chain, _ := g.Login.(Modules)
+	if dual, ok := g.Login.(Dual); ok {
+		chain = dual.Plain
+	}
+	for _, m := range chain {
+		if t, ok := m.Check.(*tokens); ok {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// WithoutToken returns a user name as a client gave it, or a placeholder if the client put a token
+// there. User names appear in logs, errors and connection lists.
+func WithoutToken(user string) string {
+	if oauth.IsToken(user) {
+		return "(token)"
+	}
+	return user
+}

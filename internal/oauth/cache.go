@@ -1,0 +1,145 @@
+package oauth
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+)
+
+// A Cache keeps the keys of all configured issuers. It fetches them periodically whether or not
+// clients log in, so that a slave has them when it becomes master. The keys outlive a reload of the
+// configuration, and a file for each issuer carries them over a restart.
+type Cache struct {
+	dir string
+	log *slog.Logger
+
+	mu   sync.Mutex
+	sets map[string]*keySet // by file name
+}
+
+// NewCache returns a cache that stores its files in dir.
+func NewCache(dir string, log *slog.Logger) *Cache { return &Cache{dir: dir, log: log} }
+
+// Use connects the remotes of a configuration to the cache, and drops the keys of all others.
+func (c *Cache) Use(remotes []*Remote) {
+	c.mu.Lock()
+	old, sets := c.sets, map[string]*keySet{}
+	for _, r := range remotes {
+		name := fileName(&r.source)
+		s := sets[name]
+		if s == nil {
+			if s = old[name]; s == nil {
+				s = c.open(r.source, filepath.Join(c.dir, name))
+			}
+			delete(old, name)
+			sets[name] = s
+		}
+		s.mu.Lock()
+		s.mu.source = r.source
+		s.mu.Unlock()
+		r.set.Store(s)
+	}
+	c.sets = sets
+	c.mu.Unlock()
+	for _, s := range old {
+		s.close()
+	}
+}
+
+func fileName(s *Source) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", s.Issuer, s.Location()))
+	return fmt.Sprintf("token-keys-%x.json", sum[:12])
+}
+
+// Run refreshes the keys until ctx ends. No fetch is running when it returns.
+func (c *Cache) Run(ctx context.Context) {
+	defer c.Use(nil)
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		c.mu.Lock()
+		for _, s := range c.sets {
+			s.refresh(time.Now())
+		}
+		c.mu.Unlock()
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// open returns a key set that starts with the keys of its file.
+func (c *Cache) open(source Source, path string) *keySet {
+	f := &keyFile{path: path, log: c.log.With("issuer", source.Issuer)}
+	s := newKeySet(source)
+	s.mu.keys, s.fetched = f.load(), f.update
+	return s
+}
+
+// A keyFile is the copy on disk of an issuer's keys.
+type keyFile struct {
+	path    string
+	log     *slog.Logger
+	data    []byte // the keys in use; nil if there are none
+	failing bool   // the last fetch failed
+	unsaved bool   // the last write failed
+}
+
+func (f *keyFile) load() (keys Keys) {
+	data, err := os.ReadFile(f.path)
+	if err == nil {
+		keys, err = ParseKeys(data)
+	}
+	switch {
+	case err == nil:
+		f.data = data
+	case !errors.Is(err, fs.ErrNotExist):
+		f.log.Warn("The stored keys of a token issuer cannot be read", "file", f.path, "error", err)
+	}
+	return keys
+}
+
+// update stores the result of a fetch, and logs the start and the end of an outage.
+func (f *keyFile) update(data []byte, err error) {
+	switch {
+	case err != nil && f.failing:
+	case err != nil && f.data == nil:
+		f.log.Error("The keys of a token issuer cannot be fetched: its tokens are refused", "error", err)
+	case err != nil:
+		f.log.Warn("The keys of a token issuer cannot be fetched: the cached keys stay in use", "error", err)
+	case f.failing || f.data == nil:
+		f.log.Info("The keys of a token issuer were fetched")
+	}
+	if f.failing = err != nil; f.failing || bytes.Equal(data, f.data) && !f.unsaved {
+		return
+	}
+	f.data = data
+	if err = f.save(); err != nil && !f.unsaved {
+		f.log.Warn("The keys of a token issuer cannot be stored: a restart will need the issuer", "file", f.path, "error", err)
+	}
+	f.unsaved = err != nil
+}
+
+// save replaces the file atomically.
+func (f *keyFile) save() error {
+	next := f.path + ".new"
+	out, err := os.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = out.Write(f.data)
+	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
+		return err
+	}
+	return os.Rename(next, f.path)
+}

@@ -1,0 +1,113 @@
+package oauth
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/testkit/issuer"
+)
+
+// discovering returns a verifier that finds its keys by discovery, and that a login may ask once an hour.
+func discovering(i *issuer.Issuer, c *Cache) *Verifier {
+	v := &Verifier{Issuer: i.URL, Remote: NewRemote(Source{Issuer: i.URL, Provider: i.URL, Timeout: time.Minute, Refresh: time.Hour, Retry: time.Hour})}
+	c.Use([]*Remote{v.Remote})
+	return v
+}
+
+// refresh runs the periodic fetch as it would some hours from now.
+func refresh(v *Verifier, hours time.Duration) {
+	s := v.Remote.set.Load()
+	s.refresh(time.Now().Add(hours * time.Hour))
+	s.fetches.Wait()
+}
+
+func TestKeyRotation(t *testing.T) {
+	i := issuer.New(t)
+	v := discovering(i, NewCache(t.TempDir(), slog.New(slog.DiscardHandler)))
+	refresh(v, 0)
+	first := i.Token("ann", nil)
+	expect(t, "the first key", v, Login{Token: first}, "")
+	i.Rotate()
+	expect(t, "an expired token causes no fetch", v, Login{Token: i.Token("ann", issuer.Claims{"exp": 1})}, "expired")
+	expect(t, "the first key is still cached", v, Login{Token: first}, "")
+	var logins sync.WaitGroup
+	for range 20 {
+		logins.Go(func() { expect(t, "the second key", v, Login{Token: i.Token("ann", nil)}, "") })
+	}
+	logins.Wait()
+	expect(t, "the withdrawn key", v, Login{Token: first}, `no key "key-1"`)
+	i.Rotate()
+	expect(t, "the third key, within the rate limit", v, Login{Token: i.Token("ann", nil)}, `no key "key-3"`)
+	if n := i.Fetches.Load(); n != 2 {
+		t.Errorf("the keys were fetched %d times, want 2", n)
+	}
+	refresh(v, 2)
+	expect(t, "the third key, after the periodic fetch", v, Login{Token: i.Token("ann", nil)}, "")
+}
+
+// TestIssuerOutage: cached keys outlive failed fetches, a reload and a restart.
+func TestIssuerOutage(t *testing.T) {
+	i, dir := issuer.New(t), t.TempDir()
+	var lines strings.Builder
+	log := slog.New(slog.NewTextHandler(&lines, nil))
+	cache := NewCache(dir, log)
+	v, valid := discovering(i, cache), Login{Token: i.Token("ann", nil)}
+	refresh(v, 0)
+	i.Down.Store(true)
+	refresh(v, 2)
+	refresh(v, 4)
+	expect(t, "during the outage", v, valid, "")
+	if n := strings.Count(lines.String(), "the cached keys stay in use"); n != 1 {
+		t.Errorf("the outage is logged %d times, want once:\n%s", n, &lines)
+	}
+	expect(t, "after a reload", discovering(i, cache), valid, "")
+	expect(t, "after a restart", discovering(i, NewCache(dir, log)), valid, "")
+	expect(t, "on a new node", discovering(i, NewCache(t.TempDir(), log)), valid, "status 503")
+}
+
+func TestBadResponsesOfAnIssuer(t *testing.T) {
+	i := issuer.New(t)
+	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch name, _, _ := strings.Cut(r.URL.Path[1:], "/"); name {
+		case "good":
+			fmt.Fprint(w, i.KeySet())
+		case "foreign":
+			fmt.Fprintf(w, `{"issuer":"other","jwks_uri":"https://%s/good"}`, r.Host)
+		case "plain":
+			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, i.URL, i.URL+"/keys")
+		case "redirect":
+			http.Redirect(w, r, i.URL+"/keys", http.StatusFound)
+		case "empty":
+			fmt.Fprint(w, `{"keys":[]}`)
+		case "large":
+			fmt.Fprint(w, strings.Repeat(" ", maxDocument), i.KeySet())
+		case "silent":
+			<-r.Context().Done()
+		}
+	}))
+	defer s.Close()
+	trust := &tls.Config{RootCAs: x509.NewCertPool()}
+	trust.RootCAs.AddCert(s.Certificate())
+	for want, source := range map[string]Source{
+		"":                  {URL: s.URL + "/good"},
+		"names the issuer":  {Provider: s.URL + "/foreign"},
+		"a URL without TLS": {Provider: s.URL + "/plain"},
+		"an https source":   {URL: s.URL + "/redirect"},
+		"no signing key":    {URL: s.URL + "/empty"},
+		"larger than":       {URL: s.URL + "/large"},
+		"deadline exceeded": {URL: s.URL + "/silent", Timeout: 50 * time.Millisecond},
+	} {
+		if source.Issuer, source.TLS = i.URL, trust; source.Timeout == 0 {
+			source.Timeout = time.Minute
+		}
+		expect(t, source.Location(), &Verifier{Issuer: i.URL, Remote: NewRemote(source)}, Login{Token: i.Token("ann", nil)}, want)
+	}
+}

@@ -1,0 +1,125 @@
+package oauth
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+)
+
+const (
+	maxKeys    = 100  // of one issuer; a token without a key id is tried with each
+	minRSABits = 2048 // [RFC 7518 3.3]
+)
+
+// Keys are the public keys with which an issuer signs.
+type Keys []jose.JSONWebKey
+
+// ParseKeys reads a JSON Web Key Set [RFC 7517 5], or public keys and certificates in PEM. It skips
+// keys that cannot verify a signature, and returns an error if no key is left.
+func ParseKeys(data []byte) (Keys, error) {
+	parse := parseSet
+	if !bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
+		parse = parsePEM
+	}
+	all, err := parse(data)
+	if err != nil {
+		return nil, err
+	}
+	var keys Keys
+	for _, k := range all {
+		if k = k.Public(); signs(&k) {
+			keys = append(keys, k)
+		}
+	}
+	switch {
+	case len(keys) == 0:
+		return nil, fmt.Errorf("it has no signing key: want a JWK set or PEM with public keys for RSA (at least %d bits), ECDSA or Ed25519", minRSABits)
+	case len(keys) > maxKeys:
+		return nil, fmt.Errorf("it has %d keys: at most %d are allowed", len(keys), maxKeys)
+	}
+	return keys, nil
+}
+
+func parseSet(data []byte) (Keys, error) {
+	var set struct{ Keys []json.RawMessage }
+	if err := json.Unmarshal(data, &set); err != nil {
+		return nil, fmt.Errorf("it is not a JWK set: %w", err)
+	}
+	var keys Keys
+	for _, raw := range set.Keys {
+		var k jose.JSONWebKey
+		if k.UnmarshalJSON(raw) == nil { // a key of an unknown type is ignored [RFC 7517 5]
+			keys = append(keys, k)
+		}
+	}
+	return keys, nil
+}
+
+func parsePEM(data []byte) (Keys, error) {
+	var keys Keys
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		var key any
+		var err error
+		switch block.Type {
+		case "PUBLIC KEY":
+			key, err = x509.ParsePKIXPublicKey(block.Bytes)
+		case "RSA PUBLIC KEY":
+			key, err = x509.ParsePKCS1PublicKey(block.Bytes)
+		case "CERTIFICATE":
+			var c *x509.Certificate
+			if c, err = x509.ParseCertificate(block.Bytes); err == nil {
+				key = c.PublicKey
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", block.Type, err)
+		}
+		keys = append(keys, jose.JSONWebKey{Key: key})
+	}
+	return keys, nil
+}
+
+// signs reports whether a key is meant for signatures and is strong enough.
+func signs(k *jose.JSONWebKey) bool {
+	if k.Use != "" && k.Use != "sig" {
+		return false
+	}
+	switch key := k.Key.(type) {
+	case *rsa.PublicKey:
+		return key.N.BitLen() >= minRSABits
+	case *ecdsa.PublicKey, ed25519.PublicKey:
+		return true
+	}
+	return false
+}
+
+var errSignature = errors.New("the signature of the token is invalid")
+
+// verify tries every key that fits the token's key id and algorithm. Keys and key URLs in the
+// token's own header are never used.
+func (keys Keys) verify(signed *jwt.JSONWebToken) error {
+	h := &signed.Headers[0]
+	tried := false
+	for i := range keys {
+		k := &keys[i]
+		if k.KeyID != "" && h.KeyID != "" && k.KeyID != h.KeyID || k.Algorithm != "" && k.Algorithm != h.Algorithm {
+			continue
+		}
+		if tried = true; signed.Claims(k.Key) == nil {
+			return nil
+		}
+	}
+	if tried {
+		return errSignature
+	}
+	return fmt.Errorf("the issuer has no key %.80q for %s", h.KeyID, h.Algorithm)
+}

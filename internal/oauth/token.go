@@ -1,0 +1,163 @@
+// Package oauth verifies the JSON Web Tokens that OAuth 2 and OpenID Connect servers issue.
+//
+// A [Verifier] checks the tokens of one issuer. Its keys come from a file ([ParseKeys]) or from the
+// issuer ([Remote]). A [Cache] keeps remote keys current and stores them on disk, so that logins
+// continue during an outage of the issuer.
+//
+// No error of this package contains a token or its signature.
+package oauth
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+)
+
+// algorithms are the accepted signatures. All are asymmetric: "none" and HMAC are refused, so that
+// a public key can never serve as a shared secret [RFC 8725 2.1].
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+// IsToken reports whether a text has the form of a token: three parts, the first of which is an encoded JSON object.
+func IsToken(text string) bool {
+	header, _, _ := strings.Cut(text, ".")
+	if len(header) < 16 || strings.Count(text, ".") != 2 { // {"alg":"…"} is longer
+		return false
+	}
+	data, err := base64.RawURLEncoding.DecodeString(header)
+	return err == nil && strings.HasPrefix(strings.TrimSpace(string(data)), "{")
+}
+
+// A Verifier checks tokens. It is safe for concurrent use.
+type Verifier struct {
+	Issuer    string        // the value of iss; a slash at the end is ignored
+	Audiences []string      // aud must contain one of them; nil accepts every audience
+	Early     time.Duration // how long before nbf a token is accepted
+	Late      time.Duration // how long after exp a token is accepted
+	Required  []string      // further claims that a token must have
+	Bound     bool          // a token must be bound to the client's certificate
+
+	Keys   Keys    // from a file; used if Remote is nil
+	Remote *Remote // the issuer's published keys
+}
+
+// A Login is a token and the circumstances in which a client presents it.
+type Login struct {
+	Token       string
+	Certificate *x509.Certificate // of the client, verified; nil if it has none
+	Gone        <-chan struct{}   // closed when the client no longer waits; may be nil
+}
+
+// A Token is a verified token.
+type Token struct {
+	Expires time.Time // includes the tolerance of the Verifier
+	claims  map[string]any
+}
+
+// ErrIssuer is returned for a token of another issuer.
+var ErrIssuer = errors.New("the token has another issuer")
+
+// Verify returns the token of a login, or the reason why it is refused. It waits for the issuer only
+// if no cached key verifies the signature.
+func (v *Verifier) Verify(l Login) (*Token, error) {
+	signed, err := jwt.ParseSigned(l.Token, algorithms)
+	if wrong, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
+		return nil, fmt.Errorf("the token has the algorithm %.20q: want one of %v", wrong.Got, algorithms)
+	}
+	var standard jwt.Claims
+	t := &Token{}
+	if err != nil || signed.UnsafeClaimsWithoutVerification(&standard, &t.claims) != nil {
+		return nil, errors.New("the token is malformed") // the library's errors may quote the input
+	}
+	// The claims are checked first, so that a token that is refused anyway causes no request to the issuer.
+	if err := v.checkClaims(&standard, t, time.Now()); err != nil {
+		return nil, err
+	}
+	if err := v.checkBinding(t, l.Certificate); err != nil {
+		return nil, err
+	}
+	if err := v.checkSignature(signed, l.Gone); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// checkClaims checks the registered claims [RFC 7519 4.1] and sets the expiry of t.
+func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
+	t.Expires = c.Expiry.Time().Add(v.Late)
+	switch {
+	case !sameIssuer(c.Issuer, v.Issuer):
+		return fmt.Errorf("%w, %.200q: want %q", ErrIssuer, c.Issuer, v.Issuer)
+	case v.Audiences != nil && !slices.ContainsFunc(v.Audiences, c.Audience.Contains):
+		return fmt.Errorf("the token has the audience %.200q: want %s", strings.Join(c.Audience, ", "), strings.Join(v.Audiences, " or "))
+	case c.Expiry == nil:
+		return errors.New("the token has no expiry (exp)")
+	case !now.Before(t.Expires):
+		return fmt.Errorf("the token expired at %s", c.Expiry.Time().UTC().Format(time.RFC3339))
+	case c.NotBefore != nil && now.Add(v.Early).Before(c.NotBefore.Time()):
+		return fmt.Errorf("the token is not valid before %s", c.NotBefore.Time().UTC().Format(time.RFC3339))
+	}
+	for _, name := range v.Required {
+		if t.Claim(name) == nil {
+			return fmt.Errorf("the token has no claim %s", name)
+		}
+	}
+	return nil
+}
+
+func sameIssuer(a, b string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(b, "/") }
+
+// checkBinding checks a token that only the holder of a key may use. The only supported proof is
+// the client's certificate [RFC 8705 3.1].
+func (v *Verifier) checkBinding(t *Token, c *x509.Certificate) error {
+	if t.Claim("cnf") == nil && !v.Bound {
+		return nil
+	}
+	want, ok := t.Claim("cnf.x5t#S256").(string)
+	if !ok {
+		return errors.New("the token is not bound to a client certificate (cnf.x5t#S256)")
+	}
+	if c != nil {
+		if sum := sha256.Sum256(c.Raw); base64.RawURLEncoding.EncodeToString(sum[:]) == want {
+			return nil
+		}
+	}
+	return errors.New("the token is bound to a certificate that the client did not present")
+}
+
+func (v *Verifier) checkSignature(signed *jwt.JSONWebToken, gone <-chan struct{}) error {
+	if v.Remote == nil {
+		return v.Keys.verify(signed)
+	}
+	return v.Remote.verify(signed, gone)
+}
+
+// Claim returns a claim, or nil. If no claim has the whole name, dots separate the names of nested
+// objects, as in realm_access.roles. These names may contain dots themselves.
+func (t *Token) Claim(name string) any { return lookup(t.claims, name) }
+
+func lookup(object map[string]any, path string) any {
+	if v, ok := object[path]; ok {
+		return v
+	}
+	for i := range len(path) {
+		if path[i] != '.' {
+			continue
+		}
+		if inner, ok := object[path[:i]].(map[string]any); ok {
+			if v := lookup(inner, path[i+1:]); v != nil {
+				return v
+			}
+		}
+	}
+	return nil
+}
