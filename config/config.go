@@ -16,6 +16,7 @@ package config
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"time"
@@ -127,6 +128,8 @@ type Connector struct {
 	URI    string // as written
 
 	TLS *sslcontext.Terms // nil: what is sent is not encrypted
+
+	Proxies []netip.Prefix // load balancers that send a PROXY header
 
 	Speaks   []string // stomp, tcp, amqp, mqtt, ws: the protocols, of which clients choose one
 	Optional bool     // nobody asked for it: where its port is taken, the node serves without it

@@ -119,7 +119,7 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		case last.Verdict != Refused:
 		case last.Reason == errNoTLS.Error():
 			last.Verdict = Ignored
-		case !slices.ContainsFunc(connectorSSLKeys, func(k Key) bool { return k.Name == last.key }): // those say who gets in
+		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // those say who gets in
 			last.Verdict, last.Reason = Ignored, last.Reason+". The default holds, as in ActiveMQ"
 		}
 	}

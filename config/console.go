@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,6 +21,8 @@ type Console struct {
 	Ports []ConsolePort // none: nowhere
 	Users *access.Guard // that jetty.xml names, whose groups are roles; nil: there are none
 	Asked bool          // the file or a flag says where; else a port that is taken is nobody's loss
+
+	Proxies []netip.Prefix // load balancers that send a PROXY header
 }
 
 // A ConsolePort is one that it listens on.

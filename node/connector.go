@@ -38,6 +38,7 @@ func (n *Node) listen(cfg config.Connector, r *reign) (*connector, error) {
 	c := &connector{cfg: cfg, reign: r, server: transport.New(transport.Config{
 		Name: cfg.Name, Bind: cfg.Bind, Handler: speak.handler, Refusal: speak.refusal, MaxConnections: cfg.MaxConnections,
 		Room: r.room, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
+		Proxies: cfg.Proxies,
 	})}
 	addr, err := c.server.Listen()
 	if err != nil {

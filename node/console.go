@@ -48,6 +48,7 @@ func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *mod
 		if p.TLS != nil {
 			cfg.TLS = p.TLS.Config(sslcontext.Terms{})
 		}
+		cfg.Proxies = n.cfg.Console.Proxies
 		port := transport.New(cfg)
 		at, err := port.Listen()
 		if err == nil {

@@ -24,6 +24,9 @@ type Conn struct {
 	lose   context.CancelFunc // ends ctx: the handler may wait for something else than the peer
 	why    string             // it is turned away; set before away
 	away   atomic.Bool
+
+	proxy  net.Conn                    // the socket, until the PROXY header of a trusted proxy is read from it
+	client atomic.Pointer[net.TCPAddr] // from that header; nil: the peer is the client
 }
 
 // errAway ends the conversation of a connection whose place somebody else got.
@@ -108,6 +111,7 @@ func (s *Server) start(nc net.Conn) {
 	s.tune(nc)
 	c := &Conn{Conn: nc, server: s, came: time.Now()}
 	c.ctx, c.lose = context.WithCancel(s.ctx)
+	c.expectProxy()
 	c.secure()
 	full, ok := s.admit(c)
 	if !ok {
@@ -137,7 +141,7 @@ func (s *Server) handle(c *Conn) {
 			s.log.Error("Connection closed: its handler panicked", "remote", c.RemoteAddr(), "panic", p, "stack", string(debug.Stack()))
 		}
 	}()
-	if c.handshake() {
+	if c.readProxy() && c.handshake() {
 		s.cfg.Handler(c.ctx, c)
 	}
 }

@@ -73,7 +73,7 @@ func (c *Conn) farewell() {
 	s.mu.Unlock()
 	defer context.AfterFunc(s.ctx, func() { _ = c.hangUp() })()
 	_ = c.Conn.SetDeadline(time.Now().Add(patience))
-	if s.cfg.Refusal != nil {
+	if s.cfg.Refusal != nil && c.readProxy() {
 		if _, err := c.Conn.Write(s.cfg.Refusal(c.why)); err == nil && closeWrite(c.Conn) == nil {
 			const onItsWay = 64 << 10
 			_, _ = io.CopyN(io.Discard, c.Conn, onItsWay)

@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 )
@@ -55,6 +56,9 @@ type Config struct {
 	// TLS is what is spoken below the protocol; nil is nothing. A handshake has to be over within
 	// LoginTimeout, as the login has.
 	TLS *tls.Config
+	// Proxies are the networks of trusted load balancers. A connection from one of them must start
+	// with a header of the PROXY protocol, which sets its RemoteAddr.
+	Proxies []netip.Prefix
 }
 
 // A Server is one listener with its connections.

@@ -1,0 +1,128 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/pires/go-proxyproto"
+)
+
+// A load balancer that speaks the PROXY protocol starts each connection with a header that names the
+// client. The header comes before TLS. It is read on the connection's own goroutine, while the
+// connection is half-open, so a slow header has the deadline and the limits of a slow login.
+//
+//	version 1: "PROXY TCP4 source destination port port\r\n"
+//	version 2: signature (12 bytes), command (1), family (1), length (2), addresses and options (length)
+const (
+	proxyV1Max   = 107  // bytes of a version 1 header
+	proxyV2Fixed = 16   // bytes of a version 2 header before the addresses
+	proxyV2Max   = 4096 // bytes of its addresses and options
+)
+
+var errNoProxyHeader = errors.New("it does not start with a PROXY header, which proxyProtocolFrom requires of its address")
+
+// RemoteAddr returns the address of the client: the one in the PROXY header, if a trusted proxy sent one.
+func (c *Conn) RemoteAddr() net.Addr {
+	if client := c.client.Load(); client != nil {
+		return client
+	}
+	return c.Conn.RemoteAddr()
+}
+
+// expectProxy notes whether the peer is a trusted proxy. A trusted proxy must send a header, and
+// the bytes of any other peer are never read as one.
+func (c *Conn) expectProxy() {
+	if trusted := c.server.cfg.Proxies; len(trusted) > 0 {
+		peer := ipOf(c.Conn.RemoteAddr())
+		if slices.ContainsFunc(trusted, func(network netip.Prefix) bool { return network.Contains(peer) }) {
+			c.proxy = c.Conn
+		}
+	}
+}
+
+func ipOf(a net.Addr) netip.Addr {
+	tcp, _ := a.(*net.TCPAddr)
+	return tcp.AddrPort().Addr().Unmap().WithZone("")
+}
+
+// readProxy reads the header of a trusted proxy, once. It reports whether the connection may continue.
+func (c *Conn) readProxy() bool {
+	from := c.proxy
+	if from == nil {
+		return true
+	}
+	c.proxy = nil
+	header, err := readProxyHeader(from)
+	if err == nil {
+		var client *net.TCPAddr
+		if client, err = proxyClient(header); client != nil {
+			// The loopback address of another machine must not get the privileges of this one's.
+			if !client.IP.IsLoopback() || ipOf(from.RemoteAddr()).IsLoopback() {
+				c.client.Store(client)
+			}
+		}
+	}
+	if err != nil && len(header) > 0 && !c.away.Load() && c.server.ctx.Err() == nil { // a port check sends nothing
+		c.Refused(err)
+	}
+	return err == nil
+}
+
+// readProxyHeader returns the bytes of a header, or those that were read before an error. It reads no
+// byte beyond the header, so the connection needs no buffer afterwards.
+func readProxyHeader(r io.Reader) (header []byte, err error) {
+	read := func(n int) error {
+		more := make([]byte, n)
+		n, err := io.ReadFull(r, more)
+		if header = append(header, more[:n]...); err != nil {
+			return fmt.Errorf("its PROXY header is incomplete: %w", err)
+		}
+		return nil
+	}
+	for !bytes.Equal(header, proxyproto.SIGV1) && !bytes.Equal(header, proxyproto.SIGV2) {
+		if err := read(1); err != nil {
+			return header, err
+		}
+		if !bytes.HasPrefix(proxyproto.SIGV1, header) && !bytes.HasPrefix(proxyproto.SIGV2, header) {
+			return header, errNoProxyHeader
+		}
+	}
+	if bytes.Equal(header, proxyproto.SIGV1) {
+		for err == nil && header[len(header)-1] != '\n' {
+			if len(header) == proxyV1Max {
+				return header, fmt.Errorf("its PROXY header is longer than %d bytes", proxyV1Max)
+			}
+			err = read(1)
+		}
+		return header, err
+	}
+	if err := read(proxyV2Fixed - len(header)); err != nil {
+		return header, err
+	}
+	length := int(binary.BigEndian.Uint16(header[proxyV2Fixed-2:]))
+	if length > proxyV2Max {
+		return header, fmt.Errorf("its PROXY header announces %d bytes: at most %d are allowed", length, proxyV2Max)
+	}
+	err = read(length)
+	return header, err
+}
+
+// proxyClient returns the client that a header names. It is nil for the proxy's own connections, such
+// as health checks (LOCAL, UNKNOWN), and for clients without a TCP address.
+func proxyClient(header []byte) (*net.TCPAddr, error) {
+	h, err := proxyproto.Read(bufio.NewReaderSize(bytes.NewReader(header), len(header)))
+	if err != nil {
+		return nil, fmt.Errorf("its PROXY header is malformed: %w", err)
+	}
+	if client, ok := h.SourceAddr.(*net.TCPAddr); ok && !h.Command.IsLocal() {
+		return client, nil
+	}
+	return nil, nil
+}
