@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"crypto/sha256"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -27,7 +28,7 @@ type conversation struct {
 	broker Broker
 	reader *wire.Reader
 
-	// Set by the negotiation and the login, constant afterwards.
+	// Set by the negotiation and the login, constant until the next login.
 	agreed   wire.Options
 	bc       *broker.Conn // nil before the login
 	id       wire.ConnectionID
@@ -40,6 +41,9 @@ type conversation struct {
 	failover bool   // the client sends again what had no answer
 	again    bool   // it repeats the state of an earlier connection
 	base     int64  // the broker sequence of a delivery is its ID above this
+
+	digest    [sha256.Size]byte // of the login
+	loggedOut chan struct{}     // not nil after the RemoveInfo of the connection; closed when the login has ended
 
 	newest atomic.Uint64 // the highest ID of a delivery that the client was given
 

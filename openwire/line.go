@@ -138,6 +138,9 @@ func (s *lines) step(id any, step wire.TransactionStep) {
 // route handles a command, or leaves it to its line, which it returns. Other sessions have nothing to do
 // with a command that is held back [S4].
 func (c *conversation) route(d wire.Data) (l *line, handled bool) {
+	if c.handledAfterLogout(d) {
+		return c.lines.main, true
+	}
 	l = c.lines.of(d)
 	if c.Turns.Closed() {
 		return l, false

@@ -14,18 +14,20 @@ const loginRefused = "User name or password is invalid."
 
 // connect lets the client in.
 func (c *conversation) connect(info *wire.ConnectionInfo) error {
-	if c.bc != nil {
-		return nil // the failover transport may repeat it
-	}
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
 		return invalid("a ConnectionInfo without a connection id")
+	}
+	if c.bc != nil {
+		return c.repeatLogin(info)
 	}
 	user, err := c.login(info)
 	if err != nil {
 		c.opt.Logger.Warn("OpenWire login refused", "remote", c.remote, "user", info.UserName, "error", err)
 		return &exception{class: "java.lang.SecurityException", text: loginRefused, last: true}
 	}
-	c.id, c.clientID = *info.ConnectionID, info.ClientID
+	c.mu.Lock() // a late answer to the previous login reads the id
+	c.id, c.clientID, c.digest = *info.ConnectionID, info.ClientID, loginDigest(info)
+	c.mu.Unlock()
 	c.failover, c.again = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
 	if c.again {
 		c.repeated.until = time.Now().Add(replaying)

@@ -44,20 +44,19 @@ func (c *conversation) ofSession(id *wire.SessionID) []*consumer {
 	return all
 }
 
-// bye ends everything that the connection has, so that nobody is served any more who has
-// said goodbye. The response follows what is under way in the lines of its consumers, their
-// last acknowledgements among it, and the messages that wait behind a blocked one; the client
-// closes the connection then.
+// bye ends the login with its client id, consumers, transactions and temporary destinations.
+// The response follows the last acknowledgements of the consumers, and the messages that wait
+// behind a blocked message. The client then closes the socket, or logs in again.
 func (c *conversation) bye(r request, last int64) {
 	all := c.ofSession(nil)
+	bc, loggedOut, settled := c.bc, c.loggedOut, make(chan struct{})
 	var left atomic.Int64
 	left.Store(int64(len(all)) + 1)
 	done := func(err error) {
 		if silent(err) {
 			c.End(err)
 		} else if left.Add(-1) == 0 {
-			c.bc.ReleaseClientID() // the client may connect again before this connection has ended
-			c.answer(r, nil)
+			close(settled)
 		}
 	}
 	for _, k := range all {
@@ -65,12 +64,19 @@ func (c *conversation) bye(r request, last int64) {
 	}
 	c.Work.Go(func() {
 		c.Turns.Idle()
-		tx, err := c.bc.Begin()
-		if err != nil {
-			c.answer(r, err)
+		for _, k := range c.ofSession(nil) { // they waited behind a blocked command
+			k.end(last, nil)
+		}
+		bc.After(done)
+		select {
+		case <-settled:
+		case <-c.Over:
 			return
 		}
-		tx.Rollback(done) // a rollback of nothing completes in its turn
+		bc.Close()
+		c.opt.Cluster.leave(c)
+		c.answer(r, nil)
+		close(loggedOut)
 	})
 }
 

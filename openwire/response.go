@@ -46,7 +46,9 @@ func (c *conversation) answer(r request, err error) {
 	}
 	it := item{command: &wire.ExceptionResponse{Response: wire.Response{CorrelationID: r.id}, Exception: t}, response: true}
 	if !r.response {
+		c.mu.Lock()
 		it = item{command: &wire.ConnectionError{Exception: t, ConnectionID: &wire.ConnectionID{Value: c.id.Value}}}
+		c.mu.Unlock()
 	}
 	if last {
 		c.PushLast(it)

@@ -1,0 +1,86 @@
+package openwire
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// One socket may carry several logins in a row. ActiveMQ's resource adapter sends a RemoveInfo when
+// a connection returns to its pool, and a new ConnectionInfo for the next user.
+
+// loginDigest identifies a login without keeping its password.
+func loginDigest(info *wire.ConnectionInfo) [sha256.Size]byte {
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", info.ConnectionID.Value, info.ClientID, info.UserName, info.Password))
+}
+
+// repeatLogin accepts a ConnectionInfo that repeats the current login, as the failover transport may.
+func (c *conversation) repeatLogin(info *wire.ConnectionInfo) error {
+	if loginDigest(info) != c.digest {
+		return lastWord(invalid("a ConnectionInfo for another login, but connection %.200s is still open: send its RemoveInfo first", c.id.Value))
+	}
+	return nil
+}
+
+// handledAfterLogout is called by the reading goroutine for each command. It reports true if the login
+// has ended and the command needs no further handling.
+func (c *conversation) handledAfterLogout(d wire.Data) bool {
+	if c.loggedOut == nil {
+		if r, ok := d.(*wire.RemoveInfo); ok && c.bc != nil {
+			if _, ok := r.ObjectID.(*wire.ConnectionID); ok {
+				c.loggedOut = make(chan struct{})
+				c.reader.SetLimits(wire.Login())
+			}
+		}
+		return false
+	}
+	command, ok := d.(wire.Command)
+	switch d.(type) {
+	case *wire.ConnectionInfo:
+		return !c.resetLogin()
+	case *wire.KeepAliveInfo, *wire.ShutdownInfo:
+		return false
+	}
+	if !ok {
+		return false
+	}
+	var err error
+	_, removal := d.(*wire.RemoveInfo)
+	_, send := d.(*wire.Message)
+	r := c.expect(command)
+	if send || r.response && !removal {
+		err = &exception{class: "java.lang.IllegalStateException", text: fmt.Sprintf("a %v after the connection was removed: send a ConnectionInfo first", d.Type())}
+	}
+	c.answer(r, err)
+	return true
+}
+
+// resetLogin waits until the previous login has ended, and discards its state. It reports false if the
+// socket was closed meanwhile.
+func (c *conversation) resetLogin() bool {
+	if c.IsEnding() { // the RemoveInfo may have been ignored
+		return false
+	}
+	select {
+	case <-c.loggedOut:
+	case <-c.Over:
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.Writes() { // the writer reads the fields of the login
+		c.Room.Wait()
+	}
+	if c.Broken || c.Ending {
+		return false
+	}
+	c.bc, c.loggedOut, c.user = nil, nil, ""
+	c.lines = lines{}
+	c.lines.init()
+	c.repeated.until, c.repeated.transactions = time.Time{}, false
+	c.newest.Store(0)
+	clear(c.mu.producers)
+	return true
+}

@@ -1,0 +1,118 @@
+package openwire
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// serveTwoUsers starts a node on which only boss may use the queue "salaries". A password is the user's name.
+func serveTwoUsers(t *testing.T) (*broker.Broker, string) {
+	users := access.NewUsers()
+	users.Add("boss", "boss", "bosses")
+	users.Add("guest", "guest", "guests")
+	entry := func(queue, group string) access.Entry {
+		return access.Entry{Kind: access.Queue, Pattern: queue, Read: []string{group}, Write: []string{group}, Admin: []string{group}}
+	}
+	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{entry("salaries", "bosses"), entry("open", "*")}}}
+	n, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{UserIDs: true})
+	return n.Broker, address
+}
+
+func credentials(user, password, client string) func(*wire.ConnectionInfo) {
+	return func(info *wire.ConnectionInfo) { info.UserName, info.Password, info.ClientID = user, password, client }
+}
+
+func (p *peer) connectionInfo(user, password, client string) *wire.ConnectionInfo {
+	return &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, UserName: user, Password: password, ClientID: client}
+}
+
+func (p *peer) removeInfo() *wire.RemoveInfo {
+	return &wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}}
+}
+
+// TestSecondLogin: the next user of a socket inherits nothing from the previous user.
+func TestSecondLogin(t *testing.T) {
+	b, address := serveTwoUsers(t)
+	p := login(t, address, "c", credentials("boss", "boss", "first"))
+	p.send("salaries", "secret")
+	p.consume("salaries", 1, 10)
+	p.receive("secret")
+	p.ask(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}})
+	tx := &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: p.id}, Value: 1}
+	uncommitted := p.message("salaries", "uncommitted")
+	uncommitted.TransactionID = tx
+	p.ask(uncommitted)
+
+	p.ask(p.removeInfo())
+	if b.HasClient("first") || len(b.Consumers()) > 0 {
+		t.Errorf("the client id or a consumer remains: %+v", b.Consumers())
+	}
+	for _, d := range b.Destinations() {
+		if d.Destination.Kind.IsTemp() {
+			t.Errorf("%s remains", d.Destination)
+		}
+	}
+	if e := p.refused(p.message("salaries", "between")); !strings.Contains(e.Message, "after the connection was removed") {
+		t.Errorf("a message between two logins: %+v", e)
+	}
+
+	p.ask(p.connectionInfo("guest", "guest", "second"))
+	if e := p.refused(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+		t.Errorf("a message of the second user: %+v", e)
+	}
+	p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+	p.send("open", "hello")
+	p.consume("open", 1, 10) // the same consumer id as before
+	if user := p.receive("hello")[0].Message.UserID; user != "guest" || !b.HasClient("second") {
+		t.Errorf("JMSXUserID %q, client id registered: %t", user, b.HasClient("second"))
+	}
+
+	boss := login(t, address, "d", credentials("boss", "boss", "first"))
+	boss.send("salaries", "last")
+	boss.consume("salaries", 1, 10)
+	boss.next() // "secret", whose redelivery count is not the subject
+	boss.receive("last")
+}
+
+// TestSecondLoginIsChecked: a ConnectionInfo is confirmed only if it repeats the login or is valid after a RemoveInfo.
+func TestSecondLoginIsChecked(t *testing.T) {
+	_, address := serveTwoUsers(t)
+	for name, c := range map[string]struct {
+		logout                 bool
+		user, password, client string
+	}{
+		"wrong password":   {true, "guest", "wrong", "a"},
+		"another user":     {false, "guest", "guest", "another user"},
+		"another password": {false, "boss", "wrong", "another password"},
+		"another client":   {false, "boss", "boss", "b"},
+	} {
+		p := login(t, address, name, credentials("boss", "boss", name))
+		p.ask(p.connectionInfo("boss", "boss", name))
+		if c.logout {
+			p.ask(p.removeInfo())
+		}
+		p.refused(p.connectionInfo(c.user, c.password, c.client))
+		if d, err := p.read(); err == nil {
+			t.Errorf("%s: the socket stays open, and carries %+v", name, d)
+		}
+	}
+}
+
+// TestPipelinedLogins: a client need not wait for the responses between its logins.
+func TestPipelinedLogins(t *testing.T) {
+	_, address := serveTwoUsers(t)
+	p := login(t, address, "c", credentials("boss", "boss", "c"))
+	for range 20 {
+		p.say(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "open"}, PrefetchSize: 10})
+		p.say(p.message("open", "x"))
+		p.say(p.removeInfo())
+		p.say(p.connectionInfo("guest", "guest", "c"))
+	}
+	if e := p.refused(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+		t.Errorf("a message of the last user: %+v", e)
+	}
+}
