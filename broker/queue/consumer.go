@@ -2,6 +2,7 @@ package queue
 
 import (
 	"container/list"
+	"slices"
 	"sync/atomic"
 )
 
@@ -27,6 +28,9 @@ type Consumer struct {
 	once    int // of Credit, what does not come back when a delivery is settled
 	removed bool
 
+	arrival    uint64 // orders the consumers of the machine
+	membership uint64 // orders the members of its view
+
 	lent  atomic.Int64  // credit of the pool that is for it alone
 	place *list.Element // in the pool's line, nil: in none; the pool's
 }
@@ -49,31 +53,39 @@ func (c *Consumer) able() bool {
 type consumers struct {
 	all       []*Consumer // in order of coming
 	exclusive int
-	clock     uint64 // counts deliveries
+	claimants []*Consumer // the exclusive ones, by precedence
+	pooled    int         // those with a pool
+	clock     uint64      // counts deliveries
 }
 
 func (cs *consumers) add(c *Consumer) {
 	cs.clock++
-	c.served = cs.clock
+	c.served, c.arrival = cs.clock, cs.clock
 	cs.all = append(cs.all, c)
+	if c.Pool != nil {
+		cs.pooled++
+	}
 	if c.Exclusive {
 		cs.exclusive++
+		i, _ := slices.BinarySearchFunc(cs.claimants, c, byPrecedence)
+		cs.claimants = slices.Insert(cs.claimants, i, c)
 	}
 }
 
 func (cs *consumers) remove(c *Consumer) bool {
-	for i, o := range cs.all {
-		if o != c {
-			continue
-		}
-		cs.all = append(cs.all[:i:i], cs.all[i+1:]...)
-		if c.Exclusive {
-			cs.exclusive--
-		}
-		c.removed = true
-		return true
+	var i int
+	if cs.all, i = removeSorted(cs.all, c, byArrival); i < 0 {
+		return false
 	}
-	return false
+	if c.Pool != nil {
+		cs.pooled--
+	}
+	if c.Exclusive {
+		cs.exclusive--
+		cs.claimants, _ = removeSorted(cs.claimants, c, byPrecedence)
+	}
+	c.removed = true
+	return true
 }
 
 // owner is the first exclusive consumer of the highest priority, nil if none is.
@@ -81,13 +93,7 @@ func (cs *consumers) owner() *Consumer {
 	if cs.exclusive == 0 {
 		return nil
 	}
-	var best *Consumer
-	for _, c := range cs.all {
-		if c.Exclusive && (best == nil || c.Priority > best.Priority) {
-			best = c
-		}
-	}
-	return best
+	return cs.claimants[0]
 }
 
 // Add lets c take messages.

@@ -26,7 +26,7 @@ func (m *Machine) Dispatch(now int64) {
 
 // hand gives out what it can.
 func (m *Machine) hand(now int64) {
-	for _, v := range m.views {
+	for _, v := range m.pooledViews() {
 		if v.pooled > 0 {
 			m.activate(v) // others may have brought credit
 		}
@@ -48,7 +48,7 @@ func (m *Machine) hand(now int64) {
 // the next Dispatch, which comes when something happens here: those who find
 // nothing do not wake each other in turn.
 func (m *Machine) queueUp() (more bool) {
-	for _, v := range m.views {
+	for _, v := range m.pooledViews() {
 		if v.pooled == 0 {
 			continue
 		}
@@ -72,7 +72,7 @@ func (m *Machine) queueUp() (more bool) {
 
 // lendOn gives back what was lent and not used.
 func (m *Machine) lendOn() {
-	for _, v := range m.views {
+	for _, v := range m.pooledViews() {
 		if v.pooled == 0 {
 			continue
 		}

@@ -2,11 +2,13 @@ package queue
 
 // A Machine is one queue. Its methods are called by one goroutine at a time.
 type Machine struct {
-	limits  Limits
-	window  window
-	source  [2]backlog
-	reads   reads
-	cs      consumers
+	limits    Limits
+	window    window
+	source    [2]backlog
+	reads     reads
+	cs        consumers
+	selective map[string]*view // those of views that have a selector
+
 	views   []*view // in order of coming
 	plain   *view   // the one without a selector; nil: there is none
 	active  []*view

@@ -16,6 +16,7 @@ var last = Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
 // The view without a selector has no part in that: the machine's own backlogs
 // are its, and it alone has them loaded further.
 type view struct {
+	number   uint64 // orders the views of the machine
 	selector string
 	match    func(*Entry) bool // nil: everything
 	seen     [2]backlog        // beside what the machine's backlog covers
@@ -38,15 +39,25 @@ type view struct {
 
 // viewOf gives the view of a consumer, new if it is the first of its kind.
 func (m *Machine) viewOf(c *Consumer) *view {
-	for _, v := range m.views {
-		if v.selector == c.Selector && (v.match == nil) == (c.Match == nil) {
-			c.view = v
-			return v
-		}
+	v := m.plain
+	if c.Match != nil {
+		v = m.selective[c.Selector]
 	}
-	v := &view{selector: c.Selector, match: c.Match}
-	if v.match == nil {
+	if v != nil {
+		c.view = v
+		return v
+	}
+	v = &view{selector: c.Selector, match: c.Match}
+	if n := len(m.views); n > 0 {
+		v.number = m.views[n-1].number + 1
+	}
+	switch {
+	case v.match == nil:
 		m.plain = v
+	case m.selective == nil:
+		m.selective = map[string]*view{v.selector: v}
+	default:
+		m.selective[v.selector] = v
 	}
 	m.views = append(m.views, v)
 	c.view = v
@@ -58,11 +69,15 @@ func (m *Machine) viewOf(c *Consumer) *view {
 func (m *Machine) dropView(v *view) {
 	v.gone = true
 	drop := func(o *view) bool { return o == v }
-	m.views = slices.DeleteFunc(m.views, drop)
-	m.active = slices.DeleteFunc(m.active, drop)
+	m.views, _ = removeSorted(m.views, v, byCreation)
+	if v.active {
+		m.active = slices.DeleteFunc(m.active, drop)
+	}
 	m.scans = slices.DeleteFunc(m.scans, drop)
 	if m.plain == v {
 		m.plain = nil
+	} else {
+		delete(m.selective, v.selector)
 	}
 	w := &m.window
 	for i := len(w.list) - 1; i >= w.head; i-- {
@@ -105,6 +120,9 @@ func (v *view) add(c *Consumer) {
 	if len(v.members) > 0 && v.members[0].Priority != c.Priority {
 		v.mixed = true
 	}
+	if n := len(v.members); n > 0 {
+		c.membership = v.members[n-1].membership + 1
+	}
 	v.members = append(v.members, c)
 	switch {
 	case c.Pool != nil:
@@ -115,8 +133,8 @@ func (v *view) add(c *Consumer) {
 }
 
 func (v *view) remove(c *Consumer) {
-	i := slices.Index(v.members, c)
-	v.members = append(v.members[:i:i], v.members[i+1:]...)
+	var i int
+	v.members, i = removeSorted(v.members, c, byMembership)
 	if v.turn > i {
 		v.turn--
 	}
@@ -208,7 +226,7 @@ func (v *view) next(c *Consumer) {
 		v.turn = 0
 	}
 	if v.members[v.turn] != c {
-		v.turn = slices.Index(v.members, c)
+		v.turn, _ = slices.BinarySearchFunc(v.members, c, byMembership)
 	}
 	if v.turn++; v.turn == n {
 		v.turn = 0
@@ -225,6 +243,14 @@ func (m *Machine) activate(v *view) {
 	default:
 		v.poor = true
 	}
+}
+
+// pooledViews returns the views among which one may have a member with a pool.
+func (m *Machine) pooledViews() []*view {
+	if m.cs.pooled == 0 {
+		return nil
+	}
+	return m.views
 }
 
 func (m *Machine) activateAll() {
