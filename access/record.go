@@ -52,6 +52,11 @@ func (id *Identity) Record() string {
 	}
 	slices.Sort(r.Groups)
 	r.Groups = slices.Compact(r.Groups)
+	return r.String()
+}
+
+// String returns the stored form.
+func (r record) String() string {
 	text, _ := json.Marshal(r) // strings and booleans always encode
 	return string(text)
 }
@@ -144,4 +149,26 @@ func (m Modules) resume(r record) *Identity {
 // WithoutPermissions returns a guard that refuses every operation.
 func (g *Guard) WithoutPermissions() *Guard {
 	return &Guard{Login: g.Login, Permissions: &Permissions{Temp: &Entry{}}}
+}
+
+// RecordOfName returns a record for work that an earlier version stored with only its user's name.
+// It returns "" if the user's groups may have come from LDAP or a token, and are therefore unknown.
+func (g *Guard) RecordOfName(user string) string {
+	var chain Modules
+	r := record{User: user}
+	switch l := g.Login.(type) {
+	case Modules:
+		chain = l
+	case Dual:
+		chain, r.Certified = l.Plain, l.Plain.resume(r) == nil
+	}
+	if slices.ContainsFunc(chain, func(m Module) bool { return classOf(m.Check) == externalModule }) {
+		return ""
+	}
+	return r.String()
+}
+
+// Pending reports whether the permissions come from a directory that has not answered yet.
+func (g *Guard) Pending() bool {
+	return g.Directory != nil && g.Permissions != nil && len(g.Permissions.Entries) == 0
 }

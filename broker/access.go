@@ -14,6 +14,11 @@ import (
 type pass struct {
 	guard *access.Guard
 	user  *access.Identity
+
+	// anyTopic lets a scheduled message create its topic. Topics are not stored, so a topic
+	// that existed when the message was scheduled is missing after a failover.
+	anyTopic bool
+
 	final bool // it is not renewed: it is for one piece of deferred work, or its user was removed
 }
 
@@ -223,7 +228,7 @@ func (c *Conn) MayCreate(d message.Destination) error { return c.mayMakeAll(c.r.
 // mayMake asks whether the user may create a destination, unless it is there. Topics of
 // advisories are made by the broker.
 func (c *Conn) mayMake(d message.Destination) error {
-	if !c.judged() || d.Kind.IsTemp() || isAdvisory(d) {
+	if !c.judged() || d.Kind.IsTemp() || isAdvisory(d) || d.Kind == message.Topic && c.pass.Load().anyTopic {
 		return nil
 	}
 	dir := &c.r.directory

@@ -161,7 +161,7 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	if open >= maxOpenBranches {
 		return nil, errorf(KindResourceLimit, op, "the connection has %d transactions open, the limit is %d", open, maxOpenBranches)
 	}
-	tx = &Tx{c: c, xid: &x}
+	tx = &Tx{c: c, xid: &x, began: c.pass.Load()}
 	if !own(c, &c.mu.txs, tx) {
 		return nil, c.usable(op)
 	}
@@ -226,6 +226,7 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		switch {
 		case err == nil:
 			g.settle()
+			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
 		case !lost(err):
 			g.undo(lostAck)

@@ -20,7 +20,7 @@ func (c *Conn) mayEnd(b *branch) error {
 	if tx != nil && (tx.c.is(c) || tx.c.judged() && user.Is(tx.c.pass.Load().user)) {
 		return nil
 	}
-	if tx != nil && prepared == nil || !c.mayDo(c.r.cfg.Store.Touches(b.xid)) {
+	if tx != nil && prepared == nil || !c.mayDo(c.r.cfg.Store.Touches(b.xid)) || !c.mayTouch(prepared) {
 		return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", user.User, b.xid)}
 	}
 	return nil
@@ -51,6 +51,38 @@ func (c *Conn) mayForget(x store.Xid) error {
 		return nil
 	}
 	return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", c.pass.Load().user.User, x)}
+}
+
+// A touch is a destination that a branch uses, and the permission that the use needs.
+type touch struct {
+	right access.Right
+	dest  message.Destination
+}
+
+// destinations returns all destinations of a branch. The store does not know those that are only in memory:
+// topics without durable subscriptions, and temporary destinations.
+func (g *gathering) destinations() map[touch]struct{} {
+	all := map[touch]struct{}{}
+	for i := range g.sends {
+		all[touch{access.Write, g.sends[i].msg.Destination}] = struct{}{}
+	}
+	for _, a := range g.acks {
+		all[touch{access.Read, a.link.box.dest}] = struct{}{}
+	}
+	return all
+}
+
+// mayTouch asks for the permissions to all destinations of a prepared branch, which may be nil.
+func (c *Conn) mayTouch(prepared *gathering) bool {
+	if prepared == nil {
+		return true
+	}
+	for t := range prepared.touched {
+		if c.mayAll(t.right, t.dest) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // mayDo asks for the rights to what a prepared branch does.

@@ -59,6 +59,7 @@ type Config struct {
 	NoScheduler   bool // the properties AMQ_SCHEDULED_* mean nothing
 	MaxRepeat     int  // deliveries of one scheduled message at most; 0: no bound
 	NoAdvisories  bool
+	UserIDs       bool // each message names the user who sent it, and a sender cannot name another user
 	NoDurables    bool // durable subscriptions are refused
 
 	GCPeriod     time.Duration // between two looks for inactive destinations; 0: never

@@ -33,6 +33,13 @@ func (r *reign) managesJobs(d message.Destination) bool {
 	return !r.cfg.NoScheduler && len(d.Name) >= len(jobDestination) && strings.EqualFold(d.Name[:len(jobDestination)], jobDestination)
 }
 
+// ChangesSchedules reports whether a message asks the broker to remove scheduled messages.
+func (b *Broker) ChangesSchedules(m *message.Message) bool {
+	r := b.current()
+	action, asks := m.Property(propAction)
+	return asks && action != actionBrowse && (r == nil || r.managesJobs(r.dotted(m.Destination)))
+}
+
 // manageJobs does what a message to the management destination asks for. It is
 // not part of a transaction. What asks for nothing is ignored, as in ActiveMQ.
 // done is called when it has happened.

@@ -8,21 +8,91 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// propOwner has the user who had a message scheduled, while it waits. Nobody gets to see it.
+// propOwner names the user who scheduled a message. Consumers do not see it. A job has the property
+// twice: first with the user's name, which is empty for a guest, and then with the user's record.
+// An earlier version reads the first value, and removes both before a delivery.
 const propOwner = "quorate-scheduled-by"
 
 // signed returns a message that is to be scheduled with the name of its sender, if that is
 // proven, and with nobody else's.
 func (c *Conn) signed(m *message.Message) *message.Message {
 	if c.judged() {
-		if user := c.pass.Load().user; user.Proven() {
-			return m.With(propOwner, user.User)
+		user, name := c.pass.Load().user, ""
+		if user.Proven() {
+			name = user.User
 		}
+		m = m.With(propOwner, name)
+		m.Properties = append(m.Properties, message.Property{Name: propOwner, Value: user.Record()})
+		return m
 	}
 	if _, forged := m.Property(propOwner); forged {
 		return m.Without(propOwner)
 	}
 	return m
+}
+
+// jobOwner returns the two values of propOwner. Each is empty if the job lacks it.
+func jobOwner(m *message.Message) (name, record string) {
+	first := true
+	for _, p := range m.Properties {
+		if p.Name != propOwner {
+			continue
+		}
+		if text, _ := p.Value.(string); first {
+			name, first = text, false
+		} else {
+			record = text
+		}
+	}
+	return name, record
+}
+
+// withoutRecord returns the message of a job as operators see it: with its owner's name only.
+func withoutRecord(m *message.Message) *message.Message {
+	if name, _ := jobOwner(m); name != "" {
+		return m.With(propOwner, name)
+	}
+	return m.Without(propOwner)
+}
+
+// A jobSender checks scheduled messages against the current permissions of their owners. It caches
+// the last owner, and only the scheduler's goroutine uses it.
+type jobSender struct {
+	conn   *Conn
+	guard  *access.Guard
+	record string
+}
+
+// errPermissionsPending postpones deferred work until the permissions are known.
+var errPermissionsPending = errors.New("the directory has not supplied the permissions yet")
+
+// maySend returns an error if the owner of a job may no longer send its message. A job without an
+// owner was scheduled by an operator, or while the broker had no logins.
+func (s *jobSender) maySend(r *reign, m *message.Message) error {
+	if r.cfg.Access == nil {
+		return nil
+	}
+	guard := r.cfg.Access()
+	name, record := jobOwner(m)
+	if record == "" && name != "" {
+		record = guard.RecordOfName(name)
+	}
+	if record == "" {
+		return nil
+	}
+	if guard.Pending() {
+		return errPermissionsPending
+	}
+	if s.conn == nil {
+		s.conn = r.self("") // it owns nothing, and ends with the reign
+	}
+	if guard != s.guard || record != s.record {
+		p := r.passFor(record)
+		p.anyTopic = true
+		s.conn.pass.Store(p)
+		s.guard, s.record = guard, record
+	}
+	return s.conn.maySendAll(m.Destination)
 }
 
 // mayManage asks whether the user may see a scheduled message, which takes the right to read

@@ -45,7 +45,7 @@ func describeJob(j *store.Job) (Job, error) {
 	if err != nil {
 		return Job{}, err
 	}
-	return Job{At: j.JobPos, ID: jobName(j.ID), Message: m, BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
+	return Job{At: j.JobPos, ID: jobName(j.ID), Message: withoutRecord(m), BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
 }
 
 // RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.

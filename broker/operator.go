@@ -96,9 +96,12 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	return r.dropDurable(ctx, op, box, func() *exit { return r.exitAll(ctx, op, box, ReasonDeleted) })
 }
 
+// internalProtocol is the protocol of the connections that self returns.
+const internalProtocol = "broker"
+
 // self begins a connection of the broker itself, which nobody sees. It ends with Close.
 func (r *reign) self(client string) *Conn {
-	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: "broker"}, out: nobody{}, since: r.cfg.Now()})
+	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: nobody{}, since: r.cfg.Now()})
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	c.producing.named.Store(true) // nobody is told of a producer
 	return c
@@ -121,7 +124,8 @@ func (c *Conn) await(ctx context.Context, request func(done func(error)) error) 
 }
 
 // Post sends a message in the name of the broker, and returns when it is confirmed. A message
-// without an ID gets one, which is returned.
+// without an ID gets one, which is returned. No permission is checked. With Config.UserIDs the
+// message names the user of WithUser as its sender.
 func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
 	r := b.current()
 	if r == nil {
@@ -129,12 +133,14 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	}
 	c := r.self("")
 	defer c.Close()
-	if m.ID == "" {
-		o := *m
+	o := *m
+	if o.ID == "" {
 		o.ID = c.ID() + ":1:1:1"
-		m = &o
 	}
-	return m.ID, c.await(ctx, func(done func(error)) error { return c.Send(m, nil, done) })
+	if r.cfg.UserIDs {
+		o.UserID = userOf(ctx)
+	}
+	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 
 // postAll sends messages, which it may change, in the name of the broker, and returns how many are confirmed: all, unless there is an error. The log

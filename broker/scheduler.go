@@ -27,6 +27,7 @@ type scheduler struct {
 	c    *Conn // who sends; nobody's connection
 	wake chan struct{}
 
+	sender jobSender
 	cursor store.JobPos             // jobs up to here were looked at; of the goroutine
 	bad    map[store.JobID]struct{} // jobs that cannot be read, told once; of the goroutine
 
@@ -189,6 +190,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		s.landed(j.JobPos)
 		return true
 	case err != nil && lost(err) || s.r.ctx.Err() != nil:
+	case errors.Is(err, errPermissionsPending): // the directory's failure is logged elsewhere
 	case err != nil:
 		s.r.cfg.Logger.Error("cannot send a scheduled message yet", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 	default:
@@ -230,12 +232,18 @@ func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan)
 	if !deliver {
 		return nil
 	}
+	refused := o.s.sender.maySend(r, m)
+	if errors.Is(refused, errPermissionsPending) {
+		return refused
+	}
 	m = r.occurrence(m, j, plan, now.UnixMilli())
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return err
 	}
 	send := sending{msg: m, size: int64(m.Size())}
-	err = o.admit("deliver a scheduled message", &send)
+	if err = refused; err == nil {
+		err = o.admit("deliver a scheduled message", &send)
+	}
 	if err != nil && !lost(err) && r.ctx.Err() == nil {
 		if r.usage.tell("unroutable " + m.Destination.Name) {
 			r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)

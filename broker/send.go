@@ -124,7 +124,9 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if err := c.maySend(m.Destination); err != nil {
 		return err
 	}
-	m = c.honest(m)
+	if m = c.honest(m); c.r.cfg.UserIDs {
+		m = c.withUserID(m)
+	}
 	if c.r.managesJobs(m.Destination) {
 		return c.manageJobs(m, done)
 	}

@@ -72,6 +72,9 @@ func (r *reign) ownerPass(client string) (*pass, error) {
 	if len(notes) == 0 {
 		return nil, err
 	}
+	if r.cfg.Access().Pending() {
+		return nil, errPermissionsPending
+	}
 	return r.passFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
 }
 

@@ -3,6 +3,7 @@ package broker
 import (
 	"sync"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/store"
 )
@@ -13,6 +14,8 @@ import (
 type Tx struct {
 	c   *Conn
 	xid *store.Xid // of a branch of a distributed transaction; nil: it is local
+
+	began *pass // of the connection when the transaction began
 
 	mu    sync.Mutex
 	ended bool
@@ -28,7 +31,7 @@ func (c *Conn) Begin() (*Tx, error) {
 	if err := c.usable("begin"); err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c}
+	tx := &Tx{c: c, began: c.pass.Load()}
 	if !own(c, &c.mu.txs, tx) {
 		return nil, c.usable("begin")
 	}
@@ -132,6 +135,8 @@ type gathering struct {
 	bytes int64 // of sends
 	held  int64 // for acks
 	err   error // of Fail
+
+	touched map[touch]struct{} // by a prepared branch; it does not change
 }
 
 // take ends the transaction and gives what it gathered; false if it has ended.
@@ -142,7 +147,7 @@ func (t *Tx) take() (g gathering, ok bool) {
 		return g, false
 	}
 	t.ended = true
-	g = gathering{t.sends, t.acks, t.bytes, t.held, t.err}
+	g = gathering{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
 	t.sends, t.acks = nil, nil
 	return g, true
 }
@@ -262,6 +267,11 @@ func (t *Tx) admit(sends []sending, bytes int64) error {
 	}
 	for i := range sends {
 		s := &sends[i]
+		if p := t.c.pass.Load(); p != nil && p != t.began { // the permissions have changed since
+			if err := t.c.mayAll(access.Write, s.msg.Destination); err != nil {
+				return err
+			}
+		}
 		if s.later == nil {
 			if err := t.c.r.route(t.c.ctx, "commit", s, t.c); err != nil {
 				return err

@@ -12,7 +12,12 @@ import (
 
 // Append appends the sections of a delivery, and returns the format of the message for its transfer.
 func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, format uint32) {
-	o := outgoing{d: d, m: d.Message, now: now.UnixMilli(), failed: d.Count}
+	o, format := newOutgoing(d, now)
+	return o.append(b), format
+}
+
+func newOutgoing(d *broker.Delivery, now time.Time) (o outgoing, format uint32) {
+	o = outgoing{d: d, m: d.Message, now: now.UnixMilli(), failed: d.Count}
 	if d.Redelivered {
 		o.failed = max(o.failed, 1)
 	}
@@ -20,14 +25,23 @@ func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, forma
 		n, _ := whole(v)
 		format = uint32(n)
 	}
-	packed, _ := o.m.Property(propNative)
+	return o, format
+}
+
+// packed reports whether the body of the message contains all its sections.
+func (o outgoing) packed() bool {
+	marked, _ := o.m.Property(propNative)
+	return marked == true && o.m.Format == message.Bytes
+}
+
+func (o outgoing) append(b []byte) []byte {
 	switch {
-	case packed == true && o.m.Format == message.Bytes:
-		return o.appendPacked(b), format
+	case o.packed():
+		return o.appendPacked(b)
 	case o.m.Native != nil && o.m.Native.Form != message.Lost:
-		return o.appendNative(b), format
+		return o.appendNative(b)
 	}
-	return wire.AppendMessage(b, o.translate()), format
+	return wire.AppendMessage(b, o.translate())
 }
 
 // An outgoing message is written for an AMQP client.

@@ -157,12 +157,26 @@ func about(sel *broker.Selection) string {
 
 // Send sends a message, and returns its id when it is confirmed.
 func (s *Session) Send(ctx context.Context, m *message.Message) (id string, err error) {
-	needed := Operator
-	if s.User.Client && !s.User.OfBroker { // whose rights are not asked for here
-		needed = Nobody
+	return s.post(ctx, Operator, m)
+}
+
+// SendAsClient is Send for /api/message, where a console user with the role "user" may send too.
+// The broker has no permissions for such a user, so only an operator may remove scheduled messages.
+func (s *Session) SendAsClient(ctx context.Context, m *message.Message) (id string, err error) {
+	if s.User.Client && !s.User.OfBroker {
+		return s.post(ctx, Nobody, m)
 	}
+	return s.Send(ctx, m)
+}
+
+func (s *Session) post(ctx context.Context, needed Role, m *message.Message) (id string, err error) {
 	err = s.master(needed, "send", m.Destination.String(), func(b *broker.Broker) (err error) {
-		id, err = b.Post(ctx, m)
+		if b.ChangesSchedules(m) {
+			if err := s.May(Operator, "remove scheduled messages"); err != nil {
+				return err
+			}
+		}
+		id, err = b.Post(s.named(ctx), m)
 		return err
 	})
 	return id, err

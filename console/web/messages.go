@@ -120,7 +120,7 @@ func ignored(error) error { return nil }
 // send sends with the rights that a user of the broker has there.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
 	if !s.User.OfBroker {
-		return s.Send(r.Context(), m)
+		return s.SendAsClient(r.Context(), m)
 	}
 	c := newReader()
 	if err := c.connect(s); err != nil {
