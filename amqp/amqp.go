@@ -63,6 +63,9 @@ type Options struct {
 	// Unsettled is how many messages a client may have in a session before it gets no more until it settles
 	// some; 250,000 if zero.
 	Unsettled int
+	// UnsettledBytes is how many bytes of non-persistent messages a connection may have unsettled before
+	// delivery pauses; 64 MiB if zero.
+	UnsettledBytes int
 	// Transformer says how messages are kept: "jms", "native" or "raw"; "jms" if empty.
 	Transformer string
 	// MaxConsumers and MaxProducers bound what a connection has at the same time; 0 is
@@ -101,6 +104,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Unsettled <= 0 {
 		o.Unsettled = 250_000
+	}
+	if o.UnsettledBytes <= 0 {
+		o.UnsettledBytes = 64 << 20
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 type consumer struct {
 	s       *session
 	handle  uint32
+	peer    uint32 // the client's handle
+	from    message.Destination
 	name    string
 	conn    *broker.Conn        // its line of requests
 	temp    message.Destination // that ends with the link; zero: none
@@ -40,20 +43,23 @@ type consumer struct {
 	leaving  func(error)          // what follows the end of sub, for a link that has ended before
 	closed   bool
 	queue    []*broker.Delivery
-	listed   bool   // it is in session.ready
-	count    uint32 // messages sent [AMQP 2.6.7]
-	sending  bool   // the last of them has not gone whole
-	limit    uint32 // up to which one the client has given credit
-	draining bool   // the client wants what is there, and its credit back
-	dry      bool   // there was no more
-	asked    uint64 // counts the questions to the broker
-	due      int    // messages of the last question that have not come
-	lasting  bool   // that question has no end: all of due comes some day
-	thirsty  bool   // the client has credit for more than that
-	late     bool   // the broker is about to be asked: too much has come, or all that was due
-	waits    bool   // it is in session.waiting
-	taking   int    // goroutines that return what the client has not got
-	staged   int    // of its messages, what open transactions have settled
+	listed   bool                      // it is in session.ready
+	count    uint32                    // messages sent [AMQP 2.6.7]
+	sending  bool                      // the last of them has not gone whole
+	limit    uint32                    // up to which one the client has given credit
+	draining bool                      // the client wants what is there, and its credit back
+	dry      bool                      // there was no more
+	asked    uint64                    // counts the questions to the broker
+	due      int                       // messages of the last question that have not come
+	lasting  bool                      // that question has no end: all of due comes some day
+	thirsty  bool                      // the client has credit for more than that
+	late     bool                      // the broker is about to be asked: too much has come, or all that was due
+	waits    bool                      // it is in conversation.mu.waiting
+	stalled  bool                      // it is in session.stalled
+	declined bool                      // a message above its max-message-size was logged
+	used     usage                     // its unsettled deliveries outside transactions
+	taking   int                       // goroutines that return what the client has not got
+	txs      map[*transaction]struct{} // that have outcomes of its deliveries, until their discharge is answered
 	spared   map[place]struct{}
 }
 
@@ -61,15 +67,16 @@ type consumer struct {
 func (s *session) consume(a *wire.Attach) {
 	c, b := s.c, s.answer(a)
 	k := &consumer{
-		s: s, handle: b.Handle, name: a.Name, conn: c.bc.Session(), last: broker.NothingDelivered,
+		s: s, handle: b.Handle, peer: a.Handle, name: a.Name, conn: c.bc.Session(), last: broker.NothingDelivered,
 		settled: a.SndSettleMode.Or(wire.SendMixed) == wire.SendSettled, largest: a.MaxMessageSize.Or(0),
 	}
 	spec, source, err := k.specify(a)
 	if err != nil {
-		k.drop()
+		c.dropTemp(k.temp)
 		s.refuse(a, b, err)
 		return
 	}
+	k.from = spec.Destination
 	s.add(a.Handle, k)
 	c.Turns.Do(&k.line, 0, func() { k.subscribe(a, b, spec, source) })
 }
@@ -78,7 +85,6 @@ func (s *session) consume(a *wire.Attach) {
 func (k *consumer) subscribe(a, b *wire.Attach, spec broker.Spec, source *wire.Source) {
 	sub, err := k.conn.Subscribe(spec)
 	if err != nil {
-		k.drop()
 		source = nil
 	}
 	b.Source = source
@@ -90,6 +96,7 @@ func (k *consumer) subscribe(a, b *wire.Attach, spec broker.Spec, source *wire.S
 	if err != nil && (leaving == nil || silent(err)) {
 		c.mu.Unlock()
 		k.s.refuse(a, b, err)
+		c.dropTemp(k.temp)
 		return
 	}
 	c.out.add(item{session: k.s, body: b})
@@ -99,6 +106,7 @@ func (k *consumer) subscribe(a, b *wire.Attach, spec broker.Spec, source *wire.S
 	case leaving == nil:
 		k.demand()
 	case err != nil:
+		c.dropTemp(k.temp)
 		leaving(nil)
 	default:
 		k.end(leaving)
@@ -118,6 +126,9 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 		d.Written()
 	default:
 		k.queue = append(k.queue, d)
+		if k.s.window == 0 || len(k.queue) > k.credit() {
+			d.Suspend()
+		}
 		k.due = max(k.due-1, 0)
 		k.awake()
 		if !k.browser && !k.late && (len(k.queue) > k.credit() || k.thirsty && k.due == 0) {
@@ -150,6 +161,8 @@ func (k *consumer) flow(f *wire.Flow) {
 	k.draining = f.Drain
 	if !k.browser {
 		k.dry = false
+	} else {
+		k.suspendFrom(k.credit())
 	}
 	k.awake()
 	if f.Echo && !f.Drain {
@@ -194,7 +207,9 @@ func (k *consumer) ask() (extra []*broker.Delivery) {
 	}
 	if k.browser {
 		k.drained()
+		prefetch := min(k.credit(), max(k.s.frames(), 1), atOnce)
 		c.mu.Unlock()
+		sub.SetPrefetch(prefetch)
 		return nil
 	}
 	more := k.credit() - len(k.queue)
@@ -204,25 +219,28 @@ func (k *consumer) ask() (extra []*broker.Delivery) {
 		k.taking++
 		more = 0
 	}
-	if k.lasting && k.due > 0 && more >= k.due && !k.draining {
+	if k.lasting && k.due > 0 && more >= k.due && !k.draining && !k.overBytes() {
 		k.thirsty = more > k.due // a question now would add to what is on its way
 		c.mu.Unlock()
 		return nil
 	}
 	wanted, full := more, false
-	if more = min(more, k.s.room(k)); more == 0 && wanted > 0 {
-		full = k.s.await(k)
+	if more = min(more, k.room()); more == 0 && wanted > 0 {
+		full = k.await()
 	}
+	allowed := more
+	more = k.withinWindow(more)
 	k.asked++
 	asked, drain := k.asked, k.draining
 	k.due, k.lasting, k.thirsty = more, !drain, wanted > more && more > 0
-	if more == 0 {
+	if allowed == 0 {
 		k.dry = k.draining
 		k.drained()
 	}
 	c.mu.Unlock()
 	if full {
-		c.opt.Logger.Warn("An AMQP client gets no more messages until it settles some", "client", c.clientID, "remote", c.remote, "unsettled", c.opt.Unsettled)
+		c.opt.Logger.Warn("An AMQP client gets no more messages until it settles some", "client", c.clientID, "remote", c.remote,
+			"unsettled", c.opt.Unsettled, "bytes", c.opt.UnsettledBytes)
 	}
 	empty := func() {
 		c.mu.Lock()
@@ -274,14 +292,27 @@ func (k *consumer) tell() {
 func (k *consumer) number() uint32         { return k.handle }
 func (k *consumer) requests() *broker.Conn { return k.conn }
 
+// detach ends the subscription at once, so that its unsettled messages return to their queue. A transaction
+// keeps the messages that have an outcome in it.
 func (k *consumer) detach(closed bool, done func()) {
-	if done == nil {
-		done = func() {}
-	}
 	c := k.s.c
+	answer := func() {
+		c.mu.Lock()
+		k.forgetAll(true)
+		c.mu.Unlock()
+		done()
+	}
+	ended := newBarrier(func() {
+		if !closed || !k.durable {
+			answer()
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.spawn(func() { k.unsubscribe(answer) })
+	})
 	c.mu.Lock()
 	k.closed = true
-	sub := k.sub
 	for _, d := range k.queue {
 		d.Written()
 	}
@@ -290,40 +321,37 @@ func (k *consumer) detach(closed bool, done func()) {
 		rest.delivery.Written()
 		k.s.rest = nil
 	}
-	for id, u := range k.s.unsettled {
-		if u.consumer == k {
-			delete(k.s.unsettled, id)
-		}
+	if k.stalled {
+		k.s.stalled = slices.DeleteFunc(k.s.stalled, func(other *consumer) bool { return other == k })
 	}
-	k.s.relieve()
-	then := func(err error) {
-		switch {
-		case err != nil && silent(err):
-		case closed && k.durable:
-			c.Work.Go(func() { k.unsubscribe(done) })
-		default:
-			done()
-		}
+	k.forgetAll(false)
+	for t := range k.txs {
+		t.by.precede(ended) // its discharge may be under way
 	}
-	later, failed := k.staged > 0, k.failed
-	now := done
-	if later { // the client hears of it now, and what else is to follow waits for the transaction
-		done = func() {}
-	}
-	if later || sub == nil && !failed { // the answer to the Attach goes before that to the Detach
-		k.leaving = then
+	sub, failed := k.sub, k.failed
+	if sub == nil && !failed { // the answer to the Attach goes before that to the Detach
+		k.leaving = ended.completed
 	}
 	c.mu.Unlock()
 	switch {
 	case failed:
-		then(nil)
-	case sub == nil:
-	case later:
-		_ = sub.Flow(0, forever, func() {}) // the end of the transaction ends it
-		now()
-	default:
-		k.end(then)
+		ended.done()
+	case sub != nil:
+		k.end(ended.completed)
 	}
+}
+
+// forgetAll removes the deliveries of the link from its session. Those in a transaction are removed
+// only if staged is true. mu is held.
+func (k *consumer) forgetAll(staged bool) {
+	if k.used.count > 0 || staged && len(k.txs) > 0 {
+		for _, u := range k.s.unsettled {
+			if u.consumer == k && (staged || u.tx == nil) {
+				k.s.forget(u)
+			}
+		}
+	}
+	k.s.c.relieve()
 }
 
 // unsubscribe deletes the durable subscription of the link. A shared one stays while it has other links.
@@ -342,18 +370,13 @@ func (k *consumer) unsubscribe(done func()) {
 // end ends the subscription. What the client had returns as if nothing had happened, but for what came before the last
 // message that it has settled: that it has seen.
 func (k *consumer) end(done func(error)) {
+	ended := newBarrier(func() { done(nil) })
+	ended.add()
 	k.calls.Lock()
-	defer k.calls.Unlock()
-	if !k.over {
-		k.over = true
-		k.sub.CloseAfter(k.last, done)
-	}
-	k.drop()
-}
-
-// drop deletes the temporary destination of the link.
-func (k *consumer) drop() {
-	if !k.temp.IsZero() {
-		_ = k.conn.DeleteTemp(k.temp) // one that is in use ends with the connection
-	}
+	k.over = true
+	k.sub.CloseAfter(k.last, ended.completed)
+	k.calls.Unlock()
+	k.s.c.dropTemp(k.temp)
+	k.s.c.deleteDropped()
+	ended.done()
 }

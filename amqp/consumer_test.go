@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 
@@ -47,28 +46,6 @@ func TestLateMessage(t *testing.T) {
 	q := open(t, address, "with credit")
 	q.consume(0, "q", 1)
 	q.transfer()
-}
-
-// TestLargestMessage: what is larger than a consumer takes becomes a dead letter. The deliveries are numbered without a gap, on which Proton
-// insists.
-func TestLargestMessage(t *testing.T) {
-	_, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	p.produce(0, "q")
-	for _, s := range []string{"1", strings.Repeat("x", 2000), "2"} {
-		p.send(0, text(s), 5000, nil)
-	}
-	p.say(&wire.Attach{
-		Name: "q", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}, MaxMessageSize: wire.Some[uint64](1000),
-	})
-	want[*wire.Attach](p)
-	p.credit(1, 0, 10, false)
-	first, _ := p.transfer()
-	if second, got := p.transfer(); got != "2" || second != first+1 {
-		t.Errorf("%s comes as delivery %d behind %d", got, second, first)
-	}
-	p.consume(2, "ActiveMQ.DLQ", 1)
-	p.transfer()
 }
 
 // TestBoundless: a client may set no bounds to its window and its credit.

@@ -3,11 +3,11 @@ package amqp
 import (
 	"net"
 	"sync"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/message"
 )
 
 const maxOwed = 8192 // frames that wait to be written before no more are read
@@ -42,13 +42,19 @@ type conversation struct {
 		producers int  // that there were, for their names
 		parts     int  // bytes of messages whose end has not come
 		parted    bool // the client has said Close
+
+		retained int                   // bytes of unsettled deliveries, see Options.UnsettledBytes
+		waiting  []*consumer           // paused until the client settles deliveries
+		dropped  []message.Destination // temporary destinations that are still to be deleted
 	}
-	out writer
+	closing *barrier // sends the Close
+	out     writer
 }
 
 func newConversation(conn net.Conn, b Broker, o Options) *conversation {
 	c := &conversation{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	c.out.c = c
+	c.closing = newBarrier(func() { c.PushLast(item{body: &wire.Close{}}) })
 	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})
 	c.reader = wire.NewReader(&c.Conn)
 	c.mu.sessions, c.mu.channels = make(map[uint16]*session), numbers{}
@@ -104,45 +110,6 @@ func (c *conversation) handle(f *wire.Frame) error {
 		}
 		return s.handle(f)
 	}
-}
-
-// farewell answers the client's Close, once what it had sent before was handled, and the log has what it has settled.
-func (c *conversation) farewell() {
-	c.mu.Lock()
-	if c.mu.parted || c.Ending {
-		c.mu.Unlock()
-		return
-	}
-	c.mu.parted = true
-	c.Owed++ // the Close
-	lines := []*broker.Conn{c.bc}
-	for _, s := range c.mu.sessions {
-		for _, l := range s.links {
-			lines = append(lines, l.requests())
-		}
-	}
-	c.mu.Unlock()
-	c.bc.Leave()
-	var left atomic.Int64
-	left.Store(int64(len(lines)))
-	settled := func(err error) {
-		if (err == nil || !silent(err)) && left.Add(-1) == 0 {
-			c.PushLast(item{body: &wire.Close{}})
-		}
-	}
-	answer := func() {
-		for _, l := range lines {
-			l.After(settled)
-		}
-	}
-	if !c.Turns.Blocked() {
-		answer()
-		return
-	}
-	c.Work.Go(func() {
-		c.Turns.Idle()
-		answer()
-	})
 }
 
 // Close ends the connection on the broker's behalf. It does not block. When this node does not serve

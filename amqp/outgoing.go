@@ -66,7 +66,7 @@ func (w *writer) next() (*session, *consumer, *broker.Delivery) {
 func (w *writer) sendNext() bool {
 	c := w.c
 	c.mu.Lock()
-	if len(c.Queue) > 0 || c.Ending {
+	if len(c.Queue) > 0 || c.Ending || c.mu.parted {
 		c.mu.Unlock()
 		return false
 	}
@@ -83,8 +83,9 @@ func (w *writer) sendNext() bool {
 		s.nextDelivery++
 		k.sending = true
 		if !k.settled && !k.browser {
-			u := &unsettled{consumer: k, id: id, delivery: d.ID}
+			u := &unsettled{consumer: k, id: id, delivery: d.ID, bytes: d.Retained()}
 			s.unsettled[id] = u
+			u.count(1)
 			u.marked, shown = k.mark(d)
 		}
 		p = &parts{consumer: k, delivery: d, transfer: wire.Transfer{
@@ -92,7 +93,12 @@ func (w *writer) sendNext() bool {
 			MessageFormat: wire.Some[uint32](0), Settled: wire.Some(k.settled),
 		}}
 	}
+	// The broker learns of the new limit before this delivery leaves the budget of the connection.
+	limited := k != nil && (k.browser || k.due > 0 && k.overBytes())
 	c.mu.Unlock()
+	if limited {
+		k.demand()
+	}
 	if p.message == nil {
 		w.message, p.transfer.MessageFormat.Value = mapping.Append(w.message[:0], shown, time.Now())
 		if k.largest > 0 && uint64(len(w.message)) > k.largest {
@@ -122,6 +128,7 @@ func (w *writer) encodeParts(s *session, p *parts) {
 			p.consumer.sending = false
 			p.consumer.drained()
 			s.awake()
+			s.suspendIfClosed()
 			c.mu.Unlock()
 			w.sent = append(w.sent, p.delivery)
 			return
@@ -134,6 +141,7 @@ func (w *writer) encodeParts(s *session, p *parts) {
 				s.rest = p
 				s.awake()
 			}
+			s.suspendIfClosed()
 			c.mu.Unlock()
 			return
 		}
@@ -141,21 +149,32 @@ func (w *writer) encodeParts(s *session, p *parts) {
 	}
 }
 
-// skip makes a dead letter of a message that the client cannot take. It would come again for ever.
+// skip declines a message that exceeds the max-message-size of its link [AMQP 2.7.3]. The message stays in
+// its queue for other consumers.
 func (w *writer) skip(s *session, p *parts) {
 	c, k, d := w.c, p.consumer, p.delivery
 	c.mu.Lock()
-	delete(s.unsettled, p.transfer.DeliveryID.Value)
+	if u := s.unsettled[p.transfer.DeliveryID.Value]; u != nil {
+		s.forget(u)
+	}
 	s.nextDelivery-- // the client has not seen it, and Proton insists on numbers without a gap
 	k.count--
 	k.sending = false
 	k.taking++
+	k.awake()
+	first := !k.declined
+	k.declined = true
 	c.mu.Unlock()
-	c.opt.Logger.Warn("message cannot be sent to an AMQP client", "remote", c.remote, "message", d.Message.ID, "bytes", len(w.message), "allowed", k.largest)
+	if first {
+		c.opt.Logger.Warn("An AMQP link skips messages that exceed its max-message-size", "remote", c.remote, "link", k.name,
+			"message", d.Message.ID, "bytes", len(w.message), "allowed", k.largest)
+	}
+	k.calls.Lock()
+	if !k.over {
+		d.Sub.Decline(d, "the message exceeds the max-message-size of the AMQP link")
+	}
+	k.calls.Unlock()
 	d.Written()
-	c.Work.Go(func() {
-		k.settle(d.ID, d.ID, broker.Outcome{Result: broker.Poisoned, Cause: "the message is larger than its consumer takes (max-message-size)"}, nil, nil)
-		k.taken()
-		k.demand()
-	})
+	k.taken()
+	k.demand()
 }

@@ -17,6 +17,7 @@ import (
 type producer struct {
 	s      *session
 	handle uint32
+	peer   uint32              // the client's handle
 	id     string              // of the producer, for the broker
 	name   string              // of the link
 	to     message.Destination // zero: each message says it
@@ -31,6 +32,10 @@ type producer struct {
 	limit uint32 // up to which one the client may send
 	taken uint32 // messages whose outcome is known
 
+	received  uint64 // whole messages that were passed to work
+	open      int    // those of them without an outcome
+	followers []*follower
+
 	size   int  // of messages lately, in bytes
 	held   bool // its line is blocked: it gets no more credit
 	closed bool
@@ -40,12 +45,13 @@ type producer struct {
 
 // An incoming message.
 type incoming struct {
-	id      uint32 // of the delivery
-	number  uint32 // of the message on its link
-	format  uint32
-	settled bool // nobody waits for the outcome
-	state   wire.State
-	payload []byte
+	id       uint32 // of the delivery
+	number   uint32 // of the message on its link
+	sequence uint64 // producer.received when the message was whole
+	format   uint32
+	settled  bool // nobody waits for the outcome
+	state    wire.State
+	payload  []byte
 
 	tx  *transaction // that it belongs to, or nil
 	err error        // there is no such transaction
@@ -53,7 +59,7 @@ type incoming struct {
 
 func newProducer(s *session, a *wire.Attach, handle uint32) *producer {
 	n := a.InitialDeliveryCount.Or(0)
-	return &producer{s: s, handle: handle, name: a.Name, conn: s.c.bc.Session(), first: n, count: n, limit: n, taken: n}
+	return &producer{s: s, handle: handle, peer: a.Handle, name: a.Name, conn: s.c.bc.Session(), first: n, count: n, limit: n, taken: n}
 }
 
 // produce makes a link on which the client sends.
@@ -68,8 +74,11 @@ func (s *session) produce(a *wire.Attach) {
 	if err == nil {
 		err = p.conn.MayProduce(p.to)
 	}
+	if err == nil {
+		err = p.conn.CheckTemp(p.to)
+	}
 	if err != nil {
-		p.drop()
+		c.dropTemp(p.temp)
 		s.refuse(a, b, err)
 		return
 	}
@@ -123,13 +132,6 @@ func deleteOnClose() wire.Map {
 	return wire.Map{{Key: wire.LifetimePolicy, Value: &wire.DeleteOnClose{}}}
 }
 
-// drop deletes the temporary destination of the link.
-func (p *producer) drop() {
-	if !p.temp.IsZero() {
-		_ = p.conn.DeleteTemp(p.temp) // one that is in use ends with the connection
-	}
-}
-
 // flow: what a sender says in a Flow is known here, but it may want to be told of its credit.
 func (p *producer) flow(f *wire.Flow) {
 	if f.Echo {
@@ -144,28 +146,25 @@ func (p *producer) requests() *broker.Conn { return p.conn }
 
 func (p *producer) detach(_ bool, done func()) {
 	c := p.s.c
-	c.mu.Lock()
-	p.closed = true
-	if p.current != nil {
-		c.mu.parts -= len(p.current.payload)
-		p.current = nil
-	}
-	c.mu.Unlock()
-	end := func() {
+	ended := newBarrier(func() {
 		p.abandon()
 		if p.id != "" {
 			p.conn.RemoveProducer(p.id)
 		}
-		p.drop()
-		if done != nil {
-			done()
-		}
+		c.dropTemp(p.temp)
+		done()
+	})
+	c.mu.Lock()
+	p.closed = true
+	var torn *transaction
+	if m := p.current; m != nil {
+		c.mu.parts -= len(m.payload)
+		torn, p.current = c.transactionOf(m.state), nil
 	}
-	if done == nil {
-		end()
-		return
-	}
-	c.Turns.Do(&p.line, 0, end)
+	p.precede(ended)
+	c.mu.Unlock()
+	torn.refused(errIncomplete)
+	ended.done()
 }
 
 // replenish gives the client credit when it has used most of it: for as many messages of their present size as may wait here.
@@ -202,7 +201,12 @@ func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 	c.mu.Lock()
 	s.received()
 	l := s.links[t.Handle]
+	var torn *transaction
+	if l == nil {
+		torn = c.transactionOf(t.State)
+	}
 	c.mu.Unlock()
+	torn.refused(errIncomplete)
 	switch l := l.(type) {
 	case *producer:
 		m, err := l.take(t, payload)
@@ -261,6 +265,9 @@ func (p *producer) take(t *wire.Transfer, payload []byte) (*incoming, error) {
 	}
 	p.current = nil
 	c.mu.parts -= len(m.payload)
+	p.received++
+	p.open++
+	m.sequence = p.received
 	p.size = max(len(m.payload), p.size-p.size/8)
 	return m, nil
 }
@@ -316,11 +323,10 @@ func (p *producer) settle(in *incoming, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.taken++
 	if !in.settled {
 		p.s.outcome(wire.RoleReceiver, in.id, state)
 	}
-	p.replenish()
+	p.answered(in)
 }
 
 var accepted = &wire.Accepted{}

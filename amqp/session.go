@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"math"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -22,6 +21,8 @@ type session struct {
 	channel uint16          // ours
 	links   map[uint32]link // by the client's handle; nil: the session ends
 	handles numbers         // ours
+	ending  *barrier        // sends the End
+	why     *wire.Error     // of the End
 	closed  bool
 
 	nextIncoming uint32 // number of the next transfer that comes
@@ -31,8 +32,9 @@ type session struct {
 	window       uint32 // transfers that the client takes
 	nextDelivery uint32
 	unsettled    map[uint32]*unsettled // what the client has, by the number of the delivery
-	waiting      []*consumer           // that get nothing more until the client has settled some of that
-	warned       bool                  // the operator knows of it
+	used         int                   // how many of them count for Options.Unsettled
+	warned       bool                  // a pause for unsettled deliveries was logged
+	stalled      []*consumer           // that ask the broker again when the window opens
 	ready        []*consumer           // that may have messages to send, in turn
 	listed       bool                  // it is in writer.ready
 	rest         *parts                // of a message whose first frames have gone
@@ -46,8 +48,8 @@ type link interface {
 	number() uint32
 	// requests returns its line of requests.
 	requests() *broker.Conn
-	// detach ends the link. closed says that it will not come back. done, which may be nil, is called when
-	// the client can be told.
+	// detach ends the link. closed says that it will not come back. done is called when the earlier
+	// work of the link is complete.
 	detach(closed bool, done func())
 }
 
@@ -82,6 +84,7 @@ func (c *conversation) begin(channel uint16, b *wire.Begin) error {
 		c: c, channel: uint16(c.mu.channels.take(uint32(channel))), links: make(map[uint32]link), handles: numbers{}, unsettled: make(map[uint32]*unsettled),
 		nextIncoming: b.NextOutgoingID, told: b.NextOutgoingID + incomingWindow, window: b.IncomingWindow, nextOutgoing: 1, nextDelivery: 1,
 	}
+	s.ending = newBarrier(s.sayEnd)
 	c.mu.sessions[channel] = s
 	c.out.add(item{session: s, body: &wire.Begin{
 		RemoteChannel: wire.Some(channel), NextOutgoingID: s.nextOutgoing, IncomingWindow: incomingWindow, OutgoingWindow: outgoingWindow,
@@ -106,7 +109,7 @@ func (s *session) handle(f *wire.Frame) error {
 	case *wire.Attach:
 		return s.attach(body)
 	case *wire.Detach:
-		return s.detach(body)
+		s.detach(body)
 	case *wire.End:
 		s.end(nil)
 	default:
@@ -122,81 +125,11 @@ func (s *session) ended() bool {
 	return s.links == nil
 }
 
-// end ends the session with its links, which a durable subscription survives. The client hears of it when what it has
-// settled is.
-func (s *session) end(why *wire.Error) {
-	c := s.c
-	c.mu.Lock()
-	links := s.links
-	s.links = nil
-	c.mu.Unlock()
-	var left atomic.Int64
-	left.Store(1)
-	done := func() {
-		if left.Add(-1) > 0 {
-			return
-		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.out.add(item{session: s, body: &wire.End{Error: why}})
-		s.closed = true
-		delete(c.mu.channels, uint32(s.channel))
-	}
-	for _, l := range links {
-		if k, ok := l.(*consumer); ok {
-			left.Add(1)
-			k.detach(false, done)
-		} else {
-			l.detach(false, nil)
-		}
-	}
-	done()
-}
-
 // fail ends the session because of what the client did.
 func (s *session) fail(condition wire.Symbol, format string, args ...any) {
 	err := problem(condition, format, args...)
 	s.c.Blame(err)
 	s.end(conditionOf(err))
-}
-
-// detach answers a Detach when the link has ended.
-func (s *session) detach(d *wire.Detach) error {
-	c := s.c
-	c.mu.Lock()
-	l := s.links[d.Handle]
-	delete(s.links, d.Handle)
-	c.mu.Unlock()
-	if l == nil {
-		return nil // we were first
-	}
-	l.detach(d.Closed, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		s.detached(&wire.Detach{Handle: l.number(), Closed: d.Closed})
-	})
-	return nil
-}
-
-// detached tells the client that a link has ended. Its handle is free from then on. mu is held.
-func (s *session) detached(d *wire.Detach) {
-	s.c.out.add(item{session: s, body: d, confirms: d.Error == nil})
-	delete(s.handles, d.Handle)
-}
-
-// dismiss ends a link from the broker's side.
-func (s *session) dismiss(handle uint32, l link, err error) {
-	c := s.c
-	c.mu.Lock()
-	there := s.links[handle] == l
-	if there {
-		delete(s.links, handle)
-		s.detached(&wire.Detach{Handle: l.number(), Closed: true, Error: conditionOf(err)})
-	}
-	c.mu.Unlock()
-	if there {
-		l.detach(false, nil)
-	}
 }
 
 // flow takes the client's windows [AMQP 2.5.6], and what it says of a link.
@@ -208,17 +141,21 @@ func (s *session) flow(f *wire.Flow) {
 		s.window = 0
 	}
 	s.awake()
-	if !f.Handle.Set {
-		if f.Echo {
-			c.out.add(item{session: s, body: &wire.Flow{}})
-		}
-		c.mu.Unlock()
-		return
+	resumed := s.windowChanged()
+	var l link
+	if f.Handle.Set {
+		l = s.links[f.Handle.Value]
+	} else if f.Echo {
+		c.out.add(item{session: s, body: &wire.Flow{}})
 	}
-	l := s.links[f.Handle.Value]
 	c.mu.Unlock()
 	if l != nil {
 		l.flow(f)
+	}
+	for _, k := range resumed {
+		if link(k) != l {
+			k.demand()
+		}
 	}
 }
 

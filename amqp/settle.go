@@ -14,47 +14,38 @@ type unsettled struct {
 	consumer *consumer
 	id       uint32 // of the delivery in its session
 	delivery uint64 // the broker's number of it
-	gone     bool   // the client has settled it, in a transaction that has not ended
+	bytes    int    // see broker.Delivery.Retained
 	alone    bool   // it is settled without its neighbours, see consumer.taken
 	marked   place  // where it waits, if a failover is all that it is marked for
 	spurned  bool   // for that mark: it comes again without it
+
+	tx      *transaction // the open transaction that has its outcome, or nil
+	txID    string       // the last transaction that had its outcome
+	outcome wire.State   // in tx
+	gone    bool         // the client has settled it while tx is open
 }
 
 // settled does what the client says of the messages that it has [AMQP 2.6.12].
 func (s *session) settled(d *wire.Disposition) {
-	c := s.c
-	c.mu.Lock()
-	all, spurned := s.between(d.First, d.Last.Or(d.First)), spurns(d.State)
-	var tx *transaction
 	if state, ok := d.State.(*wire.TransactionalState); ok {
-		tx = c.mu.txs[string(state.TxnID)]
-	}
-	for _, u := range all {
-		u.alone = u.consumer.taking > 0 || spurned
-		switch {
-		case !final(d):
-		case tx != nil:
-			u.consumer.staged++
-			if tx.settled = append(tx.settled, u); d.Settled {
-				u.gone = true
-				delete(s.unsettled, u.id)
-			}
-		default:
-			delete(s.unsettled, u.id)
-			if u.spurned = spurned && u.marked != (place{}); u.spurned {
-				u.consumer.spare(u.marked)
-			}
-		}
-	}
-	s.relieve()
-	c.mu.Unlock()
-	if state, ok := d.State.(*wire.TransactionalState); ok {
-		s.settleWithin(d, state, tx, all)
+		s.settleWithin(d, state)
 		return
 	}
 	if !final(d) {
 		return
 	}
+	c := s.c
+	c.mu.Lock()
+	all, spurned := slices.DeleteFunc(s.between(d.First, d.Last.Or(d.First)), func(u *unsettled) bool { return u.restated(d) }), spurns(d.State)
+	for _, u := range all {
+		u.alone = u.consumer.taking > 0 || spurned
+		s.forget(u)
+		if u.spurned = spurned && u.marked != (place{}); u.spurned {
+			u.consumer.spare(u.marked)
+		}
+	}
+	c.relieve()
+	c.mu.Unlock()
 	for _, run := range runs(all) {
 		s.settleRun(d, run)
 	}
@@ -158,31 +149,6 @@ func cause(e *wire.Error) string {
 	}
 	text := e.Error()
 	return text[:min(len(text), longestText)]
-}
-
-// settleWithin notes in a transaction what became of messages.
-func (s *session) settleWithin(d *wire.Disposition, state *wire.TransactionalState, tx *transaction, all []*unsettled) {
-	if tx == nil {
-		s.fail(wire.UnknownTransaction, "there is no transaction %x", state.TxnID)
-		return
-	}
-	if !final(d) {
-		return
-	}
-	for _, run := range runs(all) {
-		k, result := run[0].consumer, state.Outcome
-		if result == nil {
-			result = k.outcome // as outside a transaction
-		}
-		k.settle(run[0].delivery, run[len(run)-1].delivery, outcome(result), tx.tx, nil)
-	}
-	if d.Settled || len(all) == 0 {
-		return
-	}
-	c := s.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.out.add(item{session: s, body: &wire.Disposition{Role: wire.RoleSender, First: d.First, Last: d.Last, State: state}})
 }
 
 // settle tells the broker what became of deliveries from first to last.

@@ -64,9 +64,7 @@ func (k *consumer) specify(a *wire.Attach) (broker.Spec, *wire.Source, error) {
 	}
 	readOptions(options, &spec)
 	k.browser = source.DistributionMode == wire.DistributionCopy && spec.Destination.Kind == message.Queue
-	if k.browser {
-		spec.Browser, spec.Pull = true, false
-	}
+	spec.Browser = k.browser
 	if k.durable = source.Durable != wire.DurableNone && spec.Destination.Kind == message.Topic; k.durable {
 		spec.DurableName, spec.Durable = k.name, true
 	}

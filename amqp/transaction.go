@@ -18,7 +18,34 @@ type transaction struct {
 	tx      *broker.Tx
 	by      *producer    // the link that controls it
 	pending int          // messages that have come, and that the broker has not taken yet
-	settled []*unsettled // what the client has accepted in it
+	settled []*unsettled // the deliveries that have an outcome in it
+	bytes   int          // that these deliveries retain
+}
+
+// errIncomplete fails a transaction that lacks a message, or a part of one.
+var errIncomplete = problem(wire.TransactionRollback, "a message of the transaction has not arrived completely")
+
+// transactionOf returns the open transaction that a state names, or nil. mu is held.
+func (c *conversation) transactionOf(state wire.State) *transaction {
+	if ts, ok := state.(*wire.TransactionalState); ok {
+		return c.mu.txs[string(ts.TxnID)]
+	}
+	return nil
+}
+
+// hasPartial reports whether a link is in the middle of a message of the transaction. mu is held.
+func (c *conversation) hasPartial(t *transaction) bool {
+	if c.mu.parts == 0 {
+		return false
+	}
+	for _, s := range c.mu.sessions {
+		for _, l := range s.links {
+			if p, ok := l.(*producer); ok && p.current != nil && c.transactionOf(p.current.state) == t {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // of returns the broker's transaction, nil for none.
@@ -126,9 +153,8 @@ func (l coordinator) declare(in *incoming, d *wire.Declare) {
 	c.mu.lastTx++
 	id := binary.BigEndian.AppendUint64(nil, c.mu.lastTx)
 	c.mu.txs[string(id)] = &transaction{tx: tx, by: l.producer}
-	l.taken++
 	l.s.outcome(wire.RoleReceiver, in.id, &wire.Declared{TxnID: id})
-	l.replenish()
+	l.answered(in)
 	c.mu.Unlock()
 }
 
@@ -137,6 +163,7 @@ func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 	c := l.s.c
 	c.mu.Lock()
 	t := c.mu.txs[string(d.TxnID)]
+	partial := t != nil && c.hasPartial(t)
 	delete(c.mu.txs, string(d.TxnID))
 	for t != nil && t.pending > 0 && !c.isOver() {
 		c.Room.Wait()
@@ -148,16 +175,23 @@ func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 		l.settle(in, unknownTransaction(d.TxnID))
 	case torn:
 		t.tx.Rollback(nil) // the connection is over, and the rest of the transaction will not come
+	case partial: // [AMQP 4.4.4]
+		l.s.dismiss(l.peer, l.producer, errIncomplete)
+		t.tx.Rollback(nil)
+		t.ended(c, false, func() { l.settle(in, errIncomplete) })
 	case d.Fail:
 		t.tx.Rollback(nil)
-		t.ended(c, false)
-		l.settle(in, nil)
+		t.ended(c, false, func() { l.settle(in, nil) })
 	default:
 		t.tx.Commit(func(err error) {
-			if err == nil || !silent(err) {
-				t.ended(c, err == nil)
+			end := func() { t.ended(c, err == nil, func() { l.settle(in, err) }) }
+			if err == nil {
+				end()
+			} else if !silent(err) { // this goroutine may be inside consumer.settle, which a rollback calls again
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				c.spawn(end)
 			}
-			l.settle(in, err)
 		})
 	}
 }
@@ -176,34 +210,38 @@ func (p *producer) abandon() {
 	c.mu.Unlock()
 	for _, t := range left {
 		t.tx.Rollback(nil)
-		t.ended(c, false)
+		t.ended(c, false, func() {})
 	}
 }
 
-// ended follows the end of a transaction. What the client has settled in it has failed once more after a rollback.
-// What it has not settled stays with it after a rollback, and it may accept that in another transaction.
-func (t *transaction) ended(c *conversation, committed bool) {
+// ended completes the deliveries of a transaction, and then calls answer. After a rollback, a delivery that the
+// client has settled returns to its queue as failed. An unsettled one stays with the client, which may give
+// it an outcome in another transaction [AMQP 4.4.4].
+func (t *transaction) ended(c *conversation, committed bool, answer func()) {
+	var failed []*unsettled
+	c.mu.Lock()
 	slices.SortFunc(t.settled, func(a, b *unsettled) int { return cmp.Compare(a.delivery, b.delivery) })
 	for _, u := range t.settled {
-		if !committed && u.gone {
-			u.consumer.settle(u.delivery, u.delivery, broker.Outcome{Result: broker.Tried}, nil, nil)
-		}
-	}
-	var last []*consumer // that were closed meanwhile
-	c.mu.Lock()
-	for _, u := range t.settled {
-		k := u.consumer
-		if committed && !u.gone && k.s.unsettled[u.id] == u {
-			delete(k.s.unsettled, u.id)
-			k.s.relieve()
-			k.s.outcome(wire.RoleSender, u.id, accepted)
-		}
-		if k.staged--; k.staged == 0 && k.closed {
-			last = append(last, k)
+		s := u.consumer.s
+		switch open := s.unsettled[u.id] == u; {
+		case committed && open:
+			s.forget(u)
+			s.outcome(wire.RoleSender, u.id, u.outcome)
+		case open:
+			u.tx = nil
+			u.count(1)
+		case !committed && u.gone:
+			failed = append(failed, u)
 		}
 	}
 	c.mu.Unlock()
-	for _, k := range last {
-		k.end(k.leaving)
+	for _, u := range failed {
+		u.consumer.settle(u.delivery, u.delivery, broker.Outcome{Result: broker.Tried}, nil, nil)
+	}
+	answer()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, u := range t.settled {
+		delete(u.consumer.txs, t)
 	}
 }

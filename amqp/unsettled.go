@@ -1,40 +1,97 @@
 package amqp
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
-// A client that settles nothing, and always gives credit, would get a whole queue. Each message that it has costs memory here, so there is a
-// bound: Options.Unsettled.
+// A client that always gives credit and never settles would receive a whole queue. Every unsettled
+// delivery costs memory, and a non-persistent one also keeps its body there. Two limits bound that
+// memory: Options.Unsettled and Options.UnsettledBytes.
+//
+// Each link has a small reserve beyond both limits, so a link that does not settle never stops the
+// other links. A delivery with an outcome in an open transaction counts for neither limit, because the
+// client may need more messages before it commits.
 
-// atOnce is how many messages a consumer may get before the next look at what the others of its session have.
-const atOnce = 10_000
+const (
+	atOnce       = 10_000 // messages that a consumer may receive before the limits are checked again
+	reserveShare = 250    // the reserve of a link is this fraction of each limit
+	// transactionShare is the multiple of Options.UnsettledBytes that one transaction may retain.
+	transactionShare = 4
+)
 
-// room returns how many more messages a consumer may get. mu is held.
-func (s *session) room(k *consumer) int {
-	if k.settled {
-		return math.MaxInt32
-	}
-	return min(max(s.c.opt.Unsettled-len(s.unsettled)-len(k.queue), 0), atOnce)
+// A usage sums unsettled deliveries.
+type usage struct {
+	count int
+	bytes int // see broker.Delivery.Retained
 }
 
-// await has the broker asked for a consumer when there is room again. It reports whether the operator is to know. mu is held.
-func (s *session) await(k *consumer) (news bool) {
-	if !k.waits {
-		k.waits = true
-		s.waiting = append(s.waiting, k)
-	}
-	news = !s.warned
-	s.warned = true
-	return news
+// count adds a delivery to the sums of its link, session and connection. A sign of -1 subtracts it. mu is held.
+func (u *unsettled) count(sign int) {
+	k := u.consumer
+	k.used.count += sign
+	k.used.bytes += sign * u.bytes
+	k.s.used += sign
+	k.s.c.mu.retained += sign * u.bytes
 }
 
-// relieve follows the settlement of messages. mu is held.
-func (s *session) relieve() {
-	if len(s.waiting) == 0 || len(s.unsettled) > s.c.opt.Unsettled*3/4 {
+// forget removes a delivery from its session. mu is held.
+func (s *session) forget(u *unsettled) {
+	if s.unsettled[u.id] != u {
 		return
 	}
-	for _, k := range s.waiting {
-		k.waits = false
-		s.c.Work.Go(k.demand)
+	delete(s.unsettled, u.id)
+	if u.tx == nil {
+		u.count(-1)
 	}
-	s.waiting = nil
+}
+
+// reserve returns what a link may have unsettled whatever the other links have.
+func (o *Options) reserve() usage {
+	return usage{max(o.Unsettled/reserveShare, 1), max(o.UnsettledBytes/reserveShare, 1)}
+}
+
+// overBytes reports whether the limit in bytes stops the consumer. mu is held.
+func (k *consumer) overBytes() bool {
+	c := k.s.c
+	return c.mu.retained >= c.opt.UnsettledBytes && k.used.bytes >= c.opt.reserve().bytes
+}
+
+// room returns how many more messages the limits allow the consumer. mu is held.
+func (k *consumer) room() int {
+	o := &k.s.c.opt
+	switch {
+	case k.settled:
+		return math.MaxInt32
+	case k.overBytes():
+		return 0
+	}
+	free := max(o.Unsettled-k.s.used, o.reserve().count-k.used.count)
+	return min(max(free-len(k.queue), 0), atOnce)
+}
+
+// await makes the consumer ask the broker again when the limits allow it. It reports true the first time
+// in a session, when the pause is logged. mu is held.
+func (k *consumer) await() (first bool) {
+	s := k.s
+	if !k.waits {
+		k.waits = true
+		s.c.mu.waiting = append(s.c.mu.waiting, k)
+	}
+	first = !s.warned
+	s.warned = true
+	return first
+}
+
+// relieve resumes the consumers that are well below the limits again. mu is held.
+func (c *conversation) relieve() {
+	reserve := c.opt.reserve()
+	c.mu.waiting = slices.DeleteFunc(c.mu.waiting, func(k *consumer) bool {
+		few := k.s.used <= c.opt.Unsettled*3/4 || k.used.count <= reserve.count/2
+		small := c.mu.retained <= c.opt.UnsettledBytes*3/4 || k.used.bytes <= reserve.bytes/2
+		if k.waits = !k.closed && !(few && small); !k.waits {
+			c.spawn(k.demand)
+		}
+		return !k.waits
+	})
 }

@@ -83,7 +83,7 @@ func (b *browser) grant(n int) { b.credit += n }
 // advance asks for the next page if the client can take it and has taken what
 // it got so far.
 func (b *browser) advance() {
-	if b.over || b.busy || b.rests() || b.credit <= 0 || b.sub.conn.room.Full() {
+	if b.over || b.busy || b.rests() || b.credit <= 0 || b.sub.room.Full() {
 		return
 	}
 	b.busy = true

@@ -21,6 +21,8 @@ type Delivery struct {
 	Count       uint32              // failed deliveries before this one
 	End         bool                // a browser has seen all; Message is nil, there is nothing to acknowledge
 
+	suspended bool // see Suspend; the Outlet's own
+
 	link  *link // nil for a browser
 	size  int64 // bytes of the connection's room that it takes
 	entry *queue.Entry
@@ -59,8 +61,13 @@ func (d *Delivery) Number() (queue, number uint64) {
 // Outlet calls it once. Beyond maxUnwritten bytes of which that is not told a
 // connection gets nothing more.
 func (d *Delivery) Written() {
-	if n := d.size; n > 0 {
-		d.size = 0
+	n := d.size
+	d.size = 0
+	switch {
+	case n == 0:
+	case d.suspended:
+		d.Sub.room.Release(n)
+	default:
 		d.Sub.conn.room.Empty(n)
 	}
 }

@@ -17,12 +17,13 @@ type link struct {
 	topic    atomic.Pointer[topic] // of a live subscription to just one
 	added    bool                  // the mailbox's machine has the consumer; the shard's own
 	replays  bool                  // the subscription's replay selects, not its selector; likewise
+	declined *declined             // nil until the consumer has declined a message; the shard's own
 }
 
 // link makes a link to a mailbox.
 func (s *Subscription) link(box *mailbox) *link {
 	l := &link{sub: s, box: box}
-	l.consumer = &queue.Consumer{Value: l, Room: s.conn.room, Exclusive: s.spec.Exclusive || box.policy.AllExclusive}
+	l.consumer = &queue.Consumer{Value: l, Room: s.room, Exclusive: s.spec.Exclusive || box.policy.AllExclusive}
 	if box.policy.UseConsumerPriority {
 		l.consumer.Priority = s.spec.Priority
 	}

@@ -164,12 +164,12 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 	if st.Locked && p.then == nil {
 		return nil // only browsers see it
 	}
+	e.Missing = int(st.BodySize)
 	if p.query.Match != nil && !p.query.Match(e) {
 		return nil
 	}
-	if e.Bare = p.query.Header && st.BodySize > 0; e.Bare {
-		e.Missing = int(st.BodySize)
-	} else if !p.query.Header {
+	if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
+		e.Missing = 0
 		if ok, err := l.body(p.box, e, st); !ok || err != nil {
 			return err // or it was consumed since the page was read
 		}

@@ -59,6 +59,7 @@ type Subscription struct {
 	selector             *selector.Selector
 	replay               *selector.Selector // nil: selector holds in any case
 	pool                 *queue.Pool        // the credit of all links, if there may be several
+	room                 *queue.Room        // its part of the connection's room; nil if the connection has none
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
 	advised              subjects      // of the advisories that it may get
@@ -135,6 +136,9 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, err
 	}
 	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, selector: sel, replay: replay}
+	if c.room != nil {
+		s.room = c.room.Part(maxSuspended, s.reopened)
+	}
 	switch {
 	case spec.Browser:
 		if err = c.settled(); err == nil {
@@ -272,7 +276,7 @@ func (s *Subscription) open(all []message.Destination) error {
 		several = several || r.watches(d)
 	}
 	if several {
-		s.pool = queue.NewPool(s.spec.Prefetch, s.conn.room, lent)
+		s.pool = queue.NewPool(s.spec.Prefetch, s.room, lent)
 	}
 	for _, d := range all {
 		if err := checkName("subscribe", d); err != nil {

@@ -1,6 +1,9 @@
 package queue
 
-import "sync/atomic"
+import (
+	"cmp"
+	"sync/atomic"
+)
 
 // A Room bounds, in bytes, what is handed to one receiver and has not left for
 // it. Consumers share it, of whichever machine: while it is full they get
@@ -13,6 +16,9 @@ type Room struct {
 	full  atomic.Bool
 	limit int64
 	wake  func()
+
+	shared *Room        // the room that this one is a part of; nil: none
+	suspended atomic.Int64 // bytes that the parts of this room have suspended
 }
 
 // NewRoom gives a room of limit bytes. wake, which may be nil, is called when a
@@ -20,11 +26,38 @@ type Room struct {
 // called for its consumers then. It must not block.
 func NewRoom(limit int64, wake func()) *Room { return &Room{limit: limit, wake: wake} }
 
+// Part returns the room of one receiver among those that share r. Fill and Empty of the part
+// count in r. The part is full when r is full, or when it has suspended limit bytes.
+func (r *Room) Part(limit int64, wake func()) *Room {
+	return &Room{limit: limit, wake: wake, shared: r}
+}
+
+// Suspend moves n bytes from the shared room to the part r, where they stop no other receiver. It
+// reports false and moves nothing if the parts have suspended most bytes together.
+func (r *Room) Suspend(n, most int64) bool {
+	if r.shared.suspended.Load() >= most {
+		return false
+	}
+	r.shared.suspended.Add(n)
+	r.fill(n)
+	r.shared.Empty(n)
+	return true
+}
+
+// Release takes n suspended bytes out of the part r.
+func (r *Room) Release(n int64) {
+	r.shared.suspended.Add(-n)
+	r.used.Add(-n)
+	r.reopen()
+}
+
 // Used gives the bytes in it.
 func (r *Room) Used() int64 { return r.used.Load() }
 
 // Fill puts n bytes into it.
-func (r *Room) Fill(n int64) {
+func (r *Room) Fill(n int64) { cmp.Or(r.shared, r).fill(n) }
+
+func (r *Room) fill(n int64) {
 	if r.used.Add(n) >= r.limit {
 		r.full.Store(true)
 		r.reopen() // it may have been emptied meanwhile
@@ -33,6 +66,7 @@ func (r *Room) Fill(n int64) {
 
 // Empty takes n bytes out of it.
 func (r *Room) Empty(n int64) {
+	r = cmp.Or(r.shared, r)
 	r.used.Add(-n)
 	r.reopen()
 }
@@ -44,7 +78,9 @@ func (r *Room) reopen() {
 }
 
 // Full reports whether nothing may be delivered; a nil one never is.
-func (r *Room) Full() bool { return r != nil && r.full.Load() }
+func (r *Room) Full() bool {
+	return r != nil && (r.full.Load() || r.shared != nil && r.shared.full.Load())
+}
 
 // Wake lets c have what it could not get while its room was full.
 func (m *Machine) Wake(c *Consumer) {

@@ -1,0 +1,269 @@
+package amqp
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+)
+
+// retire gives a delivery an outcome in a transaction.
+func (p *peer) retire(id uint32, tx []byte, outcome wire.State, settled bool) {
+	p.t.Helper()
+	p.say(&wire.Disposition{Role: wire.RoleReceiver, First: id, Settled: settled, State: &wire.TransactionalState{TxnID: tx, Outcome: outcome}})
+}
+
+// order sends a message to the coordinator on handle 9, and returns its delivery.
+func (p *peer) order(v wire.Composite) uint32 {
+	p.t.Helper()
+	p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: v}}), 512, nil)
+	return p.id - 1
+}
+
+func (p *peer) discharge(tx []byte, fail bool) uint32 {
+	p.t.Helper()
+	return p.order(&wire.Discharge{TxnID: tx, Fail: fail})
+}
+
+// outcomeOf waits for the outcome of a message that the client has sent.
+func (p *peer) outcomeOf(id uint32) wire.State {
+	p.t.Helper()
+	for {
+		if d := want[*wire.Disposition](p); d.Role == wire.RoleReceiver && d.First <= id && id <= d.Last.Or(d.First) {
+			return d.State
+		}
+	}
+}
+
+func (p *peer) wantAccepted(id uint32) {
+	p.t.Helper()
+	if state := p.outcomeOf(id); state.Type() != wire.TypeAccepted {
+		p.t.Fatalf("delivery %d is answered by %+v", id, state)
+	}
+}
+
+// wantMessages checks how many messages a queue has.
+func wantMessages(t *testing.T, n *solo.Node, queue string, want int) {
+	t.Helper()
+	if got, _, err := n.Broker.Count(t.Context(), queue, broker.Question{}); err != nil || got != want {
+		t.Errorf("%s has %d messages, want %d: %v", queue, got, want, err)
+	}
+}
+
+// inTransaction returns a client with an open transaction, and one delivery from the queue q on handle 0.
+func inTransaction(t *testing.T) (n *solo.Node, p *peer, tx []byte, id uint32) {
+	t.Helper()
+	n, address := serve(t, broker.Config{}, withoutSASL)
+	fill(t, address, "q", text("work"))
+	p = open(t, address, "a")
+	tx = p.declare(9)
+	p.consume(0, "q", 10)
+	return n, p, tx, p.expect("work")
+}
+
+// The client gives the outcome in one frame and settles in another, at any moment around the discharge.
+func TestSettlementInSecondFrame(t *testing.T) {
+	for _, end := range []string{"commit", "rollback"} {
+		for _, when := range []string{"before", "crossing", "after"} {
+			for _, with := range []string{"no state", "the same state", "the bare outcome"} {
+				if end == "rollback" && when != "before" && with == "the bare outcome" {
+					continue // that is a new outcome outside the transaction
+				}
+				t.Run(end+"/"+when+"/"+with, func(t *testing.T) {
+					n, p, tx, id := inTransaction(t)
+					state := map[string]wire.State{"the same state": &wire.TransactionalState{TxnID: tx, Outcome: accepted}, "the bare outcome": accepted}[with]
+					settleIf := func(now string) {
+						if when == now {
+							p.settle(id, id, state)
+						}
+					}
+					p.retire(id, tx, accepted, false)
+					settleIf("before")
+					n.Hold(true, false)
+					order := p.discharge(tx, end == "rollback")
+					settleIf("crossing")
+					p.say(&wire.Flow{IncomingWindow: 100, Echo: true})
+					if end == "commit" {
+						p.awaitEcho()
+					}
+					n.Hold(false, false)
+					p.wantAccepted(order)
+					settleIf("after")
+					if end == "rollback" {
+						again := p.expect("work")
+						p.settle(again, again, accepted)
+					}
+					p.say(&wire.End{})
+					if e := want[*wire.End](p); e.Error != nil {
+						t.Errorf("the session ends with %v", e.Error)
+					}
+					wantMessages(t, n, "q", 0)
+				})
+			}
+		}
+	}
+}
+
+// awaitEcho reads up to the answer to a Flow of the session.
+func (p *peer) awaitEcho() {
+	p.t.Helper()
+	for want[*wire.Flow](p).Handle.Set {
+	}
+}
+
+func TestCommitSettlesWithTheClientsOutcome(t *testing.T) {
+	for _, outcome := range []wire.State{accepted, &wire.Released{}, &wire.Rejected{}, &wire.Modified{DeliveryFailed: true}} {
+		t.Run(outcome.Type().String(), func(t *testing.T) {
+			_, p, tx, id := inTransaction(t)
+			p.retire(id, tx, outcome, false)
+			p.discharge(tx, false)
+			d := want[*wire.Disposition](p)
+			for d.Role != wire.RoleSender || !d.Settled {
+				d = want[*wire.Disposition](p)
+			}
+			if d.First != id || d.State.Type() != outcome.Type() {
+				t.Errorf("delivery %d is settled with %v", d.First, d.State.Type())
+			}
+		})
+	}
+}
+
+func TestOutcomeInTwoTransactions(t *testing.T) {
+	n, p, tx, id := inTransaction(t)
+	second := p.outcomeOf(p.order(&wire.Declare{})).(*wire.Declared).TxnID
+	p.retire(id, tx, accepted, false)
+	p.retire(id, second, accepted, false)
+	if state := p.outcomeOf(p.discharge(second, false)); state.Type() != wire.TypeRejected {
+		t.Errorf("the second transaction is answered by %+v", state)
+	}
+	p.wantAccepted(p.discharge(tx, false))
+	wantMessages(t, n, "q", 0)
+}
+
+// A link that ends in an open transaction returns its other messages at once. The transaction decides about the rest.
+func TestDetachWithinTransaction(t *testing.T) {
+	for name, c := range map[string]struct {
+		outcome     wire.State
+		fail, again bool
+	}{
+		"commit":            {accepted, false, false},
+		"rollback":          {accepted, true, true},
+		"committed release": {&wire.Released{}, false, true},
+	} {
+		for kind, source := range map[string]wire.Source{
+			"queue":   {Address: wire.Some("q")},
+			"durable": {Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled},
+		} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				_, address := serve(t, broker.Config{}, withoutSASL)
+				p := open(t, address, "a")
+				tx := p.declare(9)
+				attach := func() {
+					p.say(receiver(0, source))
+					want[*wire.Attach](p)
+					p.credit(0, 0, 10, false)
+				}
+				attach()
+				fill(t, address, source.Address.Value, text("1"), text("2"))
+				p.retire(p.expect("1"), tx, c.outcome, true)
+				p.expect("2")
+				p.say(&wire.Detach{})
+				want[*wire.Detach](p)
+				attach()
+				p.expect("2")
+				p.wantAccepted(p.discharge(tx, c.fail))
+				if c.again {
+					p.expect("1")
+				} else if n := p.drain(0, 1, 10); n != 0 {
+					t.Error("the consumed message arrives again")
+				}
+			})
+		}
+	}
+}
+
+// A transaction commits although the subscription that it has consumed from is gone.
+func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
+	for name, durable := range map[string]uint32{"durable": wire.DurableUnsettled, "not durable": wire.DurableNone} {
+		t.Run(name, func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, withoutSASL)
+			p := open(t, address, "a")
+			tx := p.declare(9)
+			p.say(receiver(0, wire.Source{Address: wire.Some("topic://t"), Durable: durable}))
+			want[*wire.Attach](p)
+			p.credit(0, 0, 10, false)
+			fill(t, address, "topic://t", text("x"))
+			p.retire(p.expect("x"), tx, accepted, true)
+			p.produce(1, "result")
+			p.send(1, text("y"), 512, &wire.TransactionalState{TxnID: tx})
+			p.say(&wire.Detach{Closed: true})
+			want[*wire.Detach](p)
+			if _, err := n.Broker.BrowseDurable(t.Context(), "a", "link 0", broker.Question{}); broker.KindOf(err) != broker.KindNotFound {
+				t.Errorf("the subscription outlives the Detach: %v", err)
+			}
+			p.wantAccepted(p.discharge(tx, false))
+			wantMessages(t, n, "result", 1)
+		})
+	}
+}
+
+// A transaction that lacks a part of a message is rolled back.
+func TestIncompleteMessageFailsTransaction(t *testing.T) {
+	part := func(p *peer, tx []byte) {
+		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 1, DeliveryID: wire.Some(p.id), DeliveryTag: []byte{1}, More: true, State: &wire.TransactionalState{TxnID: tx}}, []byte{0}))
+		p.id++
+	}
+	for name, do := range map[string]func(p *peer, tx []byte){
+		"partial":              part,
+		"partial and detached": func(p *peer, tx []byte) { part(p, tx); p.say(&wire.Detach{Handle: 1}) },
+		"on a refused link": func(p *peer, tx []byte) {
+			p.say(&wire.Attach{Name: "refused", Handle: 2, Role: wire.RoleSender})
+			p.send(2, text("x"), 512, &wire.TransactionalState{TxnID: tx})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, p, tx, id := inTransaction(t)
+			p.retire(id, tx, accepted, true)
+			p.produce(1, "result")
+			do(p, tx)
+			if r, ok := p.outcomeOf(p.discharge(tx, false)).(*wire.Rejected); !ok || r.Error.Condition != wire.TransactionRollback {
+				t.Errorf("the commit is answered by %+v", r)
+			}
+			if name == "partial" {
+				if d := want[*wire.Detach](p); d.Handle != 9 || d.Error.Condition != wire.TransactionRollback {
+					t.Errorf("got %+v, want the end of the control link", d)
+				}
+			}
+			wantMessages(t, n, "q", 1)
+		})
+	}
+}
+
+func TestCoordinatorErrors(t *testing.T) {
+	_, p, tx, _ := inTransaction(t)
+	rejected := func(id uint32, want wire.Symbol) {
+		t.Helper()
+		if r, ok := p.outcomeOf(id).(*wire.Rejected); !ok || r.Error.Condition != want {
+			t.Errorf("got %+v, want %s", r, want)
+		}
+	}
+	rejected(p.order(&wire.Declare{GlobalID: "xid"}), wire.NotImplemented)
+	p.wantAccepted(p.discharge(tx, true))
+	rejected(p.discharge(tx, false), wire.UnknownTransaction)
+	p.produce(1, "q")
+	p.send(1, text("late"), 512, &wire.TransactionalState{TxnID: tx})
+	rejected(p.id-1, wire.UnknownTransaction)
+}
+
+func TestPostedMessageHasTransactionalOutcome(t *testing.T) {
+	n, p, tx, _ := inTransaction(t)
+	p.produce(1, "q")
+	p.send(1, text("x"), 512, &wire.TransactionalState{TxnID: tx})
+	if s, ok := p.outcomeOf(p.id - 1).(*wire.TransactionalState); !ok || string(s.TxnID) != string(tx) || s.Outcome.Type() != wire.TypeAccepted {
+		t.Errorf("the message is answered by %+v", s)
+	}
+	wantMessages(t, n, "q", 1)
+	p.wantAccepted(p.discharge(tx, false))
+	wantMessages(t, n, "q", 2)
+}

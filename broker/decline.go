@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+)
+
+// maxDeclined is the number of declined messages that a link remembers individually.
+const maxDeclined = 10_000
+
+// declined holds the messages of one mailbox that are too large for one consumer. The shard and its
+// loader both use it.
+type declined struct {
+	mu       sync.Mutex
+	places   map[queue.Place]struct{} // nil after maxDeclined messages: smallest then decides alone
+	smallest int                      // Message.Size of the smallest declined message
+}
+
+func (x *declined) add(p queue.Place, size int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.smallest = min(x.smallest, size)
+	if len(x.places) >= maxDeclined {
+		x.places = nil
+	} else if x.places != nil {
+		x.places[p] = struct{}{}
+	}
+}
+
+func (x *declined) has(e *queue.Entry) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.places == nil {
+		m := e.Value.(*message.Message)
+		return m.Size()-len(m.Body)+max(len(m.Body), e.Missing) >= x.smallest
+	}
+	_, found := x.places[e.Place]
+	return found
+}
+
+// Decline settles a delivery that is too large for its client. The message returns unmarked to its
+// queue or durable subscription, where other consumers can take it. This consumer is not offered the
+// message again. A non-durable topic subscription has no other consumer, so its copy is counted as
+// ReasonSkipped with the given cause.
+//
+// Decline counts as a call of Settle. The Outlet still calls Written.
+func (s *Subscription) Decline(d *Delivery, cause string) {
+	l := d.link
+	if l == nil || l.box.topic() {
+		s.Settle(d.ID, d.ID, Outcome{Skipped: true, Cause: cause}, nil, nil)
+		return
+	}
+	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.decline(d.entry) }})
+	s.Settle(d.ID, d.ID, Outcome{Result: Unread}, nil, nil)
+}
+
+// decline excludes a message from the selection of the link's consumer. The shard calls it.
+func (l *link) decline(e *queue.Entry) {
+	if l.box.machine == nil {
+		return
+	}
+	if l.declined == nil {
+		x, selects := &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}, l.consumer.Match
+		l.declined = x
+		// Consumers with the same selector text share their position in the queue, so the text must be unique.
+		text := fmt.Sprintf("\x00%d %d", l.sub.conn.id, l.sub.number)
+		l.box.machine.Reselect(l.consumer, text, func(e *queue.Entry) bool { return !x.has(e) && (selects == nil || selects(e)) })
+	}
+	l.declined.add(e.Place, e.Size)
+}

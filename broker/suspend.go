@@ -1,0 +1,30 @@
+package broker
+
+const (
+	// maxSuspended is the number of suspended bytes at which dispatch to a subscription pauses.
+	maxSuspended = 64 << 10
+	// maxSuspendedTogether bounds the suspended bytes of all subscriptions of a connection.
+	maxSuspendedTogether = 128 << 20
+)
+
+// Suspend reports that the delivery waits for the flow control of its own consumer, such as link credit,
+// a session window or a Receive Maximum. The delivery then counts against its subscription instead of
+// its connection, so the other consumers of the connection continue.
+//
+// Suspend does not block and may be called repeatedly, but not concurrently with Written. The Outlet
+// still calls Written.
+func (d *Delivery) Suspend() {
+	if d.size > 0 && !d.suspended {
+		d.suspended = d.Sub.room.Suspend(d.size, maxSuspendedTogether)
+	}
+}
+
+// Retained returns the bytes of the message that stay in memory until the delivery is acknowledged.
+// It is 0 for a message that the broker can read from the store again. The Outlet calls it before it
+// clears Message.
+func (d *Delivery) Retained() int {
+	if d.link == nil || !d.entry.Volatile && !d.link.box.policy.Advise.Consumed {
+		return 0
+	}
+	return d.Message.Size()
+}
