@@ -116,7 +116,7 @@ func (o *tokenOptions) verifier() oauth.Verifier {
 	case v.Issuer == "":
 		o.fail(`it has no issuer: want the claim iss of the tokens, as in oauth2.issuer="https://login.example.com"`)
 	case o.boolean("allowPlainJWT", false):
-		o.fail("allowPlainJWT=true is not supported: anybody can write a token without a signature")
+		o.fail("allowPlainJWT=true is not supported: any client could write its own token")
 	case v.Audiences == nil:
 		o.fail(`it has no audience, so tokens for any other application would log in: want the claim aud of the tokens, or audience="*" to accept all`)
 	case slices.Equal(v.Audiences, []string{"*"}):
@@ -166,7 +166,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	if u.Scheme == "https" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() {
 		return nil
 	}
-	return []Remark{{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: anybody who can alter that traffic can log in as any user", u.Host)}}
+	return []Remark{{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: an attacker who can alter that traffic can log in as any user", u.Host)}}
 }
 
 // tls returns the configuration for requests to the issuer.

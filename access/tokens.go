@@ -25,7 +25,7 @@ type tokens struct {
 	settings    string              // a change of it requires a new login
 }
 
-// A grant is what a login by token adds to a module's answer.
+// A grant holds the details of a login by token.
 type grant struct {
 	expires  time.Time // zero: it is no login by token
 	settings string    // of the module at the login

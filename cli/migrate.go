@@ -58,6 +58,8 @@ ActiveMQ.Advisory.>, and for temporary queues.
 	f.StringVar(&m.from.password, "password", "", "password to log in with at URL")
 	f.StringVar(&m.to.user, "to-user", "", "name to log in with at --to")
 	f.StringVar(&m.to.password, "to-password", "", "password to log in with at --to")
+	f.StringVar(&m.from.tokenFile, "token-file", "", "`file` with an OAuth 2 token to log in with at URL")
+	f.StringVar(&m.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token to log in with at --to")
 	f.StringArrayVar(&m.queues, "queue", nil, "`pattern` of the queues to move, such as ORDERS.>, or topic://NEWS.> for the durable subscriptions of topics; may be repeated")
 	f.StringArrayVar(&m.exclude, "exclude", nil, "`pattern` of what is not to be moved; may be repeated")
 	f.BoolVar(&m.dryRun, "dry-run", false, "only show what there is")

@@ -26,6 +26,7 @@ type traffic struct {
 	threads     int
 	user        string
 	password    string
+	tokenFile   string
 	tls         *tls.Config // of connections that have it
 	quiet       bool
 
@@ -52,6 +53,7 @@ func (t *traffic) login(c *cobra.Command, url string) {
 	f.StringVar(&t.url, "broker-url", url, "where to connect: stomp://host:port or tcp://host:port (OpenWire), or failover:(tcp://h1:61616,tcp://h2:61616); with TLS ssl:// or stomp+ssl://, and ?socket.trustStore=ca.pem")
 	f.StringVar(&t.user, "user", "", "name to log in with")
 	f.StringVar(&t.password, "password", "", "password to log in with")
+	f.StringVar(&t.tokenFile, "token-file", "", "`file` with an OAuth 2 token to log in with, in place of --password")
 }
 
 // prepare checks the flags and takes the output.
@@ -70,8 +72,11 @@ func (t *traffic) prepare(out io.Writer) error {
 	return t.stores()
 }
 
-// stores reads the stores that ActiveMQ's own commands take from the environment.
+// stores reads the token, and the stores that ActiveMQ's own commands take from the environment.
 func (t *traffic) stores() error {
+	if err := t.readToken(); err != nil {
+		return err
+	}
 	if !strings.Contains(t.url, "ssl://") {
 		return nil
 	}

@@ -93,7 +93,13 @@ func TestClientsOverTLS(t *testing.T) {
 // alone runs a node of a configuration file, as a master, until the test ends.
 func alone(t *testing.T, file string) *Node {
 	t.Helper()
-	load := func() (*config.Config, *config.Report, error) { return config.Load(config.Sources{File: file}) }
+	return aloneFrom(t, config.Sources{File: file}, slog.New(slog.DiscardHandler))
+}
+
+// aloneFrom is alone with other sources of the configuration, and with a log.
+func aloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
+	t.Helper()
+	load := func() (*config.Config, *config.Report, error) { return config.Load(sources) }
 	cfg, report, err := load()
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +108,7 @@ func alone(t *testing.T, file string) *Node {
 		cfg, _, err := load()
 		return cfg, err
 	}
-	n, err := New(World{Reload: reload}, cfg, report, slog.New(slog.DiscardHandler), "test")
+	n, err := New(World{Reload: reload}, cfg, report, log, "test")
 	if err != nil {
 		t.Fatal(err)
 	}

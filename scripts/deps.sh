@@ -15,6 +15,7 @@ need /usr/share/perl5/Net/Stomp.pm libnet-stomp-perl
 need /usr/lib/python3/dist-packages/proton python3-qpid-proton
 need /usr/sbin/slapd slapd
 need /usr/sbin/nft nftables
+need /usr/sbin/haproxy haproxy
 command -v node >/dev/null 2>&1 || missing="$missing nodejs"
 command -v npm >/dev/null 2>&1 || missing="$missing npm"
 command -v ip >/dev/null 2>&1 || missing="$missing iproute2"

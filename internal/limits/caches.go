@@ -15,6 +15,10 @@ var caches = []Limit{
 		Beyond: "The oldest identifier is forgotten."},
 	{Resource: "Addresses with failed logins", Scope: "node", Source: "access.mostPlaces",
 		Beyond: "A tenth of the addresses is forgotten."},
+	{Resource: "Keys of a token issuer", Scope: "issuer", Source: "internal/oauth.maxKeys",
+		Beyond: "The key set is refused, and the cached keys stay in use."},
+	{Resource: "Response of a token issuer", Scope: "request", Source: "internal/oauth.maxDocument", Unit: Bytes,
+		Beyond: "The response is refused, and the cached keys stay in use."},
 	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
 		Beyond: "The oldest events are overwritten."},
 }

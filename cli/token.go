@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/quorate/quorate/internal/oauth"
+)
+
+// maxTokenFile bounds what is read of a token file. No login can carry more.
+const maxTokenFile = 64 << 10
+
+// readToken makes the token in --token-file the password. A file keeps the token out of the process list.
+func (t *traffic) readToken() error {
+	switch {
+	case t.tokenFile == "":
+		return nil
+	case oauth.IsToken(t.tokenFile):
+		return errors.New("--token-file has a token as its value: want the name of a file")
+	case t.password != "":
+		return errors.New("both --token-file and --password are given: want one of them")
+	}
+	f, err := os.Open(t.tokenFile)
+	if err != nil {
+		return fmt.Errorf("--token-file: %w", err)
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxTokenFile))
+	if err != nil {
+		return fmt.Errorf("--token-file: %w", err)
+	}
+	token := strings.TrimSpace(string(data))
+	if !oauth.IsToken(token) {
+		return fmt.Errorf("--token-file %s: want a JSON Web Token as the only content", t.tokenFile)
+	}
+	t.password, t.tokenFile = token, ""
+	return nil
+}

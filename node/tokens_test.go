@@ -1,0 +1,295 @@
+package node
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+	paho "github.com/eclipse/paho.mqtt.golang"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/issuer"
+	"github.com/quorate/quorate/stomp/frame"
+)
+
+const tokenFile = `<broker brokerName="tokens" dataDirectory="%[1]s" populateJMSXUserID="true" schedulerSupport="true">
+  <sslContext><sslContext keyStore="broker.pem"/></sslContext>
+  <plugins>
+    <jaasAuthenticationPlugin configuration="activemq"/>
+    <authorizationPlugin><map><authorizationMap><authorizationEntries>
+      <authorizationEntry queue=">" read="staff" write="staff" admin="staff"/>
+      <authorizationEntry topic=">" read="staff" write="staff" admin="staff"/>
+    </authorizationEntries></authorizationMap></map></authorizationPlugin>
+  </plugins>
+  <transportConnectors>
+    <transportConnector name="tcp" uri="tcp://127.0.0.1:0%[2]s"/>
+    <transportConnector name="ssl" uri="ssl://127.0.0.1:0%[2]s"/>
+    <transportConnector name="auto" uri="auto://127.0.0.1:0%[2]s"/>
+    <transportConnector name="ws" uri="ws://127.0.0.1:0%[2]s"/>
+    <transportConnector name="wss" uri="wss://127.0.0.1:0%[2]s"/>
+  </transportConnectors>
+</broker>`
+
+const tokenLogins = `activemq {
+  org.apache.activemq.oauth2.OAuth2LoginModule sufficient oauth2.issuer=%q oauth2.audience="broker" oauth2.groupsClaim="realm_access.roles";
+  org.apache.activemq.jaas.PropertiesLoginModule sufficient
+    org.apache.activemq.jaas.properties.user="users.properties" org.apache.activemq.jaas.properties.group="groups.properties";
+};`
+
+// loginPatience allows for a busy machine.
+const loginPatience = 2 * time.Minute
+
+// A tokenNode is a node whose users log in with tokens, and bob with a password.
+type tokenNode struct {
+	*Node
+	t      *testing.T
+	dir    string
+	issuer *issuer.Issuer
+	at     map[string]string // addresses by connector, and "console"
+	tls    *tls.Config
+}
+
+// startTokenNode starts a node. The query is appended to the URI of each connector.
+func startTokenNode(t *testing.T, query string, environ ...string) *tokenNode {
+	n := &tokenNode{t: t, dir: t.TempDir(), issuer: issuer.New(t), at: map[string]string{}, tls: &tls.Config{InsecureSkipVerify: true}}
+	for name, text := range map[string]string{"login.config": fmt.Sprintf(tokenLogins, n.issuer.URL), "users.properties": "bob=b", "groups.properties": "staff=bob"} {
+		ca.File(t, n.dir, name, []byte(text))
+	}
+	ca.File(t, n.dir, "broker.pem", ca.New(t, "root").Issue(t, "broker").PEM(t))
+	log, err := os.Create(filepath.Join(n.dir, "node.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { log.Close() })
+	file := ca.File(t, n.dir, "activemq.xml", fmt.Appendf(nil, tokenFile, n.dir, query))
+	n.Node = aloneFrom(t, config.Sources{File: file, Environ: append(environ, "QUORATE_CONSOLE=127.0.0.1:0")}, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	n.await("the console", func() bool { return n.Status().Console != "" })
+	n.at["console"] = strings.TrimPrefix(n.Status().Console, "http://")
+	for _, c := range n.Status().Connectors {
+		n.at[c.Name] = c.Address
+	}
+	return n
+}
+
+func (n *tokenNode) await(what string, done func() bool) {
+	n.t.Helper()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(loginPatience); !done(); <-tick.C {
+		if time.Now().After(end) {
+			n.t.Fatalf("still waiting for %s\n%s", what, n.file("node.log"))
+		}
+	}
+}
+
+func (n *tokenNode) file(name string) string {
+	data, _ := os.ReadFile(filepath.Join(n.dir, name)) // the audit log may not exist yet
+	return string(data)
+}
+
+// token returns a token of ann with roles.
+func (n *tokenNode) token(expires time.Time, padding int, roles ...string) string {
+	return n.issuer.Token("ann", issuer.Claims{"exp": expires.Unix(), "realm_access": issuer.Claims{"roles": roles}, "padding": strings.Repeat("x", padding)})
+}
+
+func (n *tokenNode) dial(url, user, password string) (*client.Client, error) {
+	c, err := client.Dial(n.t.Context(), url, client.Options{Login: user, Passcode: password, TLS: n.tls, DialTimeout: loginPatience, HeartBeat: [2]time.Duration{-1, -1}})
+	if err == nil {
+		n.t.Cleanup(func() { c.Close() })
+	}
+	return c, err
+}
+
+// dialMQTT connects a client whose will goes to the topic "will".
+func (n *tokenNode) dialMQTT(url, user, password string) error {
+	c := paho.NewClient(paho.NewClientOptions().AddBroker(url).SetUsername(user).SetPassword(password).SetWill("will", "gone", 1, false).SetProtocolVersion(4).
+		SetTLSConfig(n.tls).SetAutoReconnect(false).SetKeepAlive(0).SetConnectTimeout(loginPatience).SetWebsocketOptions(&paho.WebsocketOptions{}))
+	connected := c.Connect()
+	if connected.Wait(); connected.Error() == nil {
+		n.t.Cleanup(func() { c.Disconnect(0) })
+	}
+	return connected.Error()
+}
+
+// logins returns a login for each protocol and transport. A connection stays open until the test ends.
+func (n *tokenNode) logins(user, password string) map[string]func() error {
+	own := func(url string) func() error {
+		return func() error { _, err := n.dial(url, user, password); return err }
+	}
+	mqtt := func(url string) func() error { return func() error { return n.dialMQTT(url, user, password) } }
+	return map[string]func() error{
+		"OpenWire": own("tcp://" + n.at["tcp"]), "OpenWire with TLS": own("ssl://" + n.at["ssl"]), "STOMP": own("stomp://" + n.at["auto"]),
+		"MQTT": mqtt("tcp://" + n.at["auto"]), "WebSocket": mqtt("ws://" + n.at["ws"]), "WebSocket with TLS": mqtt("wss://" + n.at["wss"]),
+		"AMQP": func() error {
+			c, err := amqp.Dial(n.t.Context(), "amqp://"+n.at["auto"], &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, password)})
+			if err == nil {
+				n.t.Cleanup(func() { c.Close() })
+			}
+			return err
+		},
+	}
+}
+
+// request sends a request with a bearer token, and returns the status and the body.
+func (n *tokenNode) request(method, path, token string) (int, string) {
+	n.t.Helper()
+	req, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.at["console"]+path, nil)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(body)
+}
+
+func (n *tokenNode) connections() []broker.ConnStats {
+	b, err := n.master()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return b.Connections()
+}
+
+// receive subscribes as bob, and returns a function that waits for a message of ann.
+func (n *tokenNode) receive(destination string) func() {
+	bob, err := n.dial("stomp://"+n.at["auto"], "bob", "b")
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	sub, err := bob.Subscribe(n.t.Context(), client.Spec{Destination: destination})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return func() {
+		if d, err := sub.Receive(n.t.Context()); err != nil || d.Header("JMSXUserID") != "ann" {
+			n.t.Errorf("%s: got %+v, %v, want a message of ann", destination, d, err)
+		}
+	}
+}
+
+// TestTokensOnEveryProtocol: a token of 16 KiB logs its own user in everywhere, with keys that the node
+// fetched before any login and while the issuer is down. No token is logged or shown.
+func TestTokensOnEveryProtocol(t *testing.T) {
+	n := startTokenNode(t, "")
+	n.await("the stored keys", func() bool {
+		files, _ := filepath.Glob(filepath.Join(n.dir, "token-keys-*.json"))
+		return len(files) == 1
+	})
+	n.issuer.Down.Store(true)
+	hour := time.Now().Add(time.Hour)
+	valid, expired := n.token(hour, 12<<10, "staff", "monitors"), n.token(time.Now().Add(-time.Second), 0, "staff")
+	logins := n.logins("bob", valid)
+	for name, login := range logins {
+		if err := login(); err != nil {
+			t.Errorf("%s, a token of %d bytes: %v", name, len(valid), err)
+		}
+	}
+	if all := n.connections(); len(all) != len(logins) || slices.ContainsFunc(all, func(c broker.ConnStats) bool { return c.User != "ann" }) {
+		t.Errorf("want %d connections of ann, got %+v", len(logins), all)
+	}
+	shown := ""
+	for _, login := range [][2]string{{"ann", expired}, {valid, "swapped"}} {
+		_, err := n.dial("stomp://"+n.at["auto"], login[0], login[1])
+		if shown += fmt.Sprint(err); err == nil {
+			t.Errorf("the login %.20q is accepted", login)
+		}
+	}
+	reader := n.token(hour, 0)
+	for _, c := range []struct {
+		method, path, token string
+		want                int
+	}{
+		{"GET", "/api/v1/connections", valid, http.StatusOK},
+		{"GET", "/api/v1/connections", reader, http.StatusForbidden},
+		{"GET", "/api/v1/connections", expired, http.StatusUnauthorized},
+		{"POST", "/api/message/a?type=queue&body=1", valid, http.StatusOK},
+		{"GET", "/api/message/a?type=queue&clientId=c&readTimeout=120000", valid, http.StatusOK},
+		{"GET", "/api/message/a?type=queue&clientId=c&readTimeout=1", reader, http.StatusForbidden}, // not with the first token's groups
+	} {
+		status, body := n.request(c.method, c.path, c.token)
+		if shown += body; status != c.want {
+			t.Errorf("%s %s: got %d %s, want %d", c.method, c.path, status, body, c.want)
+		}
+	}
+	n.await("the audit log", func() bool { return strings.Contains(n.file("audit.log"), `"(token)"`) })
+	if shown += n.file("node.log") + n.file("audit.log"); strings.Contains(shown, valid[:30]) || !strings.Contains(shown, "the token expired at") {
+		t.Errorf("want the reason of the refusal, and no token:\n%s", shown)
+	}
+}
+
+// TestTokenExpiry: connections and cached logins end with the token. A will and a scheduled message
+// that were accepted in time are still sent.
+func TestTokenExpiry(t *testing.T) {
+	n := startTokenNode(t, "")
+	will, scheduled := n.receive("/topic/will"), n.receive("/queue/later")
+	var token string
+	use := func(expires time.Time) error {
+		token = n.token(expires, 0, "staff", "monitors")
+		for name, login := range n.logins("ann", token) {
+			if err := login(); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
+		if status, body := n.request("GET", "/api/v1/queues", token); status != http.StatusOK {
+			return fmt.Errorf("status %d: %s", status, body)
+		}
+		c, err := n.dial("stomp://"+n.at["auto"], "", token)
+		if err != nil {
+			return err
+		}
+		delay := fmt.Sprint(max(time.Until(expires).Milliseconds(), 0) + 100)
+		return c.Send(t.Context(), &client.Message{Destination: "/queue/later", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: delay}}})
+	}
+	for life := 2 * time.Second; ; life *= 2 { // a busy machine may need a longer life
+		expires := time.Now().Add(life).Truncate(time.Second)
+		if err := use(expires); err == nil {
+			break
+		} else if time.Now().Before(expires) {
+			t.Fatal(err)
+		}
+	}
+	n.await("the end of ann's connections", func() bool {
+		return !slices.ContainsFunc(n.connections(), func(c broker.ConnStats) bool { return c.User == "ann" })
+	})
+	will()
+	scheduled()
+	if status, _ := n.request("GET", "/api/v1/queues", token); status != http.StatusUnauthorized {
+		t.Errorf("the expired token gets status %d", status)
+	}
+}
+
+// TestTokenOfABridge: a network connector logs in at the other broker with a token of 16 KiB.
+func TestTokenOfABridge(t *testing.T) {
+	far := startTokenNode(t, "")
+	near := running(t, fmt.Sprintf(`<broker brokerName="near" dataDirectory="%s">
+		<networkConnectors><networkConnector password="%s" uri="static:(tcp://%s)"/></networkConnectors>
+		<transportConnectors><transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker>`,
+		t.TempDir(), far.token(time.Now().Add(time.Hour), 12<<10, "staff"), far.at["tcp"]))
+	forwarded := far.receive("/queue/bridged")
+	c, err := far.dial("tcp://"+near.Status().Connectors[0].Address, "", "")
+	if err == nil {
+		err = c.Send(t.Context(), &client.Message{Destination: "/queue/bridged", Persistent: true})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	forwarded()
+}
