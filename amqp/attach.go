@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // delayedDelivery is the capability of targets that keep messages until their time has come.
@@ -21,6 +22,8 @@ func (s *session) attach(a *wire.Attach) error {
 		s.fail(wire.HandleInUse, "handle %d has a link already", a.Handle)
 	case n >= maxLinks:
 		s.fail(wire.ResourceLimitExceeded, "more than %d links", maxLinks)
+	case a.Coordinator != nil && s.coordinators() >= limits.AMQPCoordinators:
+		s.fail(wire.ResourceLimitExceeded, "more than %d links to the transaction coordinator", limits.AMQPCoordinators)
 	case a.Coordinator != nil && a.Role == wire.RoleSender:
 		s.coordinate(a)
 	case a.Role == wire.RoleSender:
@@ -29,6 +32,18 @@ func (s *session) attach(a *wire.Attach) error {
 		s.consume(a)
 	}
 	return nil
+}
+
+// coordinators counts the session's links to the transaction coordinator. The broker does not know them as producers.
+func (s *session) coordinators() (n int) {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	for _, l := range s.links {
+		if p, ok := l.(*producer); ok && p.id == "" {
+			n++
+		}
+	}
+	return n
 }
 
 // add makes a link known, before its Attach is answered: the client need not wait for that.

@@ -3,6 +3,7 @@ package openwire
 import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -30,6 +31,14 @@ func (s *lines) init() {
 	s.main = newLine(nil)
 	s.sessions = make(map[int64]*line)
 	s.txs = make(map[any]*line)
+}
+
+// checkLimit returns an error if the client has named too many sessions or transactions.
+func (s *lines) checkLimit() error {
+	if max(len(s.sessions), len(s.txs)) > limits.OpenWireSessions {
+		return invalid("a connection may have %d sessions, and as many open transactions", limits.OpenWireSessions)
+	}
+	return nil
 }
 
 // of returns the line of a command. A transaction has that of the session which did the first
@@ -142,6 +151,11 @@ func (c *conversation) route(d wire.Data) (l *line, handled bool) {
 		return c.lines.main, true
 	}
 	l = c.lines.of(d)
+	if err := c.lines.checkLimit(); err != nil {
+		c.Blame(err)
+		c.End(err)
+		return l, true
+	}
 	if c.Turns.Closed() {
 		return l, false
 	}

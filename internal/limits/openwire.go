@@ -7,6 +7,8 @@ var openWire = []Limit{
 		Beyond: "The connection is closed."},
 	{Resource: "Nesting of objects", Scope: "frame", Source: "openwire/wire.maxDepth",
 		Beyond: "The frame is refused."},
+	{Resource: "Sessions, and open transactions", Scope: "connection", Value: OpenWireSessions,
+		Beyond: "The connection is closed."},
 	{Resource: "Open transactions", Scope: "session", Source: "openwire.maxTransactions",
 		Beyond: "The transaction is refused."},
 	{Resource: "Responses not yet written", Scope: "connection", Source: "openwire.maxOwed",

@@ -17,6 +17,12 @@ const PermissionCache = 4 << 20
 // CompositeParts is the number of destinations in one name with commas.
 const CompositeParts = 10_000
 
+// OpenWireSessions is the number of sessions of one connection, and also that of its transactions with work.
+const OpenWireSessions = 100_000
+
+// AMQPCoordinators is the number of links to the transaction coordinator in one session.
+const AMQPCoordinators = 100
+
 // The elements of one MQTT packet.
 const (
 	MQTTFilters    = 10_000 // of a SUBSCRIBE or an UNSUBSCRIBE
