@@ -90,6 +90,11 @@ func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 // has no destination.
 func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
 	p := &b.policy.DeadLetter
+	if cause == queue.Expired {
+		if discard, _ := m.Property(message.DiscardOnExpiry); discard == true {
+			return message.Destination{}
+		}
+	}
 	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.grave() && isDeadLetter(m) {
 		return message.Destination{}
 	}

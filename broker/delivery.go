@@ -32,6 +32,8 @@ type Delivery struct {
 	counted bool // the client has reported that it failed; likewise
 	kept    bool // see Kept; likewise
 
+	pinned bool // see Pinned
+
 	priority uint8 // of Message, which the Outlet may drop
 
 	attempts uint32 // delayed redeliveries so far

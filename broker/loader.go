@@ -235,6 +235,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	e.Inherited = st.Count == 0 && st.Index < l.s.r.cfg.Store.ReignIndex()
 	e.Redelivered = st.Count > 0 || e.Inherited
 	box.restoreDelay(e)
+	box.restorePin(e)
 	return e, nil
 }
 

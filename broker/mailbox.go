@@ -56,7 +56,8 @@ type mailbox struct {
 	dying    int       // messages that are dead and not yet gone
 	deferred []request // pages to be read when fewer are dying
 
-	noLocalChanged atomic.Bool // see Subscription.SetNoLocal
+	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
+	omitsClient    atomic.Pointer[string] // likewise, for a queue
 }
 
 func (b *mailbox) limits() queue.Limits {

@@ -1,18 +1,39 @@
 package broker
 
-// SetNoLocal changes whether a durable subscription gets the messages of its own client, and keeps its
-// pending messages. The change is not stored: the caller repeats it whenever it subscribes.
+import "github.com/quorate/quorate/message"
+
+// SetNoLocal changes whether a durable subscription, or a queue of a virtual topic, gets the messages of
+// the consumer's own client, and keeps its pending messages. The change is not stored: the caller repeats
+// it whenever it subscribes.
 func (s *Subscription) SetNoLocal(on bool) {
 	box := s.place()
-	if box == nil || box.durable == nil {
+	if box == nil {
 		return
 	}
-	if changed := on != box.durable.NoLocal; box.noLocalChanged.Swap(changed) != changed {
+	var differs bool
+	if box.durable != nil {
+		changed := on != box.durable.NoLocal
+		differs = box.noLocalChanged.Swap(changed) != changed
+	} else {
+		var client *string
+		if on {
+			client = new(string)
+			*client = s.conn.info.ClientID
+		}
+		differs = (box.omitsClient.Swap(client) != nil) != on
+	}
+	if differs {
 		dir := &s.conn.r.directory
 		dir.mu.Lock()
 		dir.generation.Add(1) // cached routes depend on it
 		dir.mu.Unlock()
 	}
+}
+
+// fromOthers is the condition of a queue that omits the messages of one client.
+func (b *mailbox) fromOthers(_ *message.Message, from *Conn) bool {
+	client := b.omitsClient.Load()
+	return client == nil || from == nil || *client != from.info.ClientID
 }
 
 // noLocal reports whether a durable subscription leaves out the messages of its own client.

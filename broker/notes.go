@@ -210,7 +210,13 @@ func (c *Conn) Forget(owner string, names []string, done func(error)) {
 		c.submit(&op{name: "forget", done: done, local: forget})
 		return
 	}
-	c.propose(&op{name: "forget", done: done, applied: func(*op, store.Result) error {
+	sh.begin(owner) // the next connection of the client must not find a note that is about to go
+	c.propose(&op{name: "forget", done: func(err error) {
+		sh.end(owner)
+		if done != nil {
+			done(err)
+		}
+	}, applied: func(*op, store.Result) error {
 		forget()
 		return nil
 	}}, &b)

@@ -79,11 +79,11 @@ func (r *reign) pruneDelays() {
 	if !r.shelf.state.awaitLoaded() {
 		return
 	}
-	for _, rec := range r.shelf.state.list(delayPrefix) {
+	for _, rec := range append(r.shelf.state.list(delayPrefix), r.shelf.state.list(pinPrefix)...) {
 		if r.ctx.Err() != nil {
 			return
 		}
-		lane, seq, ok := parsePair(strings.TrimPrefix(rec.key, delayPrefix), 8)
+		lane, seq, ok := parsePair(rec.key[1:], 8)
 		if !ok || seq == 0 {
 			continue
 		}

@@ -144,6 +144,7 @@ func (r *reign) connect(info ConnInfo, p *pass, out Outlet) (*Conn, error) {
 		c.cancel()
 		return nil, err
 	}
+	c.drainPrevious()
 	for {
 		old, err := r.admit(c)
 		if err != nil {

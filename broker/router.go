@@ -171,6 +171,10 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 				continue
 			}
 			b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(box.dest)
+			c := c
+			if box.omitsClient.Load() != nil {
+				c = both(c, box.fromOthers)
+			}
 			if v.SelectorAware {
 				b.leg(box, both(c, b.r.shelf.selectors.condition(box)))
 			} else {

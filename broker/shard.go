@@ -232,6 +232,7 @@ func (s *shard) settle(x *exit) {
 		x.countVolatile(1)
 	}
 	box.forgetDelay(e)
+	box.forgetPin(e)
 	box.machine.Settle(e)
 	box.gate.open()
 }
@@ -375,7 +376,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	m := e.Value.(*message.Message)
 	d := &Delivery{
 		Sub: sub, Message: m, Destination: box.destination(m), First: e.FirstInGroup,
-		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, link: l, entry: e, at: s.time,
+		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, pinned: e.Pinned, link: l, entry: e, at: s.time,
 	}
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)

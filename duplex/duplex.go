@@ -61,6 +61,10 @@ type Filler interface{ Fill() }
 type Options struct {
 	Leased       func() bool   // whether this node may deliver and confirm just now [M8]
 	WriteTimeout time.Duration // ends a connection whose client takes nothing for so long; 0 is never
+
+	// ReadAfterReset keeps the connection open for reading when a write fails because the client has
+	// closed its socket. The reader gets what the client had sent, and then ends the connection.
+	ReadAfterReset bool
 }
 
 // A Conn is the connection with a client. A conversation embeds it, and shares its lock with it.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -128,7 +129,7 @@ func (c *Conn[T]) writeFailed(err error) {
 	c.lock.Lock()
 	gone := c.gone
 	c.lock.Unlock()
-	if gone {
+	if gone || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
 		c.deafen()
 	} else {
 		c.End(err)

@@ -109,6 +109,7 @@ type Entry struct {
 	Redelivered bool // may have been delivered before
 	Inherited   bool // by an earlier master, if at all; nobody has failed at it, or had it since
 	Bare        bool // Value is without its body: see Query.Header
+	Pinned      bool // Expires was cleared; the caller's
 	// FirstInGroup tells the consumer of a delivery that the group is new to
 	// it: JMSXGroupFirstForConsumer. Set by the machine.
 	FirstInGroup bool

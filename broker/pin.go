@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"strings"
+
+	"github.com/quorate/quorate/broker/queue"
+)
+
+// A pinned message does not expire, because its consumer has to finish an exchange that has begun.
+// The pin is a record of the queueState with the key "p<lane>/<seq>". The record exists until the
+// message leaves its queue. A master of an earlier version ignores it.
+const pinPrefix = "p"
+
+func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayKey(p), delayPrefix) }
+
+// Pin exempts a stored message from expiry in its queue, also after a failover. It does not
+// block. done is called when the log has the pin, and must not block.
+func (d *Delivery) Pin(done func(error)) {
+	box, e := d.link.box, d.entry
+	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		state := &box.shard.r.shelf.state
+		if e.State() != queue.Gone && !e.Volatile {
+			e.Expires, e.Pinned = 0, true
+			state.set(box.id, pinKey(e.Place), "1")
+		}
+		state.whenLogged(func(err error) { done(storeError("pin a message", err)) })
+	}})
+}
+
+// Pinned reports whether the message was pinned during an earlier delivery.
+func (d *Delivery) Pinned() bool { return d.pinned }
+
+// restorePin applies the stored pin to a message that was read from the store. The loader calls it.
+func (b *mailbox) restorePin(e *queue.Entry) {
+	state := &b.shard.r.shelf.state
+	if e.Expires == 0 || e.Redelivered && !state.awaitLoaded() {
+		return
+	}
+	if state.get(b.id, pinKey(e.Place)) != "" {
+		e.Expires, e.Pinned = 0, true
+	}
+}
+
+// forgetPin deletes the pin of a message that has left its queue.
+func (b *mailbox) forgetPin(e *queue.Entry) {
+	if e.Pinned {
+		b.shard.r.shelf.state.set(b.id, pinKey(e.Place), "")
+	}
+}

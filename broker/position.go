@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/store"
+)
+
+// VolatileNumber is Number for a non-persistent message in a queue or a durable subscription. The
+// number stays the same for every delivery of the message. Both results are 0 for other messages.
+func (d *Delivery) VolatileNumber() (queue, number uint64) {
+	if d.link == nil || d.entry == nil || !d.entry.Volatile || d.link.box.id == 0 {
+		return 0, 0
+	}
+	return uint64(d.link.box.id), d.entry.Sub
+}
+
+// Prefetched returns the range of numbers (see Delivery.Number) of the oldest stored messages of the
+// subscription, as many as its prefetch. An earlier consumer may have received these messages. first
+// and last are 0 if no message is stored. Prefetched reads from the store, and fails
+// unless the subscription is attached to one queue or durable subscription.
+func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
+	box := s.place()
+	if box == nil {
+		return 0, 0, 0, &Error{Kind: KindNotMaster, Op: "read a subscription", Detail: "the subscription has ended"}
+	}
+	var after store.Pos
+	for left := s.spec.Prefetch; left > 0; {
+		list, err := s.conn.r.cfg.Store.Load(box.id, after, left, 1<<20)
+		if err != nil {
+			return 0, 0, 0, storeError("read a subscription", err)
+		}
+		if len(list) == 0 {
+			break
+		}
+		for i := range list {
+			seq := uint64(list[i].Pos.Seq)
+			if last = max(last, seq); first == 0 || seq < first {
+				first = seq
+			}
+		}
+		after, left = list[len(list)-1].Pos, left-len(list)
+	}
+	return uint64(box.id), first, last, nil
+}
+
+// SortNotes sorts notes of an owner in the order in which they entered the log.
+func (c *Conn) SortNotes(owner string, names []string) {
+	sh := &c.r.shelf
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	own := sh.notes[owner]
+	position := func(name string) store.Pos {
+		if e := own[name]; e != nil {
+			return e.pos
+		}
+		return store.Pos{}
+	}
+	slices.SortStableFunc(names, func(a, b string) int {
+		switch p, q := position(a), position(b); {
+		case p.Less(q):
+			return -1
+		case q.Less(p):
+			return 1
+		}
+		return 0
+	})
+}
