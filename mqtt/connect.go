@@ -23,6 +23,13 @@ func (c *conversation) connect(p *wire.Connect) error {
 	if !c.opt.Clients.join(c) {
 		return broker.ErrNotMaster
 	}
+	c.mu.flight.limit = mostIDs
+	if c.lasting = !p.Clean; c.lasting {
+		c.expiry = math.MaxUint32
+	}
+	if c.version >= wire.V5 {
+		c.agree(p.Properties)
+	}
 	if p.HasPass && !p.HasUser && c.version == wire.V311 {
 		return wrong(badPacket, "a password without a user name [MQTT-3.1.2-22]") // without a CONNACK, as with ActiveMQ
 	}
@@ -41,14 +48,14 @@ func (c *conversation) connect(p *wire.Connect) error {
 	if strings.HasPrefix(c.clientID, share) { // the notes of shared subscriptions are stored under such names
 		return c.refuse(wrong(badClient, "a client identifier must not begin with %s", share))
 	}
-	c.names.virtual, c.fresh, c.lasting = c.opt.VirtualTopics, p.Clean, !p.Clean
-	if c.lasting {
-		c.expiry = math.MaxUint32
+	if p.Will != nil {
+		if err := checkPublish(p.Will); err != nil && c.version >= wire.V5 {
+			return c.refuse(err)
+		} else if err != nil {
+			return err // without a CONNACK [MQTT-3.1.4-1]
+		}
 	}
-	c.mu.flight.limit = mostIDs
-	if c.version >= wire.V5 {
-		c.agree(p.Properties)
-	}
+	c.names.virtual, c.fresh = c.opt.VirtualTopics, p.Clean
 	info := broker.ConnInfo{ID: c.id, Protocol: "mqtt+" + c.version.String(), ClientID: c.clientID, User: p.User, Password: string(p.Password), TLS: sslcontext.StateOf(c.conn),
 		Remote: c.remote, Steal: !c.opt.Refuse, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers}
 	bc, err := c.broker.Connect(info, c)
@@ -72,9 +79,7 @@ func (c *conversation) connect(p *wire.Connect) error {
 	if c.opt.UserIDs {
 		c.userID = bc.UserID()
 	}
-	if err := c.takeWill(p.Will); err != nil {
-		return err
-	}
+	c.takeWill(p.Will)
 	c.inherit()
 	c.reader.SetLimit(c.opt.MaxPacket)
 	c.keepAlive(time.Duration(p.KeepAlive) * time.Second)
@@ -101,7 +106,7 @@ func (c *conversation) agree(p *wire.Properties) {
 func (c *conversation) refuse(err error) error {
 	ack := &wire.Connack{Code: refusal(err)}
 	if c.version >= wire.V5 {
-		ack.Code, ack.Properties = codeOf(err), reason(err)
+		ack.Code, ack.Properties = codeIn(wire.TypeConnack, err), reason(err)
 	}
 	c.PushLast(item{packet: ack})
 	return err
@@ -134,6 +139,16 @@ func (c *conversation) resume(p *wire.Connect) error {
 		}
 	}
 	notes = c.noteLifetime(notes)
+	if c.fresh && len(old) > 0 {
+		// The deletion has several steps. If it is interrupted, the next connection finds an expired session.
+		ended := c.leftNote(0)
+		if err := c.logNote(ended); err != nil {
+			return err
+		}
+		if !slices.Contains(notes, ended) {
+			notes = append(notes, ended)
+		}
+	}
 	ack := &wire.Connack{Present: !c.fresh && (known || len(old) > 0)}
 	if c.version >= wire.V5 {
 		ack.Properties = c.welcome(p)
@@ -146,14 +161,9 @@ func (c *conversation) resume(p *wire.Connect) error {
 		c.mu.Lock()
 		c.mu.flight.last = uint16(rand.IntN(mostIDs)) // the client may still have messages of before under the first ones
 		c.mu.Unlock()
-		c.releaseAgain(notes)
+		c.repeatReleases(notes)
 		c.expectAgain(notes)
 		old = c.recall(old, notes)
-	} else if len(notes) > 0 { // before the client's next message, which may else be taken for one of before
-		c.wait(func(done func(error)) error {
-			c.bc.Forget(c.clientID, notes, done)
-			return nil
-		})
 	}
 	refused := false
 	for _, s := range old {
@@ -178,6 +188,11 @@ func (c *conversation) resume(p *wire.Connect) error {
 		}
 		refused = refused || broker.KindOf(err) == broker.KindSecurity
 	}
+	if c.fresh && len(notes) > 0 { // before the client's next message, which may else be taken for one of before
+		if err := c.outcome(func(done func(error)) { c.bc.Forget(c.clientID, notes, done) }); err != nil {
+			return err
+		}
+	}
 	if !stored { // a subscription that the user may not delete keeps its owner
 		return c.noteOwner(owners, refused)
 	}
@@ -198,32 +213,14 @@ func (c *conversation) welcome(p *wire.Connect) *wire.Properties {
 	return w
 }
 
-// releaseAgain tells the client of what it may not know to be released [MQTT-4.4.0-1].
-func (c *conversation) releaseAgain(notes []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, n := range notes {
-		if p := releasedBefore(n); p != nil {
-			c.mu.flight.fly(p)
-			if p.at.queue != 0 {
-				if c.mu.flight.had == nil {
-					c.mu.flight.had = make(map[number]*parcel)
-				}
-				c.mu.flight.had[p.at], p.stays = p, true
-			}
-			c.add(item{ack: wire.TypePubrel, id: p.id})
-		}
-	}
-}
-
-// lapse returns the notes of a session but for those about its end. One that has expired meanwhile is begun anew.
+// lapse decides whether the session has expired, and returns its notes. If the session goes on, the
+// notes about its end are deleted. Otherwise they stay until the rest of the session is deleted.
 func (c *conversation) lapse(notes []string) []string {
 	end, gone := expiryOf(notes)
-	if len(gone) == 0 {
+	if c.fresh = c.fresh || c.opt.Now().UnixMilli() >= end; c.fresh || len(gone) == 0 {
 		return notes
 	}
 	c.bc.Forget(c.clientID, gone, nil)
-	c.fresh = c.fresh || c.opt.Now().UnixMilli() >= end
 	return slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(gone, n) })
 }
 
@@ -250,7 +247,7 @@ func (c *conversation) leaveSession() {
 // drops what it has sent and nobody has acknowledged [MQTT-3.2.2-5].
 func (c *conversation) expire(seconds uint32) {
 	c.wait(func(done func(error)) error {
-		note := fmt.Sprintf("%s%d %d", left, c.opt.Now().UnixMilli(), seconds)
+		note := c.leftNote(seconds)
 		return c.bc.Note(c.clientID, note, func(err error) {
 			if !c.bc.Followed() {
 				done(err)
@@ -259,6 +256,19 @@ func (c *conversation) expire(seconds uint32) {
 			c.bc.Forget(c.clientID, []string{note}, done) // the client was back before, and may not have seen it
 		})
 	})
+}
+
+// leftNote returns the note for a session that ends some seconds from now.
+func (c *conversation) leftNote(seconds uint32) string {
+	return fmt.Sprintf("%s%d %d", left, c.opt.Now().UnixMilli(), seconds)
+}
+
+// logNote adds a note to the session, and waits until the log has it.
+func (c *conversation) logNote(note string) error {
+	if err := c.bc.Note(c.clientID, note, nil); err != nil {
+		return err
+	}
+	return c.outcome(c.bc.After)
 }
 
 // deleteSession deletes all that would wait for the client. What is left belongs to nobody, and goes with the next clean start.

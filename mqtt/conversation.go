@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
@@ -29,6 +30,7 @@ type conversation struct {
 	id     string // of the connection; message identifiers begin with it
 	broker Broker
 	reader *wire.Reader
+	reads  atomic.Uint64 // odd while the reader waits for the client, see Drain
 
 	// Set by the login, constant afterwards.
 	version  wire.Version
@@ -69,9 +71,9 @@ type conversation struct {
 func newConversation(ctx context.Context, conn net.Conn, b Broker, o Options) *conversation {
 	c := &conversation{ctx: ctx, opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	c.out.c = c
-	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})
+	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout, ReadAfterReset: true})
 	c.id = o.IDPrefix + "-" + strconv.FormatUint(connections.Add(1), 10)
-	c.reader = wire.NewReader(&c.Conn, maxLogin)
+	c.reader = wire.NewReader(input{c}, maxLogin)
 	return c
 }
 
@@ -142,7 +144,7 @@ func (c *conversation) route(p wire.Packet) bool {
 		c.fail(wrong(badSequence, "%s from a client that has logged in", p.Type()))
 		return false
 	}
-	return c.WaitForRoom(maxAnswers)
+	return c.WaitForRoom(maxAnswers) || !c.over() // after a failed write, a DISCONNECT may still be unread
 }
 
 // readFailed ends the conversation: after what the client had sent is handled, if it has gone.
@@ -209,20 +211,22 @@ func (c *conversation) fail(err error) {
 	c.Because(err)
 	var it item
 	if c.version >= wire.V5 {
-		code := codeOf(err)
-		if broker.KindOf(err) == broker.KindInvalidClientID {
-			code = wire.SessionTakenOver
-		}
-		it.packet = &wire.Disconnect{Kind: wire.TypeDisconnect, Code: code, Properties: reason(err)}
+		it.packet = &wire.Disconnect{Kind: wire.TypeDisconnect, Code: codeIn(wire.TypeDisconnect, err), Properties: reason(err)}
 	}
-	c.PushLast(it)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.greeted {
+		it.packet = nil // no DISCONNECT comes before the CONNACK [MQTT-3.14.0-1]
+	}
+	c.AddLast(it)
 }
 
 // reason returns the properties with the text of an error.
 func reason(err error) *wire.Properties {
 	const most = 1000
 	text := err.Error()
-	return (&wire.Properties{Reason: text[:min(len(text), most)]}).Set(wire.ReasonString)
+	text, _ = toText(text[:min(len(text), most)])
+	return (&wire.Properties{Reason: text}).Set(wire.ReasonString)
 }
 
 // end closes the connection. That the client has gone is no fault.
@@ -238,5 +242,10 @@ func (c *conversation) cleanUp() {
 	c.opt.Clients.remove(c)
 	c.CleanUp()
 	c.reader.Close()
+	c.mu.Lock()
+	if t := c.mu.flight.timer; t != nil {
+		t.Stop()
+	}
+	c.mu.Unlock()
 	c.bequeath()
 }

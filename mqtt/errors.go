@@ -3,6 +3,7 @@ package mqtt
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -21,7 +22,13 @@ const (
 	silence
 	badMethod
 	badClient
+	badTopicText // a subscriber may reject the topic
+	badText      // or a property
+	reservedTopic
 )
+
+// hasControl ends the text of an error with badTopicText or badText.
+const hasControl = "has a control character or a Unicode noncharacter, which subscribers may reject as malformed"
 
 // A protocolError ends the connection. The detail says what was wrong and what is allowed.
 type protocolError struct {
@@ -44,6 +51,7 @@ var codes = struct {
 		badPacket: wire.Malformed, badSequence: wire.ProtocolError, badTopic: wire.InvalidTopic, badFilter: wire.InvalidFilter,
 		badAlias: wire.InvalidAlias, tooMany: wire.ReceiveMaximumExceeded, silence: wire.KeepAliveTimeout,
 		badMethod: wire.BadAuthMethod, badClient: wire.InvalidClientID,
+		badTopicText: wire.InvalidTopic, badText: wire.ImplementationSpecific, reservedTopic: wire.NotAuthorized,
 	},
 	kind: map[broker.Kind]wire.Code{
 		broker.KindInternal:           wire.Unspecified,
@@ -75,6 +83,38 @@ func codeOf(err error) wire.Code {
 		return wire.Malformed
 	}
 	return codes.kind[broker.KindOf(err)]
+}
+
+// failureCodes has, for each packet, the codes of codeOf that the packet may carry [MQTT5 2.4].
+var failureCodes = map[wire.Type][]wire.Code{
+	wire.TypeConnack: {wire.Malformed, wire.ProtocolError, wire.ImplementationSpecific, wire.InvalidClientID, wire.NotAuthorized, wire.ServerUnavailable,
+		wire.BadAuthMethod, wire.InvalidTopic, wire.PacketTooLarge, wire.QuotaExceeded},
+	wire.TypePuback:   {wire.ImplementationSpecific, wire.NotAuthorized, wire.InvalidTopic, wire.QuotaExceeded},
+	wire.TypePubrec:   {wire.ImplementationSpecific, wire.NotAuthorized, wire.InvalidTopic, wire.QuotaExceeded},
+	wire.TypeSuback:   {wire.ImplementationSpecific, wire.NotAuthorized, wire.InvalidFilter, wire.QuotaExceeded},
+	wire.TypeUnsuback: {wire.ImplementationSpecific, wire.NotAuthorized, wire.InvalidFilter},
+	wire.TypeDisconnect: {wire.Malformed, wire.ProtocolError, wire.ImplementationSpecific, wire.NotAuthorized, wire.KeepAliveTimeout, wire.SessionTakenOver,
+		wire.InvalidFilter, wire.InvalidTopic, wire.ReceiveMaximumExceeded, wire.InvalidAlias, wire.PacketTooLarge, wire.QuotaExceeded},
+}
+
+// codeIn returns the reason code for an error in a packet of MQTT 5.
+func codeIn(t wire.Type, err error) wire.Code {
+	code := codeOf(err)
+	switch {
+	case code == wire.InvalidTopic && (t == wire.TypeSuback || t == wire.TypeUnsuback):
+		return wire.InvalidFilter
+	case code == wire.InvalidClientID && t == wire.TypeDisconnect:
+		return wire.SessionTakenOver
+	case err == nil || slices.Contains(failureCodes[t], code):
+		return code
+	}
+	return wire.Unspecified
+}
+
+// refusesMessage reports whether an error of checkPublish concerns only the message, and is no protocol error.
+func refusesMessage(err error) bool {
+	var p *protocolError
+	return errors.As(err, &p) && (p.fault == badTopicText || p.fault == badText)
 }
 
 // refusal returns the code of a CONNACK of 3.1 and 3.1.1 for an error, as ActiveMQ chooses it.

@@ -22,9 +22,23 @@ type number struct {
 	id         uint16
 }
 
-// numbered returns the number of a delivery, the zero value if it has no identifier of its own.
-func (s *subscription) numbered(d *broker.Delivery) number {
+// preferredID returns the identifier for a message with QoS 1 in a stored subscription, or 0 for
+// another message. It follows from the message's number, so that a redelivery has the same identifier
+// [MQTT-4.4.0-1]. A client does not detect duplicates by it, so the message does not wait if it is in use.
+func preferredID(d *broker.Delivery) uint16 {
+	const spread = 20252 // mostIDs divided by the golden ratio: the queues of a session start far apart
 	queue, seq := d.Number()
+	if queue == 0 {
+		if queue, seq = d.VolatileNumber(); queue == 0 {
+			return 0
+		}
+		seq += mostIDs / 2
+	}
+	return uint16((queue*spread+seq)%mostIDs) + 1
+}
+
+// numbered returns the number of a message, the zero value if it has no identifier of its own.
+func (s *subscription) numbered(queue, seq uint64) number {
 	if s.firstID == 0 || queue == 0 {
 		return number{}
 	}

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/message"
@@ -15,6 +16,41 @@ const (
 	correlationData = "ActiveMQ.MQTT.CorrelationData" // if it is no text
 )
 
+// userPrefix is put before the name of a user property that would have a special meaning in the broker.
+const userPrefix = "ActiveMQ.MQTT.User."
+
+// internal reports whether a property of a message is not a user property.
+func internal(name string) bool {
+	switch name {
+	case quality, retain, message.BrokerPath, message.DiscardOnExpiry, contentType, payloadFormat, correlationData:
+		return true
+	}
+	return false
+}
+
+// checkProperties returns an error for properties of a PUBLISH or a will that a subscriber may reject.
+func checkProperties(p *wire.Properties) error {
+	if p == nil {
+		return nil
+	}
+	switch {
+	case p.Has(wire.SubscriptionID):
+		return wrong(badSequence, "a PUBLISH from a client has a subscription identifier [MQTT-3.3.4-6]")
+	case strings.ContainsAny(p.ResponseTopic, "+#"):
+		return wrong(badSequence, "response topic %.100q has a wildcard [MQTT-3.3.2-14]", p.ResponseTopic)
+	case !acceptable(p.ResponseTopic):
+		return wrong(badText, "response topic %.100q %s", p.ResponseTopic, hasControl)
+	case !acceptable(p.ContentType):
+		return wrong(badText, "content type %.100q %s", p.ContentType, hasControl)
+	}
+	for _, u := range p.User {
+		if !acceptable(u.Name) || !acceptable(u.Value) {
+			return wrong(badText, "user property %.100q %s", u.Name, hasControl)
+		}
+	}
+	return nil
+}
+
 // takeProperties takes over what MQTT 5 says of a message. User properties become properties that selectors and other
 // protocols see.
 func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
@@ -26,12 +62,15 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 	}
 	if p.Has(wire.MessageExpiry) {
 		m.Expiration = m.Timestamp + int64(p.MessageExpiry)*1000
+		set(message.DiscardOnExpiry, true) // [MQTT-3.3.2-5]
 	}
 	if p.ResponseTopic != "" {
 		m.ReplyTo = c.names.topic(p.ResponseTopic)
 	}
 	if p.Has(wire.CorrelationData) && utf8.Valid(p.CorrelationData) {
-		m.CorrelationID = string(p.CorrelationData)
+		if m.CorrelationID = string(p.CorrelationData); m.CorrelationID == "" {
+			m.Blank |= message.BlankCorrelationID
+		}
 	} else if p.Has(wire.CorrelationData) {
 		set(correlationData, p.CorrelationData)
 	}
@@ -42,6 +81,9 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 		set(payloadFormat, int32(p.PayloadFormat))
 	}
 	for _, u := range p.User {
+		if internal(u.Name) || strings.HasPrefix(u.Name, userPrefix) {
+			u.Name = userPrefix + u.Name
+		}
 		set(u.Name, u.Value)
 	}
 }
@@ -56,10 +98,12 @@ func (c *conversation) properties(p *parcel) *wire.Properties {
 		out.Set(wire.MessageExpiry)
 	}
 	if m.ReplyTo.Kind == message.Topic {
-		out.ResponseTopic = c.names.name(m.ReplyTo)
-		out.Set(wire.ResponseTopic)
+		if name := c.names.name(m.ReplyTo); name != "" && len(name) <= maxString {
+			out.ResponseTopic = name
+			out.Set(wire.ResponseTopic)
+		}
 	}
-	if m.CorrelationID != "" {
+	if (m.CorrelationID != "" || m.Blank&message.BlankCorrelationID != 0) && len(m.CorrelationID) <= maxString {
 		out.CorrelationData = []byte(m.CorrelationID)
 		out.Set(wire.CorrelationData)
 	}
@@ -76,27 +120,40 @@ func (c *conversation) properties(p *parcel) *wire.Properties {
 	return out
 }
 
+// addProperty converts one property. A value that MQTT cannot carry is omitted.
 func addProperty(out *wire.Properties, p message.Property) {
-	switch p.Name {
-	case quality, retain, message.BrokerPath:
-	case contentType:
-		out.ContentType = fmt.Sprint(p.Value)
-		out.Set(wire.ContentType)
-	case payloadFormat:
-		if v, _ := p.Value.(int32); v == 1 {
-			out.PayloadFormat = 1
+	switch {
+	case p.Name == contentType:
+		if text, ok := textOf(p.Value); ok {
+			out.ContentType = text
+			out.Set(wire.ContentType)
+		}
+	case p.Name == payloadFormat:
+		if v, ok := p.Value.(int32); ok && (v == 0 || v == 1) {
+			out.PayloadFormat = byte(v)
 			out.Set(wire.PayloadFormat)
 		}
-	case correlationData:
-		if v, ok := p.Value.([]byte); ok {
+	case p.Name == correlationData:
+		if v, ok := p.Value.([]byte); ok && len(v) <= maxString {
 			out.CorrelationData = v
 			out.Set(wire.CorrelationData)
 		}
-	default:
-		switch p.Value.(type) {
-		case string, bool, int8, int16, int32, int64, float32, float64:
-			out.User = append(out.User, wire.UserProperty{Name: p.Name, Value: fmt.Sprint(p.Value)})
+	case !internal(p.Name):
+		name, nameFits := toText(strings.TrimPrefix(p.Name, userPrefix))
+		if value, ok := textOf(p.Value); ok && nameFits {
+			out.User = append(out.User, wire.UserProperty{Name: name, Value: value})
 			out.Set(wire.User)
 		}
 	}
+}
+
+// textOf returns the value of a property as a string of MQTT. ok is false if it has no such form.
+func textOf(value any) (text string, ok bool) {
+	switch v := value.(type) {
+	case string:
+		return toText(v)
+	case bool, int8, int16, int32, int64, float32, float64:
+		return fmt.Sprint(v), true
+	}
+	return "", false
 }

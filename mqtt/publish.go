@@ -25,15 +25,23 @@ const retainer = ":-1:2:"
 // publish hands a message to the broker, which may hold the sender back.
 func (c *conversation) publish(p *wire.Publish) (err error) {
 	if p.Topic, err = c.topicOf(p); err == nil {
-		err = checkTopic(p.Topic)
+		err = checkPublish(p)
 	}
-	if err != nil {
+	if err != nil && !refusesMessage(err) {
 		return err
 	}
 	done := c.acceptance(p)
-	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
-		c.bc.CountRefused(c.message(p))
-		return c.answered(done, nil) // they are the server's [MQTT-4.7.2]; ActiveMQ says nothing either
+	if err != nil {
+		return c.refuseMessage(p, done, err)
+	}
+	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics { // they are the server's [MQTT-4.7.2]
+		if c.version >= wire.V5 {
+			err = wrong(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
+		}
+		if err == nil || done == nil {
+			c.bc.CountRefused(c.message(p)) // the client is not told, as with ActiveMQ
+		}
+		return c.answered(done, err)
 	}
 	if !c.produces { // one for all topics, as with ActiveMQ, so who reads "#" is not told of one for each topic
 		c.produces = true
@@ -43,17 +51,39 @@ func (c *conversation) publish(p *wire.Publish) (err error) {
 	if err == nil || silent(err) {
 		return err
 	}
-	kind := broker.KindOf(err)
-	if c.version < wire.V5 && kind != broker.KindSecurity && kind != broker.KindInvalidDestination {
+	return c.refuseMessage(p, done, err)
+}
+
+// checkPublish returns an error for a message or a will that the server does not take.
+func checkPublish(p *wire.Publish) error {
+	if err := checkTopic(p.Topic); err != nil {
 		return err
 	}
-	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic, "error", err)
-	delete(c.received, p.ID)
+	return checkProperties(p.Properties)
+}
+
+// refuseMessage tells a client of MQTT 5 why its message is refused. Earlier versions of MQTT have no
+// negative acknowledgement, so the connection ends: refuseMessage returns the error. The exception is a
+// missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2] and ActiveMQ sends one.
+func (c *conversation) refuseMessage(p *wire.Publish, done func(error), err error) error {
+	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic[:min(len(p.Topic), 200)], "error", err)
+	if p.QoS == 2 {
+		delete(c.received, p.ID)
+	}
 	if c.version < wire.V5 {
+		if broker.KindOf(err) != broker.KindSecurity {
+			return err
+		}
 		c.bc.CountRefused(c.message(p))
-		err = nil // there is no word for it but the end of the connection, after which the client would send it again
+		err = nil
 	}
 	return c.answered(done, err)
+}
+
+// published reports whether a message was published on this connection.
+func (c *conversation) published(m *message.Message) bool {
+	rest, ok := strings.CutPrefix(m.ID, c.id)
+	return ok && strings.HasPrefix(rest, ":")
 }
 
 // send hands a message to the broker once, however often the client sends it with QoS 2 until it is released [MQTT-4.3.3-2].
@@ -152,7 +182,7 @@ func (c *conversation) acceptance(p *wire.Publish) func(error) {
 			if kind == wire.TypePubrec {
 				c.noteRefusal(id)
 			}
-			c.push(item{ack: kind, id: id, code: codeOf(err), answer: true})
+			c.push(item{ack: kind, id: id, code: codeIn(kind, err), answer: true})
 		default:
 			c.fail(err)
 		}

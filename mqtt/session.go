@@ -83,12 +83,31 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 			all[i].noLocal = noted.noLocal
 		}
 		s := all[i]
-		if s.noted != "" || !waits(s.qos) && waits(noted.qos) { // of one that was replaced
+		if s.noted != "" || s.group == "" && !waits(s.qos) && waits(noted.qos) { // of one that was replaced
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
 		}
 		s.noted, s.wanted, s.firstID, s.id, s.asPublished = n, noted.qos, noted.firstID, noted.id, noted.asPublished
 		s.setNoLocal(noted.noLocal)
+	}
+	for _, s := range all {
+		filter, split := strings.CutSuffix(s.filter, splitSuffix)
+		if split && !slices.ContainsFunc(all, func(o *subscription) bool { return o.filter == filter }) {
+			whole := c.newSubscription(filter, s.qos)
+			whole.wanted, whole.noLocal = s.wanted, s.noLocal
+			all = append(all, whole)
+		}
+	}
+	for _, n := range notes {
+		f, filter, ok := parseFormerQoS(n)
+		if !ok {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(s *subscription) bool { return s.filter == filter }); i >= 0 {
+			all[i].former = append(all[i].former, f)
+		} else {
+			c.bc.Forget(c.clientID, []string{n}, nil)
+		}
 	}
 	for _, n := range notes {
 		filter, ok := strings.CutPrefix(n, owed)

@@ -57,11 +57,8 @@ func shared(filter string) (group, topics string, ok bool) {
 // checkShared tells what keeps a shared subscription from being one.
 func checkShared(f wire.Filter) error {
 	group, topics, _ := shared(f.Topic)
-	switch {
-	case group == "" || topics == "" || strings.ContainsAny(group, "+#"):
+	if group == "" || topics == "" || strings.ContainsAny(group, "+#") {
 		return wrong(badFilter, "topic filter %.100q: want $share/, the name of a group, / and a filter", f.Topic)
-	case f.NoLocal:
-		return wrong(badFilter, "topic filter %.100q: a shared subscription cannot leave out what the client publishes [MQTT-3.8.3-4]", f.Topic)
 	}
 	return nil
 }

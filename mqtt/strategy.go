@@ -22,17 +22,10 @@ var qualities = [...]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE"}
 
 // topic returns where a message for a topic is sent.
 func (s strategy) topic(name string) message.Destination {
-	d := message.Destination{Kind: message.Topic, Name: names.Replace(name)}
-	if !s.virtual {
-		return d
+	d := message.Destination{Kind: message.Topic, Name: brokerName(name)}
+	if s.virtual && !strings.HasPrefix(d.Name, virtualTopic) {
+		d.Name = virtualTopic + d.Name
 	}
-	parts := strings.Split(d.Name, ",")
-	for i, p := range parts {
-		if !strings.HasPrefix(p, virtualTopic) {
-			parts[i] = virtualTopic + p
-		}
-	}
-	d.Name = strings.Join(parts, ",")
 	return d
 }
 
@@ -40,11 +33,11 @@ func (s strategy) topic(name string) message.Destination {
 func (s strategy) name(d message.Destination) string {
 	n := d.Name
 	if s.virtual {
-		if i := strings.Index(n, virtualTopic); i >= 0 {
+		if i := strings.Index(n, virtualTopic); i >= 0 && i+len(virtualTopic) < len(n) {
 			n = n[i+len(virtualTopic):]
 		}
 	}
-	return names.Replace(n)
+	return topicName(n)
 }
 
 // A place is what a subscription reads from: a topic, with a name of its own if it is a durable subscription, or a queue.
@@ -57,8 +50,8 @@ type place struct {
 // place returns where the subscription of a client to a filter reads. One that is to last has QoS 1 or 2.
 func (s strategy) place(client, filter string, qos byte, lasting bool) place {
 	lasting = lasting && qos > 0
-	own := qualities[qos] + ":" + filter
-	converted := names.Replace(filter)
+	own := qualities[qos] + ":" + escapeCommas(filter)
+	converted := brokerName(filter)
 	switch {
 	case !s.virtual:
 		p := place{from: message.Destination{Kind: message.Topic, Name: converted}}
@@ -75,13 +68,25 @@ func (s strategy) place(client, filter string, qos byte, lasting bool) place {
 }
 
 // queuesOf returns how the queues begin that a client's subscriptions to virtual topics read from.
-func queuesOf(client string) string { return consumer + names.Replace(client) + ":" }
+// The client identifier must stay one element of the name, so the one dot leader U+2024 replaces a dot.
+func queuesOf(client string) string {
+	return consumer + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
+}
+
+// splitSuffix ends the filter of a durable subscription that an earlier version or ActiveMQ created for
+// a filter with a comma. Such a subscription reads the topics on both sides of the comma. It continues
+// beside the correct subscription, and ends with it. No filter of a client has this character.
+const splitSuffix = "\x00"
 
 // ofDurable returns what a durable subscription stands for; ok is false if it is no client's of MQTT.
 func ofDurable(name string) (filter string, qos byte, ok bool) {
 	quality, filter, _ := strings.Cut(name, ":")
 	qos, ok = qualityOf(quality)
-	return filter, qos, ok && checkFilter(filter) == nil
+	ok = ok && checkFilter(filter) == nil
+	if strings.Contains(filter, ",") {
+		return filter + splitSuffix, qos, ok
+	}
+	return unescapeCommas(filter), qos, ok
 }
 
 // ofQueue is ofDurable for a queue of a client.
@@ -93,7 +98,7 @@ func ofQueue(client, queue string) (filter string, qos byte, ok bool) {
 	quality, converted, _ := strings.Cut(rest, ".")
 	converted, ok = strings.CutPrefix(converted, virtualTopic)
 	qos, known := qualityOf(quality)
-	filter = names.Replace(converted)
+	filter = filterOf(converted)
 	return filter, qos, ok && known && checkFilter(filter) == nil
 }
 

@@ -30,6 +30,17 @@ type subscription struct {
 	id          uint32 // that the client has given it; 0: none
 	asPublished bool   // messages are marked as retained if they were published so
 
+	omitsOwn bool        // No Local of a subscription that is not stored; the broker applies that of the others
+	highest  uint64      // number of a stored message that was delivered
+	former   []formerQoS // see qos.go
+	flow
+
+	// See replace.go. Guarded by conversation.mu.
+	overlap  *overlap
+	replaced bool
+
+	acknowledges atomic.Bool // the client may have a message of it with QoS 1 or 2
+
 	// While the subscription begins, messages wait for the retained ones, which are older. Guarded by conversation.mu.
 	beginning bool
 	early     []*parcel
@@ -72,7 +83,10 @@ func (c *conversation) storedSubscriptions(queues bool) (all []*subscription) {
 // subscribe answers a SUBSCRIBE, filter by filter.
 func (c *conversation) subscribe(p *wire.Subscribe) error {
 	ack := &wire.Suback{Kind: wire.TypeSuback, ID: p.ID}
-	known := make([]bool, len(p.Filters))
+	known, refused := make([]bool, len(p.Filters)), make([]bool, len(p.Filters))
+	if p.Properties.Has(wire.SubscriptionID) && len(p.Properties.SubscriptionIDs) > 1 {
+		return wrong(badSequence, "a SUBSCRIBE has more than one subscription identifier [MQTT5 3.8.2.1.2]")
+	}
 	for i, f := range p.Filters {
 		c.mu.Lock()
 		known[i] = c.mu.subs[f.Topic] != nil
@@ -81,6 +95,9 @@ func (c *conversation) subscribe(p *wire.Subscribe) error {
 			return err // as with ActiveMQ
 		}
 		if c.version >= wire.V5 && strings.HasPrefix(f.Topic, share) {
+			if f.NoLocal {
+				return wrong(badSequence, "topic filter %.100q: a shared subscription cannot have No Local [MQTT-3.8.3-4]", f.Topic)
+			}
 			f.QoS = min(f.QoS, 1) // what one member does not finish goes to another one
 		}
 		code := wire.Code(f.QoS)
@@ -89,9 +106,10 @@ func (c *conversation) subscribe(p *wire.Subscribe) error {
 				return err
 			}
 			c.opt.Logger.Warn("MQTT subscription refused", "client", c.clientID, "remote", c.remote, "filter", f.Topic, "error", err)
+			refused[i] = true
 			switch {
 			case c.version >= wire.V5:
-				code = codeOf(err)
+				code = codeIn(wire.TypeSuback, err)
 			case c.version > wire.V31: // which has no word for it
 				code = wire.SubscribeFailed
 			}
@@ -104,7 +122,9 @@ func (c *conversation) subscribe(p *wire.Subscribe) error {
 	c.mu.Lock()
 	all := make([]*subscription, len(p.Filters))
 	for i, f := range p.Filters {
-		all[i] = c.mu.subs[f.Topic] // nil: it was refused
+		if !refused[i] {
+			all[i] = c.mu.subs[f.Topic]
+		}
 	}
 	c.mu.Unlock()
 	var now, later []introduction
@@ -171,6 +191,11 @@ func (c *conversation) introduce(in introduction) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.handEarly(s)
+}
+
+// handEarly passes on the messages that have waited for the retained messages. mu is held.
+func (c *conversation) handEarly(s *subscription) {
 	for _, p := range s.early {
 		c.hand(p)
 	}
@@ -228,7 +253,7 @@ func (c *conversation) present(s *subscription, m *message.Message) bool {
 func waits(qos byte) bool { return qos > 0 }
 
 // take begins the subscription to a filter. One to the same filter goes on, with all that waits for the client [MQTT-3.8.4-3]. A subscription
-// is replaced only if it began with QoS 0 and now needs more, or if it is not stored and No Local changes.
+// is replaced only if it is not stored and has to be stored now.
 func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	if c.version >= wire.V5 && strings.HasPrefix(f.Topic, share) {
 		if err := checkShared(f); err != nil {
@@ -238,22 +263,26 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	c.mu.Lock()
 	old := c.mu.subs[f.Topic]
 	c.mu.Unlock()
-	if old != nil && (old.durable != "" || old.from.Kind == message.Queue) {
+	if old != nil && !(c.lasting && old.live() && waits(f.QoS)) {
+		if err := c.changeQoS(old, f.QoS); err != nil {
+			return err
+		}
 		old.setNoLocal(f.NoLocal)
-	}
-	if old != nil && (waits(old.qos) || !waits(f.QoS)) && old.noLocal == f.NoLocal {
 		c.identify(old, f, p)
 		c.reserve(old)
 		return c.remember(old)
 	}
-	if old != nil {
-		if err := c.forget(old); err != nil && silent(err) {
-			return err
-		}
-	}
 	s := c.newSubscription(f.Topic, f.QoS)
 	s.beginning, s.noLocal = true, f.NoLocal
 	c.identify(s, f, p)
+	if old != nil {
+		return c.replace(old, s)
+	}
+	return c.beginNew(s)
+}
+
+// beginNew is begin for a subscription that the client has just requested.
+func (c *conversation) beginNew(s *subscription) error {
 	err := c.begin(s)
 	if err != nil && !silent(err) {
 		c.disclaim(s)
@@ -261,7 +290,7 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	return err
 }
 
-// setNoLocal changes No Local of a stored subscription. It has no effect on a queue.
+// setNoLocal changes No Local of a subscription.
 func (s *subscription) setNoLocal(on bool) {
 	s.flipped = s.flipped != (s.noLocal != on)
 	s.noLocal = on
@@ -275,9 +304,19 @@ func (c *conversation) identify(s *subscription, f wire.Filter, p *wire.Properti
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.wanted, s.asPublished = f.QoS, f.AsPublished
+	c.applyOptions(s)
 	if s.id = 0; p.Has(wire.SubscriptionID) {
 		s.id = p.SubscriptionIDs[0]
 	}
+}
+
+// applyOptions derives the state that depends on the options of a subscription. mu is held.
+func (c *conversation) applyOptions(s *subscription) {
+	s.omitsOwn = s.noLocal && s.live()
+	if s.qos > 0 || s.wanted > 0 {
+		s.acknowledges.Store(true)
+	}
+	c.setPrefetch(s)
 }
 
 // begin lets messages come.
@@ -289,7 +328,13 @@ func (c *conversation) begin(s *subscription) error {
 	if s.group != "" {
 		return c.join(s)
 	}
-	return c.open(s)
+	if err := c.open(s); err != nil {
+		return err
+	}
+	if err := c.clearDeparted(s); err != nil {
+		return err
+	}
+	return c.changeQoS(s, s.wanted)
 }
 
 func (c *conversation) open(s *subscription) error {
@@ -298,8 +343,9 @@ func (c *conversation) open(s *subscription) error {
 		c.mu.subs = make(map[string]*subscription, 1)
 	}
 	c.mu.subs[s.filter] = s
+	c.applyOptions(s)
 	c.mu.Unlock()
-	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, NoLocal: s.noLocal != s.flipped, Value: s}
+	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, NoLocal: s.durable != "" && s.noLocal != s.flipped, Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
 		select { // an earlier connection of the client is about to let go, or the last member of a shared one has left
@@ -317,6 +363,10 @@ func (c *conversation) open(s *subscription) error {
 	s.calls.Lock()
 	s.sub = sub
 	s.calls.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.source = sub
+	c.setPrefetch(s)
 	return nil
 }
 
@@ -327,6 +377,7 @@ func (c *conversation) remove(s *subscription) {
 	if c.mu.subs[s.filter] == s {
 		delete(c.mu.subs, s.filter)
 	}
+	c.handEarly(s) // the writer drops them
 	c.Room.Broadcast()
 }
 
@@ -341,6 +392,7 @@ func (c *conversation) forget(s *subscription) error {
 	if s.noted != "" && c.logged() == nil { // it may be on its way
 		c.bc.Forget(c.clientID, []string{s.noted}, nil)
 	}
+	c.forgetFormer(s, func(formerQoS) bool { return true })
 	c.mu.Lock()
 	s.owing.unread = 0
 	c.mu.Unlock()
@@ -375,20 +427,23 @@ func (c *conversation) unsubscribe(p *wire.Unsubscribe) error {
 		if err := checkFilter(filter); err != nil {
 			return err
 		}
-		c.mu.Lock()
-		s := c.mu.subs[filter]
-		c.mu.Unlock()
-		if s == nil {
-			ack.Codes = append(ack.Codes, wire.NoSubscriptionExisted)
-			continue
-		}
-		ack.Codes = append(ack.Codes, wire.Success)
-		if err := c.forget(s); err != nil {
+		code := wire.NoSubscriptionExisted
+		for _, key := range []string{filter + splitSuffix, filter} {
+			c.mu.Lock()
+			s := c.mu.subs[key]
+			c.mu.Unlock()
+			if s == nil {
+				continue
+			}
+			err := c.forget(s)
 			if silent(err) {
 				return err
 			}
-			c.opt.Logger.Warn("An MQTT subscription has left something behind", "client", c.clientID, "filter", filter, "error", err)
+			if code = codeIn(wire.TypeUnsuback, err); err != nil {
+				c.opt.Logger.Warn("An MQTT subscription has left something behind", "client", c.clientID, "filter", filter, "error", err)
+			}
 		}
+		ack.Codes = append(ack.Codes, code)
 	}
 	if err := c.logged(); err != nil {
 		return err

@@ -8,6 +8,45 @@ import (
 // dot of one is a slash of the other. It is its own opposite.
 var names = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
 
+// A comma separates destinations in the broker, and is an ordinary character in MQTT. So the broker
+// has the small comma U+FE50 in its place, and U+FDD0, which no MQTT topic has, for a real small comma.
+const smallComma, escapedSmallComma = "\uFE50", "\uFDD0"
+
+var (
+	commaEscaper   = strings.NewReplacer(",", smallComma, smallComma, escapedSmallComma)
+	commaUnescaper = strings.NewReplacer(smallComma, ",", escapedSmallComma, smallComma)
+)
+
+func escapeCommas(name string) string {
+	if !strings.Contains(name, ",") && !strings.Contains(name, smallComma) {
+		return name
+	}
+	return commaEscaper.Replace(name)
+}
+
+// brokerName converts a topic name or a filter to a name of the broker.
+func brokerName(name string) string { return escapeCommas(names.Replace(name)) }
+
+// filterOf is the reverse of brokerName.
+func filterOf(name string) string { return unescapeCommas(names.Replace(name)) }
+
+func unescapeCommas(name string) string {
+	if !strings.Contains(name, smallComma) && !strings.Contains(name, escapedSmallComma) {
+		return name
+	}
+	return commaUnescaper.Replace(name)
+}
+
+// wildcardsAsInBroker keeps the wildcards of MQTT out of a topic name [MQTT-3.3.2-2]. The name of an
+// advisory topic has them, and other protocols allow * and > within a name.
+var wildcardsAsInBroker = strings.NewReplacer("+", "*", "#", ">")
+
+// topicName converts a name of the broker to a topic name that every client accepts.
+func topicName(name string) string {
+	text, _ := toText(wildcardsAsInBroker.Replace(filterOf(name))) // the name of a destination is never too long
+	return text
+}
+
 // dollar begins the names of topics that wildcards at the beginning of a filter do not match [MQTT-4.7.2-1].
 const dollar = "$"
 
@@ -23,6 +62,8 @@ func checkTopic(name string) error {
 		return wrong(badTopic, "a PUBLISH without a topic name")
 	case strings.ContainsAny(name, "+#"):
 		return wrong(badTopic, "topic %.100q: a message goes to one topic, wildcards are for subscriptions", name)
+	case !acceptable(name):
+		return wrong(badTopicText, "topic %.100q %s", name, hasControl)
 	}
 	return nil
 }

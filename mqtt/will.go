@@ -63,26 +63,19 @@ func (w *will) revoke() {
 }
 
 // takeWill keeps what is to be published if the client goes without a farewell.
-func (c *conversation) takeWill(p *wire.Publish) error {
-	if p == nil {
-		return nil
-	}
-	if err := checkTopic(p.Topic); err != nil {
-		return err
-	}
-	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
-		return nil
+func (c *conversation) takeWill(p *wire.Publish) {
+	if p == nil || strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
+		return
 	}
 	m := c.message(p)
 	if err := c.bc.MaySend(m.Destination); err != nil {
 		c.opt.Logger.Warn("MQTT will refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic, "error", err)
-		return nil
+		return
 	}
 	c.will = &will{message: m, from: c.bc, done: make(chan struct{})}
 	if p.Properties.Has(wire.WillDelay) { // it does not outlive the session [MQTT-3.1.2-8]
 		c.will.delay = time.Duration(min(p.Properties.WillDelay, c.expiry)) * time.Second
 	}
-	return nil
 }
 
 // delayedWillTopic returns the topic of a delayed will that a new connection of the client would cancel.

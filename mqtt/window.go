@@ -2,6 +2,9 @@ package mqtt
 
 import (
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -16,11 +19,15 @@ type parcel struct {
 	retained bool
 	qos      byte
 	id       uint16
-	at       number // of QoS 2 in a lasting subscription
-	owed     bool   // see owed.go
-	released bool   // the client has it, and is to hear that we know [MQTT-4.3.3-5]
-	stays    bool   // it was released by an earlier connection, and may not have left its queue
-	through  bool   // … and the client has heard
+	at       number     // in a stored subscription that has a range of identifiers
+	prefers  uint16     // identifier for QoS 1, see preferredID; 0: none
+	local    bool       // the client has published it, and the subscription has No Local
+	pinning  chan error // receives the outcome of broker.Delivery.Pin; nil: the message is not being pinned
+	logged   bool       // the log has its release, so a PUBREL may be sent
+	owed     bool       // see owed.go
+	released bool       // the client has it, and is to hear that we know [MQTT-4.3.3-5]
+	stays    bool       // it was released by an earlier connection, and may not have left its queue
+	through  bool       // … and the client has heard
 }
 
 // sentNote begins the note of a message that the client has with QoS 2.
@@ -33,7 +40,7 @@ func (p *parcel) note() string {
 
 // releasedBefore returns the parcel that a note stands for, nil if it is another one.
 func releasedBefore(note string) *parcel {
-	p := &parcel{qos: 2, released: true}
+	p := &parcel{qos: 2, released: true, logged: true}
 	if _, err := fmt.Sscanf(note, sentNote+"%d %d %d", &p.at.queue, &p.at.seq, &p.at.id); err != nil {
 		return nil
 	}
@@ -41,36 +48,91 @@ func releasedBefore(note string) *parcel {
 	return p
 }
 
-// A window has what the client got with QoS 1 or 2 and has not acknowledged. Its fields are guarded by conversation.mu.
+// A window has the messages with QoS 1 or 2 that the client has not acknowledged. Its fields are guarded by conversation.mu.
 type window struct {
-	limit   int                // of parcels in flight
-	last    uint16             // identifier that was given in turn
-	flying  map[uint16]*parcel // by identifier
-	waiting []*parcel          // for a place, in order
-	had     map[number]*parcel // the client has these since an earlier connection, though they may not have left their queues
+	limit     int                // of parcels in flight: the client's Receive Maximum
+	last      uint16             // identifier that was given in turn
+	flying    map[uint16]*parcel // by identifier
+	completed int                // parcels of flying that only reserve their identifier until the log has forgotten them
+	waiting   []*parcel          // for a place, in order
+	shared    []*parcel          // likewise, of shared subscriptions; they go first
+	stalled   []*subscription    // whose next message waits for its identifier
+	had       map[number]*parcel // the client has these since an earlier connection, though they may not have left their queues
+	staying   int                // parcels of had with stays
+
+	// See flow.go.
+	yielded []*subscription
+	timer   *time.Timer
 }
 
-// admit gives parcels identifiers, as many as there is room for, and calls each for them in order.
-func (w *window) admit(each func(*parcel)) {
-	n := 0
-	for ; n < len(w.waiting) && len(w.flying) < w.limit && w.name(w.waiting[n]); n++ {
-		each(w.waiting[n])
+func (w *window) full() bool { return len(w.flying)-w.completed >= w.limit || len(w.flying) >= mostIDs }
+
+// admit passes waiting messages to the writer until the window is full. A message whose identifier
+// is still in use delays only its own subscription. mu is held.
+func (c *conversation) admit() {
+	w := &c.mu.flight
+	w.stalled = slices.DeleteFunc(w.stalled, func(s *subscription) bool {
+		for len(s.stalled) > 0 && !w.full() && w.name(s.stalled[0]) {
+			c.start(pop(&s.stalled))
+		}
+		return len(s.stalled) == 0
+	})
+	for len(w.shared) > 0 && !w.full() && w.name(w.shared[0]) {
+		c.start(pop(&w.shared))
 	}
-	if n == len(w.waiting) {
-		w.waiting = nil
-		return
+	for len(w.waiting) > 0 && !w.full() {
+		p := pop(&w.waiting)
+		s := p.sub
+		if len(s.stalled) == 0 {
+			if w.name(p) {
+				c.start(p)
+				continue
+			}
+			w.stalled = append(w.stalled, s)
+		}
+		s.stalled = append(s.stalled, p)
 	}
-	clear(w.waiting[:n])
-	w.waiting = w.waiting[n:]
+}
+
+// pop removes and returns the first parcel of a list.
+func pop(list *[]*parcel) *parcel {
+	p := (*list)[0]
+	(*list)[0] = nil
+	if *list = (*list)[1:]; len(*list) == 0 {
+		*list = nil
+	}
+	return p
+}
+
+// start passes a message that has its identifier to the writer. A message with QoS 2 must not expire
+// once it is sent [MQTT-4.3.3-7]: the client would keep the identifier, and drop the next message
+// with it as a duplicate. mu is held.
+func (c *conversation) start(p *parcel) {
+	if p.qos == 2 && p.at.queue != 0 && p.message.Expiration != 0 && !c.expired(p) {
+		outcome := make(chan error, 1)
+		p.pinning = outcome
+		p.delivery.Pin(func(err error) { outcome <- err })
+	}
+	c.add(item{parcel: p})
+}
+
+// expired reports whether a message has expired and is not exempt from expiry [MQTT-3.3.2-5].
+func (c *conversation) expired(p *parcel) bool {
+	end := p.message.Expiration
+	return end != 0 && p.pinning == nil && (p.delivery == nil || !p.delivery.Pinned()) && c.opt.Now().UnixMilli() >= end
 }
 
 // name gives a parcel its identifier. It reports false if another one has that still.
 func (w *window) name(p *parcel) bool {
-	if p.at != (number{}) {
-		if p.id = p.at.id; w.flying[p.id] != nil {
+	switch {
+	case p.qos == 2 && p.at != (number{}):
+		if w.flying[p.at.id] != nil {
 			return false
 		}
-	} else {
+		p.id = p.at.id
+	case p.prefers != 0 && w.flying[p.prefers] == nil:
+		p.id = p.prefers
+	default:
 		for w.last = w.last%mostIDs + 1; w.flying[w.last] != nil; w.last = w.last%mostIDs + 1 {
 		}
 		p.id = w.last
@@ -92,13 +154,20 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 	p := &parcel{sub: s, delivery: d, message: d.Message}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.qos = min(s.wanted, qualityFor(d.Message)); p.qos == 2 {
-		p.at = s.numbered(d)
+	queue, seq := d.Number()
+	s.source, s.highest = d.Sub, max(s.highest, seq)
+	p.at, p.local = s.numbered(queue, seq), s.omitsOwn && c.published(d.Message)
+	if !p.local {
+		p.qos = min(s.maxQoS(queue, seq), qualityFor(d.Message))
+	}
+	if p.qos == 1 {
+		p.prefers = preferredID(d)
 	}
 	switch {
-	case c.Broken || s.closed.Load():
+	case c.Broken || s.closed.Load() || s.replaced:
 		d.Written() // it never will be
 	case s.beginning:
+		p.suspend()
 		s.early = append(s.early, p)
 	default:
 		c.hand(p)
@@ -107,26 +176,34 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 
 // hand has the writer send a parcel when there is room for it. mu is held.
 func (c *conversation) hand(p *parcel) {
-	if p.qos == 0 {
-		c.add(item{parcel: p})
-		return
-	}
-	if old := c.mu.flight.had[p.at]; old != nil {
-		p.delivery.Written()
+	w, s := &c.mu.flight, p.sub
+	if old := w.had[p.at]; old != nil {
 		c.Work.Go(func() {
-			if p.settle(nil); !c.Turns.Closed() { // else it may be back in its queue
+			if c.skip(p, broker.Outcome{}); !c.Turns.Closed() { // else it may be back in its queue
 				c.cleared(old)
 			}
 		})
 		return
 	}
+	if s.overlap != nil && p.delivery != nil && c.overlaps(p) {
+		return
+	}
 	c.passed(p)
-	c.mu.flight.waiting = append(c.mu.flight.waiting, p)
-	c.admit()
+	switch {
+	case p.qos == 0:
+		c.add(item{parcel: p})
+	case !w.full() && len(s.stalled) == 0 && w.name(p): // no message waits while the window is not full
+		c.start(p)
+	case s.group != "":
+		p.suspend()
+		w.shared = append(w.shared, p)
+		c.yieldLater()
+	default:
+		p.suspend()
+		w.waiting = append(w.waiting, p)
+		c.admit()
+	}
 }
-
-// admit has the writer send what there is room for. mu is held.
-func (c *conversation) admit() { c.mu.flight.admit(func(p *parcel) { c.add(item{parcel: p}) }) }
 
 // qualityFor returns the QoS that a message was published with. Those of other protocols come at least once, and
 // persistent ones exactly once, if the client wants that.
@@ -147,11 +224,13 @@ func (c *conversation) acknowledged(a *wire.Ack) {
 	c.mu.Lock()
 	p := c.mu.flight.flying[a.ID]
 	switch {
-	case a.Kind == wire.TypePubrec && !a.Code.Failed() && (p == nil || p.released):
-		c.add(item{ack: wire.TypePubrel, id: a.ID}) // it is repeated
+	case a.Kind == wire.TypePubrec && (p == nil || p.released):
+		if !a.Code.Failed() && (p == nil || p.logged) { // else the first PUBREL is still to come
+			c.add(item{ack: wire.TypePubrel, id: a.ID})
+		}
 		c.mu.Unlock()
 		return
-	case p == nil || (a.Kind == wire.TypePuback) != (p.qos == 1) || a.Kind == wire.TypePubcomp && !p.released:
+	case p == nil || p.through || (a.Kind == wire.TypePuback) != (p.qos == 1) || a.Kind == wire.TypePubcomp && !p.logged:
 		c.mu.Unlock() // of an earlier connection
 		return
 	case a.Kind == wire.TypePubrec && !a.Code.Failed(): // else that is all [MQTT-4.3.3-4]
@@ -167,10 +246,13 @@ func (c *conversation) acknowledged(a *wire.Ack) {
 		c.paid(p.sub)
 		return
 	}
-	delete(c.mu.flight.flying, a.ID)
+	if p.through = p.released && p.at != (number{}); p.through {
+		c.mu.flight.completed++
+	} else {
+		delete(c.mu.flight.flying, a.ID)
+	}
 	p.has()
-	c.admit()
-	p.through = p.released
+	c.advance()
 	stays := p.stays
 	c.mu.Unlock()
 	c.paid(p.sub)
@@ -180,17 +262,60 @@ func (c *conversation) acknowledged(a *wire.Ack) {
 	case !p.released:
 		p.settle(nil)
 	case p.at != (number{}) && !stays:
-		c.bc.Forget(c.clientID, []string{p.note()}, nil)
+		c.forgetExchange(p)
 	}
 }
 
-// passed notes what has left its queue, since a later message comes. mu is held.
+// forgetExchange deletes the note of a completed exchange, and then frees its identifier. While the
+// note is in the log, the next master would repeat the PUBREL, and the client would apply it to a
+// later message with the same identifier.
+func (c *conversation) forgetExchange(p *parcel) {
+	c.bc.Forget(c.clientID, []string{p.note()}, func(err error) {
+		if err != nil {
+			c.Close(err)
+			return
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.mu.flight.flying, p.id)
+		c.mu.flight.completed--
+		c.advance()
+	})
+}
+
+// passed notes which messages have left their queue: a later message has come, or a message of
+// another queue that uses the range of identifiers now. mu is held.
 func (c *conversation) passed(p *parcel) {
+	if c.mu.flight.staying == 0 || p.at.queue == 0 {
+		return
+	}
 	for at, old := range c.mu.flight.had {
-		if at.queue == p.at.queue && at.seq < p.at.seq && old.stays {
+		if old.stays && (at.queue == p.at.queue && at.seq < p.at.seq || at.id == p.at.id) {
 			c.Work.Go(func() { c.cleared(old) })
 		}
 	}
+}
+
+// clearDeparted finds the released messages of earlier connections that have left a subscription.
+func (c *conversation) clearDeparted(s *subscription) error {
+	var released []*parcel
+	c.mu.Lock()
+	for at, p := range c.mu.flight.had {
+		if p.stays && s.firstID != 0 && at.id-at.id%rangeSize == s.firstID {
+			released = append(released, p)
+		}
+	}
+	c.mu.Unlock()
+	if len(released) == 0 {
+		return nil
+	}
+	queue, first, _, err := s.sub.Prefetched()
+	for _, p := range released {
+		if err == nil && (p.at.queue != queue || first == 0 || p.at.seq < first) {
+			c.cleared(p)
+		}
+	}
+	return err
 }
 
 // cleared forgets that the client has a message which has left its queue, if it knows that this was released. As long as it may be there, the next
@@ -198,10 +323,46 @@ func (c *conversation) passed(p *parcel) {
 func (c *conversation) cleared(p *parcel) {
 	c.mu.Lock()
 	forget := p.stays && p.through
-	p.stays = false
+	if p.stays {
+		p.stays = false
+		c.mu.flight.staying--
+	}
 	c.mu.Unlock()
 	if forget {
-		c.bc.Forget(c.clientID, []string{p.note()}, nil)
+		c.forgetExchange(p)
+	}
+}
+
+// repeatReleases sends the PUBREL packets that the client may not have received, in their original
+// order [MQTT-4.4.0-1].
+func (c *conversation) repeatReleases(notes []string) {
+	notes = slices.DeleteFunc(slices.Clone(notes), func(n string) bool { return !strings.HasPrefix(n, sentNote) })
+	c.bc.SortNotes(c.clientID, notes)
+	var obsolete []string
+	c.mu.Lock()
+	w := &c.mu.flight
+	for _, n := range notes {
+		p := releasedBefore(n)
+		if p == nil {
+			continue
+		}
+		if old := w.flying[p.id]; old == nil {
+			c.add(item{ack: wire.TypePubrel, id: p.id})
+		} else { // an earlier version has reused the identifier
+			obsolete = append(obsolete, old.note())
+		}
+		w.fly(p)
+		if p.at.queue != 0 {
+			if w.had == nil {
+				w.had = make(map[number]*parcel)
+			}
+			w.had[p.at], p.stays = p, true
+			w.staying++
+		}
+	}
+	c.mu.Unlock()
+	if len(obsolete) > 0 {
+		c.bc.Forget(c.clientID, obsolete, nil)
 	}
 }
 
@@ -210,7 +371,10 @@ func (c *conversation) cleared(p *parcel) {
 func (c *conversation) releaseTo(p *parcel) {
 	release := func(err error) {
 		if err == nil {
-			c.push(item{ack: wire.TypePubrel, id: p.id})
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			p.logged = true
+			c.add(item{ack: wire.TypePubrel, id: p.id})
 		}
 	}
 	if p.at == (number{}) {
@@ -249,7 +413,7 @@ func (c *conversation) drop(p *parcel) {
 	c.mu.Lock()
 	if c.mu.flight.flying[p.id] == p {
 		delete(c.mu.flight.flying, p.id)
-		c.admit()
+		c.advance()
 	}
 	if p.delivery == nil {
 		c.introduced(p)

@@ -1,16 +1,20 @@
 package mqtt
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
 const (
-	bigPayload = 32 << 10 // written without copying it
-	maxAnswers = 8192     // written slower than the client sends, before no more is read
+	bigPayload = 32 << 10  // written without copying it
+	maxPacket  = 1<<28 + 4 // the longest packet that MQTT can encode
+	maxAnswers = 8192      // written slower than the client sends, before no more is read
 )
 
 // An item is one packet in the queue of the writer: a message, an acknowledgement, or any other.
@@ -47,6 +51,12 @@ func (c *conversation) add(it item) {
 // Encode appends a packet to the buffer.
 func (w *writer) Encode(it *item) error {
 	c := w.c
+	if p := it.parcel; p != nil && p.pinning != nil {
+		if pinned, err := w.awaitPin(p); !pinned {
+			c.drop(p)
+			return err
+		}
+	}
 	c.Leased = c.Leased || it.answer || it.parcel != nil || it.ack == wire.TypePubrel
 	if it.parcel != nil {
 		return w.deliver(it.parcel)
@@ -57,9 +67,57 @@ func (w *writer) Encode(it *item) error {
 		a := wire.Ack{Kind: it.ack, ID: it.id, Code: it.code}
 		c.Buf = a.Append(c.Buf, c.version)
 	case it.packet != nil:
-		c.Buf = it.packet.Append(c.Buf, c.version)
+		return w.appendPacket(it.packet)
 	}
 	return nil
+}
+
+// appendPacket appends a packet within the client's Maximum Packet Size [MQTT-3.1.2-24]. It omits
+// the properties if necessary. If that is not enough, the connection ends without the packet.
+func (w *writer) appendPacket(p wire.Packet) error {
+	c := w.c
+	from := len(c.Buf)
+	fits := func(p wire.Packet) bool {
+		c.Buf = p.Append(c.Buf[:from], c.version)
+		return c.largest == 0 || len(c.Buf)-from <= c.largest
+	}
+	if fits(p) {
+		return nil
+	}
+	switch p := p.(type) {
+	case *wire.Connack:
+		if fits(&wire.Connack{Present: p.Present, Code: p.Code}) {
+			return nil
+		}
+	case *wire.Disconnect:
+		if fits(&wire.Disconnect{Kind: p.Kind, Code: p.Code}) {
+			return nil
+		}
+	}
+	c.Buf = c.Buf[:from]
+	if err := c.Flush(); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: a %s exceeds the client's Maximum Packet Size of %d bytes", wire.ErrTooLarge, p.Type(), c.largest)
+}
+
+// awaitPin waits until the log has recorded that a message does not expire.
+func (w *writer) awaitPin(p *parcel) (pinned bool, err error) {
+	c := w.c
+	if len(p.pinning) == 0 {
+		if err := c.Flush(); err != nil {
+			return false, err
+		}
+	}
+	select {
+	case err := <-p.pinning:
+		if err != nil {
+			c.Close(err)
+		}
+		return err == nil, nil
+	case <-c.Over:
+		return false, duplex.ErrOver
+	}
 }
 
 // deliver writes a message, a large one from where it lies.
@@ -69,15 +127,23 @@ func (w *writer) deliver(p *parcel) error {
 		c.drop(p)
 		return nil
 	}
+	if p.local {
+		c.skip(p, broker.Outcome{Skipped: true, Cause: "the MQTT subscription has the No Local option"})
+		return nil
+	}
+	if c.expired(p) {
+		c.skip(p, broker.Outcome{Result: broker.Expired})
+		return nil
+	}
 	pub, from := c.outgoing(p), len(c.Buf)
 	if hidden(p.sub.topics(), pub.Topic) {
 		c.skip(p, broker.Outcome{Skipped: true, Cause: "a wildcard at the start of an MQTT filter does not match a topic that begins with $"})
 		return nil
 	}
 	c.Buf = pub.AppendHead(c.Buf, c.version)
-	if most := c.largest; most > 0 && len(c.Buf)-from+len(pub.Payload) > most { // [MQTT-3.1.2-25]
+	if len(c.Buf)-from+len(pub.Payload) > min(cmp.Or(c.largest, maxPacket), maxPacket) {
 		c.Buf = c.Buf[:from]
-		c.skip(p, broker.Outcome{Result: broker.Poisoned, Cause: "the message is larger than the Maximum Packet Size of its MQTT client"})
+		c.tooLarge(p)
 		return nil
 	}
 	if len(pub.Payload) < bigPayload {
@@ -87,6 +153,20 @@ func (w *writer) deliver(p *parcel) error {
 	}
 	w.sent = append(w.sent, p)
 	return nil
+}
+
+// tooLarge passes over a message that exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]. A
+// message of a shared subscription stays pending for the other members.
+func (c *conversation) tooLarge(p *parcel) {
+	const cause = "the message is larger than the Maximum Packet Size of its MQTT client"
+	if p.sub.group == "" {
+		c.skip(p, broker.Outcome{Result: broker.Poisoned, Cause: cause})
+		return
+	}
+	c.drop(p)
+	p.sub.calls.Lock()
+	defer p.sub.calls.Unlock()
+	p.delivery.Sub.Decline(p.delivery, cause)
 }
 
 // outgoing turns a message into a PUBLISH.
@@ -131,11 +211,12 @@ func (w *writer) Sent() {
 		}
 		d.Message = nil
 		d.Written()
-		if p.qos > 0 || p.sub.qos == 0 && i+1 < len(w.sent) && w.sent[i+1].sub == p.sub && w.sent[i+1].delivery != nil {
+		cumulative := !p.sub.acknowledges.Load()
+		if p.qos > 0 || cumulative && i+1 < len(w.sent) && w.sent[i+1].sub == p.sub && w.sent[i+1].delivery != nil {
 			continue
 		}
 		first := d.ID
-		if p.sub.qos == 0 {
+		if cumulative {
 			first = 0 // and all before it
 		}
 		p.sub.calls.Lock()

@@ -1,0 +1,88 @@
+package mqtt
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A message that was sent and not acknowledged is sent again with the same QoS, even if the client
+// has subscribed with another QoS since [MQTT-4.4.0-1]. The broker does not record which messages were
+// sent, so all messages that were in the prefetch at the time of the change keep the former QoS.
+
+// formerNote begins the note of a formerQoS: "former QUEUE LAST QOS FILTER".
+const formerNote = "former "
+
+// A formerQoS applies to the messages of a stored subscription up to the number last.
+type formerQoS struct {
+	queue, last uint64
+	qos         byte
+}
+
+func (f formerQoS) note(filter string) string {
+	return fmt.Sprintf(formerNote+"%d %d %d %s", f.queue, f.last, f.qos, filter)
+}
+
+// parseFormerQoS decodes a note. ok is false for another note.
+func parseFormerQoS(note string) (f formerQoS, filter string, ok bool) {
+	if !strings.HasPrefix(note, formerNote) {
+		return f, "", false
+	}
+	fields := strings.SplitN(note, " ", 5)
+	if _, err := fmt.Sscanf(note, formerNote+"%d %d %d", &f.queue, &f.last, &f.qos); err != nil || len(fields) < 5 {
+		return f, "", false
+	}
+	return f, fields[4], true
+}
+
+// maxQoS returns the highest QoS for the message with a number. conversation.mu is held.
+func (s *subscription) maxQoS(queue, seq uint64) byte {
+	qos, last := s.wanted, uint64(0)
+	for _, f := range s.former {
+		if f.queue == queue && seq <= f.last && (last == 0 || f.last < last) {
+			qos, last = f.qos, f.last
+		}
+	}
+	return qos
+}
+
+// changeQoS sets the QoS of a subscription's future messages. It also deletes the former values that
+// no pending message has any more.
+func (c *conversation) changeQoS(s *subscription, qos byte) error {
+	if !c.lasting || s.live() || s.group != "" || qos == s.wanted && len(s.former) == 0 {
+		return nil
+	}
+	queue, first, last, err := s.sub.Prefetched()
+	if err != nil {
+		return err
+	}
+	c.forgetFormer(s, func(f formerQoS) bool { return f.queue != queue || first == 0 || f.last < first })
+	c.mu.Lock()
+	f := formerQoS{queue, max(last, s.highest), s.wanted}
+	needed := qos != f.qos && f.qos > 0 && f.last > 0 && !slices.ContainsFunc(s.former, func(o formerQoS) bool { return o.last >= f.last })
+	if s.wanted = qos; needed {
+		s.former = append(s.former, f)
+	}
+	c.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	return c.bc.Note(c.clientID, f.note(s.filter), nil)
+}
+
+// forgetFormer deletes the former values of a subscription's QoS that obsolete selects.
+func (c *conversation) forgetFormer(s *subscription, obsolete func(formerQoS) bool) {
+	var notes []string
+	c.mu.Lock()
+	s.former = slices.DeleteFunc(s.former, func(f formerQoS) bool {
+		gone := obsolete(f)
+		if gone {
+			notes = append(notes, f.note(s.filter))
+		}
+		return gone
+	})
+	c.mu.Unlock()
+	if len(notes) > 0 && c.logged() == nil { // a note may be on its way into the log
+		c.bc.Forget(c.clientID, notes, nil)
+	}
+}

@@ -1,0 +1,92 @@
+package mqtt
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/broker"
+)
+
+// A subscription with QoS 0 is not stored. If a persistent session raises its QoS, a stored
+// subscription replaces it. The new subscription begins before the old one ends, so that the flow of
+// messages is not interrupted [MQTT-3.8.4-4].
+
+// An overlap has the messages that the old subscription delivered while the new one began.
+type overlap struct {
+	old *subscription
+	ids map[string]bool
+}
+
+// replace begins s and then ends old. If s is refused, old continues.
+func (c *conversation) replace(old, s *subscription) error {
+	c.mu.Lock()
+	s.overlap = &overlap{old: old, ids: map[string]bool{}}
+	old.overlap = s.overlap
+	c.mu.Unlock()
+	err := c.beginNew(s)
+	if broker.KindOf(err) == broker.KindResourceLimit { // the connection may not have both subscriptions
+		if err := c.forget(old); err != nil {
+			return err
+		}
+		s.noted = ""
+		s.closed.Store(false)
+		c.mu.Lock()
+		s.beginning = true
+		c.mu.Unlock()
+		return c.beginNew(s)
+	}
+	if err != nil {
+		c.mu.Lock()
+		c.mu.subs[old.filter], old.overlap = old, nil
+		c.mu.Unlock()
+		return err
+	}
+	// Messages that were routed before s existed are published while the log is written.
+	if err := c.outcome(func(done func(error)) { c.bc.Forget(c.clientID, []string{old.noted}, done) }); err != nil {
+		return err
+	}
+	c.deliverBacklog(old)
+	c.mu.Lock()
+	old.replaced = true
+	c.handEarly(old)
+	c.mu.Unlock()
+	old.calls.Lock()
+	old.sub.Close(nil)
+	old.calls.Unlock()
+	return nil
+}
+
+// backlogPatience is how long a client may take to read the backlog of a subscription that is replaced.
+const backlogPatience = 2 * time.Second
+
+// deliverBacklog waits until the broker has delivered the pending messages of a subscription.
+func (c *conversation) deliverBacklog(s *subscription) {
+	empty := make(chan struct{})
+	if s.sub.Flow(1<<20, 0, func() { close(empty) }) != nil {
+		return // the subscription has ended
+	}
+	late := time.NewTimer(backlogPatience)
+	defer late.Stop()
+	select {
+	case <-empty:
+	case <-late.C:
+	case <-c.Over:
+	}
+}
+
+// overlaps records a message of an old subscription, and skips the same message of its replacement.
+// It reports whether the message is skipped. mu is held.
+func (c *conversation) overlaps(p *parcel) bool {
+	o, id := p.sub.overlap, p.message.ID
+	if p.sub == o.old {
+		o.ids[id] = true
+		return false
+	}
+	if !o.ids[id] {
+		return false
+	}
+	delete(o.ids, id)
+	c.Work.Go(func() {
+		c.skip(p, broker.Outcome{Skipped: true, Cause: "the replaced MQTT subscription has delivered the message"})
+	})
+	return true
+}

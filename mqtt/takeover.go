@@ -1,0 +1,54 @@
+package mqtt
+
+import "time"
+
+// A client may send its last packets, close the connection and connect again before the server has
+// read those packets. It does not repeat a PUBLISH with QoS 0 or a DISCONNECT, so the new connection
+// waits for the previous one.
+const (
+	drainTick  = 10 * time.Millisecond
+	quietTicks = 10  // without input, after which the previous connection has nothing more
+	drainTicks = 200 // after which the previous connection is replaced although it is busy
+)
+
+// input is the source of the packet reader. It shows other goroutines whether the reader waits for the client.
+type input struct{ c *conversation }
+
+func (in input) Read(p []byte) (int, error) {
+	in.c.reads.Add(1)
+	defer in.c.reads.Add(1)
+	return in.c.Read(p)
+}
+
+// Drain implements [broker.Drainer]. It counts ticks instead of measuring time, because the reader
+// cannot work either while the process is not scheduled.
+func (c *conversation) Drain(stop <-chan struct{}) (ended bool) {
+	tick := time.NewTicker(drainTick)
+	defer tick.Stop()
+	last := c.reads.Load()
+	for ticks, quiet := 0, 0; ticks < drainTicks && quiet < quietTicks; ticks++ {
+		select {
+		case <-tick.C:
+		case <-c.Over:
+			return true
+		case <-stop:
+			return false
+		}
+		now := c.reads.Load()
+		if quiet++; now != last || now%2 == 0 || c.Turns.Blocked() {
+			quiet = 0
+		}
+		last = now
+	}
+	return false
+}
+
+// over reports whether the connection has ended.
+func (c *conversation) over() bool {
+	select {
+	case <-c.Over:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,65 @@
+package mqtt
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// TestReconnectAtOnce: the packets of a connection are handled although its client is back before
+// they are read, and although the server's answers can no longer be written.
+func TestReconnectAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, o := range []Options{{}, {Refuse: true}} {
+		for _, v := range versions {
+			s := newStage(t, v, o)
+			sub := s.subscriber("sub", 0, "#")
+			for range 10 {
+				p := s.client("sensor", withWill(wire.Publish{Topic: "will"}))
+				var packets []wire.Packet
+				for _, payload := range numbers(100) {
+					packets = append(packets, &wire.Publish{Topic: "t", Payload: []byte(payload)}, &wire.Ping{Kind: wire.TypePingreq})
+				}
+				p.say(append(packets, &wire.Disconnect{Kind: wire.TypeDisconnect})...)
+				p.Close()
+			}
+			s.client("sensor").publish("t", "last")
+			for range 10 {
+				for _, payload := range numbers(100) {
+					sub.receive("t", payload)
+				}
+			}
+			sub.receive("t", "last")
+		}
+	}
+}
+
+// TestEndedSessionIsNotPresent: the client ends its session, and connects again at once.
+func TestEndedSessionIsNotPresent(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, wire.V5, Options{})
+	for round := range byte(6) {
+		p, ack := s.connect("c", persistent)
+		s.equal("session present", ack.Present, false)
+		p.subscribe(round%2, numbers(5)...)
+		p.say(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
+		p.Close()
+	}
+}
+
+// TestInterruptedCleanStart: a failover in the middle of a clean start leaves nothing of the old session.
+func TestInterruptedCleanStart(t *testing.T) {
+	t.Parallel()
+	for _, v := range versions {
+		s := newStage(t, v, Options{})
+		p := s.client("c", persistent)
+		p.subscribe(1, numbers(100)...)
+		p.disconnect()
+		s.client("c")
+		s.Failover()
+		p, ack := s.connect("c", persistent)
+		s.equal("session present", ack.Present, false)
+		p.settled()
+		s.equal("durable subscriptions", durables(s.Node, "c"), 0)
+	}
+}
