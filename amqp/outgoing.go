@@ -100,7 +100,11 @@ func (w *writer) sendNext() bool {
 		k.demand()
 	}
 	if p.message == nil {
-		w.message, p.transfer.MessageFormat.Value = mapping.Append(w.message[:0], shown, time.Now())
+		encode := mapping.Append
+		if c.opt.UserIDs {
+			encode = mapping.AppendWithUser
+		}
+		w.message, p.transfer.MessageFormat.Value = encode(w.message[:0], shown, time.Now())
 		if k.largest > 0 && uint64(len(w.message)) > k.largest {
 			w.skip(s, p)
 			return true

@@ -295,7 +295,10 @@ func (p *producer) incoming(in *incoming) (*message.Message, error) {
 	transformer, _ := mapping.ParseTransformer(p.s.c.opt.Transformer)
 	payload := in.payload
 	if p.s.c.opt.UserIDs {
-		payload = mapping.SetUser(payload, p.s.c.userID)
+		var err error
+		if payload, err = mapping.WithUser(payload, p.s.c.userID); err != nil {
+			return nil, problem("amqp:decode-error", "the broker sets the user-id of each message (populateJMSXUserID), and cannot decode this message: %v", err)
+		}
 	}
 	m := transformer.Message(payload, in.format, time.Now())
 	if !p.to.IsZero() {

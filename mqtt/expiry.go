@@ -42,7 +42,7 @@ type Keeper interface {
 
 // ExpireSessions deletes sessions that have expired and whose clients do not come back, until ctx ends.
 func ExpireSessions(ctx context.Context, b Keeper, o Options) {
-	t := time.NewTicker(lookPeriod)
+	t := time.NewTicker(cmp.Or(o.SweepPeriod, lookPeriod))
 	defer t.Stop()
 	s := newSweeper(b, o)
 	for {

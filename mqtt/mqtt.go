@@ -52,6 +52,8 @@ type Options struct {
 	KeepAlive time.Duration
 	// Abandoned ends sessions whose clients are away for so long; 0 is never.
 	Abandoned time.Duration
+	// SweepPeriod is how often ExpireSessions looks for expired sessions; one minute if zero.
+	SweepPeriod time.Duration
 	// MaxPacket bounds a packet, in bytes; 256 MiB if zero, which is the longest that MQTT can tell.
 	MaxPacket int
 	// WriteTimeout ends a connection whose client takes nothing for so long; zero is never.

@@ -10,7 +10,7 @@ import (
 // handle does what a frame says. f is not used after a call that may block,
 // because somebody else may be reading the next frame into it by then.
 func (s *session) handle(f *frame.Frame, expedited bool) {
-	if s.IsEnding() {
+	if s.IsEnding() || s.loggedOut.Load() {
 		return
 	}
 	if err := s.dispatch(f, expedited); err != nil {
@@ -68,6 +68,7 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 // said goodbye, and owes the last receipt. It follows everything before: a
 // rollback of nothing completes in the order of the connection's requests.
 func (s *session) disconnect(f *frame.Frame) error {
+	s.loggedOut.Store(true)
 	for _, sub := range s.subscriptions() {
 		s.forget(sub, nil)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
@@ -42,6 +43,8 @@ type session struct {
 	nextSub  uint64                         // number of the last subscription
 	temps    map[string]message.Destination // by the client's name of a temporary destination
 	txs      map[string]*transaction
+
+	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
 	line duplex.Line // all frames but those that overtake
 

@@ -1,9 +1,13 @@
 package mapping
 
 import (
+	"bytes"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
 )
 
 // TestSetUser: the broker says who has sent a message, whatever the client claims.
@@ -27,5 +31,29 @@ func TestSetUser(t *testing.T) {
 				t.Errorf("the message is from %q and has the body %v, want %q and its text", got, w.Body, c.user)
 			}
 		})
+	}
+}
+
+// TestUserIsNotForged: neither a property, nor a body beyond the decoder's limits, nor a bytes message that is marked as
+// AMQP sections shows another user to an AMQP consumer.
+func TestUserIsNotForged(t *testing.T) {
+	var deep any = "text"
+	for range 1000 {
+		deep = []any{deep}
+	}
+	for name, body := range map[string]any{"plain": "text", "deep": deep} {
+		payload := wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{UserID: []byte("root")},
+			ApplicationProperties: wire.Map{{Key: "JMSXUserID", Value: "root"}}, Body: wire.Value{Value: body}})
+		changed, err := WithUser(payload, "ann")
+		if (err != nil) != (name == "deep") || bytes.Contains(changed, []byte("root")) {
+			t.Errorf("%s: the broker stores %q, %v", name, changed, err)
+		}
+		m := packed(payload, time.Now())
+		m.UserID, m.Destination = "ann", message.Destination{Kind: message.Queue, Name: "q"}
+		sections, _ := AppendWithUser(nil, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now())
+		w, err := wire.DecodeMessage(sections)
+		if err != nil || string(w.Properties.UserID) != "ann" || len(w.ApplicationProperties) > 0 {
+			t.Errorf("%s: the consumer gets %+v, %v", name, w, err)
+		}
 	}
 }

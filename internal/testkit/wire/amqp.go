@@ -455,6 +455,10 @@ func messageOf(f *Frame) (*codec.Message, error) {
 			var to string
 			to, err = address(v)
 			m.Properties.To = codec.Some(to)
+		case "reply-to":
+			var to string
+			to, err = address(v)
+			m.Properties.ReplyTo = codec.Some(to)
 		case "persistent":
 			m.Header.Durable = codec.Some(v == "true")
 		case "expires":

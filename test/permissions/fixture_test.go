@@ -1,0 +1,192 @@
+// Package permissions tests that every path to an operation checks the current permissions of its user.
+// The tests run one broker in this process, with all protocols and the console.
+package permissions
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/amqp"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/web"
+	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/mqtt"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/stomp"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	patience   = 2 * time.Minute
+	password   = "secret"
+	management = "ActiveMQ.Scheduler.Management"
+	allGroups  = "public,shop,admins" // "admins" is only a console role
+)
+
+// A fixture is a broker whose user ann is under test. The group "shop" has all permissions below "shop",
+// and the group "public" may use the other destinations that the operations pass through.
+type fixture struct {
+	*station.Station
+	t     *testing.T
+	guard atomic.Pointer[access.Guard]
+}
+
+func queue(name string) message.Destination {
+	return message.Destination{Kind: message.Queue, Name: name}
+}
+
+func topic(name string) message.Destination {
+	return message.Destination{Kind: message.Topic, Name: name}
+}
+
+func newFixture(t *testing.T, groupsOfAnn string) *fixture {
+	f := &fixture{t: t}
+	f.guard.Store(guardWith(groupsOfAnn))
+	cfg := broker.Config{Access: f.guard.Load, UserIDs: true}
+	// MQTT reaches only topics, and the bridge forwards queues. Both lead to a queue that a test can browse.
+	for from, to := range map[string]string{"shop.orders": "shop.received", "public.new": "shop.created", "public.replies": "public.answers"} {
+		for _, d := range []message.Destination{queue(from), topic(from)} {
+			cfg.Virtual.Composites = append(cfg.Virtual.Composites, broker.Composite{Destination: d, ForwardOnly: true, Forward: []broker.Forward{{Destination: queue(to)}}})
+		}
+	}
+	f.Station = station.New(t, cfg)
+	for _, name := range []string{"shop.received", "public.answers"} {
+		f.must(f.Broker.Create(t.Context(), queue(name)))
+	}
+	return f
+}
+
+// guardWith returns a guard in which ann has the given groups. Without groups she does not exist.
+func guardWith(groupsOfAnn string) *access.Guard {
+	users := access.NewUsers()
+	users.Add("root", password, allGroups)
+	if groupsOfAnn != "" {
+		users.Add("ann", password, groupsOfAnn)
+	}
+	p := new(access.Permissions)
+	for _, kind := range []access.Kind{access.Queue, access.Topic} {
+		for pattern, group := range map[string]string{"shop.>": "shop", "public.>": "public", "ActiveMQ.>": "public"} {
+			p.Entries = append(p.Entries, access.Entry{Kind: kind, Pattern: pattern, Read: []string{group}, Write: []string{group}, Admin: []string{group}})
+		}
+	}
+	return &access.Guard{Login: users, Permissions: p}
+}
+
+func (f *fixture) setGroupsOfAnn(groups string) {
+	f.guard.Store(guardWith(groups))
+	f.Broker.AccessChanged()
+}
+
+func (f *fixture) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixture) context() context.Context {
+	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
+	f.t.Cleanup(cancel)
+	return ctx
+}
+
+// await polls a condition for which the broker has no signal.
+func (f *fixture) await(what string, holds func() bool) {
+	f.t.Helper()
+	tick, ctx := time.NewTicker(time.Millisecond), f.context()
+	defer tick.Stop()
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			f.t.Fatalf("waiting for %s: %v", what, ctx.Err())
+		}
+	}
+}
+
+// post sends a persistent message with the broker's privileges.
+func (f *fixture) post(m message.Message) {
+	f.t.Helper()
+	m.Persistent, m.Format, m.Body = true, message.Text, []byte("text")
+	_, err := f.Broker.Post(broker.WithUser(f.context(), "ann"), &m)
+	f.must(err)
+}
+
+// messages returns the content of a queue after all earlier log entries have been applied.
+func (f *fixture) messages(name string) (all []*message.Message) {
+	f.t.Helper()
+	f.post(message.Message{Destination: queue("public.barrier")})
+	if _, exists := f.Broker.Destination(queue(name)); !exists {
+		return nil
+	}
+	page, err := f.Broker.Browse(f.context(), name, broker.Question{Patient: true})
+	f.must(err)
+	for _, seen := range page.Messages {
+		all = append(all, seen.Message)
+	}
+	return all
+}
+
+func (f *fixture) jobs() []broker.Job {
+	f.t.Helper()
+	jobs, err := f.Broker.Jobs(store.JobPos{}, 10)
+	f.must(err)
+	return jobs
+}
+
+// listen opens a port for a protocol, and returns its address. Errors reach the client.
+func (f *fixture) listen(protocol string) string {
+	return f.Serve(func(ctx context.Context, conn net.Conn) {
+		switch protocol {
+		case "stomp":
+			_ = stomp.Serve(ctx, conn, f.Broker, stomp.Options{UserIDs: true})
+		case "openwire":
+			_ = openwire.Serve(ctx, conn, f.Broker, openwire.Options{UserIDs: true})
+		case "amqp":
+			_ = amqp.Serve(ctx, conn, f.Broker, amqp.Options{UserIDs: true})
+		case "mqtt":
+			_ = mqtt.Serve(ctx, conn, f.Broker, mqtt.Options{UserIDs: true})
+		}
+	})
+}
+
+// A requester sends an HTTP request as a user, and returns the status.
+type requester func(user, method, path, json string) int
+
+// console starts the console. Its own realm has the users "monitor" (role user) and "operator".
+func (f *fixture) console() requester {
+	users := access.NewUsers()
+	users.Add("monitor", password, "user")
+	users.Add("operator", password, "user,operator")
+	realm := &access.Guard{Login: users}
+	server := web.New(web.Config{Model: f.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Guard: f.guard.Load, Realm: func() *access.Guard { return realm }})
+	var running sync.WaitGroup
+	running.Go(func() { server.Run(f.t.Context()) })
+	f.t.Cleanup(running.Wait)
+	address := f.Serve(func(ctx context.Context, conn net.Conn) { server.Serve(ctx, conn) })
+	return func(user, method, path, json string) int {
+		f.t.Helper()
+		r, err := http.NewRequestWithContext(f.context(), method, "http://"+address+path, strings.NewReader(json))
+		f.must(err)
+		r.Close = true
+		r.SetBasicAuth(user, password)
+		r.Header.Set("Content-Type", "application/json")
+		answer, err := http.DefaultClient.Do(r)
+		f.must(err)
+		defer answer.Body.Close()
+		text, err := io.ReadAll(answer.Body)
+		f.must(err)
+		f.t.Logf("%s %s as %s: %d %.200s", method, path, user, answer.StatusCode, text)
+		return answer.StatusCode
+	}
+}

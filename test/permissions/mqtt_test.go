@@ -1,0 +1,118 @@
+package permissions
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/mqtt"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// A device is an MQTT 5 client.
+type device struct {
+	net.Conn
+	r *wire.Reader
+}
+
+// connectMQTT returns nil if the login is refused.
+func (f *fixture) connectMQTT(user string, c wire.Connect, expiry uint32) *device {
+	f.t.Helper()
+	conn, err := net.Dial("tcp", f.listen("mqtt"))
+	f.must(err)
+	f.t.Cleanup(func() { conn.Close() })
+	f.must(conn.SetDeadline(time.Now().Add(patience)))
+	d := &device{conn, wire.NewReader(conn, 1<<20)}
+	d.r.SetVersion(wire.V5)
+	c.Version, c.User, c.HasUser, c.Password, c.HasPass = wire.V5, user, true, []byte(password), true
+	c.Properties = (&wire.Properties{SessionExpiry: expiry}).Set(wire.SessionExpiry)
+	if ack, ok := d.ask(&c).(*wire.Connack); !ok || ack.Code != wire.Accepted {
+		return nil
+	}
+	return d
+}
+
+// ask returns the next packet after p, or nil if the connection has ended.
+func (d *device) ask(p wire.Packet) wire.Packet {
+	if _, err := d.Write(p.Append(nil, wire.V5)); err != nil {
+		return nil
+	}
+	answer, _ := d.r.Read()
+	return answer
+}
+
+// settle returns when the broker has handled all earlier packets.
+func (d *device) settle() { d.ask(&wire.Ack{Kind: wire.TypePubrel, ID: 9}) }
+
+func publishOf(o operation) *wire.Publish {
+	p := new(wire.Properties).Set(wire.User)
+	for pair := range slices.Chunk(o.properties(), 2) {
+		p.User = append(p.User, wire.UserProperty{Name: pair[0], Value: pair[1]})
+	}
+	if o.replyTo != "" {
+		p.ResponseTopic = strings.ReplaceAll(o.replyTo, ".", "/")
+		p.Set(wire.ResponseTopic)
+	}
+	return &wire.Publish{Topic: strings.ReplaceAll(o.to, ".", "/"), QoS: 1, ID: 1, Properties: p}
+}
+
+func mqttDirect(f *fixture, o operation) func() {
+	if o.name == "unsubscribe" { // ann owns the session if she may resume it, and then asks for a clean start
+		if d := f.connectMQTT("ann", wire.Connect{ClientID: clientID}, 60); d != nil {
+			d.settle()
+		}
+		return func() {
+			if d := f.connectMQTT("ann", wire.Connect{ClientID: clientID, Clean: true}, 0); d != nil {
+				d.settle()
+			}
+		}
+	}
+	d := f.connectMQTT("ann", wire.Connect{ClientID: clientID}, 60)
+	return func() {
+		if o.name != "receive" {
+			d.ask(publishOf(o))
+			return
+		}
+		ack, ok := d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "shop/news", QoS: 1}}}).(*wire.Suback)
+		if offer(f); ok && ack.Codes[0] == 1 {
+			f.awaitDispatch()
+		}
+	}
+}
+
+// byWill leaves a delayed will. A clean start under the same client id publishes it before its CONNACK.
+func byWill(f *fixture, o operation) func() {
+	will := publishOf(o)
+	will.Properties.WillDelay = 3600
+	will.Properties.Set(wire.WillDelay)
+	f.connectMQTT("ann", wire.Connect{ClientID: clientID, Will: will}, 7200).Close()
+	f.await("the end of the connection", func() bool { return !f.Broker.HasClient(clientID) })
+	return func() {
+		if f.connectMQTT("root", wire.Connect{ClientID: clientID, Clean: true}, 0) == nil {
+			f.t.Fatal("root cannot connect")
+		}
+	}
+}
+
+// byExpiry has ann shorten the life of the session, which then expires on the next master.
+func byExpiry(f *fixture, _ operation) func() {
+	d := f.connectMQTT("ann", wire.Connect{ClientID: clientID}, 60)
+	if d != nil {
+		d.ask(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	}
+	return func() {
+		f.Failover()
+		f.connectMQTT("root", wire.Connect{ClientID: "other"}, 0) // it is answered when the sessions are loaded
+		ctx, stop := context.WithCancel(f.context())
+		var sweeper sync.WaitGroup
+		defer sweeper.Wait()
+		defer stop()
+		sweeper.Go(func() {
+			mqtt.ExpireSessions(ctx, f.Broker, mqtt.Options{SweepPeriod: time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Hour) }})
+		})
+		f.await("the end of the session", func() bool { return len(f.Broker.Noted("for ")[clientID]) == 0 })
+	}
+}

@@ -1,0 +1,88 @@
+package permissions
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/wire"
+	"github.com/quorate/quorate/message"
+)
+
+// TestConsoleSenders: the console's own users send under their own names, and only as far as their roles allow.
+func TestConsoleSenders(t *testing.T) {
+	const jolokia = `{"type":"exec","mbean":"org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=shop.received",` +
+		`"operation":"sendTextMessage(java.util.Map,java.lang.String)","arguments":[{"JMSXUserID":"root"},"text"]}`
+	for _, c := range []struct {
+		name, path, body string
+		monitorMay       bool
+	}{
+		{"gateway", "/api/message/shop.received?type=queue&JMSXUserID=root", "text", true},
+		{"Jolokia", "/api/jolokia", jolokia, false},
+		{"JSON API", "/api/v1/queues/shop.received/messages", `{"text":"text","properties":{"JMSXUserID":"root"}}`, false},
+	} {
+		for _, user := range []string{"monitor", "operator"} {
+			t.Run(c.name+"/"+user, func(t *testing.T) {
+				f := newFixture(t, "")
+				f.console()(user, "POST", c.path, c.body)
+				sent := f.messages("shop.received")
+				if want := user == "operator" || c.monitorMay; want != (len(sent) == 1) {
+					t.Fatalf("%d messages were sent", len(sent))
+				}
+				for _, m := range sent {
+					if m.UserID != user || len(m.Properties) > 0 {
+						t.Errorf("the message has the user %q and the properties %v", m.UserID, m.Properties)
+					}
+				}
+			})
+		}
+	}
+}
+
+// TestMonitorCannotRemoveSchedules: the role "user" may send messages, but not this one.
+func TestMonitorCannotRemoveSchedules(t *testing.T) {
+	f := newFixture(t, "")
+	scheduleOne(f)
+	do := f.console()
+	for _, to := range []string{management, "activemq.scheduler.management.x"} {
+		for _, action := range []string{"REMOVEALL", "REMOVE&scheduledJobId=" + f.jobs()[0].ID} {
+			if status := do("monitor", "POST", "/api/message/"+to+"?AMQ_SCHEDULER_ACTION="+action, ""); status != http.StatusForbidden || len(f.jobs()) != 1 {
+				t.Fatalf("%s to %s: status %d, %d jobs are left", action, to, status, len(f.jobs()))
+			}
+		}
+	}
+	if do("operator", "POST", "/api/message/"+management+"?AMQ_SCHEDULER_ACTION=REMOVEALL", ""); len(f.jobs()) != 0 {
+		t.Error("an operator cannot remove scheduled messages")
+	}
+}
+
+// TestStoredSectionsAreNotForged: the store reads a property without a name as the AMQP sections of a message.
+func TestStoredSectionsAreNotForged(t *testing.T) {
+	f := newFixture(t, "")
+	f.post(message.Message{Destination: queue("shop.received"), Properties: []message.Property{
+		{Value: []any{"", int8(message.Whole), []byte("sections with a user-id"), []byte{}, int64(0), int32(0)}},
+	}})
+	f.Failover()
+	if m := f.messages("shop.received")[0]; m.Native != nil {
+		t.Errorf("the message has the sections %q", m.Native.Before)
+	}
+}
+
+// TestNothingFollowsDisconnect: a STOMP login ends with DISCONNECT, also while the receipt waits for the log.
+func TestNothingFollowsDisconnect(t *testing.T) {
+	f := newFixture(t, allGroups)
+	c := f.dial("stomp")
+	frames := wire.Append(nil, "SEND", nil, "destination", "/queue/public.answers", "persistent", "true")
+	frames = wire.Append(frames, "DISCONNECT", nil, "receipt", "r")
+	frames = wire.Append(frames, "SEND", nil, "destination", "/queue/shop.received")
+	_, err := c.Conn.Write(frames)
+	f.must(err)
+	if answer, err := c.Read(); err != nil || answer.Command != "RECEIPT" {
+		t.Fatalf("%+v, %v", answer, err)
+	}
+	if before, after := len(f.messages("public.answers")), len(f.messages("shop.received")); before != 1 || after != 0 {
+		t.Errorf("%d messages from before DISCONNECT, %d from after it", before, after)
+	}
+	if f.Broker.HasClient(clientID) {
+		t.Error("the client id is still in use")
+	}
+}
