@@ -1,0 +1,99 @@
+package broker
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker/schedule"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// TestJobOfEarlierVersion: a job that has only the name of its user is checked by that name. A job without a name is delivered.
+func TestJobOfEarlierVersion(t *testing.T) {
+	for owner, to := range map[string]string{"w": "t.q", "": "t.q", "r": "ActiveMQ.DLQ", "removed": "ActiveMQ.DLQ"} {
+		r := newRig(t, lock)
+		if err := r.b.Create(t.Context(), queueNamed("t.q")); err != nil {
+			t.Fatal(err)
+		}
+		m := persistent(queueNamed("t.q"), "x")
+		if owner != "" {
+			m = m.With(propOwner, owner)
+		}
+		plan, err := schedule.New(schedule.Request{Delay: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var b store.Batch
+		(&sending{msg: m, later: &later{plan: plan}}).schedule(r.b.current(), &b)
+		if _, err := r.b.current().logged(t.Context(), "schedule", &b, nil); err != nil {
+			t.Fatal(err)
+		}
+		r.failover()
+		r.untilDepth(to, func(n uint64) bool { return n == 1 })
+	}
+}
+
+// TestJobWaitsForDirectory: a job is neither delivered nor refused while the permissions are not known.
+func TestJobWaitsForDirectory(t *testing.T) {
+	var guard atomic.Pointer[access.Guard]
+	var asked atomic.Int64
+	r := newRig(t, func(c *Config) {
+		lock(c)
+		guard.Store(c.Access())
+		c.Access = func() *access.Guard { asked.Add(1); return guard.Load() }
+	})
+	r.login("wa").send(scheduledTo(queueNamed("t.q"), "x"), nil)
+	jobs, err := r.b.Jobs(store.JobPos{}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := guard.Swap(access.AskingDirectory(guard.Load().Login, &access.DirectoryMap{}))
+	before := asked.Load()
+	if err := r.b.Reschedule(t.Context(), jobs[0].ID, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	r.until("the scheduler asks for the permissions", func() bool { return asked.Load() > before })
+	guard.Store(known)
+	r.untilDepth("t.q", func(n uint64) bool { return n == 1 })
+}
+
+// TestScheduledTopicAfterFailover: a user who may not create topics loses no message because the next master lacks the topic.
+func TestScheduledTopicAfterFailover(t *testing.T) {
+	r := newRig(t, lock)
+	news := topicNamed("t.news")
+	r.login("root").send(persistent(news, "0"), nil)
+	r.login("w").send(scheduledTo(news, "x"), nil)
+	r.failover()
+	reader := r.login("root")
+	reader.subscribe(Spec{Destination: topicNamed("t.>"), Prefetch: 1})
+	jobs, err := r.b.Jobs(store.JobPos{}, 1)
+	if err == nil {
+		err = r.b.Reschedule(t.Context(), jobs[0].ID, time.Now())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader.expect("x")
+}
+
+// TestBranchInMemoryOfOthers: a prepared branch that only publishes to live subscribers is protected, too.
+func TestBranchInMemoryOfOthers(t *testing.T) {
+	r := newRig(t, lock)
+	o := r.login("wa")
+	o.send(&message.Message{Destination: topicNamed("t.news"), Persistent: true}, o.begin(branchName))
+	if _, err := o.prepare(branchName); err != nil {
+		t.Fatal(err)
+	}
+	other := r.another("r")
+	if n := len(other.c.Branches()); n != 0 {
+		t.Errorf("another user sees %d branches", n)
+	}
+	wantKind(t, other.rollback(branchName), KindSecurity)
+	wantKind(t, other.commit(branchName, false), KindSecurity)
+	if err := r.another("w").commit(branchName, false); err != nil {
+		t.Errorf("a user who may write to the topic cannot commit: %v", err)
+	}
+}
