@@ -26,9 +26,12 @@ func bearer(r *http.Request) (text string, given bool) {
 	return text, text != "" && strings.EqualFold(scheme, "Bearer")
 }
 
-// grantOf identifies the token of a request, and is empty for a password. Two tokens of one user may
+// grantOf identifies the token of a request, and is empty for a password of the broker. Two tokens of one user may
 // have different groups, so a request must not use a connection that another token opened.
 func grantOf(s *model.Session) string {
+	if !s.User.OfBroker { // a user of the broker may have the same name, and must not get this unchecked connection
+		return "realm"
+	}
 	if !oauth.IsToken(s.User.Password) {
 		return ""
 	}

@@ -3,6 +3,7 @@
 package permissions
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"log/slog"
@@ -160,14 +161,15 @@ func (f *fixture) listen(protocol string) string {
 	})
 }
 
-// A requester sends an HTTP request as a user, and returns the status.
+// A requester sends an HTTP request as "user" or "user:password", and returns the status.
 type requester func(user, method, path, json string) int
 
-// console starts the console. Its own realm has the users "monitor" (role user) and "operator".
+// console starts the console. Its own realm has the users "monitor" (role user), "operator" and another "ann".
 func (f *fixture) console() requester {
 	users := access.NewUsers()
 	users.Add("monitor", password, "user")
 	users.Add("operator", password, "user,operator")
+	users.Add("ann", "realm", "user")
 	realm := &access.Guard{Login: users}
 	server := web.New(web.Config{Model: f.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Guard: f.guard.Load, Realm: func() *access.Guard { return realm }})
 	var running sync.WaitGroup
@@ -179,7 +181,8 @@ func (f *fixture) console() requester {
 		r, err := http.NewRequestWithContext(f.context(), method, "http://"+address+path, strings.NewReader(json))
 		f.must(err)
 		r.Close = true
-		r.SetBasicAuth(user, password)
+		name, other, _ := strings.Cut(user, ":")
+		r.SetBasicAuth(name, cmp.Or(other, password))
 		r.Header.Set("Content-Type", "application/json")
 		answer, err := http.DefaultClient.Do(r)
 		f.must(err)

@@ -55,6 +55,21 @@ func TestMonitorCannotRemoveSchedules(t *testing.T) {
 	}
 }
 
+// TestNamesakeOfConsoleUser: a user of the broker does not get the connection of a console user with the same name.
+func TestNamesakeOfConsoleUser(t *testing.T) {
+	f := newFixture(t, "public")
+	do := f.console()
+	const path = "/api/message/shop.stock?type=queue&clientId=c"
+	do("ann:realm", "GET", "/api/message/public.empty?type=queue&clientId=c&readTimeout=0", "")
+	offer(f)
+	if status := do("ann", "GET", path, ""); status == http.StatusOK {
+		t.Error("the user of the broker receives without the permission")
+	}
+	if status := do("ann:realm", "GET", path, ""); status != http.StatusOK {
+		t.Errorf("the user of the console gets status %d", status)
+	}
+}
+
 // TestStoredSectionsAreNotForged: the store reads a property without a name as the AMQP sections of a message.
 func TestStoredSectionsAreNotForged(t *testing.T) {
 	f := newFixture(t, "")
