@@ -115,10 +115,7 @@ func (w *slowWatch) look() {
 // slowPolicy gives the policy of what a subscription takes from, nil if it does
 // not ask for a look.
 func (s *Subscription) slowPolicy() *Policy {
-	s.mu.Lock()
-	pulls := s.window == 0
-	s.mu.Unlock()
-	if s.browser != nil || pulls {
+	if s.browser != nil {
 		return nil
 	}
 	for _, l := range s.takesFrom() {
@@ -142,7 +139,7 @@ func (w *slowWatch) judge(s *Subscription, p *Policy, k *slowness, now time.Time
 	if p.Slow.MaxSinceAck > 0 {
 		slow = now.Sub(k.acked) > p.Slow.MaxSinceAck
 	} else {
-		slow = outstanding >= window && w.waiting(s)
+		slow = outstanding >= max(window, 1) && w.waiting(s)
 	}
 	if !slow {
 		if k.count > 0 {
@@ -165,7 +162,8 @@ func (w *slowWatch) judge(s *Subscription, p *Policy, k *slowness, now time.Time
 		(p.Slow.MaxDuration > 0 && now.Sub(k.since) >= p.Slow.MaxDuration || p.Slow.MaxCount > 0 && k.count >= p.Slow.MaxCount)
 }
 
-// waiting reports whether messages wait where a subscription takes from.
+// waiting reports whether a subscription has pending messages and no credit for them. AMQP
+// consumers, and OpenWire consumers with a prefetch of 0, have credit instead of a prefetch.
 func (w *slowWatch) waiting(s *Subscription) bool {
 	for _, l := range s.takesFrom() {
 		box, some := l.box, make(chan bool, 1)
@@ -175,7 +173,7 @@ func (w *slowWatch) waiting(s *Subscription) bool {
 				return
 			}
 			st := box.machine.Status()
-			some <- st.Ready > 0 || !st.Complete
+			some <- (st.Ready > 0 || !st.Complete) && box.machine.Flowing(l.consumer) == 0
 		}})
 		select {
 		case yes := <-some:
@@ -213,6 +211,9 @@ func (w *slowWatch) abort(c *Conn, slow []laggard, now time.Time) {
 func (l *laggard) reason(now time.Time) error {
 	p := &l.policy.Slow
 	what := fmt.Sprintf("its prefetch of %d has been full while messages wait for %v", l.sub.spec.Prefetch, now.Sub(l.known.since))
+	if l.sub.spec.Pull {
+		what = fmt.Sprintf("it has had unacknowledged messages and no credit while messages wait for %v", now.Sub(l.known.since))
+	}
 	if p.MaxSinceAck > 0 {
 		what = fmt.Sprintf("it has acknowledged nothing for %v (maxTimeSinceLastAck is %v)", now.Sub(l.known.acked), p.MaxSinceAck)
 	}

@@ -57,6 +57,11 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: brokers(text(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
+	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
+		if k, ok := e.Consumer.Value().(*consumer); ok {
+			info.NetworkConsumerPath = k.remote // lets a bridge recognize a consumer that it reaches on two routes
+		}
+	}
 	if owner := text(m, "subscriptionOwner"); owner != "" {
 		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
 	} else if info.SubscriptionName != "" {

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -109,10 +110,14 @@ func visited(id *wire.BrokerID) string {
 // mostHops is the highest limit of brokers that is looked at. No network has so many.
 const mostHops = 100
 
+var conversionPrefixes = regexp.MustCompile(`^(\s*(no_)?convert_string_expressions:)*`)
+
 // both returns a selector that selects what two of them do; the first one may be "".
 func both(a, b string) string {
 	if a == "" {
 		return b
 	}
-	return "(" + a + ") AND (" + b + ")"
+	// The prefixes that control string conversion are valid only at the start of a selector.
+	prefixes := conversionPrefixes.FindString(a)
+	return prefixes + "(" + a[len(prefixes):] + ") AND (" + b + ")"
 }

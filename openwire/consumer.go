@@ -16,9 +16,10 @@ type consumer struct {
 	id      wire.ConsumerID
 	from    message.Destination
 	browser bool
-	closed  atomic.Bool  // nothing of it is written any more
-	over    atomic.Bool  // a browser has seen everything
-	pace    atomic.Int32 // see had
+	remote  []*wire.ConsumerID // the consumers at other brokers that a bridge subscribes for
+	closed  atomic.Bool        // nothing of it is written any more
+	over    atomic.Bool        // a browser has seen everything
+	pace    atomic.Int32       // see had
 
 	// calls is held during Settle and Close, of which the broker takes one at a time. It
 	// guards the fields below.
@@ -36,7 +37,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("a ConsumerInfo without a consumer id or a destination")
 	}
-	k := &consumer{c: c, id: *info.ConsumerID, from: from(info.Destination), browser: info.Browser}
+	k := &consumer{c: c, id: *info.ConsumerID, from: from(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
 	k.book.stray.possible = c.again && c.newest.Load() == 0 // restored consumers come before all deliveries
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
