@@ -273,6 +273,7 @@ func (l *loader) permitted(e *element) []Destination {
 			return refuse(err.Error())
 		}
 		for p := range strings.SplitSeq(text, ",") {
+			l.optionsOfDestination(a.line, p)
 			name, err := bareName(p, kind)
 			if err == nil {
 				err = checkPattern(name)

@@ -311,6 +311,9 @@ func (l *loader) outside(k *Key, name, value string) {
 	if err == nil {
 		note, err = k.set(&l.target, text)
 	}
+	if err == nil {
+		l.optionsOfKey(0, k, text)
+	}
 	if k.Type == "duration" && err == nil && strings.Trim(text, "0123456789 ") == "" && strings.Trim(text, "0 ") != "" {
 		f.Warning, f.Reason = true, "a number without a unit is in milliseconds"
 	}

@@ -136,6 +136,7 @@ func (l *loader) matching(e *element) []Destination {
 			}
 			for _, p := range list {
 				if err == nil {
+					l.optionsOfDestination(a.line, p)
 					p, err = bareName(p, Kind(a.name))
 				}
 				if err == nil {
@@ -163,7 +164,7 @@ func (l *loader) matching(e *element) []Destination {
 		if c.name != "destination" {
 			continue
 		}
-		named, err := entryDestinations(c)
+		named, err := l.entryDestinations(c)
 		if err != nil {
 			l.finding(c, Refused, err.Error())
 			return nil
@@ -178,13 +179,18 @@ func (l *loader) matching(e *element) []Destination {
 
 // entryDestinations reads the <destination> of an entry, which says the same as the
 // attributes queue and topic.
-func entryDestinations(e *element) ([]Destination, error) {
+func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 	var out []Destination
 	for _, c := range e.children {
-		kind, pattern := Kind(c.name), c.attr("physicalName")
+		kind := Kind(c.name)
 		if kind != Queue && kind != Topic {
 			return nil, fmt.Errorf("<%s> is neither queue nor topic", clip(c.name))
 		}
+		pattern, err := l.expand(c.attr("physicalName"))
+		if err != nil {
+			return nil, err
+		}
+		l.optionsOfDestination(c.line, pattern)
 		name, err := bareName(pattern, kind)
 		if err == nil {
 			err = checkPattern(name)
