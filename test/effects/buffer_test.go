@@ -1,0 +1,23 @@
+package effects
+
+import (
+	"fmt"
+	"net"
+	"syscall"
+)
+
+// buffer checks the kernel's send buffer of the broker's end of a connection. That socket is in this process.
+func (r *run) buffer(c *call) error {
+	port := r.clients[c.arg(0)].socket.LocalAddr().(*net.TCPAddr).Port
+	want := c.options.number("bytes", 0)
+	for fd := range 1 << 14 {
+		peer, _ := syscall.Getpeername(fd) // nil for other files
+		if v4, ok := peer.(*syscall.SockaddrInet4); !ok || v4.Port != port {
+			continue
+		}
+		if got, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_SNDBUF); got == want || got == 2*want { // Linux doubles the size
+			return nil
+		}
+	}
+	return fmt.Errorf("the broker's socket has no buffer of %d bytes", want)
+}

@@ -1,0 +1,107 @@
+package effects
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/cli"
+	"github.com/quorate/quorate/config"
+)
+
+var (
+	controls = flag.Bool("controls", false, "also run each scenario without each of its keys, and expect a failure")
+	patience = flag.Duration("patience", 25*time.Second, "time limit of a run; it is below the default timeouts of 30 seconds")
+	width    = flag.Int("width", 12, "number of concurrent runs")
+)
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asCommand) != "" {
+		os.Exit(cli.Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
+	}
+	os.Exit(m.Run())
+}
+
+func TestScenarios(t *testing.T) { runScenarios(t, newFixtures(t), "") }
+
+// server returns the variable of the server that a scenario needs, or "".
+func (s *scenario) server() string {
+	for _, name := range []string{"$ldap", "$zk"} {
+		if strings.Contains(s.text, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// runScenarios runs the scenarios that need a server. Runs mostly wait, so there are more at a time than processors.
+func runScenarios(t *testing.T, f *fixtures, server string) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	slots := make(chan struct{}, *width)
+	start := func(name string, test func(context.Context, *testing.T)) {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), *patience)
+				defer cancel()
+				test(ctx, t)
+			})
+		})
+	}
+	for _, s := range readScenarios(t) {
+		if s.server() != server {
+			continue
+		}
+		for _, protocol := range s.protocols {
+			name := s.keys[0] + "/" + protocol
+			start(name, func(ctx context.Context, t *testing.T) { s.prove(ctx, t, f, protocol) })
+			for i, key := range s.keys {
+				if *controls {
+					start(name+"-without-"+key, func(ctx context.Context, t *testing.T) { s.control(ctx, t, f, protocol, i) })
+				}
+			}
+		}
+	}
+}
+
+// prove runs the scenario as it is written.
+func (s *scenario) prove(ctx context.Context, t *testing.T, f *fixtures, protocol string) {
+	r, err := execute(ctx, f, s.lines(allKeys), protocol)
+	if err != nil {
+		t.Fatalf("%s: %v", s.at, err)
+	}
+	for _, key := range s.keys {
+		if !slices.Contains(valueOptions, key) && !slices.ContainsFunc(r.reports, func(report *config.Report) bool { return report.From(key) != "" }) {
+			t.Errorf("%s: the configuration does not set %s", s.at, key)
+		}
+	}
+}
+
+// control runs the scenario without one key. A step must fail. If the mark has a replacement, the
+// configuration check may instead report that the replacement is not honoured.
+func (s *scenario) control(ctx context.Context, t *testing.T, f *fixtures, protocol string, omit int) {
+	r, err := execute(ctx, f, s.lines(omit), protocol)
+	replacement := mark.FindAllStringSubmatch(s.text, -1)[omit][2]
+	if errors.As(err, new(*config.RefusedError)) && replacement == "" {
+		t.Errorf("%s: the configuration needs %s, so the mark needs a replacement: %v", s.at, s.keys[omit], err)
+	}
+	for _, report := range r.reports {
+		for _, finding := range report.Findings {
+			if replacement != "" && finding.Verdict != config.Honoured && strings.HasSuffix(finding.What, replacement) {
+				return
+			}
+		}
+	}
+	if err == nil {
+		t.Errorf("%s: the scenario succeeds without %s", s.at, s.keys[omit])
+	}
+	t.Log(err)
+}
