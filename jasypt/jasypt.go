@@ -2,6 +2,8 @@
 // library jasypt makes them: with a key from a password, and a salt in front.
 //
 //	PBEWithMD5AndDES             base64( salt 8 | DES-CBC )
+//	PBEWithMD5AndTripleDES       base64( salt 8 | triple DES-CBC )
+//	PBEWithSHA1AndDESede         base64( salt 8 | triple DES-CBC )
 //	PBEWITHHMACSHA256ANDAES_256  base64( salt 16 | initial vector 16 | AES-CBC )
 //
 // The first is what ActiveMQ's commands take unless told otherwise. A determined reader breaks
@@ -10,6 +12,7 @@ package jasypt
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/des"
@@ -25,13 +28,20 @@ import (
 	"hash"
 	"regexp"
 	"strings"
+
+	"github.com/quorate/quorate/internal/pkcs12"
 )
 
 // Standard is the algorithm that ActiveMQ takes where none is named.
 const Standard = "PBEWithMD5AndDES"
 
 // Algorithms tells in words which algorithms there are.
-const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128"
+const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128; or " + md5TripleDES + " or " + sha1TripleDES
+
+const (
+	md5TripleDES  = "PBEWithMD5AndTripleDES"
+	sha1TripleDES = "PBEWithSHA1AndDESede"
+)
 
 // ErrPassword says that a text cannot be decrypted, most likely because it was encrypted with
 // another password or algorithm.
@@ -43,6 +53,7 @@ const rounds = 1000
 // A Cipher encrypts and decrypts with one password.
 type Cipher struct {
 	password string
+	name     string           // of the algorithm
 	hash     func() hash.Hash // of an algorithm with AES; nil: the standard one
 	key      int              // bytes
 }
@@ -51,7 +62,7 @@ var modern = regexp.MustCompile(`^PBEWITHHMACSHA(1|224|256|384|512)ANDAES_(128|2
 
 // New returns a cipher; the empty algorithm is the standard one. Case does not matter.
 func New(algorithm, password string) (*Cipher, error) {
-	c := &Cipher{password: password}
+	c := &Cipher{password: password, name: algorithm}
 	m := modern.FindStringSubmatch(strings.ToUpper(algorithm))
 	switch {
 	case password == "":
@@ -59,13 +70,15 @@ func New(algorithm, password string) (*Cipher, error) {
 	case m != nil:
 		c.hash = map[string]func() hash.Hash{"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New}[m[1]]
 		c.key = map[string]int{"128": 16, "256": 32}[m[2]]
-	case algorithm != "" && !strings.EqualFold(algorithm, Standard):
+	case algorithm != "" && !c.is(Standard) && !c.is(md5TripleDES) && !c.is(sha1TripleDES):
 		return nil, fmt.Errorf("unknown algorithm %q: want %s", algorithm, Algorithms)
 	case strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }):
-		return nil, fmt.Errorf("the password has characters beyond ASCII, which %s does not take", Standard)
+		return nil, fmt.Errorf("the password has characters beyond ASCII, which %s does not take", cmp.Or(algorithm, Standard))
 	}
 	return c, nil
 }
+
+func (c *Cipher) is(algorithm string) bool { return strings.EqualFold(c.name, algorithm) }
 
 // Unwrap returns what stands in ENC(…), and false for a value that is not encrypted.
 func Unwrap(value string) (text string, encrypted bool) {
@@ -143,10 +156,30 @@ func (c *Cipher) block(salt []byte) (b cipher.Block, iv []byte, err error) {
 		b, err = aes.NewCipher(key)
 		return b, nil, err
 	}
+	if c.is(sha1TripleDES) {
+		password := pkcs12.Password(c.password)
+		b, err = des.NewTripleDESCipher(pkcs12.Derive(sha1.New, 1, password, salt, rounds, 24))
+		return b, pkcs12.Derive(sha1.New, 2, password, salt, rounds, des.BlockSize), err
+	}
+	if c.is(md5TripleDES) {
+		material := append(c.hashHalf(salt[:4]), c.hashHalf(salt[4:])...)
+		b, err = des.NewTripleDESCipher(material[:24])
+		return b, material[24:], err
+	}
 	sum := md5.Sum(append([]byte(c.password), salt...)) // [PKCS #5 PBKDF1]
 	for range rounds - 1 {
 		sum = md5.Sum(sum[:])
 	}
 	b, err = des.NewCipher(sum[:8])
 	return b, sum[8:], err
+}
+
+// hashHalf derives 16 bytes from one half of the salt, as Java's PBEWithMD5AndTripleDES does.
+func (c *Cipher) hashHalf(half []byte) []byte {
+	out := bytes.Clone(half)
+	for range rounds {
+		sum := md5.Sum(append(out, c.password...))
+		out = sum[:]
+	}
+	return out
 }

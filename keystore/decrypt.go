@@ -14,7 +14,8 @@ import (
 	"errors"
 	"fmt"
 	"hash"
-	"unicode/utf16"
+
+	"github.com/quorate/quorate/internal/pkcs12"
 )
 
 // mostRounds bounds how long a file can let us derive a key from a password. Java's own limit is the same.
@@ -109,9 +110,9 @@ func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv [
 	if err := bounded(p.Rounds); err != nil {
 		return nil, nil, err
 	}
-	pw := terminated(password)
-	key := derive(sha1.New, 1, pw, p.Salt, p.Rounds, size)
-	iv = derive(sha1.New, 2, pw, p.Salt, p.Rounds, des.BlockSize)
+	pw := pkcs12.Password(password)
+	key := pkcs12.Derive(sha1.New, 1, pw, p.Salt, p.Rounds, size)
+	iv = pkcs12.Derive(sha1.New, 2, pw, p.Salt, p.Rounds, des.BlockSize)
 	if name != pbe3DES {
 		return newRC2(key), iv, nil
 	}
@@ -204,12 +205,12 @@ func (m *macData) check(content []byte, password string) error {
 	if err := bounded(m.Rounds); err != nil {
 		return err
 	}
-	forms := [][]byte{terminated(password)}
+	forms := [][]byte{pkcs12.Password(password)}
 	if password == "" {
 		forms = append(forms, nil)
 	}
 	for _, pw := range forms {
-		if matches(h, derive(h, 3, pw, m.Salt, m.Rounds, h().Size()), content, m.Digest.Sum) {
+		if matches(h, pkcs12.Derive(h, 3, pw, m.Salt, m.Rounds, h().Size()), content, m.Digest.Sum) {
 			return nil
 		}
 	}
@@ -242,61 +243,3 @@ func matches(h func() hash.Hash, key, content, sum []byte) bool {
 	return hmac.Equal(mac.Sum(nil), sum)
 }
 
-// terminated returns a password as PKCS #12 takes it: UTF-16 with a zero at the end.
-func terminated(password string) []byte {
-	var out []byte
-	for _, u := range append(utf16.Encode([]rune(password)), 0) {
-		out = append(out, byte(u>>8), byte(u))
-	}
-	return out
-}
-
-// derive makes size bytes of a password: a key for purpose 1, the begin of a chain for 2,
-// a checksum's key for 3 [RFC 7292 B.2].
-func derive(h func() hash.Hash, purpose byte, password, salt []byte, rounds, size int) []byte {
-	v := h().BlockSize()
-	diversifier := make([]byte, v)
-	for i := range diversifier {
-		diversifier[i] = purpose
-	}
-	input := append(filled(salt, v), filled(password, v)...)
-	var out []byte
-	for {
-		sum := digest(h, diversifier, input)
-		for range rounds - 1 {
-			sum = digest(h, sum)
-		}
-		if out = append(out, sum...); len(out) >= size {
-			return out[:size]
-		}
-		addend := filled(sum, v)[:v]
-		for i := 0; i < len(input); i += v {
-			carry := 1
-			for j := v - 1; j >= 0; j-- {
-				carry += int(input[i+j]) + int(addend[j])
-				input[i+j] = byte(carry)
-				carry >>= 8
-			}
-		}
-	}
-}
-
-func digest(h func() hash.Hash, parts ...[]byte) []byte {
-	d := h()
-	for _, p := range parts {
-		d.Write(p)
-	}
-	return d.Sum(nil)
-}
-
-// filled repeats b until it fills whole blocks of v bytes.
-func filled(b []byte, v int) []byte {
-	if len(b) == 0 {
-		return nil
-	}
-	out := make([]byte, (len(b)+v-1)/v*v)
-	for i := range out {
-		out[i] = b[i%len(b)]
-	}
-	return out
-}

@@ -21,7 +21,7 @@ const module = "github.com/quorate/quorate/"
 // other. A package below internal/ is listed with its full path.
 var layers = map[string]int{
 	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
-	"internal/limits": 0,
+	"internal/limits": 0, "internal/pkcs12": 0,
 	"internal/oauth":  0,
 
 	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
@@ -92,6 +92,7 @@ func check(t *testing.T, from, importer, imp string) {
 			t.Errorf("%s imports %s, which only tests may import", importer, imp)
 		case !known:
 			t.Errorf("%s imports %s, which has no layer", importer, imp)
+		case to == "internal/pkcs12" && layers[from] == 0: // shared by jasypt and keystore
 		case to != from && layers[to] >= layers[from]:
 			t.Errorf("%s (layer %d) imports %s (layer %d)", importer, layers[from], imp, layers[to])
 		}
