@@ -19,7 +19,7 @@ const MaxCron = 256
 // the month, month, day of the week (0 to 7, both are Sunday), with "*", numbers,
 // ranges "1-5", lists "1,3" and steps. A step keeps the values that it divides:
 // "*/15", and "5-30/10" is 10, 20 and 30. If both days are restricted, either
-// must match.
+// must match. "?" means "*", minute 60 is minute 0, and hour 24 is hour 0.
 type Cron struct {
 	minute, hour, day, month, weekday uint64 // a bit for each value
 	anyDay                            bool   // the day of the month or of the week is "*"
@@ -29,14 +29,14 @@ type Cron struct {
 var fields = [...]struct {
 	name   string
 	lo, hi int
-}{{"minute", 0, 59}, {"hour", 0, 23}, {"day of the month", 1, 31}, {"month", 1, 12}, {"day of the week", 0, 7}}
+}{{"minute", 0, 60}, {"hour", 0, 24}, {"day of the month", 1, 31}, {"month", 1, 12}, {"day of the week", 0, 7}}
 
 // ParseCron reads an entry.
 func ParseCron(entry string) (*Cron, error) {
 	if len(entry) > MaxCron {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrCron, len(entry), MaxCron)
 	}
-	f := strings.Fields(entry)
+	f := strings.Fields(strings.ReplaceAll(entry, "?", "*"))
 	if len(f) != len(fields) {
 		return nil, fmt.Errorf("%w %q: %d fields, there must be five: minute, hour, day of the month, month, day of the week", ErrCron, entry, len(f))
 	}
@@ -48,7 +48,7 @@ func ParseCron(entry string) (*Cron, error) {
 		}
 		sets[i] = set
 	}
-	c := &Cron{minute: sets[0], hour: sets[1], day: sets[2], month: sets[3], weekday: sets[4], anyDay: f[2] == "*" || f[4] == "*"}
+	c := &Cron{minute: wrap(sets[0], 60), hour: wrap(sets[1], 24), day: sets[2], month: sets[3], weekday: sets[4], anyDay: f[2] == "*" || f[4] == "*"}
 	if c.weekday&(1<<7) != 0 {
 		c.weekday |= 1
 	}
@@ -58,10 +58,20 @@ func ParseCron(entry string) (*Cron, error) {
 	return c, nil
 }
 
+// maxStep is the largest step. A step above the range of its field keeps only 0.
+const maxStep = 100000
+
+// wrap replaces the value end by 0.
+func wrap(set uint64, end int) uint64 { return set&^(1<<end) | set>>end&1 }
+
 // values reads one field.
 func values(text string, lo, hi int) (set uint64, err error) {
 	list, step, stepped := strings.Cut(text, "/")
-	for part := range strings.SplitSeq(list, ",") {
+	parts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	if len(parts) == 0 {
+		return 0, fmt.Errorf("%q has no value", text)
+	}
+	for _, part := range parts {
 		from, to := lo, hi
 		if part != "*" {
 			if from, to, err = span(part, lo, hi); err != nil {
@@ -75,7 +85,7 @@ func values(text string, lo, hi int) (set uint64, err error) {
 	if !stepped {
 		return set, nil
 	}
-	n, err := number(step, 1, hi)
+	n, err := number(step, 1, maxStep)
 	if err != nil {
 		return 0, err
 	}
