@@ -11,10 +11,12 @@ package metrics
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
@@ -74,7 +76,27 @@ func labels(pairs ...string) string {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		b.WriteString(pairs[i] + `="` + escape.Replace(strings.ToValidUTF8(pairs[i+1], "\uFFFD")) + `"`)
+		b.WriteString(pairs[i] + `="` + escape.Replace(validUTF8(pairs[i+1])) + `"`)
+	}
+	return b.String()
+}
+
+// validUTF8 writes each invalid byte as U+FFFD and two hexadecimal digits, so that different names
+// have different series. A U+FFFD in the name is doubled for the same reason.
+func validUTF8(s string) string {
+	if !strings.ContainsRune(s, utf8.RuneError) {
+		return s
+	}
+	var b strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		switch b.WriteRune(r); {
+		case r == utf8.RuneError && size == 1:
+			fmt.Fprintf(&b, "%02X", s[0])
+		case r == utf8.RuneError:
+			b.WriteRune(r)
+		}
+		s = s[size:]
 	}
 	return b.String()
 }
