@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,11 +13,15 @@ import (
 // connector takes up a transportConnector, if its protocol is served.
 func (l *loader) connector(e *element, path string) {
 	uri := e.attr("uri")
+	if uri == "" {
+		uri = l.impliedURI(e)
+	}
 	expanded, err := l.expand(uri)
+	expanded = strings.TrimSpace(spacedOption.ReplaceAllString(expanded, "$1"))
 	if address, _, _ := strings.Cut(expanded, "?"); err == nil {
 		err = inspect(&Key{Type: "address"}, address)
 	}
-	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(uri))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(uri, mayBeSecret)))}
 	for _, a := range e.attrs {
 		if a.name == "uri" {
 			f.Line = a.line
@@ -80,6 +85,23 @@ func (l *loader) connector(e *element, path string) {
 	}
 }
 
+// spacedOption matches a separator of URI options with the spaces and line breaks around it.
+var spacedOption = regexp.MustCompile(`\s*([?&=])\s*`)
+
+// impliedURI returns the URI of a connector that is only named after its protocol, as in the files
+// of Amazon MQ. It returns "" for any other connector.
+func (l *loader) impliedURI(e *element) string {
+	for scheme, p := range protocols {
+		if p.name == e.attr("name") && likely(e, "uri", "url", "address") == "" {
+			uri := scheme + "://0.0.0.0:" + p.port
+			l.report.add(Finding{Line: e.line, What: fmt.Sprintf("transportConnector name=%q", p.name), Verdict: Mapped, Warning: true,
+				Reason: "it has no uri, so it listens at " + uri + " without TLS. Amazon MQ adds TLS and users itself: add a uri with ssl, an sslContext and a login plugin"})
+			return uri
+		}
+	}
+	return ""
+}
+
 // likely names the attribute that was written in place of another one.
 func likely(e *element, name string, others ...string) string {
 	for _, a := range e.attrs {
@@ -107,8 +129,8 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		if v, err := url.QueryUnescape(value); err == nil {
 			value = v
 		}
-		f := Finding{Line: line, What: fmt.Sprintf("%s option %s=%s", c.Name, clip(name), clip(value))}
 		known := spellOption(optionOf(c.Scheme, name))
+		f := Finding{Line: line, What: describeOption(c.Name, name, value)}
 		if known == "" {
 			f.Verdict, f.Reason = Ignored, "what it is for is not served by this connector, or has the options of the whole port"
 			l.report.add(f)

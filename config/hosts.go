@@ -69,6 +69,9 @@ func joinColons(s string) string {
 // Host names come out in small letters, for capitals mean nothing in them.
 func hostPort(text, defaultPort string) (string, error) {
 	rest := joinColons(strings.TrimSpace(text))
+	if before, _, _ := strings.Cut(rest, "?"); strings.Contains(before, "@") { // the text is not repeated, because it may have a password
+		return "", errors.New("an address has no '@', user name or password: want host:port")
+	}
 	scheme, address, hasScheme := strings.Cut(rest, "://")
 	if hasScheme {
 		switch scheme = strings.ToLower(scheme); {

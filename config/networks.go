@@ -124,7 +124,7 @@ func (n *Network) settle() {
 
 // networkURI judges where the other brokers are. It reports false if none is served.
 func (l *loader) networkURI(n *Network, e *element, path string) bool {
-	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(l.veil(maskedURI(e.attr("uri")))))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(l.veil(e.attr("uri")), mayBeSecret)))}
 	if e.attr("uri") == "" {
 		l.finding(e, Refused, `it has no uri: want uri="static:(tcp://host:61616)"`+likely(e, "uri", "url", "address"))
 		return false
@@ -195,7 +195,7 @@ func (n *Network) find(c *composite) (note string, err error) {
 // add takes one broker, or several in failover:(…), of which one is the master. nested is false if the
 // options of c are also those of the connector, which networkOptions reports.
 func (n *Network) add(c *composite, nested bool) error {
-	b := NetworkBroker{URL: c.text, Inactivity: 30 * time.Second}
+	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret), Inactivity: 30 * time.Second}
 	parts := []string{c.text}
 	if c.scheme == "failover" {
 		parts, b.Randomize = c.parts, !strings.Contains(c.query, "randomize=false")
@@ -309,7 +309,7 @@ func (l *loader) networkOptions(of *Finding, query, path string) {
 		if v, err := url.QueryUnescape(value); err == nil {
 			value = v
 		}
-		f := Finding{Line: of.Line, What: fmt.Sprintf("network option %s=%s", clip(name), clip(value))}
+		f := Finding{Line: of.Line, What: describeOption("network", name, value)}
 		l.value(&f, path+"@uri?"+name, value, func() {
 			if strings.Contains(name, ".") || slices.Contains(tuningOptions, name) {
 				f.Verdict, f.Reason = Ignored, tunesConnections
@@ -383,15 +383,6 @@ func parseComposite(text string) (composite, error) {
 		}
 	}
 	return c, fmt.Errorf("%q: the bracket is not closed", clip(text))
-}
-
-// maskedURI hides passwords among the options of a URI.
-func maskedURI(uri string) string {
-	words := strings.FieldsFunc(uri, func(r rune) bool { return strings.ContainsRune("?&(),", r) })
-	for _, w := range words {
-		uri = strings.Replace(uri, w, masked(w), 1)
-	}
-	return uri
 }
 
 // networks settles what the connections to other brokers need of the rest of the file.

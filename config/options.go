@@ -107,12 +107,3 @@ func (l *loader) unusedOptions(used map[string]bool) {
 		l.report.add(Finding{What: "-D" + name, Verdict: Ignored, Reason: "nothing in the file uses it", option: true})
 	}
 }
-
-// masked hides a value that may be a secret.
-func masked(word string) string {
-	name, _, ok := strings.Cut(word, "=")
-	if lower := strings.ToLower(name); ok && (strings.Contains(lower, "password") || strings.Contains(lower, "secret")) {
-		return name + "=…"
-	}
-	return word
-}

@@ -116,7 +116,10 @@ func (r *Report) Text(f Finding) string {
 	return b.String()
 }
 
-func (r *Report) add(f Finding) { r.Findings = append(r.Findings, f) }
+func (r *Report) add(f Finding) {
+	f.redact()
+	r.Findings = append(r.Findings, f)
+}
 
 // sort puts the findings into the order of the file, what has no line last.
 func (r *Report) sort() {

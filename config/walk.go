@@ -86,6 +86,10 @@ func (l *loader) known(e *element, path string) {
 		l.finding(e, Refused, why)
 		return
 	}
+	if path == pathAdapters+"/"+e.name && path != pathReplicated && clusterInSingleStore(e) != "" {
+		l.finding(e, Refused, clusterInSingleStore(e))
+		return
+	}
 	if byXML[path] != nil { // an element that is a value
 		l.value(&Finding{Line: e.line, What: "<" + e.name + ">"}, path, e.name, func() {})
 	} else if !r.silent {
@@ -147,7 +151,7 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 	}
 	f := Finding{Line: a.line, What: fmt.Sprintf("%s %s=%q", e.name, a.name, clip(a.value))}
 	l.value(&f, path+"@"+a.name, a.value, func() {
-		if meansSecret(path, a.name) {
+		if meansSecret(path, a.name) || resembles(a.name, knownUnder(path, "@")) == "" && mayBeSecret(a.name, a.value) && !refers(a.value) {
 			f.What = fmt.Sprintf(`%s %s="…"`, e.name, a.name)
 		}
 		if r, ok := elements[path+"/"+a.name]; ok {
@@ -167,7 +171,7 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 // name of a secret.
 func meansSecret(path, name string) bool {
 	k := byXML[path+"@"+nearest(name, knownUnder(path, "@"))]
-	return k != nil && k.Secret || path == pathUser || masked(name+"=") != name+"="
+	return k != nil && k.Secret || path == pathUser
 }
 
 // reference takes up an attribute that names a bean in place of an element:

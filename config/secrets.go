@@ -1,0 +1,122 @@
+package config
+
+import (
+	"regexp"
+	"strings"
+)
+
+// This file removes secrets from text that the program prints. Report.add applies it to every
+// finding, so that a new finding cannot print a secret by mistake.
+
+// hidden replaces a secret.
+const hidden = "…"
+
+var (
+	// secretName matches the names of attributes, options and properties that may hold a secret.
+	secretName = regexp.MustCompile(`(?i)pas+w|passcode|passphrase|pass$|pwd|secret|credential|token$|(api|access|private).?key`)
+	// plainValue matches values that are no secret under any other name: numbers, sizes and booleans.
+	plainValue = regexp.MustCompile(`(?i)^\s*(-?[\d.,]*\s*([kmgt]i?)?b?|\d+\s*(ms|s|m|h)|true|false)\s*$`)
+
+	userInfo  = regexp.MustCompile(`://[^/\s"?@]*:[^\s"]*?@([^@\s"/?,]*([\s"/?,)]|$))`)
+	uriOption = regexp.MustCompile(`[?&;](?:\s|\\[nrt])*([\w.\-]+)\s*=`)
+	// nextURI matches the text that ends an option of a URI in a list of URIs.
+	nextURI            = regexp.MustCompile(`^(\)*,(\s|\\[nrt])*[a-z+]+:[/(]|\)+(\?|"|:|$))`)
+	placeholderDefault = regexp.MustCompile(`(\$\{[\w.]+:-?)[^}]*\}`)
+	assignment         = regexp.MustCompile(`([\w.\-]+)(\s*=\s*)("(?:[^"\\]|\\.)*"|\\"(?:[^"\\]|\\[^"])*(\\")?)`)
+)
+
+// mayBeSecret reports whether to hide the value of a URI option. An option that the broker does not
+// know may be a secret under a name that secretName does not match.
+func mayBeSecret(name, value string) bool {
+	return secretName.MatchString(name) || !plainValue.MatchString(value) && !knownOption(name)
+}
+
+// knownOption reports whether a name is that of an option in the table of keys, with or without a prefix.
+func knownOption(name string) bool {
+	for path := range byXML {
+		if _, option, ok := strings.Cut(path, "?"); ok && strings.HasSuffix(strings.ToLower("."+option), strings.ToLower("."+name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// redactURIs hides the passwords before the host, and the values of the options that hide selects.
+func redactURIs(text string, hide func(name, value string) bool) string {
+	text = userInfo.ReplaceAllString(text, "://"+hidden+"@$1")
+	var b strings.Builder
+	for {
+		at := uriOption.FindStringSubmatchIndex(text)
+		if at == nil {
+			return b.String() + text
+		}
+		name, rest := text[at[2]:at[3]], text[at[1]:]
+		value := rest[:optionEnd(rest)]
+		b.WriteString(text[:at[1]])
+		if text = rest; hide(name, value) {
+			b.WriteString(hidden)
+			text = rest[len(value):]
+		}
+	}
+}
+
+// optionEnd returns the length of the option value at the start of text, which may be a quoted Go string.
+func optionEnd(text string) int {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '&', '"':
+			return i
+		case ',', ')':
+			if nextURI.MatchString(text[i:]) {
+				return i
+			}
+		}
+	}
+	return len(text)
+}
+
+// redactAssignments hides the value of each name="value" whose name is that of a secret.
+func redactAssignments(text string) string {
+	return assignment.ReplaceAllStringFunc(text, func(one string) string {
+		part := assignment.FindStringSubmatch(one)
+		if !secretName.MatchString(part[1]) {
+			return part[1] + part[2] + part[3][:1] + redactAssignments(part[3][1:])
+		}
+		if part[3][0] == '"' {
+			return part[1] + `="` + hidden + `"`
+		}
+		return part[1] + "=" + hidden
+	})
+}
+
+// redact removes the secrets from a finding.
+func (f *Finding) redact() {
+	f.What = redactURIs(redactAssignments(f.What), mayBeSecret)
+	// A reason may quote the URI, but it may also show an example.
+	f.Reason = redactURIs(f.Reason, func(name, _ string) bool {
+		return secretName.MatchString(name) || strings.Contains(f.What, name+"="+hidden)
+	})
+	if strings.Contains(f.What, "="+hidden) {
+		f.Reason = placeholderDefault.ReplaceAllString(f.Reason, "$1"+hidden+"}")
+	}
+}
+
+// masked hides the value of name=value if the name is that of a secret.
+func masked(word string) string {
+	for i := range len(word) { // the options of a Java agent follow its own "="
+		if word[i] == '=' && secretName.MatchString(word[:i]) {
+			return word[:i+1] + hidden
+		}
+	}
+	return word
+}
+
+// describeOption returns the What of a finding for an option of a URI.
+func describeOption(of, name, value string) string {
+	if mayBeSecret(name, value) {
+		value = hidden
+	}
+	return of + " option " + clip(name) + "=" + clip(value)
+}

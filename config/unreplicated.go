@@ -1,0 +1,38 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// clusterAttributes are the attributes of <replicatedLevelDB> that only a cluster has.
+var clusterAttributes = strings.Fields("replicas zkAddress zkPath zkPassword zkSessionTimeout zkSessionTmeout zkSecure peers securityToken follow")
+
+// clusterInSingleStore returns the reason to refuse a store that is not replicated but describes a
+// cluster, or "". Every machine with such a file would start as a master of its own.
+func clusterInSingleStore(store *element) string {
+	what := clusterPart(store)
+	if what == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s configures a cluster, but <%s> is not replicated, so every node would be a master: write <replicatedLevelDB> directly in <persistenceAdapter>", what, store.name)
+}
+
+// clusterPart returns the first attribute or element in e that belongs to a cluster.
+func clusterPart(e *element) string {
+	if e.name == "replicatedLevelDB" {
+		return "<replicatedLevelDB>"
+	}
+	for _, a := range e.attrs {
+		if slices.ContainsFunc(clusterAttributes, func(c string) bool { return distance(strings.ToLower(c), strings.ToLower(a.name)) <= 1 }) {
+			return clip(a.name)
+		}
+	}
+	for _, c := range e.children {
+		if what := clusterPart(c); what != "" {
+			return what
+		}
+	}
+	return ""
+}
