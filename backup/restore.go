@@ -150,7 +150,7 @@ func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
 
 // Vacant refuses a directory that has something of a node's.
 func Vacant(disk vfs.FS, dir string) error {
-	if err := durable.MakeDir(disk, dir, 0o755); err != nil {
+	if err := durable.MakeDir(disk, dir, 0o750); err != nil {
 		return err
 	}
 	names, err := disk.List(dir)

@@ -40,6 +40,26 @@ func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 	return err
 }
 
+// MakePrivateDir is MakeDir for a directory that holds messages. Accounts outside the owner's group
+// get no access, even if the directory exists with wider permissions.
+func MakePrivateDir(disk vfs.FS, dir string) error {
+	if err := MakeDir(disk, dir, 0o750); err != nil {
+		return err
+	}
+	info, err := disk.Stat(dir)
+	if err != nil {
+		return fmt.Errorf("read the permissions of a directory: %w", err)
+	}
+	if info.Sys() == nil || info.Mode()&0o007 == 0 { // Sys is nil in a file system in memory
+		return nil
+	}
+	// Only the owner can change the mode. A directory of another owner stays as that owner has set it.
+	if err := os.Chmod(dir, info.Mode()&^0o007); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("restrict the permissions of a directory: %w", err)
+	}
+	return nil
+}
+
 // SyncDir makes the names in a directory durable, and the removal of names.
 func SyncDir(disk vfs.FS, dir string) error {
 	d, err := disk.OpenDir(dir)

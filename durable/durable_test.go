@@ -109,3 +109,13 @@ func TestParentIsClosed(t *testing.T) {
 		t.Errorf("an old one: %v", err)
 	}
 }
+
+func TestMakePrivateDirRestrictsAnExistingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Chmod(dir, 0o755), MakePrivateDir(vfs.Default, dir)); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o750 {
+		t.Fatal(info, err)
+	}
+}

@@ -201,7 +201,7 @@ func (n *Node) open() error {
 	s := n.cfg.Store
 	n.greet()
 	n.announce()
-	if err := durable.MakeDir(n.world.FS, s.Dir, 0o755); err != nil {
+	if err := durable.MakeDir(n.world.FS, s.Dir, 0o750); err != nil {
 		return err
 	}
 	err := replica.Finished(n.world.FS, s.Dir)

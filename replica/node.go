@@ -119,7 +119,7 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func (n *Node) open() error {
-	if err := durable.MakeDir(n.fs, n.cfg.Dir, 0o755); err != nil {
+	if err := durable.MakeDir(n.fs, n.cfg.Dir, 0o750); err != nil {
 		return err
 	}
 	lock, err := n.fs.Lock(n.path("LOCK"))

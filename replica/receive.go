@@ -177,7 +177,7 @@ func (d *download) begin() error {
 	n.mu.incoming.staged, n.mu.incoming.fetching = true, true
 	n.mu.Unlock()
 	n.inbox.call(func(l *loop) { l.attach.near = false }) // or the master would not send it
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
 	want := make(map[string]int64, len(d.files))
@@ -254,7 +254,7 @@ func (d *download) file(f shipFile) error {
 	fs := d.n.fs
 	path := fs.PathJoin(d.n.path(dirStaging), f.name)
 	if i := strings.LastIndexByte(f.name, '/'); i >= 0 {
-		if err := fs.MkdirAll(fs.PathDir(path), 0o755); err != nil {
+		if err := fs.MkdirAll(fs.PathDir(path), 0o750); err != nil {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func (d *download) share() error {
 			continue
 		}
 		to := fs.PathJoin(dir, name)
-		if err := fs.MkdirAll(fs.PathDir(to), 0o755); err != nil {
+		if err := fs.MkdirAll(fs.PathDir(to), 0o750); err != nil {
 			return err
 		}
 		if fs.Link(path, to) == nil {

@@ -88,7 +88,7 @@ func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 			err = errors.Join(err, n.fs.RemoveAll(dir))
 		}
 	}()
-	if err := n.fs.MkdirAll(n.path(dirShots), 0o755); err != nil {
+	if err := n.fs.MkdirAll(n.path(dirShots), 0o750); err != nil {
 		return nil, err
 	}
 	index, term, membership, err := n.cfg.Machine.Checkpoint(dir)

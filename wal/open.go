@@ -18,7 +18,7 @@ func Open(dir string, o Options) (_ *Log, err error) {
 	l := &Log{opts: o, fs: o.FS, dir: dir}
 	l.pool.log = l
 	l.mu.recent.limit = o.CacheBytes
-	if err := durable.MakeDir(o.FS, dir, 0o755); err != nil {
+	if err := durable.MakePrivateDir(o.FS, dir); err != nil {
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	if l.w.lock, err = o.FS.Lock(o.FS.PathJoin(dir, lockName)); err != nil {

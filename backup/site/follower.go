@@ -94,7 +94,7 @@ func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 func Open(cfg Config) (*Follower, error) {
 	f := &Follower{cfg: cfg, told: map[string]bool{}, rest: true}
 	f.st.Same = cfg.Now() // it is behind for so long at least, if nothing is heard
-	if err := durable.MakeDir(cfg.FS, cfg.Dir, 0o755); err != nil {
+	if err := durable.MakeDir(cfg.FS, cfg.Dir, 0o750); err != nil {
 		return nil, err
 	}
 	var err error
