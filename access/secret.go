@@ -18,6 +18,7 @@ var key = func() []byte {
 type secret struct {
 	digest digest // of a password that the file has as it is
 	hash   string // that the file has instead of one
+	scheme string // one of Jetty's hashes, whose text digest holds; empty: none
 }
 
 type digest [sha256.Size]byte
@@ -48,6 +49,6 @@ func (s secret) is(a *Attempt) bool {
 	if s.hash != "" {
 		return hashIs(s.hash, a)
 	}
-	given := digestOf(a.Password)
+	given := digestOf(hashAs(s.scheme, a.Password))
 	return hmac.Equal(s.digest[:], given[:])
 }

@@ -122,10 +122,11 @@ func (l *Log) write(r Record) error {
 	if err := e.Encode(r); err != nil {
 		return err
 	}
-	if err := l.prepare(int64(line.Len())); err != nil {
+	text := escapeControls(line.Bytes())
+	if err := l.prepare(int64(len(text))); err != nil {
 		return err
 	}
-	n, err := l.file.Write(line.Bytes())
+	n, err := l.file.Write(text)
 	if err == nil {
 		l.size += int64(n)
 		return nil

@@ -22,7 +22,8 @@ func configCheckCommand() *cobra.Command {
 		Use:   "check FILE",
 		Short: "Tell what becomes of each element and attribute of an activemq.xml",
 		Long: `Tells of each element and attribute of a file whether it is honoured, mapped to
-something close, ignored, or refused, with its line and the reason. The exit code
+something close, ignored, or refused, with its line and the reason. It also lists
+the files in the conf directory, and says whether each one is read. The exit code
 is 1 if something is refused: a node does not start with it.`,
 		Args: cobra.ExactArgs(1),
 	}
@@ -51,6 +52,14 @@ func configCheck(out io.Writer, s *settings, quiet bool) error {
 			continue
 		}
 		fmt.Fprintln(out, paint.in(colourOf(f), report.Text(f)))
+	}
+	for _, f := range report.ConfFiles() {
+		switch {
+		case !f.Read:
+			fmt.Fprintln(out, paint.in(yellow, fmt.Sprintf("file %s: not read: %s", f.Name, f.Reason)))
+		case !quiet:
+			fmt.Fprintln(out, paint.in(green, fmt.Sprintf("file %s: read", f.Name)))
+		}
 	}
 	fmt.Fprintf(out, "%d honoured, %d mapped, %d ignored, %d refused\n", report.Count(config.Honoured),
 		report.Count(config.Mapped), report.Count(config.Ignored), report.Count(config.Refused))

@@ -27,6 +27,8 @@ func (l *loader) imports(root *element, dir string) {
 	for _, e := range root.children {
 		all = append(all, e)
 		switch e.name {
+		case "bean":
+			l.refuseStrayJettyBean(e)
 		case "import":
 			all = append(all, l.imported(e, dir)...)
 		case "beans":
@@ -42,13 +44,13 @@ func (l *loader) imports(root *element, dir string) {
 // imported reads the file that an <import> names. Its beans count if something
 // refers to them, and are not reported otherwise.
 func (l *loader) imported(e *element, dir string) []*element {
-	if strings.Contains(e.attr("resource"), "jetty") {
-		l.importErrors[e] = l.jettyFile(e, e.attr("resource"), dir)
-		return nil
-	}
 	root, path, err := l.importFile(e.attr("resource"), dir)
 	if err != nil {
 		l.importErrors[e] = err
+		return nil
+	}
+	if isJettyFile(root) || namesJetty(e) && !hasBroker(root) {
+		l.addJettyFile(e, root, filepath.Dir(path))
 		return nil
 	}
 	l.imports(root, filepath.Dir(path))
@@ -161,9 +163,10 @@ func (l *loader) active(profile string) bool {
 func (l *loader) importFinding(e *element) {
 	err := l.importErrors[e]
 	switch {
-	case l.jetty != nil && l.jetty.by == e && err != nil: // it was read, and is wrong
+	case isBrokenJettyFile(e, err):
 		l.finding(e, Refused, err.Error())
-	case l.jetty != nil && l.jetty.by == e:
+	case l.importsJetty(e):
+		l.jetty.interpret()
 		l.finding(e, Honoured, "")
 	case err != nil:
 		l.finding(e, Ignored, "not read: "+err.Error())
@@ -178,7 +181,7 @@ func (l *loader) importFinding(e *element) {
 // importUsed reports whether the broker takes something of an imported file.
 func (l *loader) importUsed(e *element) bool {
 	for c, by := range l.importedBy {
-		if by == e && (c.name == pathBroker || isConfigurer(c) || l.beansUsed[c] || c.name == "import" && l.importUsed(c)) {
+		if by == e && (c.name == pathBroker || l.importsJetty(c) || isConfigurer(c) || l.beansUsed[c] || c.name == "import" && l.importUsed(c)) {
 			return true
 		}
 	}

@@ -66,11 +66,13 @@ func (l *loader) read() error {
 	if err := l.file(); err != nil {
 		return err
 	}
+	l.jolokiaPolicy()
 	l.environment()
 	if err := l.flags(); err != nil {
 		return err
 	}
 	l.definitions()
+	defer l.noteConfDirectory()
 	return l.finish()
 }
 

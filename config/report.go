@@ -49,6 +49,9 @@ type Report struct {
 	Findings []Finding
 
 	imported []string // names of further files, see At
+
+	conf, data string   // the configuration and data directories, for ConfFiles
+	read       []string // paths of the files that were read
 }
 
 // Refused gives the findings that keep a node from starting.

@@ -109,6 +109,7 @@ func encrypted(c Connector) bool { return c.TLS != nil }
 func (l *loader) openStores(s sslcontext.Settings) (*sslcontext.Context, *sslcontext.FileError) {
 	for _, path := range []*string{&s.KeyStore.Path, &s.TrustStore.Path, &s.Revoked} {
 		*path = l.resource(*path)
+		l.markRead(*path)
 	}
 	context, err := sslcontext.Open(s)
 	if err != nil {

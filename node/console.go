@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"strings"
@@ -24,6 +25,11 @@ const consoleRetry = 5 * time.Second
 func (n *Node) serveConsole(ctx context.Context, shown *model.Model) error {
 	var ports sync.WaitGroup
 	defer ports.Wait()
+	if len(n.cfg.Console.Ports) > 0 {
+		if warning := web.DefaultLoginWarning(n.realm.Load(), n.guard.Load()); warning != "" {
+			n.log.Warn(warning)
+		}
+	}
 	for _, p := range n.cfg.Console.Ports {
 		ports.Go(func() { n.consolePort(ctx, p, shown) })
 	}
@@ -35,7 +41,8 @@ func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *mod
 	if p.TLS != nil {
 		scheme = "https"
 	}
-	s := web.New(web.Config{Model: shown, Realm: n.realm.Load, Guard: n.guard.Load, Scheme: scheme, Logger: n.log})
+	s := web.New(web.Config{Model: shown, Realm: n.realm.Load, Guard: n.guard.Load, Scheme: scheme, Logger: n.log,
+		Policy: n.cfg.Console.Policy, MaxConnections: n.files.console})
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.Run(ctx) })
@@ -44,9 +51,10 @@ func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *mod
 	}
 	told := false
 	for ctx.Err() == nil {
-		cfg := transport.Config{Name: "console", Bind: p.Bind, Handler: s.Serve, Refusal: web.Refusal, MaxConnections: n.files.console, MaxHalfOpen: max(n.files.console/2, 1), Logger: n.log}
+		cfg := transport.Config{Name: "console", Bind: p.Bind, Handler: s.Serve, Refusal: web.Refusal, Logger: n.log,
+			MaxConnections: n.files.console + web.HealthReserve, MaxHalfOpen: max(n.files.console/2, web.HealthReserve)}
 		if p.TLS != nil {
-			cfg.TLS = p.TLS.Config(sslcontext.Terms{})
+			cfg.TLS = p.TLS.Config(*cmp.Or(p.Terms, &sslcontext.Terms{}))
 		}
 		cfg.Proxies = n.cfg.Console.Proxies
 		port := transport.New(cfg)

@@ -14,7 +14,7 @@ import (
 const (
 	// filesBesides is how many descriptors a node has open besides its clients'
 	// and the tables of its stores: other files of the stores, the log with its
-	// readers, management, ZooKeeper. About 45 were seen.
+	// readers, management, ZooKeeper. About 45 were seen. The rest is for web.HealthReserve.
 	filesBesides = 60
 	// filesForPeer is what each other node takes: its links, also while one is being
 	// made anew, and a snapshot on its way to it.

@@ -17,7 +17,7 @@ type Room struct {
 	limit int64
 	wake  func()
 
-	shared *Room        // the room that this one is a part of; nil: none
+	shared    *Room        // the room that this one is a part of; nil: none
 	suspended atomic.Int64 // bytes that the parts of this room have suspended
 }
 

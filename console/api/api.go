@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	prefix   = "/api/v1"
-	mostBody = 100 << 20 // a message
+	prefix       = "/api/v1"
+	mostBody     = 100 << 20 // a message
+	maxOtherBody = 4 << 20   // any other request
 )
 
 // A route is one thing that the API does.
@@ -65,13 +66,24 @@ type call struct {
 
 func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 	c := &call{req, model.From(req.Context()), w}
-	err := c.s.May(r.role, r.about)
 	var out any
-	if err == nil {
+	e := r.equivalent(req)
+	run := func() error {
+		err := c.s.May(r.role, r.about)
+		if err != nil {
+			return err
+		}
 		if name := c.PathValue("name"); strings.ContainsRune(name, utf8.RuneError) {
 			c.SetPathValue("name", c.s.Written(c.destination()))
 		}
 		out, err = r.do(c)
+		return err
+	}
+	var err error
+	if e.Do == "" {
+		err = run()
+	} else {
+		err = c.s.Attempt(e.Do, e.On, run)
 	}
 	switch {
 	case err != nil && out != nil: // it was done in part
@@ -101,7 +113,14 @@ func (c *call) read(v any) error {
 	if kind, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")); kind != "application/json" {
 		return fmt.Errorf("%w: Content-Type is %q: want application/json", model.ErrBad, c.Header.Get("Content-Type"))
 	}
-	d := json.NewDecoder(http.MaxBytesReader(c.w, c.Body, mostBody))
+	limit := int64(maxOtherBody)
+	if _, isMessage := v.(*NewMessage); isMessage {
+		limit = mostBody
+	}
+	if c.ContentLength > limit {
+		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
+	}
+	d := json.NewDecoder(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)))
 	d.DisallowUnknownFields()
 	d.UseNumber()
 	if err := d.Decode(v); err != nil && !errors.Is(err, io.EOF) {

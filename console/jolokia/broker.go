@@ -33,7 +33,7 @@ func destinationsOf(kind message.Kind) source {
 			if f.Durable() || f.Destination().Kind != kind {
 				return true
 			}
-			*text, of.found, of.looked = encode(f.Destination().Name), *f, false
+			*text, of.found, of.looked = v.destinationKey(f.Destination()), *f, false
 			return yield(bean{own, classOf(kind), of})
 		})
 	}}

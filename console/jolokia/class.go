@@ -89,6 +89,9 @@ func (a *answerer) get(b *bean, name string) (any, error) {
 	if attr == nil {
 		return nil, &problem{"javax.management.AttributeNotFoundException", "No such attribute: " + name, http.StatusNotFound}
 	}
+	if rules := a.rulesFor(b); !rules.Allows("read", name) {
+		return nil, forbiddenAttribute(b, "Reading", name)
+	}
 	return attr.value(&a.view, b.seen())
 }
 
@@ -101,11 +104,16 @@ func (a *answerer) read(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p := a.policy; !p.AllowsCommand("read") && len(p.Allow) == 0 {
+		return nil, forbidden("Command type read not allowed due to policy used")
+	}
 	if !n.pattern() {
 		b := a.one(&n)
 		switch {
 		case b == nil:
 			return nil, missingBean(a.named(&n))
+		case r.attributes == nil && !a.readable(b, b.class.some(nil)):
+			return nil, forbiddenAttribute(b, "Reading", "*")
 		case r.single:
 			return a.get(b, r.attributes[0])
 		}
@@ -127,7 +135,7 @@ func (a *answerer) readAll(n *name, r *request) (any, error) {
 			of, list = b.class, b.class.some(r.attributes)
 		}
 		switch {
-		case len(list) == 0:
+		case len(list) == 0, !a.readable(&b, list):
 		case whole:
 			if cap(text)-len(text) < 4<<10 { // append alone would copy a large answer five times
 				text = slices.Grow(text, len(text)+64<<10)
@@ -164,11 +172,16 @@ func (c *class) some(names []string) (list []*attribute) {
 	return list
 }
 
-// lenient reads attributes, and appends them to o. Where one cannot be read text stands in its place.
+// lenient reads the attributes that the policy allows, and appends them to o.
+// Where one cannot be read text stands in its place.
 func (a *answerer) lenient(o object, b *bean, list []*attribute) object {
 	of := b.seen()
 	o = slices.Grow(o, len(list))
+	rules := a.rulesFor(b)
 	for _, attr := range list {
+		if a.policy != nil && !rules.Allows("read", attr.name) {
+			continue
+		}
 		v, err := attr.value(&a.view, of)
 		if err != nil {
 			v = "ERROR: " + err.Error()
@@ -197,10 +210,19 @@ func (a *answerer) several(b *bean, names []string, lenient bool) (any, error) {
 	return o, nil
 }
 
+// singleStars shortens each run of * in a pattern to one, so that a match costs no more than the name is long.
+func singleStars(pattern string) string {
+	return string(slices.CompactFunc([]byte(pattern), func(a, b byte) bool { return a == '*' && b == '*' }))
+}
+
 func parseBean(text string) (name, error) {
 	n, err := parseName(text)
 	if err != nil {
 		return n, &problem{"java.lang.IllegalArgumentException", "Invalid object name. " + err.Error(), http.StatusBadRequest}
+	}
+	n.domain = singleStars(n.domain)
+	for i := range n.keys {
+		n.keys[i].value = singleStars(n.keys[i].value)
 	}
 	return n, nil
 }
@@ -228,6 +250,9 @@ func (a *answerer) write(r *request) (any, error) {
 	if err := a.s.May(model.Admin, "write"); err != nil {
 		return nil, err
 	}
+	if rules := a.rulesFor(b); len(r.attributes) == 1 && !rules.Allows("write", r.attributes[0]) {
+		return nil, forbiddenAttribute(b, "Writing", r.attributes[0])
+	}
 	if len(r.attributes) != 1 || b.class.find(r.attributes[0]) == nil {
 		return nil, &problem{"javax.management.AttributeNotFoundException", fmt.Sprintf("No such attribute: %s", strings.Join(r.attributes, ",")), http.StatusNotFound}
 	}
@@ -241,6 +266,13 @@ func (a *answerer) exec(r *request) (any, error) {
 		return nil, err
 	}
 	op, err := b.class.operation(r.Operation, len(r.Arguments))
+	names := []string{r.Operation}
+	if err == nil {
+		names = []string{op.name, op.signature()}
+	}
+	if rules := a.rulesFor(b); !rules.Allows("exec", names...) {
+		return nil, forbidden("Operation %.200s forbidden for MBean %s", r.Operation, b.name.canonical())
+	}
 	if err != nil {
 		return nil, err
 	}

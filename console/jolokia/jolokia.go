@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 const (
@@ -29,10 +30,13 @@ const (
 )
 
 // Handler answers requests.
-func Handler() http.Handler {
+func Handler() http.Handler { return Restricted(nil, false) }
+
+// Restricted answers the requests that a policy allows. secure says that clients connect with TLS.
+func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := newAnswerer(r)
-		a.client = w
+		a.client, a.policy, a.refusal = w, policy, checkTransport(policy, r, secure)
 		kind := "text/plain"
 		if a.options.text("mimeType") == "application/json" {
 			kind = "application/json"
@@ -45,11 +49,11 @@ func Handler() http.Handler {
 			body = a.appendJSON(nil, failure(object{}, err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
-			for i := range list {
+			for i := 0; i < len(list) && r.Context().Err() == nil; i++ {
 				if i > 0 {
 					body = append(body, ',')
 				}
-				body = a.answer(body, &list[i])
+				body = a.pour(a.answer(body, &list[i]))
 			}
 			body = append(body, ']')
 		default:
@@ -76,15 +80,11 @@ func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool,
 		one, err := parsePath(path)
 		return []request{one}, false, err
 	case http.MethodPost:
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, mostBody))
+		body, err := io.ReadAll(model.LimitJSON(http.MaxBytesReader(w, r.Body, mostBody)))
 		if err != nil {
 			return nil, false, err
 		}
-		list, bulk, err = parseBody(body)
-		if len(list) > mostBulk {
-			return nil, bulk, fmt.Errorf("%d requests in one list: at most %d are answered", len(list), mostBulk)
-		}
-		return list, bulk, err
+		return parseBody(body)
 	}
 	return nil, false, errors.New("HTTP Method " + r.Method + " is not supported.")
 }
@@ -95,6 +95,9 @@ type answerer struct {
 	options           options // of the URL
 	sorted            bool    // names have their keys in alphabetical order
 	maxDepth, maxSize int     // of the request that is answered; 0: no bound
+
+	policy  *webaccess.Jolokia // nil: everything is allowed
+	refusal error              // of the whole HTTP request by the policy
 
 	client io.Writer
 	poured bool // the client has got the beginning of the answer
@@ -139,9 +142,9 @@ func (a *answerer) named(n *name) string {
 func (a *answerer) answer(b []byte, r *request) []byte {
 	a.set(r)
 	echo := r.echo()
-	value, err := a.do(r)
+	value, err := a.audited(r)
 	if err == nil && r.Type != "list" {
-		value, _ = a.walk(value, r.path)
+		value, _ = a.walk(value, slices.DeleteFunc(slices.Clone(r.path), func(p string) bool { return p == "" }))
 	}
 	depth := a.maxDepth
 	a.maxDepth = 0 // the frame of the answer has no bound
@@ -159,8 +162,26 @@ func (a *answerer) answer(b []byte, r *request) []byte {
 	return append(b, `,"status":200}`...)
 }
 
+// audited runs a request, and has a refused change written to the audit log.
+func (a *answerer) audited(r *request) (value any, err error) {
+	if r.Type != "exec" && r.Type != "write" {
+		return a.do(r)
+	}
+	err = a.s.Attempt(fmt.Sprintf("%s %.200s", r.Type, r.Operation+strings.Join(r.attributes, ",")), fmt.Sprintf("%.1000s", r.MBean), func() error {
+		value, err = a.do(r)
+		return err
+	})
+	return value, err
+}
+
 // do finds what is asked for.
 func (a *answerer) do(r *request) (any, error) {
+	if a.refusal != nil {
+		return nil, a.refusal
+	}
+	if slices.Contains([]string{"version", "search", "list"}, r.Type) && !a.policy.AllowsCommand(r.Type) {
+		return nil, forbidden("Command type %s not allowed due to policy used", r.Type)
+	}
 	if len(r.Target) > 0 && string(r.Target) != "null" {
 		return nil, &problem{"java.lang.IllegalArgumentException", "this agent is no proxy for others", http.StatusBadRequest}
 	}
@@ -225,9 +246,6 @@ func failure(echo object, err error, status int) object {
 // walk goes into a value; "*" goes into all that is there. Where nothing is, null is.
 func (a *answerer) walk(v any, path []string) (any, bool) {
 	for i, p := range path {
-		if p == "" {
-			continue
-		}
 		if p == "*" {
 			return a.walkAll(v, path[i+1:])
 		}

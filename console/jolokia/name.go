@@ -2,10 +2,11 @@ package jolokia
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // A name is that of an MBean, or a pattern for several: "domain:key=value,key=value". The keys stand in
@@ -20,47 +21,12 @@ type property struct{ key, value string }
 
 // parseName reads a name or a pattern.
 func parseName(text string) (name, error) {
-	domain, rest, ok := strings.Cut(text, ":")
-	if !ok {
-		return name{}, said("Domain part must be specified")
+	m, err := webaccess.ParseMBean(text)
+	n := name{domain: m.Domain, open: m.Open, keys: make([]property, len(m.Keys))}
+	for i, k := range m.Keys {
+		n.keys[i] = property{k.Name, k.Value}
 	}
-	n := name{domain: domain}
-	for rest != "" {
-		var part string
-		part, rest = cutProperty(rest)
-		if part == "*" {
-			n.open = true
-			continue
-		}
-		key, value, ok := strings.Cut(part, "=")
-		if !ok || key == "" {
-			return name{}, said(fmt.Sprintf("Invalid character or missing value in %q: want key=value", part))
-		}
-		if _, there := n.value(key); there {
-			return name{}, fmt.Errorf("key `%s' already defined", key)
-		}
-		n.keys = append(n.keys, property{key, value})
-	}
-	if len(n.keys) == 0 && !n.open {
-		return name{}, said("Key properties cannot be empty")
-	}
-	return n, nil
-}
-
-// cutProperty cuts at the first comma that is not in quotes.
-func cutProperty(text string) (part, rest string) {
-	quoted := false
-	for i := 0; i < len(text); i++ {
-		switch {
-		case text[i] == '\\' && quoted:
-			i++
-		case text[i] == '"':
-			quoted = !quoted
-		case text[i] == ',' && !quoted:
-			return text[:i], text[i+1:]
-		}
-	}
-	return text, ""
+	return n, err
 }
 
 func (n *name) value(key string) (string, bool) {
@@ -80,37 +46,15 @@ func (n *name) pattern() bool {
 
 // matches reports whether a pattern, or the same name in another order, matches o.
 func (n *name) matches(o *name) bool {
-	if len(n.keys) > len(o.keys) || len(n.keys) < len(o.keys) && !n.open || !glob(n.domain, o.domain) {
+	if len(n.keys) > len(o.keys) || len(n.keys) < len(o.keys) && !n.open || !webaccess.Glob(n.domain, o.domain) {
 		return false
 	}
 	for _, p := range n.keys {
-		if v, there := o.value(p.key); !there || !glob(p.value, v) {
+		if v, there := o.value(p.key); !there || !webaccess.Glob(p.value, v) {
 			return false
 		}
 	}
 	return true
-}
-
-// glob matches text with a pattern in which * is any text and ? any character.
-func glob(pattern, text string) bool {
-	star, mark := -1, 0
-	i, j := 0, 0
-	for j < len(text) {
-		switch {
-		case i < len(pattern) && pattern[i] == '*':
-			star, mark = i, j
-			i++
-		case i < len(pattern) && (pattern[i] == '?' || pattern[i] == text[j]):
-			i++
-			j++
-		case star >= 0:
-			mark++
-			i, j = star+1, mark
-		default:
-			return false
-		}
-	}
-	return strings.Trim(pattern[i:], "*") == ""
 }
 
 // String gives the name as it was made.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -84,7 +85,8 @@ func parsePath(path string) (request, error) {
 	default:
 		return r, said(fmt.Sprintf("No type with name '%s' exists", r.Type))
 	}
-	return r, nil
+	err := r.checkAttributes()
+	return r, err
 }
 
 // rest takes what comes behind the name of an MBean.
@@ -114,27 +116,48 @@ func (r *request) rest(parts []string) {
 
 // split cuts a path at its slashes.
 func split(path string) []string {
-	parts := []string{""}
-	last := func() *string { return &parts[len(parts)-1] }
+	var parts []string
+	part := make([]byte, 0, len(path))
 	for i := 0; i < len(path); i++ {
 		switch {
 		case path[i] == '!' && i+1 < len(path):
 			i++
-			*last() += string(path[i : i+1])
+			part = append(part, path[i])
 		case path[i] == '/':
-			parts = append(parts, "")
+			parts, part = append(parts, string(part)), part[:0]
 		default:
-			*last() += string(path[i : i+1])
+			part = append(part, path[i])
 		}
 	}
-	return parts
+	return append(parts, string(part))
+}
+
+// maxAttributes bounds the attribute names of one request, which are looked up for each MBean.
+const maxAttributes = 1000
+
+// checkAttributes removes repeated names, each of which would repeat a key in the response.
+func (r *request) checkAttributes() error {
+	if len(r.attributes) > maxAttributes {
+		return fmt.Errorf("%d attributes in one request: at most %d are allowed", len(r.attributes), maxAttributes)
+	}
+	seen := map[string]bool{}
+	r.attributes = slices.DeleteFunc(r.attributes, func(name string) bool {
+		repeated := seen[name]
+		seen[name] = true
+		return repeated
+	})
+	return nil
 }
 
 // parseBody reads one request or a list of them.
 func parseBody(body []byte) (list []request, bulk bool, err error) {
 	body = bytes.TrimSpace(body)
 	if bytes.HasPrefix(body, []byte("[")) {
-		err, bulk = json.Unmarshal(body, &list), true
+		var texts []json.RawMessage // counted before the much larger requests are decoded
+		if bulk = true; json.Unmarshal(body, &texts) == nil && len(texts) > mostBulk {
+			return nil, bulk, fmt.Errorf("%d requests in one list: at most %d are answered", len(texts), mostBulk)
+		}
+		err = json.Unmarshal(body, &list)
 	} else {
 		list = make([]request, 1)
 		err = json.Unmarshal(body, &list[0])
@@ -179,7 +202,7 @@ func (r *request) settle() error {
 	default:
 		return errors.New("path: want a text with slashes")
 	}
-	return nil
+	return r.checkAttributes()
 }
 
 // echo gives the request as it stands in the answer.

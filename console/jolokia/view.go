@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 )
 
@@ -31,6 +32,9 @@ type view struct {
 
 		subscribers   []*subscriber
 		subscribersTo map[message.Destination][]*subscriber // those to several destinations by the zero one
+
+		uniqueNames  map[message.Destination]string // of destinations whose encoded names collide
+		byUniqueName map[string]message.Destination
 	}
 }
 
@@ -84,7 +88,7 @@ func (v *view) connection(id string) *broker.ConnStats {
 var kinds = map[message.Kind]string{message.Queue: "Queue", message.Topic: "Topic", message.TempQueue: "TempQueue", message.TempTopic: "TempTopic"}
 
 func (v *view) destinationName(d message.Destination) name {
-	return v.self.with("destinationType", kinds[d.Kind], "destinationName", d.Name)
+	return v.self.with("destinationType", kinds[d.Kind], "destinationName", v.destinationKey(d))
 }
 
 // one returns the MBean of a name, nil if there is none.
@@ -143,20 +147,21 @@ func (s *source) possible(n *name) bool {
 	}
 	return !slices.ContainsFunc(n.keys, func(p property) bool {
 		i := slices.IndexFunc(s.keys, func(own property) bool { return own.key == p.key })
-		return i < 0 || s.keys[i].value != "" && !glob(p.value, s.keys[i].value)
+		return i < 0 || s.keys[i].value != "" && !webaccess.Glob(p.value, s.keys[i].value)
 	})
 }
 
 // matching returns the MBeans that a pattern matches. Each is good until the next one.
 func (v *view) matching(n *name) iter.Seq[bean] {
 	return func(yield func(bean) bool) {
+		seen := nameSet{}
 		for i := range sources {
 			if !sources[i].possible(n) {
 				continue
 			}
 			more := true
 			sources[i].beans(v, func(b bean) bool {
-				if n.matches(&b.name) {
+				if n.matches(&b.name) && seen.add(&b.name) {
 					more = yield(b)
 				}
 				return more

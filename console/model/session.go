@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/quorate/quorate/console"
+	"sync/atomic"
 )
 
 // A Role says what somebody may do with the console. Each one may do what those before it may.
@@ -49,13 +48,15 @@ var ErrForbidden = errors.New("not allowed")
 type Session struct {
 	*Model
 	User User
+
+	audited atomic.Int64 // records written for this session
 }
 
 // ErrForeign says that a request may come from a page of another site.
 var ErrForeign = errors.New("the request may come from a page of another site")
 
 // With returns the model for a user.
-func (m *Model) With(u User) *Session { return &Session{m, u} }
+func (m *Model) With(u User) *Session { return &Session{Model: m, User: u} }
 
 // May returns an error if the request cannot be from the user, or if the user's role is not enough.
 func (s *Session) May(needed Role, what string) error {
@@ -74,7 +75,7 @@ func (s *Session) change(needed Role, do, on string, fn func() error) error {
 	if err == nil {
 		err = fn()
 	}
-	s.Changed(console.Change{User: s.User.Name, Source: s.User.Source, Do: do, On: on, Err: err})
+	s.audit(do, on, err)
 	return err
 }
 

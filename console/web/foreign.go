@@ -38,15 +38,15 @@ func foreign(r *http.Request) error {
 	return fmt.Errorf("%w: Origin or Referer is %q, and this is %s", model.ErrForeign, from, r.Host)
 }
 
-// local reports whether a request comes from this machine and was meant for it: neither by a proxy, nor
-// from a page whose name was made to lead here.
+// local reports whether a request seems to come directly from this machine. It recognizes DNS rebinding,
+// proxies that add a header, and nginx's default of HTTP/1.0. It cannot recognize every proxy.
 func local(r *http.Request) bool {
 	for _, h := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
 		if r.Header.Get(h) != "" {
 			return false
 		}
 	}
-	return isLoopback(r.RemoteAddr) && isLoopback(r.Host)
+	return r.ProtoAtLeast(1, 1) && isLoopback(r.RemoteAddr) && isLoopback(r.Host)
 }
 
 // isLoopback reports whether a host, with or without a port, is this machine.

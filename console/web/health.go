@@ -8,28 +8,24 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// health answers those who look at a node often and have no login. They learn nothing but yes or no, and why not.
+// health serves the health checks. They need no login and ignore the restrictions of jetty.xml, because
+// load balancers and orchestrators have neither a password nor a fixed address.
 func (s *Server) health(mux *http.ServeMux) {
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
-		st := s.cfg.Model.Status()
-		tell(w, st.Role != console.Failed, string(st.Role))
-	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		st := s.cfg.Model.Status()
-		tell(w, st.Ready, string(st.Role))
-	})
-	mux.HandleFunc("GET /leaderz", func(w http.ResponseWriter, _ *http.Request) {
-		st := s.cfg.Model.Status()
-		tell(w, st.Ready && st.Role == console.Master, string(st.Role))
-	})
-}
-
-// tell answers, and closes the connection: it has no login, and would lose its place soon.
-func tell(w http.ResponseWriter, yes bool, role string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.Header().Set("Connection", "close")
-	if !yes {
-		w.WriteHeader(http.StatusServiceUnavailable)
+	for path, healthy := range map[string]func(*console.Status) bool{
+		"/livez":   func(st *console.Status) bool { return st.Role != console.Failed },
+		"/readyz":  func(st *console.Status) bool { return st.Ready },
+		"/leaderz": func(st *console.Status) bool { return st.Ready && st.Role == console.Master },
+	} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			st := s.cfg.Model.Status()
+			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+			w.Header().Set("Connection", "close") // which frees the reserved connection
+			if !healthy(&st) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+			if s.allowsAddress(r, path) { // other clients get the status code only
+				fmt.Fprintln(w, strings.ToLower(string(st.Role)))
+			}
+		})
 	}
-	fmt.Fprintln(w, strings.ToLower(role))
 }

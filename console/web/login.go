@@ -23,9 +23,6 @@ const (
 	mostKnown = 1000
 )
 
-// wellKnown are the logins that ActiveMQ comes with. Everybody knows them, so they are good on this machine only.
-var wellKnown = map[string]string{"admin": "admin", "user": "user"}
-
 type digest [sha256.Size]byte
 
 // logins remembers who has logged in, since each request does.
@@ -39,6 +36,7 @@ type logins struct {
 // A known login is one that was right.
 type known struct {
 	user         model.User    // without the password
+	groups       []string      // or roles, for the constraints of jetty.xml
 	by           *access.Guard // that it was right by
 	realm        *access.Guard // likewise
 	proven, told time.Time
@@ -61,53 +59,51 @@ func digestOf(name, password, from string) (d digest) {
 // errLogin says that nobody has logged in, in the same words whatever is wrong.
 var errLogin = errors.New("user name or password is invalid")
 
-// guarded lets those in who log in and have a role, or may send messages.
-func (s *Server) guarded(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		u, err := s.enter(r)
-		switch {
-		case err != nil:
-			w.Header().Set("WWW-Authenticate", `Basic realm="ActiveMQRealm", charset="UTF-8"`)
-			if _, given := bearer(r); given {
-				w.Header().Set("WWW-Authenticate", `Bearer realm="ActiveMQRealm", error="invalid_token"`) // [RFC 6750 3]
-			}
-			w.Header().Set("Connection", "close")
-			http.Error(w, err.Error(), http.StatusUnauthorized)
-			return
-		case u.Role == model.Nobody && !forClients(r):
-			http.Error(w, fmt.Sprintf("user %s has no role here: the groups admins, operators and monitors give one", u.Name), http.StatusForbidden)
-			return
-		}
-		established(r.Context())
-		next.ServeHTTP(w, r.WithContext(s.cfg.Model.With(u).Into(r.Context())))
-	})
+// challenge asks the client for a login.
+func challenge(w http.ResponseWriter, r *http.Request, err error) {
+	w.Header().Set("WWW-Authenticate", `Basic realm="ActiveMQRealm", charset="UTF-8"`)
+	if _, given := bearer(r); given {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="ActiveMQRealm", error="invalid_token"`) // [RFC 6750 3]
+	}
+	closeWith(w, err, http.StatusUnauthorized)
 }
 
 // enter returns who has sent a request. A wrong login is answered late, as at the ports for clients.
-func (s *Server) enter(r *http.Request) (model.User, error) {
+func (s *Server) enter(r *http.Request) (known, error) {
 	name, password, given := credentials(r)
 	if !given {
-		return model.User{}, errors.New("log in with user name and password")
+		return known{}, errors.New("log in with user name and password")
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	now, guard, realm := time.Now(), s.guard(), s.cfg.Realm()
+	if isDefaultLogin(name, password) && !local(r) {
+		s.refuse(r, name, now, errDefaultLogin)
+		return known{}, errDefaultLogin
+	}
 	id := digestOf(name, password, fmt.Sprint(host, local(r)))
 	k, ok := s.logins.remember(id, guard, realm, now)
 	if !ok {
 		if k, ok = s.prove(r, name, password, guard, realm, now); !ok {
-			s.refuse(r, name, now)
-			return model.User{}, errLogin
+			s.refuse(r, name, now, errLogin)
+			return known{}, errLogin
+		}
+		if isDefaultLogin(name, password) { // a directory's passwords are not known at the start
+			s.warnOfDefault.Do(func() {
+				if DefaultLoginWarning(realm, guard) == "" {
+					s.cfg.Logger.Warn(defaultLoginWarning(password))
+				}
+			})
 		}
 		if !s.logins.add(id, k, now) {
 			s.cfg.Model.Changed(console.Change{User: k.user.Name, Source: r.RemoteAddr, Do: "login", On: "console"})
 		}
 	}
-	u := k.user
+	u := &k.user
 	u.Source, u.Foreign = r.RemoteAddr, foreign(r)
 	if u.OfBroker {
 		u.Password = password
 	}
-	return u, nil
+	return k, nil
 }
 
 func (s *Server) guard() *access.Guard {
@@ -118,10 +114,14 @@ func (s *Server) guard() *access.Guard {
 }
 
 // refuse notes a failed login, and waits.
-func (s *Server) refuse(r *http.Request, name string, asked time.Time) {
+func (s *Server) refuse(r *http.Request, name string, asked time.Time, why error) {
 	const longest = 200
 	name = fmt.Sprintf("%.*s", longest, name)
-	s.cfg.Logger.Warn("Login refused", "user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme)
+	text := "Login refused"
+	if errors.Is(why, errDefaultLogin) {
+		text += ": " + why.Error()
+	}
+	s.cfg.Logger.Warn(text, "user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme)
 	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: "login refused", On: "console"})
 	late := time.NewTimer(time.Until(asked.Add(s.logins.failures.Add(r.RemoteAddr, asked))))
 	defer late.Stop()
@@ -134,17 +134,15 @@ func (s *Server) refuse(r *http.Request, name string, asked time.Time) {
 // prove asks the realm of the console, then the broker, who somebody is.
 func (s *Server) prove(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k known, ok bool) {
 	k.by, k.realm = guard, realm
-	if known, there := wellKnown[name]; there && known == password && !local(r) {
-		return k, false
-	}
 	if realm == nil && guard == nil { // nobody has set any up
 		k.user = model.User{Name: name, Role: model.Admin, Client: true}
-		return k, name == "admin" && password == wellKnown[name]
+		k.groups = []string{"admin", "admins"}
+		return k, name == "admin" && password == "admin"
 	}
 	a := access.Attempt{User: name, Password: password, Suspect: s.logins.failures.Suspect(r.RemoteAddr, now), Gone: r.Context().Done()}
 	if realm != nil {
 		if id, err := realm.Enter(a); err == nil && id.Proven() {
-			k.user = roleOf(id, realmRoles)
+			k.user, k.groups = roleOf(id, realmRoles), id.Groups
 			k.expires, _ = id.Expiry()
 			return k, true
 		}
@@ -156,7 +154,7 @@ func (s *Server) prove(r *http.Request, name, password string, guard, realm *acc
 	if err != nil || !id.Proven() { // guests are not for the console
 		return k, false
 	}
-	k.user = roleOf(id, groupRoles)
+	k.user, k.groups = roleOf(id, groupRoles), id.Groups
 	k.expires, _ = id.Expiry()
 	k.user.Client, k.user.OfBroker = true, true
 	return k, true

@@ -38,6 +38,12 @@ func messages() http.Handler {
 // ServeHTTP answers a request.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := model.From(r.Context())
+	if err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); err != nil {
+		http.Error(w, err.Error(), model.Status(err))
+	}
+}
+
+func (g *gateway) serve(w http.ResponseWriter, r *http.Request, s *model.Session) error {
 	var err error
 	switch {
 	case s.User.Foreign != nil:
@@ -54,12 +60,9 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		default:
 			w.Header().Set("Allow", "GET, POST, PUT, DELETE")
 			http.Error(w, "want GET or DELETE to receive a message, POST to send one", http.StatusMethodNotAllowed)
-			return
 		}
 	}
-	if err != nil {
-		http.Error(w, err.Error(), model.Status(err))
-	}
+	return err
 }
 
 // destination reads where a message goes to or comes from. Without a type it is a topic.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // A queue is the listener of an http.Server whose connections somebody else has accepted.
@@ -35,9 +36,17 @@ func (q *queue) Addr() net.Addr { return &net.TCPAddr{} }
 // A served connection tells when the http.Server has closed it.
 type served struct {
 	net.Conn
-	over chan struct{}
-	once sync.Once
+	over  chan struct{}
+	once  sync.Once
+	state atomic.Int32
 }
+
+// The states of a served connection.
+const (
+	beforeLogin = iota
+	counted     // in Server.established
+	ended
+)
 
 // Close closes the connection.
 func (c *served) Close() error {
@@ -52,13 +61,20 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// established tells the port that the peer has logged in.
-func established(ctx context.Context) {
+// establish tells the port that the peer has logged in. It reports false if the connection would take
+// a place that is reserved for health checks.
+func (s *Server) establish(ctx context.Context) bool {
 	c, _ := ctx.Value(connKey{}).(*served)
-	if c == nil {
-		return
+	if c == nil || c.state.Load() != beforeLogin {
+		return true
+	}
+	n := s.established.Add(1)
+	if full := s.cfg.MaxConnections > 0 && n > int64(s.cfg.MaxConnections); full || !c.state.CompareAndSwap(beforeLogin, counted) {
+		s.established.Add(-1)
+		return false
 	}
 	if port, ok := c.Conn.(interface{ Established() }); ok {
 		port.Established()
 	}
+	return true
 }

@@ -22,6 +22,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -30,6 +31,7 @@ import (
 	"github.com/quorate/quorate/console/metrics"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/console/pages"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // Config is what a Server needs.
@@ -39,7 +41,15 @@ type Config struct {
 	Guard  func() *access.Guard // of the broker at this moment; nil, or returning nil: it has no logins
 	Scheme string               // http or https, as clients see it
 	Logger *slog.Logger
+
+	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil: there are none
+	// MaxConnections bounds the connections that have passed the login; 0 is unlimited. The port must
+	// accept [HealthReserve] more, so that health checks always get a connection.
+	MaxConnections int
 }
+
+// HealthReserve is the number of connections that only health checks and pending logins may use.
+const HealthReserve = 12
 
 // Server answers requests on connections that it is given.
 type Server struct {
@@ -47,6 +57,9 @@ type Server struct {
 	http   *http.Server
 	queue  *queue
 	logins logins
+
+	established   atomic.Int64 // connections that have passed the login
+	warnOfDefault sync.Once
 
 	busy struct { // held for reading by each request
 		sync.RWMutex
@@ -56,6 +69,7 @@ type Server struct {
 
 // New returns a server; Run starts it.
 func New(cfg Config) *Server {
+	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
 	s := &Server{cfg: cfg, queue: &queue{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.logins.known = map[digest]*known{}
 	s.http = &http.Server{
@@ -93,6 +107,11 @@ func (s *Server) Run(ctx context.Context) {
 // Serve holds the conversation of one connection, until it is over or ctx ends.
 func (s *Server) Serve(ctx context.Context, conn net.Conn) {
 	c := &served{Conn: conn, over: make(chan struct{})}
+	defer func() {
+		if c.state.Swap(ended) == counted {
+			s.established.Add(-1)
+		}
+	}()
 	select {
 	case s.queue.conns <- c:
 	case <-s.queue.closed:
@@ -118,8 +137,9 @@ func (s *Server) routes() http.Handler {
 	s.health(mux)
 	inside := http.NewServeMux()
 	inside.Handle("GET /metrics", metrics.Handler())
-	inside.Handle("/api/jolokia", jolokia.Handler())
-	inside.Handle("/api/jolokia/", jolokia.Handler())
+	agent := jolokia.Restricted(s.cfg.Policy.Jolokia, s.cfg.Scheme == "https")
+	inside.Handle(jolokiaPath, agent)
+	inside.Handle(jolokiaPath+"/", agent)
 	gateway := messages()
 	inside.Handle("/api/message", gateway)
 	inside.Handle("/api/message/", gateway)
@@ -144,6 +164,11 @@ func (s *Server) plain(next http.Handler) http.Handler {
 		h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
+		for _, header := range s.cfg.Policy.Headers {
+			if header.Path.Matches(r.URL.Path) {
+				h.Set(header.Name, header.Value)
+			}
+		}
 		next.ServeHTTP(w, r)
 	})
 }

@@ -1,0 +1,69 @@
+package access
+
+import (
+	"crypto/md5"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"errors"
+	"hash"
+	"strings"
+)
+
+// jettyDigests are the unsalted hashes of a jetty-realm.properties, by their prefix.
+var jettyDigests = map[string]func() hash.Hash{
+	"MD5:": md5.New, "MD:MD5:": md5.New, "MD:SHA-1:": sha1.New, "MD:SHA-256:": sha256.New, "MD:SHA-512:": sha512.New,
+}
+
+const cryptPrefix = "CRYPT:"
+
+// IsJettyHash reports whether a password in a jetty-realm.properties is one of Jetty's hashes.
+func IsJettyHash(text string) bool {
+	return strings.HasPrefix(text, "MD5:") || strings.HasPrefix(text, "MD:") || strings.HasPrefix(text, cryptPrefix)
+}
+
+// AddJettyHash adds a user whose password is given as one of Jetty's hashes. It adds nobody if the
+// hash is malformed.
+func (u *Users) AddJettyHash(name, credential, groups string) error {
+	cut := strings.LastIndexByte(credential, ':') + 1
+	scheme, value := credential[:cut], credential[cut:]
+	if newHash := jettyDigests[scheme]; newHash != nil {
+		if raw, err := hex.DecodeString(value); err != nil || len(raw) != newHash().Size() {
+			return errors.New("the hash after " + scheme + " has the wrong length or is not hexadecimal")
+		}
+		value = strings.ToLower(value)
+	} else if scheme == cryptPrefix && len(value) == 13 {
+		scheme += value[:2]
+	} else {
+		return errors.New("want MD5: with 32 hexadecimal digits, CRYPT: with 13 characters, or MD: with SHA-1, SHA-256 or SHA-512")
+	}
+	u.Add(name, value, groups)
+	a := u.all[name]
+	a.secret.scheme = scheme
+	u.all[name] = a
+	return nil
+}
+
+// hashAs applies the scheme of a secret to a password. The scheme of crypt ends with the salt.
+func hashAs(scheme, password string) string {
+	if salt, ok := strings.CutPrefix(scheme, cryptPrefix); ok {
+		return unixCrypt(password, salt)
+	}
+	if newHash := jettyDigests[scheme]; newHash != nil {
+		h := newHash()
+		h.Write([]byte(password))
+		return hex.EncodeToString(h.Sum(nil))
+	}
+	return password
+}
+
+// HasPassword reports whether a user in the guard's own files has a password. It asks no directory,
+// so it causes no failed login there.
+func (g *Guard) HasPassword(user, password string) bool {
+	if g == nil || g.Login == nil {
+		return false
+	}
+	a, known := g.Login.accounts()[user]
+	return known && a.secret.is(&Attempt{User: user, Password: password})
+}

@@ -1,0 +1,177 @@
+package config
+
+import (
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/webaccess"
+)
+
+// jettyBean returns a bean of a class below org.eclipse.jetty. The pairs are its properties.
+func jettyBean(id, class string, pairs ...string) string {
+	text := fmt.Sprintf(`<bean id=%q class="org.eclipse.jetty.%s">`, id, class)
+	for pair := range slices.Chunk(pairs, 2) {
+		if ref, ok := strings.CutPrefix(pair[1], "@"); ok {
+			text += fmt.Sprintf(`<property name=%q ref=%q/>`, pair[0], ref)
+		} else {
+			text += fmt.Sprintf(`<property name=%q value=%q/>`, pair[0], pair[1])
+		}
+	}
+	return text + "</bean>"
+}
+
+// loadConsole loads a configuration that imports conf/jetty.xml with the beans. More files may replace those.
+func loadConsole(t *testing.T, beans string, more map[string]string) (*Config, *Report, error) {
+	t.Helper()
+	files := map[string]string{
+		"conf/activemq.xml": `<beans><broker brokerName="b"/><import resource="jetty.xml"/></beans>`,
+		"conf/jetty.xml":    "<beans>" + beans + "</beans>",
+	}
+	maps.Copy(files, more)
+	write(t, files)
+	return Load(Sources{File: "conf/activemq.xml"})
+}
+
+// serverFiles returns the layout of ActiveMQ 6.3 with one file of Jetty.
+func serverFiles(properties, configure string) map[string]string {
+	return map[string]string{
+		"conf/jetty.xml":               `<beans><bean class="org.apache.activemq.spring.jetty.JettyServerBean"/></beans>`,
+		"conf/jetty-spring.properties": "jettyExtraXmlFiles=own.xml\n" + properties,
+		"conf/jetty/own.xml":           `<Configure id="Server" class="org.eclipse.jetty.server.Server">` + configure + `</Configure>`,
+	}
+}
+
+// TestUnknownProtectionIsRefused lists settings that protect in ActiveMQ and are not implemented.
+func TestUnknownProtectionIsRefused(t *testing.T) {
+	const handler, factory = "security.ConstraintSecurityHandler", "util.ssl.SslContextFactory$Server"
+	const connector = `<bean class="org.eclipse.jetty.server.ServerConnector"><constructor-arg ref="f"/></bean>`
+	jolokia := func(text string) map[string]string { return map[string]string{"conf/jolokia-access.xml": text} }
+	for _, c := range []struct {
+		beans string
+		files map[string]string
+		want  string
+	}{
+		{beans: jettyBean("s", "security.JDBCLoginService"), want: "JDBCLoginService"},
+		{beans: jettyBean("a", "security.authentication.ClientCertAuthenticator"), want: "ClientCertAuthenticator"},
+		{beans: jettyBean("h", handler, "authMethod", "DIGEST"), want: "DIGEST"},
+		{beans: jettyBean("h", handler, "newSetting", "x"), want: "newSetting"},
+		{beans: jettyBean("h", handler, "constraintMappings", "@gone"), want: `"gone" is not defined`},
+		{beans: jettyBean("s", "server.Server", "handler", "@g") + `<bean id="g" class="org.example.Gate"/>`, want: "org.example.Gate"},
+		{beans: jettyBean("r", "rewrite.handler.ResponsePatternRule"), want: "ResponsePatternRule"},
+		{beans: jettyBean("w", "webapp.WebAppContext", "contextPath", "/admin", "virtualHosts", "a"), want: "virtualHosts"},
+		{beans: jettyBean("c", "util.security.Constraint") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "^/api/.*"), want: "^/api/.*"},
+		{beans: jettyBean("c", "util.security.Constraint", "roles", "${unset}") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/"), want: "unset"},
+		{beans: jettyBean("l", "server.handler.IPAccessHandler", "white", "10.x"), want: "10.x"},
+		{beans: jettyBean("c", "server.ServerConnector", "host", "#{other.host}"), want: "not evaluated"},
+		{beans: connector + jettyBean("f", factory, "enableOCSP", "true"), want: "enableOCSP"},
+		{beans: connector + jettyBean("f", factory), want: "keyStorePath is missing"},
+		{beans: `<bean parent="other"/>`, want: "class of this bean"},
+		{beans: `<import resource="gone.xml"/>`, want: "gone.xml"},
+		{beans: `<bean`, want: "jetty.xml"},
+		{files: map[string]string{"conf/activemq.xml": `<beans><broker/>` + jettyBean("l", "server.handler.InetAccessHandler") + `</beans>`}, want: "move them to jetty.xml"},
+		{beans: jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), files: map[string]string{"api/WEB-INF/web.xml": "<web-app><security-constraint/></web-app>"}, want: "web.xml"},
+		{files: serverFiles("", `<Call name="insertHandler"><Arg><New class="org.example.Gate"/></Arg></Call>`), want: "own.xml:1: refused: Gate"},
+		{files: serverFiles("", `<Get name="handler"/>`), want: "<Get>"},
+		{files: jolokia(`<restrict><filter/></restrict>`), want: "jolokia-access.xml:1: refused: <filter>"},
+		{files: jolokia(`<restrict><deny><mbean><name>a:b=c</name><method>x</method></mbean></deny></restrict>`), want: "<method>"},
+		{files: jolokia(`<restrict><deny><mbean><operation>x</operation></mbean></deny></restrict>`), want: "one <name>"},
+		{files: jolokia(`<restrict>`), want: "cannot be read"},
+	} {
+		if _, _, err := loadConsole(t, c.beans, c.files); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("want a refusal with %q, got %v", c.want, err)
+		}
+	}
+}
+
+// TestAddressListsOfAllLayouts expects each layout to allow 10.1.0.0/16 except 10.1.2.3.
+func TestAddressListsOfAllLayouts(t *testing.T) {
+	invoke := func(method, argument string) string {
+		return `<bean class="org.springframework.beans.factory.config.MethodInvokingFactoryBean"><property name="targetObject" ref="l"/>` +
+			`<property name="targetMethod" value="` + method + `"/><property name="arguments"><list><value>` + argument + `</value></list></property></bean>`
+	}
+	spring := "<beans>" + jettyBean("l", "server.handler.InetAccessHandler") + invoke("include", "10.1.0.0/16") + invoke("exclude", "10.1.2.3") + "</beans>"
+	for name, files := range map[string]map[string]string{
+		"5.19":            {"conf/jetty.xml": spring},
+		"IPAccessHandler": {"conf/jetty.xml": "<beans>" + jettyBean("l", "server.handler.IPAccessHandler", "white", "10.1.", "black", "10.1.2.3|/api/*") + "</beans>"},
+		"nested import":   {"conf/jetty.xml": `<beans><import resource="list.xml"/></beans>`, "conf/list.xml": spring},
+		"another name":    {"conf/activemq.xml": `<beans><broker/><import resource="web.xml"/></beans>`, "conf/web.xml": spring},
+		"6.3": serverFiles("net=10.1.0.0/16", `<Call name="insertHandler"><Arg><New class="org.eclipse.jetty.server.handler.InetAccessHandler">`+
+			`<Call name="include"><Arg><Array><Item><Property name="net"/></Item></Array></Arg></Call><Call name="exclude" arg="10.1.2.3"/></New></Arg></Call>`),
+	} {
+		cfg, _, err := loadConsole(t, "", files)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for client, want := range map[string]bool{"10.1.2.4": true, "10.1.2.3": false, "127.0.0.1": false} {
+			if got := cfg.Console.Policy.AllowsAddress(webaccess.ParseClient(client), "/api/jolokia"); got != want {
+				t.Errorf("%s: %s is allowed: %v", name, client, got)
+			}
+		}
+	}
+}
+
+func TestServerLayout(t *testing.T) {
+	const put = `<Call name="put"><Arg>%s</Arg><Arg>%s</Arg></Call>`
+	const from = `<Call class="org.eclipse.jetty.security.Constraint" name="from"><Arg><Array><Item>admins</Item></Array></Arg></Call>`
+	files := serverFiles("httpEnabled=false\nhttpsEnabled=true\nmisspelt=1\njetty.sslContext.keyStorePath=conf/key.pem\njetty.sslContext.trustStorePath=conf/trust.pem\n"+
+		"jetty.sslContext.needClientAuth=true\njetty.sslContext.excludeProtocols=TLSv1.2\n",
+		`<Set name="handler"><New class="org.eclipse.jetty.security.SecurityHandler$PathMapped">`+fmt.Sprintf(put, "/*", from)+
+			fmt.Sprintf(put, "/admin/*", `<Get class="org.eclipse.jetty.security.Constraint" name="ALLOWED"/>`)+`</New></Set>`)
+	root := ca.New(t, "root")
+	files["conf/key.pem"], files["conf/trust.pem"] = string(root.Issue(t, "node").PEM(t)), string(ca.Certificates(root.Cert))
+	cfg, report, err := loadConsole(t, "", files)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := cfg.Console.Ports; len(p) != 1 || !p[0].Terms.Need || !slices.Equal(p[0].Terms.Protocols, []uint16{tls.VersionTLS13}) {
+		t.Errorf("the ports are %+v", p)
+	}
+	if api, pages := cfg.Console.Policy.Require("GET", "/api/x"), cfg.Console.Policy.Require("GET", "/admin/"); !slices.Equal(api.MissingRoles(nil), []string{"admins"}) || !pages.Open {
+		t.Errorf("the requirements are %+v and %+v", api, pages)
+	}
+	if !slices.ContainsFunc(report.Warnings(), func(f Finding) bool { return strings.Contains(f.What, "misspelt") }) {
+		t.Errorf("the unused property is not reported: %v", report.Findings)
+	}
+	if cfg, _, err = loadConsole(t, "", serverFiles("httpEnabled=false", "")); err != nil || len(cfg.Console.Ports) > 0 {
+		t.Errorf("without HTTP and HTTPS: %+v, %v", cfg, err)
+	}
+}
+
+func TestHashedConsolePasswords(t *testing.T) {
+	cfg, report, err := loadConsole(t, jettyUsers, map[string]string{
+		"conf/jetty-realm.properties": "ann: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69, admin\nbob: CRYPT:adF1BEU7zm2Iw, user\neve: MD5:secret, user\n",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for user, want := range map[string]bool{"ann": true, "bob": true, "eve": false} {
+		if _, err := cfg.Console.Users.Enter(access.Attempt{User: user, Password: "secret"}); (err == nil) != want {
+			t.Errorf("%s: %v", user, err)
+		}
+		if !slices.ContainsFunc(report.Warnings(), func(f Finding) bool { return strings.Contains(f.Reason, `"`+user+`"`) }) {
+			t.Errorf("there is no warning about %s", user)
+		}
+	}
+}
+
+func TestConfFiles(t *testing.T) {
+	_, report, err := loadConsole(t, jettyUsers, map[string]string{
+		"conf/jetty-realm.properties": "", "conf/jolokia-access.xml": "<restrict/>", "conf/log4j2.properties": "", "conf/old/users.properties": "", "conf/.git/config": "",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []ConfFile{
+		{"activemq.xml", true, ""}, {"jetty-realm.properties", true, ""}, {"jetty.xml", true, ""}, {"jolokia-access.xml", true, ""},
+		{"log4j2.properties", false, noLog4j}, {"old/users.properties", false, "nothing that is in effect refers to it"},
+	}
+	if got := report.ConfFiles(); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

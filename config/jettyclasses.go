@@ -1,0 +1,153 @@
+package config
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A jettyClass says how the objects of some Java classes are treated.
+type jettyClass struct {
+	names   string // simple class names, separated by spaces
+	verdict Verdict
+	reason  string
+
+	// harmless lists the properties and methods that cannot restrict access; "*" stands for all.
+	// Any other one is refused unless interpret has taken it.
+	harmless string
+}
+
+const (
+	builtInServer = "the built-in web server replaces it"
+	ownLimits     = "the console port has its own limits: see docs/limits.md"
+	handlerCalls  = "handler handlers addHandler insertHandler server "
+)
+
+var jettyClasses = []jettyClass{
+	{"JettyServerBean", Honoured, "", "jettyPropertiesFile"},
+	{"WebConsolePort", Honoured, "", ""},
+	{"ServerConnector SelectChannelConnector SocketConnector SslSelectChannelConnector SslSocketConnector", Honoured, "",
+		"name idleTimeout maxIdleTime acceptors acceptorPriorityDelta acceptQueueSize reuseAddress reusePort soLingerTime stopTimeout acceptedTcpNoDelay " +
+			"acceptedReceiveBufferSize acceptedSendBufferSize requestHeaderSize confidentialPort connectionFactories addConnectionFactory addIfAbsentConnectionFactory defaultProtocol " + tlsHarmless},
+	{"SslContextFactory SslContextFactory$Server", Honoured, "", tlsHarmless},
+	{"HashLoginService", Honoured, "", "name hotReload refreshInterval identityService"},
+	{"JAASLoginService", Honoured, "", "identityService"},
+	{"BasicAuthenticator", Honoured, "", "charset"},
+	{"ConstraintSecurityHandler SecurityHandler$PathMapped", Honoured, "", handlerCalls + "identityService authenticator realmName strict checkWelcomeFiles sessionRenewedOnAuthentication"},
+	{"Constraint", Honoured, "", "name"},
+	{"ConstraintMapping", Honoured, "", ""},
+	{"InetAccessHandler IPAccessHandler", Honoured, "", handlerCalls},
+	{"HeaderPatternRule", Honoured, "", "add"},
+	{"SecuredRedirectHandler", Mapped, "requests over plain HTTP are refused instead of redirected", handlerCalls},
+	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "*"},
+	{"SecureRequestCustomizer", Ignored, "the Host header is not compared with the certificate, and only a HeaderPatternRule sends Strict-Transport-Security", "sniHostCheck stsMaxAge stsIncludeSubDomains"},
+	{"WebAppContext", Mapped, "the built-in console replaces the web application",
+		"logUrlOnStart attribute tempDirectory persistTempDirectory parentLoaderPriority extractWAR displayName configurationDiscovered throwUnavailableOnStartupException"},
+	{"MethodInvokingFactoryBean MethodInvokingBean", Honoured, "", "singleton"},
+
+	{"Server", Mapped, builtInServer, handlerCalls + "start defaultHandler connectors addConnector addBean threadPool requestLog sendServerVersion sendDateHeader " +
+		"stopAtShutdown stopTimeout gracefulShutdown dumpAfterStart dumpBeforeStop tempDirectory attribute"},
+	{"HandlerCollection HandlerList ContextHandlerCollection Handler$Sequence", Mapped, builtInServer, handlerCalls + "dynamic"},
+	{"RewriteHandler", Mapped, builtInServer, handlerCalls + "rules addRule rewriteRequestURI rewritePathInfo originalPathAttribute"},
+	{"HttpConfiguration HttpConnectionFactory SslConnectionFactory ResourceHandler DefaultHandler DefaultIdentityService QueuedThreadPool ScheduledExecutorScheduler " +
+		"ArrayByteBufferPool HttpCompliance UriCompliance CookieCompliance MultiPartCompliance", Mapped, builtInServer, "*"},
+	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler DoSHandler$LeakingBucketTrackerFactory ThreadLimitHandler " +
+		"SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "*"},
+	{"RequestLogHandler NCSARequestLog AsyncNCSARequestLog CustomRequestLog Slf4jRequestLog RequestLogWriter AsyncRequestLogWriter Slf4jRequestLogWriter",
+		Ignored, "there is no request log; the audit log has logins and changes", "*"},
+	{"GzipHandler StatisticsHandler GracefulHandler ErrorHandler MBeanContainer ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory",
+		Ignored, "the built-in web server does not have this feature", "*"},
+}
+
+// protectingClass matches the names of unknown classes that may restrict access.
+var protectingClass = regexp.MustCompile(`(?i)security|access|auth|login|constraint|ssl|tls|filter|handler|rule|customizer|connect|realm|override|postprocessor`)
+
+const notSupported = "not supported, and it may restrict access to the console"
+
+func classOf(o *jettyObject) *jettyClass {
+	if !strings.HasPrefix(o.class, "org.eclipse.jetty.") && !strings.HasPrefix(o.class, "org.springframework.") && !strings.HasPrefix(o.class, "org.apache.activemq.") {
+		return nil // a subclass with the same simple name may do anything
+	}
+	for i := range jettyClasses {
+		if slices.Contains(strings.Fields(jettyClasses[i].names), o.simpleClass()) {
+			return &jettyClasses[i]
+		}
+	}
+	return nil
+}
+
+// interpret reads the console's files, once, and reports every object in them.
+func (j *jetty) interpret() {
+	if j.interpreted {
+		return
+	}
+	j.interpreted = true
+	for _, f := range j.files {
+		j.springBeans(f.root)
+	}
+	j.resolveSystemProperties()
+	j.applyInvocations()
+	for _, o := range j.ofClass("JettyServerBean") {
+		j.serverBean(o)
+	}
+	j.connectors()
+	j.restrictions()
+	j.reportObjects()
+}
+
+// reportObjects gives each object a finding, and refuses what was not interpreted and may protect.
+func (j *jetty) reportObjects() {
+	inServer := map[*jettyObject]bool{}
+	for _, server := range j.ofClass("Server") {
+		for _, o := range j.reachable(server, maxDepth) {
+			inServer[o] = true
+		}
+	}
+	unused := map[*jettyObject]bool{} // the parts of other web applications
+	for _, o := range j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler") {
+		for _, part := range j.reachable(o, maxDepth)[1:] {
+			unused[part] = unused[part] || o.ignored != ""
+		}
+	}
+	for _, o := range j.objects {
+		f := Finding{Line: o.line, What: o.String(), Verdict: Ignored, Reason: o.ignored}
+		switch class := classOf(o); {
+		case o.class == springList, o.class == "java.lang.Object" && len(o.calls) == 0, o.class == "org.apache.tomcat.SimpleInstanceManager":
+			continue
+		case o.ignored != "":
+		case class == nil && !unused[o] && (o.class == "" || inServer[o] || protectingClass.MatchString(o.class)):
+			j.refuse(o, "the class "+clip(cmp.Or(o.class, "of this bean"))+" is "+notSupported)
+		case class == nil:
+			f.Reason = "Java beans cannot be loaded"
+		default:
+			j.refuseUnknownCalls(o, class)
+			f.Verdict, f.Reason = class.verdict, cmp.Or(strings.Join(o.notes, "; "), class.reason)
+			if o.replaced != "" {
+				f.Verdict, f.Reason = Mapped, o.replaced
+			}
+		}
+		if !o.failed {
+			j.l.report.add(f)
+		}
+	}
+}
+
+func (j *jetty) refuseUnknownCalls(o *jettyObject, class *jettyClass) {
+	if class.harmless == "*" {
+		return
+	}
+	var skipped []string
+	for _, c := range o.calls {
+		switch {
+		case c.used:
+		case !slices.ContainsFunc(strings.Fields(class.harmless), func(name string) bool { return strings.EqualFold(name, c.name) }):
+			j.refuseCall(o, c, "this property or method is "+notSupported)
+		case class.verdict == Honoured && !slices.ContainsFunc(c.args, func(v jettyValue) bool { return v.text == "" }) && len(c.args) > 0:
+			skipped = append(skipped, c.name)
+		}
+	}
+	if len(skipped) > 0 {
+		o.note("without effect: %s", strings.Join(skipped, ", "))
+	}
+}

@@ -1,0 +1,202 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// springList is the class of a <util:list>.
+const springList = "java.util.List"
+
+// isJettyFile reports whether an imported file configures the console: it has Jetty's beans and no broker.
+func isJettyFile(root *element) (yes bool) {
+	each(root, "bean", func(b *element) { yes = yes || isJettyClass(b.attr("class")) })
+	return yes && !hasBroker(root)
+}
+
+func hasBroker(root *element) (yes bool) {
+	each(root, "broker", func(*element) { yes = true })
+	return yes
+}
+
+func isJettyClass(class string) bool { return strings.Contains(class, ".jetty.") }
+
+// each calls f for all elements of a name, at any depth.
+func each(e *element, name string, f func(*element)) {
+	if e.name == name {
+		f(e)
+	}
+	for _, c := range e.children {
+		each(c, name, f)
+	}
+}
+
+// addJettyFile keeps an imported file until the placeholders are known.
+func (l *loader) addJettyFile(by, root *element, dir string) {
+	if l.jetty == nil {
+		l.jetty = &jetty{l: l, by: by, byID: map[string]*jettyObject{}, aliases: map[string]string{}}
+	}
+	l.jetty.files = append(l.jetty.files, jettyFile{by, root})
+	each(root, "import", func(e *element) {
+		inner, path, err := l.importFile(e.attr("resource"), dir)
+		if err != nil {
+			l.finding(e, Refused, "not read, and it may restrict access to the console: "+err.Error())
+			return
+		}
+		l.addJettyFile(e, inner, filepath.Dir(path))
+	})
+}
+
+// importsJetty reports whether an <import> brought one of the console's files.
+func (l *loader) importsJetty(e *element) bool {
+	return l.jetty != nil && slices.ContainsFunc(l.jetty.files, func(f jettyFile) bool { return f.by == e })
+}
+
+// isBrokenJettyFile reports whether an <import> names a console file that exists and cannot be read.
+// Without that file the console would run without its restrictions.
+func isBrokenJettyFile(e *element, err error) bool {
+	_, unreadable := errors.AsType[*fs.PathError](err)
+	return err != nil && namesJetty(e) && !errors.Is(err, errAlone) && (!unreadable || !errors.Is(err, fs.ErrNotExist))
+}
+
+func namesJetty(e *element) bool { return strings.Contains(filepath.Base(e.attr("resource")), "jetty") }
+
+// refuseStrayJettyBean refuses a protecting bean that is in the same file as the broker.
+func (l *loader) refuseStrayJettyBean(e *element) {
+	each(e, "bean", func(b *element) {
+		if class := b.attr("class"); isJettyClass(class) && protectingClass.MatchString(class) {
+			l.finding(b, Refused, "Jetty's beans are not read in the broker's file: move them to jetty.xml, and import that file")
+		}
+	})
+}
+
+// springBeans reads the children of <beans>.
+func (j *jetty) springBeans(root *element) {
+	for _, e := range root.children {
+		switch e.name {
+		case "bean":
+			j.springBean(e)
+		case "list", "set":
+			j.newObject(springList, e.attr("id"), e.line).args = j.springValues(e)
+		case "alias":
+			j.aliases[e.attr("alias")] = e.attr("name")
+		case "beans":
+			if j.l.active(e.attr("profile")) {
+				j.springBeans(e)
+			}
+		case "import", "description":
+		case "property-placeholder":
+			j.l.finding(e, Ignored, "placeholders are read from the broker's file only")
+		default:
+			j.refuseElement(e)
+		}
+	}
+}
+
+// lifecycleAttributes are the attributes of a <bean> that do not change its settings.
+var lifecycleAttributes = []string{"id", "name", "class", "init-method", "destroy-method", "depends-on", "lazy-init", "scope"}
+
+func (j *jetty) springBean(e *element) *jettyObject {
+	o := j.newObject(e.attr("class"), cmp.Or(e.attr("id"), e.attr("name")), e.line)
+	for _, a := range e.attrs {
+		if !slices.Contains(lifecycleAttributes, a.name) {
+			o.addCall(a.name, a.line, []jettyValue{{text: a.value}}, false)
+		}
+	}
+	for _, c := range e.children {
+		switch c.name {
+		case "property":
+			inList := slices.ContainsFunc(c.children, func(v *element) bool { return v.name != "value" })
+			o.addCall(c.attr("name"), c.line, j.springValues(c), inList)
+		case "constructor-arg":
+			o.args = append(o.args, j.springValues(c)...)
+		case "description":
+		default:
+			o.addCall(c.name, c.line, j.springValues(c), true)
+		}
+	}
+	return o
+}
+
+// springValues returns the values in a property, an argument or a collection.
+func (j *jetty) springValues(e *element) (values []jettyValue) {
+	for _, a := range e.attrs {
+		switch a.name {
+		case "value":
+			values = append(values, j.springText(a.value))
+		case "ref", "value-ref":
+			values = append(values, jettyValue{ref: a.value})
+		}
+	}
+	for _, c := range e.children {
+		switch c.name {
+		case "value":
+			values = append(values, j.springText(string(c.text)))
+		case "ref":
+			values = append(values, jettyValue{ref: cmp.Or(c.attr("bean"), c.attr("local"), c.attr("parent"))})
+		case "bean":
+			values = append(values, jettyValue{object: j.springBean(c)})
+		case "list", "set", "array", "map", "entry":
+			values = append(values, j.springValues(c)...)
+		case "null", "description":
+		default:
+			values = append(values, jettyValue{err: fmt.Errorf("<%s> is not supported as a value", clip(c.name))})
+		}
+	}
+	return values
+}
+
+func (j *jetty) springText(text string) jettyValue {
+	text, err := j.l.props.expand(strings.TrimSpace(text))
+	return jettyValue{text: text, err: discreet(err)}
+}
+
+// systemProperty matches the expression by which a connector refers to the values of WebConsolePort.
+var systemProperty = regexp.MustCompile(`^#\{\s*systemProperties\[\s*['"]([^'"]+)['"]\s*\]\s*\}$`)
+
+// resolveSystemProperties replaces #{systemProperties['name']}. WebConsolePort provides jetty.host and
+// jetty.port unless the command line does.
+func (j *jetty) resolveSystemProperties() {
+	defaults := map[string]string{}
+	for _, o := range j.ofClass("WebConsolePort") {
+		for _, name := range []string{"host", "port"} {
+			if given, _ := j.l.props.lookup("jetty." + name); given == "" {
+				defaults["jetty."+name] = j.text(o, name)
+			}
+			o.take(name)
+		}
+	}
+	for _, o := range j.objects {
+		for _, c := range o.calls {
+			for i, v := range c.args {
+				if m := systemProperty.FindStringSubmatch(v.text); m != nil {
+					given, _ := j.l.props.lookup(m[1])
+					c.args[i].text = cmp.Or(given, defaults[m[1]])
+				}
+			}
+		}
+	}
+}
+
+// applyInvocations turns each MethodInvokingFactoryBean into a call of its target.
+func (j *jetty) applyInvocations() {
+	for _, o := range j.ofClass("MethodInvokingFactoryBean", "MethodInvokingBean") {
+		var args []jettyValue
+		for _, c := range o.take("arguments") {
+			args = append(args, c.args...)
+		}
+		if static := j.text(o, "staticMethod"); static != "" && !strings.HasSuffix(static, ".JspConfigurer.configureJetty") {
+			j.refuse(o, fmt.Sprintf("the Java method %s cannot be called, and it may restrict access to the console", clip(static)))
+		}
+		method := j.text(o, "targetMethod")
+		for _, target := range j.linked(o, "targetObject") {
+			target.addCall(method, o.line, args, true)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/webaccess"
+)
+
+const jolokiaFile = "jolokia-access.xml"
+
+// jolokiaPolicy reads Jolokia's policy from the file that ActiveMQ would use.
+func (l *loader) jolokiaPolicy() {
+	if l.props == nil || l.src.document != nil {
+		return
+	}
+	named, _ := l.props.lookup("jolokia.conf")
+	variable, _ := l.env("JOLOKIA_CONF")
+	named = cmp.Or(named, variable)
+	if l.jetty != nil {
+		named = cmp.Or(l.jetty.jolokiaLocation, named)
+	}
+	conf := l.props.builtin["activemq.conf"]
+	classes := filepath.Join(l.props.builtin["activemq.home"], "webapps", "api", "WEB-INF", "classes") // up to ActiveMQ 5.16
+	candidates := []string{filepath.Join(conf, jolokiaFile), filepath.Join(classes, jolokiaFile)}
+	named, err := l.props.expand(named)
+	if rest, onClassPath := strings.CutPrefix(named, classPath); onClassPath {
+		candidates = []string{filepath.Join(conf, rest), filepath.Join(classes, rest)}
+	} else if named != "" {
+		candidates = []string{FilePath(named)}
+	}
+	for i := 0; i < len(candidates) && (err == nil || errors.Is(err, fs.ErrNotExist)); i++ {
+		var root *element
+		if root, err = l.readXML(candidates[i]); err == nil {
+			l.consolePolicy().Jolokia = l.jolokiaSections(root)
+			return
+		}
+	}
+	if named != "" || !errors.Is(err, fs.ErrNotExist) {
+		l.report.add(Finding{What: jolokiaFile, Verdict: Refused, Reason: "Jolokia's policy cannot be read: " + discreet(err).Error()})
+	}
+}
+
+// jolokiaSections reads the children of <restrict>. Every element of this file may protect, so an
+// unknown one is refused.
+func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
+	p := &webaccess.Jolokia{}
+	if root.name != "restrict" {
+		l.finding(root, Refused, "want <restrict> as the root element")
+	}
+	for _, section := range root.children {
+		verdict, reason := Honoured, ""
+		switch section.name {
+		case "remote":
+			l.jolokiaHosts(p, section)
+		case "http":
+			p.Methods = l.jolokiaWords(p.Methods, section, "method", "get", "post")
+		case "commands":
+			p.Commands = l.jolokiaWords(p.Commands, section, "command", "read", "write", "exec", "list", "search", "version", "notification", "config", "regnotif", "remnotif")
+		case "cors":
+			if l.jolokiaCORS(p, section); len(p.Origins) > 0 {
+				verdict, reason = Mapped, "allow-origin is checked with strict-checking; no CORS headers are sent, so pages of other sites cannot read responses"
+			} else if p.StrictOrigin {
+				reason = "requests to Jolokia need an Origin or Referer header"
+			}
+		case "allow", "mbeans":
+			p.Allow = append(p.Allow, l.jolokiaRules(section)...)
+		case "deny":
+			p.Deny = append(p.Deny, l.jolokiaRules(section)...)
+			reason = "takes precedence over <allow> and <commands>"
+		default:
+			verdict, reason = Refused, "not supported, and it may restrict access: want remote, http, commands, cors, allow or deny"
+		}
+		l.finding(section, verdict, reason)
+	}
+	return p
+}
+
+// childrenNamed returns the children with one of the names, and refuses the others.
+func (l *loader) childrenNamed(e *element, names ...string) (children []*element) {
+	for _, c := range e.children {
+		if !slices.Contains(names, c.name) {
+			l.finding(c, Refused, fmt.Sprintf("not supported in <%s>: want %s", e.name, strings.Join(names, ", ")))
+			continue
+		}
+		children = append(children, c)
+	}
+	return children
+}
+
+func trimmedText(e *element) string { return strings.TrimSpace(string(e.text)) }
+
+// jolokiaWords appends the entries of a section to a list. The result is not nil.
+func (l *loader) jolokiaWords(list []string, section *element, entry string, allowed ...string) []string {
+	list = append([]string{}, list...)
+	for _, e := range l.childrenNamed(section, entry) {
+		word := strings.ToLower(trimmedText(e))
+		if !slices.Contains(allowed, word) {
+			l.finding(e, Refused, fmt.Sprintf("%q: want one of %s", clip(word), strings.Join(allowed, ", ")))
+		}
+		list = append(list, word)
+	}
+	return list
+}
+
+func (l *loader) jolokiaHosts(p *webaccess.Jolokia, section *element) {
+	p.Hosts = append([]webaccess.Addresses{}, p.Hosts...)
+	for _, e := range l.childrenNamed(section, "host") {
+		set, err := webaccess.ParseAddresses(trimmedText(e))
+		if err != nil || trimmedText(e) == "" {
+			l.finding(e, Ignored, fmt.Sprintf("%q allows no client: host names are not resolved, so write an address or a network", clip(trimmedText(e))))
+			continue
+		}
+		p.Hosts = append(p.Hosts, set)
+	}
+}
+
+func (l *loader) jolokiaCORS(p *webaccess.Jolokia, section *element) {
+	for _, e := range l.childrenNamed(section, "allow-origin", "strict-checking", "ignore-scheme") {
+		switch e.name {
+		case "allow-origin":
+			p.Origins = append(p.Origins, strings.ToLower(trimmedText(e)))
+		case "strict-checking":
+			p.StrictOrigin = true
+		default:
+			p.IgnoreScheme = true
+		}
+	}
+}
+
+func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
+	for _, mbean := range l.childrenNamed(section, "mbean") {
+		var rule webaccess.MBeanRule
+		names := 0
+		for _, e := range l.childrenNamed(mbean, "name", "attribute", "operation") {
+			switch text := trimmedText(e); e.name {
+			case "name":
+				var err error
+				if rule.Name, err = webaccess.ParseMBean(text); err != nil {
+					l.finding(e, Refused, err.Error())
+				}
+				names++
+			case "attribute":
+				if rule.Read = append(rule.Read, text); !strings.EqualFold(e.attr("mode"), "read") {
+					rule.Write = append(rule.Write, text)
+				}
+			default:
+				rule.Exec = append(rule.Exec, text)
+			}
+			if text := trimmedText(e); e.name != "name" && strings.Contains(text, "*") && strings.ContainsAny(text, `.|[\+?`) && !strings.Contains(text, "(") {
+				l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: want a name in which * is any text", clip(text)))
+			}
+		}
+		if names != 1 {
+			l.finding(mbean, Refused, "want exactly one <name>")
+		}
+		rules = append(rules, rule)
+	}
+	return rules
+}

@@ -1,0 +1,138 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
+)
+
+// An Equivalent says how the effect of a request is reached in ActiveMQ. The restrictions of
+// jetty.xml and jolokia-access.xml on that route apply to the request.
+type Equivalent struct {
+	Do, On string // for the audit log; Do is empty for a request that only reads
+
+	Page      string // of ActiveMQ's web console, below /admin/
+	Operation string // of an MBean, if ActiveMQ's web console has no such page
+	MBean     string // the keys of that MBean after brokerName; an empty value is unknown
+	Own       bool   // ActiveMQ has no such operation, so it always needs a login
+}
+
+const (
+	queueMBean       = "destinationType=Queue,destinationName="
+	connectionMBean  = "connector=clientConnectors,connectorName=,connectionViewType=,connectionName="
+	transactionMBean = "transactionType=RecoveredXaTransaction,xid="
+)
+
+// equivalents has an entry for each route that needs more than the role monitor.
+var equivalents = map[string]Equivalent{
+	"POST /queues":                 {Do: "create", Page: "createDestination.action"},
+	"POST /topics":                 {Do: "create", Page: "createDestination.action"},
+	"DELETE /queues/{name}":        {Do: "delete", Page: "deleteDestination.action"},
+	"DELETE /topics/{name}":        {Do: "delete", Page: "deleteDestination.action"},
+	"POST /queues/{name}/pause":    {Do: "pause", Page: "pauseDestination.action"},
+	"POST /queues/{name}/resume":   {Do: "resume", Page: "resumeDestination.action"},
+	"POST /queues/{name}/purge":    {Do: "purge", Page: "purgeDestination.action"},
+	"POST /queues/{name}/messages": {Do: "send", Page: "sendMessage.action"},
+	"POST /topics/{name}/messages": {Do: "send", Page: "sendMessage.action"},
+	"POST /queues/{name}/remove":   {Do: "remove messages", Page: "deleteMessage.action"},
+	"POST /queues/{name}/retry":    {Do: "retry", Page: "retryMessage.action"},
+	"POST /queues/{name}/move":     {Do: "move messages", Page: "moveMessage.action"},
+	"POST /queues/{name}/copy":     {Do: "copy messages", Page: "copyMessage.action"},
+	"POST /subscriptions":          {Do: "create subscription", Page: "createSubscriber.action"},
+	"DELETE /subscriptions":        {Do: "delete subscription", Page: "deleteSubscriber.action"},
+	"PUT /scheduled/{id}":          {Do: "move-job", Page: "deleteJob.action"},
+	"DELETE /scheduled/{id}":       {Do: "remove-job", Page: "deleteJob.action"},
+	"POST /bin/{id}/restore":       {Do: "bring back", Page: "moveMessage.action"},
+	"DELETE /bin/{id}":             {Do: "empty the bin", Page: "purgeDestination.action"},
+
+	"DELETE /queues/{name}/groups":       {Do: "drop-group", Operation: "removeMessageGroup", MBean: queueMBean},
+	"DELETE /queues/{name}/selectors":    {Do: "drop-selector", Operation: "deleteSelectorForDestination", MBean: "service=plugin,virtualDestinationSelectoCache="},
+	"DELETE /connections/{id}":           {Do: "disconnect", Operation: "stop", MBean: connectionMBean},
+	"POST /transactions/{name}/commit":   {Do: "commit-transaction", Operation: "heuristicCommit", MBean: transactionMBean},
+	"POST /transactions/{name}/rollback": {Do: "rollback-transaction", Operation: "heuristicRollback", MBean: transactionMBean},
+
+	"POST /cluster/transfer":  {Do: "transfer", Own: true},
+	"POST /site/promote":      {Do: "promote the site", Own: true},
+	"POST /copies":            {Do: "copy the store", Own: true},
+	"GET /copies/{id}/{file}": {Do: "copy the store", Own: true},
+	"DELETE /copies/{id}":     {Do: "copy the store", Own: true},
+	"GET /log":                {Do: "read the log", Own: true},
+}
+
+// readPages gives the page for the routes that only read, by the first element of the path.
+var readPages = map[string]string{
+	"queues": "queues.jsp", "destinations": "queues.jsp", "bin": "queues.jsp", "topics": "topics.jsp", "trace": "message.jsp", "scheduled": "scheduled.jsp",
+	"subscriptions": "subscribers.jsp", "subscription": "subscribers.jsp", "connections": "connections.jsp", "consumers": "queueConsumers.jsp",
+	"/queues/{name}/messages": "browse.jsp", "/queues/{name}/count": "browse.jsp", "/queues/{name}/messages/{place}": "message.jsp", "/queues/{name}/consumers": "queueConsumers.jsp",
+}
+
+// equivalent describes a request that has matched the route.
+func (r *route) equivalent(req *http.Request) Equivalent {
+	if r.role == model.Monitor {
+		first, _, _ := strings.Cut(r.path[1:], "/")
+		for _, key := range []string{r.path, first} {
+			if page := readPages[key]; page != "" {
+				return Equivalent{Page: page}
+			}
+		}
+		return Equivalent{Page: "index.jsp"}
+	}
+	e, listed := equivalents[r.method+" "+r.path]
+	if !listed { // the strictest treatment
+		e = Equivalent{Do: r.about, Own: true}
+	}
+	if e.Page == "" {
+		e.Page = "other.action"
+	}
+	if e.Operation == "removeMessageGroup" && !req.URL.Query().Has("group") {
+		e.Operation = "removeAllMessageGroups"
+	}
+	e.On = req.PathValue("id") + req.PathValue("name")
+	if strings.HasPrefix(r.path, "/queues/") || strings.HasPrefix(r.path, "/topics/") {
+		e.On = (&call{Request: req}).destination().String()
+	}
+	return e
+}
+
+// Allowed reports whether a Jolokia policy allows the equivalent operation, whatever the unknown keys are.
+func (e *Equivalent) Allowed(policy *webaccess.Jolokia) bool {
+	return e.Operation == "" || policy.AllowsOnBroker("exec", e.MBean, e.Operation)
+}
+
+type equivalentKey struct{}
+
+// describer matches requests as Handler does, and stores their Equivalent in the context's variable.
+var describer = sync.OnceValue(func() *http.ServeMux {
+	mux := http.NewServeMux()
+	for i := range routes {
+		mux.HandleFunc(routes[i].method+" "+prefix+routes[i].path, func(_ http.ResponseWriter, req *http.Request) {
+			*req.Context().Value(equivalentKey{}).(*Equivalent) = routes[i].equivalent(req)
+		})
+	}
+	return mux
+})
+
+// EquivalentOf describes a request to the API without running it.
+func EquivalentOf(req *http.Request) Equivalent {
+	e := Equivalent{Page: "index.jsp"}
+	if _, pattern := describer().Handler(req); pattern != "" {
+		describer().ServeHTTP(discard{}, req.WithContext(context.WithValue(req.Context(), equivalentKey{}, &e)))
+	}
+	return e
+}
+
+// discard is a response that nobody receives.
+type discard struct{}
+
+// Header implements http.ResponseWriter.
+func (discard) Header() http.Header { return http.Header{} }
+
+// Write implements http.ResponseWriter.
+func (discard) Write(p []byte) (int, error) { return len(p), nil }
+
+// WriteHeader implements http.ResponseWriter.
+func (discard) WriteHeader(int) {}

@@ -1,0 +1,64 @@
+package jolokia_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/jolokia"
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/testkit/station"
+)
+
+// TestCollidingNames checks that each queue has an MBean name of its own, which leads to that queue.
+func TestCollidingNames(t *testing.T) {
+	s, get := open(t)
+	queues := []string{"a:b", "a_b", "a'b", "c:d", "e?f", "e&qe;f"}
+	for _, name := range queues {
+		s.Send(t, name, "text")
+	}
+	_, found := get(`{"type":"search","mbean":"org.apache.activemq:type=Broker,brokerName=*,destinationType=Queue,destinationName=*"}`)
+	keys := map[any]string{}
+	for _, mbean := range found.([]any) {
+		_, name := get(fmt.Sprintf(`{"type":"read","mbean":%q,"attribute":"Name"}`, mbean))
+		_, key, _ := strings.Cut(mbean.(string), "destinationName=")
+		keys[name], _, _ = strings.Cut(key, ",")
+	}
+	if len(keys) != len(queues) || keys["a_b"] != "a_b" || keys["c:d"] != "c_d" || !strings.HasPrefix(keys["a:b"], "a_b~") {
+		t.Errorf("the names are %v", keys)
+	}
+}
+
+// BenchmarkRequestSize sends each kind of request in two sizes. The larger one should cost ten times as much.
+func BenchmarkRequestSize(b *testing.B) {
+	handler := station.New(b, broker.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
+	const memory = `{"type":"read","mbean":"java.lang:type=Memory"`
+	for _, c := range []struct {
+		name string
+		size int
+		body func(n int) string
+	}{
+		{"path", 90_000, func(n int) string { return memory + `,"path":"` + strings.Repeat("a", n) + `"}` }},
+		{"keys", 9_000, func(n int) string {
+			var keys strings.Builder
+			for i := range n {
+				fmt.Fprintf(&keys, "%x=1,", i)
+			}
+			return `{"type":"search","mbean":"a:` + keys.String() + `*"}`
+		}},
+		{"bulk", 99, func(n int) string { return "[" + strings.Repeat(`{"type":"version"},`, n) + "{}]" }},
+	} {
+		for _, n := range []int{c.size, 10 * c.size} {
+			body := c.body(n)
+			b.Run(fmt.Sprint(c.name, "/", n), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(b.Context(), http.MethodPost, "/api/jolokia", strings.NewReader(body)))
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package jolokia
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
+)
+
+// forbidden returns the error for a request that jolokia-access.xml does not allow.
+func forbidden(format string, args ...any) error {
+	return fmt.Errorf("%w: %s (jolokia-access.xml)", model.ErrForbidden, fmt.Sprintf(format, args...))
+}
+
+// checkTransport applies the parts of the policy that concern the whole HTTP request.
+// Package web applies <remote>, since it knows the addresses behind a proxy.
+func checkTransport(policy *webaccess.Jolokia, r *http.Request, secure bool) error {
+	origin := cmp.Or(r.Header.Get("Origin"), r.Referer())
+	switch {
+	case !policy.AllowsMethod(r.Method):
+		return forbidden("HTTP method %s is not allowed", r.Method)
+	case !policy.AllowsOrigin(origin, secure):
+		return forbidden("Origin %.200s is not allowed to call this agent; strict-checking needs a header such as Origin: http://%s", cmp.Or(origin, "null"), r.Host)
+	}
+	return nil
+}
+
+// rulesFor returns the part of the policy that concerns an MBean.
+func (a *answerer) rulesFor(b *bean) webaccess.MBeanPolicy {
+	if a.policy == nil {
+		return webaccess.MBeanPolicy{}
+	}
+	m := webaccess.MBean{Domain: b.name.domain, Keys: make([]webaccess.Key, len(b.name.keys))}
+	for i, p := range b.name.keys {
+		m.Keys[i] = webaccess.Key{Name: p.key, Value: p.value}
+		if d, renamed := a.lists.byUniqueName[p.value]; renamed { // the policy has ActiveMQ's name
+			m.Keys[i].Value = encode(d.Name)
+		}
+	}
+	return a.policy.For(m)
+}
+
+func forbiddenAttribute(b *bean, action, attribute string) error {
+	return forbidden("%s attribute %s is forbidden for MBean %s", action, attribute, b.name.canonical())
+}
+
+// readable reports whether the policy allows reading at least one of the attributes.
+func (a *answerer) readable(b *bean, list []*attribute) bool {
+	if a.policy == nil {
+		return true
+	}
+	rules := a.rulesFor(b)
+	return slices.ContainsFunc(list, func(attr *attribute) bool { return rules.Allows("read", attr.name) })
+}

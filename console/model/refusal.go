@@ -1,0 +1,24 @@
+package model
+
+import (
+	"net/http"
+
+	"github.com/quorate/quorate/console"
+)
+
+// Attempt runs a request that may change something. If the request is refused for lack of permission
+// before it reaches an operation that writes to the audit log, Attempt writes the record.
+// Every entry point of the console passes its changes through Attempt.
+func (s *Session) Attempt(do, on string, request func() error) error {
+	before := s.audited.Load()
+	err := request()
+	if Status(err) == http.StatusForbidden && s.audited.Load() == before {
+		s.audit(do, on, err)
+	}
+	return err
+}
+
+func (s *Session) audit(do, on string, err error) {
+	s.audited.Add(1)
+	s.Changed(console.Change{User: s.User.Name, Source: s.User.Source, Do: do, On: on, Err: err})
+}

@@ -1,0 +1,50 @@
+package web
+
+import (
+	"errors"
+	"strings"
+	"unicode"
+
+	"github.com/quorate/quorate/access"
+)
+
+// defaultLogins are the users that ActiveMQ comes with. The password of each one is its name.
+var defaultLogins = []string{"admin", "user"}
+
+const setPassword = "Set a password in conf/jetty-realm.properties (ActiveMQ 5) or conf/users.properties (ActiveMQ 6), " +
+	"or add a user of the group admins to a simpleAuthenticationPlugin; `quorate password hash` prints a hash for it"
+
+// errDefaultLogin does not depend on whether the password is right, so it reveals nothing.
+var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPassword)
+
+// isDefaultLogin reports whether a login may be one of the defaults. An LDAP directory ignores case and
+// surrounding spaces, and maps some Unicode characters to ASCII letters or to nothing.
+func isDefaultLogin(name, password string) bool {
+	unusual := strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII || unicode.IsControl(r) })
+	for _, login := range defaultLogins {
+		if password == login && (unusual || strings.EqualFold(strings.TrimSpace(name), login)) {
+			return true
+		}
+	}
+	return false
+}
+
+// DefaultLoginWarning returns the warning for the start if a default login is valid, and "" otherwise.
+// realm and guard are the users of the console and of the broker; either may be nil.
+func DefaultLoginWarning(realm, guard *access.Guard) string {
+	var valid []string
+	for _, login := range defaultLogins {
+		if realm.HasPassword(login, login) || guard.HasPassword(login, login) || realm == nil && guard == nil && login == "admin" {
+			valid = append(valid, login)
+		}
+	}
+	if valid == nil {
+		return ""
+	}
+	return defaultLoginWarning(strings.Join(valid, " and "))
+}
+
+func defaultLoginWarning(users string) string {
+	return "The console accepts the default password of " + users + " from this machine. " +
+		"A proxy or tunnel on this machine can pass that login on for any remote client. " + setPassword
+}

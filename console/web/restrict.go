@@ -1,0 +1,189 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
+)
+
+const jolokiaPath = "/api/jolokia"
+
+// anonymous is the user of a request for which jetty.xml turns the login off.
+// The constraints of the other paths still apply, since each request is judged alone.
+var anonymous = model.User{Name: "anonymous", Role: model.Admin, Client: true}
+
+// A target is a request as the restrictions of jetty.xml see it.
+type target struct{ method, path string }
+
+// A restriction is what jetty.xml and jolokia-access.xml demand of one request.
+type restriction struct {
+	refusal      error // applies to every user
+	open         bool  // no login is needed
+	requirements []webaccess.Requirement
+	policyError  error // applies to every user, and is reported after the login
+
+	do, on string // for the audit log; do is empty if the request cannot change anything
+}
+
+// restrict judges a request. Quorate's own routes must pass the restrictions of their own path and those
+// of the ActiveMQ routes with the same effect, so that they are no way around a restriction.
+func (s *Server) restrict(r *http.Request) (re restriction) {
+	p, own := s.cfg.Policy, target{r.Method, r.URL.Path}
+	if own.method == http.MethodHead {
+		own.method = http.MethodGet // which has the same handler
+	}
+	var equivalents, alsoRestricted []target // a request is open without a login if its equivalents are
+	deployed, usesJolokia, needsLogin := own.path, false, false
+	switch path := own.path; {
+	case strings.HasPrefix(path, "/api/v1/"):
+		e := api.EquivalentOf(r)
+		re.do, re.on, needsLogin, deployed = e.Do, e.On, e.Own, "/admin/"
+		equivalents = []target{{http.MethodGet, "/admin/" + e.Page}, {http.MethodGet, jolokiaPath + "/"}}
+		if e.Do != "" { // ActiveMQ takes changes by both methods
+			equivalents = append(equivalents, target{http.MethodPost, "/admin/" + e.Page}, target{http.MethodPost, jolokiaPath + "/"})
+		}
+		if e.Do == "send" {
+			alsoRestricted = []target{{http.MethodPost, messagesPath + "/"}}
+		}
+		if usesJolokia = e.Operation != ""; !e.Allowed(p.Jolokia) {
+			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
+		}
+	case path == "/metrics":
+		equivalents, usesJolokia, deployed = []target{{http.MethodGet, jolokiaPath + "/"}}, true, jolokiaPath+"/"
+		if !p.Jolokia.AllowsOnBroker("read", "", "TotalMessageCount") ||
+			r.URL.Query().Get("per_object") == "true" && !p.Jolokia.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
+			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these figures", model.ErrForbidden)
+		}
+	case forClients(r):
+		re.do, re.on = messageAction(r), path
+		if own.method == http.MethodPut { // which sends like POST
+			equivalents = []target{{http.MethodPost, path}}
+		}
+	case strings.HasPrefix(path, jolokiaPath):
+		usesJolokia = true
+		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
+			re.do, re.on = "jolokia request", path
+		}
+	}
+
+	if usesJolokia && !s.allowsClient(r, p.Jolokia.AllowsHost) {
+		re.refusal = fmt.Errorf("jolokia-access.xml does not allow the address %s", webaccess.ParseClient(r.RemoteAddr))
+	}
+	if p.IsDisabled(deployed) {
+		re.policyError = fmt.Errorf("%w: the web application for %s is not deployed in jetty.xml or web.xml", model.ErrForbidden, deployed)
+	}
+	re.open = !needsLogin
+	for i, t := range slices.Concat([]target{own}, equivalents, alsoRestricted) {
+		need := p.Require(t.method, t.path)
+		re.requirements = append(re.requirements, need)
+		decides := equivalents == nil || i > 0 && i <= len(equivalents)
+		re.open = re.open && (need.Open || !decides && !need.NeedsRole())
+		switch {
+		case !s.allowsAddress(r, t.path):
+			re.refusal = fmt.Errorf("the address list in jetty.xml does not allow %s", webaccess.ParseClient(r.RemoteAddr))
+		case (need.RequireTLS || p.RequireTLS) && s.cfg.Scheme != "https":
+			re.refusal = fmt.Errorf("jetty.xml requires HTTPS for %s", t.path)
+		case need.Forbidden:
+			re.policyError = fmt.Errorf("%w: jetty.xml forbids %s %s for all users", model.ErrForbidden, t.method, t.path)
+		}
+	}
+	return re
+}
+
+func messageAction(r *http.Request) string {
+	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+		return "send"
+	}
+	return "receive"
+}
+
+func (s *Server) allowsAddress(r *http.Request, path string) bool {
+	return s.allowsClient(r, func(a netip.Addr) bool { return s.cfg.Policy.AllowsAddress(a, path) })
+}
+
+// allowsClient tests the peer's address. With a ForwardedRequestCustomizer it also tests the addresses that
+// proxies have reported. A header can only lead to a refusal, so a forged one gains nothing.
+func (s *Server) allowsClient(r *http.Request, allows func(netip.Addr) bool) bool {
+	allowed := allows(webaccess.ParseClient(r.RemoteAddr))
+	if !s.cfg.Policy.Forwarded {
+		return allowed
+	}
+	for text := range strings.FieldsFuncSeq(strings.Join(r.Header.Values("X-Forwarded-For"), ","), isListSeparator) {
+		allowed = allowed && allows(webaccess.ParseClient(text))
+	}
+	for pair := range strings.FieldsFuncSeq(strings.ToLower(strings.Join(r.Header.Values("Forwarded"), ",")), isListSeparator) {
+		if text, ok := strings.CutPrefix(pair, "for="); ok {
+			allowed = allowed && allows(webaccess.ParseClient(strings.Trim(text, `"`)))
+		}
+	}
+	return allowed
+}
+
+func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' }
+
+// admit returns why a user who has logged in may not send the request, or nil.
+func (re *restriction) admit(r *http.Request, k *known) error {
+	if re.policyError != nil {
+		return re.policyError
+	}
+	for _, need := range re.requirements {
+		if need.NeedsRole() && k.user.OfBroker && k.realm != nil {
+			return fmt.Errorf("%w: jetty.xml limits this request to the users of its login service, and %s is a user of the broker only", model.ErrForbidden, k.user.Name)
+		}
+		if roles := need.MissingRoles(k.groups); roles != nil {
+			return fmt.Errorf("%w: jetty.xml limits this request to the roles %s, and %s has none of them", model.ErrForbidden, strings.Join(roles, ", "), k.user.Name)
+		}
+	}
+	if k.user.Role == model.Nobody && !forClients(r) {
+		return fmt.Errorf("%w: user %s has no role here: the groups admins, operators and monitors give one", model.ErrForbidden, k.user.Name)
+	}
+	return nil
+}
+
+// guarded serves the requests that pass the restrictions and the login.
+func (s *Server) guarded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		re := s.restrict(r)
+		if re.refusal != nil {
+			closeWith(w, re.refusal, http.StatusForbidden)
+			return
+		}
+		k := known{user: anonymous}
+		if re.open {
+			k.user.Source, k.user.Foreign = r.RemoteAddr, foreign(r)
+		} else {
+			var err error
+			if k, err = s.enter(r); err != nil {
+				challenge(w, r, err)
+				return
+			}
+		}
+		session := s.cfg.Model.With(k.user)
+		err := re.admit(r, &k)
+		if err != nil && re.do != "" {
+			err = session.Attempt(re.do, re.on, func() error { return err })
+		}
+		if err != nil {
+			closeWith(w, err, http.StatusForbidden)
+			return
+		}
+		if !s.establish(r.Context()) {
+			w.Header().Set("Retry-After", "1")
+			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))
+	})
+}
+
+// closeWith refuses a request and closes its connection.
+func closeWith(w http.ResponseWriter, err error, status int) {
+	w.Header().Set("Connection", "close")
+	http.Error(w, err.Error(), status)
+}

@@ -1,0 +1,109 @@
+package webaccess
+
+import (
+	"slices"
+	"strings"
+)
+
+// Constraints are the constraint mappings of one security handler, in the order of the file.
+type Constraints []Constraint
+
+// A Constraint says who may request some paths.
+type Constraint struct {
+	Paths   []PathSpec
+	Method  string   // empty: all methods except those in Omitted
+	Omitted []string //
+
+	Authenticate bool     // false: no login is needed
+	Roles        []string // "**" is any user, "*" any role that a constraint names; none: nobody
+	RequireTLS   bool
+}
+
+// A Requirement is what the constraints demand of one request.
+type Requirement struct {
+	Open       bool // every handler has authenticate="false" for the request
+	Forbidden  bool // nobody may send the request
+	RequireTLS bool
+
+	roles [][]string // the user needs one role of each list
+}
+
+// Require returns the requirement for a method and a path.
+func (p *Policy) Require(method, path string) Requirement {
+	all := Requirement{Open: len(p.Constraints) > 0}
+	for _, set := range p.Constraints {
+		applicable := set.applicable(method, path)
+		all.Open = all.Open && len(applicable) > 0
+		var roles []string
+		for _, c := range applicable {
+			all.RequireTLS = all.RequireTLS || c.RequireTLS
+			if c.Authenticate {
+				all.Open = false
+				all.Forbidden = all.Forbidden || len(c.Roles) == 0
+				roles = append(roles, c.Roles...)
+			}
+		}
+		if slices.Contains(roles, "*") {
+			roles = set.declaredRoles(roles)
+		}
+		if len(roles) > 0 {
+			all.roles = append(all.roles, roles)
+		}
+	}
+	return all
+}
+
+// NeedsRole reports whether a constraint limits the request to users of the login service.
+func (r *Requirement) NeedsRole() bool { return len(r.roles) > 0 }
+
+// MissingRoles returns nil if a user with the given roles meets the requirement. Otherwise it returns
+// the roles of which the user needs one.
+func (r *Requirement) MissingRoles(has []string) []string {
+	for _, wanted := range r.roles {
+		if !slices.ContainsFunc(wanted, func(role string) bool { return role == "**" || slices.Contains(has, role) }) {
+			return wanted
+		}
+	}
+	return nil
+}
+
+// applicable returns the constraints of the most specific pattern that apply to a method. As in Jetty,
+// a less specific pattern does not fill in for a method that the most specific one leaves out, and a
+// later list of patterns replaces a different earlier list that has the same pattern.
+func (set Constraints) applicable(method, path string) []*Constraint {
+	var paths []PathSpec
+	best := 1
+	for i := range set {
+		for _, spec := range set[i].Paths {
+			if rank := spec.rank(path); rank >= best {
+				paths, best = set[i].Paths, rank
+			}
+		}
+	}
+	var found []*Constraint
+	for i := range set {
+		if c := &set[i]; paths != nil && slices.Equal(c.Paths, paths) && c.covers(method) {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+func (c *Constraint) covers(method string) bool {
+	if c.Method != "" {
+		return strings.EqualFold(c.Method, method)
+	}
+	return !slices.ContainsFunc(c.Omitted, func(m string) bool { return strings.EqualFold(m, method) })
+}
+
+// declaredRoles appends the roles that any constraint names.
+func (set Constraints) declaredRoles(roles []string) []string {
+	for i := range set {
+		for _, role := range set[i].Roles {
+			if role != "**" && !slices.Contains(roles, role) {
+				roles = append(roles, role)
+			}
+		}
+	}
+	return roles
+}
