@@ -117,9 +117,9 @@ var reasons = [reasonLimit]struct {
 	ReasonDestinationDeleted: {"destination_deleted", fateNotEnqueued, slog.LevelWarn,
 		"The queue or subscription was deleted before the message reached it."},
 	ReasonUnroutable: {"unroutable", fateNotEnqueued, slog.LevelWarn,
-		"The destination of a scheduled message could not be created when the message was due."},
+		"When a scheduled message was due, its destination could not be created, or its user was no longer permitted to send it."},
 	ReasonRefused: {"refused", fateNotEnqueued, slog.LevelWarn,
-		"An MQTT client published to a forbidden, invalid or reserved topic, and the protocol required a confirmation."},
+		"An MQTT client published to a forbidden or reserved topic and the protocol required a confirmation, or the user of a will was no longer permitted to send it."},
 }
 
 // Reasons returns all reasons: first those of exits, then those of messages that were not enqueued.
