@@ -185,7 +185,7 @@ func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func(
 // may connect only if a login needs a secret that the page must know. Otherwise any page could use the
 // broker in the name of its visitor, because a browser presents its client certificate by itself.
 func (n *Node) browsers(cfg config.Connector) websocket.Options {
-	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "amqp"}, Origins: cfg.Origins}
+	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"}, Origins: cfg.Origins}
 	if guard := n.guard.Load(); len(o.Origins) == 0 && guard != nil && guard.NeedsPassword(cfg.TLS != nil) {
 		o.Origins = []string{"*"}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/gobwas/ws"
@@ -18,7 +19,13 @@ import (
 // inBuffer takes the headers of messages and small ones whole. What is larger is read past it.
 const inBuffer = 512
 
-var errClosed = errors.New("the WebSocket is closed")
+// closeTime is how long Close waits for space in the socket's buffer.
+const closeTime = 50 * time.Millisecond
+
+var (
+	errClosed  = errors.New("the WebSocket is closed")
+	errNotUTF8 = errors.New("WebSocket: a text message is not UTF-8; other bytes need a binary message")
+)
 
 // Conn is the open connection. Reads return what messages carry, one after the other,
 // whatever their borders are; each Write is a message: text if it is UTF-8, else binary.
@@ -34,10 +41,12 @@ type Conn struct {
 	left   int64 // bytes of the present frame
 	mask   [4]byte
 	offset int
+	isText bool // the present message is
+	text   textChecker
 
 	out struct {
 		sync.Mutex
-		closed bool // a close frame was sent
+		closed bool // a close frame was sent, or a write has failed
 	}
 }
 
@@ -73,7 +82,18 @@ func (c *Conn) Read(p []byte) (int, error) {
 	ws.Cipher(p[:n], c.mask, c.offset)
 	c.offset += n
 	c.left -= int64(n)
+	if err := c.checkText(p[:n]); err != nil {
+		return 0, err
+	}
 	return n, err
+}
+
+// checkText fails the connection if the bytes that were just read make a text message invalid.
+func (c *Conn) checkText(p []byte) error {
+	if !c.isText || c.text.accepts(p, c.left == 0 && !c.state.Fragmented()) {
+		return nil
+	}
+	return errors.Join(errNotUTF8, c.close(ws.StatusInvalidFramePayloadData))
 }
 
 // next reads up to the payload of the next frame that carries data.
@@ -93,7 +113,10 @@ func (c *Conn) next() error {
 		c.state = c.state.Set(ws.StateFragmented)
 	}
 	c.left, c.mask, c.offset = h.Length, h.Mask, 0
-	return nil
+	if h.OpCode != ws.OpContinuation {
+		c.isText = h.OpCode == ws.OpText
+	}
+	return c.checkText(nil) // an empty frame may end the message
 }
 
 // control answers a ping or the client's farewell.
@@ -108,6 +131,9 @@ func (c *Conn) control(h ws.Header) error {
 	case ws.OpPing:
 		err = c.send(ws.OpPong, payload)
 	case ws.OpClose:
+		if len(payload) > 2 && !utf8.Valid(payload[2:]) {
+			return errors.Join(errNotUTF8, c.close(ws.StatusInvalidFramePayloadData))
+		}
 		err = c.close(ws.StatusNormalClosure)
 	}
 	switch {
@@ -135,6 +161,19 @@ func (c *Conn) Write(p []byte) (int, error) {
 // read until then.
 func (c *Conn) CloseWrite() error { return c.close(ws.StatusNormalClosure) }
 
+// Close sends a Close frame if none was sent yet, and closes the connection [RFC 6455 7.1.2]. It omits the
+// frame if a write is under way or the client does not read.
+func (c *Conn) Close() error {
+	if c.out.TryLock() {
+		if !c.out.closed && c.SetWriteDeadline(time.Now().Add(closeTime)) == nil {
+			_, _ = c.Conn.Write(appendFrame(nil, ws.OpClose, ws.NewCloseFrameBody(ws.StatusNormalClosure, ""))) // the client may have gone
+		}
+		c.out.closed = true
+		c.out.Unlock()
+	}
+	return c.Conn.Close()
+}
+
 func (c *Conn) close(code ws.StatusCode) error {
 	return c.send(ws.OpClose, ws.NewCloseFrameBody(code, ""))
 }
@@ -160,8 +199,8 @@ func (c *Conn) send(op ws.OpCode, payload []byte) error {
 	if c.out.closed {
 		return errClosed
 	}
-	c.out.closed = op == ws.OpClose
 	_, err := c.Conn.Write(frame)
+	c.out.closed = op == ws.OpClose || err != nil
 	return err
 }
 

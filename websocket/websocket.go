@@ -25,7 +25,7 @@ var ErrRefused = errors.New("the WebSocket was refused")
 // Options say whom to let in.
 type Options struct {
 	// Protocols are the subprotocols that are served, the best first. A client that asks
-	// for none gets in, too.
+	// for none gets in, too. An entry that ends in "*" stands for all names that begin with the rest.
 	Protocols []string
 	// Origins are whose pages may connect besides those of the host that they connect to:
 	// "https://shop.example", or "shop.example" for all its ports; "*" is everybody.
@@ -71,8 +71,9 @@ func (h *handshake) protocol(header []byte) (string, bool) {
 		asked[i] = strings.TrimSpace(asked[i])
 	}
 	for _, p := range h.o.Protocols {
-		if slices.Contains(asked, p) {
-			h.chosen = p
+		prefix, family := strings.CutSuffix(p, "*")
+		if i := slices.IndexFunc(asked, func(a string) bool { return a == p || family && strings.HasPrefix(a, prefix) }); i >= 0 {
+			h.chosen = asked[i]
 			break
 		}
 	}
