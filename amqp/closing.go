@@ -176,6 +176,11 @@ func (c *conversation) farewell() {
 		}
 	}
 	c.mu.Unlock()
+	for _, l := range links {
+		if k, ok := l.(*consumer); ok {
+			k.stopPresettling()
+		}
+	}
 	c.bc.Leave()
 	answer := func() {
 		for _, l := range links {

@@ -120,10 +120,15 @@ func (w *writer) encodeParts(s *session, p *parts) {
 	c := w.c
 	c.Leased = true
 	for {
+		before, first := len(c.Buf), !p.transfer.More
 		c.Buf, p.message = wire.AppendTransfer(c.Buf, s.channel, &p.transfer, p.message, min(c.frame, largest))
 		// A presettled message is consumed with its last frame. Until then the client cannot have seen it.
 		if k := p.consumer; p.message == nil && (k.settled || k.browser) {
-			k.settle(p.delivery.ID, p.delivery.ID, broker.Outcome{}, nil, nil)
+			if !k.settle(p.delivery.ID, p.delivery.ID, broker.Outcome{}, nil, nil) {
+				c.Buf = c.Buf[:before]
+				w.withdraw(s, p, first)
+				return
+			}
 		}
 		c.mu.Lock()
 		s.window--
@@ -151,6 +156,18 @@ func (w *writer) encodeParts(s *session, p *parts) {
 		}
 		c.mu.Unlock()
 	}
+}
+
+// withdraw gives up a presettled delivery whose link has ended while its last frame was encoded. The message is
+// back in its queue, so that frame would deliver it twice. unseen says that the delivery had no earlier frame.
+func (w *writer) withdraw(s *session, p *parts, unseen bool) {
+	w.c.mu.Lock()
+	if unseen {
+		s.nextDelivery-- // see skip
+	}
+	s.awake()
+	w.c.mu.Unlock()
+	p.delivery.Written()
 }
 
 // skip declines a message that exceeds the max-message-size of its link [AMQP 2.7.3]. The message stays in

@@ -151,15 +151,25 @@ func cause(e *wire.Error) string {
 	return text[:min(len(text), longestText)]
 }
 
-// settle tells the broker what became of deliveries from first to last.
-func (k *consumer) settle(first, last uint64, how broker.Outcome, tx *broker.Tx, done func(error)) {
+// settle tells the broker what became of deliveries from first to last. It reports false if the
+// subscription has ended, which returns the deliveries to their queue.
+func (k *consumer) settle(first, last uint64, how broker.Outcome, tx *broker.Tx, done func(error)) bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.over {
-		return
+		return false
 	}
 	if how.Result != broker.Unread {
 		k.last = max(k.last, int64(last)) // several may settle in any order
 	}
 	k.sub.Settle(first, last, how, tx, done)
+	return true
+}
+
+// stopPresettling makes the writer withdraw the presettled delivery that it is encoding. It precedes an
+// end of the subscription that does not go through consumer.end.
+func (k *consumer) stopPresettling() {
+	k.calls.Lock()
+	defer k.calls.Unlock()
+	k.over = k.over || k.settled
 }
