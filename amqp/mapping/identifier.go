@@ -28,14 +28,18 @@ func idText(id any) (string, bool) {
 		}
 		return id, true
 	case wire.UUID:
-		h := hex.EncodeToString(id[:])
-		return idUUID + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:], true
+		return idUUID + uuidText(id), true
 	case uint64:
 		return idUlong + strconv.FormatUint(id, 10), true
 	case []byte:
 		return idBinary + strings.ToUpper(hex.EncodeToString(id)), true
 	}
 	return "", false
+}
+
+func uuidText(id wire.UUID) string {
+	h := hex.EncodeToString(id[:])
+	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
 // idValue is the opposite of idText. What only looks like an encoded identifier is a text.

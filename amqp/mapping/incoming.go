@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// An incoming message is filled from the sections of another one. Its methods report false for what
-// JMS has no place for.
+// An incoming message is filled from the sections of another one. A value that JMS has no place for
+// is left out, and affects no other value.
 type incoming struct {
 	m   *message.Message
 	w   *wire.Message
@@ -21,25 +21,24 @@ func (i incoming) add(name string, v any) {
 }
 
 // fields maps everything but the body. Later fields win: a property may be named like one of them.
-func (i incoming) fields() bool {
+// It reports whether all values have a JMS type. Otherwise only the sender's bytes can restore the message.
+func (i incoming) fields() (complete bool) {
 	i.header()
-	if !i.annotations() {
-		return false
-	}
+	complete = i.annotations()
 	for _, p := range i.w.ApplicationProperties {
-		name, isText := p.Key.(string)
+		name, _ := p.Key.(string)
 		v, ok := property(p.Value)
-		if !isText || !ok || name == "" || !i.set(name, v) {
-			return false
+		if !ok || name == "" || !i.set(name, v) || substituted(p.Value) {
+			complete = false
 		}
 	}
 	if i.w.Properties != nil && !i.properties(i.w.Properties) {
-		return false
+		complete = false
 	}
 	if h := i.w.Header; h != nil && i.m.Expiration == 0 && h.TTL.Value > 0 {
 		i.m.Expiration = i.now + int64(h.TTL.Value)
 	}
-	return i.keyed(prefixFooter, i.w.Footer)
+	return i.keyed(prefixFooter, i.w.Footer) && complete
 }
 
 func (i incoming) header() {
@@ -56,7 +55,7 @@ func (i incoming) header() {
 	}
 }
 
-// annotations keeps them as properties. Some ask for a later delivery.
+// annotations keeps them as properties. Some ask for a later delivery. The result is that of keyed.
 func (i incoming) annotations() bool {
 	for _, p := range i.w.MessageAnnotations {
 		if p.Value == nil {
@@ -64,17 +63,13 @@ func (i incoming) annotations() bool {
 		}
 		switch key := keyText(p.Key); key {
 		case "x-opt-delivery-time", "x-opt-delivery-delay", "x-opt-delivery-repeat", "x-opt-delivery-period":
-			n, ok := whole(p.Value)
-			if !ok {
-				return false
+			if n, ok := whole(p.Value); ok {
+				i.schedule(strings.TrimPrefix(key, "x-opt-delivery-"), n)
 			}
-			i.schedule(strings.TrimPrefix(key, "x-opt-delivery-"), n)
 		case "x-opt-delivery-cron":
-			s, ok := p.Value.(string)
-			if !ok {
-				return false
+			if s, ok := p.Value.(string); ok {
+				i.add(scheduled+"CRON", s)
 			}
-			i.add(scheduled+"CRON", s)
 		}
 	}
 	return i.keyed(prefixAnnotation, i.w.MessageAnnotations)
@@ -97,16 +92,17 @@ func (i incoming) schedule(what string, n int64) {
 	}
 }
 
-// keyed keeps the pairs of a map as properties whose names have a prefix.
-func (i incoming) keyed(prefix string, m wire.Map) bool {
+// keyed keeps the pairs of a map as properties whose names have a prefix. It reports whether all values have a JMS type.
+func (i incoming) keyed(prefix string, m wire.Map) (complete bool) {
+	complete = true
 	for _, p := range m {
 		v, ok := property(p.Value)
-		if !ok {
-			return false
+		if ok {
+			i.add(prefix+keyText(p.Key), v)
 		}
-		i.add(prefix+keyText(p.Key), v)
+		complete = complete && ok && !substituted(p.Value)
 	}
-	return true
+	return complete
 }
 
 func keyText(k any) string {
@@ -120,26 +116,20 @@ func keyText(k any) string {
 	return decimal(n)
 }
 
-// properties maps the section of that name.
-func (i incoming) properties(p *wire.Properties) bool {
+// properties maps the section of that name. It reports false if it leaves out an identifier of an invalid type.
+func (i incoming) properties(p *wire.Properties) (complete bool) {
 	m := i.m
 	i.add(propProperties, true)
-	if p.MessageID != nil {
-		id, ok := idText(p.MessageID)
-		if !ok {
-			return false
-		}
+	id, hasID := idText(p.MessageID)
+	if hasID {
 		if !strings.HasPrefix(id, "ID:") {
 			id = "ID:" + id
 		}
 		m.Native = &message.Native{ID: id, Form: message.Lost}
 	}
-	if p.CorrelationID != nil {
-		id, ok := idText(p.CorrelationID)
-		if !ok {
-			return false
-		}
-		i.text(&m.CorrelationID, id, message.BlankCorrelationID)
+	correlation, correlated := idText(p.CorrelationID)
+	if correlated {
+		i.text(&m.CorrelationID, correlation, message.BlankCorrelationID)
 	}
 	if p.To.Value != "" {
 		m.Destination = ParseAddress(p.To.Value)
@@ -167,7 +157,7 @@ func (i incoming) properties(p *wire.Properties) bool {
 	if p.ReplyToGroupID.Set {
 		i.add(propReplyToGroupID, p.ReplyToGroupID.Value)
 	}
-	return true
+	return (hasID || p.MessageID == nil) && (correlated || p.CorrelationID == nil)
 }
 
 // text sets a field that may be there and empty.

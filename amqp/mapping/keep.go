@@ -3,6 +3,7 @@ package mapping
 import (
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // Headers are kept in memory and have a limit (store.MaxHeader), so a body is kept there a second time only if it
@@ -10,10 +11,11 @@ import (
 const (
 	mostTwice  = 16 << 10
 	mostAround = 64 << 10
+	mostHeader = store.MaxHeader - 32<<10 // the rest is for the destination and for what the broker adds
 )
 
-// keep notes how the message was encoded.
-func (i incoming) keep(payload []byte) {
+// keep notes how the message was encoded. It reports false if the sections around the body are too large for that.
+func (i incoming) keep(payload []byte) bool {
 	n := &message.Native{Expiration: i.m.Expiration, Properties: len(i.m.Properties)}
 	begin, bodyBegin, bodyEnd := len(payload), len(payload), len(payload)
 	for _, s := range i.w.Sections {
@@ -41,10 +43,15 @@ func (i incoming) keep(payload []byte) {
 	if i.m.Native != nil {
 		n.ID = i.m.Native.ID
 	}
-	if len(n.Before)+len(n.After) <= mostAround {
-		i.m.Native = n
+	if len(n.Before)+len(n.After) > mostAround {
+		return false
 	}
+	i.m.Native = n
+	return true
 }
+
+// fits reports whether the store accepts the header of the message.
+func (i incoming) fits() bool { return len(i.m.AppendHeader(nil)) <= mostHeader }
 
 // asItStands reports whether the body of the message is the end of the section that it came in.
 func (i incoming) asItStands() bool {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 )
@@ -102,6 +103,8 @@ func whole(v any) (int64, bool) {
 	case uint32:
 		return int64(v), true
 	case uint64:
+		return int64(v), true
+	case wire.Timestamp:
 		return int64(v), true
 	case float32:
 		return int64(v), true

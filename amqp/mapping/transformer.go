@@ -47,20 +47,24 @@ func (t Transformer) Message(payload []byte, format uint32, now time.Time) *mess
 	return m
 }
 
-// transform tries one way after the other. What cannot even be decoded is bytes.
+// transform tries one way after the other. What cannot even be decoded is bytes. A message with a value that
+// has no JMS type is also bytes if its header is too large to keep that value for AMQP consumers.
 func (t Transformer) transform(payload []byte, now time.Time) *message.Message {
-	if t != Raw {
-		if w, err := wire.DecodeMessage(payload); err == nil {
-			if t == JMS {
-				if i := (incoming{&message.Message{}, w, now.UnixMilli()}); i.body() && i.fields() {
-					i.keep(payload)
-					return i.m
-				}
-			}
-			if i := (incoming{packed(payload, now), w, now.UnixMilli()}); i.fields() {
-				return i.m
-			}
+	if t == Raw {
+		return packed(payload, now)
+	}
+	w, err := wire.DecodeMessage(payload)
+	if err != nil {
+		return packed(payload, now)
+	}
+	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
+		complete := i.fields()
+		if kept := i.keep(payload); complete || kept && i.fits() {
+			return i.m
 		}
+	}
+	if i := (incoming{packed(payload, now), w, now.UnixMilli()}); i.fields() || i.fits() {
+		return i.m
 	}
 	return packed(payload, now)
 }

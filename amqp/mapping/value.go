@@ -13,7 +13,8 @@ import (
 const maxDepth = 16
 
 // property turns the value of a property or an annotation into one that JMS knows. Unsigned numbers take the
-// next type that holds them. It reports false if JMS has no such type.
+// next type that holds them. A timestamp becomes milliseconds since 1970, and a UUID its text. It reports false
+// if JMS has no suitable type.
 func property(v any) (any, bool) {
 	switch v := v.(type) {
 	case uint8:
@@ -35,6 +36,10 @@ func property(v any) (any, bool) {
 		return int64(v), true
 	case wire.Symbol:
 		return string(v), true
+	case wire.Timestamp:
+		return int64(v), true
+	case wire.UUID:
+		return uuidText(v), true
 	case wire.Decimal32:
 		return float32(0), true // as ActiveMQ has it: it cannot compute with decimals
 	case wire.Decimal64, wire.Decimal128:
@@ -43,6 +48,15 @@ func property(v any) (any, bool) {
 		return quoted(v), true
 	}
 	return plain(v, 0)
+}
+
+// substituted reports whether JMS has nothing like the type of a value, although property converts it.
+func substituted(v any) bool {
+	switch v.(type) {
+	case wire.Timestamp, wire.UUID:
+		return true
+	}
+	return false
 }
 
 // quoted writes bytes as a text.
