@@ -25,7 +25,7 @@ assemble() {
 		git init -q --bare "$git"
 		git --git-dir "$git" fetch -q --depth 1 "$repository" "refs/tags/activemq-$1:refs/tags/activemq-$1"
 	fi
-	git --git-dir "$git" archive "activemq-$1:assembly/src/release" conf webapps/api | tar -x -C "$2"
+	git --git-dir "$git" archive "activemq-$1:assembly/src/release" conf webapps/api webapps/index.html | tar -x -C "$2"
 	mkdir "$2/webapps/admin"
 	git --git-dir "$git" show "activemq-$1:pom.xml" >"$2/parent.xml"
 	jetty=$(sed -n 's/.*<jetty9*-version>\([0-9][^<]*\)<.*/\1/p' "$2/parent.xml" | head -n 1)
