@@ -242,4 +242,3 @@ func matches(h func() hash.Hash, key, content, sum []byte) bool {
 	mac.Write(content)
 	return hmac.Equal(mac.Sum(nil), sum)
 }
-

@@ -64,4 +64,3 @@ func digest(h func() hash.Hash, parts ...[]byte) []byte {
 	}
 	return d.Sum(nil)
 }
-
