@@ -86,14 +86,18 @@ func (s *session) sendReply(r *reply) {
 	if r.alone {
 		s.Owed++
 	}
+	var answer item
 	if r.refusal != nil || r.asked {
-		s.Add(item{receipt: r.receipt, frame: r.refusal, answer: true})
+		answer = item{receipt: r.receipt, frame: r.refusal, answer: true}
 	} else {
 		s.Owed--
 		s.Room.Broadcast()
 	}
-	if r.last {
-		s.AddLast(item{})
+	switch {
+	case r.last: // the writer releases the client id before it writes the last item
+		s.AddLast(answer)
+	case answer.answer:
+		s.Add(answer)
 	}
 }
 

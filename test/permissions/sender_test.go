@@ -97,5 +97,7 @@ func TestNothingFollowsDisconnect(t *testing.T) {
 	if before, after := len(f.messages("public.answers")), len(f.messages("shop.received")); before != 1 || after != 0 {
 		t.Errorf("%d messages from before DISCONNECT, %d from after it", before, after)
 	}
-	f.await("the release of the client id", func() bool { return !f.Broker.HasClient(clientID) })
+	if f.Broker.HasClient(clientID) {
+		t.Error("the client id is still in use")
+	}
 }
