@@ -20,6 +20,8 @@ type pipeline struct {
 	acted    int // the next to have its effect; head is not behind it
 	draining bool
 	err      error // the first request that was not accepted ends them all [M11]
+
+	producerKey producerKey // only the goroutine that sends uses it
 }
 
 // An op is one request in a pipeline.

@@ -43,6 +43,10 @@ type Producer struct {
 	// destination under the same ID is found, among the last of the whole cluster. At most
 	// MaxDuplicateID bytes.
 	ID string
+
+	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
+	// It may arrive over several bridges with different logins. Other producers are separate for each user.
+	Forwarded bool
 }
 
 // ProducerWindow is how many numbers are remembered for a Producer's name, up to the highest.
@@ -140,6 +144,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if p.ID, err = p.id(m.Destination); err != nil {
 		return err
 	}
+	c.separateByUser(p)
 	s.msg, s.size = m, int64(m.Size())
 	if err := c.r.direct(c.ctx, &s, c); err != nil {
 		return err

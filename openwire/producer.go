@@ -129,7 +129,7 @@ func (c *conversation) producerOf(w *wire.Message) broker.Producer {
 	if n := c.returned(w); n > 0 { // it is not sent again: it has been here, gone on, and comes back
 		returned = fmt.Sprintf(" returned %d", n)
 	}
-	var p broker.Producer
+	p := broker.Producer{Forwarded: c.bridge != ""}
 	if c.bridge != "" && id.ProducerSequenceID <= 0 && id.TextView != "" { // of a protocol that does not number messages
 		if key := unnumberedKey(id); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
 			p.ID = key + returned

@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/store"
+)
+
+// Clients choose their producer names and duplicate ids. The store gets a digest of each one and of
+// its user, so that no user can make the broker drop the message of another.
+
+// sentKeys is the part of a Store that finds the keys of earlier versions, which have no user.
+type sentKeys interface {
+	HasSequence(producer string, sequence uint64) (known, seen bool)
+	HasSentID(id string) bool
+}
+
+var _ sentKeys = (*store.Store)(nil)
+
+// A producerKey caches the stored form of the last producer name.
+type producerKey struct {
+	name, stored string
+	earlier      bool // the store may also have the name without a user
+}
+
+// separateByUser replaces the name and the id of a producer with those of the connection's user.
+// A message that was stored without a user keeps its key, so that it is found after an upgrade.
+func (c *Conn) separateByUser(p *Producer) {
+	pass := c.pass.Load()
+	if pass == nil || p.Forwarded || p.Name == "" && p.ID == "" {
+		return
+	}
+	keys, _ := c.r.cfg.Store.(sentKeys)
+	if p.ID != "" && (keys == nil || !keys.HasSentID(p.ID)) {
+		p.ID = keyOfUser(pass.user, p.ID)
+	}
+	if p.Name == "" {
+		return
+	}
+	last, seen := &c.pipe.producerKey, false
+	if last.name != p.Name {
+		*last = producerKey{name: p.Name, stored: keyOfUser(pass.user, p.Name), earlier: keys != nil}
+	}
+	if last.earlier {
+		last.earlier, seen = keys.HasSequence(p.Name, p.Sequence)
+	}
+	if !seen {
+		p.Name = last.stored
+	}
+}
+
+// keyOfUser returns a digest of a user and a key. All guests count as one user, because they choose their names.
+func keyOfUser(id *access.Identity, key string) string {
+	user := ""
+	if id.Proven() {
+		user = id.User
+	}
+	text := binary.AppendUvarint(make([]byte, 0, 256), uint64(len(user)))
+	sum := sha256.Sum256(append(append(text, user...), key...))
+	var encoded [24]byte
+	base64.RawURLEncoding.Encode(encoded[:], sum[:18])
+	return string(encoded[:])
+}

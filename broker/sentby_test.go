@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/store"
+)
+
+var duplicateKeys = map[string]Producer{"sequence": {Name: "p", Sequence: 1}, "id": {ID: "order-1"}}
+
+func sendFrom(t *testing.T, o *client, p Producer, tx *Tx) {
+	t.Helper()
+	err := wait(t, func(done func(error)) {
+		if err := o.c.SendFrom(p, persistent(queueNamed("t.q"), "x"), tx, done); err != nil {
+			done(err)
+		}
+	})
+	if err == nil && tx != nil {
+		err = wait(t, tx.Commit)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestDuplicatesOfEachUser: only a user's own messages make a message a duplicate, also in a transaction and after a failover.
+func TestDuplicatesOfEachUser(t *testing.T) {
+	for name, p := range duplicateKeys {
+		r := newRig(t, lock)
+		sendFrom(t, r.another("wa"), p, nil)
+		sendFrom(t, r.another("w"), p, nil)
+		root := r.another("root")
+		tx, err := root.c.Begin()
+		r.must(err)
+		sendFrom(t, root, p, tx)
+		r.failover()
+		for _, user := range []string{"wa", "w", "root"} {
+			sendFrom(t, r.another(user), p, nil)
+		}
+		r.quiet()
+		if n := r.depth(queueNamed("t.q")); n != 3 {
+			t.Errorf("%s: the queue has %d messages of 3 users", name, n)
+		}
+	}
+}
+
+// TestDuplicateOfEarlierVersion: a message that an earlier version stored without its user is still recognised.
+func TestDuplicateOfEarlierVersion(t *testing.T) {
+	for name, p := range duplicateKeys {
+		r := newRig(t, lock)
+		earlier := &client{t: t, c: r.b.current().self("")}
+		sendFrom(t, earlier, p, nil)
+		earlier.c.Close()
+		r.failover()
+		o := r.another("w")
+		sendFrom(t, o, p, nil)
+		sendFrom(t, o, Producer{Name: "p", Sequence: store.ProducerWindow}, nil)
+		r.quiet()
+		if n := r.depth(queueNamed("t.q")); n != 2 {
+			t.Errorf("%s: the queue has %d messages, want 2", name, n)
+		}
+	}
+}
