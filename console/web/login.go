@@ -83,8 +83,9 @@ func (s *Server) enter(r *http.Request) (known, error) {
 	id := digestOf(name, password, fmt.Sprint(host, local(r)))
 	k, ok := s.logins.remember(id, guard, realm, now)
 	if !ok {
-		if k, ok = s.prove(r, name, password, guard, realm, now); !ok {
-			s.refuse(r, name, now, errLogin)
+		var why error
+		if k, why = s.prove(r, name, password, guard, realm, now); why != nil {
+			s.refuse(r, name, now, why)
 			return known{}, errLogin
 		}
 		if isDefaultLogin(name, password) { // a directory's passwords are not known at the start
@@ -121,7 +122,11 @@ func (s *Server) refuse(r *http.Request, name string, asked time.Time, why error
 	if errors.Is(why, errDefaultLogin) {
 		text += ": " + why.Error()
 	}
-	s.cfg.Logger.Warn(text, "user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme)
+	args := []any{"user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme}
+	if no, ok := errors.AsType[*access.Refusal](why); ok && no.By != "" {
+		args = append(args, "error", no.By)
+	}
+	s.cfg.Logger.Warn(text, args...)
 	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: "login refused", On: "console"})
 	late := time.NewTimer(time.Until(asked.Add(s.logins.failures.Add(r.RemoteAddr, asked))))
 	defer late.Stop()
@@ -131,33 +136,47 @@ func (s *Server) refuse(r *http.Request, name string, asked time.Time, why error
 	}
 }
 
-// prove asks the realm of the console, then the broker, who somebody is.
-func (s *Server) prove(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k known, ok bool) {
+// prove asks the realm of the console, then the broker, who somebody is. The error is for the log only.
+func (s *Server) prove(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k known, why error) {
 	k.by, k.realm = guard, realm
 	if realm == nil && guard == nil { // nobody has set any up
 		k.user = model.User{Name: name, Role: model.Admin, Client: true}
 		k.groups = []string{"admin", "admins"}
-		return k, name == "admin" && password == "admin"
+		if name != "admin" || password != "admin" {
+			return k, errLogin
+		}
+		return k, nil
 	}
 	a := access.Attempt{User: name, Password: password, Suspect: s.logins.failures.Suspect(r.RemoteAddr, now), Gone: r.Context().Done()}
+	why = errLogin
 	if realm != nil {
-		if id, err := realm.Enter(a); err == nil && id.Proven() {
+		id, err := realm.Enter(a)
+		if err == nil && id.Proven() {
 			k.user, k.groups = roleOf(id, realmRoles), id.Groups
 			k.expires, _ = id.Expiry()
-			return k, true
+			return k, nil
 		}
+		why = withReason(why, err)
 	}
 	if guard == nil {
-		return k, false
+		return k, why
 	}
 	id, err := guard.Enter(a)
 	if err != nil || !id.Proven() { // guests are not for the console
-		return k, false
+		return k, withReason(why, err)
 	}
 	k.user, k.groups = roleOf(id, groupRoles), id.Groups
 	k.expires, _ = id.Expiry()
 	k.user.Client, k.user.OfBroker = true, true
-	return k, true
+	return k, nil
+}
+
+// withReason returns err if it says why a login module refused, and otherwise the earlier error.
+func withReason(earlier, err error) error {
+	if no, ok := errors.AsType[*access.Refusal](err); ok && no.By != "" {
+		return err
+	}
+	return earlier
 }
 
 // groupRoles are what groups of the broker's users mean here. All others give no role: who may use some queues is

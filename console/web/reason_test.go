@@ -1,0 +1,38 @@
+package web
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/issuer"
+	"github.com/quorate/quorate/internal/testkit/station"
+)
+
+// TestRefusedTokenIsExplainedInTheLog: the log has the reason, and the client does not get it.
+func TestRefusedTokenIsExplainedInTheLog(t *testing.T) {
+	const reason = "the token expired at"
+	dir, tokens := t.TempDir(), issuer.New(t)
+	ca.File(t, dir, "login.config", []byte(`activemq { org.apache.activemq.oauth2.OAuth2LoginModule required oauth2.issuer="`+tokens.URL+`" oauth2.audience="broker"; };`))
+	cfg, _, err := config.Load(config.Sources{File: ca.File(t, dir, "activemq.xml", []byte(`<broker><plugins><jaasAuthenticationPlugin configuration="activemq"/></plugins></broker>`))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	guard, none := func() *access.Guard { return cfg.Access }, func() *access.Guard { return nil }
+	for name, c := range map[string]Config{"broker": {Realm: none, Guard: guard}, "realm": {Realm: guard}} {
+		var log strings.Builder
+		c.Model, c.Logger = station.New(t, broker.Config{Name: "localhost"}).Model, slog.New(slog.NewTextHandler(&log, nil))
+		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api/v1/me", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+tokens.Token("ann", issuer.Claims{"exp": 1000}))
+		New(c).http.Handler.ServeHTTP(w, r)
+		if w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), reason) || !strings.Contains(log.String(), reason) {
+			t.Errorf("%s: status %d, body %q, log %q", name, w.Code, w.Body, log.String())
+		}
+	}
+}
