@@ -43,6 +43,9 @@ func (l *loader) noteConfDirectory() {
 	}
 	l.markRead(l.src.File)
 	l.markRead(l.target.access.files...)
+	for _, n := range l.target.cfg.Networks {
+		l.markRead(n.Stores.KeyStore.Path, n.Stores.TrustStore.Path)
+	}
 }
 
 // ConfFiles lists the files in the configuration directory and its subdirectories, and says whether

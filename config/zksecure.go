@@ -73,6 +73,8 @@ func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
 		case set != nil:
 			if err := set(value); err != nil {
 				f.Verdict, f.Reason = Refused, err.Error()
+			} else if strings.HasSuffix(name, ".passwordPath") {
+				l.markRead(value)
 			}
 		case known && reason == "":
 			continue
