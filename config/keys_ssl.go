@@ -82,7 +82,7 @@ func setStoreType(_ *target, s string) (string, error) {
 	if !slices.Contains([]string{"jks", "pkcs12", "p12", "pem"}, strings.ToLower(strings.TrimSpace(s))) {
 		return "", fmt.Errorf("%q is not supported: want JKS, PKCS12 or PEM", s)
 	}
-	return "", nil
+	return "the content of the file determines its type", nil
 }
 
 func setSSLProtocol(_ *target, s string) (string, error) {

@@ -150,7 +150,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	if c.scheme == "static" || c.scheme == "simple" {
 		l.networkOptions(&f, c.query, path)
 	} else { // add has read the options of the addresses
-		l.networkOptions(&f, withoutAddressOptions(c.query), path)
+		l.networkOptions(&f, withoutAddressOptions(c.scheme, c.query), path)
 	}
 	return len(n.Brokers) > 0
 }
@@ -198,7 +198,7 @@ func (n *Network) add(c *composite, nested bool) error {
 	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret), Inactivity: 30 * time.Second}
 	parts := []string{c.text}
 	if c.scheme == "failover" {
-		parts, b.Randomize = c.parts, !strings.Contains(c.query, "randomize=false")
+		parts, b.Randomize = c.parts, n.randomizes(c.query)
 	}
 	for i, part := range parts {
 		address, query, _ := strings.Cut(part, "?")
@@ -226,17 +226,32 @@ func (n *Network) add(c *composite, nested bool) error {
 			return err
 		}
 		if nested || c.scheme == "failover" {
-			n.ignoreOptions(query)
+			n.ignoreOptions(scheme, query)
 		}
 	}
 	if err := b.options(strings.ReplaceAll(c.queryOf("failover"), "nested.", "")); err != nil {
 		return err
 	}
 	if nested {
-		n.ignoreOptions(c.queryOf("failover"))
+		n.ignoreOptions("failover", c.queryOf("failover"))
 	}
 	n.Brokers = append(n.Brokers, b)
 	return nil
+}
+
+// randomizes reads the option randomize of a failover URI. The default is true.
+func (n *Network) randomizes(query string) bool {
+	randomize := true
+	for option := range strings.SplitSeq(query, "&") {
+		if name, value, _ := strings.Cut(option, "="); name == "randomize" {
+			if b, err := parseBool(value); err == nil {
+				randomize = b
+			} else {
+				n.ignore(n.Line, "address", name, "want true or false")
+			}
+		}
+	}
+	return randomize
 }
 
 // addressOptions are the options of an address that have an effect.
@@ -253,10 +268,12 @@ var tuningOptions = append([]string{
 const tunesConnections = "it tunes ActiveMQ's own connections"
 
 // ignoreOptions notes the options of an address or of a nested failover URI that have no effect.
-func (n *Network) ignoreOptions(query string) {
+func (n *Network) ignoreOptions(scheme, query string) {
 	for option := range strings.SplitSeq(query, "&") {
 		switch name, _, _ := strings.Cut(option, "="); {
-		case name == "" || name == "randomize" || isAddressOption(name):
+		case name == "" || isAddressOption(scheme, name):
+		case isAddressOption("failover", name):
+			n.ignore(n.Line, "address", name, "it applies only to a failover: URI")
 		case strings.Contains(name, ".") || slices.Contains(tuningOptions, name):
 			n.ignore(n.Line, "address", name, tunesConnections)
 		default:
@@ -265,15 +282,22 @@ func (n *Network) ignoreOptions(query string) {
 	}
 }
 
-func isAddressOption(name string) bool {
-	return slices.Contains(addressOptions, strings.TrimPrefix(name, "nested."))
+// isAddressOption reports whether add reads an option of a URI with this scheme.
+func isAddressOption(scheme, name string) bool {
+	if scheme == "failover" && name == "randomize" {
+		return true
+	}
+	if scheme == "failover" || scheme == "masterslave" {
+		name = strings.TrimPrefix(name, "nested.")
+	}
+	return slices.Contains(addressOptions, name)
 }
 
 // withoutAddressOptions returns the options of a query that are not those of an address.
-func withoutAddressOptions(query string) string {
+func withoutAddressOptions(scheme, query string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(query, "&"), func(option string) bool {
 		name, _, _ := strings.Cut(option, "=")
-		return isAddressOption(name)
+		return isAddressOption(scheme, name)
 	}), "&")
 }
 

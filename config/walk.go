@@ -232,6 +232,10 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	if err == nil {
 		l.target.say(k)
 		l.show(f, k, value, expanded)
+		l.optionsOfKey(f.Line, k, expanded)
+		if why := l.target.withoutEffect(k); why != "" {
+			f.Verdict, f.Warning, f.Reason, note = Ignored, false, why, ""
+		}
 	}
 	l.judge(f, note, err)
 }

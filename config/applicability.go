@@ -1,0 +1,37 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// protocolKeys lists the keys of a connector that only some protocols use. The names omit "connector.".
+var protocolKeys = []struct {
+	protocols string   // for the report
+	schemes   []string // of the connectors that serve these protocols
+	keys      string
+}{
+	{"OpenWire", []string{"tcp", "auto"}, "maxInactivityDuration maxInactivityDurationInitalDelay useInactivityMonitor tightEncodingEnabled cacheEnabled version minmumWireFormatVersion"},
+	{"OpenWire and AMQP", []string{"tcp", "amqp", "auto", "ws"}, "maximumProducersAllowedPerConnection warnOnRemoteClose"},
+	{"OpenWire and MQTT", []string{"tcp", "mqtt", "auto", "ws"}, "updateClusterClients"},
+	{"STOMP", []string{"stomp", "auto", "ws"}, "defaultHeartBeat hbGracePeriodMultiplier"},
+	{"MQTT", []string{"mqtt", "auto", "ws"}, "defaultKeepAlive subscriptionStrategy activeMQSubscriptionPrefetch publishDollarTopics"},
+	{"AMQP", []string{"amqp", "auto", "ws"}, "producerCredit transformer allowNonSaslConnections idleTimeout maxAmqpFrameSize"},
+	{"auto://", []string{"auto"}, "protocols protocolDetectionTimeOut"},
+	{"ws://", []string{"ws"}, "allowedOrigins"},
+}
+
+// withoutEffect returns why a key that was just set has no effect, or "" if it has one.
+func (t *target) withoutEffect(k *Key) string {
+	if name, ok := strings.CutPrefix(k.Name, "connector."); ok && t.conn != nil {
+		for _, p := range protocolKeys {
+			if slices.Contains(strings.Fields(p.keys), name) && !slices.Contains(p.schemes, t.conn.Scheme) {
+				return "it applies only to " + p.protocols + " connectors"
+			}
+		}
+	}
+	if k.Name == "messaging.dropTemporaryTopics" && !t.cfg.Messaging.Drop.TempTopics {
+		return "messages of temporary topics never become dead letters"
+	}
+	return ""
+}
