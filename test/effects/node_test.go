@@ -94,7 +94,7 @@ const asCommand = "EFFECTS_AS_COMMAND"
 
 func command(args ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], args...)
-	cmd.Env = []string{asCommand + "=1"}
+	cmd.Env = []string{asCommand + "=1", "GORACE=atexit_sleep_ms=0"}
 	return cmd
 }
 
@@ -103,6 +103,10 @@ func (n *running) startProcess(src config.Sources) error {
 	for name, value := range src.Flags {
 		cmd.Args = append(cmd.Args, "--"+name+"="+value)
 	}
+	return n.startCommand(cmd)
+}
+
+func (n *running) startCommand(cmd *exec.Cmd) error {
 	cmd.Stdout, cmd.Stderr = &n.log, &n.log
 	if err := cmd.Start(); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/config"
@@ -93,6 +94,9 @@ func (r *run) expand(text string) string {
 	})
 }
 
+// runs counts the runs that use $millis, a duration that tells their ZooKeeper sessions apart.
+var runs atomic.Int32
+
 func (r *run) resolve(name string) (string, error) {
 	switch {
 	case r.nodes[name] != nil:
@@ -105,6 +109,10 @@ func (r *run) resolve(name string) (string, error) {
 		return strconv.Itoa(ports[0]), nil
 	case name == "unique":
 		return filepath.Base(r.dir), nil
+	case name == "filler":
+		return strings.Repeat("x", 65000), nil
+	case name == "millis":
+		return strconv.Itoa(17000 + int(runs.Add(1))), nil
 	case name == "peers":
 		return r.expand("127.0.0.1:$port1,127.0.0.1:$port2,127.0.0.1:$port3"), nil
 	case name == "proxy":
