@@ -95,6 +95,7 @@ func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 	m.Properties = p
 	if e.Message != nil && a.r.policy(e.Destination).Advise.IncludeBody {
 		m.Body, m.Format, m.Encoding = e.Message.Body, e.Message.Format, e.Message.Encoding
+		m.Wire = e.Message.Wire.OfBody()
 	}
 	return m
 }

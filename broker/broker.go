@@ -69,6 +69,10 @@ type Config struct {
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	Stamp        Stamp
 	Force        Persistence
+
+	// OlderPayloads says why a node may be unable to deliver compressed bodies and blob messages, or returns nil.
+	// raised is set once the log says that all nodes could. A nil function is a cluster of this version.
+	OlderPayloads func(raised bool) error
 }
 
 // Stamp corrects the times of messages, as ActiveMQ's timeStampingBrokerPlugin

@@ -14,6 +14,8 @@ type Limits struct {
 	SendTimeout time.Duration // how long Store and Temp may block a sender before it gets an error; default 10 s; negative: at once
 	Transaction int64         // bytes of one transaction; default 128 MiB. All open ones together have as many, or four times a smaller limit
 	MessageSize int           // bytes of one message's body; default 100 MiB
+
+	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB
 }
 
 func (l Limits) withDefaults() Limits {
@@ -29,6 +31,9 @@ func (l Limits) withDefaults() Limits {
 	def(&l.Transaction, 128<<20)
 	if l.SendTimeout == 0 {
 		l.SendTimeout = 10 * time.Second
+	}
+	if l.InflatedSize <= 0 {
+		l.InflatedSize = 100 << 20
 	}
 	if l.MessageSize == 0 {
 		l.MessageSize = 100 << 20

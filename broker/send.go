@@ -141,6 +141,11 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 		s.retain, m = true, m.Without(retain)
 	}
 	var err error
+	if m.Wire.Essential() {
+		if m, err = c.admitPayload(m); err != nil {
+			return err
+		}
+	}
 	if p.ID, err = p.id(m.Destination); err != nil {
 		return err
 	}

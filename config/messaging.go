@@ -25,8 +25,10 @@ type Messaging struct {
 	Scheduler  bool
 	NoDurables bool // durable subscriptions are refused
 	MaxRepeat  int  // 0: no bound
-	Advisories bool
-	UserIDs    bool // consumers are told who sent a message
+
+	MaxInflated int // bytes of a compressed body after inflation
+	Advisories  bool
+	UserIDs     bool // consumers are told who sent a message
 
 	PurgePeriod  time.Duration // between two looks for inactive destinations; 0: none
 	PurgeSweep   int           // destinations that one look deletes; 0: no bound

@@ -142,7 +142,6 @@ var attributes = map[string]rule{
 	pathBroker + "@adjustUsageLimits":                      ignored("the limits hold as they are written"),
 	pathBroker + "@diskUsageCheckRegrowThreshold":          ignored("the limits hold as they are written"),
 	pathBroker + "@schedulePeriodForDiskUsageCheck":        ignored("the limits hold as they are written"),
-	pathBroker + "@maxInflatedDataSize":                    ignored("bodies are not inflated"),
 	pathBroker + "@mbeanInvocationTimeout":                 ignored(noJMX),
 	pathBroker + "@populateUserNameInMBeans":               ignored(noJMX),
 	pathBroker + "@persistenceThreadPriority":              ignored("there are no threads to set priorities of"),

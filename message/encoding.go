@@ -35,7 +35,8 @@ const (
 	hasUserID
 	hasExpiration
 	hasProperties
-	knownFields = 1<<iota - 1
+	hasEssentialWire // no field: it keeps earlier releases from delivering the body, see Wire.Essential
+	knownFields      = 1<<iota - 1
 )
 
 const (
@@ -67,6 +68,10 @@ var ErrMalformed = errors.New("malformed message header")
 // AppendHeader appends the canonical encoding of everything but the body.
 func (m *Message) AppendHeader(b []byte) []byte {
 	present := m.present()
+	extension, extended := m.extension()
+	if extended {
+		present |= hasProperties
+	}
 	b = append(b, headerVersion)
 	b = binary.AppendUvarint(b, present)
 	b = appendDestination(b, m.Destination)
@@ -102,22 +107,45 @@ func (m *Message) AppendHeader(b []byte) []byte {
 		b = binary.AppendVarint(b, m.Expiration)
 	}
 	if present&hasProperties != 0 {
-		b = m.appendProperties(b)
+		b = m.appendProperties(b, extension, extended)
 	}
 	return b
 }
 
-// appendProperties appends those of the message and what Native has.
-func (m *Message) appendProperties(b []byte) []byte {
-	n := m.storedNative()
-	if n == nil {
+// appendProperties appends those of the message, and one for Native and the extension.
+func (m *Message) appendProperties(b []byte, extension uint64, extended bool) []byte {
+	if m.Native == nil && m.Identity == "" && !extended {
 		return appendProperties(b, m.Properties)
 	}
 	b = binary.AppendUvarint(b, uint64(len(m.Properties)+1))
+	first := m.hasUnnamed() // takeNative reads the first property without a name
+	if first {
+		b = m.appendNative(b, extension, extended)
+	}
 	for _, p := range m.Properties {
 		b = appendValue(appendString(b, p.Name), p.Value)
 	}
-	return appendValue(appendString(b, ""), []any{n.ID, int8(n.Form), n.Before, n.After, n.Expiration, int32(n.Properties)})
+	if !first {
+		b = m.appendNative(b, extension, extended)
+	}
+	return b
+}
+
+// appendNative appends the property without a name. It does not use appendValue, which would allocate.
+func (m *Message) appendNative(b []byte, extension uint64, extended bool) []byte {
+	n := Native{Form: Lost}
+	if stored := m.storedNative(); stored != nil {
+		n = *stored
+	}
+	after := n.After
+	if extended {
+		after = m.appendExtension(make([]byte, 0, 128), extension)
+	}
+	b = appendString(append(b, 0, typeList, 6, typeString), n.ID)
+	b = append(binary.AppendUvarint(append(b, typeInt8, byte(n.Form), typeBytes), uint64(len(n.Before))), n.Before...)
+	b = append(binary.AppendUvarint(append(b, typeBytes), uint64(len(after))), after...)
+	b = binary.AppendVarint(append(b, typeInt64), n.Expiration)
+	return binary.AppendVarint(append(b, typeInt32), int64(int32(n.Properties)))
 }
 
 // takeNative makes Native of the property that appendProperties has written for it. A release that
@@ -161,6 +189,7 @@ func (m *Message) present() uint64 {
 		{hasUserID, m.UserID != ""},
 		{hasExpiration, m.Expiration != 0},
 		{hasProperties, len(m.Properties) > 0 || m.Native != nil || m.Identity != ""},
+		{hasEssentialWire, m.Wire.Essential()},
 	} {
 		if f.set {
 			p |= f.bit
@@ -270,6 +299,9 @@ func DecodeHeader(b []byte) (*Message, error) {
 	if present&hasProperties != 0 {
 		m.Properties = d.properties(0)
 		m.takeNative()
+		if err := m.takeExtension(); err != nil {
+			return nil, err
+		}
 		m.takeIdentity()
 	}
 	if d.err == nil && len(d.b) != 0 {

@@ -180,6 +180,8 @@ type Message struct {
 	Properties    []Property // application properties, in the order of the sender
 	Body          []byte
 	Native        *Native // of a message that an AMQP client sent
+	Wire          *Wire   // of some messages that an OpenWire client sent
+	InTime        int64   // milliseconds since 1970; 0 if Timestamp stands for it. See ReceivedAt
 
 	// Attached is what the broker tells its protocols beside the message. It is
 	// neither encoded nor sent, so it is gone once the message has been on disk.
@@ -279,6 +281,9 @@ func (m *Message) Size() int {
 	n := 256 + len(m.ID) + len(m.Identity) + len(m.Destination.Name) + len(m.CorrelationID) + len(m.Body)
 	if m.Native != nil {
 		n += len(m.Native.ID) + len(m.Native.Before) + len(m.Native.After)
+	}
+	if w := m.Wire; w != nil {
+		n += len(w.Verbatim) + len(w.BlobURL) + len(w.MimeType) + len(w.Transaction.Owner) + len(w.Transaction.Branch)
 	}
 	for _, p := range m.Properties {
 		n += 48 + len(p.Name)

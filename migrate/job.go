@@ -36,15 +36,16 @@ type job struct {
 	cron                  string
 	expiration            int64
 	rest                  []wire.Property // those of the application
+	verbatim              string          // see wire.DecodeProperties
 	shown                 *wire.Message
 }
 
 func readJob(m *wire.Message) (*job, error) {
-	all, err := wire.DecodeMap(m.Properties)
+	all, verbatim, err := wire.DecodeProperties(m.Properties)
 	if err != nil {
 		return nil, fmt.Errorf("a scheduled message: %w", err)
 	}
-	j := &job{shown: m, expiration: m.Expiration}
+	j := &job{shown: m, verbatim: verbatim, expiration: m.Expiration}
 	for _, p := range all {
 		switch p.Name {
 		case propDelay:
@@ -155,6 +156,6 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 		}
 	}
 	var err error
-	m.Properties, err = wire.AppendMap(nil, append(asked, j.rest...))
+	m.Properties, err = wire.AppendProperties(nil, append(asked, j.rest...), j.verbatim)
 	return &m, err
 }

@@ -141,9 +141,9 @@ func (m *mover) hold(ctx context.Context, some []*job) error {
 	}
 	for _, one := range slices.Backward(some) {
 		c := *one.shown
-		properties, err := wire.DecodeMap(c.Properties)
+		properties, verbatim, err := wire.DecodeProperties(c.Properties)
 		if err == nil {
-			c.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: propExpiration, Value: c.Expiration}, wire.Property{Name: propSent, Value: c.Timestamp}, wire.Property{Name: propFrom, Value: m.from.String()}))
+			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: c.Expiration}, wire.Property{Name: propSent, Value: c.Timestamp}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
 		}
 		if err != nil {
 			return err

@@ -48,6 +48,7 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	c.Store, c.Spill, c.Room = n.reigning(term), n.spill, n.roomForClients
 	c.URL = n.brokerURL()
 	c.Older = func() error { return older(n.replica.Status()) }
+	c.OlderPayloads, c.Limits.InflatedSize = olderPayloads(n.replica.Status), n.cfg.Messaging.MaxInflated
 	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.world.Now
 	if slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") }) {
 		c.TempGrace = tempGrace

@@ -223,7 +223,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.linkTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Machine: n.store, Reads: store.BatchVersion, Logger: n.log, FS: n.world.FS,
+		Machine: n.store, Reads: store.PayloadVersion, Logger: n.log, FS: n.world.FS,
 		Limits: replicaLimits(s),
 	})
 	if err != nil {

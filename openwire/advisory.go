@@ -80,7 +80,7 @@ func subject(m *message.Message) *wire.Message {
 	}
 	about := new(outgoing).dispatch(&consumer{}, &broker.Delivery{Message: e.Message, Destination: e.Destination}, 0).Message
 	if m.Body == nil {
-		about.Content = nil
+		about.Content, about.Compressed = nil, false
 	}
 	return about
 }

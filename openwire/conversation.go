@@ -56,6 +56,7 @@ type conversation struct {
 	repeated repeated // branches
 	had      had
 	aliases  aliases
+	lastWire lastWire
 
 	mu struct {
 		sync.Mutex

@@ -12,6 +12,9 @@ import (
 // incoming turns a client's message into the broker's.
 func (c *conversation) incoming(w *wire.Message) (*message.Message, error) {
 	format := slices.Index(types[:], w.Kind)
+	if w.Kind == wire.TypeBlobMessage {
+		format = int(message.Plain)
+	}
 	switch {
 	case format < 0:
 		return nil, invalid("a message of type %v, which is not served", w.Kind)
@@ -26,15 +29,14 @@ func (c *conversation) incoming(w *wire.Message) (*message.Message, error) {
 		CorrelationID: w.CorrelationID, Type: w.JMSType, GroupID: w.GroupID, GroupSeq: w.GroupSequence, UserID: c.user, Blank: fromBlank(w.Blank),
 		Timestamp: w.Timestamp, Expiration: w.Expiration, Priority: min(w.Priority, 9), Persistent: w.Persistent, Format: message.Format(format),
 	}
-	properties, err := wire.DecodeMap(w.Properties)
-	if err != nil {
-		return nil, invalid("the properties of message %s: %v", m.ID, err)
+	m.InTime = c.opt.Now().UnixMilli()
+	if err := c.lastWire.setPayload(m, w); err != nil {
+		return nil, err
 	}
-	m.Properties = fromProperties(properties)
 	if w.BrokerPath != nil {
 		m = m.With(message.BrokerPath, pathText(w.BrokerPath))
 	}
-	return m, c.setBody(m, w)
+	return m, nil
 }
 
 // blanks are the texts that may be "" and not null.
@@ -50,28 +52,6 @@ func fromBlank(b wire.Blank) (own message.Blank) {
 		}
 	}
 	return own
-}
-
-// setBody keeps text and bytes in the form that other protocols know, and all other
-// bodies as the client wrote them.
-func (c *conversation) setBody(m *message.Message, w *wire.Message) (err error) {
-	content := w.Content
-	if w.Compressed && content != nil {
-		if content, err = wire.Inflate(w.Kind, content, c.opt.MaxFrame); err != nil {
-			return invalid("the body of message %s: %v", m.ID, err)
-		}
-	}
-	m.Body = content
-	switch {
-	case m.Format == message.Bytes:
-	case m.Format == message.Text && content != nil:
-		if m.Body, err = wire.DecodeText(content); err != nil {
-			return invalid("the text of message %s: %v", m.ID, err)
-		}
-	default:
-		m.Encoding = message.OpenWire // also a null text: an empty canonical one is ""
-	}
-	return nil
 }
 
 func fromProperties(all []wire.Property) []message.Property {

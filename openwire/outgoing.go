@@ -1,10 +1,10 @@
 package openwire
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -28,8 +28,12 @@ type outgoing struct {
 	noTextView bool // the client speaks a version of the protocol before textViewVersion
 
 	// Most messages have the producer and the destination of the one before.
-	producer    *wire.ProducerID
-	destination *wire.Destination
+	producer      *wire.ProducerID
+	destination   *wire.Destination
+	transaction   message.Transaction
+	transactionID wire.TransactionID
+
+	now int64 // the broker's out time, in milliseconds since 1970; the writer sets it for each batch
 }
 
 // dispatch returns the command that brings a delivery. It is valid until the next call.
@@ -51,6 +55,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 		Priority: m.Priority, ReplyTo: to(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
 		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advised(m), Blank: toBlank(m.Blank), BrokerPath: brokers(text(m, message.BrokerPath)),
 	}
+	o.message.BrokerInTime, o.message.BrokerOutTime = min(cmp.Or(m.ReceivedAt(), o.now), o.now), o.now
 	o.command.Message = &o.message
 	o.setBody(m)
 	o.setProperties(m, d)
@@ -74,19 +79,6 @@ func toBlank(b message.Blank) (theirs wire.Blank) {
 	return theirs
 }
 
-func (o *outgoing) setBody(m *message.Message) {
-	switch {
-	case m.Encoding == message.OpenWire || m.Format == message.Bytes:
-		o.message.Content = m.Body
-	case m.Format == message.Text:
-		if cap(o.content) > duplex.FullBuffer {
-			o.content = nil
-		}
-		o.content = wire.AppendText(o.content[:0], m.Body)
-		o.message.Content = o.content
-	}
-}
-
 // setProperties takes over those of the message. A Java client refuses a message that has come
 // too often for its own policy, unless it reads there that the broker's has brought it again. After a
 // failover it is told so of what is only marked: with maximumRedeliveries=0 it would refuse the whole queue.
@@ -105,7 +97,7 @@ func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 		o.list = append(o.list, wire.Property{Name: "redeliveryDelay", Value: delay.Milliseconds()})
 	}
 	var err error
-	if o.properties, err = wire.AppendMap(o.properties[:0], o.list); err == nil {
+	if o.properties, err = wire.AppendProperties(o.properties[:0], o.list, verbatim(m)); err == nil {
 		o.message.Properties = o.properties
 	}
 	clear(o.list)

@@ -56,6 +56,9 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		d.Written()
 		return nil
 	}
+	if len(w.sent) == 0 || d.Message != nil && d.Message.InTime > w.outgoing.now {
+		w.outgoing.now = c.opt.Now().UnixMilli()
+	}
 	command := w.outgoing.dispatch(it.consumer, d, c.base)
 	c.aliases.apply(command.Message)
 	c.Buf, err = w.encoder.Append(c.Buf, command)

@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
@@ -63,6 +64,9 @@ func (w *writer) deliver(it *item) error {
 		return nil
 	}
 	s.Leased = true
+	if d := it.delivery; !d.End {
+		d.Message = payload.Portable(d.Message)
+	}
 	s.Buf = s.appendMessage(s.Buf, it.sub, it.delivery)
 	if body := deliveredBody(it.delivery); len(body) < bigBody || s.opt.FrameByFrame {
 		s.Buf = frame.Close(s.Buf, body)

@@ -80,6 +80,9 @@ const (
 	// stops at a later one, so it is written only once all members read it: see
 	// Batch.Level.
 	BatchVersion = 3
+	// PayloadVersion is the level from which messages may have compressed bodies or refer to blobs.
+	// It adds no operation, so batches keep their version.
+	PayloadVersion = 4
 	// plainVersion is what every node reads that can be a member.
 	plainVersion = 2
 )

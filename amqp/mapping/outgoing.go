@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -17,7 +18,7 @@ func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, forma
 }
 
 func newOutgoing(d *broker.Delivery, now time.Time) (o outgoing, format uint32) {
-	o = outgoing{d: d, m: d.Message, now: now.UnixMilli(), failed: d.Count}
+	o = outgoing{d: d, m: payload.Portable(d.Message), now: now.UnixMilli(), failed: d.Count}
 	if d.Redelivered {
 		o.failed = max(o.failed, 1)
 	}

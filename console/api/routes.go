@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -248,7 +249,7 @@ func show(c *call) (any, error) {
 	if len(page.Messages) == 0 || page.Messages[0].Place != place {
 		return nil, fmt.Errorf("%w: there is no message at %s any more", model.ErrMissing, place)
 	}
-	return messageOf(c.s, &page.Messages[0], len(page.Messages[0].Message.Body)), nil
+	return messageOf(c.s, &page.Messages[0], math.MaxInt32), nil
 }
 
 func count(c *call) (any, error) {

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -191,7 +193,7 @@ func value(v any) any {
 }
 
 func bodyOf(m *message.Message, most int) Body {
-	r := model.Read(m)
+	r := model.Read(payload.Preview(m, most))
 	b := Body{Kind: r.Kind, Text: r.Text}
 	switch {
 	case r.Map != nil:
@@ -202,7 +204,7 @@ func bodyOf(m *message.Message, most int) Body {
 		raw := r.Raw[:min(len(r.Raw), most)]
 		b.Base64, b.Cut = base64.StdEncoding.EncodeToString(raw), len(raw) < len(r.Raw)
 	case len(r.Text) > most:
-		b.Text, b.Cut = cut(r.Text, most), true
+		b.Text, b.Cut = strings.Clone(cut(r.Text, most)), true // do not keep the rest in memory
 	}
 	return b
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -49,6 +50,7 @@ func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Pag
 			return nil, err
 		}
 		for _, s := range page.Messages {
+			s.Message = payload.Preview(s.Message, max(mostBytes-size, 0))
 			rows = append(rows, row(&s))
 			size += len(s.Message.Body)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -14,11 +15,12 @@ type Body struct {
 	Text string // of a text, or of bytes that are one
 	Map  []message.Property
 	List []any  // of a stream
-	Raw  []byte // as it is stored; not to be changed
+	Raw  []byte // uncompressed; not to be changed
 }
 
 // Read returns the body of a message. One that cannot be read has only Raw.
 func Read(m *message.Message) Body {
+	m = payload.Portable(m)
 	b := Body{Raw: m.Body}
 	switch m.Format {
 	case message.Text:
@@ -57,5 +59,10 @@ func properties(all []wire.Property) []message.Property {
 	return out
 }
 
+// searched is how much of a compressed body Contains inflates at least, in bytes.
+const searched = 8 << 20
+
 // Contains reports whether a message has a text in its body.
-func Contains(m *message.Message, text string) bool { return bytes.Contains(m.Body, []byte(text)) }
+func Contains(m *message.Message, text string) bool {
+	return bytes.Contains(payload.Preview(m, searched).Body, []byte(text))
+}

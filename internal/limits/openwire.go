@@ -7,6 +7,8 @@ var openWire = []Limit{
 		Beyond: "The connection is closed."},
 	{Resource: "Nesting of objects", Scope: "frame", Source: "openwire/wire.maxDepth",
 		Beyond: "The frame is refused."},
+	{Resource: "Compressed body after inflation", Scope: "message", Key: "messaging.maxInflatedDataSize", Unit: Bytes,
+		Beyond: "Other protocols and the console get the compressed body as bytes. OpenWire consumers are not affected."},
 	{Resource: "Sessions, and open transactions", Scope: "connection", Value: OpenWireSessions,
 		Beyond: "The connection is closed."},
 	{Resource: "Open transactions", Scope: "session", Source: "openwire.maxTransactions",

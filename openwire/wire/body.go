@@ -28,13 +28,13 @@ func DecodeText(b []byte) ([]byte, error) {
 	if err := c.finish("a text"); err != nil {
 		return nil, err
 	}
-	return decodeUTF(text)
+	return decodeUTF(text, false)
 }
 
 // AppendText appends the body of a text message.
 func AppendText(b, text []byte) []byte {
 	if isPlainBytes(text) {
-		return append(binary.BigEndian.AppendUint32(b, uint32(len(text))), text...)
+		return AppendRawText(b, text)
 	}
 	at := len(b)
 	b = appendUTF(append(b, 0, 0, 0, 0), string(text))
@@ -45,6 +45,15 @@ func AppendText(b, text []byte) []byte {
 // Inflate returns the content of a compressed message as it would be without the
 // compression. More than limit bytes are refused.
 func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
+	return inflate(kind, content, limit, false)
+}
+
+// InflatePrefix is Inflate that returns the first n bytes of a longer body.
+func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
+	return inflate(kind, content, n, true)
+}
+
+func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
 	want := -1
 	if kind == TypeBytesMessage {
 		// ActiveMQ compresses its whole buffer. Only so many bytes belong to the body.
@@ -52,6 +61,9 @@ func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
 			return nil, malformed("compressed bytes without their length")
 		}
 		want, content = int(int32(binary.BigEndian.Uint32(content))), content[4:]
+		if prefix {
+			want = min(want, limit)
+		}
 		if want < 0 || want > limit {
 			return nil, tooBig("bytes of an uncompressed body", want, limit)
 		}
@@ -68,6 +80,9 @@ func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: compressed body: %w", ErrMalformed, err)
+	}
+	if prefix {
+		out.Truncate(min(out.Len(), limit))
 	}
 	if out.Len() > limit {
 		return nil, tooBig("bytes of an uncompressed body", out.Len(), limit)

@@ -141,19 +141,19 @@ func TestUTF(t *testing.T) {
 		if n, _ := utfLen(tt.text); string(java) != tt.java || n != len(java) {
 			t.Errorf("%q: got %q of %d bytes, want %q", tt.text, java, n, tt.java)
 		}
-		if text, err := decodeUTF(java); string(text) != tt.text || err != nil {
+		if text, err := decodeUTF(java, false); string(text) != tt.text || err != nil {
 			t.Errorf("%q was read as %q, %v", tt.text, text, err)
 		}
 	}
 	for java, want := range map[string]string{
 		"\xed\xa0\xb4": "\ufffd", "\xed\xa0\xb4a": "\ufffda", "\xed\xb4\x9e": "\ufffd", "\xed\xa0\xb4\xed\xa0\xb4\xed\xb4\x9e": "\ufffd𝄞",
 	} {
-		if text, err := decodeUTF([]byte(java)); string(text) != want || err != nil {
+		if text, err := decodeUTF([]byte(java), false); string(text) != want || err != nil {
 			t.Errorf("%q was read as %q, %v, want %q", java, text, err, want)
 		}
 	}
 	for _, bad := range []string{"\xff", "\xc3", "\xe2\x82", "\xf0\x9d\x84\x9e", "\x80", "\xc3\x29"} {
-		if text, err := decodeUTF([]byte(bad)); !errors.Is(err, ErrMalformed) {
+		if text, err := decodeUTF([]byte(bad), false); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%q was read as %q", bad, text)
 		}
 	}

@@ -30,6 +30,10 @@ type coder struct {
 	depth   int              // of nested structures
 	kept    []Data           // what the peer told us to keep
 	spare   spare            // what is read into again
+
+	lenient  bool // text may be in any encoding: it is an application's
+	verbatim bool // out collects properties, see DecodeProperties
+	unusual  bool // the last property may encode to other bytes
 }
 
 // since reports whether the agreed version has the fields that follow.

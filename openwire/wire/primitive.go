@@ -44,19 +44,25 @@ const bigString = 0x7fff / 4
 const oneText = 1 << 10
 
 // DecodeMap reads the properties of a message, or the body of a map message. The
-// result is nil for null and for no bytes at all. Nothing in it refers to b.
+// result is nil for null and for no bytes at all. Nothing in it refers to b. Text may be in Java's
+// UTF-8 or in the standard one; other bytes become U+FFFD.
 func DecodeMap(b []byte) ([]Property, error) { return decodeMap(b, Default().Objects) }
 
 func decodeMap(b []byte, objects int) ([]Property, error) {
+	all, _, err := decodeEntries(b, objects, false)
+	return all, err
+}
+
+func decodeEntries(b []byte, objects int, verbatim bool) ([]Property, string, error) {
 	if len(b) == 0 {
-		return nil, nil
+		return nil, "", nil
 	}
-	c := coder{in: b, objects: objects}
+	c := coder{in: b, objects: objects, lenient: true, verbatim: verbatim}
 	if len(b) <= oneText {
 		c.whole = string(b)
 	}
 	m := c.readMap()
-	return m, c.finish("a map")
+	return m, string(c.out), c.finish("a map")
 }
 
 // AppendMap appends properties as DecodeMap reads them.
@@ -68,7 +74,7 @@ func AppendMap(b []byte, m []Property) ([]byte, error) {
 
 // DecodeStream reads the body of a stream message.
 func DecodeStream(b []byte) ([]any, error) {
-	c := coder{in: b, objects: Default().Objects}
+	c := coder{in: b, objects: Default().Objects, lenient: true}
 	var all []any
 	for c.left() > 0 && c.err == nil {
 		c.charge(1)
@@ -119,11 +125,20 @@ func (c *coder) readMap() []Property {
 	}
 	m := make([]Property, 0, n)
 	for range n {
-		name := c.readUTF(int(c.short(0)))
-		m = append(m, Property{name, c.readValue()})
+		from := c.at
+		m = append(m, c.readProperty())
+		if c.unusual && c.verbatim && c.depth == 1 {
+			c.keepVerbatim(m[len(m)-1], from)
+			c.unusual = false
+		}
 	}
 	c.depth--
 	return m
+}
+
+func (c *coder) readProperty() Property {
+	name := c.readUTF(int(c.short(0)))
+	return Property{name, c.readValue()}
 }
 
 func (c *coder) readList() []any {
@@ -148,7 +163,9 @@ func (c *coder) readValue() any {
 	case valueNull:
 		return nil
 	case valueBool:
-		return c.number(1) != 0
+		n := c.number(1)
+		c.unusual = c.unusual || n > 1
+		return n != 0
 	case valueByte:
 		return int8(c.number(1))
 	case valueChar:
@@ -164,8 +181,11 @@ func (c *coder) readValue() any {
 	case valueFloat:
 		return math.Float32frombits(uint32(c.number(4)))
 	case valueString:
-		return c.readUTF(int(c.number(2)))
+		n := int(c.number(2))
+		c.unusual = c.unusual || n >= bigString
+		return c.readUTF(n)
 	case valueBigString:
+		c.unusual = true
 		return c.readUTF(int(int32(c.number(4))))
 	case valueBytes:
 		return append([]byte{}, c.take(int(int32(c.number(4))))...)

@@ -55,10 +55,15 @@ func (c *coder) utf(p *string) {
 
 func (c *coder) readUTF(n int) string {
 	b := c.take(n)
-	if c.whole != "" && isASCII(b) {
-		return c.whole[c.at-len(b) : c.at]
+	if c.whole != "" {
+		if s := c.whole[c.at-len(b) : c.at]; isPlain(s) {
+			return s
+		}
 	}
-	text, err := decodeUTF(b)
+	if c.verbatim && !isPlainBytes(b) {
+		c.unusual = true
+	}
+	text, err := decodeUTF(b, c.lenient)
 	if err != nil {
 		c.fail(err)
 	}
@@ -163,8 +168,9 @@ func appendUnit(b []byte, r rune) []byte {
 }
 
 // decodeUTF returns the text that b holds, in b itself if it is the same there. A
-// surrogate without its other half becomes U+FFFD.
-func decodeUTF(b []byte) ([]byte, error) {
+// surrogate without its other half becomes U+FFFD. If lenient is set, a sequence of four
+// bytes is read as UTF-8, and any other invalid byte becomes U+FFFD.
+func decodeUTF(b []byte, lenient bool) ([]byte, error) {
 	if isASCII(b) {
 		return b, nil
 	}
@@ -172,6 +178,9 @@ func decodeUTF(b []byte) ([]byte, error) {
 	high := rune(0) // a first half that waits for the second
 	for len(rest) > 0 {
 		r, n := decodeUnit(rest)
+		if n == 0 && lenient {
+			r, n = utf8.DecodeRune(rest)
+		}
 		if n == 0 {
 			return nil, malformed("byte %#x of a text is not in Java's UTF-8", rest[0])
 		}

@@ -47,6 +47,7 @@ type outgoing struct {
 	body          []byte
 	persistent    bool
 	transacted    bool // in a transaction that stays open
+	compressed    bool // OpenWire only
 	priority      int
 	sent, expires time.Time
 	properties    map[string]string

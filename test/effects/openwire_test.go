@@ -104,6 +104,11 @@ func (w *openWire) send(ctx context.Context, m outgoing) error {
 	if out.Properties, err = wire.AppendMap(nil, properties); err != nil {
 		return err
 	}
+	if out.Compressed = m.compressed; m.compressed {
+		if out.Content, err = wire.Deflate(out.Kind, m.body); err != nil {
+			return err
+		}
+	}
 	return w.Ask(ctx, out)
 }
 

@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// admitPayload returns a compressed message or a blob message in a form that every node can deliver.
+// While a node may run an earlier version, a compressed body is inflated and a blob message is refused.
+// The caller has checked the sender's permission.
+func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
+	limit := c.r.cfg.Limits.InflatedSize
+	older, err := c.r.raisePayloadLevel(c.ctx)
+	switch {
+	case err != nil:
+		return nil, c.gone(err)
+	case older == nil:
+		kept, w := *m, *m.Wire
+		if w.Compressed {
+			w.InflateLimit, kept.Wire = limit, &w
+		}
+		return &kept, nil
+	case m.Wire.Blob:
+		return nil, &Error{Kind: KindResourceLimit, Op: "send", Detail: "a blob message is not accepted before all nodes run this version", Err: older}
+	}
+	if m, err = payload.Inflated(m, min(limit, c.r.cfg.Limits.MessageSize)); err != nil {
+		return nil, errorf(KindInvalidArgument, "send", "the compressed body must be inflated within maxInflatedDataSize, because %v: %v", older, err)
+	}
+	return m, nil
+}
+
+// raisePayloadLevel records in the log that all nodes read store.PayloadVersion. older says why they may not.
+func (r *reign) raisePayloadLevel(ctx context.Context) (older, err error) {
+	raised := r.cfg.Store.Level() >= store.PayloadVersion
+	if r.cfg.OlderPayloads != nil {
+		older = r.cfg.OlderPayloads(raised)
+	}
+	if older != nil || raised {
+		return older, nil
+	}
+	var b store.Batch
+	b.Level(store.PayloadVersion)
+	_, err = r.logged(ctx, "send", &b, nil)
+	return nil, err
+}

@@ -1,0 +1,122 @@
+// Package payload converts the body of an OpenWire message for readers that do not speak OpenWire.
+//
+// The broker stores such a body as its sender wrote it: compressed, or as text in any encoding. Other
+// protocols and the console call [Portable] when they need the body. No conversion fails: a body that
+// cannot be converted is returned as bytes, so that a consumer neither stops nor loses it.
+package payload
+
+import (
+	"encoding/binary"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// The properties that Portable may add.
+const (
+	PropError   = "bodyConversionError" // why the body is still compressed
+	PropBlobURL = "remoteBlobUrl"       // where the body of a blob message is
+)
+
+// Portable returns m with an uncompressed body, and with text as UTF-8 where that is possible. It
+// returns m itself if nothing needs to change.
+func Portable(m *message.Message) *message.Message {
+	if !needsConversion(m) {
+		return m
+	}
+	return convert(m, -1)
+}
+
+// Preview is Portable for a reader that shows only the first n bytes of a text or of bytes. It stops
+// inflating soon after them.
+func Preview(m *message.Message, n int) *message.Message {
+	if !needsConversion(m) {
+		return m
+	}
+	return convert(m, n)
+}
+
+func needsConversion(m *message.Message) bool {
+	return m.Wire != nil && (m.Wire.Essential() || m.Wire.RawText) || m.Format == message.Text && m.Encoding == message.OpenWire && len(m.Body) > 0
+}
+
+// leastPreview is how much Preview inflates in any case, in bytes. Maps and streams can only be read whole.
+const leastPreview = 1 << 20
+
+func convert(m *message.Message, preview int) *message.Message {
+	c, w := *m, message.Wire{}
+	if m.Wire != nil {
+		w, c.Wire = *m.Wire, nil
+	}
+	if w.Compressed {
+		var err error
+		if n := max(preview, leastPreview); preview >= 0 && n < w.InflateLimit/2 {
+			c.Body, err = wire.InflatePrefix(kind(m), m.Body, 2*n) // Java's UTF-8 takes up to twice the bytes
+		} else {
+			c.Body, err = wire.Inflate(kind(m), m.Body, w.InflateLimit)
+		}
+		if err != nil {
+			c.Format, c.Encoding, c.Body = message.Bytes, message.Canonical, m.Body
+			return c.With(PropError, explain(err))
+		}
+	}
+	switch {
+	case w.Blob:
+		return c.With(PropBlobURL, w.BlobURL)
+	case c.Format == message.Bytes:
+		c.Encoding = message.Canonical
+	case c.Format != message.Text:
+	case w.RawText:
+		c.Body, _ = wire.DecodeJavaText(c.Body)
+	case len(c.Body) < 4 || int32(binary.BigEndian.Uint32(c.Body)) < 0:
+		c.Body = nil // a null text
+	default:
+		c.Body, _ = wire.DecodeJavaText(c.Body[4:])
+		c.Encoding = message.Canonical
+	}
+	return &c
+}
+
+func explain(err error) string {
+	return "the compressed body cannot be inflated within maxInflatedDataSize: " + err.Error()
+}
+
+func kind(m *message.Message) wire.Type {
+	if m.Format == message.Bytes {
+		return wire.TypeBytesMessage // its content begins with the inflated length
+	}
+	return wire.TypeMessage
+}
+
+// SetContent stores the uncompressed content of an OpenWire message in m, whose Format is set. Text that
+// converts to UTF-8 and back without a change is stored as UTF-8. It reports whether m needs Wire.RawText.
+func SetContent(m *message.Message, content []byte) (rawText bool) {
+	m.Body, m.Encoding = content, message.OpenWire // also a null text: an empty canonical one is ""
+	switch {
+	case m.Format == message.Bytes, m.Format == message.Text && content != nil && len(content) == 0:
+		m.Encoding = message.Canonical
+	case m.Format == message.Text:
+		raw, ok := wire.TextBytes(content)
+		if !ok {
+			return false
+		}
+		text, exact := wire.DecodeJavaText(raw)
+		if m.Body, m.Encoding = text, message.Canonical; !exact {
+			m.Body = raw
+		}
+		return !exact
+	}
+	return false
+}
+
+// Inflated returns a compressed message as its sender would have sent it without compression.
+func Inflated(m *message.Message, limit int) (*message.Message, error) {
+	content, err := wire.Inflate(kind(m), m.Body, limit)
+	if err != nil {
+		return nil, err
+	}
+	c, w := *m, *m.Wire
+	w.Compressed, w.InflateLimit, w.RawText = false, 0, SetContent(&c, content)
+	c.Wire = &w
+	return &c, nil
+}

@@ -1,0 +1,158 @@
+package message
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+)
+
+// Wire has the parts of an OpenWire message that the common fields cannot hold. Most messages have none.
+// Messages share a Wire, so nobody changes one.
+type Wire struct {
+	// Compressed is set if Body is the sender's compressed content. Encoding is OpenWire then.
+	Compressed bool
+	// InflateLimit bounds the size of a compressed body after inflation, in bytes.
+	InflateLimit int
+	// RawText is set if the Body of a text has the sender's bytes, which are not in Java's UTF-8.
+	RawText bool
+	// Verbatim has the encoded properties whose decoded values would encode to other bytes.
+	Verbatim string
+
+	// A blob message has the format Plain, and refers to its body.
+	Blob, DeletedByBroker bool
+	BlobURL, MimeType     string
+
+	// Transaction is the producer's transaction (JMSXProducerTXID).
+	Transaction Transaction
+}
+
+// A Transaction names a local or an XA transaction. The zero value is none.
+type Transaction struct {
+	XA     bool
+	Number int64  // within the connection; XA: the format id
+	Owner  string // the connection id; XA: the global transaction id
+	Branch string // XA: the branch qualifier
+}
+
+// Essential reports whether the body is useless without w. Earlier releases refuse to decode the header
+// of such a message. w may be nil.
+func (w *Wire) Essential() bool { return w != nil && (w.Compressed || w.Blob) }
+
+// OfBody returns the part of w that describes Body, or nil. w may be nil.
+func (w *Wire) OfBody() *Wire {
+	if w == nil || !w.Compressed && !w.RawText {
+		return nil
+	}
+	return &Wire{Compressed: w.Compressed, InflateLimit: w.InflateLimit, RawText: w.RawText}
+}
+
+// inTimeTolerance is by how many milliseconds InTime must differ from Timestamp to be stored.
+const inTimeTolerance = 1000
+
+// ReceivedAt returns when the broker received the message, in milliseconds since 1970, or 0 if that is
+// unknown. For a message that was read from disk it may be off by a second.
+func (m *Message) ReceivedAt() int64 {
+	if m.InTime != 0 {
+		return m.InTime
+	}
+	return m.Timestamp
+}
+
+// The extension of a header holds Wire and InTime. It is stored as After of a Native of the form Lost,
+// which earlier releases keep and ignore.
+//
+//	byte    'W'; AMQP sections begin with 0
+//	uvarint the bits below
+//	…       the fields of the bits that are set, in the order of the bits
+const extensionMark = 'W'
+
+const (
+	extInTime      = 1 << iota // varint
+	extTransaction             // varint number, string owner, string branch
+	extXA
+	extRawText
+	extVerbatim   // string
+	extCompressed // varint limit
+	extBlob       // string URL, string MIME type
+	extDeletedByBroker
+)
+
+// extension returns the bits of the extension, and whether the header needs one.
+func (m *Message) extension() (bits uint64, needed bool) {
+	set := func(bit uint64, on bool) {
+		if on {
+			bits |= bit
+		}
+	}
+	set(extInTime, m.InTime != 0 && (m.Timestamp < m.InTime-inTimeTolerance || m.Timestamp > m.InTime+inTimeTolerance))
+	if w := m.Wire; w != nil {
+		set(extTransaction, w.Transaction != Transaction{})
+		set(extXA, w.Transaction.XA)
+		set(extRawText, w.RawText)
+		set(extVerbatim, w.Verbatim != "")
+		set(extCompressed, w.Compressed)
+		set(extBlob, w.Blob)
+		set(extDeletedByBroker, w.DeletedByBroker)
+	}
+	// A sender's property without a name must not be taken for Native, so the real one has to precede it.
+	return bits, (bits != 0 || m.hasUnnamed()) && (m.Native == nil || m.Native.Form == Lost && len(m.Native.After) == 0)
+}
+
+func (m *Message) hasUnnamed() bool {
+	return slices.ContainsFunc(m.Properties, func(p Property) bool { return p.Name == "" })
+}
+
+func (m *Message) appendExtension(b []byte, bits uint64) []byte {
+	b = binary.AppendUvarint(append(b, extensionMark), bits)
+	w := m.Wire
+	if bits&extInTime != 0 {
+		b = binary.AppendVarint(b, m.InTime)
+	}
+	if bits&extTransaction != 0 {
+		b = appendString(appendString(binary.AppendVarint(b, w.Transaction.Number), w.Transaction.Owner), w.Transaction.Branch)
+	}
+	if bits&extVerbatim != 0 {
+		b = appendString(b, w.Verbatim)
+	}
+	if bits&extCompressed != 0 {
+		b = binary.AppendVarint(b, int64(w.InflateLimit))
+	}
+	if bits&extBlob != 0 {
+		b = appendString(appendString(b, w.BlobURL), w.MimeType)
+	}
+	return b
+}
+
+// takeExtension moves the extension of a decoded header from Native to its fields. Fields that a later
+// release has added are ignored.
+func (m *Message) takeExtension() error {
+	n := m.Native
+	if n == nil || n.Form != Lost || len(n.After) == 0 || n.After[0] != extensionMark {
+		return nil
+	}
+	d := decoder{b: n.After[1:]}
+	bits := d.uvarint()
+	w := Wire{RawText: bits&extRawText != 0, DeletedByBroker: bits&extDeletedByBroker != 0}
+	if bits&extInTime != 0 {
+		m.InTime = d.varint()
+	}
+	if bits&extTransaction != 0 {
+		w.Transaction = Transaction{XA: bits&extXA != 0, Number: d.varint(), Owner: d.string(), Branch: d.string()}
+	}
+	if bits&extVerbatim != 0 {
+		w.Verbatim = d.string()
+	}
+	if bits&extCompressed != 0 {
+		w.Compressed, w.InflateLimit = true, int(d.bounded(0, math.MaxInt32))
+	}
+	if bits&extBlob != 0 {
+		w.Blob, w.BlobURL, w.MimeType = true, d.string(), d.string()
+	}
+	if w != (Wire{}) {
+		m.Wire = &w
+	}
+	if n.After = n.After[:0]; n.ID == "" && n.Properties == 0 {
+		m.Native = nil
+	}
+	return d.err
+}

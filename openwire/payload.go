@@ -1,0 +1,102 @@
+package openwire
+
+import (
+	"sync/atomic"
+
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A lastWire lets the messages of one transaction share their message.Wire.
+type lastWire struct{ atomic.Pointer[message.Wire] }
+
+// setPayload stores the body and the properties of w in m, so that an OpenWire consumer gets the same
+// bytes. It does not inflate anything.
+func (l *lastWire) setPayload(m *message.Message, w *wire.Message) error {
+	properties, verbatim, err := wire.DecodeProperties(w.Properties)
+	if err != nil {
+		return invalid("the properties of message %s: %v", m.ID, err)
+	}
+	m.Properties = fromProperties(properties)
+	x := message.Wire{Verbatim: verbatim, Compressed: w.Compressed && len(w.Content) > 0, Transaction: producerTransaction(w)}
+	if x.Compressed {
+		m.Body, m.Encoding = w.Content, message.OpenWire
+	} else {
+		x.RawText = payload.SetContent(m, w.Content)
+	}
+	if w.Kind == wire.TypeBlobMessage {
+		x.Blob, x.BlobURL, x.MimeType, x.DeletedByBroker = true, w.RemoteBlobURL, w.MimeType, w.DeletedByBroker
+	}
+	if x == (message.Wire{}) {
+		return nil
+	}
+	if m.Wire = l.Load(); m.Wire == nil || *m.Wire != x {
+		m.Wire = new(message.Wire)
+		*m.Wire = x
+		l.Store(m.Wire)
+	}
+	return nil
+}
+
+// producerTransaction returns the transaction that the application sent w in. A bridge has moved it to
+// OriginalTransactionID.
+func producerTransaction(w *wire.Message) message.Transaction {
+	id := w.TransactionID
+	if id == nil && w.BrokerPath != nil {
+		id = w.OriginalTransactionID
+	}
+	switch id := id.(type) {
+	case *wire.LocalTransactionID:
+		return message.Transaction{Number: id.Value, Owner: id.ConnectionID.Value}
+	case *wire.XATransactionID:
+		return message.Transaction{XA: true, Number: int64(id.FormatID), Owner: id.GlobalTransactionID, Branch: id.BranchQualifier}
+	}
+	return message.Transaction{}
+}
+
+func (o *outgoing) setBody(m *message.Message) {
+	switch {
+	case m.Encoding == message.OpenWire || m.Format == message.Bytes:
+		o.message.Content = m.Body
+	case m.Format == message.Text:
+		if cap(o.content) > duplex.FullBuffer {
+			o.content = nil
+		}
+		if m.Wire != nil && m.Wire.RawText {
+			o.content = wire.AppendRawText(o.content[:0], m.Body)
+		} else {
+			o.content = wire.AppendText(o.content[:0], m.Body)
+		}
+		o.message.Content = o.content
+	}
+	if m.Wire != nil {
+		o.setWire(m.Wire)
+	}
+}
+
+func (o *outgoing) setWire(x *message.Wire) {
+	w := &o.message
+	w.Compressed = x.Compressed
+	if x.Blob {
+		w.Kind, w.RemoteBlobURL, w.MimeType, w.DeletedByBroker = wire.TypeBlobMessage, x.BlobURL, x.MimeType, x.DeletedByBroker
+	}
+	if t := x.Transaction; t != o.transaction {
+		switch o.transaction, o.transactionID = t, nil; {
+		case t.XA:
+			o.transactionID = &wire.XATransactionID{FormatID: int32(t.Number), GlobalTransactionID: t.Owner, BranchQualifier: t.Branch}
+		case t != message.Transaction{}:
+			o.transactionID = &wire.LocalTransactionID{Value: t.Number, ConnectionID: wire.ConnectionID{Value: t.Owner}}
+		}
+	}
+	w.OriginalTransactionID = o.transactionID // clients show it as JMSXProducerTXID
+}
+
+// verbatim returns the original bytes of the properties that need them.
+func verbatim(m *message.Message) string {
+	if m.Wire == nil {
+		return ""
+	}
+	return m.Wire.Verbatim
+}

@@ -1,0 +1,86 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"unicode/utf8"
+)
+
+// ActiveMQ passes bodies and properties on without decoding them, and its C++ client writes the bytes of
+// a string as they are. The functions of this file find the bytes that decoding and encoding would change.
+
+// DecodeProperties is DecodeMap that also returns the encoding of each property for which AppendMap
+// would write other bytes. Most messages have none.
+func DecodeProperties(b []byte) (all []Property, verbatim string, err error) {
+	return decodeEntries(b, Default().Objects, true)
+}
+
+// keepVerbatim records the property that was read from c.in[from:] if it encodes differently.
+func (c *coder) keepVerbatim(p Property, from int) {
+	if read := c.in[from:c.at]; c.err == nil && !bytes.Equal(encodeProperty(p), read) {
+		c.out = append(c.out, read...)
+	}
+}
+
+func encodeProperty(p Property) []byte {
+	c := coder{writing: true}
+	c.writeName(p.Name)
+	c.writeValue(p.Value)
+	return c.out
+}
+
+// AppendProperties is AppendMap for properties from DecodeProperties. A property that still has its
+// name and value gets its original bytes.
+func AppendProperties(b []byte, all []Property, verbatim string) ([]byte, error) {
+	if verbatim == "" {
+		return AppendMap(b, all)
+	}
+	originals := map[string][]string{} // by the encoding of their decoded form
+	for r := (coder{in: []byte(verbatim), objects: Default().Objects, lenient: true}); r.left() > 0; {
+		from := r.at
+		p := r.readProperty()
+		if r.err != nil {
+			return b, r.err
+		}
+		key := string(encodeProperty(p))
+		originals[key] = append(originals[key], verbatim[from:r.at])
+	}
+	c := coder{writing: true, out: binary.BigEndian.AppendUint32(b, uint32(len(all)))}
+	for _, p := range all {
+		key := string(encodeProperty(p))
+		if same := originals[key]; len(same) > 0 {
+			c.out, originals[key] = append(c.out, same[0]...), same[1:]
+			continue
+		}
+		c.writeName(p.Name)
+		c.writeValue(p.Value)
+	}
+	return c.written(b)
+}
+
+// TextBytes returns the bytes behind the length of a text body. It reports false if the length is not theirs.
+func TextBytes(content []byte) ([]byte, bool) {
+	if len(content) < 4 {
+		return nil, false
+	}
+	return content[4:], int(binary.BigEndian.Uint32(content)) == len(content)-4
+}
+
+// DecodeJavaText returns the result of TextBytes as UTF-8, and whether AppendText would restore the
+// bytes. If they are not in Java's UTF-8, it returns them unchanged.
+func DecodeJavaText(b []byte) (text []byte, exact bool) {
+	if isPlainBytes(b) || utf8.Valid(b) && !slices.ContainsFunc(b, func(c byte) bool { return c == 0 || c >= 0xf0 }) {
+		return b, true
+	}
+	text, err := decodeUTF(b, false)
+	if err != nil {
+		return b, false
+	}
+	return text, bytes.Equal(appendUTF(make([]byte, 0, len(b)), string(text)), b)
+}
+
+// AppendRawText appends the body of a text message whose bytes must not be converted.
+func AppendRawText(b, text []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(text))), text...)
+}
