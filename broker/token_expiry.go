@@ -2,8 +2,12 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"time"
 )
+
+// ErrTokenExpired is the cause of the error with which a connection ends when its token expires.
+var ErrTokenExpired = errors.New("the token has expired")
 
 // endWithToken closes the connection when the token of its login expires.
 func (c *Conn) endWithToken() {
@@ -21,7 +25,7 @@ func (c *Conn) endWithToken() {
 			return
 		}
 		c.r.cfg.Logger.Info("Connection closed: its token has expired", "user", user.User, "remote", c.info.Remote)
-		c.fail(errorf(KindSecurity, "", "The token of user %s has expired.", user.User))
+		c.fail(&Error{Kind: KindSecurity, Detail: "User " + user.User + " has to log in again", Err: ErrTokenExpired})
 	})
 	context.AfterFunc(c.ctx, func() { timer.Stop() })
 }

@@ -241,8 +241,17 @@ func TestTokenExpiry(t *testing.T) {
 	n := startTokenNode(t, "")
 	will, scheduled := n.receive("/topic/will"), n.receive("/queue/later")
 	var token string
+	var lost chan error // events of an OpenWire connection
 	use := func(expires time.Time) error {
 		token = n.token(expires, 0, "staff", "monitors")
+		events := make(chan error, 10)
+		lost = events
+		watched, err := client.Dial(t.Context(), "tcp://"+n.at["tcp"], client.Options{Passcode: token, DialTimeout: loginPatience,
+			HeartBeat: [2]time.Duration{-1, -1}, Changed: func(e client.Event) { events <- e.Err }})
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { watched.Close() })
 		for name, login := range n.logins("ann", token) {
 			if err := login(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
@@ -269,6 +278,13 @@ func TestTokenExpiry(t *testing.T) {
 	n.await("the end of ann's connections", func() bool {
 		return !slices.ContainsFunc(n.connections(), func(c broker.ConnStats) bool { return c.User == "ann" })
 	})
+	var reason error
+	for reason == nil {
+		reason = <-lost
+	}
+	if !strings.Contains(reason.Error(), "the token has expired") {
+		t.Errorf("the OpenWire client is told: %v", reason)
+	}
 	will()
 	scheduled()
 	if status, _ := n.request("GET", "/api/v1/queues", token); status != http.StatusUnauthorized {

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"crypto/sha256"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -113,5 +114,12 @@ func (c *conversation) waitForRoom() bool {
 }
 
 // Close ends the connection on the broker's behalf. It does not block. Nothing is
-// said: a client that loses its connection goes to the next master.
-func (c *conversation) Close(err error) { c.End(err) }
+// said: a client that loses its connection goes to the next master. Only an expired token is
+// reported, because a failover client would retry with it forever, unseen by the application.
+func (c *conversation) Close(err error) {
+	if errors.Is(err, broker.ErrTokenExpired) {
+		c.answer(request{}, lastWord(err))
+		return
+	}
+	c.End(err)
+}
