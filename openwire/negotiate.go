@@ -44,6 +44,9 @@ func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
 	c.out.outgoing.java = theirs.ProviderName == "ActiveMQ"
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
+	if n, ok := c.conn.(interface{ Negotiated() }); ok {
+		n.Negotiated() // the Java client logs in only when the application first uses the connection
+	}
 	c.Push(item{use: &c.agreed}) // from the next command on
 	c.send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: c.opt.BrokerID}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())})
 	if idle := time.Duration(c.agreed.MaxInactivityDuration) * time.Millisecond; idle > 0 {

@@ -75,6 +75,18 @@ func (c *Conn) Established() {
 	s.settleLocked(c)
 }
 
+// Negotiated says that the peer has completed a handshake after which its protocol lets it delay the
+// login. The deadline is off. The connection stays half-open, so it still yields its place to a new one
+// when a limit is reached.
+func (c *Conn) Negotiated() {
+	s := c.server
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.half != nil {
+		c.login.Stop()
+	}
+}
+
 // Refused logs why the peer was not served. However many there are, the lines are few.
 func (c *Conn) Refused(why error) {
 	c.server.refused.add("Could not accept connection: "+why.Error(), "remote", c.RemoteAddr())
