@@ -29,6 +29,17 @@ func to(d message.Destination) *wire.Destination {
 	return &wire.Destination{Kind: kinds[d.Kind], Name: d.Name}
 }
 
+// addProducerWithDestination is addProducer that first creates the destination of a new producer.
+func (c *conversation) addProducerWithDestination(l *line, info *wire.ProducerInfo) (err error) {
+	if _, known := c.producer(info.ProducerID); !known && info.ProducerID != nil && info.Destination != nil {
+		c.blocking(l, func() { err = l.conn.CreateForProducer(from(info.Destination)) })
+	}
+	if err != nil {
+		return err
+	}
+	return c.addProducer(l, info)
+}
+
 // destination creates or deletes a destination.
 func (c *conversation) destination(l *line, r request, info *wire.DestinationInfo) {
 	if info.Destination == nil {
@@ -43,7 +54,9 @@ func (c *conversation) destination(l *line, r request, info *wire.DestinationInf
 	case d.Kind.IsTemp():
 		c.answer(r, c.bc.DeleteTemp(d))
 	case info.OperationType == wire.AddDestination:
-		c.answer(r, l.conn.MayCreate(d)) // it is made when it is used
+		var err error
+		c.blocking(l, func() { err = l.conn.Create(d) })
+		c.answer(r, err)
 	default:
 		c.blocking(l, func() { l.conn.Delete(d, c.settle(r)) })
 	}

@@ -62,7 +62,7 @@ func (c *conversation) dispatch(l *line, r request, d wire.Data) {
 	case *wire.ConsumerControl:
 		c.answer(r, c.control(d))
 	case *wire.ProducerInfo:
-		c.answer(r, c.addProducer(l, d))
+		c.answer(r, c.addProducerWithDestination(l, d))
 	case *wire.DestinationInfo:
 		c.destination(l, r, d)
 	case *wire.RemoveInfo:
