@@ -205,7 +205,7 @@ func (c *conversation) seen(last int64) int64 {
 	return d
 }
 
-// refuse makes a dead letter of a message that this client cannot take. One that has asked for a
+// refuse leaves a message that this client cannot take to other consumers. A client that has asked for a
 // message gets the next one: it would wait for ever.
 func (k *consumer) refuse(d *broker.Delivery, why error) {
 	k.calls.Lock()
@@ -213,7 +213,7 @@ func (k *consumer) refuse(d *broker.Delivery, why error) {
 	if k.sub == nil {
 		return // the message came before the subscription was refused
 	}
-	k.sub.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Poisoned, Cause: why.Error()}, nil, nil)
+	k.sub.Decline(d, why.Error())
 	if k.pull != nil {
 		_ = k.pull() // an error says that the consumer has gone
 	}

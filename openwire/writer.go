@@ -19,6 +19,8 @@ type item struct {
 
 // A writer encodes what the client is told. The order of encoding must be the order on the wire.
 type writer struct {
+	declined bool // a message was too large for the client; only the first is logged
+
 	c        *conversation
 	encoder  *wire.Encoder
 	sent     []*broker.Delivery
@@ -48,8 +50,7 @@ func (w *writer) Encode(it *item) (err error) {
 }
 
 // encodeDelivery encodes a message. One that this client cannot take, because it is
-// longer than the client allows for example, becomes a dead letter: otherwise it
-// would come again for ever.
+// longer than the client allows for example, is left to other consumers.
 func (w *writer) encodeDelivery(it *item) (err error) {
 	c, d := w.c, it.delivery
 	if it.consumer.closed.Load() {
@@ -63,7 +64,10 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	c.aliases.apply(command.Message)
 	c.Buf, err = w.encoder.Append(c.Buf, command)
 	if errors.Is(err, wire.ErrTooBig) {
-		c.opt.Logger.Warn("message cannot be sent to an OpenWire client", "remote", c.remote, "message", d.Message.ID, "error", err)
+		if !w.declined {
+			w.declined = true
+			c.opt.Logger.Warn("An OpenWire client skips messages that are too large for it", "remote", c.remote, "message", d.Message.ID, "error", err)
+		}
 		d.Written()
 		it.consumer.refuse(d, err)
 		return nil
