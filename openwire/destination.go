@@ -52,7 +52,8 @@ func (c *conversation) destination(l *line, r request, info *wire.DestinationInf
 		_, err := c.bc.TempDestination(d.Kind, d.Name)
 		c.answer(r, err)
 	case d.Kind.IsTemp():
-		c.answer(r, c.bc.DeleteTemp(d))
+		// The C++ client deletes its temporary destinations at close, without removing their consumers first.
+		c.answer(r, c.bc.ForceDeleteTemp(d))
 	case info.OperationType == wire.AddDestination:
 		var err error
 		c.blocking(l, func() { err = l.conn.Create(d) })

@@ -1,0 +1,42 @@
+package openwire
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// consumeTemporary creates a temporary destination with a consumer.
+func (p *peer) consumeTemporary(kind wire.Type) (*wire.Destination, *wire.ConsumerID) {
+	d, id := &wire.Destination{Kind: kind, Name: p.id + ":1"}, &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}
+	p.ask(&wire.DestinationInfo{OperationType: wire.AddDestination, Destination: d})
+	p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: d, PrefetchSize: 2})
+	return d, id
+}
+
+func (p *peer) messageTo(d *wire.Destination, text string) *wire.Message {
+	m := p.message("", text)
+	m.Destination = d
+	return m
+}
+
+func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
+	for _, kind := range []wire.Type{wire.TypeTempQueue, wire.TypeTempTopic} {
+		t.Run(kind.String(), func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, Options{})
+			p, other := login(t, address, "c"), login(t, address, "other")
+			d, id := p.consumeTemporary(kind)
+			for _, text := range []string{"acknowledged", "delivered", "waiting"} {
+				other.ask(other.messageTo(d, text))
+			}
+			got := p.receive("acknowledged", "delivered")
+			other.refused(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
+			p.ask(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
+			other.refused(other.messageTo(d, "late"))
+			p.ask(ack(wire.AckStandard, got[0]))
+			p.ask(&wire.RemoveInfo{ObjectID: id})
+			p.ask(p.removeInfo())
+		})
+	}
+}
