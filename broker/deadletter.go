@@ -30,7 +30,7 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	box.dying++
 	// A queue takes the body over as it stands in the store, a topic or a composite is to get it.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
-	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, e.Volatile, cause))) {
+	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
 		s.buryMessage(box, e, m, cause)
 		return
 	}
@@ -44,8 +44,9 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 }
 
 func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, cause queue.Cause) {
-	to := box.deadLettersTo(m, e.Volatile, cause)
-	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(e.Volatile, cause) {
+	nonPersistent := box.nonPersistent(e, m)
+	to := box.deadLettersTo(m, nonPersistent, cause)
+	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {
 		s.hold(box, e)
 		return
 	}
@@ -75,6 +76,12 @@ var deadLetterReasons = [...]struct{ moved, discarded Reason }{
 	queue.Exhausted: {ReasonRedeliveryLimit, ReasonFailedDiscarded},
 	queue.Rejected:  {ReasonRejected, ReasonFailedDiscarded},
 	queue.Overflow:  {ReasonQueueFull, ReasonQueueFullDiscarded},
+}
+
+// nonPersistent reports whether the dead letter policy treats a message as non-persistent. A temporary
+// queue stores no message, so the sender's delivery mode decides there.
+func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
+	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
 }
 
 // discards reports whether the policy of the mailbox asks to discard a dead message.

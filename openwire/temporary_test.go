@@ -40,3 +40,17 @@ func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 		})
 	}
 }
+
+func TestPersistentMessageOfTemporaryQueueBecomesDeadLetter(t *testing.T) {
+	_, address := serve(t, broker.Config{}, Options{})
+	p := login(t, address, "c")
+	d, _ := p.consumeTemporary(wire.TypeTempQueue)
+	for _, text := range []string{"non-persistent", "persistent"} {
+		m := p.messageTo(d, text)
+		m.Persistent = text == "persistent"
+		p.ask(m)
+		p.ask(ack(wire.AckPoison, p.receive(text)...))
+	}
+	p.consume("ActiveMQ.DLQ", 2, 10)
+	p.receive("persistent")
+}
