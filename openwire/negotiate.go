@@ -41,6 +41,7 @@ func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
 	}
 	c.agreed = wire.Agree(c.offered(), theirs)
 	c.out.outgoing.ours = theirs.ProviderName == c.offered().ProviderName
+	c.lastWire.ours = c.out.outgoing.ours
 	c.out.outgoing.java = theirs.ProviderName == "ActiveMQ"
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)

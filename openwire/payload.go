@@ -10,7 +10,10 @@ import (
 )
 
 // A lastWire lets the messages of one transaction share their message.Wire.
-type lastWire struct{ atomic.Pointer[message.Wire] }
+type lastWire struct {
+	atomic.Pointer[message.Wire]
+	ours bool // the client is one of Quorate's own programs; set before the login
+}
 
 // setPayload stores the body and the properties of w in m, so that an OpenWire consumer gets the same
 // bytes. It does not inflate anything.
@@ -20,7 +23,7 @@ func (l *lastWire) setPayload(m *message.Message, w *wire.Message) error {
 		return invalid("the properties of message %s: %v", m.ID, err)
 	}
 	m.Properties = fromProperties(properties)
-	x := message.Wire{Verbatim: verbatim, Compressed: w.Compressed && len(w.Content) > 0, Transaction: producerTransaction(w)}
+	x := message.Wire{Verbatim: verbatim, Compressed: w.Compressed && len(w.Content) > 0, Transaction: l.producerTransaction(w)}
 	if x.Compressed {
 		m.Body, m.Encoding = w.Content, message.OpenWire
 	} else {
@@ -41,10 +44,10 @@ func (l *lastWire) setPayload(m *message.Message, w *wire.Message) error {
 }
 
 // producerTransaction returns the transaction that the application sent w in. A bridge has moved it to
-// OriginalTransactionID.
-func producerTransaction(w *wire.Message) message.Transaction {
+// OriginalTransactionID. So has the source of a migration, whose own transactions do not count.
+func (l *lastWire) producerTransaction(w *wire.Message) message.Transaction {
 	id := w.TransactionID
-	if id == nil && w.BrokerPath != nil {
+	if l.ours || id == nil && w.BrokerPath != nil {
 		id = w.OriginalTransactionID
 	}
 	switch id := id.(type) {
