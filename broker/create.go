@@ -9,17 +9,7 @@ func (c *Conn) Create(d message.Destination) error {
 	if err := c.MayCreate(d); err != nil {
 		return err
 	}
-	return c.eachCreatable(op, d, func(one message.Destination) (err error) {
-		if err = checkName(op, one); err != nil {
-			return err
-		}
-		if one.Kind == message.Topic {
-			_, err = c.r.topic(op, one)
-		} else {
-			_, err = c.r.queue(c.ctx, op, one)
-		}
-		return err
-	})
+	return c.createAll(op, d)
 }
 
 // CreateForProducer creates the destinations that the first message of a new producer would create, with
@@ -32,14 +22,12 @@ func (c *Conn) CreateForProducer(to message.Destination) error {
 	if err := c.MayProduce(to); err != nil {
 		return err
 	}
-	return c.eachCreatable(op, to, func(one message.Destination) error {
-		b := router{r: c.r, rt: new(route), from: c}
-		return b.one(c.ctx, op, one, nil)
-	})
+	return c.createAll(op, to)
 }
 
-// eachCreatable calls create for each part of d that is an ordinary queue or topic.
-func (c *Conn) eachCreatable(op string, d message.Destination, create func(message.Destination) error) error {
+// createAll creates each part of d that is an ordinary queue or topic. It uses the router, so that the
+// permissions and limits of a send apply.
+func (c *Conn) createAll(op string, d message.Destination) error {
 	if err := c.usable(op); err != nil {
 		return err
 	}
@@ -51,7 +39,8 @@ func (c *Conn) eachCreatable(op string, d message.Destination, create func(messa
 		if one.Kind.IsTemp() || isPattern(one.Name) || isAdvisory(one) || c.r.managesJobs(one) {
 			continue
 		}
-		if err := create(one); err != nil {
+		b := router{r: c.r, rt: new(route), from: c}
+		if err := b.one(c.ctx, op, one, nil); err != nil {
 			return err
 		}
 	}
