@@ -23,6 +23,12 @@ var connections = []Limit{
 		Beyond: "The node stops reading from the connection."},
 	{Resource: "Deliveries not yet written to the socket", Scope: "connection", Source: "broker.maxUnwritten", Unit: Bytes,
 		Beyond: "Dispatch to the connection pauses."},
+	{Resource: "Deliveries that wait for a consumer's credit or window", Scope: "consumer", Source: "broker.maxSuspended", Unit: Bytes,
+		Beyond: "Dispatch to that consumer pauses."},
+	{Resource: "Deliveries that wait for credit or a window", Scope: "connection", Source: "broker.maxSuspendedTogether", Unit: Bytes,
+		Beyond: "Further ones count as deliveries not yet written to the socket."},
+	{Resource: "Remembered messages that are too large for a consumer", Scope: "consumer and queue", Source: "broker.maxDeclined",
+		Beyond: "The consumer skips every message that is at least as large as the smallest of them."},
 }
 
 var broker = []Limit{
