@@ -214,3 +214,6 @@ packages: ## boot a bare Debian, and install, use, upgrade and remove the .deb t
 
 clean: ## remove what was built
 	rm -rf bin dist .cache
+
+limits: build ## measure refusals at each limit, and how time and memory grow with the input
+	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(GO) test -count=1 -timeout 60m -v ./test/limits

@@ -195,6 +195,7 @@ func (r *reign) deleted(name string, box *mailbox) {
 		r.directory.dropQueue(box)
 	}
 	r.directory.mu.Unlock()
+	r.directory.resources.release(&box.charge)
 	box.end(ReasonDeleted)
 	r.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
 }

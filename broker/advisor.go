@@ -145,7 +145,7 @@ func (a *advisor) audience(to message.Destination) (*topic, []*link) {
 		return t, nil
 	}
 	var watchers []*link
-	for s := range dir.watchers {
+	for s := range dir.watchers.candidates(to.Name) {
 		if s.watching(to) {
 			watchers = append(watchers, s.live)
 		}

@@ -102,7 +102,7 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 	if err := wait(t, subs[gone][0].Close); err != nil {
 		t.Fatal(err)
 	}
-	after := tp.audience.Load()
+	after := tp.recipients()
 	if after.n != 39 || len(after.parts[0].links) != len(before.parts[0].links)-1 {
 		t.Fatalf("%d are left", after.n)
 	}

@@ -329,7 +329,7 @@ func (b *burial) count() {
 // live hands the letter to the live subscriptions of its topics.
 func (b *burial) live() {
 	for _, t := range b.to.topics() {
-		t.publish(b.letter, nil, 0, len(b.to.boxes) > 0)
+		t.r.following(t).publish(b.letter, nil, 0, len(b.to.boxes) > 0)
 	}
 }
 

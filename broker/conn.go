@@ -51,6 +51,9 @@ type connection struct {
 	stats  counters
 	label  *traceLabel
 
+	charge  charge
+	advised atomic.Bool // it has had its one free consumer of advisories
+
 	producing producing
 	lastSub   atomic.Uint64 // number of a subscription
 

@@ -14,7 +14,7 @@ func (r *reign) makeDestinations() {
 		switch {
 		case err != nil:
 		case d.Kind == message.Topic:
-			_, err = r.topic(op, d)
+			err = r.declareTopic(op, d)
 		case d.Kind == message.Queue:
 			_, err = r.queue(r.ctx, op, d)
 		default:

@@ -16,6 +16,9 @@ import (
 type directory struct {
 	declared chan struct{} // closed when the destinations of the configuration exist; nil: there are none
 
+	resources resources
+	creators  sync.Once // see countCreators
+
 	seed     maphash.Seed
 	standard *Policy // of every destination, if it is the same for all
 
@@ -33,8 +36,11 @@ type directory struct {
 	durables     map[string]*roster    // by topic
 	patterns     map[string]*roster    // durable subscriptions to topics with wildcards, by what those begin with; see literal
 	quotas       []quota
-	watchers     map[*Subscription]struct{} // those with wildcards: they take what comes
-	making       map[string]chan struct{}   // being created; closed when that has ended
+	watchers     watchers
+	queueNames   nameIndex
+	topicNames   nameIndex
+	eviction     topicEviction
+	making       map[string]chan struct{} // being created; closed when that has ended
 	routes       map[message.Destination]*route
 	routesOf     uint64 // generation of routes
 	routesWeight int    // of all routes
@@ -58,7 +64,8 @@ func (d *directory) load(r *reign) {
 	}
 	d.queues, d.topics = map[string]*mailbox{}, map[string]*topic{}
 	d.temps, d.subs, d.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
-	d.durables, d.patterns, d.watchers = map[string]*roster{}, map[string]*roster{}, map[*Subscription]struct{}{}
+	d.durables, d.patterns, d.watchers = map[string]*roster{}, map[string]*roster{}, watchers{}
+	d.resources.init(r.cfg.Limits.Quotas)
 	d.quotas = r.cfg.Policies.quotas()
 	d.making, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
 	d.mu.Lock()
@@ -68,14 +75,16 @@ func (d *directory) load(r *reign) {
 		case store.KindQueue:
 			b := r.mailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)
 			b.follow(q)
+			b.charge = d.resources.force(chargeFor(resDestination, "", len(q.Name), 0))
 			d.queues[q.Name] = b
+			d.queueNames.add(q.Name)
 			d.count(b.dest, 1)
 		case store.KindSubscription:
 			if q.Subscription != nil && *q.Subscription == shelfOf {
 				r.shelf.found(q.ID)
 				continue
 			}
-			r.addDurable(q.ID, q.Name, q.Subscription).follow(q)
+			r.addDurable(q.ID, q.Name, q.Subscription, charge{}).follow(q)
 		}
 	}
 }
@@ -108,8 +117,9 @@ func (b *mailbox) follow(q store.QueueInfo) {
 	}
 }
 
-// addDurable makes the mailbox of a durable subscription; the lock is held.
-func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscription) *mailbox {
+// addDurable makes the mailbox of a durable subscription; the lock is held. taken is zero if the
+// subscription has not been counted yet.
+func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
 	b := r.mailbox(message.Destination{Kind: message.Topic, Name: sub.Topic}, id, sub)
 	b.name, b.shard = name, r.shardOf(name)
 	sel, err := parseSelector("load subscription", sub.Selector)
@@ -119,6 +129,9 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 	}
 	b.selector = sel
 	dir := &r.directory
+	if b.charge = taken; taken.weight == 0 {
+		b.charge = dir.resources.force(durableCharge("", sub))
+	}
 	dir.subs[subscriber{sub.Client, sub.Name}] = b
 	dir.clients[sub.Client] = append(dir.clients[sub.Client], b)
 	b.wild = isPattern(sub.Topic) || b.dest.Composite()
@@ -127,7 +140,11 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 		all[key] = &roster{}
 	}
 	if all[key].add(b); !b.wild {
-		b.topicLedger = &r.topicLocked(b.dest).ledger
+		t := dir.topics[b.dest.Name]
+		if t == nil {
+			t = r.addTopic(b.dest, dir.resources.force(chargeFor(resDestination, "", len(b.dest.Name), 0)))
+		}
+		b.topicLedger = &t.ledger
 	}
 	dir.generation.Add(1)
 	return b
@@ -148,6 +165,7 @@ func (r *reign) removeDurable(b *mailbox) {
 		delete(dir.clients, key.client)
 	}
 	b.removed.Store(true)
+	dir.resources.release(&b.charge)
 	all, at := dir.rosterOf(b)
 	if list := all[at]; list != nil {
 		if list.remove(); list.empty() {
@@ -220,6 +238,11 @@ func checkName(op string, d message.Destination) error {
 // queue gives the mailbox of a queue, made on first use. It may block until
 // the log has the new queue.
 func (r *reign) queue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
+	return r.queueFor(ctx, op, d, creator{})
+}
+
+// queueFor is queue for a client, whose limits apply to a new queue.
+func (r *reign) queueFor(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	dir := &r.directory
 	for {
 		dir.mu.RLock()
@@ -244,7 +267,7 @@ func (r *reign) queue(ctx context.Context, op string, d message.Destination) (*m
 				return nil, &Error{Kind: KindNotMaster, Op: op, Err: ctx.Err()}
 			}
 		}
-		return r.makeQueue(ctx, op, d)
+		return r.makeQueue(ctx, op, d, by)
 	}
 }
 
@@ -267,7 +290,7 @@ func (d *directory) made(name string) {
 	delete(d.making, name)
 }
 
-func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
+func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	defer r.directory.made(d.Name)
 	r.directory.mu.RLock()
 	b := r.directory.queues[d.Name] // made since the caller looked
@@ -279,14 +302,26 @@ func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination)
 	if err != nil {
 		return nil, err
 	}
+	dir := &r.directory
+	if by.user != "" {
+		r.countCreators()
+	}
+	dir.mu.Lock()
+	taken, err := r.chargeDestination(op, d, by)
+	dir.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
 	var batch store.Batch
 	batch.CreateQueue(store.KindQueue, d.Name, nil)
 	out, err := r.logged(ctx, op, &batch, nil)
 	if err != nil {
+		dir.resources.release(&taken)
 		return nil, err
 	}
 	b = r.mailbox(d, out.Queue, nil)
-	dir := &r.directory
+	b.charge = taken
+	r.recordCreator(b.id, taken.user)
 	dir.mu.Lock()
 	dir.addQueue(b)
 	dir.mu.Unlock()
@@ -298,9 +333,10 @@ func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination)
 // lock is held.
 func (d *directory) addQueue(b *mailbox) {
 	d.queues[b.dest.Name] = b
+	d.queueNames.add(b.dest.Name)
 	d.count(b.dest, 1)
 	d.generation.Add(1)
-	for s := range d.watchers {
+	for s := range d.watchers.candidates(b.dest.Name) {
 		s.meetQueue(b)
 	}
 }
@@ -323,6 +359,7 @@ func (d *directory) attach(s *Subscription, boxes []*mailbox) {
 // dropQueue forgets a queue. The lock is held.
 func (d *directory) dropQueue(b *mailbox) {
 	delete(d.queues, b.dest.Name)
+	d.queueNames.remove(b.dest.Name)
 	d.count(b.dest, -1)
 	d.generation.Add(1)
 }

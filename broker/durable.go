@@ -79,9 +79,13 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 			if err := c.mayAddDurable(want.Client); err != nil {
 				return nil, err
 			}
+			taken, err := c.chargeDurable(op, &want)
+			if err != nil {
+				return nil, err
+			}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want) }); err != nil {
+			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken) }); err != nil {
 				return nil, err
 			}
 		case *box.durable == want:
@@ -98,8 +102,9 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 }
 
 // createdDurable follows the creation of a durable subscription in the log. One
-// that was there already stays what it was.
-func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscription) {
+// that was there already stays what it was. taken is the charge for a new one, or zero.
+func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge) {
+	defer r.directory.resources.release(&taken)
 	if err != nil {
 		return
 	}
@@ -114,7 +119,9 @@ func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscrip
 	if !ok {
 		return // the store failed
 	}
-	r.addDurable(out.Queue, info.Name, info.Subscription).tail = uint64(info.Last)
+	r.addDurable(out.Queue, info.Name, info.Subscription, taken).tail = uint64(info.Last)
+	r.recordCreator(out.Queue, taken.user)
+	taken = charge{}
 }
 
 // Durables returns the durable subscriptions that the connection may read from.

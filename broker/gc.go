@@ -230,6 +230,8 @@ func (r *reign) collectTopic(t *topic) {
 func (r *reign) removeTopicLocked(t *topic) {
 	dir := &r.directory
 	delete(dir.topics, t.dest.Name)
+	dir.topicNames.remove(t.dest.Name)
+	dir.resources.release(&t.charge)
 	dir.count(t.dest, -1)
 	dir.generation.Add(1)
 	r.observe(Event{Kind: DestinationRemoved, Destination: t.dest})
@@ -267,7 +269,7 @@ func (s *sending) use(r *reign) bool {
 		}
 	}
 	for i := range s.topics {
-		if t := s.topics[i].topic; t.collectable() && !t.life.use(r.now()) {
+		if t := s.topics[i].topic; !t.life.use(r.now()) {
 			return false
 		}
 	}

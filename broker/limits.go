@@ -3,6 +3,8 @@ package broker
 import (
 	"math"
 	"time"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // Limits bound what the broker holds. A zero field takes its default.
@@ -16,6 +18,8 @@ type Limits struct {
 	MessageSize int           // bytes of one message's body; default 100 MiB
 
 	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB
+
+	Quotas *limits.Quotas // on the objects that clients create
 }
 
 func (l Limits) withDefaults() Limits {

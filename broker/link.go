@@ -15,6 +15,7 @@ type link struct {
 	box      *mailbox
 	consumer *queue.Consumer
 	topic    atomic.Pointer[topic] // of a live subscription to just one
+	left     atomic.Bool           // it has ended, and may still be in lists
 	added    bool                  // the mailbox's machine has the consumer; the shard's own
 	replays  bool                  // the subscription's replay selects, not its selector; likewise
 	declined *declined             // nil until the consumer has declined a message; the shard's own

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/queue"
@@ -36,6 +37,10 @@ type mailbox struct {
 	graves   atomic.Pointer[bool]          // see grave
 	shelf    *shelf                        // what comes here is kept there, and delivered to nobody
 	deletion atomic.Pointer[chan struct{}] // of a queue that is being deleted: closed when that has ended
+
+	charge    charge
+	linksMu   sync.Mutex   // held while links is replaced
+	linksGone atomic.Int32 // links that have left and are still in the list
 
 	topicLedger *ledger // of the topic, for a subscription to exactly one topic; otherwise nil
 

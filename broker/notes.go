@@ -198,7 +198,8 @@ func (c *Conn) Forget(owner string, names []string, done func(error)) {
 		defer sh.mu.Unlock()
 		own := sh.notes[owner]
 		for i, name := range names {
-			if own[name] == old[i] {
+			if old[i] != nil && own[name] == old[i] {
+				c.r.directory.resources.countNote(name, -1)
 				delete(own, name)
 			}
 		}

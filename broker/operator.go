@@ -24,8 +24,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 		return errorf(KindInvalidDestination, op, "%s: want the name of one queue or topic", d)
 	}
 	if d.Kind == message.Topic {
-		_, err := r.topic(op, d)
-		return err
+		return r.declareTopic(op, d)
 	}
 	_, err := r.queue(ctx, op, d)
 	return err

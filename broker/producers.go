@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -26,6 +27,7 @@ type producing struct {
 type producer struct {
 	to    message.Destination // zero: whatever each message says
 	count *atomic.Int64       // of the destination; nil if it is not a single one
+	taken charge              // zero if the protocol does not name its producers
 }
 
 // AddProducer tells of a producer, for a protocol that names them. id is unique
@@ -47,6 +49,9 @@ func (c *Conn) addProducer(id string, to message.Destination) {
 	if c.producing.all == nil {
 		c.producing.all = map[string]producer{}
 	}
+	if c.producing.named.Load() {
+		p.taken = c.r.directory.resources.force(producerCharge(to))
+	}
 	c.producing.all[id] = p
 	c.mu.Unlock()
 	c.r.observe(Event{Kind: ProducerAdded, Destination: to, Conn: c, Producer: id, Count: p.add(1)})
@@ -64,6 +69,7 @@ func (c *Conn) RemoveProducer(id string) {
 }
 
 func (c *Conn) removed(id string, p producer) {
+	c.r.directory.resources.release(&p.taken)
 	n := p.add(-1)
 	if c.r.ctx.Err() == nil {
 		c.r.observe(Event{Kind: ProducerRemoved, Destination: p.to, Conn: c, Producer: id, Count: n})
@@ -89,7 +95,7 @@ func (c *Conn) sendsTo(d message.Destination) {
 	c.last = d
 	c.mu.Lock()
 	_, known := p.to[d]
-	if known || len(p.to) >= maxProducers {
+	if known || len(p.to) >= maxProducers || len(d.Name) > limits.NameUnit {
 		c.mu.Unlock()
 		return
 	}

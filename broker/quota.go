@@ -2,7 +2,9 @@ package broker
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -27,5 +29,94 @@ func (c *Conn) MayProduce(to message.Destination) error {
 	if most := c.info.MaxProducers; most > 0 && n >= most && !isAdvisory(to) {
 		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the connector allows %d (maximumProducersAllowedPerConnection)", n, most)
 	}
+	rs := &c.r.directory.resources
+	if most := rs.quotas.ConnectionProducers; c.info.MaxProducers == 0 && n >= most && c.info.Via == "" {
+		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the default limit is %d (maximumProducersAllowedPerConnection)", n, most)
+	}
+	if err := rs.check("produce", producerCharge(to)); err != nil {
+		return err
+	}
 	return c.MaySend(to)
+}
+
+func producerCharge(to message.Destination) charge {
+	return chargeFor(resProducer, "", len(to.Name), 0)
+}
+
+// chargeConsumer counts a new consumer, or refuses it.
+func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination) (charge, error) {
+	const op = "subscribe"
+	rs := &c.r.directory.resources
+	want := chargeFor(resConsumer, c.account(resConsumer), len(spec.Destination.Name)+len(spec.ID)+len(spec.Via), len(spec.Selector)+len(spec.Replay))
+	if want.user != "" {
+		c.r.countCreators()
+	}
+	if spec.durable() && spec.Group == "" {
+		want.user = "" // the durable subscription is counted instead
+		if c.hasDurable(spec.DurableName) {
+			return rs.force(want), nil
+		}
+	}
+	if spec.Resumed {
+		return rs.force(want), nil
+	}
+	// Each Java client listens to advisories, and cannot connect without that consumer.
+	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !isAdvisory(d) })
+	if advisories && want.weight == 1 && c.advised.CompareAndSwap(false, true) {
+		return charge{}, nil
+	}
+	c.mu.Lock()
+	n := len(c.mu.subs)
+	c.mu.Unlock()
+	// A bridge has one consumer for each destination that it forwards.
+	if most := max(rs.quotas.ConnectionConsumers, c.info.MaxConsumers+1); n >= most && c.info.Via == "" {
+		return charge{}, errorf(KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, most)
+	}
+	if !spec.durable() && (len(all) > 1 || c.r.watches(all[0])) {
+		if err := rs.checkMatches(op); err != nil {
+			return charge{}, err
+		}
+	}
+	return rs.take(op, want)
+}
+
+func (c *Conn) hasDurable(name string) bool {
+	dir := &c.r.directory
+	dir.mu.RLock()
+	defer dir.mu.RUnlock()
+	return dir.subs[subscriber{c.info.ClientID, name}] != nil
+}
+
+// countMatch adds n to the wildcard matches if the link is to one of several queues.
+func (l *link) countMatch(n int64) {
+	if l.sub.pool != nil && !l.box.topic() {
+		l.sub.conn.r.directory.resources.matches.Add(n * limits.TopicsPerMatch)
+	}
+}
+
+// chargeConnection counts a new connection for its user, or refuses it.
+func (c *Conn) chargeConnection() (err error) {
+	if user := c.account(resConnection); user != "" && !c.info.AsOwner {
+		c.charge, err = c.r.directory.resources.take("connect", charge{user, 1, resConnection})
+	}
+	return err
+}
+
+// SubscriptionNote begins the name of a note that records one subscription of a stored session.
+// Such a subscription takes memory while its client is offline, even if it stores no messages.
+const SubscriptionNote = "about "
+
+func (rs *resources) countNote(name string, n int64) {
+	if strings.HasPrefix(name, SubscriptionNote) {
+		rs.subscriptionNotes.Add(n)
+	}
+}
+
+// MayStoreSubscription returns an error if stored sessions must not get another subscription.
+func (c *Conn) MayStoreSubscription() error {
+	rs := &c.r.directory.resources
+	if most := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(most) {
+		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", most)
+	}
+	return nil
 }

@@ -182,6 +182,11 @@ func (r *reign) admit(c *Conn) (replaces *Conn, err error) {
 			}
 			return nil, same(KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", r.cfg.Name, id, o.info.Remote)
 		}
+	}
+	if err := c.chargeConnection(); err != nil {
+		return nil, err
+	}
+	if id := info.ClientID; id != "" {
 		r.conns.clients[id] = c
 		if r.conns.came != nil && !info.Trusted && !info.AsOwner {
 			r.conns.came[id] = true
@@ -221,6 +226,7 @@ func (r *reign) disconnect(c *Conn) {
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	r.keepLocked(c)
+	r.directory.resources.release(&c.charge)
 	delete(r.conns.all, c)
 	if r.conns.clients[c.info.ClientID] == c {
 		delete(r.conns.clients, c.info.ClientID)

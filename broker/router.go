@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/message"
 )
@@ -21,6 +22,7 @@ type router struct {
 	path []message.Destination // from the first destination to the present one
 	at   map[*mailbox]int      // where in rt.legs a mailbox is
 
+	stops  map[*topic]int               // where in rt.topics a topic is
 	done   map[message.Destination]bool // followed: true for all messages
 	rounds int                          // destinations that were followed again
 }
@@ -97,7 +99,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if d.Kind.IsTopic() {
 		return b.topic(op, d, c)
 	}
-	box, err := b.r.queue(ctx, op, d)
+	box, err := b.r.queueFor(ctx, op, d, b.from.creator())
 	if err != nil {
 		return err
 	}
@@ -139,7 +141,7 @@ func (b *router) forward(ctx context.Context, op string, d message.Destination, 
 // topic adds the live subscriptions of a topic, its durable ones, and the queues
 // that take from it as a virtual topic.
 func (b *router) topic(op string, d message.Destination, c condition) error {
-	t, err := b.r.topic(op, d)
+	t, err := b.r.topicFor(op, d, b.from.creator())
 	if err != nil {
 		return err
 	}
@@ -166,10 +168,11 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 		if v.Local {
 			c = both(c, local)
 		}
-		for name, box := range dir.queues {
+		for name := range dir.queueNames.withPrefix(strings.TrimSuffix(literal(v.Prefix), ".")) {
 			if !v.takes(name, d.Name) {
 				continue
 			}
+			box := dir.queues[name]
 			b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(box.dest)
 			c := c
 			if box.omitsClient.Load() != nil {
@@ -214,11 +217,14 @@ func (b *router) leg(box *mailbox, c condition) {
 }
 
 func (b *router) stop(t *topic, c condition) {
-	for i := range b.rt.topics {
-		if s := &b.rt.topics[i]; s.topic == t {
-			s.condition = either(s.condition, c)
-			return
-		}
+	if i, there := b.stops[t]; there {
+		s := &b.rt.topics[i]
+		s.condition = either(s.condition, c)
+		return
 	}
+	if b.stops == nil {
+		b.stops = map[*topic]int{}
+	}
+	b.stops[t] = len(b.rt.topics)
 	b.rt.topics = append(b.rt.topics, stop{t, c})
 }

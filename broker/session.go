@@ -2,7 +2,6 @@ package broker
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/store"
 )
@@ -27,12 +26,7 @@ func (c *Conn) QueuesWith(prefix string) (all []string) {
 	dir := &c.r.directory
 	dir.mu.RLock()
 	defer dir.mu.RUnlock()
-	for name := range dir.queues {
-		if strings.HasPrefix(name, prefix) {
-			all = append(all, name)
-		}
-	}
-	slices.Sort(all)
+	all = slices.AppendSeq(all, dir.queueNames.withPrefix(prefix))
 	return all
 }
 

@@ -164,6 +164,9 @@ func (sh *shelf) arrived(m *message.Message, p store.Pos, body int) {
 			own = map[string]*kept{}
 			sh.notes[m.Destination.Name] = own
 		}
+		if own[m.ID] == nil {
+			sh.r.directory.resources.countNote(m.ID, 1)
+		}
 		gone = take(own, m.ID, e, gone)
 	} else if all, err := m.Destination.Split(); err == nil {
 		for _, d := range all {

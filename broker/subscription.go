@@ -36,6 +36,7 @@ type Spec struct {
 	MaxWaiting  int    // topics: messages that may wait for a slow subscriber, where the destination's policy has a higher limit; 0 is the policy's
 	ID          string // of the consumer, unique in the cluster; empty: the broker makes one
 	Via         string // the brokers of a network that stand between the consumer and this one, as "[east, west]"; advisories tell
+	Resumed     bool   // part of a stored session: the default limits, and those of the broker and the user, do not refuse it
 	Value       any    // the caller's: deliveries may come before Subscribe returns, and Delivery.Sub has it
 }
 
@@ -56,6 +57,7 @@ type Subscription struct {
 	conn                 *Conn
 	number               uint64 // within the connection
 	spec                 Spec
+	charge               charge
 	selector             *selector.Selector
 	replay               *selector.Selector // nil: selector holds in any case
 	pool                 *queue.Pool        // the credit of all links, if there may be several
@@ -135,7 +137,11 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.mayConsume(all); err != nil {
 		return nil, err
 	}
-	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, selector: sel, replay: replay}
+	taken, err := c.chargeConsumer(&spec, all)
+	if err != nil {
+		return nil, err
+	}
+	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, charge: taken, selector: sel, replay: replay}
 	if c.room != nil {
 		s.room = c.room.Part(maxSuspended, s.reopened)
 	}
@@ -252,7 +258,7 @@ func (s *Subscription) queue(d message.Destination) (*mailbox, error) {
 	if err := checkName(op, d); err != nil {
 		return nil, err
 	}
-	box, err := s.conn.r.queue(s.conn.ctx, op, d)
+	box, err := s.conn.r.queueFor(s.conn.ctx, op, d, s.creator())
 	if err != nil {
 		return nil, err
 	}
@@ -331,18 +337,17 @@ func (s *Subscription) takeFrom(d message.Destination) error {
 func (s *Subscription) join(d message.Destination) error {
 	const op = "subscribe"
 	r := s.conn.r
+	r.countCreators()
 	dir := &r.directory
 	dir.mu.Lock()
 	defer dir.mu.Unlock()
 	t, _ := dir.temps[d].(*topic)
 	switch {
 	case d.Kind == message.Topic:
-		if dir.topics[d.Name] == nil {
-			if err := r.mayAdd(op, d); err != nil {
-				return err
-			}
+		var err error
+		if t, err = r.topicLocked(op, d, s.creator()); err != nil {
+			return err
 		}
-		t = r.topicLocked(d)
 	case t == nil:
 		return errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
 	case !s.conn.is(t.owner):
@@ -356,8 +361,9 @@ func (s *Subscription) join(d message.Destination) error {
 func (s *Subscription) watch(d message.Destination) {
 	dir := &s.conn.r.directory
 	dir.mu.Lock()
+	dir.watchers.remove(s) // its key may change
 	s.pattern = append(s.pattern, d)
-	dir.watchers[s] = struct{}{}
+	dir.watchers.add(s)
 	if d.Kind.IsTopic() {
 		s.listenLocked(d, nil)
 	}
@@ -372,8 +378,8 @@ func (s *Subscription) find(d message.Destination) {
 	dir.mu.Lock()
 	if d.Kind.IsTopic() {
 		defer dir.mu.Unlock()
-		for name, t := range dir.topics {
-			if Match(d.Name, name) && s.conn.may(access.Read, t.dest) == nil {
+		for name := range dir.topicNames.matching(d.Name) {
+			if t := dir.topics[name]; s.conn.may(access.Read, t.dest) == nil {
 				s.joinLocked(t)
 			}
 		}
@@ -390,8 +396,8 @@ func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
 	dir := &s.conn.r.directory
 	dir.mu.RLock()
 	defer dir.mu.RUnlock()
-	for name, box := range dir.queues {
-		if Match(d.Name, name) && s.conn.may(access.Read, box.dest) == nil {
+	for name := range dir.queueNames.matching(d.Name) {
+		if box := dir.queues[name]; s.conn.may(access.Read, box.dest) == nil {
 			all = append(all, box)
 		}
 	}
@@ -443,18 +449,35 @@ func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 // joinLocked takes what is published on a topic. The directory's lock is held.
 func (s *Subscription) joinLocked(t *topic) {
 	s.listenLocked(t.dest, t)
-	for _, o := range s.topics {
-		if o == t {
-			return
-		}
+	if s.live.left.Load() || s.hasJoined(t) {
+		return
 	}
-	s.topics = append(s.topics, t)
-	if len(s.topics) == 1 {
-		s.live.topic.Store(t)
-	} else {
+	s.setTopics(append(s.topics, t))
+	t.join(s.live)
+}
+
+// hasJoined reports whether the subscription receives from a topic. It searches the shorter list.
+func (s *Subscription) hasJoined(t *topic) bool {
+	a := t.audience.Load()
+	switch {
+	case len(t.spare) > 0 || a != nil && a.n >= len(s.topics):
+		return slices.Contains(s.topics, t)
+	case a == nil:
+		return false
+	}
+	return slices.ContainsFunc(a.parts, func(p part) bool { return p.shard == s.live.box.shard && slices.Contains(p.links, s.live) })
+}
+
+// setTopics replaces the list of joined topics. The directory's lock is held.
+func (s *Subscription) setTopics(topics []*topic) {
+	if s.pool != nil {
+		s.conn.r.directory.resources.matches.Add(int64(len(topics) - len(s.topics)))
+	}
+	if s.topics = topics; len(topics) == 1 {
+		s.live.topic.Store(topics[0])
+	} else if s.live != nil {
 		s.live.topic.Store(nil) // what is delivered counts for none
 	}
-	t.join(s.live)
 }
 
 func (s *Subscription) prefetch(standard int) {
@@ -518,6 +541,7 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	links := s.links
 	s.links, s.boxes, s.pending, s.head, s.taken, s.staged = nil, nil, nil, 0, 0, 0
 	s.mu.Unlock()
+	s.conn.r.directory.resources.release(&s.charge)
 	defer s.parted(counts)
 	if s.browser != nil {
 		s.browser.tell(s.browser.stop)
@@ -568,9 +592,12 @@ func (s *Subscription) leave() {
 	dir := &s.conn.r.directory
 	dir.mu.Lock()
 	defer dir.mu.Unlock()
-	delete(dir.watchers, s)
+	dir.watchers.remove(s)
 	for _, t := range s.topics {
 		t.leave(s.live)
+	}
+	if s.pool != nil {
+		dir.resources.matches.Add(-int64(len(s.topics)))
 	}
 	s.topics = nil
 }

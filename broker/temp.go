@@ -39,6 +39,7 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 	if err := checkName(op, d); err != nil {
 		return d, err
 	}
+	c.r.countCreators()
 	dir := &c.r.directory
 	dir.mu.Lock()
 	defer dir.mu.Unlock()
@@ -51,16 +52,21 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 	if n := c.countTemps(); n >= maxTemps {
 		return d, errorf(KindResourceLimit, op, "%s would be one too many: a connection may have %d temporary destinations, and has %d", d, maxTemps, n)
 	}
+	taken, err := c.r.chargeDestination(op, d, c.creator())
+	if err != nil {
+		return d, err
+	}
 	if !own(c, &c.mu.temps, d) {
+		dir.resources.release(&taken)
 		return d, c.usable(op)
 	}
 	if kind == message.TempTopic {
 		t := c.r.newTopic(d)
-		t.owner = c.main
+		t.owner, t.charge = c.main, taken
 		dir.temps[d] = t
 	} else {
 		b := c.r.mailbox(d, 0, nil)
-		b.owner = c.main
+		b.owner, b.charge = c.main, taken
 		dir.temps[d] = b
 	}
 	if dir.tempCame != nil {
@@ -158,8 +164,12 @@ func (r *reign) deleteTemp(d message.Destination) {
 	x := r.directory.temps[d]
 	delete(r.directory.temps, d)
 	r.directory.mu.Unlock()
-	if box, ok := x.(*mailbox); ok {
-		box.end(ReasonTemporaryDeleted)
+	switch x := x.(type) {
+	case *mailbox:
+		r.directory.resources.release(&x.charge)
+		x.end(ReasonTemporaryDeleted)
+	case *topic:
+		r.directory.resources.release(&x.charge)
 	}
 	r.observe(Event{Kind: DestinationRemoved, Destination: d})
 }

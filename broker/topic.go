@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/message"
@@ -17,6 +18,9 @@ type topic struct {
 	ledger   ledger
 	label    *traceLabel // nil: its messages are not traced
 	life     life
+	charge   charge
+	number   uint64                   // orders the topics by creation
+	declared atomic.Bool              // the configuration or an operator has created it, so it is not evicted
 	recovery *recovery                // of the last messages, nil if the policy has none
 	audience atomic.Pointer[audience] // copied on write under the directory's lock; nil: nobody
 	spare    []*link                  // see served; guarded by the directory's lock
@@ -27,6 +31,7 @@ type topic struct {
 type audience struct {
 	parts      []part
 	n          int
+	gone       int // links in parts that have left; see drop
 	unfiltered int // subscriptions that take every message
 }
 
@@ -59,7 +64,7 @@ func (t *topic) join(l *link) {
 	next := &audience{n: 1, unfiltered: l.unfiltered()}
 	found := false
 	if old := t.audience.Load(); old != nil {
-		next.n = old.n + 1
+		next.n, next.gone = old.n+1, old.gone
 		next.unfiltered += old.unfiltered
 		next.parts = append(next.parts, old.parts...)
 		for i := range next.parts {
@@ -88,42 +93,6 @@ func (t *topic) leave(l *link) {
 	for _, l := range waiting {
 		t.join(l)
 	}
-}
-
-// drop takes a subscription out of the audience. The parts of other shards stay as they are: many may
-// leave at once.
-func (t *topic) drop(l *link) {
-	old := t.audience.Load()
-	if old == nil {
-		return
-	}
-	at := slices.IndexFunc(old.parts, func(p part) bool { return p.shard == l.box.shard })
-	if at < 0 {
-		return
-	}
-	links := old.parts[at].links
-	i := slices.Index(links, l)
-	if i < 0 {
-		return
-	}
-	next := &audience{n: old.n - 1, unfiltered: old.unfiltered - l.unfiltered(), parts: slices.Clone(old.parts)}
-	if len(links) == 1 {
-		next.parts = slices.Delete(next.parts, at, at+1)
-	} else {
-		next.parts[at].links = without(links, i)
-	}
-	t.stats.consumers.Store(int64(next.n))
-	if next.n == 0 {
-		next = nil
-	}
-	t.audience.Store(next)
-}
-
-// without gives a copy of links that lacks one of them.
-func without(links []*link, i int) []*link {
-	rest := make([]*link, 0, len(links)-1)
-	rest = append(rest, links[:i]...)
-	return append(rest, links[i+1:]...)
 }
 
 // unfiltered returns 1 if the subscription takes every message, otherwise 0.
@@ -178,7 +147,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 		defer v.mu.Unlock()
 		v.add(m, from)
 	}
-	a := t.audience.Load()
+	a := t.recipients()
 	if a == nil {
 		if !enqueued {
 			t.noSubscription(m, from)
@@ -206,15 +175,29 @@ func (t *topic) listeners() (all []*link) {
 		return nil
 	}
 	if a := t.audience.Load(); a != nil {
-		for _, p := range a.parts {
-			all = append(all, p.links...)
-		}
+		all = slices.Collect(a.members())
 	}
 	return all
 }
 
 // topic gives a topic, made on first use.
 func (r *reign) topic(op string, d message.Destination) (*topic, error) {
+	return r.topicFor(op, d, creator{})
+}
+
+// declareTopic creates a topic that stays although nobody uses it.
+func (r *reign) declareTopic(op string, d message.Destination) error {
+	r.directory.mu.Lock()
+	defer r.directory.mu.Unlock()
+	t, err := r.topicLocked(op, d, creator{})
+	if err == nil {
+		t.declared.Store(true)
+	}
+	return err
+}
+
+// topicFor is topic for a client, whose limits apply to a new topic.
+func (r *reign) topicFor(op string, d message.Destination, by creator) (*topic, error) {
 	dir := &r.directory
 	dir.mu.RLock()
 	t := dir.topics[d.Name]
@@ -228,14 +211,12 @@ func (r *reign) topic(op string, d message.Destination) (*topic, error) {
 	if d.Kind == message.TempTopic {
 		return nil, errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
 	}
+	if by.user != "" {
+		r.countCreators()
+	}
 	dir.mu.Lock()
 	defer dir.mu.Unlock()
-	if dir.topics[d.Name] == nil {
-		if err := r.mayAdd(op, d); err != nil {
-			return nil, err
-		}
-	}
-	return r.topicLocked(d), nil
+	return r.topicLocked(op, d, by)
 }
 
 func (r *reign) newTopic(d message.Destination) *topic {
@@ -243,21 +224,35 @@ func (r *reign) newTopic(d message.Destination) *topic {
 	return &topic{r: r, dest: d, policy: p, recovery: newRecovery(r, d, p), label: r.trace.place(d, nil, p)}
 }
 
-// topicLocked gives a topic, which all subscriptions with a pattern that matches
-// it join when it is made. The directory's lock is held.
-func (r *reign) topicLocked(d message.Destination) *topic {
-	dir := &r.directory
-	t := dir.topics[d.Name]
-	if t == nil {
-		t = r.newTopic(d)
-		t.life.begin(r.now())
-		dir.topics[d.Name] = t
-		dir.topicsCame.Add(1)
-		dir.count(d, 1)
-		for s := range dir.watchers {
-			s.meetTopic(t)
-		}
-		r.observe(Event{Kind: DestinationAdded, Destination: d})
+// topicLocked is topicFor while the directory's lock is held.
+func (r *reign) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
+	if t := r.directory.topics[d.Name]; t != nil {
+		return t, nil
 	}
+	if err := r.mayAdd(op, d); err != nil {
+		return nil, err
+	}
+	taken, err := r.chargeDestination(op, d, by)
+	if err != nil {
+		return nil, err
+	}
+	r.limitUnusedTopics(d)
+	return r.addTopic(d, taken), nil
+}
+
+// addTopic creates a topic. All subscriptions with a matching pattern join it. The directory's lock is held.
+func (r *reign) addTopic(d message.Destination, taken charge) *topic {
+	dir := &r.directory
+	d.Name = strings.Clone(d.Name) // it may be part of a long name with commas
+	t := r.newTopic(d)
+	t.life.begin(r.now())
+	t.charge, t.number = taken, dir.topicsCame.Add(1)
+	dir.topics[d.Name] = t
+	dir.topicNames.add(d.Name)
+	dir.count(d, 1)
+	for s := range dir.watchers.candidates(d.Name) {
+		s.meetTopic(t)
+	}
+	r.observe(Event{Kind: DestinationAdded, Destination: d})
 	return t
 }

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -54,6 +55,7 @@ type Config struct {
 	PIDCopy     string         // where the tools of ActiveMQ look for the process id; empty without a file
 	Zone        *time.Location // of the log and of schedules; nil: that of the machine
 	StopTimeout time.Duration  // how long a graceful stop may take before connections are cut
+	Quotas      limits.Quotas  // on the objects that clients create; zero fields take their defaults
 	MemoryLimit int64          // bytes; the soft limit handed to the Go runtime, and what percentages of memory refer to
 
 	report *Report

@@ -36,7 +36,7 @@ var connectorKeys = []Key{
 		Doc: "Connections at a time; further ones get an error and are closed. 0: no limit but that of open files, which all connectors share."},
 	{Name: "connector.maximumConsumersAllowedPerConnection", XML: []string{pathConnector + "@maximumConsumersAllowedPerConnection"},
 		Type: "number", Default: "0", Since: next, set: integer(func(t *target) *int { return &t.conn.MaxConsumers }, 0, math.MaxInt32),
-		Doc: "Consumers of a connection at a time; another one gets an error. Java clients have one more than their program knows, which listens to advisories. 0: no limit."},
+		Doc: "Consumers of a connection at a time; another one gets an error. Java clients have one more than their program knows, which listens to advisories. 0: the default in [limits.md](limits.md)."},
 	{Name: "connector.maximumProducersAllowedPerConnection", XML: []string{pathConnector + "@maximumProducersAllowedPerConnection"},
 		Type: "number", Default: "0", Since: next, set: integer(func(t *target) *int { return &t.conn.MaxProducers }, 0, math.MaxInt32),
 		Doc: "The same for producers of OpenWire clients. STOMP has none."},

@@ -172,6 +172,7 @@ func (c *conversation) resume(p *wire.Connect) error {
 			err = c.forget(s)
 		} else {
 			again := s.beginning
+			s.resumed = true
 			if err = c.begin(s); err == nil && again {
 				c.Work.Go(func() {
 					c.introducing.Lock()

@@ -58,6 +58,7 @@ type conversation struct {
 	mu struct {
 		sync.Mutex
 		subs       map[string]*subscription // by filter
+		ranged     []*subscription          // those with a range of packet identifiers; some may have ended
 		flight     window
 		refused    map[uint16]bool // identifiers of QoS 2 whose latest message was refused
 		introduced int             // bytes of retained messages that are not written

@@ -49,16 +49,20 @@ func (s *subscription) numbered(queue, seq uint64) number {
 func (c *conversation) reserve(s *subscription) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.wanted < 2 || !c.lasting || s.firstID != 0 {
+	if s.firstID == 0 && (s.wanted < 2 || !c.lasting) {
 		return
 	}
-	var taken [ranges]bool
-	for _, o := range c.mu.subs {
-		if o.firstID != 0 {
+	c.mu.ranged = slices.DeleteFunc(c.mu.ranged, func(o *subscription) bool { return o == s || c.mu.subs[o.filter] != o })
+	if s.firstID == 0 {
+		var taken [ranges]bool
+		for _, o := range c.mu.ranged {
 			taken[(o.firstID-1<<15)/rangeSize] = true
 		}
-	}
-	if free := slices.Index(taken[:], false); free >= 0 {
+		free := slices.Index(taken[:], false)
+		if free < 0 {
+			return
+		}
 		s.firstID = 1<<15 + uint16(free)*rangeSize
 	}
+	c.mu.ranged = append(c.mu.ranged, s)
 }

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -32,7 +33,10 @@ func (c *conversation) replace(old, s *subscription) error {
 		c.mu.Lock()
 		s.beginning = true
 		c.mu.Unlock()
-		return c.beginNew(s)
+		if err = c.beginNew(s); broker.KindOf(err) == broker.KindResourceLimit {
+			return cmp.Or(c.restore(old), err)
+		}
+		return err
 	}
 	if err != nil {
 		c.mu.Lock()
@@ -89,4 +93,14 @@ func (c *conversation) overlaps(p *parcel) bool {
 		c.skip(p, broker.Outcome{Skipped: true, Cause: "the replaced MQTT subscription has delivered the message"})
 	})
 	return true
+}
+
+// restore begins a subscription again whose replacement a limit has refused.
+func (c *conversation) restore(old *subscription) error {
+	s := c.newSubscription(old.filter, old.qos)
+	s.noLocal, s.resumed = old.noLocal, true
+	c.mu.Lock()
+	s.wanted, s.id, s.asPublished = old.wanted, old.id, old.asPublished
+	c.mu.Unlock()
+	return c.beginNew(s)
 }

@@ -5,13 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/broker"
 )
 
 // Many clients subscribe again only if they hear that their session has ended. So one that goes on has all that they have subscribed to. What the
 // broker's durable subscriptions do not tell stands in notes: all of them, since those with QoS 0 have no durable one, and somebody may delete that of the others.
 
 // about begins such a note: "about QOS FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
-const about = "about "
+const about = broker.SubscriptionNote
 
 // note returns what is to be noted of a subscription; "" if that is nothing. Of a shared one its membership is noted.
 func (c *conversation) note(s *subscription) string {
@@ -62,8 +64,9 @@ func (c *conversation) disclaim(s *subscription) {
 // recall gives subscriptions what is noted of them, adds those of which nothing else is left, and has those first that have a range of
 // identifiers.
 func (c *conversation) recall(all []*subscription, notes []string) []*subscription {
-	for _, s := range all {
-		s.wanted = s.qos
+	byFilter := make(map[string]*subscription, len(all))
+	for _, s := range slices.Backward(all) { // of two with the same filter, the first counts
+		s.wanted, byFilter[s.filter] = s.qos, s
 	}
 	for _, n := range notes {
 		rest, ok := strings.CutPrefix(n, about)
@@ -77,12 +80,12 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 			continue
 		}
 		filter := fields[5]
-		i := slices.IndexFunc(all, func(s *subscription) bool { return s.filter == filter })
-		if i < 0 {
-			i, all = len(all), append(all, c.newSubscription(filter, noted.qos))
-			all[i].noLocal = noted.noLocal
+		s := byFilter[filter]
+		if s == nil {
+			s = c.newSubscription(filter, noted.qos)
+			s.noLocal = noted.noLocal
+			all, byFilter[filter] = append(all, s), s
 		}
-		s := all[i]
 		if s.noted != "" || s.group == "" && !waits(s.qos) && waits(noted.qos) { // of one that was replaced
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
@@ -92,10 +95,10 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 	}
 	for _, s := range all {
 		filter, split := strings.CutSuffix(s.filter, splitSuffix)
-		if split && !slices.ContainsFunc(all, func(o *subscription) bool { return o.filter == filter }) {
+		if split && byFilter[filter] == nil {
 			whole := c.newSubscription(filter, s.qos)
 			whole.wanted, whole.noLocal = s.wanted, s.noLocal
-			all = append(all, whole)
+			all, byFilter[filter] = append(all, whole), whole
 		}
 	}
 	for _, n := range notes {
@@ -103,8 +106,8 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 		if !ok {
 			continue
 		}
-		if i := slices.IndexFunc(all, func(s *subscription) bool { return s.filter == filter }); i >= 0 {
-			all[i].former = append(all[i].former, f)
+		if s := byFilter[filter]; s != nil {
+			s.former = append(s.former, f)
 		} else {
 			c.bc.Forget(c.clientID, []string{n}, nil)
 		}
@@ -114,8 +117,8 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 		if !ok {
 			continue
 		}
-		if i := slices.IndexFunc(all, func(s *subscription) bool { return s.filter == filter }); i >= 0 {
-			all[i].beginning, all[i].owing.noted = true, true
+		if s := byFilter[filter]; s != nil {
+			s.beginning, s.owing.noted = true, true
 		} else {
 			c.bc.Forget(c.clientID, []string{n}, nil)
 		}

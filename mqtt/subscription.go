@@ -23,6 +23,7 @@ type subscription struct {
 	firstID uint16      // of its range of packet identifiers, see identifiers.go; 0: it has none
 	noted   string      // see session.go
 	member  bool        // that the client takes part in a shared subscription is noted
+	resumed bool        // it comes from the stored session
 	closed  atomic.Bool // nothing of it is written any more
 
 	// Guarded by conversation.mu.
@@ -278,6 +279,11 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	if old != nil {
 		return c.replace(old, s)
 	}
+	if c.note(s) != "" {
+		if err := c.bc.MayStoreSubscription(); err != nil {
+			return err
+		}
+	}
 	return c.beginNew(s)
 }
 
@@ -345,7 +351,7 @@ func (c *conversation) open(s *subscription) error {
 	c.mu.subs[s.filter] = s
 	c.applyOptions(s)
 	c.mu.Unlock()
-	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, NoLocal: s.durable != "" && s.noLocal != s.flipped, Value: s}
+	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, Resumed: s.resumed, NoLocal: s.durable != "" && s.noLocal != s.flipped, Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
 		select { // an earlier connection of the client is about to let go, or the last member of a shared one has left

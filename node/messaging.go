@@ -16,7 +16,7 @@ func Messaging(cfg *config.Config) (broker.Config, error) {
 	m := &cfg.Messaging
 	routes, err := virtual(cfg)
 	return broker.Config{
-		Name: cfg.BrokerName, Policies: policies(cfg), Limits: limits(cfg.Usage), Bin: broker.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
+		Name: cfg.BrokerName, Policies: policies(cfg), Limits: limits(cfg), Bin: broker.Bin{Keep: cfg.Usage.BinTime, Bytes: cfg.Usage.BinLimit}, Virtual: routes,
 		Destinations: destinations(m.Destinations),
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
@@ -31,8 +31,10 @@ var persistence = map[string]broker.Persistence{
 	"nonPersistent": broker.NeverPersistent,
 }
 
-func limits(u config.Usage) broker.Limits {
+func limits(cfg *config.Config) broker.Limits {
+	u, quotas := cfg.Usage, cfg.Quotas.WithDefaults(cfg.MemoryLimit)
 	l := broker.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
+	l.Quotas = &quotas
 	if u.FailIfNoSpace {
 		l.SendTimeout = -1
 	}

@@ -12,6 +12,7 @@ const (
 	bodyChunk   = 16 << 10 // a body this small is allocated whole
 	keptScratch = 4 << 10  // scratch that survives a frame
 	keptHeaders = 128      // headers whose slice survives a frame
+	fewHeaders  = 32       // up to here, a search for repeated headers is faster than a map
 	calmReads   = 64       // reads of a quarter of the buffer before it is halved
 )
 
@@ -172,9 +173,20 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 // giveHeaders hands the headers out as parts of one string.
 func (r *Reader) giveHeaders(f *Frame) {
 	head := string(r.head)
+	var seen map[string]bool
+	if len(r.spans) > fewHeaders {
+		seen = make(map[string]bool, len(r.spans))
+	}
 	for _, s := range r.spans {
 		name := head[s.name:s.value]
-		if _, repeated := f.Get(name); !repeated {
+		var repeated bool
+		if seen == nil {
+			_, repeated = f.Get(name)
+		} else {
+			repeated = seen[name]
+			seen[name] = true
+		}
+		if !repeated {
 			f.Headers = append(f.Headers, Header{name, head[s.value:s.end]})
 		}
 	}

@@ -1,0 +1,132 @@
+package broker
+
+import (
+	"net/url"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// creatorKey is the record in queueState that names the user who created a queue or a durable subscription.
+// It is written only while a limit per user applies.
+const creatorKey = "creator"
+
+// A creator is who causes a destination to be created. The zero value is the configuration, an operator,
+// or the broker when it moves a message that it has already accepted. The limits do not refuse those.
+type creator struct {
+	limited bool
+	user    string // see Conn.account
+}
+
+// creator returns the creator of the destinations that the connection uses. c may be nil.
+// The scheduler's connection delivers and moves messages that are already stored.
+func (c *Conn) creator() creator {
+	if c == nil || c == c.r.scheduler.c {
+		return creator{}
+	}
+	return creator{true, c.account(resDestination)}
+}
+
+// creator returns the creator of the destinations that the subscription names.
+func (s *Subscription) creator() creator {
+	if s.spec.Resumed {
+		return creator{}
+	}
+	return s.conn.creator()
+}
+
+// checkScheduled refuses a scheduled message whose destination the connection could not create now.
+// The limits do not apply when the message is due.
+func (c *Conn) checkScheduled(to message.Destination) error {
+	const op = "send"
+	by := c.creator()
+	if !by.limited {
+		return nil
+	}
+	list, err := to.Split()
+	if err != nil {
+		return &Error{Kind: KindInvalidDestination, Op: op, Err: err}
+	}
+	if by.user != "" {
+		c.r.countCreators()
+	}
+	dir := &c.r.directory
+	dir.mu.Lock()
+	defer dir.mu.Unlock()
+	for _, d := range list {
+		if d.Kind == message.Queue && dir.queues[d.Name] == nil || d.Kind == message.Topic && dir.topics[d.Name] == nil {
+			taken, err := c.r.chargeDestination(op, d, by)
+			if err != nil {
+				return err
+			}
+			dir.resources.release(&taken)
+		}
+	}
+	return nil
+}
+
+// chargeDestination counts a new destination, or refuses it. The directory's write lock is held.
+func (r *reign) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
+	rs := &r.directory.resources
+	want := chargeFor(resDestination, by.user, len(d.Name), 0)
+	if op == graveOp || !by.limited || d.Kind == message.Topic && isAdvisory(d) {
+		want.user = ""
+		return rs.force(want), nil
+	}
+	take := func() (charge, error) {
+		if err := rs.checkMatches(op); err != nil && r.directory.watched(d) {
+			return charge{}, err
+		}
+		return rs.take(op, want)
+	}
+	c, err := take()
+	if err != nil && r.evictIdleTopics() {
+		return take()
+	}
+	return c, err
+}
+
+// watched reports whether a subscription with wildcards would receive from a destination. The lock is held.
+func (d *directory) watched(to message.Destination) bool {
+	for s := range d.watchers.candidates(to.Name) {
+		if s.watching(to) {
+			return true
+		}
+	}
+	return false
+}
+
+// chargeDurable counts a new durable subscription, or refuses it.
+func (c *Conn) chargeDurable(op string, sub *store.Subscription) (charge, error) {
+	return c.r.directory.resources.take(op, durableCharge(c.account(resDurable), sub))
+}
+
+func durableCharge(user string, sub *store.Subscription) charge {
+	return chargeFor(resDurable, user, len(sub.Client)+len(sub.Name)+len(sub.Topic), len(sub.Selector))
+}
+
+// recordCreator stores the user of a queue or a durable subscription for later masters.
+func (r *reign) recordCreator(id store.QueueID, user string) {
+	if user != "" {
+		r.shelf.state.set(id, creatorKey, url.QueryEscape(user))
+	}
+}
+
+// countCreators adds the stored queues and durable subscriptions to the counts of their users. The first
+// call does the work, and other calls wait for it. No lock may be held.
+func (r *reign) countCreators() {
+	dir := &r.directory
+	if dir.resources.limit[resDestination].user == nil && dir.resources.limit[resDurable].user == nil {
+		return
+	}
+	dir.creators.Do(func() {
+		if !r.shelf.state.awaitLoaded() {
+			return
+		}
+		for _, box := range dir.boxes() {
+			if user, err := url.QueryUnescape(r.shelf.state.get(box.id, creatorKey)); err == nil && user != "" {
+				dir.resources.assign(&box.charge, user)
+			}
+		}
+	})
+}

@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+// A resource is a kind of object that clients create, and whose number is limited.
+type resource uint8
+
+const (
+	resConnection resource = iota
+	resDestination
+	resDurable
+	resConsumer
+	resProducer
+	resourceKinds
+)
+
+// A charge is what one object counts for. The zero value counts for nothing.
+type charge struct {
+	user   string // limits.UserKey; empty: no user's limit applies
+	weight int32  // toward the limit of the broker
+	kind   resource
+}
+
+// chargeFor returns the charge of an object with a name and a selector of these lengths.
+func chargeFor(kind resource, user string, name, selector int) charge {
+	return charge{user, int32(1 + name/limits.NameUnit + selector/limits.SelectorUnit), kind}
+}
+
+// A resourceLimit is the limit of one kind of resource, with the words of its error.
+type resourceLimit struct {
+	most      int // 0: no limit
+	noun, key string
+	user      *userLimit // nil: none
+}
+
+// A userLimit counts a resource for each user.
+type userLimit struct {
+	limits.PerUser
+	noun, key string
+	used      map[string]int
+}
+
+// resources counts the objects of clients and enforces limits.Quotas.
+type resources struct {
+	quotas limits.Quotas
+	limit  [resourceKinds]resourceLimit
+
+	// matches counts the destinations of subscriptions that have several: 1 for a topic, and
+	// limits.TopicsPerMatch for a queue.
+	matches atomic.Int64
+
+	subscriptionNotes atomic.Int64 // see SubscriptionNote
+
+	mu   sync.Mutex // also guards userLimit.used, and each charge after it was taken
+	used [resourceKinds]int
+}
+
+func (rs *resources) init(configured *limits.Quotas) {
+	if configured != nil {
+		rs.quotas = *configured
+	}
+	q := rs.quotas.WithDefaults(0)
+	perUser := func(p limits.PerUser, noun, key string) *userLimit {
+		if p.Default == 0 && len(p.Users) == 0 {
+			return nil
+		}
+		return &userLimit{p, noun, key, map[string]int{}}
+	}
+	subscriptions := perUser(q.UserSubscriptions, "subscriptions", "maxSubscriptionsPerUser")
+	rs.quotas, rs.limit = q, [...]resourceLimit{
+		resConnection:  {user: perUser(q.UserConnections, "connections", "maxConnectionsPerUser")},
+		resDestination: {q.Destinations, "destinations", "maxDestinations", perUser(q.UserDestinations, "destinations", "maxDestinationsPerUser")},
+		resDurable:     {q.Durables, "durable subscriptions", "maxDurableSubscriptions", subscriptions},
+		resConsumer:    {q.Consumers, "consumers", "maxConsumers", subscriptions},
+		resProducer:    {most: q.Producers, noun: "producers", key: "maxProducers"},
+	}
+}
+
+// take counts a new object, or returns an error if the object exceeds a limit.
+func (rs *resources) take(op string, c charge) (charge, error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if err := rs.checkLocked(op, c); err != nil {
+		return charge{}, err
+	}
+	rs.addLocked(c, 1)
+	return c, nil
+}
+
+// check returns the error that take would return.
+func (rs *resources) check(op string, c charge) error {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.checkLocked(op, c)
+}
+
+func (rs *resources) checkLocked(op string, c charge) error {
+	l := &rs.limit[c.kind]
+	if u := l.user; u != nil && c.user != "" {
+		if most := u.Of(c.user); most > 0 && u.used[c.user] >= most {
+			return errorf(KindResourceLimit, op, "user %.*s has %d %s, and the limit is %d (usage.%s)", longestName, c.user, u.used[c.user], u.noun, most, u.key)
+		}
+	}
+	if l.most > 0 && rs.used[c.kind]+int(c.weight) > l.most {
+		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.most, l.noun, l.key)
+	}
+	return nil
+}
+
+// force counts an object that must not be refused.
+func (rs *resources) force(c charge) charge {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.addLocked(c, 1)
+	return c
+}
+
+// release stops counting an object. A second call has no effect.
+func (rs *resources) release(c *charge) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.addLocked(*c, -1)
+	*c = charge{}
+}
+
+// assign adds an object to the count of a user, unless the object has a user or was released.
+func (rs *resources) assign(c *charge, user string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if c.weight > 0 && c.user == "" {
+		rs.addLocked(*c, -1)
+		c.user = user
+		rs.addLocked(*c, 1)
+	}
+}
+
+func (rs *resources) addLocked(c charge, sign int) {
+	rs.used[c.kind] += sign * int(c.weight)
+	if u := rs.limit[c.kind].user; u != nil && c.user != "" {
+		if u.used[c.user] += sign; u.used[c.user] == 0 {
+			delete(u.used, c.user)
+		}
+	}
+}
+
+// checkMatches returns an error if subscriptions with several destinations must not get more of them.
+func (rs *resources) checkMatches(op string) error {
+	if most := rs.quotas.WildcardMatches; rs.matches.Load() >= int64(most)*limits.TopicsPerMatch {
+		return errorf(KindResourceLimit, op, "consumers with wildcards or commas have reached the limit of %d matching destinations (usage.maxWildcardMatches)", most)
+	}
+	return nil
+}
+
+// account returns the user whose limit applies to a resource of the connection, or "". c may be nil.
+func (c *Conn) account(kind resource) string {
+	if c == nil || c.r.directory.resources.limit[kind].user == nil || c.info.Trusted && c.info.User == "" {
+		return ""
+	}
+	return limits.UserKey(c.UserID())
+}

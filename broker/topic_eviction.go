@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/message"
+)
+
+// Clients that use a new topic name for each request would fill the memory. The broker therefore removes
+// the least recently used topics that hold nothing but statistics. The next message creates the topic again.
+
+const (
+	// idleTopicAge is how long a topic must have been unused before it is removed to stay below a limit.
+	idleTopicAge = time.Minute
+	// idleTopicScan is the shortest time between two searches for such topics.
+	idleTopicScan = time.Second
+)
+
+// topicEviction says when the next search for unused topics is due. The directory's lock guards it.
+type topicEviction struct {
+	added   int   // weight of the topics that were created since the last search
+	scanned int64 // time of the last search for idle topics, in milliseconds since 1970
+}
+
+// unused reports whether the topic can be removed without any effect on messages. Subscriptions with
+// wildcards join it again when it is created again. The directory's lock is held.
+func (t *topic) unused() bool {
+	if t.declared.Load() || len(t.spare) > 0 || !t.r.directory.durables[t.dest.Name].empty() || !t.recovery.empty() {
+		return false
+	}
+	if a := t.audience.Load(); a != nil {
+		for l := range a.members() {
+			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool { return p.Kind == t.dest.Kind && Match(p.Name, t.dest.Name) }) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// limitUnusedTopics is called before a topic is created. Each time that half of the limit has been
+// created, it keeps the other half. The directory's write lock is held.
+func (r *reign) limitUnusedTopics(next message.Destination) {
+	e, half := &r.directory.eviction, r.directory.resources.quotas.UnusedTopics/2
+	if e.added >= half {
+		e.added = 0
+		r.evictTopics(half, r.now())
+	}
+	e.added += topicWeight(next)
+}
+
+func topicWeight(d message.Destination) int {
+	return int(chargeFor(resDestination, "", len(d.Name), 0).weight)
+}
+
+// evictIdleTopics makes space for a destination that a limit refuses. It reports whether it removed a
+// topic. The directory's write lock is held.
+func (r *reign) evictIdleTopics() bool {
+	e, now := &r.directory.eviction, r.now()
+	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
+		return false
+	}
+	e.scanned = now
+	return r.evictTopics(0, now-idleTopicAge.Milliseconds())
+}
+
+// evictTopics removes unused topics whose last use was at or before a time, except for the most recent
+// ones up to the weight keep. It reports whether it removed any.
+func (r *reign) evictTopics(keep int, before int64) (removed bool) {
+	type candidate struct {
+		*topic
+		used int64
+	}
+	var all []candidate
+	for _, t := range r.directory.topics {
+		if used := t.life.used.Load(); used <= before && t.unused() {
+			all = append(all, candidate{t, used})
+		}
+	}
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.used, a.used), cmp.Compare(b.number, a.number)) })
+	subs := map[*Subscription]struct{}{}
+	for _, t := range all {
+		if keep -= topicWeight(t.dest); keep >= 0 || !t.life.end(t.used) {
+			continue
+		}
+		for _, l := range t.listeners() { // they stay in its audience for a message that is being published
+			subs[l.sub] = struct{}{}
+		}
+		r.removeTopicLocked(t.topic)
+		removed = true
+	}
+	for s := range subs {
+		s.setTopics(slices.DeleteFunc(s.topics, func(t *topic) bool { return t.life.ended() }))
+	}
+	return removed
+}

@@ -1,0 +1,46 @@
+package broker
+
+import "iter"
+
+// watchers holds the subscriptions with wildcards by the literal prefix of their pattern, so that a new
+// destination is compared only with patterns that can match. The directory's lock guards it.
+type watchers map[string]map[*Subscription]struct{}
+
+// watchKey returns the prefix under which a subscription is listed.
+func (s *Subscription) watchKey() string {
+	if len(s.pattern) != 1 {
+		return ""
+	}
+	return literal(s.pattern[0].Name)
+}
+
+func (w watchers) add(s *Subscription) {
+	key := s.watchKey()
+	if w[key] == nil {
+		w[key] = map[*Subscription]struct{}{}
+	}
+	w[key][s] = struct{}{}
+}
+
+func (w watchers) remove(s *Subscription) {
+	key := s.watchKey()
+	if delete(w[key], s); len(w[key]) == 0 {
+		delete(w, key)
+	}
+}
+
+// candidates returns each subscription once whose pattern may match a name.
+func (w watchers) candidates(name string) iter.Seq[*Subscription] {
+	return func(yield func(*Subscription) bool) {
+		for i := 0; i <= len(name) && len(w) > 0; i++ {
+			if i > 0 && i < len(name) && name[i] != '.' {
+				continue
+			}
+			for s := range w[name[:i]] {
+				if !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+const perUserSyntax = " The value is a number for every user, exceptions, or both: `100, orders=5000, admin=0`. 0 means no limit. See [limits.md](limits.md#limits-per-user). Quorate only."
+
+// quotaKeys limit the objects that clients create.
+var quotaKeys = []Key{
+	quotaKey("maxDestinations", "max-destinations", limits.Destinations, func(q *limits.Quotas) *int { return &q.Destinations },
+		"Queues, topics and temporary destinations of the broker. A client cannot create more. Stored queues are always loaded."),
+	quotaKey("maxDurableSubscriptions", "max-durable-subscriptions", limits.Durables, func(q *limits.Quotas) *int { return &q.Durables },
+		"Durable subscriptions of the broker, including those of MQTT sessions. Stored MQTT sessions may have as many subscriptions in all, whatever their QoS. A client cannot create more. Stored subscriptions are always loaded."),
+	quotaKey("maxConsumers", "max-consumers", limits.Consumers, func(q *limits.Quotas) *int { return &q.Consumers },
+		"Consumers of all connections. A further consumer is refused, unless it resumes a durable subscription."),
+	quotaKey("maxProducers", "max-producers", limits.Producers, func(q *limits.Quotas) *int { return &q.Producers },
+		"Producers of all connections. A further OpenWire producer or AMQP sender is refused."),
+	quotaKey("maxWildcardMatches", "max-wildcard-matches", limits.WildcardMatches, func(q *limits.Quotas) *int { return &q.WildcardMatches },
+		"Destinations that consumers with wildcards or commas receive from, summed over these consumers. Ten topics count as one queue."),
+	quotaKey("maxUnusedTopics", "max-unused-topics", limits.UnusedTopics, func(q *limits.Quotas) *int { return &q.UnusedTopics },
+		"Topics that are kept in memory although nobody subscribes to them by name. The least recently used ones are removed, which resets their statistics."),
+	perUserKey("maxConnectionsPerUser", "max-connections-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserConnections },
+		"Connections of one user, on all connectors together."),
+	perUserKey("maxDestinationsPerUser", "max-destinations-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserDestinations },
+		"Existing queues, topics and temporary destinations that one user has created."),
+	perUserKey("maxSubscriptionsPerUser", "max-subscriptions-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserSubscriptions },
+		"Consumers of one user, plus the durable subscriptions that the user has created."),
+}
+
+func usageKey(attribute, flag string) Key {
+	return Key{
+		Name: "usage." + attribute, Flag: flag, Env: "QUORATE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")),
+		XML: []string{pathUsage + "@" + attribute}, Since: third,
+	}
+}
+
+func quotaKey(attribute, flag string, standard int, field func(*limits.Quotas) *int, doc string) Key {
+	k := usageKey(attribute, flag)
+	k.Type, k.Doc = "number", doc+" Quorate only."
+	k.Without = fmt.Sprintf("%d for each %d mb of `broker.memory`, and never less than that", standard, limits.BaseMemory/mib)
+	k.set = integer(func(t *target) *int { return field(&t.cfg.Quotas) }, 1, math.MaxInt32)
+	return k
+}
+
+func perUserKey(attribute, flag string, field func(*limits.Quotas) *limits.PerUser, doc string) Key {
+	k := usageKey(attribute, flag)
+	k.Type, k.Default, k.Doc = "list of words", "0", doc+perUserSyntax
+	k.set = func(t *target, s string) (note string, err error) {
+		*field(&t.cfg.Quotas), err = parsePerUser(s)
+		return "", err
+	}
+	return k
+}
+
+// parsePerUser reads a value such as "100, orders=5000".
+func parsePerUser(s string) (p limits.PerUser, err error) {
+	for item := range strings.SplitSeq(s, ",") {
+		at := strings.LastIndexByte(item, '=')
+		user := strings.TrimSpace(item[:max(at, 0)])
+		n, err := strconv.ParseUint(strings.TrimSpace(item[at+1:]), 10, 31)
+		switch {
+		case err != nil || at >= 0 && user == "":
+			return limits.PerUser{}, fmt.Errorf("%q is not a limit: want a number or USER=NUMBER, as in \"100, orders=5000\"", clip(item))
+		case at < 0:
+			p.Default = int(n)
+		case p.Users == nil:
+			p.Users = map[string]int{limits.UserKey(user): int(n)}
+		default:
+			p.Users[limits.UserKey(user)] = int(n)
+		}
+	}
+	return p, nil
+}

@@ -1,0 +1,77 @@
+package limits
+
+import (
+	"cmp"
+	"strings"
+)
+
+// The defaults of Quotas for a node with BaseMemory.
+const (
+	Destinations        = 110_000
+	Durables            = 50_000
+	Consumers           = 50_000
+	Producers           = 100_000
+	WildcardMatches     = 250_000
+	ConnectionConsumers = 40_000
+	ConnectionProducers = 50_000
+	UnusedTopics        = 50_000
+)
+
+// BaseMemory is the default of broker.memory. With more memory, the defaults of Quotas grow in proportion.
+const BaseMemory = 320 << 20
+
+// A long name or selector takes more memory, so its owner counts once more for each of these sizes.
+const (
+	NameUnit     = 512
+	SelectorUnit = 256
+)
+
+// TopicsPerMatch is how many matching topics count as one of WildcardMatches. A queue counts as one.
+const TopicsPerMatch = 10
+
+// Quotas limit the objects that clients create in a broker. A zero field takes its default.
+type Quotas struct {
+	Destinations    int // queues, topics and temporary destinations
+	Durables        int // durable subscriptions
+	Consumers       int
+	Producers       int
+	WildcardMatches int // destinations of all consumers that have wildcards or commas in their names
+	UnusedTopics    int // topics that are kept although nobody subscribes to them by name
+
+	// These apply to a connection whose connector sets no limit.
+	ConnectionConsumers, ConnectionProducers int
+
+	UserConnections, UserDestinations, UserSubscriptions PerUser
+}
+
+// WithDefaults fills in the defaults for a node whose memory target is so many bytes.
+func (q Quotas) WithDefaults(memory int64) Quotas {
+	scaled := func(n int64) int { return int(min(n*max(memory, BaseMemory)/BaseMemory, 1<<31-1)) }
+	q.Destinations = cmp.Or(q.Destinations, scaled(Destinations))
+	q.Durables = cmp.Or(q.Durables, scaled(Durables))
+	q.Consumers = cmp.Or(q.Consumers, scaled(Consumers))
+	q.Producers = cmp.Or(q.Producers, scaled(Producers))
+	q.WildcardMatches = cmp.Or(q.WildcardMatches, scaled(WildcardMatches))
+	q.UnusedTopics = cmp.Or(q.UnusedTopics, scaled(UnusedTopics))
+	q.ConnectionConsumers = cmp.Or(q.ConnectionConsumers, scaled(ConnectionConsumers))
+	q.ConnectionProducers = cmp.Or(q.ConnectionProducers, scaled(ConnectionProducers))
+	return q
+}
+
+// PerUser is a limit that applies to each user separately. 0 means no limit.
+type PerUser struct {
+	Default int
+	Users   map[string]int // by UserKey
+}
+
+// Of returns the limit of the user with a UserKey.
+func (p *PerUser) Of(key string) int {
+	if n, ok := p.Users[key]; ok {
+		return n
+	}
+	return p.Default
+}
+
+// UserKey returns the name under which the resources of a user are counted. Case is ignored, because an
+// LDAP directory accepts every spelling of a name.
+func UserKey(user string) string { return strings.ToLower(cmp.Or(user, "anonymous")) }

@@ -1,0 +1,161 @@
+package limits
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// memoryCap is the resident memory that a node may reach, in bytes.
+const memoryCap = 512 << 20
+
+// A node is a process with the default limits and one connector for all protocols.
+type node struct {
+	t            *testing.T
+	pid          int
+	address, web string
+	log          string // path
+	conns        []io.Closer
+}
+
+func start(t *testing.T) *node {
+	binary := os.Getenv("QUORATE_LIMITS")
+	if binary == "" {
+		t.Skip("run by `make limits`")
+	}
+	dir := t.TempDir()
+	n := &node{t: t, address: freeAddress(t), web: freeAddress(t), log: filepath.Join(dir, "log")}
+	file := filepath.Join(dir, "activemq.xml")
+	check(t, os.WriteFile(file, fmt.Appendf(nil, `<beans xmlns="http://www.springframework.org/schema/beans"><broker xmlns="http://activemq.apache.org/schema/core">
+<transportConnectors><transportConnector name="all" uri="auto://%s"/></transportConnectors></broker></beans>`, n.address), 0o600))
+	log, err := os.Create(n.log)
+	check(t, err)
+	defer log.Close()
+	cmd := exec.Command(binary, "console", "-c", file, "--data", filepath.Join(dir, "data"), "--console", n.web, "--memory", "320mb")
+	cmd.Stdout, cmd.Stderr = log, log
+	check(t, cmd.Start())
+	n.pid = cmd.Process.Pid
+	t.Cleanup(func() {
+		_, _ = cmd.Process.Kill(), cmd.Wait() // the exit status is that of the signal
+		n.disconnect()
+	})
+	n.until("the node serves", func() bool { _, err := n.request("/leaderz", ""); return err == nil })
+	return n
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func freeAddress(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer l.Close()
+	return l.Addr().String()
+}
+
+func (n *node) until(what string, done func() bool) {
+	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
+	defer cancel()
+	for tick := time.Tick(200 * time.Millisecond); !done(); {
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			n.t.Fatalf("timeout until %s", what)
+		}
+	}
+}
+
+func (n *node) dial() net.Conn {
+	conn, err := net.Dial("tcp", n.address)
+	check(n.t, err)
+	check(n.t, conn.SetDeadline(time.Now().Add(10*time.Minute)))
+	n.conns = append(n.conns, conn)
+	return conn
+}
+
+func (n *node) disconnect() {
+	for _, c := range n.conns {
+		c.Close()
+	}
+	n.conns = nil
+}
+
+// request sends a GET, or a POST if there is a body. A status other than 200 is an error.
+func (n *node) request(path, body string) (string, error) {
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.web+path, strings.NewReader(body))
+	check(n.t, err)
+	req.SetBasicAuth("admin", "admin")
+	req.Header.Set("Content-Type", "application/json")
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err == nil && res.StatusCode != http.StatusOK {
+		err = fmt.Errorf("status %d: %.300s", res.StatusCode, text)
+	}
+	return string(text), err
+}
+
+// processorTime returns the time that all threads of the node have run.
+func (n *node) processorTime() (sum time.Duration) {
+	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", n.pid))
+	check(n.t, err)
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		check(n.t, err)
+		var ran time.Duration
+		_, err = fmt.Sscan(string(text), &ran)
+		check(n.t, err)
+		sum += ran
+	}
+	return sum
+}
+
+// awaitIdle waits until the node has finished its work, and returns its processor time.
+func (n *node) awaitIdle() time.Duration {
+	last, quiet := n.processorTime(), 0
+	n.until("the node is idle", func() bool {
+		now := n.processorTime()
+		if quiet++; now-last > 20*time.Millisecond {
+			quiet = 0
+		}
+		last = now
+		return quiet > 2
+	})
+	return last
+}
+
+var peakLine = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
+
+// peakMemory returns the highest resident memory so far, in bytes.
+func (n *node) peakMemory() int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid))
+	check(n.t, err)
+	m := peakLine.FindSubmatch(text)
+	if m == nil {
+		n.t.Fatal("the node has ended")
+	}
+	kb, err := strconv.Atoi(string(m[1]))
+	check(n.t, err)
+	return kb << 10
+}
