@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: consoles help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -190,6 +190,10 @@ migration: build ## move MESSAGES (100000) of a real ActiveMQ into a cluster and
 
 beside: build ## give the same files and frames to a real ActiveMQ; each difference has to be in docs/differences.md
 	QUORATE_BESIDE=1 $(GO) test -count=1 -timeout 20m -v ./test/beside
+
+CONSOLES ?= 5.15.16
+consoles: build ## compare the refusals of port 8161 with those of the ActiveMQ versions in CONSOLES, with their stock files
+	QUORATE_CONSOLES=$$(./scripts/consoles.sh $(CONSOLES)) $(GO) test -count=1 -timeout 30m -v ./test/consoles
 
 translation: ## record again what a real ActiveMQ shows clients of each protocol, and what clients of AMQP write
 	$(GO) test -count=1 -run TestRecorded ./test/translation -record

@@ -21,7 +21,7 @@ const module = "github.com/quorate/quorate/"
 // other. A package below internal/ is listed with its full path.
 var layers = map[string]int{
 	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
-	"internal/limits": 0, "internal/pkcs12": 0,
+	"internal/limits": 0, "internal/webaccess": 0, "internal/pkcs12": 0,
 	"internal/oauth": 0,
 
 	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
