@@ -225,7 +225,8 @@ func (j *jetty) xmlProperty(e *element) jettyValue {
 			return jettyValue{text: value}
 		}
 	}
-	for _, c := range e.children {
+	if len(e.children) > 0 {
+		c := e.children[0]
 		if values := j.xmlValues(c); c.name == "Default" && len(values) == 1 {
 			return values[0]
 		}
