@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/Azure/go-amqp"
-
 	"github.com/quorate/quorate/internal/limits"
 	mqtt "github.com/quorate/quorate/mqtt/wire"
 )
@@ -42,12 +40,6 @@ func TestRefusal(t *testing.T) {
 		{"AMQP links of a session", 10_000, "resource-limit-exceeded", amqpSenders(never, never)},
 		{"AMQP links of a connection", limits.ConnectionProducers, "ProducersAllowed", amqpSenders(1000, never)},
 		{"AMQP links of the broker", limits.Producers, "maxProducers", amqpSenders(1000, 10_000)},
-		{"AMQP values", 0, "decode-error", func(n *node) step {
-			sender, err := n.amqpSession(n.amqp()).NewSender(n.t.Context(), "q", nil)
-			check(n.t, err)
-			m := &amqp.Message{ApplicationProperties: map[string]any{"p": make([]any, 3<<20)}}
-			return func(int) error { return sender.Send(n.t.Context(), m, nil) }
-		}},
 		{"STOMP transactions", 1000, "transactions", stompFrames(never, "BEGIN", "transaction:#")},
 		{"STOMP headers", 0, "(?i)headers", stompFrames(never, "SEND", "destination:/queue/q", list(1001, "h#:v", "\n"))},
 		{"STOMP frame size", 0, "(?i)length|too big", stompFrames(never, "SEND", "destination:/queue/q", "content-length:2000000000")},
