@@ -35,8 +35,8 @@ import (
 // Standard is the algorithm that ActiveMQ takes where none is named.
 const Standard = "PBEWithMD5AndDES"
 
-// Algorithms tells in words which algorithms there are.
-const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128; or " + md5TripleDES + " or " + sha1TripleDES
+// Algorithms names the common algorithms. New also accepts two with triple DES.
+const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128"
 
 const (
 	md5TripleDES  = "PBEWithMD5AndTripleDES"
@@ -71,7 +71,7 @@ func New(algorithm, password string) (*Cipher, error) {
 		c.hash = map[string]func() hash.Hash{"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New}[m[1]]
 		c.key = map[string]int{"128": 16, "256": 32}[m[2]]
 	case algorithm != "" && !c.is(Standard) && !c.is(md5TripleDES) && !c.is(sha1TripleDES):
-		return nil, fmt.Errorf("unknown algorithm %q: want %s", algorithm, Algorithms)
+		return nil, fmt.Errorf("unknown algorithm %q: want %s; or %s or %s", algorithm, Algorithms, md5TripleDES, sha1TripleDES)
 	case strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }):
 		return nil, fmt.Errorf("the password has characters beyond ASCII, which %s does not take", cmp.Or(algorithm, Standard))
 	}
