@@ -145,14 +145,14 @@ func reconnected(t *testing.T, texts ...string) (p *peer, old []*wire.MessageDis
 func TestResentAndConfirmedIndividually(t *testing.T) {
 	p, old := reconnected(t, "1", "2", "3")
 	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+1", "2+1", "3+1")[:2]...)
+	p.ackEach(1, p.receive("1+", "2+", "3+")[:2]...)
 	p.finish(1, wire.Rollback)
 	p.ackEach(2, old[0])
 	p.finish(2, wire.CommitOnePhase)
 	p.ask(ack(wire.AckPoison, old[1]))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("2")
-	p.left(id, "3+1")
+	p.left(id, "3+")
 }
 
 // strayAck has a transaction name the old copy of "2" before that is resent, and roll back.
@@ -160,7 +160,7 @@ func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.Mess
 	t.Helper()
 	p, old = reconnected(t, "1", "2")
 	id = p.consume("q", 1, 10)
-	now = p.receive("1+1", "2+1")
+	now = p.receive("1+", "2+")
 	p.ackEach(1, old[1])
 	p.finish(1, wire.Rollback)
 	p.ackEach(2, now[1]) // the confirmation, or the application
@@ -177,12 +177,12 @@ func TestStrayConfirmation(t *testing.T) {
 		p.refused(commit(p))
 		p.ackEach(3, now[0])
 		p.finish(3, wire.CommitOnePhase)
-		again := p.receive("2+1")
+		again := p.receive("2+")
 		if was, is := now[1].Message.MessageID, again[0].Message.MessageID; is.TextView != was.String() || keyOf(is) == keyOf(was) {
 			t.Errorf("the message %+v comes again as %+v", was, is)
 		}
 		p.ask(refusal(again[0]))
-		p.ackEach(4, p.receive("2+1")...)
+		p.ackEach(4, p.receive("2+")...)
 		p.finish(4, wire.CommitOnePhase)
 		p.left(id)
 	})
@@ -199,13 +199,13 @@ func TestStrayConfirmation(t *testing.T) {
 		p.refused(commit(p))
 		p.ackEach(3, now[1])
 		p.finish(3, wire.CommitOnePhase)
-		p.left(id, "1+1")
+		p.left(id, "1+")
 	})
 	t.Run("it lands in a transaction that never ends", func(t *testing.T) {
 		p, id, old, _ := strayAck(t)
 		p.ackEach(3, old[1])
 		p.finish(3, wire.CommitOnePhase)
-		p.left(id, "1+1")
+		p.left(id, "1+")
 	})
 }
 
@@ -214,7 +214,7 @@ func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p, all := reconnected(t, "1")
 			other := p.consume("q", 5, 10)
-			p.ask(ack(wire.AckIndividual, p.receive("1+1")...))
+			p.ask(ack(wire.AckIndividual, p.receive("1+")...))
 			p.ask(&wire.RemoveInfo{ObjectID: other, LastDeliveredSequenceID: wire.NothingDelivered})
 			p.send("q", "2", "3")
 			id := p.consume("q", 1, 10)

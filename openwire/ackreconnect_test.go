@@ -10,7 +10,7 @@ import (
 func TestOldCopyWithoutConfirmation(t *testing.T) {
 	p, old := reconnected(t, "1", "2", "3", "4")
 	id := p.consume("q", 1, 10)
-	p.receive("1+1", "2+1", "3+1", "4+1")
+	p.receive("1+", "2+", "3+", "4+")
 	a := ack(wire.AckStandard, old[:2]...)
 	a.TransactionID = p.transaction(1)
 	p.ask(a)
@@ -18,13 +18,13 @@ func TestOldCopyWithoutConfirmation(t *testing.T) {
 	p.ask(ack(wire.AckPoison, old[2]))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("3")
-	p.left(id, "4+1")
+	p.left(id, "4+")
 }
 
 func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {
 	p, old := reconnected(t, "1", "2")
 	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+1", "2+1")...)
+	p.ackEach(1, p.receive("1+", "2+")...)
 	p.finish(1, wire.Rollback)
 	p.ask(ack(wire.AckRedelivered, old...))
 	p.ackEach(2, old[1], old[0]) // sorted by priority
@@ -35,9 +35,9 @@ func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {
 func TestSuspectsThatTheClientDroppedComeAgain(t *testing.T) {
 	p, _ := reconnected(t, "1", "2")
 	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+1", "2+1")...)
+	p.ackEach(1, p.receive("1+", "2+")...)
 	p.finish(1, wire.Rollback)
-	p.ackEach(2, p.receive("1+1", "2+1")...)
+	p.ackEach(2, p.receive("1+", "2+")...)
 	p.finish(2, wire.CommitOnePhase)
 	p.left(id)
 }
@@ -62,9 +62,9 @@ func TestConfirmationRepeatsThePull(t *testing.T) {
 	p, _ := reconnected(t, "1", "2")
 	id := p.consume("q", 1, 0)
 	p.say(&wire.MessagePull{ConsumerID: id})
-	got := p.receive("1+1")
+	got := p.receive("1+")
 	a := ack(wire.AckIndividual, got...)
 	a.FirstMessageID, a.TransactionID = nil, p.transaction(1)
 	p.say(a)
-	p.receive("2+1")
+	p.receive("2+")
 }

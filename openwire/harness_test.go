@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -201,7 +202,8 @@ func (p *peer) receive(texts ...string) []*wire.MessageDispatch {
 		if d.RedeliveryCounter > 0 {
 			got += fmt.Sprintf("+%d", d.RedeliveryCounter)
 		}
-		if got != want {
+		// "text+" accepts any count above 0. A master that stops may or may not log the count of an open delivery.
+		if got != want && !(strings.HasSuffix(want, "+") && strings.HasPrefix(got, want)) {
 			p.t.Fatalf("received %q, want %q", got, want)
 		}
 		all = append(all, d)

@@ -24,8 +24,10 @@ func TestNegotiatedConnectionStaysHalfOpen(t *testing.T) {
 		return err == nil
 	}
 	idle := dial(t, s)
-	for !echoes(idle) || !echoes(idle) { // a busy machine may miss the deadline
-		idle = dial(t, s)
+	for answered := 0; answered < 2; { // a busy machine may miss the deadline
+		if answered++; !echoes(idle) {
+			idle, answered = dial(t, s), 0
+		}
 	}
 	closed(t, dial(t, s)) // its deadline is later
 	if !echoes(idle) {

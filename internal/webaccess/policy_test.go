@@ -105,6 +105,8 @@ func FuzzPatterns(f *testing.F) {
 		if name, err := ParseMBean(pattern); err == nil && !name.matches(&name, true) {
 			t.Errorf("%q does not match itself", pattern)
 		}
-		PathSpec(pattern).Matches(client)
+		if path := "/" + client; !PathSpec(pattern).Matches(path) && pattern == "/*" {
+			t.Errorf("/* does not match %q", path)
+		}
 	})
 }
