@@ -162,7 +162,7 @@ func calendar(s *stage) func(*stage) {
 	const queue = "/queue/later.cron"
 	c := s.connect()
 	c.send(queue, "new year", "AMQ_SCHEDULED_CRON", "0 0 1 1 *")
-	s.connect().refused([]string{"AMQ_SCHEDULED_", "61 * * * *", "0 to 59"}, "SEND", "bad", "destination", queue, "AMQ_SCHEDULED_CRON", "61 * * * *")
+	s.connect().refused([]string{"AMQ_SCHEDULED_", "61 * * * *", "0 to 60"}, "SEND", "bad", "destination", queue, "AMQ_SCHEDULED_CRON", "61 * * * *")
 	return func(s *stage) {
 		c := s.connect()
 		replies := c.subscribe("/temp-queue/jobs", "ack", "auto")
