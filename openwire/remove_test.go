@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"runtime"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -113,7 +114,10 @@ func TestGoneAfterMessages(t *testing.T) {
 			p.say(&wire.ShutdownInfo{})
 		}
 		p.conn.Close()
-		other.receive("mine+1") // the broker has noticed
+		other.receive("mine+1")       // the broker has noticed
+		for n.Broker.HasClient("c") { // the client id is released after the consumers
+			runtime.Gosched()
+		}
 		login(t, address, "again", func(i *wire.ConnectionInfo) { i.ClientID = "c" })
 		n.Hold(false, false)
 		other.consume("new", 2, 10)
