@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -475,7 +477,12 @@ func TestRefusedMessage(t *testing.T) {
 	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 	pub.wantAck(wire.TypePubrec)
 	sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
-	sub.settled()
+	for { // no answer of the server waits for the move to the dead letter queue
+		if dead, _ := n.Broker.Destination(message.Destination{Kind: message.Queue, Name: "ActiveMQ.DLQ"}); dead.Pending == 1 {
+			break
+		}
+		runtime.Gosched()
+	}
 	n.Failover()
 	sub, _ = login(t, address, "sub", five(60))
 	sub.settled()
