@@ -33,7 +33,7 @@ unit e2e: export QUORATE_SEED ?= 1
 unit: race = $(if $(shell command -v cc),-race)
 unit: ## the tests of the rooms, race detector on
 	@test -n "$(race)" || echo "There is no C compiler, so the race detector is off."
-	$(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
+	./scripts/racetest.sh $(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
 	$(GO) test -vet=off -timeout 15m ./cluster/zookeeper
 
 # One after the other: a cluster whose processor others take elects for no reason. The
