@@ -58,7 +58,7 @@ type consumer struct {
 	stalled  bool                      // it is in session.stalled
 	declined bool                      // a message above its max-message-size was logged
 	used     usage                     // its unsettled deliveries outside transactions
-	taking   int                       // goroutines that return what the client has not got
+	taking   int                       // goroutines that return unsent deliveries to their queue
 	txs      map[*transaction]struct{} // that have outcomes of its deliveries, until their discharge is answered
 	spared   map[place]struct{}
 }

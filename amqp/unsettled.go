@@ -46,7 +46,7 @@ func (s *session) forget(u *unsettled) {
 	}
 }
 
-// reserve returns what a link may have unsettled whatever the other links have.
+// reserve returns the unsettled bytes that a link may hold regardless of the other links.
 func (o *Options) reserve() usage {
 	return usage{max(o.Unsettled/reserveShare, 1), max(o.UnsettledBytes/reserveShare, 1)}
 }

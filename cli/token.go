@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/oauth"
 )
 
-// maxTokenFile bounds what is read of a token file. No login can carry more.
+// maxTokenFile is the maximum size of a token file. No login can carry a larger token.
 const maxTokenFile = 64 << 10
 
 // readToken makes the token in --token-file the password. A file keeps the token out of the process list.

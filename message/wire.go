@@ -7,7 +7,7 @@ import (
 )
 
 // Wire has the parts of an OpenWire message that the common fields cannot hold. Most messages have none.
-// Messages share a Wire, so nobody changes one.
+// Messages share a Wire, so it must not be modified.
 type Wire struct {
 	// Compressed is set if Body is the sender's compressed content. Encoding is OpenWire then.
 	Compressed bool

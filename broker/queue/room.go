@@ -26,7 +26,7 @@ type Room struct {
 // called for its consumers then. It must not block.
 func NewRoom(limit int64, wake func()) *Room { return &Room{limit: limit, wake: wake} }
 
-// Part returns the room of one receiver among those that share r. Fill and Empty of the part
+// Part returns the byte budget of one receiver among those that share the budget r. Fill and Empty of the part
 // count in r. The part is full when r is full, or when it has suspended limit bytes.
 func (r *Room) Part(limit int64, wake func()) *Room {
 	return &Room{limit: limit, wake: wake, shared: r}

@@ -39,7 +39,7 @@ type MBean struct {
 type Key struct{ Name, Value string }
 
 // anyValue stands for an unknown value in the name given to [Jolokia.For]. The result then allows only
-// what the policy allows for every value.
+// the requests that the policy allows for every value.
 const anyValue = "\x00"
 
 // AllowsHost reports whether <remote> allows a client.
