@@ -65,9 +65,14 @@ func (p *producer) precede(b *barrier) {
 // answered records that the outcome of a message is queued for the client. mu is held.
 func (p *producer) answered(in *incoming) {
 	p.taken++
+	p.completed(in.sequence)
+}
+
+// completed releases the followers that wait for the message with a sequence number. 0 stands for the Attach. mu is held.
+func (p *producer) completed(sequence uint64) {
 	p.open--
 	p.followers = slices.DeleteFunc(p.followers, func(f *follower) bool {
-		if in.sequence <= f.last {
+		if sequence <= f.last {
 			f.left--
 		}
 		if f.left == 0 {

@@ -40,6 +40,8 @@ type producer struct {
 	held   bool // its line is blocked: it gets no more credit
 	closed bool
 
+	attaching bool // its Attach is not answered yet
+
 	current *incoming // a message whose end has not come
 }
 
@@ -86,14 +88,33 @@ func (s *session) produce(a *wire.Attach) {
 	c.mu.Lock()
 	c.mu.producers++
 	p.id = c.bc.ID() + ":1:" + strconv.Itoa(c.mu.producers)
+	p.attaching = true
+	p.open++ // the end of the link waits for the answer to its Attach
 	c.mu.Unlock()
-	p.conn.AddProducer(p.id, p.to)
 	p.line.Held = p.hold
 	s.add(a.Handle, p)
+	c.Turns.Do(&p.line, 0, func() { p.create(b) })
+}
+
+// create creates the destination of the link, as ActiveMQ does, and answers the Attach with b.
+func (p *producer) create(b *wire.Attach) {
+	c := p.s.c
+	err := p.conn.CreateForProducer(p.to)
+	switch {
+	case err == nil:
+		p.conn.AddProducer(p.id, p.to)
+	case silent(err):
+		c.End(err)
+		return
+	default:
+		b.Target = nil
+		p.s.dismiss(p.peer, p, err)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.out.add(item{session: s, body: b})
-	p.replenish()
+	c.out.add(item{session: p.s, body: b})
+	p.attaching = false
+	p.completed(0)
 }
 
 // aim finds out where messages go, and returns the target that the client is told. One without an
@@ -137,7 +158,9 @@ func (p *producer) flow(f *wire.Flow) {
 	if f.Echo {
 		p.s.c.mu.Lock()
 		defer p.s.c.mu.Unlock()
-		p.tell()
+		if !p.attaching { // otherwise the first credit is the answer
+			p.tell()
+		}
 	}
 }
 
@@ -172,7 +195,7 @@ func (p *producer) detach(_ bool, done func()) {
 // is not taken back, since go-amqp would take less than nothing for four billion. mu is held.
 func (p *producer) replenish() {
 	credit := int32(max(1, min(p.s.c.opt.Credit, duplex.Waiting/max(p.size, 1))))
-	if p.held || p.closed || int32(p.limit-p.taken) > credit*3/10 {
+	if p.held || p.closed || p.attaching || int32(p.limit-p.taken) > credit*3/10 {
 		return
 	}
 	p.limit = p.taken + uint32(credit)
@@ -300,7 +323,7 @@ func (p *producer) incoming(in *incoming) (*message.Message, error) {
 			return nil, problem("amqp:decode-error", "the broker sets the user-id of each message (populateJMSXUserID), and cannot decode this message: %v", err)
 		}
 	}
-	m := transformer.Message(payload, in.format, time.Now())
+	m := transformer.MessageFor(payload, in.format, time.Now(), p.conn.HasOlderNodes)
 	if !p.to.IsZero() {
 		m.Destination = p.to
 	} else if m.Destination.IsZero() {

@@ -32,6 +32,12 @@ func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
 	return m, nil
 }
 
+// HasOlderNodes reports whether a connected node runs a version that cannot convert a stored message on delivery.
+func (c *Conn) HasOlderNodes() bool {
+	older := c.r.cfg.OlderPayloads
+	return older != nil && older(true) != nil
+}
+
 // raisePayloadLevel records in the log that all nodes read store.PayloadVersion. older says why they may not.
 func (r *reign) raisePayloadLevel(ctx context.Context) (older, err error) {
 	raised := r.cfg.Store.Level() >= store.PayloadVersion

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"strings"
 
-	portable "github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
 
-// payload returns what a client of MQTT gets of a message: text as UTF-8, a map as {name=value, …}, and the bytes of all
+// payload returns what a client of MQTT gets of a portable message: text as UTF-8, a map as {name=value, …}, and the bytes of all
 // other bodies [ActiveMQ MQTTProtocolConverter].
 func payload(m *message.Message) []byte {
-	m = portable.Portable(m)
 	if m.Format != message.Map || m.Encoding != message.OpenWire {
 		return m.Body
 	}

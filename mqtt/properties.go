@@ -89,8 +89,8 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 }
 
 // properties returns what a client of MQTT 5 is told beside a message.
-func (c *conversation) properties(p *parcel) *wire.Properties {
-	out, m := new(wire.Properties), p.message
+func (c *conversation) properties(p *parcel, m *message.Message) *wire.Properties {
+	out := new(wire.Properties)
 	if m.Expiration != 0 {
 		const second = 1000
 		left := max(m.Expiration-c.opt.Now().UnixMilli(), 0)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	portable "github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -180,9 +181,10 @@ func (c *conversation) outgoing(p *parcel) wire.Publish {
 	if from != c.last {
 		c.last, c.lastName = from, c.names.name(from)
 	}
-	pub := wire.Publish{Topic: c.lastName, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: payload(p.message)}
+	m := portable.Portable(p.message)
+	pub := wire.Publish{Topic: c.lastName, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: payload(m)}
 	if c.version >= wire.V5 {
-		pub.Properties = c.properties(p)
+		pub.Properties = c.properties(p, m)
 	}
 	return pub
 }

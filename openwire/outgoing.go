@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -42,7 +43,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	if d.End {
 		return &o.command // a browser has seen everything
 	}
-	m := d.Message
+	m := jms.Convert(d.Message)
 	o.command.RedeliveryCounter = int32(d.Count)
 	if d.Redelivered {
 		o.command.RedeliveryCounter = max(o.command.RedeliveryCounter, 1)

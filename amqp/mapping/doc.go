@@ -10,6 +10,10 @@
 //	header | delivery annotations | message annotations … data "abc" footer
 //	  made anew      dropped      |<------ Before ------>|Body|<-- After -->|
 //
-// A body that JMS has in another form, such as a map, is kept twice if it is small, and else made again. What the broker itself
-// adds on the way, such as the cause of a dead letter, is put into the sections.
+// A body that JMS has in another form, such as a map, is kept twice if it is small. A larger one is encoded again on
+// delivery, provided that this gives the sender's bytes. In all other cases, and if the sections around the body are large, the
+// stored body is the whole AMQP message, and package jms builds the JMS body for readers of other protocols.
+//
+// The properties that the broker adds on the way, such as the cause of a dead letter, are appended to the application
+// properties. The other values keep their bytes.
 package mapping

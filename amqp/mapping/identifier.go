@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload/jms"
 )
 
 // JMS has texts for identifiers. Those of another type begin with it, and so do texts that would else be
@@ -28,18 +29,13 @@ func idText(id any) (string, bool) {
 		}
 		return id, true
 	case wire.UUID:
-		return idUUID + uuidText(id), true
+		return idUUID + jms.UUIDText(id), true
 	case uint64:
 		return idUlong + strconv.FormatUint(id, 10), true
 	case []byte:
 		return idBinary + strings.ToUpper(hex.EncodeToString(id)), true
 	}
 	return "", false
-}
-
-func uuidText(id wire.UUID) string {
-	h := hex.EncodeToString(id[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
 // idValue is the opposite of idText. What only looks like an encoded identifier is a text.

@@ -1,10 +1,13 @@
 package mapping
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"math"
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 )
 
@@ -17,28 +20,35 @@ type incoming struct {
 }
 
 func (i incoming) add(name string, v any) {
-	i.m.Properties = append(i.m.Properties, message.Property{Name: name, Value: v})
+	if len(name) <= jms.LongestField {
+		i.m.Properties = append(i.m.Properties, message.Property{Name: name, Value: v})
+	}
+}
+
+// body sets the JMS body. It reports false if there is none.
+func (i incoming) body() bool {
+	origin, ok := jms.SetBody(i.m, i.w)
+	i.add(propEncoding, origin)
+	return ok
 }
 
 // fields maps everything but the body. Later fields win: a property may be named like one of them.
-// It reports whether all values have a JMS type. Otherwise only the sender's bytes can restore the message.
-func (i incoming) fields() (complete bool) {
+func (i incoming) fields() {
 	i.header()
-	complete = i.annotations()
+	i.annotations()
 	for _, p := range i.w.ApplicationProperties {
-		name, _ := p.Key.(string)
-		v, ok := property(p.Value)
-		if !ok || name == "" || !i.set(name, v) || substituted(p.Value) {
-			complete = false
+		name := jms.Text(p.Key)
+		if v, ok := jms.Property(p.Value); ok && name != "" {
+			i.set(name, v)
 		}
 	}
-	if i.w.Properties != nil && !i.properties(i.w.Properties) {
-		complete = false
+	if i.w.Properties != nil {
+		i.properties(i.w.Properties)
 	}
 	if h := i.w.Header; h != nil && i.m.Expiration == 0 && h.TTL.Value > 0 {
 		i.m.Expiration = i.now + int64(h.TTL.Value)
 	}
-	return i.keyed(prefixFooter, i.w.Footer) && complete
+	i.keyed(prefixFooter, i.w.Footer)
 }
 
 func (i incoming) header() {
@@ -55,8 +65,8 @@ func (i incoming) header() {
 	}
 }
 
-// annotations keeps them as properties. Some ask for a later delivery. The result is that of keyed.
-func (i incoming) annotations() bool {
+// annotations keeps them as properties. Some ask for a later delivery.
+func (i incoming) annotations() {
 	for _, p := range i.w.MessageAnnotations {
 		if p.Value == nil {
 			continue
@@ -67,12 +77,12 @@ func (i incoming) annotations() bool {
 				i.schedule(strings.TrimPrefix(key, "x-opt-delivery-"), n)
 			}
 		case "x-opt-delivery-cron":
-			if s, ok := p.Value.(string); ok {
+			if s := jms.Text(p.Value); s != "" {
 				i.add(scheduled+"CRON", s)
 			}
 		}
 	}
-	return i.keyed(prefixAnnotation, i.w.MessageAnnotations)
+	i.keyed(prefixAnnotation, i.w.MessageAnnotations)
 }
 
 func (i incoming) schedule(what string, n int64) {
@@ -92,17 +102,13 @@ func (i incoming) schedule(what string, n int64) {
 	}
 }
 
-// keyed keeps the pairs of a map as properties whose names have a prefix. It reports whether all values have a JMS type.
-func (i incoming) keyed(prefix string, m wire.Map) (complete bool) {
-	complete = true
+// keyed keeps the pairs of a map as properties whose names have a prefix.
+func (i incoming) keyed(prefix string, m wire.Map) {
 	for _, p := range m {
-		v, ok := property(p.Value)
-		if ok {
+		if v, ok := jms.Property(p.Value); ok {
 			i.add(prefix+keyText(p.Key), v)
 		}
-		complete = complete && ok && !substituted(p.Value)
 	}
-	return complete
 }
 
 func keyText(k any) string {
@@ -116,27 +122,23 @@ func keyText(k any) string {
 	return decimal(n)
 }
 
-// properties maps the section of that name. It reports false if it leaves out an identifier of an invalid type.
-func (i incoming) properties(p *wire.Properties) (complete bool) {
+// properties maps the section of that name.
+func (i incoming) properties(p *wire.Properties) {
 	m := i.m
 	i.add(propProperties, true)
-	id, hasID := idText(p.MessageID)
-	if hasID {
+	if id, ok := idText(p.MessageID); ok && len(id) <= jms.LongestField {
 		if !strings.HasPrefix(id, "ID:") {
 			id = "ID:" + id
 		}
 		m.Native = &message.Native{ID: id, Form: message.Lost}
 	}
-	correlation, correlated := idText(p.CorrelationID)
-	if correlated {
-		i.text(&m.CorrelationID, correlation, message.BlankCorrelationID)
+	if id, ok := idText(p.CorrelationID); ok {
+		i.text(&m.CorrelationID, id, message.BlankCorrelationID)
 	}
 	if p.To.Value != "" {
 		m.Destination = ParseAddress(p.To.Value)
 	}
-	if p.ReplyTo.Value != "" {
-		m.ReplyTo = ParseAddress(p.ReplyTo.Value)
-	}
+	i.replyTo(p.ReplyTo.Value)
 	if p.Subject.Set {
 		i.text(&m.Type, p.Subject.Value, message.BlankType)
 	}
@@ -157,11 +159,30 @@ func (i incoming) properties(p *wire.Properties) (complete bool) {
 	if p.ReplyToGroupID.Set {
 		i.add(propReplyToGroupID, p.ReplyToGroupID.Value)
 	}
-	return (hasID || p.MessageID == nil) && (correlated || p.CorrelationID == nil)
 }
 
-// text sets a field that may be there and empty.
+// chosenID returns the message id of the sender, or "".
+func (i incoming) chosenID() string {
+	if i.m.Native == nil {
+		return ""
+	}
+	return i.m.Native.ID
+}
+
+func (i incoming) replyTo(address string) {
+	if address != "" && len(address) <= jms.LongestField {
+		i.m.ReplyTo = ParseAddress(address)
+	}
+}
+
+// text sets a field that may be there and empty. A group id that is too long is replaced by its hash, so that the group still works.
 func (i incoming) text(to *string, s string, blank message.Blank) {
+	if len(s) > jms.LongestField {
+		if blank != message.BlankGroupID {
+			return
+		}
+		s = fmt.Sprintf("%x", sha256.Sum256([]byte(s)))
+	}
 	*to = s
 	i.m.Blank &^= blank
 	if s == "" {

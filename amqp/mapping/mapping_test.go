@@ -119,8 +119,8 @@ func FuzzMessage(f *testing.F) {
 		m := stored(t, (Transformer(transformer%3)).Message(bytes.Clone(b), 0, now))
 		sent, err := wire.DecodeMessage(b)
 		if err != nil {
-			if !bytes.Equal(deliver(m, 0), b) {
-				t.Error("bytes that are no message have changed")
+			if !bytes.HasSuffix(deliver(m, 0), wire.WithoutHeader(b)) {
+				t.Error("bytes that are no valid message have changed")
 			}
 			return
 		}

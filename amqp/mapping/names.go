@@ -1,15 +1,18 @@
 package mapping
 
-import "github.com/quorate/quorate/amqp/wire"
+import (
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload/jms"
+)
 
 const defaultPriority = 4
 
 // The properties that stand for what JMS does not know [ActiveMQ AmqpMessageSupport].
 const (
 	prefix              = "JMS_AMQP_"
-	propNative          = prefix + "NATIVE"
+	propNative          = jms.PropNative
 	propFormat          = prefix + "MESSAGE_FORMAT"
-	propEncoding        = prefix + "ORIGINAL_ENCODING"
+	propEncoding        = jms.PropEncoding
 	propHeader          = prefix + "HEADER"
 	propProperties      = prefix + "PROPERTIES"
 	propFirstAcquirer   = prefix + "FirstAcquirer"
@@ -19,24 +22,6 @@ const (
 	prefixDelivery      = prefix + "DA_"
 	prefixAnnotation    = prefix + "MA_"
 	prefixFooter        = prefix + "FT_"
-)
-
-// What the body was, as propEncoding says it.
-const (
-	encodedUnknown int16 = iota
-	encodedNull
-	encodedData
-	encodedSequence
-	encodedValueNull
-	encodedValueString
-	encodedValueBinary
-	encodedValueMap
-	encodedValueList
-)
-
-const (
-	javaObject  = "application/x-java-serialized-object"
-	octetStream = "application/octet-stream"
 )
 
 // The annotations that JMS clients of AMQP write and read.

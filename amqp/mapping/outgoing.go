@@ -2,12 +2,12 @@ package mapping
 
 import (
 	"math"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 )
 
@@ -18,21 +18,25 @@ func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, forma
 }
 
 func newOutgoing(d *broker.Delivery, now time.Time) (o outgoing, format uint32) {
-	o = outgoing{d: d, m: payload.Portable(d.Message), now: now.UnixMilli(), failed: d.Count}
+	o = outgoing{d: d, m: d.Message, now: now.UnixMilli(), failed: d.Count}
+	if !jms.Packed(o.m) {
+		o.m = payload.Portable(o.m)
+	}
 	if d.Redelivered {
 		o.failed = max(o.failed, 1)
 	}
-	if v, ok := o.m.Property(propFormat); ok {
+	if v, ok := o.m.Property(propFormat); ok && (o.m.Native != nil || o.packed()) {
 		n, _ := whole(v)
 		format = uint32(n)
 	}
 	return o, format
 }
 
-// packed reports whether the body of the message contains all its sections.
+// packed reports whether the body of the message contains all its sections. A client of any protocol can
+// set the mark, and other bytes would stop an AMQP consumer.
 func (o outgoing) packed() bool {
 	marked, _ := o.m.Property(propNative)
-	return marked == true && o.m.Format == message.Bytes
+	return marked == true && o.m.Format == message.Bytes && (jms.Packed(o.m) || wire.HasSections(o.m.Body))
 }
 
 func (o outgoing) append(b []byte) []byte {
@@ -81,15 +85,11 @@ func (o outgoing) header() *wire.Header {
 
 // appendNative writes the message as its sender encoded it, unless the broker has changed it on the way.
 func (o outgoing) appendNative(b []byte) []byte {
-	n, m := o.m.Native, o.m
-	if n.Expiration != m.Expiration || n.Properties != len(m.Properties) {
-		if w, err := wire.DecodeMessage(o.appendKept(nil)); err == nil {
-			o.update(w)
-			return wire.AppendMessage(b, w)
-		}
-	}
 	if h := o.header(); h != nil {
 		b = wire.AppendComposite(b, h)
+	}
+	if o.changed() {
+		return append(b, o.update(o.appendKept(nil))...)
 	}
 	return o.appendKept(b)
 }
@@ -102,42 +102,34 @@ func (o outgoing) appendKept(b []byte) []byte {
 		return b
 	case message.Parted:
 		b = wire.AppendMessage(b, &wire.Message{Body: o.body()})
-	default:
+	case message.Around:
+		if jms.Packed(o.m) {
+			return append(b, wire.WithoutHeader(o.m.Body)...)
+		}
 		b = append(b, o.m.Body...)
 	}
 	return append(b, n.After...)
 }
 
-// update puts into the sections what the broker has added, such as the cause of a dead letter, and the time at
-// which the message expires now.
-func (o outgoing) update(w *wire.Message) {
-	w.Header = o.header()
-	if p := w.Properties; p != nil && p.AbsoluteExpiryTime.Set {
-		p.AbsoluteExpiryTime = wire.Opt[wire.Timestamp]{Value: wire.Timestamp(o.m.Expiration), Set: o.m.Expiration != 0}
-	}
-	for _, p := range o.m.Properties {
-		if strings.HasPrefix(p.Name, prefix) || strings.HasPrefix(p.Name, scheduled) || p.Name == message.BrokerPath {
-			continue
-		}
-		if _, there := w.ApplicationProperties.Get(p.Name); !there {
-			w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: p.Name, Value: theirs(p.Value)})
-		}
-	}
-}
-
 // appendPacked writes a message whose body has all sections. Only the header changes, and only if there is a
 // reason.
 func (o outgoing) appendPacked(b []byte) []byte {
+	if jms.Postponed(o.m) || jms.Packed(o.m) && o.changed() {
+		return o.appendNative(b)
+	}
 	if o.failed == 0 && o.m.Expiration == 0 {
 		return append(b, o.m.Body...)
 	}
-	w, err := wire.DecodeMessage(o.m.Body)
+	w, err := wire.DecodeLeniently(o.m.Body)
 	if err != nil {
 		return append(b, o.m.Body...)
 	}
 	h, rest := wire.Header{}, o.m.Body
 	if w.Header != nil {
-		h, rest = *w.Header, rest[w.Sections[0].End:]
+		h = *w.Header
+	}
+	if len(w.Sections) > 0 && w.Sections[0].Type == wire.TypeHeader {
+		rest = rest[w.Sections[0].End:]
 	}
 	if h.DeliveryCount = o.failed; o.m.Expiration != 0 {
 		h.TTL = o.ttl()

@@ -9,60 +9,54 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// set sets a property, or the field of JMS that has its name. It reports false for a value that the field
-// cannot have.
-func (i incoming) set(name string, v any) bool {
+// set sets a property, or the field of JMS that has its name. A value that the field cannot have is ignored.
+func (i incoming) set(name string, v any) {
+	if name == propNative || name == propFormat || name == propEncoding {
+		return // they describe how the broker has stored the message
+	}
 	if v == nil || !strings.HasPrefix(name, "JMS") {
 		i.add(name, v)
-		return true
+		return
 	}
 	m := i.m
-	text := func(to *string, blank message.Blank) bool {
-		s, ok := words(v)
-		if ok {
+	text := func(to *string, blank message.Blank) {
+		if s, ok := words(v); ok {
 			i.text(to, s, blank)
 		}
-		return ok
 	}
-	number := func(set func(int64)) bool {
-		n, ok := whole(v)
-		if ok {
+	number := func(set func(int64)) {
+		if n, ok := whole(v); ok {
 			set(n)
 		}
-		return ok
 	}
 	switch name {
 	case "JMSXGroupID":
-		return text(&m.GroupID, message.BlankGroupID)
+		text(&m.GroupID, message.BlankGroupID)
 	case "JMSCorrelationID":
-		return text(&m.CorrelationID, message.BlankCorrelationID)
+		text(&m.CorrelationID, message.BlankCorrelationID)
 	case "JMSType":
-		return text(&m.Type, message.BlankType)
+		text(&m.Type, message.BlankType)
 	case "JMSXGroupSeq":
-		return number(func(n int64) { m.GroupSeq = int32(n) })
+		number(func(n int64) { m.GroupSeq = int32(n) })
 	case "JMSExpiration":
-		return number(func(n int64) { m.Expiration = max(n, 0) })
+		number(func(n int64) { m.Expiration = max(n, 0) })
 	case "JMSTimestamp":
-		return number(func(n int64) { m.Timestamp = max(n, 0) })
+		number(func(n int64) { m.Timestamp = max(n, 0) })
 	case "JMSPriority":
-		return number(func(n int64) { m.Priority = uint8(max(0, min(n, 9))) })
+		number(func(n int64) { m.Priority = uint8(max(0, min(n, 9))) })
 	case "JMSDeliveryMode":
 		if on, ok := v.(bool); ok {
 			m.Persistent = on
-			return true
 		}
-		return number(func(n int64) { m.Persistent = n == 2 })
+		number(func(n int64) { m.Persistent = n == 2 })
 	case "JMSReplyTo":
-		s, ok := words(v)
-		if ok && s != "" {
-			m.ReplyTo = ParseAddress(s)
+		if s, ok := words(v); ok {
+			i.replyTo(s)
 		}
-		return ok
 	case "JMSXDeliveryCount", "JMSRedelivered": // the broker counts itself
-		return true
+	default:
+		i.add(name, v)
 	}
-	i.add(name, v)
-	return true
 }
 
 // words returns a simple value as a text.

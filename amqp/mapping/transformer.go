@@ -37,7 +37,13 @@ func ParseTransformer(s string) (Transformer, bool) {
 // nothing.
 // payload belongs to the message from then on.
 func (t Transformer) Message(payload []byte, format uint32, now time.Time) *message.Message {
-	m := t.transform(payload, now)
+	return t.MessageFor(payload, format, now, func() bool { return false })
+}
+
+// MessageFor is Message for a cluster that may have nodes of an earlier version. Such a node cannot build the
+// JMS form on delivery. If that would be necessary and older reports true, the JMS form is stored instead.
+func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, older func() bool) *message.Message {
+	m := t.transform(payload, now, older)
 	if format != 0 {
 		m.Properties = append(m.Properties, message.Property{Name: propFormat, Value: int64(format)})
 		if m.Native != nil {
@@ -47,26 +53,29 @@ func (t Transformer) Message(payload []byte, format uint32, now time.Time) *mess
 	return m
 }
 
-// transform tries one way after the other. What cannot even be decoded is bytes. A message with a value that
-// has no JMS type is also bytes if its header is too large to keep that value for AMQP consumers.
-func (t Transformer) transform(payload []byte, now time.Time) *message.Message {
-	if t == Raw {
+// transform chooses the stored form. A payload without well-formed sections is stored as bytes.
+func (t Transformer) transform(payload []byte, now time.Time, older func() bool) *message.Message {
+	if t == Raw && wire.HasSections(payload) {
 		return packed(payload, now)
 	}
-	w, err := wire.DecodeMessage(payload)
+	w, err := wire.DecodeLeniently(payload)
 	if err != nil {
-		return packed(payload, now)
-	}
-	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
-		complete := i.fields()
-		if kept := i.keep(payload); complete || kept && i.fits() {
-			return i.m
-		}
-	}
-	if i := (incoming{packed(payload, now), w, now.UnixMilli()}); i.fields() || i.fits() {
+		i := incoming{m: packed(payload, now)}
+		i.pack()
 		return i.m
 	}
-	return packed(payload, now)
+	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
+		if i.fields(); !i.keep(payload) && !(older() && i.approximate(payload)) {
+			i.postpone(payload)
+		}
+		return i.m
+	}
+	i := incoming{packed(payload, now), w, now.UnixMilli()}
+	i.fields()
+	if i.pack(); t == Native {
+		i.m.Native.Form = message.Lost // the broker's additions stay out of the sections
+	}
+	return i.m
 }
 
 // packed returns a bytes message with all sections. It is persistent, as nobody knows what the header says.

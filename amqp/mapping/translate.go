@@ -1,9 +1,11 @@
 package mapping
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
@@ -27,8 +29,10 @@ func (o outgoing) translate() *wire.Message {
 		} else if strings.HasPrefix(p.Name, scheduled) || p.Name == message.BrokerPath {
 			continue
 		}
-		w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: strings.ToValidUTF8(p.Name, "\uFFFD"), Value: theirs(p.Value)})
+		w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)})
 	}
+	w.ApplicationProperties = distinct(w.ApplicationProperties)
+	w.MessageAnnotations, w.DeliveryAnnotations, w.Footer = distinct(w.MessageAnnotations), distinct(w.DeliveryAnnotations), distinct(w.Footer)
 	return w
 }
 
@@ -42,23 +46,22 @@ func kind(d message.Destination) int8 { return int8(d.Kind - message.Queue) }
 // it is a property like others.
 func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 	text, _ := words(v)
-	text = strings.ToValidUTF8(text, "\uFFFD")
+	text = valid(text)
 	switch prefix + name {
 	case propNative, propEncoding, propFormat, propHeader, propProperties, propFirstAcquirer:
 	case propContentType:
-		w.Properties.ContentType = wire.Some(wire.Symbol(text))
+		w.Properties.ContentType = wire.Some(symbol(text))
 	case propContentEncoding:
-		w.Properties.ContentEncoding = wire.Some(wire.Symbol(text))
+		w.Properties.ContentEncoding = wire.Some(symbol(text))
 	case propReplyToGroupID:
 		w.Properties.ReplyToGroupID = wire.Some(text)
 	default:
 		for _, section := range []struct {
 			prefix string
 			m      *wire.Map
-			symbol bool
-		}{{prefixAnnotation, &w.MessageAnnotations, true}, {prefixDelivery, &w.DeliveryAnnotations, true}, {prefixFooter, &w.Footer, false}} {
+		}{{prefixAnnotation, &w.MessageAnnotations}, {prefixDelivery, &w.DeliveryAnnotations}, {prefixFooter, &w.Footer}} {
 			if key, ok := strings.CutPrefix(prefix+name, section.prefix); ok {
-				*section.m = put(*section.m, key, section.symbol, theirs(v))
+				*section.m = put(*section.m, key, theirs(v))
 				return false
 			}
 		}
@@ -67,30 +70,28 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 	return false
 }
 
-// put sets the value of a key, which it adds if it is missing.
-func put(m wire.Map, key string, symbol bool, v any) wire.Map {
-	for i := range m {
-		if keyText(m[i].Key) == key {
-			m[i].Value = v
+// put adds a pair. It replaces the value of an annotation that translate has set.
+func put(m wire.Map, key string, v any) wire.Map {
+	k := symbol(key)
+	if k == annotationDestination || k == annotationReplyTo || k == annotationType {
+		if at := slices.IndexFunc(m, func(p wire.Pair) bool { return p.Key == any(k) }); at >= 0 {
+			m[at].Value = v
 			return m
 		}
 	}
-	if symbol {
-		return append(m, wire.Pair{Key: wire.Symbol(key), Value: v})
-	}
-	return append(m, wire.Pair{Key: key, Value: v})
+	return append(m, wire.Pair{Key: k, Value: v})
 }
 
 // properties returns the section of that name.
 func (o outgoing) properties() *wire.Properties {
 	m := o.m
 	p := &wire.Properties{
-		To: wire.Some(Address(o.d.Destination)), Subject: text(m, m.Type, message.BlankType), GroupID: text(m, m.GroupID, message.BlankGroupID),
+		To: wire.Some(valid(Address(o.d.Destination))), Subject: text(m, m.Type, message.BlankType), GroupID: text(m, m.GroupID, message.BlankGroupID),
 		CreationTime:       wire.Opt[wire.Timestamp]{Value: wire.Timestamp(m.Timestamp), Set: m.Timestamp != 0},
 		AbsoluteExpiryTime: wire.Opt[wire.Timestamp]{Value: wire.Timestamp(m.Expiration), Set: m.Expiration != 0},
 		GroupSequence:      wire.Opt[uint32]{Value: uint32(m.GroupSeq), Set: m.GroupSeq > 0},
 	}
-	if id := m.JMSMessageID(); id != "" {
+	if id := valid(m.JMSMessageID()); id != "" {
 		p.MessageID = id
 		if id, ok := strings.CutPrefix(id, "ID:AMQP_"); ok {
 			p.MessageID = idValue("AMQP_" + id)
@@ -100,20 +101,20 @@ func (o outgoing) properties() *wire.Properties {
 		p.CorrelationID = idValue(id.Value)
 	}
 	if !m.ReplyTo.IsZero() {
-		p.ReplyTo = wire.Some(Address(m.ReplyTo))
+		p.ReplyTo = wire.Some(valid(Address(m.ReplyTo)))
 	}
 	if m.UserID != "" {
 		p.UserID = []byte(m.UserID)
 	}
 	if m.Format == message.Object {
-		p.ContentType = wire.Some(wire.Symbol(javaObject))
+		p.ContentType = wire.Some(wire.Symbol(jms.JavaObject))
 	}
 	return p
 }
 
 // text returns a field that may be there and empty.
 func text(m *message.Message, s string, blank message.Blank) wire.Opt[string] {
-	return wire.Opt[string]{Value: strings.ToValidUTF8(s, "\uFFFD"), Set: s != "" || m.Blank&blank != 0}
+	return wire.Opt[string]{Value: valid(s), Set: s != "" || m.Blank&blank != 0}
 }
 
 // body returns the section that a JMS body becomes: the one that it came from, if it was AMQP before.
@@ -125,19 +126,19 @@ func (o outgoing) body() any {
 	switch encoded := int16(was); m.Format {
 	case message.Text:
 		switch {
-		case encoded == encodedNull:
+		case encoded == jms.EncodedNull:
 			return nil
-		case encoded == encodedData:
+		case encoded == jms.EncodedData:
 			return wire.Data{m.Body}
 		case null:
 			return wire.Value{}
 		}
-		return wire.Value{Value: strings.ToValidUTF8(string(m.Body), "\uFFFD")}
+		return wire.Value{Value: valid(string(m.Body))}
 	case message.Bytes, message.Object:
 		switch {
-		case encoded == encodedNull && m.Format == message.Bytes:
+		case encoded == jms.EncodedNull && m.Format == message.Bytes:
 			return nil
-		case encoded == encodedValueBinary:
+		case encoded == jms.EncodedValueBinary:
 			return wire.Value{Value: m.Body}
 		}
 		return wire.Data{m.Body}
@@ -146,7 +147,7 @@ func (o outgoing) body() any {
 		return wire.Value{Value: fromOpenWire(all)}
 	case message.Stream:
 		all, _ := openwire.DecodeStream(m.Body)
-		if l := fromOpenWire(all).([]any); encoded == encodedSequence {
+		if l := fromOpenWire(all).([]any); encoded == jms.EncodedSequence {
 			return wire.Sequence{l}
 		} else {
 			return wire.Value{Value: l}

@@ -20,22 +20,28 @@ func SetUser(payload []byte, user string) []byte {
 // JMSXUserID. An empty user removes the user-id. A payload that cannot be decoded is an error, because
 // the consumer's decoder might find another user-id in it.
 func WithUser(payload []byte, user string) ([]byte, error) {
-	w, err := wire.DecodeMessage(payload)
+	w, err := wire.DecodeAnyText(payload)
 	if err != nil {
 		return nil, err
 	}
-	if w.Properties == nil {
-		w.Properties = &wire.Properties{}
+	claims := func(p wire.Pair) bool { return keyText(p.Key) == "JMSXUserID" }
+	if slices.ContainsFunc(w.ApplicationProperties, claims) {
+		payload = wire.Splice(payload, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) (others [][]byte) {
+			for i, p := range w.ApplicationProperties {
+				if !claims(p) {
+					others = append(others, all[2*i], all[2*i+1])
+				}
+			}
+			return others
+		})
 	}
-	before := len(w.ApplicationProperties)
-	w.ApplicationProperties = slices.DeleteFunc(w.ApplicationProperties, func(p wire.Pair) bool { return keyText(p.Key) == "JMSXUserID" })
-	if string(w.Properties.UserID) == user && len(w.ApplicationProperties) == before {
+	switch {
+	case w.Properties == nil && user == "", w.Properties != nil && string(w.Properties.UserID) == user:
 		return payload, nil
+	case user == "":
+		return withField(payload, w, fieldUserID, nil), nil
 	}
-	if w.Properties.UserID = nil; user != "" {
-		w.Properties.UserID = []byte(user)
-	}
-	return wire.AppendMessage(nil, w), nil
+	return withField(payload, w, fieldUserID, []byte(user)), nil
 }
 
 // AppendWithUser is Append for a broker that guarantees the user-id. A client of any protocol can send

@@ -41,7 +41,7 @@ func TestUserIsNotForged(t *testing.T) {
 	for range 1000 {
 		deep = []any{deep}
 	}
-	for name, body := range map[string]any{"plain": "text", "deep": deep} {
+	for name, body := range map[string]any{"plain": "text", "invalid": "\xff", "deep": deep} {
 		payload := wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{UserID: []byte("root")},
 			ApplicationProperties: wire.Map{{Key: "JMSXUserID", Value: "root"}}, Body: wire.Value{Value: body}})
 		changed, err := WithUser(payload, "ann")
@@ -51,7 +51,7 @@ func TestUserIsNotForged(t *testing.T) {
 		m := packed(payload, time.Now())
 		m.UserID, m.Destination = "ann", message.Destination{Kind: message.Queue, Name: "q"}
 		sections, _ := AppendWithUser(nil, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now())
-		w, err := wire.DecodeMessage(sections)
+		w, err := wire.DecodeAnyText(sections)
 		if err != nil || string(w.Properties.UserID) != "ann" || len(w.ApplicationProperties) > 0 {
 			t.Errorf("%s: the consumer gets %+v, %v", name, w, err)
 		}

@@ -1,129 +1,22 @@
 package mapping
 
 import (
-	"fmt"
-	"math"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/message"
+	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// maxDepth is how deep lists and maps of a property nest in a message that is stored.
-const maxDepth = 16
-
-// property turns the value of a property or an annotation into one that JMS knows. Unsigned numbers take the
-// next type that holds them. A timestamp becomes milliseconds since 1970, and a UUID its text. It reports false
-// if JMS has no suitable type.
-func property(v any) (any, bool) {
-	switch v := v.(type) {
-	case uint8:
-		if v > math.MaxInt8 {
-			return int16(v), true
-		}
-		return int8(v), true
-	case uint16:
-		if v > math.MaxInt16 {
-			return int32(v), true
-		}
-		return int16(v), true
-	case uint32:
-		if v > math.MaxInt32 {
-			return int64(v), true
-		}
-		return int32(v), true
-	case uint64:
-		return int64(v), true
-	case wire.Symbol:
-		return string(v), true
-	case wire.Timestamp:
-		return int64(v), true
-	case wire.UUID:
-		return uuidText(v), true
-	case wire.Decimal32:
-		return float32(0), true // as ActiveMQ has it: it cannot compute with decimals
-	case wire.Decimal64, wire.Decimal128:
-		return float64(0), true
-	case []byte:
-		return quoted(v), true
-	}
-	return plain(v, 0)
-}
-
-// substituted reports whether JMS has nothing like the type of a value, although property converts it.
-func substituted(v any) bool {
-	switch v.(type) {
-	case wire.Timestamp, wire.UUID:
-		return true
-	}
-	return false
-}
-
-// quoted writes bytes as a text.
-func quoted(b []byte) string {
-	var s strings.Builder
-	for _, c := range b {
-		if c >= ' ' && c <= '~' && c != '\\' {
-			s.WriteByte(c)
-		} else {
-			fmt.Fprintf(&s, `\x%02x`, c)
-		}
-	}
-	return s.String()
-}
-
-// plain returns a value of a type that JMS and AMQP both have, and reports false for others.
-func plain(v any, depth int) (any, bool) {
-	switch v := v.(type) {
-	case nil, bool, int8, int16, int32, int64, float32, float64, string, []byte:
-		return v, true
-	case wire.Char:
-		return message.Char(v), true
-	case []any:
-		return list(v, depth)
-	case wire.Map:
-		return pairs(v, depth)
-	}
-	return nil, false
-}
-
-func list(l []any, depth int) ([]any, bool) {
-	if depth >= maxDepth {
-		return nil, false
-	}
-	out := make([]any, len(l))
-	for i, v := range l {
-		var ok bool
-		if out[i], ok = plain(v, depth+1); !ok {
-			return nil, false
-		}
-	}
-	return out, true
-}
-
-func pairs(m wire.Map, depth int) ([]message.Property, bool) {
-	if depth >= maxDepth {
-		return nil, false
-	}
-	out := make([]message.Property, len(m))
-	for i, p := range m {
-		name, isText := p.Key.(string)
-		v, ok := plain(p.Value, depth+1)
-		if !isText || !ok {
-			return nil, false
-		}
-		out[i] = message.Property{Name: name, Value: v}
-	}
-	return out, true
-}
-
-// theirs is the opposite of plain.
+// theirs turns the value of a property into one of AMQP.
 func theirs(v any) any {
 	switch v := v.(type) {
 	case message.Char:
-		return wire.Char(v)
+		return char(rune(v))
 	case string:
-		return strings.ToValidUTF8(v, "\uFFFD")
+		return valid(v)
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
@@ -133,9 +26,72 @@ func theirs(v any) any {
 	case []message.Property:
 		out := make(wire.Map, len(v))
 		for i, p := range v {
-			out[i] = wire.Pair{Key: p.Name, Value: theirs(p.Value)}
+			out[i] = wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)}
 		}
-		return out
+		return distinct(out)
 	}
 	return v
+}
+
+// fromOpenWire turns a value of a body into one of AMQP.
+func fromOpenWire(v any) any {
+	switch v := v.(type) {
+	case openwire.Char:
+		return char(rune(v))
+	case string:
+		return valid(v)
+	case []any:
+		out := make([]any, len(v))
+		for i := range v {
+			out[i] = fromOpenWire(v[i])
+		}
+		return out
+	case []openwire.Property:
+		out := make(wire.Map, len(v))
+		for i, p := range v {
+			out[i] = wire.Pair{Key: valid(p.Name), Value: fromOpenWire(p.Value)}
+		}
+		return distinct(out)
+	}
+	return v
+}
+
+// valid returns a text that is an AMQP string: invalid UTF-8 becomes U+FFFD [AMQP 1.6.20].
+func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+
+// symbol returns a text as an AMQP symbol: characters outside ASCII become "?" [AMQP 1.6.21].
+func symbol(s string) wire.Symbol {
+	return wire.Symbol(strings.Map(func(r rune) rune {
+		if r >= utf8.RuneSelf {
+			return '?'
+		}
+		return r
+	}, s))
+}
+
+// char returns a Java char as an AMQP char. Half of a surrogate pair becomes U+FFFD.
+func char(r rune) wire.Char {
+	if !utf8.ValidRune(r) {
+		return utf8.RuneError
+	}
+	return wire.Char(r)
+}
+
+// distinct keeps the first pair for each key, because a map with equal keys is invalid [AMQP 1.6.23]. The keys are texts.
+func distinct(m wire.Map) wire.Map {
+	const few = 16 // up to here a search is cheaper than a set
+	var seen map[any]bool
+	if len(m) > few {
+		seen = make(map[any]bool, len(m))
+	}
+	out := m[:0]
+	for _, p := range m {
+		if seen[p.Key] || seen == nil && slices.ContainsFunc(out, func(q wire.Pair) bool { return q.Key == p.Key }) {
+			continue
+		}
+		if out = append(out, p); seen != nil {
+			seen[p.Key] = true
+		}
+	}
+	return out
 }

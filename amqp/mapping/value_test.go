@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/amqp/wire"
+	portable "github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -41,8 +42,8 @@ func transformRouted(t *testing.T, tr Transformer, w *wire.Message, format messa
 	if m.Destination.Name != "orders" || m.GroupID != "g" || m.Expiration != now.UnixMilli()+1000 || color != "red" || delay != int64(500) {
 		t.Errorf("to %q, group %q, expiration %d, color %v, delay %v", m.Destination.Name, m.GroupID, m.Expiration, color, delay)
 	}
-	if m.Format != format {
-		t.Errorf("the format is %v, want %v", m.Format, format)
+	if got := portable.Portable(m).Format; got != format {
+		t.Errorf("the format is %v, want %v", got, format)
 	}
 	if got := deliver(stored(t, m), 0); !bytes.Equal(got, payload) {
 		t.Errorf("an AMQP consumer gets %.200q, want %.200q", got, payload)
@@ -115,7 +116,7 @@ func TestValueWithoutJMSTypeBesideLargeProperties(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			w := routed()
 			w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: "p", Value: value.sent}, wire.Pair{Key: "trace", Value: strings.Repeat("x", mostAround)})
-			transformRouted(t, JMS, w, message.Bytes)
+			transformRouted(t, JMS, w, message.Text)
 
 			w.ApplicationProperties[2].Value = strings.Repeat("x", store.MaxHeader)
 			payload := wire.AppendMessage(nil, w)

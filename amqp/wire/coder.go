@@ -2,6 +2,7 @@ package wire
 
 import (
 	"math"
+	"reflect"
 	"sync"
 )
 
@@ -74,7 +75,9 @@ func (c *coder) read(name string, field any) {
 	if d.problem != "" {
 		return
 	}
-	d.field(field)
+	if !d.tolerate(func() { d.field(field) }) {
+		reflect.ValueOf(field).Elem().SetZero()
+	}
 	if d.problem != "" {
 		d.problem = c.of.String() + ": " + name + ": " + d.problem
 	}

@@ -65,8 +65,8 @@ func (d *decoder) mapping(code byte) Map {
 	}
 	m := make(Map, 0, count/2)
 	for len(m) < count/2 && d.problem == "" {
-		key := d.value()
-		m = append(m, Pair{key, d.value()})
+		key := d.element()
+		m = append(m, Pair{key, d.element()})
 	}
 	d.end(behind)
 	return m

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -24,6 +25,8 @@ type decoder struct {
 	share   bool   // byte strings may refer to in, which nobody will change
 	values  int    // that may still come
 	depth   int
+	lenient bool // see tolerate
+	repair  bool // invalid UTF-8 is replaced
 }
 
 // newDecoder returns a decoder whose memory is bounded by the bytes that are there.
@@ -99,7 +102,11 @@ func (d *decoder) length(wide bool) int {
 
 func (d *decoder) text(wide bool) string {
 	b := d.take(d.length(wide))
-	if !utf8.Valid(b) {
+	switch {
+	case utf8.Valid(b):
+	case d.repair:
+		return strings.ToValidUTF8(string(b), "\uFFFD")
+	default:
 		d.fail("a text that is not UTF-8")
 	}
 	return string(b)

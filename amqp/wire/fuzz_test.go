@@ -43,8 +43,18 @@ func FuzzMessage(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := DecodeMessage(b)
+		lenient, lenientErr := DecodeLeniently(b)
+		if lenientErr == nil {
+			same := func(all [][]byte) [][]byte { return all }
+			if _, err := DecodeLeniently(Splice(b, lenient.Sections, TypeApplicationProperties, same)); err != nil || !HasSections(WithoutHeader(b)) {
+				t.Fatalf("the sections are damaged: %v", err)
+			}
+		}
 		if err != nil {
 			return
+		}
+		if lenientErr != nil || !same(m, lenient) {
+			t.Fatalf("the lenient decoder reads %+v instead of %+v: %v", lenient, m, lenientErr)
 		}
 		once := AppendMessage(nil, m)
 		n, err := DecodeMessage(once)

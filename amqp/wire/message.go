@@ -87,6 +87,12 @@ func (p *Properties) fields(c *coder) {
 // the specification does not know are refused, and so are those out of order [AMQP 3.2].
 func DecodeMessage(b []byte) (*Message, error) {
 	d := newDecoder(b, true)
+	return d.message()
+}
+
+// message reads all sections.
+func (d *decoder) message() (*Message, error) {
+	b := d.in
 	m := &Message{Sections: make([]Section, 0, 4)} // most have no more
 	last := Type(0)
 	for d.problem == "" && len(d.in) > 0 {
@@ -96,7 +102,7 @@ func DecodeMessage(b []byte) (*Message, error) {
 			d.fail("section %v behind %v", t, last)
 		}
 		last = t
-		m.decode(&d, t)
+		m.decode(d, t)
 		m.Sections = append(m.Sections, Section{t, begin, len(b) - len(d.in)})
 	}
 	if err := d.err(); err != nil {
@@ -121,6 +127,10 @@ func (d *decoder) section() Type {
 // decode reads a section of type t.
 func (m *Message) decode(d *decoder, t Type) {
 	if d.problem != "" {
+		return
+	}
+	if d.lenient && t != TypeValue && t != TypeData && t != TypeSequence && len(d.in) > 0 && d.in[0] == codeNull {
+		d.u8() // a null instead of a map or list is an empty section
 		return
 	}
 	switch t {
@@ -158,12 +168,16 @@ func (m *Message) decodeBody(d *decoder, t Type) {
 		if m.Body != nil && !ok {
 			d.fail("a second kind of body")
 		}
-		m.Body = append(sequence, as[[]any](d, "a list"))
+		var l []any
+		if !d.tolerate(func() { l = as[[]any](d, "a list") }) {
+			l = []any{Unreadable{}}
+		}
+		m.Body = append(sequence, l)
 	case TypeValue:
 		if m.Body != nil {
 			d.fail("a second kind of body")
 		}
-		m.Body = Value{d.value()}
+		m.Body = Value{d.element()}
 	}
 }
 

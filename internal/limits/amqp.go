@@ -4,7 +4,7 @@ var amqp = []Limit{
 	{Resource: "Frame before the login", Scope: "frame", Source: "amqp.loginFrame", Unit: Bytes,
 		Beyond: "The connection is closed."},
 	{Resource: "Decoded values", Scope: "frame or message", Source: "amqp/wire.maxValues",
-		Beyond: "A frame gets `amqp:decode-error`. A message is not decoded, and is passed on as bytes."},
+		Beyond: "A frame gets `amqp:decode-error`. In a message, selectors and other protocols do not see the value, and a body is passed on as bytes."},
 	{Resource: "Nesting of values", Scope: "frame", Source: "amqp/wire.maxDepth",
 		Beyond: "`amqp:decode-error`."},
 	{Resource: "Sessions", Scope: "connection", Source: "amqp.maxSessions",

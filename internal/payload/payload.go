@@ -1,6 +1,6 @@
-// Package payload converts the body of an OpenWire message for readers that do not speak OpenWire.
+// Package payload converts the body of a message for readers that do not speak the protocol of its sender.
 //
-// The broker stores such a body as its sender wrote it: compressed, or as text in any encoding. Other
+// The broker stores a body as its sender wrote it: compressed, as text in any encoding, or as AMQP sections. Other
 // protocols and the console call [Portable] when they need the body. No conversion fails: a body that
 // cannot be converted is returned as bytes, so that a consumer neither stops nor loses it.
 package payload
@@ -8,6 +8,7 @@ package payload
 import (
 	"encoding/binary"
 
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -22,7 +23,7 @@ const (
 // returns m itself if nothing needs to change.
 func Portable(m *message.Message) *message.Message {
 	if !needsConversion(m) {
-		return m
+		return jms.Convert(m)
 	}
 	return convert(m, -1)
 }
@@ -31,7 +32,7 @@ func Portable(m *message.Message) *message.Message {
 // inflating soon after them.
 func Preview(m *message.Message, n int) *message.Message {
 	if !needsConversion(m) {
-		return m
+		return jms.Convert(m)
 	}
 	return convert(m, n)
 }

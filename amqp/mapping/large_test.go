@@ -1,0 +1,156 @@
+package mapping
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+func with(change func(*wire.Message)) *wire.Message {
+	w := routed()
+	change(w)
+	return w
+}
+
+func traced(size int) *wire.Message {
+	return with(func(w *wire.Message) {
+		w.Properties.UserID = []byte("me")
+		w.ApplicationProperties = append(w.ApplicationProperties,
+			wire.Pair{Key: "count", Value: uint32(5)}, wire.Pair{Key: "digest", Value: []byte{1}}, wire.Pair{Key: "trace", Value: strings.Repeat("x", size)})
+	})
+}
+
+func sections(size int) *wire.Message {
+	return with(func(w *wire.Message) {
+		w.Body = wire.Data{bytes.Repeat([]byte("a"), size), bytes.Repeat([]byte("b"), size)}
+	})
+}
+
+// large has messages whose bytes cannot be restored from a JMS body and a small header.
+var large = map[string]struct {
+	sent   *wire.Message
+	format message.Format
+	body   int // bytes for other protocols
+	trace  int // length of that property
+}{
+	"data sections":      {sections(10_000), message.Bytes, 20_000, 0},
+	"huge data sections": {sections(store.MaxHeader), message.Bytes, 2 * store.MaxHeader, 0},
+	"sequences":          {with(func(w *wire.Message) { w.Body = wire.Sequence{{make([]byte, 20_000)}, {true}} }), message.Stream, 20_007, 0},
+	"invalid text":       {with(func(w *wire.Message) { w.Body = wire.Value{Value: strings.Repeat("x", 20_000) + "\xff"} }), message.Text, 20_003, 0},
+	"properties":         {traced(70_000), message.Text, 1, 70_000},
+	"more properties":    {traced(200_000), message.Text, 1, 200_000},
+	"huge properties":    {traced(2 * store.MaxHeader), message.Text, 1, 2 * store.MaxHeader},
+}
+
+func wantJMSForm(t *testing.T, m *message.Message, format message.Format, body, trace int) {
+	t.Helper()
+	v, _ := m.Property("trace")
+	text, _ := v.(string)
+	if _, native := m.Property(propNative); native || m.Format != format || len(m.Body) != body || len(text) != trace {
+		t.Errorf("other protocols get format %d (native: %t) with %d bytes and a trace of %d", m.Format, native, len(m.Body), len(text))
+	}
+}
+
+func TestLargeMessageKeepsBytesAndJMSForm(t *testing.T) {
+	for name, c := range large {
+		t.Run(name, func(t *testing.T) {
+			m := stored(t, transformRouted(t, JMS, c.sent, c.format))
+			if size := len(m.AppendHeader(nil)); size > mostHeader+100 {
+				t.Errorf("the header has %d bytes", size)
+			}
+			wantJMSForm(t, payload.Portable(m), c.format, c.body, c.trace)
+		})
+	}
+}
+
+// A node of an earlier version cannot convert on delivery, so it finds the JMS form in the store.
+func TestLargeMessageBesideOlderNodes(t *testing.T) {
+	for name, c := range large {
+		if c.trace > store.MaxHeader {
+			continue // an earlier version refuses it
+		}
+		t.Run(name, func(t *testing.T) {
+			sent := wire.AppendMessage(nil, c.sent)
+			m := stored(t, JMS.MessageFor(bytes.Clone(sent), 0, now, func() bool { return true }))
+			wantJMSForm(t, m, c.format, c.body, c.trace)
+			if len(sent) < 100_000 && !bytes.Equal(deliver(m, 0), sent) {
+				t.Error("a message that fits into the header has changed")
+			}
+		})
+	}
+}
+
+// A dead letter has its cause and no expiration, and its body keeps its bytes.
+func TestDeadLetterKeepsOtherBytes(t *testing.T) {
+	all := map[string]*wire.Message{
+		"number":           with(func(w *wire.Message) { w.Body = wire.Value{Value: int32(5)} }),
+		"invalid property": with(func(w *wire.Message) { w.ApplicationProperties[0].Value = "\xff" }),
+		"data sections":    sections(10_000), "properties": traced(70_000),
+	}
+	for name, w := range all {
+		t.Run(name, func(t *testing.T) {
+			w.Properties.AbsoluteExpiryTime = wire.Some(wire.Timestamp(now.UnixMilli()))
+			letter := stored(t, JMS.Message(wire.AppendMessage(nil, w), 0, now)).With("cause", "expired")
+			letter.Expiration = 0
+			delivered := deliver(letter, 0)
+			got, err := wire.DecodeLeniently(delivered)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if cause, _ := got.ApplicationProperties.Get("cause"); cause != "expired" || got.Properties.AbsoluteExpiryTime.Set || got.Header != nil && got.Header.TTL.Set {
+				t.Errorf("cause %v, expiry %v, header %+v", cause, got.Properties.AbsoluteExpiryTime, got.Header)
+			}
+			if !bytes.HasSuffix(delivered, wire.AppendMessage(nil, &wire.Message{Body: w.Body})) || !bytes.Contains(delivered, wire.AppendValue(nil, w.ApplicationProperties[0].Value)) {
+				t.Error("the body or a property has changed")
+			}
+		})
+	}
+}
+
+func TestUndecodableValueAffectsNoOtherValue(t *testing.T) {
+	var deep any
+	for range 100 {
+		deep = []any{deep}
+	}
+	for name, c := range map[string]struct{ sent, mapped any }{
+		"invalid text":    {"a\xffb", "a\uFFFDb"},
+		"invalid symbol":  {wire.Symbol("\xff"), "\uFFFD"},
+		"deep list":       {deep, nil},
+		"wrong composite": {wire.Described{Descriptor: uint64(wire.TypeHeader), Value: "x"}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := transformRouted(t, JMS, with(func(w *wire.Message) {
+				w.ApplicationProperties = slices.Insert(w.ApplicationProperties, 0, wire.Pair{Key: "p", Value: c.sent}, wire.Pair{Key: "\xfe", Value: true})
+				w.Properties.Subject = wire.Some("\xff")
+			}), message.Text)
+			if got, _ := m.Property("p"); !reflect.DeepEqual(got, c.mapped) {
+				t.Errorf("the property is %#v, want %#v", got, c.mapped)
+			}
+		})
+	}
+	transformRouted(t, JMS, with(func(w *wire.Message) { w.Body = wire.Value{Value: deep} }), message.Bytes)
+}
+
+// Earlier versions stored large messages in these forms.
+func TestStoredByEarlierVersion(t *testing.T) {
+	before := wire.AppendMessage(nil, &wire.Message{ApplicationProperties: wire.Map{{Key: "p", Value: uint32(1)}}})
+	data := wire.AppendMessage(nil, &wire.Message{Body: wire.Data{[]byte("ab")}})
+	properties := []message.Property{{Name: propEncoding, Value: int16(2)}, {Name: "p", Value: int32(1)}}
+	for name, m := range map[string]*message.Message{
+		"parted": {Body: []byte("ab"), Properties: properties, Native: &message.Native{Form: message.Parted, Before: before, Properties: 2}},
+		"packed": {Body: slices.Concat(before, data), Properties: append(properties[:2:2], message.Property{Name: propNative, Value: true})},
+	} {
+		m.Format, m.Priority = message.Bytes, defaultPriority
+		m = stored(t, m)
+		if got := deliver(m, 0); !bytes.Equal(got, slices.Concat(before, data)) || payload.Portable(m) != m {
+			t.Errorf("%s: an AMQP consumer gets %q, or the message is converted", name, got)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package mapping
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+)
+
+// postpone stores the sender's bytes as the body, because they do not fit into the header beside a JMS body.
+// The fields and properties stay mapped. jms.Convert builds the JMS body when a reader needs it.
+func (i incoming) postpone(payload []byte) {
+	i.m.Format, i.m.Encoding, i.m.Body = message.Bytes, message.Canonical, payload
+	i.add(propNative, true)
+	i.pack()
+}
+
+// pack completes a message whose body has all sections. If the properties exceed the limit of a
+// header, the largest ones are left out: the body still has them.
+func (i incoming) pack() {
+	m := i.m
+	m.Native = &message.Native{ID: i.chosenID()}
+	if excess := len(m.AppendHeader(nil)) - mostHeader; excess > 0 {
+		m.Properties = withoutLargest(m.Properties, excess)
+	}
+	m.Native.Expiration, m.Native.Properties = m.Expiration, len(m.Properties)
+}
+
+// withoutLargest removes the largest properties until the encoded list is shorter by excess bytes.
+func withoutLargest(all []message.Property, excess int) []message.Property {
+	type sized struct{ index, size int }
+	var order []sized
+	var one message.Message
+	buf := one.AppendHeader(nil)
+	empty := len(buf) + 2 // with the bit and the count of the properties
+	for n, p := range slices.Backward(all) {
+		if p.Name != propNative && p.Name != propEncoding && !strings.HasPrefix(p.Name, scheduled) {
+			one.Properties = all[n : n+1]
+			buf = one.AppendHeader(buf[:0])
+			order = append(order, sized{n, len(buf) - empty})
+		}
+	}
+	slices.SortStableFunc(order, func(a, b sized) int { return cmp.Compare(b.size, a.size) })
+	for _, p := range order {
+		if excess <= 0 {
+			break
+		}
+		excess -= p.size
+		all[p.index].Name = "" // no mapped property has this name
+	}
+	return slices.Clone(slices.DeleteFunc(all, func(p message.Property) bool { return p.Name == "" }))
+}

@@ -1,0 +1,67 @@
+package mapping
+
+import (
+	"strings"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload/jms"
+	"github.com/quorate/quorate/message"
+)
+
+// The positions of fields in the properties section [AMQP 3.2.4].
+const (
+	fieldUserID = 1
+	fieldExpiry = 8
+)
+
+// changed reports whether the broker has changed the expiration or the properties of a message from an AMQP client.
+func (o outgoing) changed() bool {
+	n := o.m.Native
+	return n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
+}
+
+// update returns the sections with the properties that the broker has added, such as the cause of a dead
+// letter, and with the current expiration. All other values keep their bytes.
+func (o outgoing) update(sections []byte) []byte {
+	w, err := wire.DecodeLeniently(sections)
+	if err != nil {
+		return sections
+	}
+	if added := o.added(w.ApplicationProperties); added != nil {
+		sections = wire.Splice(sections, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) [][]byte { return append(all, added...) })
+	}
+	if p := w.Properties; p == nil || !p.AbsoluteExpiryTime.Set || int64(p.AbsoluteExpiryTime.Value) == o.m.Expiration {
+		return sections
+	}
+	if o.m.Expiration == 0 {
+		return withField(sections, w, fieldExpiry, nil)
+	}
+	return withField(sections, w, fieldExpiry, wire.Timestamp(o.m.Expiration))
+}
+
+// added returns the encoded keys and values of the properties that the sender did not send.
+func (o outgoing) added(sent wire.Map) (elements [][]byte) {
+	known := make(map[string]bool, len(sent))
+	for _, p := range sent {
+		known[jms.Text(p.Key)] = true
+	}
+	for _, p := range o.m.Properties {
+		if known[p.Name] || strings.HasPrefix(p.Name, prefix) || strings.HasPrefix(p.Name, scheduled) || p.Name == message.BrokerPath {
+			continue
+		}
+		known[p.Name] = true
+		elements = append(elements, wire.AppendValue(nil, valid(p.Name)), wire.AppendValue(nil, theirs(p.Value)))
+	}
+	return elements
+}
+
+// withField returns the sections with another value in one field of their properties. w describes them.
+func withField(sections []byte, w *wire.Message, field int, v any) []byte {
+	return wire.Splice(sections, w.Sections, wire.TypeProperties, func(all [][]byte) [][]byte {
+		for len(all) <= field {
+			all = append(all, wire.AppendValue(nil, nil))
+		}
+		all[field] = wire.AppendValue(nil, v)
+		return all
+	})
+}

@@ -1,0 +1,64 @@
+package wire
+
+// Unreadable stands for a value that DecodeLeniently has passed over. It cannot be encoded.
+type Unreadable struct{}
+
+// DecodeLeniently is DecodeMessage for a reader that needs as much of a message as possible, and keeps
+// the original bytes. Invalid UTF-8 in a text becomes U+FFFD. A body, or a key or value of a section,
+// that cannot be decoded becomes Unreadable. A field of the header or the properties that cannot be
+// decoded is absent. The sections themselves must be well-formed.
+func DecodeLeniently(b []byte) (*Message, error) {
+	d := newDecoder(b, true)
+	d.lenient, d.repair = true, true
+	return d.message()
+}
+
+// DecodeAnyText is DecodeMessage, except that invalid UTF-8 in a text becomes U+FFFD.
+func DecodeAnyText(b []byte) (*Message, error) {
+	d := newDecoder(b, true)
+	d.repair = true
+	return d.message()
+}
+
+// tolerate calls read, which reads one value. If that fails, a lenient decoder passes over the value and reports false.
+func (d *decoder) tolerate(read func()) bool {
+	if !d.lenient || d.problem != "" {
+		read()
+		return true
+	}
+	in, depth := d.in, d.depth
+	d.lenient = false // a fault inside the value concerns all of it
+	read()
+	d.lenient = true
+	if d.problem == "" {
+		return true
+	}
+	d.in, d.depth, d.problem, d.values = in, depth, "", max(d.values, spareValues)
+	d.skip()
+	return false
+}
+
+// element reads a value, which may be Unreadable for a lenient decoder.
+func (d *decoder) element() (v any) {
+	if !d.tolerate(func() { v = d.value() }) {
+		return Unreadable{}
+	}
+	return v
+}
+
+// skip passes over a value without decoding it. The upper half of a constructor gives the width [AMQP 1.2].
+func (d *decoder) skip() {
+	for left := 1; left > 0 && d.problem == ""; left-- {
+		switch code := d.u8(); {
+		case code == codeDescribed:
+			left += 2
+		case code < 0x40:
+			d.unknown(code)
+		case code < 0x50:
+		case code < 0xa0:
+			d.take(1 << (code>>4 - 5))
+		default:
+			d.take(d.length(code&0x10 != 0))
+		}
+	}
+}

@@ -1,0 +1,170 @@
+package jms
+
+import (
+	"slices"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/message"
+	openwire "github.com/quorate/quorate/openwire/wire"
+)
+
+// The values of PropEncoding, which name the section that a body came from.
+const (
+	EncodedNull int16 = iota + 1
+	EncodedData
+	EncodedSequence
+	EncodedValueNull
+	EncodedValueString
+	EncodedValueBinary
+	EncodedValueMap
+	EncodedValueList
+)
+
+// JavaObject is the content type of a serialized Java object.
+const JavaObject = "application/x-java-serialized-object"
+
+const octetStream = "application/octet-stream"
+
+// SetBody gives m the JMS body of w, and returns the value for PropEncoding. If JMS has no such body,
+// it reports false, and the body of m is undefined.
+func SetBody(m *message.Message, w *wire.Message) (origin int16, ok bool) {
+	c := converter{m: m, w: w}
+	ok = c.body()
+	return c.origin, ok
+}
+
+// A converter fills the body of m from w.
+type converter struct {
+	m      *message.Message
+	w      *wire.Message
+	origin int16
+}
+
+// body gives the message the kind and the body that JMS has for the sections. It reports false if there is none.
+func (c *converter) body() bool {
+	switch b := c.w.Body.(type) {
+	case nil:
+		c.noBody()
+		return true
+	case wire.Data:
+		c.origin = EncodedData
+		c.data(b)
+		return true
+	case wire.Sequence:
+		c.origin = EncodedSequence
+		return c.stream(slices.Concat(b...))
+	case wire.Value:
+		return c.value(b.Value)
+	}
+	return false
+}
+
+func (c *converter) contentType() string {
+	if c.w.Properties == nil {
+		return ""
+	}
+	return string(c.w.Properties.ContentType.Value)
+}
+
+func (c *converter) noBody() {
+	c.origin = EncodedNull
+	switch t := c.contentType(); {
+	case t == JavaObject:
+		c.m.Format, c.m.Encoding = message.Object, message.OpenWire
+	case t == "" || t == octetStream:
+		c.m.Format = message.Bytes
+	case isText(t):
+		c.m.Format, c.m.Encoding = message.Text, message.OpenWire // a null text
+	}
+}
+
+func (c *converter) data(sections wire.Data) {
+	b := sections[0]
+	if len(sections) > 1 {
+		b = slices.Concat(sections...)
+	}
+	c.m.Body = b
+	switch t := c.contentType(); {
+	case t == JavaObject:
+		c.m.Format, c.m.Encoding = message.Object, message.OpenWire
+	case isText(t) && utf8.Valid(b):
+		c.m.Format = message.Text
+	default:
+		c.m.Format = message.Bytes
+	}
+}
+
+func (c *converter) value(v any) bool {
+	switch v := v.(type) {
+	case nil:
+		c.origin = EncodedValueNull
+		c.m.Format, c.m.Encoding = message.Text, message.OpenWire
+		return true
+	case string:
+		c.origin = EncodedValueString
+		c.m.Format, c.m.Body = message.Text, []byte(v)
+		return true
+	case []byte:
+		c.origin = EncodedValueBinary
+		c.m.Format, c.m.Body = message.Bytes, v
+		if c.contentType() == JavaObject {
+			c.m.Format, c.m.Encoding = message.Object, message.OpenWire
+		}
+		return true
+	case []any:
+		c.origin = EncodedValueList
+		return c.stream(v)
+	case wire.Map:
+		c.origin = EncodedValueMap
+		return c.mapping(v)
+	}
+	return false
+}
+
+func (c *converter) stream(l []any) bool {
+	for _, v := range l {
+		switch v.(type) {
+		case []any, wire.Map:
+			return false // streams do not nest
+		}
+	}
+	values, ok := list(l, 0)
+	if !ok {
+		return false
+	}
+	b, err := openwire.AppendStream(nil, toOpenWire(values).([]any))
+	c.m.Format, c.m.Encoding, c.m.Body = message.Stream, message.OpenWire, b
+	return err == nil
+}
+
+func (c *converter) mapping(m wire.Map) bool {
+	values, ok := pairs(m, 0)
+	if !ok {
+		return false
+	}
+	b, err := openwire.AppendMap(nil, toOpenWire(values).([]openwire.Property))
+	c.m.Format, c.m.Encoding, c.m.Body = message.Map, message.OpenWire, b
+	return err == nil
+}
+
+// toOpenWire turns a value into the one that OpenWire's codec knows: the same, but for two types.
+func toOpenWire(v any) any {
+	switch v := v.(type) {
+	case message.Char:
+		return openwire.Char(v)
+	case []any:
+		out := make([]any, len(v))
+		for i := range v {
+			out[i] = toOpenWire(v[i])
+		}
+		return out
+	case []message.Property:
+		out := make([]openwire.Property, len(v))
+		for i, p := range v {
+			out[i] = openwire.Property{Name: p.Name, Value: toOpenWire(p.Value)}
+		}
+		return out
+	}
+	return v
+}

@@ -1,0 +1,74 @@
+// Package jms converts the bodies and values of AMQP messages to those of JMS.
+//
+// Most messages are converted when they arrive. A large message whose bytes cannot be restored from its
+// JMS form is postponed: the store has the AMQP sections as the body, and [Convert] builds the JMS form
+// for each reader that does not speak AMQP.
+package jms
+
+import (
+	"strings"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/message"
+)
+
+// The properties that describe how an AMQP message is stored [ActiveMQ AmqpMessageSupport].
+const (
+	PropNative   = "JMS_AMQP_NATIVE"            // the body has all sections
+	PropEncoding = "JMS_AMQP_ORIGINAL_ENCODING" // the section that the JMS body comes from
+)
+
+// Packed reports whether the transformer jms has stored all sections of an AMQP message in the body.
+// No client can produce such a message, and neither did earlier releases.
+func Packed(m *message.Message) bool {
+	n := m.Native
+	return n != nil && n.Form == message.Around && len(n.Before) == 0 && m.Format == message.Bytes
+}
+
+// Postponed reports whether a packed message has a JMS form.
+func Postponed(m *message.Message) bool {
+	if !Packed(m) {
+		return false
+	}
+	_, ok := m.Property(PropEncoding)
+	return ok
+}
+
+// Convert returns the JMS form of a postponed message. It returns any other message itself.
+func Convert(m *message.Message) *message.Message {
+	if !Postponed(m) {
+		return m
+	}
+	w, err := wire.DecodeLeniently(m.Body)
+	var body message.Message
+	if err != nil || len(m.Body) == 0 { // a list of headers has no bodies
+		return m
+	}
+	if _, ok := SetBody(&body, w); !ok {
+		return m
+	}
+	c := m.Without(PropNative)
+	c.Format, c.Encoding, c.Body = body.Format, body.Encoding, body.Body
+	c.Native = &message.Native{ID: m.Native.ID, Form: message.Lost}
+	c.Properties = appendOmitted(c.Properties, w.ApplicationProperties)
+	return c
+}
+
+// appendOmitted appends the application properties that did not fit into the stored header. It skips the
+// names that the broker interprets, because the broker may have removed them.
+func appendOmitted(stored []message.Property, sent wire.Map) []message.Property {
+	known := make(map[string]bool, len(stored))
+	for _, p := range stored {
+		known[p.Name] = true
+	}
+	for _, p := range sent {
+		name := Text(p.Key)
+		if name == "" || len(name) > LongestField || known[name] || strings.HasPrefix(name, "JMS") || strings.HasPrefix(name, "AMQ_") {
+			continue
+		}
+		if v, ok := Property(p.Value); ok {
+			stored = append(stored, message.Property{Name: name, Value: v})
+		}
+	}
+	return stored
+}
