@@ -16,10 +16,11 @@ var errSilent = errors.New("the client was silent for longer than was agreed")
 // without a farewell is told only on request: many programs end like that.
 func (c *conversation) readFailed(err error) {
 	var timeout net.Error
+	halfClosed := err == io.EOF // the client may still read its responses
 	switch {
 	case c.IsEnding():
 		err = nil
-	case err == io.EOF:
+	case halfClosed:
 		if err = nil; c.opt.WarnOnClose {
 			c.Blame(duplex.ErrGone)
 		}
@@ -32,7 +33,11 @@ func (c *conversation) readFailed(err error) {
 		c.Blame(err)
 	}
 	if !errors.Is(err, wire.ErrMalformed) && !errors.Is(err, wire.ErrTooBig) {
-		c.Outlive(c.gone)
+		if halfClosed {
+			c.OutliveHalf(c.gone)
+		} else {
+			c.Outlive(c.gone)
+		}
 		c.Answer(c.gone)
 	}
 	c.End(err)

@@ -125,6 +125,7 @@ func overtakes(f *frame.Frame) bool {
 // readFailed ends the conversation: orderly when the client closed it, with an
 // ERROR frame when what it sent was no frame.
 func (s *session) readFailed(err error) {
+	halfClosed := err == io.EOF // the client may still read its receipts
 	switch {
 	case errors.Is(err, frame.ErrMalformed), errors.Is(err, frame.ErrTooBig):
 		if s.IsEnding() {
@@ -135,12 +136,16 @@ func (s *session) readFailed(err error) {
 		s.Discard()
 		s.End(err)
 		return
-	case s.IsEnding(), err == io.EOF:
+	case s.IsEnding(), halfClosed:
 		err = nil
 	case isTimeout(err):
 		err = errSilent
 	}
-	s.Outlive(s.gone)
+	if halfClosed {
+		s.OutliveHalf(s.gone)
+	} else {
+		s.Outlive(s.gone)
+	}
 	s.Answer(s.gone)
 	s.End(err)
 }
