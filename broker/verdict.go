@@ -29,11 +29,13 @@ func (c *Conn) RollbackBranch(x store.Xid, done func(error)) {
 	c.decide("rollback", x, done, func(tx *Tx) { tx.Rollback(done) }, verdict{})
 }
 
-// ForgetBranch tells that the client knows how an operator ended the branch.
+// ForgetBranch confirms that the client knows how an operator ended the branch. A branch that is not
+// prepared is rolled back, as in ActiveMQ. A prepared one stays: its transaction may have been committed.
+// ForgetBranch may block while another request on the branch is under way.
 func (c *Conn) ForgetBranch(x store.Xid, done func(error)) {
 	const op = "forget"
 	if s := c.r.cfg.Store.Branch(x).State; s != store.BranchForced && s != store.BranchRolledBack {
-		done(stateError(op, x, s))
+		c.forgetOpen(op, x, done)
 		return
 	}
 	if err := c.mayForget(x); err != nil {
@@ -48,6 +50,28 @@ func (c *Conn) ForgetBranch(x store.Xid, done func(error)) {
 		}
 		done(err)
 	})
+}
+
+// forgetOpen rolls a branch back if it is not prepared.
+func (c *Conn) forgetOpen(op string, x store.Xid, done func(error)) {
+	bs := &c.r.branches
+	b, err := bs.claim(c.ctx, op, x)
+	if err != nil {
+		done(err)
+		return
+	}
+	tx, prepared := bs.get(b)
+	if tx == nil || prepared != nil {
+		if !bs.endTorn(x) {
+			err = stateError(op, x, c.r.cfg.Store.Branch(x).State)
+		}
+	} else if err = c.mayEnd(b); err == nil {
+		bs.release(b)
+		tx.Rollback(done)
+		return
+	}
+	bs.release(b)
+	done(err)
 }
 
 // Branches lists the branches that are prepared, and those that operators ended until their

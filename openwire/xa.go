@@ -141,7 +141,7 @@ func (c *conversation) distribute(l *line, r request, info *wire.TransactionInfo
 			})
 		})
 	case wire.Forget:
-		l.conn.ForgetBranch(x, done)
+		c.blocking(l, func() { l.conn.ForgetBranch(x, done) })
 	default:
 		c.answer(r, invalid("step %d of a distributed transaction", info.Step))
 	}

@@ -95,6 +95,9 @@ func TestBranchSteps(t *testing.T) {
 	work(y, ack(wire.AckStandard, got...))
 	p.steps(y, wire.CommitTwoPhase, "-6", wire.Prepare, "vote 0", wire.Prepare, "vote 0", wire.CommitTwoPhase, "done", wire.CommitTwoPhase, "done",
 		wire.Rollback, "-6", wire.Recover, "0 branches")
+	forgotten := branchID("forgotten")
+	work(forgotten, nil)
+	p.steps(forgotten, wire.Forget, "done", wire.CommitOnePhase, "-4", wire.Forget, "-4")
 	z := branchID("z")
 	work(z, nil)
 	p.steps(z, wire.CommitOnePhase, "done", wire.CommitTwoPhase, "-4")
