@@ -113,31 +113,50 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 		q.Look, q.Text = browseLook, []byte(v.ID)
 		q.Match = func(e *queue.Entry) bool { return e.Value.(*message.Message).ID == v.ID && selectsEntry(sel, e) }
 	}
-	box.shard.loader.inbox.post(request{box: box, query: q, key: box.spill, keep: true, then: then})
+	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, then: then})
 }
 
 // readSpill asks for the spilled messages that go with a page of stored ones.
 func (b *browser) readSpill(stored *page) {
-	if b.over || stored.err != nil {
-		b.show(stored, &page{end: true})
-		return
-	}
-	if b.at.Load().spill == 0 {
-		b.show(stored, &page{end: true})
-		return
-	}
-	b.read(queue.Spilled, func(spilled *page) { b.show(stored, spilled) })
+	b.readList(queue.Spilled, stored, func(spilled *page) {
+		b.readList(queue.Offloaded, stored, func(offloaded *page) { b.show(stored, spilled, offloaded) })
+	})
 }
 
-// show delivers two pages merged, with the volatile messages between their
+// readList reads a page of a spill list. The page is empty if there is no need for it.
+func (b *browser) readList(s queue.Source, stored *page, then func(*page)) {
+	if b.over || stored.err != nil || b.at.Load().list(s) == 0 {
+		then(&page{end: true})
+		return
+	}
+	b.read(s, then)
+}
+
+// pendingOffloaded returns the entries of a page of offloaded messages that are not acknowledged.
+func (b *browser) pendingOffloaded(p *page) []*queue.Entry {
+	m := b.at.Load().machine
+	return slices.DeleteFunc(p.entries, func(read *queue.Entry) bool {
+		if m == nil {
+			return true
+		}
+		e := m.Find(read.Place)
+		if e == nil || e.State() == queue.Held {
+			return true
+		}
+		read.Redelivered, read.Count = e.Redelivered, e.Count
+		return false
+	})
+}
+
+// show delivers three pages merged, with the volatile messages between their
 // places.
-func (b *browser) show(stored, spilled *page) {
+func (b *browser) show(stored, spilled, offloaded *page) {
 	b.busy = false
 	if b.over {
 		return
 	}
-	if stored.err != nil || spilled.err != nil {
-		b.fail(errors.Join(stored.err, spilled.err))
+	if err := errors.Join(stored.err, spilled.err, offloaded.err); err != nil {
+		b.fail(err)
 		return
 	}
 	if !b.sub.conn.r.cfg.Leased() {
@@ -147,12 +166,12 @@ func (b *browser) show(stored, spilled *page) {
 		b.view.page.Looked += stored.looked
 	}
 	upTo := queue.Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
-	for _, p := range []*page{stored, spilled} {
+	for _, p := range []*page{stored, spilled, offloaded} {
 		if !p.end && p.last.Less(upTo) {
 			upTo = p.last
 		}
 	}
-	lists := [][]*queue.Entry{stored.entries, spilled.entries, b.volatile(upTo)}
+	lists := [][]*queue.Entry{stored.entries, spilled.entries, b.pendingOffloaded(offloaded), b.volatile(upTo)}
 	for {
 		e := first(lists, upTo)
 		if e == nil {
@@ -168,7 +187,7 @@ func (b *browser) show(stored, spilled *page) {
 			b.deliver(e)
 		}
 	}
-	if stored.end && spilled.end || upTo.Seq > b.end && !b.at.Load().layered() {
+	if stored.end && spilled.end && offloaded.end || upTo.Seq > b.end && !b.at.Load().layered() {
 		b.finish()
 		return
 	}

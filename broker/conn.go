@@ -51,6 +51,8 @@ type connection struct {
 	stats  counters
 	label  *traceLabel
 
+	unackedBytes atomic.Int64 // see countUnacked
+
 	charge  charge
 	advised atomic.Bool // it has had its one free consumer of advisories
 

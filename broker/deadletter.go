@@ -34,9 +34,10 @@ func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
 		s.buryMessage(box, e, m, cause)
 		return
 	}
-	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, again: true, then: func(p *page) {
+	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, again: true, then: func(p *page) {
 		if len(p.entries) == 0 {
-			s.buried(&exit{box: box, entry: e}) // it has left the store, and was counted then
+			// A stored message was counted when it left the store. An offloaded one is lost.
+			s.buried(&exit{box: box, entry: e, reason: ReasonSpillLost})
 			return
 		}
 		s.buryMessage(box, e, p.entries[0].Value.(*message.Message), cause)

@@ -36,7 +36,8 @@ type Delivery struct {
 
 	priority uint8 // of Message, which the Outlet may drop
 
-	attempts uint32 // delayed redeliveries so far
+	attempts  uint32 // delayed redeliveries so far
+	kilobytes uint32 // of a message that stays in memory for an advisory; see cost
 
 	at int64 // when it was made, in milliseconds since 1970
 }

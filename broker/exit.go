@@ -108,6 +108,7 @@ func (x *exit) count(n uint64, stored bool) {
 	}
 	box, r := x.box, x.box.shard.r
 	box.ledger.add(x.reason, n)
+	box.stats.left.Add(n)
 	if box.topicLedger != nil {
 		box.topicLedger.add(x.reason, n)
 	}

@@ -33,6 +33,7 @@ type request struct {
 	keep  bool         // what is read from the spill stays there
 	spill *queue.Entry // to be written there
 	drop  bool         // the list is not wanted any more
+	erase *queue.Entry // to be removed from the list; only its Place is read
 }
 
 // A page is what was read.
@@ -80,6 +81,9 @@ func (l *loader) serve(q *request) {
 	case q.spill != nil:
 		l.write(q)
 		return
+	case q.erase != nil:
+		l.erase(q.key, q.erase.Place)
+		return
 	case q.drop:
 		q.box.stats.spilled.Store(0)
 		l.drop(q.key)
@@ -88,8 +92,8 @@ func (l *loader) serve(q *request) {
 	p := &page{request: *q, last: q.query.After}
 	switch {
 	case q.query.Entries != nil:
-		p.err = l.at(p)
-	case q.query.Source == queue.Spilled:
+		p.err = l.entries(p)
+	case q.query.Source != queue.Stored:
 		p.err = l.spilled(p)
 	default:
 		p.err = l.stored(p)
@@ -179,8 +183,7 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 }
 
 // at reads the messages at the places wanted. Neighbours are read together.
-func (l *loader) at(p *page) error {
-	want := p.query.Entries
+func (l *loader) at(p *page, want []*queue.Entry) error {
 	for len(want) > 0 {
 		list, err := l.s.r.cfg.Store.Load(p.box.id, before(want[0].Place), len(want), scanBytes)
 		if err != nil {

@@ -45,21 +45,22 @@ type mailbox struct {
 	topicLedger *ledger // of the topic, for a subscription to exactly one topic; otherwise nil
 
 	// What follows is the shard's own.
-	machine  *queue.Machine
-	tail     uint64 // last Seq that arrived, as events tell it: the store may be ahead
-	dirty    bool
-	squeezed bool
-	bytes    int // of the machine, as last counted in the shard's sum
-	browsers []*browser
-	spill    spillKey // 0: nothing was spilled
-	alarm    int64    // when it is to be looked at though nothing happens
-	alarmAt  int      // its place among the alarms, from 1; 0: none
-	expiry   int64    // when what has expired is looked for
-	pulls    []waiting
-	held     heldMessages
-	alone    int64     // since when nobody consumes but other brokers, see replay; 0: somebody does
-	dying    int       // messages that are dead and not yet gone
-	deferred []request // pages to be read when fewer are dying
+	machine   *queue.Machine
+	tail      uint64 // last Seq that arrived, as events tell it: the store may be ahead
+	dirty     bool
+	squeezed  bool
+	bytes     int // of the machine, as last counted in the shard's sum
+	browsers  []*browser
+	spill     spillKey // 0: nothing was spilled
+	offloaded spillKey // the list of delivered non-persistent messages; see shard.offload
+	alarm     int64    // when it is to be looked at though nothing happens
+	alarmAt   int      // its place among the alarms, from 1; 0: none
+	expiry    int64    // when what has expired is looked for
+	pulls     []waiting
+	held      heldMessages
+	alone     int64     // since when nobody consumes but other brokers, see replay; 0: somebody does
+	dying     int       // messages that are dead and not yet gone
+	deferred  []request // pages to be read when fewer are dying
 
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // likewise, for a queue

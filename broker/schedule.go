@@ -81,6 +81,9 @@ func (r *reign) plan(m *message.Message) (*schedule.Plan, error) {
 	for _, p := range m.Properties {
 		var n int64
 		var err error
+		if p.Value == nil && p.Name != propJob {
+			continue // the Java client sends null for a value that it cannot convert, and ActiveMQ ignores it
+		}
 		switch p.Name {
 		case propJob:
 			return nil, nil
@@ -127,6 +130,12 @@ func whole(v any) (int64, error) {
 		return int64(v), nil
 	case int64:
 		return v, nil
+	case float32:
+		return whole(float64(v))
+	case float64:
+		if n := int64(v); float64(n) == v && v < 1<<63 {
+			return n, nil
+		}
 	case string:
 		n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
 		if err != nil {

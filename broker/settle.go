@@ -220,6 +220,7 @@ func (s *Subscription) take(a *acking, first, last uint64, tx *Tx, d *Delivery) 
 		default:
 			d.taken = true
 			s.taken++
+			s.countUnacked(-d.cost())
 			if d.link != nil {
 				a.add(d.link, d.entry)
 			}
@@ -259,6 +260,7 @@ func (s *Subscription) release(a *acking, gone bool) {
 		if gone {
 			d.taken = true
 			s.taken++
+			s.countUnacked(-d.cost())
 		}
 	}
 	s.trim()

@@ -349,7 +349,7 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Deliver:
 			s.deliver(box, f)
 		case queue.Load:
-			s.load(request{box: box, query: f.Query, key: box.spill})
+			s.load(request{box: box, query: f.Query, key: box.list(f.Query.Source)})
 		case queue.Spill:
 			s.spill(box, f.Entry)
 		case queue.DeadLetter:
@@ -360,6 +360,10 @@ func (s *shard) perform(box *mailbox) {
 			delays = true
 		case queue.Purged:
 			(&exit{box: box, reason: ReasonPurged, entry: f.Entry}).countVolatile(1)
+		case queue.Erase:
+			s.loader.inbox.post(request{box: box, key: box.offloaded, erase: f.Entry})
+		case queue.Unreadable:
+			(&exit{box: box, reason: ReasonSpillLost, entry: f.Entry}).countVolatile(1)
 		case queue.Discard:
 			s.discarded(box, f)
 		}
@@ -382,8 +386,13 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 		d.size = int64(e.Size)
 	}
 	advise := &box.policy.Advise
-	if !e.Volatile && !advise.Consumed {
+	switch {
+	case advise.Consumed: // the advisory needs the message
+		d.kilobytes = uint32(e.Size >> 10)
+	case !e.Volatile:
 		e.Value = nil // the store has it
+	case box.machine.ShouldOffload(e):
+		s.offload(box, e, m)
 	}
 	s.r.trace.delivered(d, m) // before the push, which may lead to an acknowledgement at once
 	if !sub.push(d) {

@@ -32,9 +32,14 @@ func (s *shard) spill(box *mailbox, e *queue.Entry) {
 	if box.spill == 0 {
 		box.spill = spillKey(s.r.ids.Add(1))
 	}
+	s.write(box, box.spill, e)
+}
+
+// write has the loader append e to a list.
+func (s *shard) write(box *mailbox, k spillKey, e *queue.Entry) {
 	s.r.admission.take(int64(e.Size))
 	s.r.usage.temp.left.Add(-int64(e.Size)) // senders must not run far past the limit until the next look
-	s.loader.inbox.post(request{box: box, key: box.spill, spill: e})
+	s.loader.inbox.post(request{box: box, key: k, spill: e})
 }
 
 // write spills one message, or keeps it until the spill takes it.
@@ -57,7 +62,9 @@ func (l *loader) append(box *mailbox, k spillKey, e *queue.Entry) error {
 	if err := l.s.r.cfg.Spill.Append(uint64(k), spillPlace(e.Place), m.AppendHeader(nil), m.Body); err != nil {
 		return err
 	}
-	box.stats.spilled.Add(int64(e.Size))
+	if !k.offloaded() {
+		box.stats.spilled.Add(int64(e.Size))
+	}
 	l.s.r.admission.release(int64(e.Size))
 	return nil
 }
@@ -76,7 +83,9 @@ func (l *loader) spilled(p *page) error {
 		list, err := l.s.r.cfg.Spill.Load(uint64(p.key), spillPlace(p.last), n, bytes)
 		if lost := (*store.SpillLostError)(nil); errors.As(err, &lost) {
 			p.lost += int64(lost.Messages)
-			p.box.stats.spilled.Add(-lost.Bytes)
+			if !p.key.offloaded() {
+				p.box.stats.spilled.Add(-lost.Bytes)
+			}
 			l.s.r.cfg.Logger.Error("non-persistent messages are lost", "destination", p.box.dest.String(), "messages", lost.Messages, "err", err)
 			continue
 		}
@@ -87,7 +96,7 @@ func (l *loader) spilled(p *page) error {
 			return err
 		}
 	}
-	if p.keep || len(p.entries) == 0 {
+	if p.keep || p.key.offloaded() || len(p.entries) == 0 {
 		return nil
 	}
 	var places []store.SpillPlace

@@ -17,6 +17,7 @@ type counters struct {
 	enqueued   atomic.Uint64 // messages accepted
 	dispatched atomic.Uint64 // deliveries
 	dequeued   atomic.Uint64 // messages acknowledged
+	left       atomic.Uint64 // messages that left a mailbox, for any reason
 	expired    atomic.Uint64
 	dead       atomic.Uint64 // moved to a dead letter queue
 	again      atomic.Uint64 // deliveries of messages that may have been delivered before
@@ -54,7 +55,7 @@ func (c *counters) deliver(d *Delivery, m *message.Message, now int64) {
 
 // reset begins to count anew. What is there now stays counted.
 func (c *counters) reset() {
-	for _, n := range []*atomic.Uint64{&c.enqueued, &c.dispatched, &c.dequeued, &c.expired, &c.dead, &c.again, &c.discarded} {
+	for _, n := range []*atomic.Uint64{&c.enqueued, &c.dispatched, &c.dequeued, &c.left, &c.expired, &c.dead, &c.again, &c.discarded} {
 		n.Store(0)
 	}
 	c.sizes.reset()
@@ -65,6 +66,7 @@ func (c *counters) reset() {
 type Counts struct {
 	Enqueued, Dispatched, Dequeued, Expired, Dead uint64
 	Redelivered                                   uint64 // of Dispatched, those that may have been delivered before
+	Left                                          uint64 // messages that left a queue or a durable subscription, for any reason
 	Consumers, Producers                          int
 	Sizes                                         Spread // of the messages accepted, in bytes
 	Waits                                         Spread // milliseconds from the sending of a message to its delivery
@@ -72,7 +74,7 @@ type Counts struct {
 
 func (c *counters) counts() Counts {
 	return Counts{
-		Enqueued: c.enqueued.Load(), Dispatched: c.dispatched.Load(), Dequeued: c.dequeued.Load(),
+		Enqueued: c.enqueued.Load(), Dispatched: c.dispatched.Load(), Dequeued: c.dequeued.Load(), Left: c.left.Load(),
 		Expired: c.expired.Load(), Dead: c.dead.Load(), Redelivered: c.again.Load(), Consumers: int(c.consumers.Load()), Producers: int(c.producers.Load()),
 		Sizes: c.sizes.look(), Waits: c.waits.look(),
 	}
@@ -95,6 +97,15 @@ type DestinationStats struct {
 	Durables    int                 // durable subscriptions to a topic, which are not among Consumers
 	Balance     Balance
 	Counts
+}
+
+// DequeueCount returns ActiveMQ's statistic of that name. For a queue it includes expired, purged and
+// dead-lettered messages, so that Enqueued less DequeueCount is the growth of the queue.
+func (s *DestinationStats) DequeueCount() uint64 {
+	if s.Destination.Kind.IsTopic() {
+		return s.Dequeued
+	}
+	return s.Left
 }
 
 // ConnStats tells about a connection. Its Enqueued are the messages it sent,

@@ -97,7 +97,8 @@ type Subscription struct {
 		tx *Tx
 		id uint64
 	} // the last transaction with all up to a delivery
-	acks uint64 // deliveries that were acknowledged or given back
+	acks         uint64 // deliveries that were acknowledged or given back
+	unackedBytes int64  // see countUnacked
 }
 
 // Spec gives what was asked for, the prefetch filled in as it was at first.
@@ -117,7 +118,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, err
 	}
 	opened := c.opened.Load()
-	spec.Destination = c.r.dotted(spec.Destination)
+	spec.Destination = withSingleTail(c.r.dotted(spec.Destination))
 	sel, err := parseSelector(op, spec.Selector)
 	if err != nil {
 		return nil, err
@@ -538,6 +539,7 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	if s.staged > 0 {
 		s.conn.r.lingering.add(s.pending[s.head:])
 	}
+	s.countUnacked(-s.unackedBytes)
 	links := s.links
 	s.links, s.boxes, s.pending, s.head, s.taken, s.staged = nil, nil, nil, 0, 0, 0
 	s.mu.Unlock()
@@ -619,8 +621,10 @@ func (s *Subscription) push(d *Delivery) bool {
 	if !d.End {
 		d.priority = d.Message.Priority
 		s.pending = append(s.pending, d)
+		s.countUnacked(d.cost())
 	}
 	s.mu.Unlock()
+	s.warnIfPaused()
 	s.conn.out.Deliver(d)
 	return true
 }

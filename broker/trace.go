@@ -219,6 +219,8 @@ func (t *traceLog) exit(x *exit, stored bool) {
 		rec.kind = traceAllVolatileLeft
 	case stored:
 		rec.seq = x.entry.Seq
+	default:
+		rec.id = x.entry.Trace // add replaces it if the message is in memory
 	}
 	t.add(rec, x.msg, x.box.label, x.actor, x.cause)
 }

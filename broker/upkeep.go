@@ -121,6 +121,7 @@ func (s *shard) forget(box *mailbox, reason Reason) {
 	s.releaseHeld(box)
 	box.gate.open()
 	s.clearSpill(box)
+	s.dropOffloaded(box)
 	s.alarms.at(box, 0)
 	box.unpull()
 	if box.machine == nil {

@@ -5,12 +5,13 @@ type Source uint8
 
 // The sources.
 const (
-	Stored  Source = iota // in the replicated store
-	Spilled               // in the spill of volatile messages
+	Stored    Source = iota // in the replicated store
+	Spilled                 // in the spill of volatile messages
+	Offloaded               // copies of volatile messages whose entries are in the window; see Machine.Offload
 )
 
 // String gives the source in lower case.
-func (s Source) String() string { return [...]string{"stored", "spilled"}[s] }
+func (s Source) String() string { return [...]string{"stored", "spilled", "offloaded"}[s] }
 
 // A backlog is what is known about one source, by the machine about all of it or
 // by a view about what it selects. Invariant: every such message that is pending

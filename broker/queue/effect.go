@@ -70,6 +70,8 @@ const (
 	Purged                   // the volatile Entry came back after a purge, and is gone
 	Discard                  // the volatile Entry is lost, the N-th that this machine discards; its Value is the caller's to drop
 	Delay                    // record the Attempts of the stored Entry, and that it is delayed by N milliseconds
+	Erase                    // the offloaded Entry is gone: remove its copy from the disk
+	Unreadable               // the offloaded Entry could not be read again, and is gone
 )
 
 // A Cause says why a message is dead.

@@ -123,6 +123,8 @@ type Entry struct {
 	owed    bool // Delivered: its consumer has a credit less until it is settled
 	paid    bool // Held: that credit came back with the acknowledgement
 
+	offloaded bool // volatile, and has a copy in the source Offloaded
+
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
 	Attempts uint32 // delayed redeliveries by the queue; the retries of clients are not among them
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
@@ -134,6 +136,7 @@ type Entry struct {
 	// Value is the message. The caller may clear it for a delivered entry that
 	// is not volatile: it is loaded again if it has to be delivered again.
 	Value any
+	Trace uint64 // identifies an offloaded message; the caller's
 	Note  string // why its consumer rejected it; the caller's
 
 	consumer *Consumer

@@ -55,7 +55,7 @@ func (m *Machine) shed() {
 	}
 	var waiting []*Entry
 	for _, e := range m.window.live() {
-		if e.Volatile && e.state == Ready {
+		if e.Volatile && e.state == Ready && e.Value != nil { // an offloaded one waits for its redelivery
 			waiting = append(waiting, e)
 		}
 	}

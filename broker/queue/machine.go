@@ -33,6 +33,7 @@ type Machine struct {
 	parked    int // entries that are Parked
 	delayed   int // entries that are Delayed
 	spilled   int // messages in the spill
+	offloaded int // entries that have a copy in the source Offloaded
 
 	scanning  int     // scans under way
 	scans     []*view // that wait for their turn to scan
@@ -235,6 +236,9 @@ func (m *Machine) set(e *Entry, s State) {
 		m.uncount(e)
 		m.window.gone++
 		e.when = int64(m.reads.asked)
+		if e.offloaded {
+			m.erase(e)
+		}
 	default:
 		if s == Delayed {
 			m.delayed++

@@ -299,6 +299,9 @@ func (m *Machine) reloaded(q *Query, page []*Entry) {
 		}
 		if found == nil {
 			m.set(e, Gone)
+			if e.Volatile {
+				m.emit(Effect{Action: Unreadable, Entry: e})
+			}
 			continue
 		}
 		e.Value, e.Size = found.Value, found.Size

@@ -12,10 +12,11 @@ import (
 // out. It may be overfull by one message of each machine. Its methods may be
 // called by any goroutine.
 type Room struct {
-	used  atomic.Int64
-	full  atomic.Bool
-	limit int64
-	wake  func()
+	used   atomic.Int64
+	full   atomic.Bool
+	paused atomic.Bool
+	limit  int64
+	wake   func()
 
 	shared    *Room        // the room that this one is a part of; nil: none
 	suspended atomic.Int64 // bytes that the parts of this room have suspended
@@ -77,9 +78,15 @@ func (r *Room) reopen() {
 	}
 }
 
+// Pause makes r count as full whatever it holds, or ends that. The caller wakes the consumers afterwards.
+func (r *Room) Pause(on bool) { r.paused.Store(on) }
+
+// Paused reports whether Pause is in effect. r may be nil.
+func (r *Room) Paused() bool { return r != nil && r.paused.Load() }
+
 // Full reports whether nothing may be delivered; a nil one never is.
 func (r *Room) Full() bool {
-	return r != nil && (r.full.Load() || r.shared != nil && r.shared.full.Load())
+	return r != nil && (r.full.Load() || r.paused.Load() || r.shared != nil && r.shared.full.Load())
 }
 
 // Wake lets c have what it could not get while its room was full.

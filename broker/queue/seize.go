@@ -78,6 +78,9 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 	for _, e := range page {
 		e.Volatile = q.Source == Spilled
 		i, known := m.window.find(e.Place)
+		if q.Source == Offloaded && (!known || m.window.list[i].Value != nil) {
+			continue // it is gone, or seizeVolatile has seen it
+		}
 		if !known {
 			e.state = Held
 			m.window.insert(i, e)
@@ -98,7 +101,7 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 	if s.at = last; end || s.UpTo != (Place{}) && !last.Less(s.UpTo) {
 		s.source, s.at = s.source+1, s.After
 	}
-	s.Taken(list, busy, s.source <= Spilled)
+	s.Taken(list, busy, s.source <= Spilled || s.source == Offloaded && m.offloaded > 0)
 }
 
 // hold takes e, which waits, out of the way of all consumers.

@@ -71,7 +71,7 @@ func (m *Machine) Volatile(after, upTo Place) []*Entry {
 		if upTo.Less(e.Place) {
 			break
 		}
-		if e.Volatile && after.Less(e.Place) && (e.state.waiting() || e.state == Delivered) {
+		if e.Volatile && e.Value != nil && after.Less(e.Place) && (e.state.waiting() || e.state == Delivered) {
 			out = append(out, e)
 		}
 	}

@@ -116,7 +116,7 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	sum("CurrentConnectionsCount", kindInt, "Connections.", func(t *model.Totals) any { return t.Connections }),
 	sum("TotalConnectionsCount", kindLong, "Connections since the broker began.", func(t *model.Totals) any { return t.Usage.Accepted }),
 	sum("TotalEnqueueCount", kindLong, "Messages that have been sent to the broker.", func(t *model.Totals) any { return t.Enqueued }),
-	sum("TotalDequeueCount", kindLong, "Messages that have been acknowledged.", func(t *model.Totals) any { return t.Dequeued }),
+	sum("TotalDequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(t *model.Totals) any { return t.DequeueCount }),
 	sum("TotalConsumerCount", kindLong, "Consumers, durable subscribers that are away among them.", func(t *model.Totals) any { return t.Consumers + t.Away }),
 	sum("TotalProducerCount", kindLong, "Producers.", func(t *model.Totals) any { return t.Producers }),
 	sum("TotalMessageCount", kindLong, "Messages that are not acknowledged.", func(t *model.Totals) any { return t.Messages }),

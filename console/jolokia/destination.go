@@ -48,7 +48,7 @@ func init() { // they refer to the views of others
 var destinationAttributes = []attribute{
 	is("Name", kindText, "Name of this destination.", func(d stats) any { return d.Destination.Name }),
 	is("EnqueueCount", kindLong, "Messages that have been sent to the destination.", func(d stats) any { return d.Enqueued }),
-	is("DequeueCount", kindLong, "Messages that have been acknowledged.", func(d stats) any { return d.Dequeued }),
+	is("DequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(d stats) any { return d.DequeueCount() }),
 	is("ForwardCount", kindLong, "Messages that went to another broker.", func(stats) any { return 0 }),
 	is("DispatchCount", kindLong, "Messages that have been delivered.", func(d stats) any { return d.Dispatched }),
 	is("InFlightCount", kindLong, "Messages that consumers have and have not acknowledged.", func(d stats) any { return d.InFlight }),

@@ -185,7 +185,7 @@ func (p *page) aliases(t model.Totals) {
 	p.one("activemq_connections", "Connections of clients.", float64(t.Connections))
 	p.one("activemq_message_total", "Messages that are not acknowledged.", float64(t.Messages))
 	p.one("activemq_enqueue_total", "Messages that came to destinations.", float64(t.Enqueued))
-	p.one("activemq_dequeue_total", "Messages that were acknowledged.", float64(t.Dequeued))
+	p.one("activemq_dequeue_total", "Messages that were acknowledged, or left a queue in another way.", float64(t.DequeueCount))
 	p.one("activemq_consumer_total", "Consumers.", float64(t.Consumers))
 	p.one("activemq_producer_total", "Producers.", float64(t.Producers))
 	p.one("activemq_memory_usage_ratio", "Part of the memory limit that is used.", ratio(u.Memory, u.MemoryLimit))
@@ -207,7 +207,8 @@ var columns = []struct {
 }{
 	{"messages", "queue_size", "Messages that are not acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Pending) }},
 	{"enqueued_total", "enqueue_count", "Messages that came.", func(d *broker.DestinationStats) float64 { return float64(d.Enqueued) }},
-	{"dequeued_total", "dequeue_count", "Messages that were acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Dequeued) }},
+	{"dequeued_total", "", "Messages that were acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Dequeued) }},
+	{"", "dequeue_count", "Messages that were acknowledged, or left a queue in another way.", func(d *broker.DestinationStats) float64 { return float64(d.DequeueCount()) }},
 	{"dispatched_total", "dispatch_count", "Deliveries to consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Dispatched) }},
 	{"message_inflight_count", "", "Messages that consumers have and have not acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.InFlight) }},
 	{"expired_total", "expired_count", "Messages that expired.", func(d *broker.DestinationStats) float64 { return float64(d.Expired) }},

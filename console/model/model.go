@@ -90,6 +90,7 @@ type Totals struct {
 	Messages                               uint64 // that wait, in queues and durable subscriptions
 	InFlight                               int
 	Enqueued, Dispatched, Dequeued         uint64
+	DequeueCount                           uint64 // see broker.DestinationStats.DequeueCount
 	Expired, Dead, Redelivered             uint64
 	Consumers, Producers, Connections      int
 	Away                                   int // durable subscriptions without a consumer
@@ -121,6 +122,7 @@ func Sum(b *broker.Broker) Totals {
 func (t *Totals) add(d *broker.DestinationStats) {
 	t.Messages += d.Pending
 	t.InFlight += d.InFlight
+	t.DequeueCount += d.DequeueCount()
 	if d.Durable != nil { // what is sent and received is the topic's, too
 		t.Consumers += d.Consumers
 		if !d.Active {

@@ -96,7 +96,7 @@ func destinations(w http.ResponseWriter, r *http.Request, kind message.Kind) {
 			return
 		}
 		e.open(kind.String(), "name", d.Destination.Name)
-		e.empty("stats", "size", d.Pending, "consumerCount", d.Consumers+d.Durables, "enqueueCount", d.Enqueued, "dequeueCount", d.Dequeued)
+		e.empty("stats", "size", d.Pending, "consumerCount", d.Consumers+d.Durables, "enqueueCount", d.Enqueued, "dequeueCount", d.DequeueCount())
 		if kind == message.Queue {
 			e.open("feed")
 			e.text("atom", "queueBrowse/", d.Destination.Name, "?view=rss&feedType=atom_1.0")

@@ -27,6 +27,8 @@ var connections = []Limit{
 		Beyond: "Dispatch to that consumer pauses."},
 	{Resource: "Deliveries that wait for credit or a window", Scope: "connection", Source: "broker.maxSuspendedTogether", Unit: Bytes,
 		Beyond: "Further ones count as deliveries not yet written to the socket."},
+	{Resource: "Unacknowledged deliveries, at 512 bytes each; a higher `transactionLimit` raises the limit", Scope: "connection", Source: "broker.maxUnacked", Unit: Bytes,
+		Beyond: "Dispatch pauses for each consumer that has more than 32,768 deliveries. With `advisoryForConsumed`, the messages count too."},
 	{Resource: "Remembered messages that are too large for a consumer", Scope: "consumer and queue", Source: "broker.maxDeclined",
 		Beyond: "The consumer skips every message that is at least as large as the smallest of them."},
 }
