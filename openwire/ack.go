@@ -87,6 +87,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
 	k.sub.Settle(set.first, set.last, how, tx, k.c.settle(r))
+	k.noteBatch(a)
 	k.awaitPull()
 	if k.pull != nil && (duplicate(a) || how.Result == broker.Received && a.FirstMessageID == nil || individual && k.mayConfirm(a.LastMessageID, set.last, tx)) {
 		_ = k.pull() // the client had the message that it got for this, and waits for another one

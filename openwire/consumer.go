@@ -29,6 +29,7 @@ type consumer struct {
 	book  ackBook
 
 	prefetch policyPrefetch
+	batches  batchProbe
 }
 
 // subscribe begins a subscription. After a failover the client begins with a prefetch of
@@ -57,6 +58,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 		return nil // the failover transport may repeat it
 	}
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
+	k.batches.optimized = info.OptimizedAcknowledge
 	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)
 	spec.Pull = spec.Prefetch == 0 && !spec.Browser
 	c.blocking(l, func() { k.sub, err = l.conn.Subscribe(spec) })
@@ -99,6 +101,7 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 		k.over.Store(true)
 	} else {
 		k.book.delivered(d.Message.Priority)
+		k.scheduleProbe()
 	}
 	c.Push(item{delivery: d, consumer: k})
 }

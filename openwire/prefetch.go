@@ -64,6 +64,7 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	p := &k.prefetch
 	replaced := p.eligible && n != p.policy && isDefaultPrefetch(spec, n, p.policy)
 	p.active = replaced
+	defer k.watchBatches(n)
 	if p.pullOnly = false; !replaced {
 		return n
 	}
@@ -74,11 +75,8 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 		p.limit = max(p.limit, 1)
 	}
 	if !p.told && !k.c.out.outgoing.ours {
-		control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: to(k.from), Prefetch: int32(p.limit)}
-		if p.told = true; p.pulls {
-			control.Prefetch = 0
-		}
-		k.c.send(control)
+		p.told = true
+		k.tellPrefetch()
 	}
 	if p.pulls && p.limit > 0 && !k.browser && !k.from.Kind.IsTopic() {
 		p.pullOnly = true
@@ -86,6 +84,15 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 		return 0
 	}
 	return p.limit
+}
+
+// tellPrefetch sends the client the number that it is to use. calls is held.
+func (k *consumer) tellPrefetch() {
+	control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: to(k.from), Prefetch: int32(k.prefetch.limit)}
+	if k.prefetch.pulls {
+		control.Prefetch = 0
+	}
+	k.c.send(control)
 }
 
 // pullAtLimit answers the pull of a consumer under a policy's limit. calls is held.

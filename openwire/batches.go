@@ -1,0 +1,108 @@
+package openwire
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+const (
+	probePeriod = 500 * time.Millisecond // between two checks of a consumer that is at its limit
+	probeAfter  = 4                      // checks without an acknowledgement before a topic's consumer is probed
+)
+
+// A batchProbe finds message listeners that wait for a full batch before they acknowledge. The client
+// computes the batch from its own prefetch, so a lower limit of the policy would stop it forever.
+// A listener never pulls, and looks like a slow consumer. The broker therefore provokes an
+// acknowledgement, and restores the client's prefetch if that covers a batch.
+//
+//	optimizeAcknowledge    one more message: the client acknowledges with it, as its timeout has passed
+//	DUPS_OK, durable       as many more messages as complete the batch
+//	DUPS_OK, non-durable   a ConsumerControl, which makes the client send its pending acknowledgement
+//
+// A ConsumerControl also makes an AUTO_ACKNOWLEDGE listener acknowledge the message that it is still
+// handling, so it is not used where messages are stored. DUPS_OK does not batch on queues.
+//
+// consumer.calls guards the fields other than waits.
+type batchProbe struct {
+	waits atomic.Bool // the next delivery starts the checks
+
+	active    bool // the consumer may acknowledge in batches
+	optimized bool // it has optimizeAcknowledge
+	requested int  // the client's prefetch
+	checks    int  // since the last acknowledgement
+	extra     bool // it was granted messages beyond its limit
+	flushed   bool // a ConsumerControl was sent
+}
+
+// watchBatches begins or ends the checks for a consumer that has asked for a prefetch. calls is held.
+func (k *consumer) watchBatches(requested int) {
+	b, p := &k.batches, &k.prefetch
+	b.requested, b.checks = requested, 0
+	b.active = p.active && p.limit > 0 && p.limit < requested && !k.browser && !k.pooled() && !k.c.out.outgoing.ours &&
+		(b.optimized || k.from.Kind.IsTopic())
+	b.waits.Store(b.active)
+}
+
+// scheduleProbe starts the timer of the next check, unless it runs or is not needed.
+func (k *consumer) scheduleProbe() {
+	if w := &k.batches.waits; w.Load() && w.CompareAndSwap(true, false) {
+		time.AfterFunc(probePeriod, k.probe)
+	}
+}
+
+// probe provokes an acknowledgement from a consumer that has been at its limit for long enough.
+func (k *consumer) probe() {
+	k.calls.Lock()
+	defer k.calls.Unlock()
+	b, p := &k.batches, &k.prefetch
+	if !b.active || k.sub == nil || k.closed.Load() || k.pull != nil {
+		return
+	}
+	b.waits.Store(true)
+	if k.sub.Outstanding() < p.limit {
+		b.checks = 0
+		return
+	}
+	b.checks++
+	spec, more := k.sub.Spec(), 0
+	switch {
+	case b.optimized:
+		if b.checks == 2 {
+			more = 1
+		}
+	case b.checks < probeAfter:
+	case spec.Durable || spec.DurableName != "":
+		if b.checks == probeAfter {
+			more = b.requested/2 - p.limit
+		}
+	case b.checks == probeAfter && p.limit == 1: // one message is no batch
+		more = 1
+	default:
+		b.flushed = true
+		k.tellPrefetch()
+	}
+	if more > 0 {
+		b.extra = true
+		_ = k.sub.Flow(more, -1, func() {}) // an error means that the consumer has closed
+	}
+	k.scheduleProbe()
+}
+
+// noteBatch decides from an acknowledgement whether the consumer needs its own prefetch. calls is held.
+func (k *consumer) noteBatch(a *wire.MessageAck) {
+	b, p := &k.batches, &k.prefetch
+	if !b.active || k.pull != nil || a.AckType != wire.AckStandard && a.AckType != wire.AckDelivered && a.AckType != wire.AckIndividual {
+		return
+	}
+	if b.extra {
+		_ = k.sub.Flow(0, -1, func() {}) // withdraws what is left of it
+	}
+	b.checks, b.extra = 0, false
+	b.active = b.optimized // such a client also acknowledges single messages when they are far apart
+	if n := int(a.MessageCount); n > p.limit || n > 1 && b.flushed {
+		b.active, p.limit, p.pullOnly = false, b.requested, false
+		k.sub.SetPrefetch(p.limit)
+	}
+}

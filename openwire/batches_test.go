@@ -1,0 +1,61 @@
+package openwire
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A listener that acknowledges only full batches gets all messages under a lower limit of the policy.
+func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
+	queue, topic := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
+	for name, c := range map[string]struct {
+		info    wire.ConsumerInfo
+		batch   int // messages that the client gets before it acknowledges
+		flushes bool
+	}{
+		"optimizeAcknowledge": {wire.ConsumerInfo{Destination: queue, PrefetchSize: 1000, OptimizedAcknowledge: true}, 3, false},
+		"durable":             {wire.ConsumerInfo{Destination: topic, PrefetchSize: 100, SubscriptionName: "d"}, 50, false},
+		"topic":               {wire.ConsumerInfo{Destination: topic, PrefetchSize: 32767}, 3, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, address := servePrefetch(t, 2)
+			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
+			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
+			p.controlled(&c.info)
+			var texts []string
+			for i := range 110 {
+				texts = append(texts, fmt.Sprint(i))
+				m := sender.message("", texts[i])
+				m.Destination = c.info.Destination
+				sender.ask(m)
+			}
+			batch := p.receive(texts[:c.batch]...)
+			if c.flushes {
+				p.want(wire.TypeConsumerControl)
+			}
+			p.say(ack(wire.AckStandard, batch...))
+			for _, want := range texts[c.batch:] {
+				d, ok := p.nextDispatch()
+				for !ok { // a further ConsumerControl may have crossed the acknowledgement
+					d, ok = p.nextDispatch()
+				}
+				p.queued = append(p.queued, d)
+				p.receive(want)
+			}
+		})
+	}
+}
+
+// nextDispatch reads one command, and reports whether it is a delivery.
+func (p *peer) nextDispatch() (*wire.MessageDispatch, bool) {
+	p.t.Helper()
+	got, err := p.read()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	d, ok := got.(*wire.MessageDispatch)
+	return d, ok
+}
