@@ -25,6 +25,7 @@ type migration struct {
 	*sockets
 	queues, exclude []string
 	dryRun, asJSON  bool
+	allowCopies     bool
 
 	mu    sync.Mutex
 	moved map[string]int // by place
@@ -63,6 +64,7 @@ ActiveMQ.Advisory.>, and for temporary queues.
 	f.StringArrayVar(&m.queues, "queue", nil, "`pattern` of the queues to move, such as ORDERS.>, or topic://NEWS.> for the durable subscriptions of topics; may be repeated")
 	f.StringArrayVar(&m.exclude, "exclude", nil, "`pattern` of what is not to be moved; may be repeated")
 	f.BoolVar(&m.dryRun, "dry-run", false, "only show what there is")
+	f.BoolVar(&m.allowCopies, "allow-copies", false, "move messages to an ActiveMQ even if it then delivers them to additional subscriptions or queues")
 	f.BoolVar(&m.asJSON, "json", false, "print the result as JSON, and progress to the error output")
 	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "no progress, only the result")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -126,7 +128,7 @@ func (m *migration) warn(p *migrate.Plan) {
 
 // options turns the flags into what package migrate takes.
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
-	o := migrate.Options{Takes: m.takes, Moved: m.count, Say: func(text string) {
+	o := migrate.Options{Takes: m.takes, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
 		if !m.from.quiet {
 			m.from.say(m.from.paint.in(yellow, text))
 		}
@@ -149,7 +151,7 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	}
 	for _, pattern := range slices.Concat(m.queues, m.exclude) {
 		if kind, name := splitName(pattern); name == "" || kind != "" && kind != "queue" && kind != "topic" {
-			return o, fmt.Errorf("pattern %q: want one like ORDERS.> or *.EU, for durable subscriptions topic://NEWS.>", pattern)
+			return o, usageError{fmt.Errorf("pattern %q: want one like ORDERS.> or *.EU, for durable subscriptions topic://NEWS.>", pattern)}
 		}
 	}
 	return o, nil
@@ -213,7 +215,12 @@ func (m *migration) report(ctx context.Context, began time.Time) {
 	m.from.progress(ctx, func(seconds float64) string {
 		n := m.sum()
 		m.mu.Lock()
-		text := fmt.Sprintf("%d moved, %.0f/s, now %s", n, float64(n-last)/seconds, printable(m.now))
+		text := fmt.Sprintf("%d moved, %.0f/s", n, float64(n-last)/seconds)
+		if n > last {
+			text += ", now " + printable(m.now)
+		} else {
+			text += ", waiting for the brokers"
+		}
 		m.mu.Unlock()
 		if left := m.total - n; left > 0 && n > 0 {
 			text += fmt.Sprintf("; %v left", (time.Since(began) / time.Duration(n) * time.Duration(left)).Round(time.Second))
@@ -230,18 +237,17 @@ func (m *migration) show(out io.Writer, p *migrate.Plan) error {
 	}
 	var rows [][]string
 	for _, q := range p.Queues {
-		n := fmt.Sprint(q.Messages)
-		if q.More {
-			n += " or more"
-		}
-		rows = append(rows, []string{"queue://" + q.Name, n, fmt.Sprint(q.Consumers), ""})
+		rows = append(rows, []string{"queue://" + q.Name, atLeast(q.Messages, q.More), fmt.Sprint(q.Consumers), ""})
 	}
 	for _, s := range p.Subscriptions {
-		note := ""
+		n, note := "unknown", ""
+		if s.Counted {
+			n = atLeast(s.Messages, s.More)
+		}
 		if s.InUse {
 			note = "in use: stop its application before it can move"
 		}
-		rows = append(rows, []string{fmt.Sprintf("topic://%s for %s", s.Topic, s.String()), "", "", note})
+		rows = append(rows, []string{fmt.Sprintf("topic://%s for %s", s.Topic, s.String()), n, "", note})
 	}
 	for _, t := range p.Temporary {
 		rows = append(rows, []string{t, "", "", "stays: it ends with its connection"})
@@ -256,6 +262,14 @@ func (m *migration) show(out io.Writer, p *migrate.Plan) error {
 	return err
 }
 
+// atLeast writes a count that may be a lower bound.
+func atLeast(n int, more bool) string {
+	if more {
+		return fmt.Sprintf("%d or more", n)
+	}
+	return fmt.Sprint(n)
+}
+
 // A migrated is what --json prints at the end.
 type migrated struct {
 	Moved    int            `json:"moved"`
@@ -263,11 +277,12 @@ type migrated struct {
 	Left     []migrate.Left `json:"left"`
 	Seconds  float64        `json:"seconds"`
 	Complete bool           `json:"complete"`
+	Filtered bool           `json:"filtered"` // Complete only covers the destinations that match --queue and --exclude
 }
 
 // verdict tells what has moved and what has not.
 func (m *migration) verdict(out io.Writer, p *migrate.Plan, took time.Duration) error {
-	result := migrated{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0}
+	result := migrated{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0, Filtered: len(m.queues)+len(m.exclude) > 0}
 	var failure error
 	if !result.Complete {
 		failure = exit(1)
@@ -283,7 +298,13 @@ func (m *migration) verdict(out io.Writer, p *migrate.Plan, took time.Duration) 
 	for _, l := range p.Left {
 		fmt.Fprintln(out, paint.in(red, printable(l.Place+" stays: "+l.Why)))
 	}
-	if result.Complete {
+	switch filtered := result.Filtered; {
+	case !result.Complete:
+	case filtered && len(p.Queues)+len(p.Subscriptions)+result.Moved == 0:
+		fmt.Fprintln(out, paint.in(yellow, "no queue or durable subscription of the old broker matches the patterns"))
+	case filtered:
+		fmt.Fprintln(out, paint.in(green, "the old broker has nothing more that matches the patterns; other destinations were not checked"))
+	default:
 		fmt.Fprintln(out, paint.in(green, "the old broker has nothing more"))
 	}
 	return failure

@@ -56,27 +56,46 @@ func (l *link) step(ctx context.Context, id wire.TransactionID, s wire.Transacti
 	return nil
 }
 
-// prepared returns the branches of this package that wait for their end.
-func (l *link) prepared(ctx context.Context) ([]*wire.XATransactionID, error) {
+// prepared returns the prepared branches: those of this package, and those of applications.
+func (l *link) prepared(ctx context.Context) (ours, others []*wire.XATransactionID, err error) {
 	answer, err := l.Answer(ctx, &wire.TransactionInfo{ConnectionID: l.ID(), Step: wire.Recover})
 	if err != nil {
-		return nil, fmt.Errorf("ask for prepared transactions: %w", err)
+		return nil, nil, fmt.Errorf("ask for prepared transactions: %w", err)
 	}
-	var ours []*wire.XATransactionID
-	if list, ok := answer.(*wire.DataArrayResponse); ok {
-		for _, d := range list.Data {
-			if x, ok := d.(*wire.XATransactionID); ok && x.FormatID == format {
-				ours = append(ours, x)
-			}
+	list, ok := answer.(*wire.DataArrayResponse)
+	if !ok {
+		return nil, nil, fmt.Errorf("ask for prepared transactions: %s answers with %T instead of a list", l, answer)
+	}
+	for _, d := range list.Data {
+		if x, ok := d.(*wire.XATransactionID); ok && x.FormatID == format {
+			ours = append(ours, x)
+		} else if ok {
+			others = append(others, x)
 		}
 	}
-	return ours, nil
+	return ours, others, nil
+}
+
+// surveyPrepared adds the prepared branches to a plan. No broker lists the messages of a branch, so
+// a branch counts whichever destinations are moved.
+func (l *link) surveyPrepared(ctx context.Context, p *Plan) error {
+	ours, others, err := l.prepared(ctx)
+	for _, x := range ours {
+		p.Left = append(p.Left, Left{"transaction " + x.GlobalTransactionID, "it holds a batch of an interrupted move: run that command again"})
+	}
+	for _, x := range others {
+		name := fmt.Sprintf("%d:%x:%x", x.FormatID, x.GlobalTransactionID, x.BranchQualifier)
+		p.Prepared = append(p.Prepared, name)
+		p.Left = append(p.Left, Left{"XA transaction " + name, "it is prepared and holds messages: let its transaction manager commit it or roll it back at the old broker, and run this again"})
+	}
+	slices.Sort(p.Prepared)
+	return err
 }
 
 // finish ends the branches that an interruption has left: committed if the new broker has their
 // record, else rolled back.
 func (m *mover) finish(ctx context.Context) error {
-	open, err := m.from.prepared(ctx)
+	open, _, err := m.from.prepared(ctx)
 	if err != nil {
 		return err
 	}
@@ -97,6 +116,11 @@ func (m *mover) finish(ctx context.Context) error {
 			r.known = true
 			m.arrived += r.messages
 			m.count(r.place, r.messages, 0)
+		}
+	}
+	for _, r := range m.records.of(func(place string) bool { return place == copiesPlace }) {
+		if err := m.removeCopies(ctx, r); err != nil {
+			return err
 		}
 	}
 	return m.records.settle(ctx, m.from, m.records.of(func(place string) bool { return strings.HasPrefix(place, "queue://") }))

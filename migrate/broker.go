@@ -30,6 +30,27 @@ func (b *Broker) target() (client.Target, error) {
 	return t, err
 }
 
+// announcer is the context key of the function that reports why a connection attempt waits.
+type announcer struct{}
+
+// announcing returns a context in which each reason for waiting is passed to Say, once in 30 seconds at most.
+func (o *Options) announcing(ctx context.Context) context.Context {
+	var last string
+	var at time.Time
+	return context.WithValue(ctx, announcer{}, func(text string) {
+		if text != last || time.Since(at) > 30*time.Second {
+			last, at = text, time.Now()
+			o.say("%s", text)
+		}
+	})
+}
+
+func announce(ctx context.Context, format string, args ...any) {
+	if say, ok := ctx.Value(announcer{}).(func(string)); ok && ctx.Err() == nil {
+		say(strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; "))
+	}
+}
+
 // ownConnection begins the ids of the connections of this package.
 const ownConnection = "ID:quorate-migrate-"
 
@@ -53,6 +74,7 @@ func (b *Broker) connect(ctx context.Context, o peer.Options) (*link, error) {
 		if _, refused := errors.AsType[*peer.Refused](err); refused || t.StartupAttempts >= 0 && round >= t.StartupAttempts {
 			return nil, err
 		}
+		announce(ctx, "waiting for a broker at %s: %v", strings.Join(t.Addresses, ", "), err)
 		if stopped := rest(ctx, delay); stopped != nil {
 			return nil, errors.Join(stopped, err)
 		}
@@ -71,6 +93,9 @@ func (b *Broker) as(ctx context.Context, client string) (*link, error) {
 		}
 		if time.Since(began) > noticed {
 			return nil, fmt.Errorf("%w: %s", errInUse, refused.Message)
+		}
+		if time.Since(began) > 2*time.Second {
+			announce(ctx, "waiting up to %v for the client id %q, which another connection uses", noticed, client)
 		}
 		if err := rest(ctx, 100*time.Millisecond); err != nil {
 			return nil, err
@@ -113,6 +138,9 @@ func (b *Broker) dial(ctx context.Context, t *client.Target, address string, o p
 	}
 	o.Handle = l.take
 	if l.Peer, err = peer.Open(ctx, conn, o); err != nil {
+		if _, refused := errors.AsType[*peer.Refused](err); !refused && !errors.Is(ctx.Err(), context.Canceled) {
+			err = fmt.Errorf("the port is open but did not complete the OpenWire handshake within %v; check that it is the OpenWire port (usually 61616) and whether it needs ssl://: %w", dialTime, err)
+		}
 		return nil, err
 	}
 	l.producer = l.Producer(1)

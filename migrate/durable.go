@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -29,6 +30,9 @@ func (m *mover) subscription(ctx context.Context, s *Subscription) error {
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
+	if err := m.checkDefinition(ctx, s, to); err != nil {
+		return err
+	}
 	target, err := s.open(ctx, to)
 	if err != nil {
 		return fmt.Errorf("at the new broker: %w", err)
@@ -40,6 +44,37 @@ func (m *mover) subscription(ctx context.Context, s *Subscription) error {
 	err = m.drain(ctx, s, r, &writer{link: to, target: target})
 	return errors.Join(err, r.close(ctx), target.close(ctx))
 }
+
+// errRedefined is returned for a subscription that the new broker would empty when it is opened.
+var errRedefined = errors.New("the new broker has pending messages for a subscription of this name with another topic, selector or noLocal")
+
+// sameAs returns errRedefined unless the subscription has the same definition at the new broker.
+func (s *Subscription) sameAs(there *Subscription) error {
+	if s.Topic == there.Topic && s.Selector == there.Selector && s.NoLocal == there.NoLocal {
+		return nil
+	}
+	return fmt.Errorf("%w (%s of topic://%s): consume those messages or remove that subscription, and run this again", errRedefined, there, there.Topic)
+}
+
+// checkDefinition returns errRedefined if opening a subscription at the new broker would discard messages there.
+func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *link) error {
+	there := m.defined[[2]string{s.Client, s.Name}]
+	if there == nil || s.sameAs(there) == nil {
+		return nil
+	}
+	r, err := there.open(ctx, to)
+	if err != nil {
+		return err
+	}
+	d, err := r.any(ctx)
+	if err = errors.Join(err, r.close(ctx)); err != nil || d == nil {
+		return err
+	}
+	return s.sameAs(there)
+}
+
+// ofBridge reports whether a network connector has made the subscription.
+func (s *Subscription) ofBridge() bool { return strings.HasPrefix(s.Name, "NC-DS_") }
 
 // both connects to both brokers under the client id of a subscription, unless its application has.
 func (m *mover) both(ctx context.Context, s *Subscription) (from, to *link, err error) {

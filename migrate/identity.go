@@ -83,6 +83,9 @@ func (w *writer) rename(m *wire.Message) {
 // message that a bridge or this command has taken from it. A topic does not.
 func (w *writer) mayRemember(m *wire.Message) bool {
 	bridged, tagged := passed(m.BrokerPath, w.link), m.MessageID.Untagged() != m.MessageID
+	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the other queues had it, and may not have forgotten it
+		return true
+	}
 	if w.queue != nil {
 		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // it left by a fan-out
 	}

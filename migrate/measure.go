@@ -2,7 +2,10 @@ package migrate
 
 import (
 	"context"
+	"errors"
+	"time"
 
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -11,31 +14,69 @@ const mostCounted = 10_000
 
 // measure counts the messages of a queue by looking at them. ActiveMQ shows as many as
 // maxBrowsePageSize of the queue's policy, which is 400 if it does not say.
-func (l *link) measure(ctx context.Context, q *Queue) error {
+func (l *link) measure(ctx context.Context, q *Queue) (err error) {
+	const page = 400
+	q.Messages, err = l.browse(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
+	q.More = q.Messages == mostCounted || !l.ours() && q.Messages >= page
+	return err
+}
+
+// browse counts the selected messages of a queue, up to mostCounted.
+func (l *link) browse(ctx context.Context, queue *wire.Destination, selector string) (n int, err error) {
 	const window = 200
-	place := &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: place, PrefetchSize: window, Browser: true})
+	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, PrefetchSize: window, Browser: true})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	var seen []*wire.MessageDispatch
 	for {
 		d, err := r.next(ctx)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if d.Message == nil || q.Messages == mostCounted {
-			break
+		if d.Message == nil || n == mostCounted {
+			return n, r.close(ctx)
 		}
-		q.Messages++
+		n++
 		if seen = append(seen, d); len(seen) == window/2 {
 			if err := l.Ask(ctx, r.acknowledge(seen, nil)); err != nil {
-				return err
+				return 0, err
 			}
 			seen = nil
 		}
 	}
-	const page = 400
-	q.More = q.Messages == mostCounted || !l.ours() && q.Messages >= page
+}
+
+// countSubscription counts the pending messages of a subscription that is not in use. A subscription
+// cannot be browsed, so it receives the messages and acknowledges none. A refusal leaves it uncounted.
+func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err error) {
+	defer func() {
+		if _, refused := errors.AsType[*peer.Refused](err); refused {
+			err = nil
+		}
+	}()
+	l, err := o.From.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: s.Client}})
+	if err != nil {
+		return err
+	}
+	defer l.leave()
+	r, err := s.open(ctx, l)
+	if err != nil {
+		return err
+	}
+	const longest = 3 * time.Second // its application cannot connect meanwhile
+	for bytes, began := 0, time.Now(); !s.More; {
+		d, err := r.any(ctx)
+		if err != nil {
+			return err
+		}
+		if d == nil {
+			break
+		}
+		s.Messages++
+		bytes += weight(d.Message)
+		s.More = s.Messages == mostCounted || bytes > windowBytes || time.Since(began) > longest
+	}
+	s.Counted = true
 	return r.close(ctx)
 }

@@ -22,6 +22,11 @@ type Options struct {
 	Moved func(place string, messages, bytes int)
 	// Say, if set, gets what people should know while it goes on.
 	Say func(string)
+	// AllowCopies moves messages even if an ActiveMQ then delivers them to additional subscriptions or queues.
+	AllowCopies bool
+	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. For that it connects
+	// briefly under their client ids.
+	CountSubscriptions bool
 
 	// For tests: what happens behind a step; whether the new broker is taken for an ActiveMQ.
 	interrupt func(step string) error
@@ -46,8 +51,10 @@ type mover struct {
 	links    []*link // all that were opened
 	from, to *link
 	records  *records
-	busy     map[[2]string]bool // durable subscriptions that are in use at the new broker
-	listed   map[string]bool    // jobs that the old broker had when it was last asked
+	busy     map[[2]string]bool          // durable subscriptions that are in use at the new broker
+	listed   map[string]bool             // jobs that the old broker had when it was last asked
+	defined  map[[2]string]*Subscription // durable subscriptions of the new broker
+	prober   prober
 	plan     *Plan
 	history  history
 	circular map[string]bool // queues whose messages have returned to the old broker
@@ -75,6 +82,7 @@ func (m *mover) at(step string) error {
 
 // Survey returns what the old broker has.
 func Survey(ctx context.Context, o Options) (*Plan, error) {
+	ctx = o.announcing(ctx)
 	l, err := o.From.connect(ctx, peer.Options{})
 	if err != nil {
 		return nil, fmt.Errorf("the old broker: %w", err)
@@ -89,6 +97,13 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 			return nil, err
 		}
 	}
+	for i := range p.Subscriptions {
+		if s := &p.Subscriptions[i]; o.CountSubscriptions && !s.InUse {
+			if err := o.countSubscription(ctx, s); err != nil {
+				return nil, fmt.Errorf("count the messages of %s: %w", s, err)
+			}
+		}
+	}
 	return p, l.eachJob(ctx, func(j *job) {
 		if o.takes(j.shown.OriginalDestination) {
 			p.Scheduled++
@@ -99,6 +114,7 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 // Run moves all there is, again and again until a pass finds nothing, and returns what stays. After an
 // error the next Run goes on where this one has stopped.
 func Run(ctx context.Context, o Options) (*Plan, error) {
+	ctx = o.announcing(ctx)
 	for {
 		m := &mover{opt: &o}
 		err := m.run(ctx)
@@ -157,6 +173,9 @@ func (m *mover) run(ctx context.Context) error {
 		return err
 	}
 	defer m.close()
+	if err := m.calibrate(ctx); err != nil {
+		return err
+	}
 	m.circular = map[string]bool{}
 	for {
 		// At the end, too: what a killed command began may have come late.
@@ -192,7 +211,7 @@ func (m *mover) stays(ctx context.Context) error {
 		if err := m.from.measure(ctx, q); err != nil {
 			return err
 		}
-		if q.Messages > 0 && !q.forwarded {
+		if q.Messages > 0 && !q.refused {
 			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are with its consumers at the old broker", q.Messages)})
 		}
 	}
@@ -266,7 +285,16 @@ func (m *mover) pass(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.busy = there.durables
+	m.busy, m.defined = there.durables, map[[2]string]*Subscription{}
+	if len(m.plan.Subscriptions) > 0 {
+		defined, err := m.subscribedThere(ctx)
+		if err != nil {
+			return err
+		}
+		for i, s := range defined {
+			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
+		}
+	}
 	for _, set := range groups(m.plan.Subscriptions) {
 		if err := m.subscriptions(ctx, set); err != nil {
 			return err
@@ -275,14 +303,19 @@ func (m *mover) pass(ctx context.Context) error {
 	if err := m.goOn("scheduled messages", m.schedule(ctx)); err != nil {
 		return err
 	}
-	for i := range m.plan.Queues {
-		q := &m.plan.Queues[i]
+	queues, err := m.inMoveOrder(ctx, m.plan.Queues)
+	if err != nil {
+		return err
+	}
+	for _, q := range queues {
 		err := errForwarded
 		if !m.circular[q.Name] && !m.forwardedBack(there, q.Name) {
-			err = m.queue(ctx, q)
+			if err = m.create(ctx, there, q); err == nil {
+				err = m.queue(ctx, q)
+			}
 			m.circular[q.Name] = errors.Is(err, errForwarded)
 		}
-		q.forwarded = errors.Is(err, errForwarded)
+		q.refused = err != nil
 		if err := m.goOn("queue://"+q.Name, err); err != nil {
 			return err
 		}
@@ -305,7 +338,8 @@ func (m *mover) subscriptions(ctx context.Context, set []*Subscription) error {
 // goOn notes a refusal, and returns all other errors.
 func (m *mover) goOn(place string, err error) error {
 	_, refused := errors.AsType[*peer.Refused](err)
-	if err == nil || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errForwarded) || m.lost() {
+	refused = refused || slices.ContainsFunc([]error{errInUse, errForwarded, errCopies, errRedefined}, func(kind error) bool { return errors.Is(err, kind) })
+	if !refused || m.lost() {
 		return err
 	}
 	m.plan.Left = append(m.plan.Left, Left{place, err.Error()})

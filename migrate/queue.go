@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -37,9 +38,24 @@ func (m *mover) queue(ctx context.Context, q *Queue) error {
 	}
 }
 
+// create creates a queue at the new broker. An empty queue matters too: a virtual topic only feeds consumer queues that exist.
+func (m *mover) create(ctx context.Context, there *advised, q *Queue) error {
+	place := wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
+	if there.places[place] {
+		return nil
+	}
+	if err := m.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: m.to.ID(), Destination: &place}); err != nil {
+		return fmt.Errorf("create it at the new broker: %w", err)
+	}
+	return nil
+}
+
 // batch moves messages of a queue: see the package comment.
 func (m *mover) batch(ctx context.Context, r *reader, w *writer, b *batch) error {
 	if err := w.aim(ctx); err != nil {
+		return err
+	}
+	if err := m.checkFanOut(ctx, w, b.all); err != nil {
 		return err
 	}
 	place, x := shown(r.info.Destination), newBranch(m.to)
@@ -67,6 +83,9 @@ func (m *mover) batch(ctx context.Context, r *reader, w *writer, b *batch) error
 		return err
 	}
 	m.count(place, len(b.all), b.bytes)
+	if err := m.removeCopies(ctx, arrived.copies); err != nil {
+		return err
+	}
 	return m.records.end(ctx, arrived.name)
 }
 

@@ -24,7 +24,8 @@ type record struct {
 	messages int
 	ids      string // of the messages, one a line, if no transaction knows them
 	id       *wire.MessageID
-	known    bool // the old broker still had something of it
+	known    bool    // the old broker still had something of it
+	copies   *record // lists the copies that the new broker made of the batch; nil if it made none
 }
 
 // message returns what a record is at the new broker. It has no time: from that a timeStampingBrokerPlugin would

@@ -21,6 +21,7 @@ type Plan struct {
 	Scheduled     int            `json:"scheduled"`
 	Temporary     []string       `json:"temporary"` // these end with their connections
 	Left          []Left         `json:"left"`
+	Prepared      []string       `json:"prepared"` // XA branches of applications, as format:global:branch; each is also in Left
 
 	bridges []Subscription // by which other brokers get messages for durable subscribers of their own
 
@@ -36,7 +37,7 @@ type Queue struct {
 	More      bool   `json:"more"`      // there are at least so many messages: ActiveMQ shows no more to who looks
 	Consumers int    `json:"consumers"` // that applications have there
 
-	forwarded bool // a bridge brings its messages back from the new broker
+	refused bool // Plan.Left already names it
 }
 
 // A Subscription is a durable one.
@@ -47,6 +48,12 @@ type Subscription struct {
 	Selector string `json:"selector,omitempty"`
 	NoLocal  bool   `json:"noLocal,omitempty"`
 	InUse    bool   `json:"inUse"` // its application is connected
+
+	// Messages is the number of pending messages if Counted is set; see [Options.CountSubscriptions].
+	// More says that there may be more than that.
+	Messages int  `json:"messages"`
+	Counted  bool `json:"counted"`
+	More     bool `json:"more"`
 }
 
 func (s *Subscription) String() string { return fmt.Sprintf("%s of %s", s.Name, s.Client) }
@@ -67,12 +74,15 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{unmarked: l.ours() && seen.places[*recordQueue] && !seen.places[*taggedQueue]}
+	if err := l.surveyPrepared(ctx, p); err != nil {
+		return nil, err
+	}
 	all, err := o.durables(ctx, seen)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range all {
-		if strings.HasPrefix(s.Name, "NC-DS_") { // a network connector makes its own
+		if s.ofBridge() {
 			// ActiveMQ's advisory of a bridge's consumer names the subscriber's client id, not the bridge's.
 			s.InUse = s.InUse || slices.Contains(slices.Collect(maps.Values(seen.clients)), s.Client)
 			p.bridges = append(p.bridges, s)

@@ -3,6 +3,8 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,34 +18,69 @@ import (
 
 // A stream is a durable subscription that moves together with others.
 type stream struct {
-	s     *Subscription
-	r     *reader // at the old broker
-	to    *link   // under its client id
-	there bool    // it exists at the new broker
-	ahead []*wire.MessageDispatch
-	taken int // of ahead, by the present batch
+	s       *Subscription
+	filter  filter
+	r       *reader // at the old broker
+	to      *link   // under its client id
+	there   bool    // it exists at the new broker
+	removed bool    // it existed at the new broker before clear
+	ahead   []*wire.MessageDispatch
+	taken   int // of ahead, by the present batch
 }
 
-// together moves subscriptions that may want the same messages. It returns what keeps some of them.
+// head returns the next message of the stream, or nil.
+func (s *stream) head() *wire.MessageDispatch {
+	if s.taken == len(s.ahead) {
+		return nil
+	}
+	return s.ahead[s.taken]
+}
+
+// together moves subscriptions that may want the same messages. If one of them cannot move, none does:
+// it would get the messages of the others at the new broker.
 func (m *mover) together(ctx context.Context, all []*Subscription) error {
+	clients := map[string][2]*link{} // a client id has one connection at each broker
 	var streams []*stream
 	defer func() {
 		for _, s := range streams {
-			s.close(ctx)
+			_ = s.r.close(ctx) // if it fails, the connection is gone with all that it had
+		}
+		for _, links := range clients {
+			links[0].leave()
+			links[1].leave()
 		}
 	}()
 	for _, one := range all {
-		s, err := m.stream(ctx, one)
-		if err = m.goOn(one.place(), err); err != nil {
-			return err
+		s, err := m.stream(ctx, one, clients)
+		if err != nil {
+			return m.stay(all, one, err)
 		}
-		if s != nil {
-			streams = append(streams, s)
+		streams = append(streams, s)
+	}
+	err := m.publish(ctx, streams, common(all))
+	for _, s := range streams {
+		if err != nil && s.removed && !m.lost() {
+			err = errors.Join(err, s.create(ctx))
 		}
 	}
-	if len(streams) == 0 {
-		return nil
+	return m.stay(all, all[0], err)
+}
+
+// stay notes that a set of subscriptions stays because of one of them. It returns errors that end the run.
+func (m *mover) stay(all []*Subscription, cause *Subscription, err error) error {
+	if fatal := m.goOn(cause.place(), err); fatal != nil || err == nil {
+		return fatal
 	}
+	for _, s := range all {
+		if s != cause {
+			m.plan.Left = append(m.plan.Left, Left{s.place(), fmt.Sprintf("it can only move together with %s", cause)})
+		}
+	}
+	return nil
+}
+
+// publish moves the messages of the streams.
+func (m *mover) publish(ctx context.Context, streams []*stream, place string) error {
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
@@ -51,7 +88,6 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 	if err != nil {
 		return err
 	}
-	place := common(all)
 	arrived, left := m.records.ids(func(place string) bool { return strings.HasPrefix(place, topics) })
 	w.resume(arrived)
 	for {
@@ -71,61 +107,59 @@ func (m *mover) together(ctx context.Context, all []*Subscription) error {
 			return err
 		}
 	}
-	if len(streams) < len(all) {
-		return nil // who is missing may still have what has arrived
-	}
-	return m.records.settle(ctx, m.from, slices.DeleteFunc(left, func(r *record) bool { return r.place != place && place != topics }))
+	return m.records.settle(ctx, m.from, slices.DeleteFunc(left, func(r *record) bool { return r.place != place && r.place != topics }))
 }
 
-// publisher returns the writer that publishes the messages of the streams at the new broker.
+// publisher clears the streams, and returns the writer that publishes their messages at the new broker.
 func (m *mover) publisher(ctx context.Context, streams []*stream) (*writer, error) {
-	kept, err := (&Options{From: m.opt.To}).durables(ctx, &advised{}) // without those that clear has removed
-	subscribed := slices.ContainsFunc(kept, func(k Subscription) bool {
-		return slices.ContainsFunc(streams, func(s *stream) bool {
-			return k.Topic == s.s.Topic || strings.ContainsAny(k.Topic+s.s.Topic, "*>,")
-		})
-	})
-	return &writer{link: m.to, path: m.from.path(), subscribed: subscribed, unmarked: m.plan.unmarked, published: map[string][]string{}}, err
+	kept, err := m.subscribedThere(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := &writer{link: m.to, path: m.from.path(), unmarked: m.plan.unmarked, published: map[string][]string{}}
+	for i := range kept {
+		k := &kept[i]
+		if n := slices.IndexFunc(streams, func(s *stream) bool { return s.s.Client == k.Client && s.s.Name == k.Name }); n >= 0 {
+			if err := streams[n].clear(ctx, k); err != nil {
+				return nil, err
+			}
+			w.subscribed = w.subscribed || streams[n].there
+		} else if slices.ContainsFunc(streams, func(s *stream) bool { return overlap(k.Topic, s.s.Topic) }) {
+			if w.subscribed = true; !k.ofBridge() { // the broker path keeps messages from a bridge
+				w.bystanders = append(w.bystanders, newFilter(k))
+			}
+		}
+	}
+	return w, nil
 }
 
 // topics begins what records call the place of subscriptions that move together.
 const topics = "topics"
 
-// common returns that place: it has the topic, unless there are several.
+// common returns that place. It has the first of their topics, which no other set has.
 func common(all []*Subscription) string {
-	if slices.ContainsFunc(all, func(s *Subscription) bool { return s.Topic != all[0].Topic }) {
-		return topics
-	}
-	return topics + " " + all[0].Topic
+	return topics + " " + slices.MinFunc(all, func(a, b *Subscription) int { return cmp.Compare(a.Topic, b.Topic) }).Topic
 }
 
-// stream opens a subscription at both sides. At the new one it goes if nothing waits for it, until
-// its first message comes.
-func (m *mover) stream(ctx context.Context, one *Subscription) (*stream, error) {
-	from, to, err := m.both(ctx, one)
-	if err != nil {
-		return nil, err
+// stream opens a subscription at the old broker. clients holds the connections to the old and the new broker by client id.
+func (m *mover) stream(ctx context.Context, one *Subscription, clients map[string][2]*link) (*stream, error) {
+	links, connected := clients[one.Client]
+	if !connected {
+		from, to, err := m.both(ctx, one)
+		if err != nil {
+			return nil, err
+		}
+		links = [2]*link{from, to}
+		clients[one.Client] = links
 	}
-	s := &stream{s: one, to: to}
-	if s.r, err = one.open(ctx, from); err == nil {
-		err = s.clear(ctx)
-	}
-	if err != nil {
-		from.leave()
-		to.leave()
-		return nil, err
-	}
-	return s, nil
+	r, err := one.open(ctx, links[0])
+	return &stream{s: one, filter: newFilter(one), r: r, to: links[1]}, err
 }
 
-func (s *stream) close(ctx context.Context) {
-	_ = s.r.close(ctx) // if it fails, the connection is gone with all that it had
-	s.r.link.leave()
-	s.to.leave()
-}
-
-func (s *stream) clear(ctx context.Context) error {
-	r, err := s.s.open(ctx, s.to)
+// clear removes the subscription at the new broker, where it is defined as kept, unless it has pending messages.
+// It is created again before its first message.
+func (s *stream) clear(ctx context.Context, kept *Subscription) error {
+	r, err := kept.open(ctx, s.to)
 	if err != nil {
 		return err
 	}
@@ -135,8 +169,9 @@ func (s *stream) clear(ctx context.Context) error {
 	}
 	if err := r.close(ctx); err != nil || d != nil {
 		s.there = true
-		return err
+		return cmp.Or(err, s.s.sameAs(kept))
 	}
+	s.removed = true
 	return s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.s.Client, SubscriptionName: s.s.Name})
 }
 
@@ -191,17 +226,21 @@ func newMerger(streams []*stream) *merger {
 // another one, unless priorities have brought the streams into different orders. Of several such
 // messages the oldest is taken.
 func (g *merger) next() (first *wire.MessageDispatch, of []*stream) {
+	var heads []*wire.MessageDispatch
 	for _, s := range g.streams {
-		if s.taken == len(s.ahead) {
-			continue
-		}
-		d := s.ahead[s.taken]
-		if first == nil || cmp.Or(cmp.Compare(g.behind[id(d)], g.behind[id(first)]), cmp.Compare(d.Message.Timestamp, first.Message.Timestamp)) < 0 {
-			first = d
+		if d := s.head(); d != nil {
+			heads = append(heads, d)
 		}
 	}
+	if len(heads) == 0 {
+		return nil, nil
+	}
+	slices.SortStableFunc(heads, func(a, b *wire.MessageDispatch) int {
+		return cmp.Or(cmp.Compare(g.behind[id(a)], g.behind[id(b)]), cmp.Compare(a.Message.Timestamp, b.Message.Timestamp))
+	})
+	first = heads[max(slices.IndexFunc(heads, func(d *wire.MessageDispatch) bool { return !g.premature(d) }), 0)]
 	for _, s := range g.streams {
-		if first != nil && s.taken < len(s.ahead) && id(s.ahead[s.taken]) == id(first) {
+		if d := s.head(); d != nil && id(d) == id(first) {
 			of = append(of, s)
 		}
 	}
@@ -230,6 +269,14 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		if d == nil {
 			break
 		}
+		if arrived[id(d)] == nil && len(w.published[id(d)]) == 0 && !m.opt.AllowCopies {
+			if err := g.checkAudience(d, of, w.bystanders); err != nil && w.doubted == id(d) {
+				return err
+			} else if err != nil { // a new message may not have reached all streams yet: fill them once more
+				w.doubted = id(d)
+				break
+			}
+		}
 		if slices.ContainsFunc(of, func(s *stream) bool { return !s.there }) {
 			if len(b.all) > 0 {
 				break // what came before is not for the new one
@@ -253,13 +300,23 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		}
 		dry = g.take(of)
 	}
-	sent := &record{name: newName(), from: m.from.String(), place: place, messages: len(b.all), ids: lines.String()}
+	return m.deliver(ctx, w, streams, b, &record{name: newName(), from: m.from.String(), place: place, messages: len(b.all), ids: lines.String()})
+}
+
+// deliver publishes a batch, and acknowledges it at the old broker.
+func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *batch, sent *record) error {
 	if len(b.all) > 0 {
+		if err := m.checkFanOut(ctx, w, b.all); err != nil {
+			return err
+		}
 		if err := w.write(ctx, b.all, sent); err != nil {
 			return err
 		}
 	}
 	if err := m.at("sent"); err != nil {
+		return err
+	}
+	if err := m.removeCopies(ctx, sent.copies); err != nil {
 		return err
 	}
 	for _, s := range streams {
@@ -342,24 +399,4 @@ func (m *mover) done(ctx context.Context, s *stream) error {
 	s.ahead, s.taken = s.ahead[s.taken:], 0
 	m.count(s.s.place(), len(b.all), b.bytes)
 	return m.at("committed")
-}
-
-// groups returns the subscriptions that may want the same messages together. Patterns are taken to
-// match everything.
-func groups(all []Subscription) (sets [][]*Subscription) {
-	wild := slices.ContainsFunc(all, func(s Subscription) bool { return strings.ContainsAny(s.Topic, "*>,") })
-	at := map[string]int{}
-	for i := range all {
-		topic := all[i].Topic
-		if wild {
-			topic = ""
-		}
-		n, known := at[topic]
-		if !known {
-			n = len(sets)
-			at[topic], sets = n, append(sets, nil)
-		}
-		sets[n] = append(sets[n], &all[i])
-	}
-	return sets
 }

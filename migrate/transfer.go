@@ -79,7 +79,10 @@ type writer struct {
 	target *reader           // at a Quorate: consumer of the place that they are for
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
-	published map[string][]string // the topics of each published message that a subscription may deliver again
+	published  map[string][]string // the topics of each published message that a subscription may deliver again
+	bystanders []filter            // the new broker's subscriptions of the topics that are not part of the move
+	doubted    string              // the message that checkAudience last objected to
+	copies     []string            // the queues into which the new broker copies the batch
 
 	// These fields tell identify which identities the new broker may already know.
 	history    *history // nil for topics
@@ -138,6 +141,15 @@ func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *reco
 			return errors.Join(&peer.Refused{Message: err.Error()}, l.step(ctx, tx, wire.Rollback))
 		}
 		if err := send(m); err != nil {
+			return err
+		}
+	}
+	if r.copies = w.copiesRecord(tx, r.from); r.copies != nil {
+		m, err := r.copies.message()
+		if err == nil {
+			err = send(l.own(m))
+		}
+		if err != nil {
 			return err
 		}
 	}

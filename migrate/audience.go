@@ -1,0 +1,168 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/selector"
+)
+
+// A filter decides which published messages a durable subscription receives.
+type filter struct {
+	s        *Subscription
+	selector *selector.Selector
+}
+
+// newFilter returns the filter of a subscription. A selector that does not compile here, such as XPATH, counts as matching.
+func newFilter(s *Subscription) filter {
+	compiled, _ := selector.Parse(s.Selector)
+	return filter{s, compiled}
+}
+
+// wants reports whether the subscription would receive a message that is published again.
+func (f filter) wants(d *wire.MessageDispatch) bool {
+	to := cmp.Or(d.Message.Destination, d.Destination)
+	if to == nil || !overlap(f.s.Topic, to.Name) {
+		return false
+	}
+	return f.selector == nil || f.selector.Match(func(name string) any { return field(d.Message, name) })
+}
+
+// field returns a header or property as a selector sees it.
+func field(m *wire.Message, name string) any {
+	text := func(s string) any {
+		if s == "" {
+			return nil
+		}
+		return s
+	}
+	switch name {
+	case "JMSType":
+		return text(m.JMSType)
+	case "JMSCorrelationID":
+		return text(m.CorrelationID)
+	case "JMSXGroupID":
+		return text(m.GroupID)
+	case "JMSMessageID":
+		return m.MessageID.String()
+	case "JMSPriority":
+		return int32(m.Priority)
+	case "JMSXGroupSeq":
+		return m.GroupSequence
+	case "JMSTimestamp":
+		return m.Timestamp
+	case "JMSExpiration":
+		return m.Expiration
+	case "JMSDeliveryMode":
+		return map[bool]string{true: "PERSISTENT", false: "NON_PERSISTENT"}[m.Persistent]
+	case "JMSDestination", "JMSReplyTo":
+		if d := map[string]*wire.Destination{"JMSDestination": m.Destination, "JMSReplyTo": m.ReplyTo}[name]; d != nil {
+			return shown(d)
+		}
+		return nil
+	}
+	properties, _, _ := wire.DecodeProperties(m.Properties) // damaged properties are unset
+	if i := slices.IndexFunc(properties, func(p wire.Property) bool { return p.Name == name }); i >= 0 {
+		return properties[i].Value
+	}
+	return nil
+}
+
+// overlap reports whether two destination names have a destination in common. Each may be a list of wildcard patterns.
+func overlap(a, b string) bool {
+	for x := range strings.SplitSeq(a, ",") {
+		for y := range strings.SplitSeq(b, ",") {
+			if elementsOverlap(strings.Split(x, "."), strings.Split(y, ".")) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func elementsOverlap(a, b []string) bool {
+	for ; len(a) > 0 && len(b) > 0 && a[0] != ">" && b[0] != ">"; a, b = a[1:], b[1:] {
+		if a[0] != b[0] && a[0] != "*" && b[0] != "*" {
+			return false
+		}
+	}
+	return len(a)+len(b) == 0 || len(a) > 0 && a[0] == ">" || len(b) > 0 && b[0] == ">"
+}
+
+// lacks reports whether a stream would receive a message at the new broker that is not among its pending ones.
+func (s *stream) lacks(d *wire.MessageDispatch) bool {
+	if !s.filter.wants(d) {
+		return false
+	}
+	key := id(d)
+	return !slices.ContainsFunc(s.ahead[s.taken:], func(own *wire.MessageDispatch) bool { return id(own) == key })
+}
+
+// checkAudience returns errCopies if publishing a message would give it to a durable subscription that does not have it pending.
+// of are the streams that begin with the message.
+func (g *merger) checkAudience(d *wire.MessageDispatch, of []*stream, bystanders []filter) error {
+	for _, s := range g.streams {
+		if s.there && !slices.Contains(of, s) && s.lacks(d) {
+			return fmt.Errorf("%w: the subscription %s would get message %s, which it does not have pending; "+
+				"let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.s, d.Message.MessageID)
+		}
+	}
+	for _, f := range bystanders {
+		if f.wants(d) {
+			return fmt.Errorf("%w: its subscription %s of topic://%s is not part of this move and would get them too; "+
+				"include that topic in the move, or remove the subscription at the new broker, and run this again", errCopies, f.s, f.s.Topic)
+		}
+	}
+	return nil
+}
+
+// premature reports whether a message would create a subscription at the new broker before the
+// next message of another stream, which that subscription must not get.
+func (g *merger) premature(d *wire.MessageDispatch) bool {
+	for _, s := range g.streams {
+		if s.there || s.head() == nil || id(s.head()) != id(d) {
+			continue
+		}
+		if slices.ContainsFunc(g.streams, func(other *stream) bool { return other.head() != nil && s.lacks(other.head()) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// groups returns the sets of subscriptions whose topics overlap, directly or through other subscriptions.
+func groups(all []Subscription) (sets [][]*Subscription) {
+	parent := map[string]string{} // a disjoint-set forest of topics
+	root := func(topic string) string {
+		for parent[topic] != topic {
+			topic = parent[topic]
+		}
+		return topic
+	}
+	for _, s := range all {
+		parent[s.Topic] = s.Topic
+	}
+	for pattern := range parent {
+		if !strings.ContainsAny(pattern, "*>,") {
+			continue
+		}
+		for topic := range parent {
+			if overlap(pattern, topic) {
+				parent[root(topic)] = root(pattern)
+			}
+		}
+	}
+	at := map[string]int{}
+	for i := range all {
+		n, known := at[root(all[i].Topic)]
+		if !known {
+			n = len(sets)
+			at[root(all[i].Topic)], sets = n, append(sets, nil)
+		}
+		sets[n] = append(sets[n], &all[i])
+	}
+	return sets
+}

@@ -1,0 +1,166 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// ActiveMQ applies virtual topics, composite destinations and mirrored queues to every message that it
+// receives. The old broker has made those copies already, so they would exist twice. Three steps prevent that:
+//
+//  1. A probe finds the destinations that a message reaches (probe.go).
+//  2. The batch is refused if an application could receive a copy.
+//  3. The copies are removed from the queues after the batch. A record in the batch's transaction lists
+//     the queues, so the next run removes the copies after an interruption.
+
+// errCopies is returned if the new broker would deliver a message to a receiver that must not get it.
+var errCopies = errors.New("the new broker would deliver extra messages")
+
+// copiesPlace is the place of a record that lists copies. Its first line selects them, and each further line names a queue.
+const copiesPlace = "copies"
+
+// maxBacklog is the number of messages behind which a selector still finds copies. ActiveMQ's default maxPageSize is 200.
+const maxBacklog = 100
+
+// checkFanOut finds the queues into which the new broker will copy a batch, and notes them in the writer.
+// It returns errCopies if a copy could not be removed before an application receives it.
+func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageDispatch) error {
+	w.copies = nil
+	if !m.prober.works {
+		return nil
+	}
+	routes, err := m.routesOf(ctx, w, all)
+	if err != nil {
+		return err
+	}
+	copies := map[wire.Destination]wire.Destination{} // the value is the origin
+	for origin, r := range routes {
+		if r.dropped && !m.opt.AllowCopies {
+			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", shown(&origin))}
+		}
+		for d := range r.copies {
+			copies[d] = origin
+		}
+	}
+	if len(copies) == 0 {
+		return nil
+	}
+	there, err := m.to.advised(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range slices.SortedFunc(maps.Keys(copies), func(a, b wire.Destination) int { return cmp.Compare(shown(&a), shown(&b)) }) {
+		obstacle, err := m.obstacle(ctx, there, d)
+		switch origin := copies[d]; {
+		case err != nil:
+			return err
+		case obstacle != "" && !m.opt.AllowCopies:
+			return fmt.Errorf("%w: it copies %s to %s, %s, and run this again", errCopies, shown(&origin), shown(&d), obstacle)
+		case obstacle == "" && d.Kind == wire.TypeQueue:
+			w.copies = append(w.copies, d.Name)
+		}
+	}
+	return nil
+}
+
+// obstacle returns why copies in a destination of the new broker would reach an application, and the remedy.
+// It returns "" if they would not.
+func (m *mover) obstacle(ctx context.Context, there *advised, d wire.Destination) (string, error) {
+	if there.consumed(d) {
+		return "which has consumers there; stop them", nil
+	}
+	if d.Kind == wire.TypeQueue {
+		q := Queue{Name: d.Name}
+		if err := m.to.measure(ctx, &q); err != nil || q.Messages <= maxBacklog {
+			return "", err
+		}
+		return fmt.Sprintf("where the copies cannot be removed behind more than %d messages; let its consumers empty it, stop them", maxBacklog), nil
+	}
+	all, err := m.subscribedThere(ctx)
+	if i := slices.IndexFunc(all, func(s Subscription) bool { return overlap(s.Topic, d.Name) }); i >= 0 {
+		return fmt.Sprintf("which has the durable subscription %s there; remove the forwarding from its configuration", &all[i]), nil
+	}
+	return "", err
+}
+
+// subscribedThere returns the durable subscriptions of the new broker.
+func (m *mover) subscribedThere(ctx context.Context) ([]Subscription, error) {
+	return (&Options{From: m.opt.To}).durables(ctx, &advised{})
+}
+
+// consumed reports whether an application consumes from a destination.
+func (a *advised) consumed(d wire.Destination) bool {
+	for c := range a.consumers {
+		if c.Kind == d.Kind && overlap(c.Name, d.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// copiesRecord returns the record of the copies that a transaction makes, or nil if it makes none.
+func (w *writer) copiesRecord(tx *wire.LocalTransactionID, from string) *record {
+	if len(w.copies) == 0 {
+		return nil
+	}
+	selector := fmt.Sprintf("JMSXProducerTXID = 'TX:%s:%d'", tx.ConnectionID.Value, tx.Value)
+	return &record{name: newName(), from: from, place: copiesPlace, ids: selector + "\n" + strings.Join(w.copies, "\n")}
+}
+
+// removeCopies removes the copies that a record lists, and then the record. The record may be nil.
+// Every error ends the run, because later messages would hide the copies from the selector.
+func (m *mover) removeCopies(ctx context.Context, r *record) error {
+	if r == nil {
+		return nil
+	}
+	lines := strings.Split(r.ids, "\n")
+	for _, name := range lines[1:] {
+		if err := m.to.removeSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: name}, lines[0]); err != nil {
+			return fmt.Errorf("remove duplicates from queue://%s at %s: %s", name, m.to, err.Error())
+		}
+	}
+	return m.records.end(ctx, r.name)
+}
+
+// removeSelected consumes the selected messages of a queue until a browser finds no more of them.
+func (l *link) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
+	for last := time.Now(); time.Since(last) < silence; {
+		// ActiveMQ forgets the ids that a network subscription consumes, so the queue's own messages can follow.
+		r, err := l.read(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
+		if err != nil {
+			return err
+		}
+		for {
+			b, err := r.gather(ctx)
+			if err != nil {
+				return err
+			}
+			if len(b.all) == 0 {
+				break
+			}
+			if err := r.consume(ctx, b.all); err != nil {
+				return err
+			}
+			last = time.Now()
+		}
+		if err := r.close(ctx); err != nil {
+			return err
+		}
+		if left, err := l.browse(ctx, queue, selector); err != nil || left == 0 {
+			return err
+		}
+		if err := rest(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the messages with %s are not delivered: stop the queue's consumers", selector)
+}

@@ -1,0 +1,188 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A probe is a non-persistent message without a body that has already expired. ActiveMQ routes it like any
+// other message. Each destination that it reaches discards it and publishes an advisory, so no consumer receives it.
+
+const (
+	expiredAdvisories = "ActiveMQ.Advisory.Expired."
+	probeProperty     = "QuorateMigrationProbe"
+
+	maxValues = 32     // of one property that are probed, because a selector may decide the route
+	maxNames  = 256    // of the properties that are probed
+	maxRoutes = 10_000 // that are cached
+)
+
+// A route is the result of the probes of one destination.
+type route struct {
+	copies  map[wire.Destination]bool // the other destinations that a probe reached
+	dropped bool                      // a probe did not reach the destination itself
+	probed  map[string]map[string]bool
+}
+
+// novel reports whether a message has a header or property value that no probe has had, and notes its values.
+func (r *route) novel(m *wire.Message, properties []wire.Property) (novel bool) {
+	headers := []wire.Property{{Name: "JMSType", Value: m.JMSType}, {Name: "JMSPriority", Value: m.Priority},
+		{Name: "JMSCorrelationID", Value: m.CorrelationID}, {Name: "JMSXGroupID", Value: m.GroupID}}
+	for _, p := range append(headers, properties...) {
+		values := r.probed[p.Name]
+		if values == nil && len(r.probed) < maxNames {
+			values = map[string]bool{}
+			r.probed[p.Name] = values
+		}
+		if values == nil || len(values) == maxValues {
+			continue
+		}
+		if value := fmt.Sprintf("%.100v", p.Value); !values[value] {
+			values[value], novel = true, true
+		}
+	}
+	return novel
+}
+
+// A prober sends probes to the new broker, and caches the routes.
+type prober struct {
+	works      bool // the new broker is an ActiveMQ that reports probes
+	routes     map[wire.Destination]*route
+	id         *wire.MessageID // of all probes: a dead letter strategy that keeps non-persistent messages keeps one at most
+	advisories *reader         // nil while no probe is sent
+}
+
+// calibrate finds out whether the new broker needs probes and reports them.
+func (m *mover) calibrate(ctx context.Context) error {
+	if m.to.ours() {
+		return nil
+	}
+	r, err := m.prober.route(ctx, &writer{link: m.to}, *recordQueue, &wire.Message{})
+	if err != nil {
+		return err
+	}
+	if m.prober.works = !r.dropped; r.dropped {
+		m.opt.say("%s publishes no advisories for expired messages, so copies made by its virtual topics and composite destinations cannot be detected", m.to)
+	}
+	return m.prober.pause(ctx)
+}
+
+// route returns the route of a message to a destination. It sends a probe unless similar messages have been probed.
+func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, like *wire.Message) (*route, error) {
+	if p.routes == nil || len(p.routes) > maxRoutes {
+		p.routes = map[wire.Destination]*route{}
+	}
+	r := p.routes[to]
+	if r == nil {
+		r = &route{copies: map[wire.Destination]bool{}, probed: map[string]map[string]bool{}}
+		p.routes[to] = r
+	}
+	properties, _, _ := wire.DecodeProperties(like.Properties) // no selector can read damaged properties either
+	if !r.novel(like, properties) {
+		return r, nil
+	}
+	reached, err := p.send(ctx, w, &wire.Message{Kind: wire.TypeMessage, Destination: &to, Expiration: 1, BrokerPath: w.path,
+		JMSType: like.JMSType, Priority: like.Priority, CorrelationID: like.CorrelationID, GroupID: like.GroupID}, properties)
+	if err != nil {
+		delete(p.routes, to)
+		return nil, fmt.Errorf("probe the route of %s: %w", shown(&to), err)
+	}
+	r.dropped = r.dropped || !slices.Contains(reached, to)
+	for _, d := range reached {
+		if d != to {
+			r.copies[d] = true
+		}
+	}
+	return r, nil
+}
+
+// send sends a probe and returns the destinations that it reached.
+func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, properties []wire.Property) (reached []wire.Destination, err error) {
+	l := w.link
+	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response
+		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">"}
+		if p.advisories, err = l.read(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
+			return nil, err
+		}
+	}
+	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, "AMQ_SCHEDULED_") })
+	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {
+		return nil, err
+	}
+	p.id = cmp.Or(p.id, l.own(m).MessageID)
+	m.MessageID = p.id
+	if err := l.Ask(ctx, m); err != nil {
+		return nil, err
+	}
+	for d := p.advisories.ready(); d != nil; d = p.advisories.ready() {
+		if d.Message == nil || d.Message.Destination == nil {
+			continue
+		}
+		if expired, ok := d.Message.DataStructure.(*wire.Message); !ok || expired.MessageID == nil || expired.MessageID.Identity() != p.id.Identity() {
+			continue
+		}
+		kind, name, _ := strings.Cut(strings.TrimPrefix(d.Message.Destination.Name, expiredAdvisories), ".")
+		if kind == "Queue" {
+			reached = append(reached, wire.Destination{Kind: wire.TypeQueue, Name: name})
+		} else {
+			reached = append(reached, wire.Destination{Kind: wire.TypeTopic, Name: name})
+		}
+	}
+	return reached, nil
+}
+
+// pause stops listening, so that the advisories of other messages do not accumulate.
+func (p *prober) pause(ctx context.Context) error {
+	r := p.advisories
+	if p.advisories = nil; r == nil {
+		return nil
+	}
+	return r.close(ctx)
+}
+
+// routesOf returns the routes of a batch by destination.
+func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDispatch) (routes map[wire.Destination]*route, err error) {
+	defer func() { err = errors.Join(err, m.prober.pause(ctx)) }()
+	routes = map[wire.Destination]*route{}
+	for _, d := range all {
+		to := cmp.Or(w.queue, d.Message.Destination, d.Destination)
+		if to == nil {
+			continue // carry reports it
+		}
+		for name := range strings.SplitSeq(to.Name, ",") {
+			one := wire.Destination{Kind: to.Kind, Name: name}
+			if routes[one], err = m.prober.route(ctx, w, one, d.Message); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return routes, nil
+}
+
+// inMoveOrder returns the queues so that each precedes the queues to which the new broker copies it.
+// Those are still empty then, and the copies can be removed.
+func (m *mover) inMoveOrder(ctx context.Context, all []Queue) ([]*Queue, error) {
+	var queues []*Queue
+	copies := map[*Queue]int{}
+	for i := range all {
+		q := &all[i]
+		if queues = append(queues, q); !m.prober.works {
+			continue
+		}
+		r, err := m.prober.route(ctx, &writer{link: m.to}, wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, &wire.Message{Priority: 4})
+		if err == nil {
+			copies[q] = len(r.copies)
+		} else if _, refused := errors.AsType[*peer.Refused](err); !refused { // a refusal is reported when the queue moves
+			return nil, err
+		}
+	}
+	slices.SortStableFunc(queues, func(a, b *Queue) int { return cmp.Compare(copies[b], copies[a]) })
+	return queues, m.prober.pause(ctx)
+}

@@ -1,0 +1,155 @@
+package migrate
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// pending opens a durable subscription, which creates it, and consumes its messages.
+func (s *side) pending(client, name, topicName string) []string {
+	s.t.Helper()
+	l := s.client(client)
+	defer l.leave()
+	return s.texts(l, &wire.ConsumerInfo{Destination: topic(topicName), SubscriptionName: name})
+}
+
+func (s *side) expectPending(client, name, topicName string, want ...string) {
+	s.t.Helper()
+	if got := s.pending(client, name, topicName); !slices.Equal(got, want) {
+		s.t.Errorf("%s of %s has %q, want %q", name, client, got, want)
+	}
+}
+
+func TestSubscriptionsOfOneClient(t *testing.T) {
+	from, to, o := sides(t)
+	o.plain = true
+	for name, topicName := range map[string]string{"early": "t.a", "other": "t.b", "all": "t.>"} {
+		to.pending("c", name, topicName) // from before the move
+	}
+	from.pending("c", "early", "t.a")
+	from.pending("c", "other", "t.b")
+	first := text(topic("t.b"), "1")
+	first.Timestamp += 1000 // the clock of its producer is ahead
+	from.send(first)
+	from.pending("c", "all", "t.>")
+	from.send(text(topic("t.a"), "2"), text(topic("t.b"), "3"))
+	if p := move(t, o); len(p.Left) > 0 {
+		t.Errorf("left: %v", p.Left)
+	}
+	to.expectPending("c", "early", "t.a", "2")
+	to.expectPending("c", "other", "t.b", "1", "3")
+	to.expectPending("c", "all", "t.>", "2", "3")
+}
+
+// One subscription in use keeps those that share messages with it, and no others.
+func TestSubscriptionsStayTogether(t *testing.T) {
+	from, to, o := sides(t)
+	o.plain = true
+	to.pending("busy", "s", "t.*")
+	from.pending("idle", "s", "t.a")
+	from.pending("apart", "s", "u.>")
+	from.send(text(topic("t.a"), "1"), text(topic("u.a"), "2"))
+	if _, err := from.client("busy").read(limited(t), &wire.ConsumerInfo{Destination: topic("t.*"), SubscriptionName: "s"}); err != nil {
+		t.Fatal(err)
+	}
+	if p := move(t, o); len(p.Left) != 2 {
+		t.Errorf("left: %v", p.Left)
+	}
+	to.expectPending("busy", "s", "t.*")
+	to.expectPending("apart", "s", "u.>", "2")
+	from.expectPending("idle", "s", "t.a", "1")
+}
+
+func TestNoSubscriptionGetsExtraMessages(t *testing.T) {
+	for name, moves := range map[string]bool{"it has a backlog": true, "it is not part of the move": false} {
+		t.Run(name, func(t *testing.T) {
+			from, to, o := sides(t)
+			o.plain = true
+			to.pending("b", "s", "t")
+			to.send(text(topic("t"), "old"))
+			from.pending("a", "s", "t")
+			from.send(text(topic("t"), "1"))
+			if moves {
+				from.pending("b", "s", "t")
+			}
+			if p := move(t, o); len(p.Left) == 0 || !strings.Contains(p.Left[0].Why, "s of b") {
+				t.Errorf("left: %v", p.Left)
+			}
+			to.expectPending("b", "s", "t", "old")
+			o.AllowCopies = !moves
+			if p := move(t, o); len(p.Left) > 0 {
+				t.Errorf("left in the second run: %v", p.Left)
+			}
+			to.expectPending("a", "s", "t", "1")
+		})
+	}
+}
+
+// Opening a subscription with another topic would discard its messages at the new broker.
+func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
+	for _, plain := range []bool{false, true} {
+		from, to, o := sides(t)
+		o.plain = plain
+		from.pending("c", "s", "a")
+		to.pending("c", "s", "b")
+		to.send(text(topic("b"), "1"))
+		if p := move(t, o); len(p.Left) != 1 {
+			t.Errorf("left: %v", p.Left)
+		}
+		to.expectPending("c", "s", "b", "1")
+	}
+}
+
+func TestEmptyQueueIsCreated(t *testing.T) {
+	from, to, o := sides(t)
+	from.drained("empty")
+	move(t, o)
+	if p, err := Survey(limited(t), Options{From: to.Broker}); err != nil || len(p.Queues) != 1 || p.Queues[0].Name != "empty" {
+		t.Errorf("the new broker has %+v, %v", p, err)
+	}
+}
+
+func TestPreparedBranchStays(t *testing.T) {
+	from, _, o := sides(t)
+	l, x, m := from.client(""), &wire.XATransactionID{FormatID: 7, GlobalTransactionID: "g", BranchQualifier: "b"}, text(queue("q"), "1")
+	m.TransactionID = x
+	for _, err := range []error{l.step(limited(t), x, wire.Begin), l.Ask(limited(t), l.own(m)), l.step(limited(t), x, wire.End), l.step(limited(t), x, wire.Prepare)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if p, err := Survey(limited(t), o); err != nil || !slices.Equal(p.Prepared, []string{"7:67:62"}) {
+		t.Errorf("survey: %+v, %v", p, err)
+	}
+	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "XA transaction 7:67:62" {
+		t.Errorf("left: %v", p.Left)
+	}
+}
+
+func TestSurveyCountsSubscriptions(t *testing.T) {
+	from, _, o := sides(t)
+	from.pending("c", "s", "t")
+	from.fill(topic("t"), 3)
+	o.CountSubscriptions = true
+	if p, err := Survey(limited(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
+		t.Errorf("survey: %+v, %v", p, err)
+	}
+	all := from.take(from.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	if len(all) != 3 || all[0].RedeliveryCounter != 0 {
+		t.Errorf("after the survey the subscription has %+v", all)
+	}
+}
+
+func TestOverlap(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{"a.b", "a.b"}: true, {"a.b", "a.c"}: false, {"a.*", "*.b"}: true, {"a.*", "a.b.c"}: false,
+		{"a.>", "a"}: true, {"a.>", "b.>"}: false, {"x,a.b", "a.>"}: true, {"a", "a.b"}: false,
+	} {
+		if overlap(pair[0], pair[1]) != want || overlap(pair[1], pair[0]) != want {
+			t.Errorf("%q: want %v", pair, want)
+		}
+	}
+}

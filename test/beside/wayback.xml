@@ -1,0 +1,29 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- Both brokers run with this file. -->
+<beans xmlns="http://www.springframework.org/schema/beans"
+  xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
+  xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
+  http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
+  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
+  <broker xmlns="http://activemq.apache.org/schema/core" brokerName="beside" dataDirectory="${data}" useJmx="false" schedulerSupport="true">
+    <destinationInterceptors>
+      <virtualDestinationInterceptor>
+        <virtualDestinations>
+          <virtualTopic name="VirtualTopic.&gt;"/>
+          <virtualTopic name="Orders.&gt;" prefix="Team.*."/>
+          <compositeTopic name="news" forwardOnly="false"><forwardTo><queue physicalName="news.archive"/></forwardTo></compositeTopic>
+          <compositeQueue name="work" forwardOnly="false">
+            <forwardTo><queue physicalName="audit"/><filteredDestination selector="n = '7'" queue="xseven"/></forwardTo>
+          </compositeQueue>
+        </virtualDestinations>
+      </virtualDestinationInterceptor>
+    </destinationInterceptors>
+    <persistenceAdapter><kahaDB directory="${data}/kahadb"/></persistenceAdapter>
+    <transportConnectors>
+      <transportConnector name="stomp" uri="stomp://127.0.0.1:${stomp}"/>
+      <transportConnector name="openwire" uri="tcp://127.0.0.1:${openwire}"/>
+      <transportConnector name="amqp" uri="amqp://127.0.0.1:${amqp}"/>
+      <transportConnector name="mqtt" uri="mqtt://127.0.0.1:${mqtt}"/>
+    </transportConnectors>
+  </broker>
+</beans>

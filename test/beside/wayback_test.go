@@ -1,0 +1,192 @@
+package beside
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/migrate"
+	"github.com/quorate/quorate/stomp/frame"
+)
+
+// A wayBack is a Quorate whose messages move to a real ActiveMQ. The maps hold their addresses by protocol.
+type wayBack struct {
+	*testing.T
+	ctx               context.Context
+	activemq, quorate map[string]string
+}
+
+func TestWayBack(t *testing.T) {
+	both := pair(t, "wayback.xml", "stomp", "openwire", "amqp", "mqtt")
+	for name, test := range map[string]func(*wayBack){
+		"fan-out of topics": topicFanOut, "fan-out of queues": queueFanOut, "consumer of a copy": consumerOfCopy,
+		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol,
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer cancel()
+			test(&wayBack{t, ctx, both[0], both[1]})
+		})
+	}
+}
+
+func topicFanOut(w *wayBack) {
+	for topic, queue := range map[string]string{"VirtualTopic.a": "Consumer.A.VirtualTopic.a", "Orders.eu": "Team.A.Orders.eu", "news": "news.archive"} {
+		for _, broker := range []map[string]string{w.activemq, w.quorate} {
+			w.expect(broker, "/queue/"+queue, "", 0, 0)
+			w.expect(broker, "/topic/"+topic, topic, 0, 0)
+		}
+		w.send(w.activemq, "/topic/"+topic, 0, 5) // these go there and back
+		w.move(w.activemq, w.quorate, 0)
+		w.send(w.quorate, "/topic/"+topic, 5, 450)
+		w.move(w.quorate, w.activemq, 0)
+		w.expect(w.activemq, "/queue/"+queue, "", 0, 450)
+		w.expect(w.activemq, "/topic/"+topic, topic, 0, 450)
+		w.expect(w.activemq, "/queue/ActiveMQ.DLQ", "", 0, 0)
+	}
+}
+
+func queueFanOut(w *wayBack) {
+	w.send(w.quorate, "/queue/work", 0, 500)
+	w.move(w.quorate, w.activemq, 0)
+	w.expect(w.activemq, "/queue/work", "", 0, 500)
+	w.expect(w.activemq, "/queue/audit", "", 0, 500)
+	w.expect(w.activemq, "/queue/xseven", "", 7, 8)
+}
+
+// A consumer at ActiveMQ would receive the copies before they are removed, so the subscription stays.
+func consumerOfCopy(w *wayBack) {
+	const topic, queue = "/topic/VirtualTopic.b", "/queue/Consumer.A.VirtualTopic.b"
+	w.expect(w.quorate, topic, "b", 0, 0)
+	w.send(w.quorate, topic, 0, 3)
+	c := w.dial(w.activemq, "")
+	sub, err := c.Subscribe(w.ctx, client.Spec{Destination: queue})
+	w.check(err)
+	if left := w.move(w.quorate, w.activemq, 1); !strings.Contains(left[0].Why, "Consumer.A.VirtualTopic.b, which has consumers") {
+		w.Errorf("left: %v", left)
+	}
+	w.check(sub.Unsubscribe(w.ctx))
+	c.Close()
+	w.move(w.quorate, w.activemq, 0)
+	w.expect(w.activemq, topic, "b", 0, 3)
+	w.expect(w.activemq, queue, "", 0, 0)
+}
+
+func subscriptionsOfOneClient(w *wayBack) {
+	subscriptions := [][2]string{{"early", "/topic/one.a"}, {"late", "/topic/one.a"}, {"wildcard", "/topic/one.>"}}
+	for i, s := range subscriptions {
+		w.expect(w.activemq, s[1], s[0], 0, 0)
+		w.expect(w.quorate, s[1], s[0], 0, 0)
+		w.send(w.quorate, "/topic/one.a", 4*i, 4*i+4)
+	}
+	w.move(w.quorate, w.activemq, 0)
+	for i, s := range subscriptions {
+		w.expect(w.activemq, s[1], s[0], 4*i, 12)
+	}
+}
+
+// Consumers of AMQP and MQTT find their subscriptions at ActiveMQ, and can acknowledge the moved messages.
+func consumersOfEachProtocol(w *wayBack) {
+	w.receiveAMQP(w.quorate, "topic://all", 0)
+	converse(w.T, w.quorate, "d> connect device lasting\nd> subscribe 1 x/all\nd> disconnect\np> connect sender"+strings.Repeat("\np> publish 1 x/all text", 3))
+	w.send(w.quorate, "/topic/all", 0, 3)
+	w.send(w.quorate, "/queue/all", 0, 3)
+	w.move(w.quorate, w.activemq, 0)
+	w.receiveAMQP(w.activemq, "topic://all", 3)
+	w.receiveAMQP(w.activemq, "queue://all", 3)
+	if seen := converse(w.T, w.activemq, "d> connect device lasting\nd<\nd<\nd<\nd> disconnect"); strings.Count(seen, "with QoS 1") != 3 {
+		w.Errorf("the MQTT client received:\n%s", seen)
+	}
+	p, err := migrate.Survey(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, CountSubscriptions: true,
+		Takes: func(d string) bool { return strings.HasSuffix(d, "all") }})
+	w.check(err)
+	if len(p.Subscriptions) != 2 || p.Queues[0].Messages > 0 || slices.ContainsFunc(p.Subscriptions, func(s migrate.Subscription) bool { return s.Messages > 0 }) {
+		w.Errorf("after the acknowledgements ActiveMQ has %+v", p)
+	}
+}
+
+func (w *wayBack) receiveAMQP(broker map[string]string, address string, n int) {
+	c, err := amqp.Dial(w.ctx, "amqp://"+broker["amqp"], &amqp.ConnOptions{ContainerID: "amqp", SASLType: amqp.SASLTypeAnonymous()})
+	w.check(err)
+	defer c.Close() // closing the link would remove a durable subscription
+	s, err := c.NewSession(w.ctx, nil)
+	w.check(err)
+	r, err := s.NewReceiver(w.ctx, address, &amqp.ReceiverOptions{Name: "link", Credit: 10, SourceDurability: amqp.DurabilityUnsettledState, SourceExpiryPolicy: amqp.ExpiryPolicyNever})
+	w.check(err)
+	for i := range n {
+		m, err := r.Receive(w.ctx, nil)
+		w.check(err)
+		if m.Value != fmt.Sprint(i) {
+			w.Errorf("%s: message %d is %v", address, i, m.Value)
+		}
+		w.check(r.AcceptMessage(w.ctx, m))
+	}
+	_, err = s.NewSender(w.ctx, "queue://flush", nil) // the broker answers after it has processed the dispositions
+	w.check(err)
+}
+
+func (w *wayBack) check(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *wayBack) dial(broker map[string]string, id string) *client.Client {
+	w.Helper()
+	c, err := client.Dial(w.ctx, "stomp://"+broker["stomp"], client.Options{ClientID: id})
+	w.check(err)
+	return c
+}
+
+// send sends the numbers from first to end-1.
+func (w *wayBack) send(broker map[string]string, destination string, first, end int) {
+	w.Helper()
+	c := w.dial(broker, "")
+	defer c.Close()
+	for n := first; n < end; n++ {
+		w.check(c.Send(w.ctx, &client.Message{Destination: destination, Persistent: true, Text: true, Body: fmt.Append(nil, n),
+			Headers: []frame.Header{{Name: "n", Value: fmt.Sprint(n)}}}))
+	}
+}
+
+// expect consumes a queue or a durable subscription, which must hold exactly the numbers from first to end-1.
+func (w *wayBack) expect(broker map[string]string, destination, subscription string, first, end int) {
+	w.Helper()
+	c := w.dial(broker, "application")
+	defer c.Close()
+	sub, err := c.Subscribe(w.ctx, client.Spec{Destination: destination, Durable: subscription})
+	w.check(err)
+	for n := first; n < end; n++ {
+		d, err := sub.Receive(w.ctx)
+		w.check(err)
+		if string(d.Body) != fmt.Sprint(n) {
+			w.Fatalf("%s %s: received %s, want %d", destination, subscription, d.Body, n)
+		}
+		w.check(d.Ack(w.ctx))
+	}
+	quiet, cancel := context.WithTimeout(w.ctx, 300*time.Millisecond)
+	defer cancel()
+	if d, err := sub.Receive(quiet); err == nil {
+		w.Fatalf("%s %s: received the extra message %s", destination, subscription, d.Body)
+	}
+}
+
+// move migrates everything, and checks the number of places that stay.
+func (w *wayBack) move(from, to map[string]string, left int) []migrate.Left {
+	w.Helper()
+	defer func(began time.Time) { w.Logf("the move took %v", time.Since(began)) }(time.Now())
+	p, err := migrate.Run(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + from["openwire"]}, To: migrate.Broker{URL: "tcp://" + to["openwire"]},
+		Say: func(text string) { w.Log(text) }})
+	w.check(err)
+	if len(p.Left) != left {
+		w.Fatalf("left: %v", p.Left)
+	}
+	return p.Left
+}
