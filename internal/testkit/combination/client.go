@@ -29,6 +29,7 @@ type outgoing struct {
 	ttl        time.Duration
 	group      string
 	properties map[string]string
+	unusual    bool // with properties of types that only the producer's protocol has
 }
 
 // A sender is a producer's connection. In a transacted mode, send begins a transaction if none is open.

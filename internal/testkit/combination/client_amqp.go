@@ -53,11 +53,20 @@ func (c *amqpClient) send(ctx context.Context, m outgoing) (string, error) {
 	for name, value := range m.properties {
 		out.ApplicationProperties[name] = value
 	}
+	if m.unusual {
+		out.ApplicationProperties["time"], out.ApplicationProperties["uuid"] = time.Now(), amqp.UUID{1}
+	}
 	return "", c.senders[m.to].Send(ctx, out, nil)
 }
 
 func (c *amqpClient) subscribe(ctx context.Context, sub subscription) (err error) {
 	const noLocalFilter = 0x0000468C00000003
+	if sub.options.on("browser") {
+		browser := &amqp.ReceiverOptions{Credit: 1, SourceDistributionMode: amqp.SourceDistributionModeCopy}
+		if _, err := c.session.NewReceiver(ctx, sub.from.String(), browser); err != nil {
+			return err
+		}
+	}
 	o := &amqp.ReceiverOptions{Credit: 100}
 	if sub.options.is("prefetch=1") {
 		o.Credit = 1

@@ -32,6 +32,7 @@ func jmsURL(addr string, s Settings) string {
 		fmt.Sprint("jms.optimizeAcknowledge=", s.on("optimizeAcknowledge")),
 		fmt.Sprint("jms.nonBlockingRedelivery=", s.on("nonBlockingRedelivery")),
 		fmt.Sprint("jms.transactedIndividualAck=", s.on("transactedIndividualAck")),
+		fmt.Sprint("jms.useCompression=", s.on("compression")),
 	}
 	if !s.is("prefetch=default") {
 		options = append(options, "jms.prefetchPolicy.all="+s.get("prefetch"))
@@ -73,6 +74,11 @@ func (c *jmsClient) send(ctx context.Context, m outgoing) (string, error) {
 }
 
 func (c *jmsClient) subscribe(ctx context.Context, sub subscription) error {
+	if sub.options.on("browser") {
+		if err := c.do(ctx, "browse", sub.from.String()); err != nil {
+			return err
+		}
+	}
 	name := ""
 	if sub.clientID != "" {
 		name = subscriptionName

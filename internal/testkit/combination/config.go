@@ -23,10 +23,14 @@ func brokerElements(s Settings, connectors []string) string {
 	if strategy == "" {
 		strategy = `<sharedDeadLetterStrategy enableAudit="false"/>`
 	}
+	var prefetch string
+	if s.on("policyPrefetch") {
+		prefetch = ` queuePrefetch="1" topicPrefetch="1" durableTopicPrefetch="1"`
+	}
 	x.WriteString(`<destinationPolicy><policyMap><policyEntries>`)
 	for _, kind := range []string{"queue", "topic"} {
-		fmt.Fprintf(&x, `<policyEntry %s=">" expireMessagesPeriod="200" prioritizedMessages="%t"><deadLetterStrategy>%s</deadLetterStrategy></policyEntry>`,
-			kind, s.on("prioritizedMessages"), strategy)
+		fmt.Fprintf(&x, `<policyEntry %s=">" expireMessagesPeriod="200" prioritizedMessages="%t"%s><deadLetterStrategy>%s</deadLetterStrategy></policyEntry>`,
+			kind, s.on("prioritizedMessages"), prefetch, strategy)
 	}
 	x.WriteString(`<policyEntry queue="` + deadPrefix + `.>" enableAudit="false"/></policyEntries></policyMap></destinationPolicy>`)
 	x.WriteString(virtualDestinations(s))

@@ -20,6 +20,9 @@ type consumer struct {
 	branch string    // the prepared XA branch that contains the held messages
 	// orphaned is true if the connection that prepared the branch has ended. Only recovery can then commit it.
 	orphaned bool
+	// unnoticedBreak is true from the end of a connection with held messages until the next delivery or settlement.
+	// The Java client can commit during that time without its acknowledgements, also at ActiveMQ.
+	unnoticedBreak bool
 
 	established bool // the producer's broker routes messages to the target
 	changed     bool // the selector is not the first one
@@ -104,7 +107,7 @@ func (r *run) settle(c *consumer, o outcome) {
 			copies.min = 0
 		}
 	}
-	c.held, c.branch, c.orphaned = nil, "", false
+	c.held, c.branch, c.orphaned, c.unnoticedBreak = nil, "", false, false
 }
 
 // take receives one message. It returns nil if none arrives or the connection has ended.
@@ -128,7 +131,8 @@ func (r *run) take(c *consumer, wait time.Duration) (*entry, error) {
 	if body == "" {
 		return nil, nil
 	}
-	r.logf("%v receives %s", c, body)
+	r.logf("%v receives %s", c, messageName(body))
+	c.unnoticedBreak = false
 	e := r.ledger.deliver(body, c.target, time.Now())
 	c.held = append(c.held, e.at(c.target))
 	if c.options.is("ack=auto|dups-ok") {
@@ -180,7 +184,7 @@ func (r *run) ack(c *consumer) error {
 			return err
 		}
 	}
-	if c.confirms() {
+	if c.confirms() && !(c.unnoticedBreak && err == nil) {
 		r.settle(c, outcomeOf(err))
 	} else {
 		r.settle(c, unknown)

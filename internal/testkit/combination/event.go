@@ -8,6 +8,7 @@ import (
 // broken records that a consumer's connection has ended.
 func (r *run) broken(c *consumer) {
 	r.interrupt(c)
+	c.unnoticedBreak = len(c.held) > 0 && c.branch == ""
 	if !c.reconnects() {
 		r.disconnect(c)
 	}

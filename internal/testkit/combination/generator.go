@@ -136,6 +136,9 @@ func (s *script) consume(first bool) {
 		for range 1 + s.rng.IntN(3) {
 			s.add("receive", c)
 		}
+		if s.row.on("resubscribe") && (first || s.sometimes()) {
+			s.add("resubscribe", c)
+		}
 		if s.row.is("ack=xa") && s.sometimes() {
 			s.add("prepare", c)
 		}

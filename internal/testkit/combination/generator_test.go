@@ -69,7 +69,7 @@ func TestRowsAreValid(t *testing.T) {
 // A feature that is not a setting must appear in the steps, or its pairs would be covered in name only.
 func TestStepsUseTheirFeatures(t *testing.T) {
 	words := map[string]string{
-		"priorities=on": "urgent", "groups=on": "group", "expiry=on": "expiring",
+		"priorities=on": "urgent", "groups=on": "group", "expiry=on": "expiring", "resubscribe=on": "resubscribe",
 		"schedule=delay": "delayed", "schedule=repeat": "repeated", "behaviour=partial": "close", "behaviour=consume": "ack",
 	}
 	g := NewGenerator(2)

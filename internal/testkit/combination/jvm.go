@@ -72,7 +72,9 @@ func startJVM(dir, program, script string, args ...string) (*jvm, error) {
 
 func (j *jvm) read(output io.Reader) {
 	defer close(j.exited)
-	for lines := bufio.NewScanner(output); lines.Scan(); {
+	lines := bufio.NewScanner(output)
+	lines.Buffer(nil, 4*largeBody)
+	for lines.Scan() {
 		id, reply, _ := strings.Cut(lines.Text(), "\t")
 		if waiting, ok := j.calls.Load(id); ok {
 			waiting.(chan string) <- reply

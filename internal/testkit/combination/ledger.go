@@ -53,8 +53,9 @@ type ledger struct {
 
 // An entry is the record of one message.
 type entry struct {
-	body     string
-	extra    int // copies for each target beyond the first, such as repeats
+	body     string // the name of the message, with which its body begins
+	padding  string // follows the name in the body
+	extra    int    // copies for each target beyond the first, such as repeats
 	sent     outcome
 	began    time.Time // when the send began
 	blue     bool      // no selector accepts it
@@ -107,13 +108,13 @@ func (e *entry) sightings() int {
 	return n
 }
 
-// find returns the entry of a received body. A body that was never sent is a violation.
+// find returns the entry of a received body. A body that was never sent, or was changed, is a violation.
 func (l *ledger) find(body string) *entry {
-	if i := slices.IndexFunc(l.entries, func(e *entry) bool { return e.body == body }); i >= 0 {
+	if i := slices.IndexFunc(l.entries, func(e *entry) bool { return e.body+e.padding == body }); i >= 0 {
 		return l.entries[i]
 	}
-	l.instant = append(l.instant, Finding{unexpected, fmt.Sprintf("%q was never sent", body)})
-	return &entry{body: body, copies: map[string]*copies{}}
+	l.instant = append(l.instant, Finding{unexpected, fmt.Sprintf("%.40q (%d bytes) was never sent", body, len(body))})
+	return &entry{body: messageName(body), copies: map[string]*copies{}}
 }
 
 // deliver records that an application received a message.
@@ -122,7 +123,7 @@ func (l *ledger) deliver(body, target string, now time.Time) *entry {
 	c := e.at(target)
 	c.delivered++
 	if c.max == 1 && now.Before(c.notBefore) {
-		l.instant = append(l.instant, Finding{early, fmt.Sprintf("%s reached %s %v before the end of its delay", body, target, c.notBefore.Sub(now))})
+		l.instant = append(l.instant, Finding{early, fmt.Sprintf("%s reached %s %v before the end of its delay", e.body, target, c.notBefore.Sub(now))})
 	}
 	return e
 }

@@ -44,6 +44,7 @@ func TestLedger(t *testing.T) {
 		{name: "subscription deleted", a: []outcome{confirmed}, before: func(l *ledger, _ *entry) { l.release("b") }},
 		{name: "operator's copy missing", a: []outcome{confirmed}, b: []outcome{confirmed}, before: func(_ *ledger, e *entry) { e.expect("b", 1, true) }, want: lost},
 		{name: "invented", a: []outcome{confirmed}, b: []outcome{confirmed}, before: func(l *ledger, _ *entry) { l.deliver("x", "a", now) }, want: unexpected},
+		{name: "changed", a: []outcome{confirmed}, b: []outcome{confirmed}, before: func(l *ledger, _ *entry) { l.deliver("m1 x", "a", now) }, want: unexpected},
 		{name: "delay ignored", a: []outcome{confirmed}, b: []outcome{confirmed}, before: func(_ *ledger, e *entry) { e.at("b").notBefore = now.Add(time.Second) }, want: early},
 	} {
 		t.Run(c.name, func(t *testing.T) {

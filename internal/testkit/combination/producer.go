@@ -89,6 +89,12 @@ func (r *run) send(step Step) error {
 		return err
 	}
 	e, m := r.compose(step)
+	e.padding = padding(r.Settings)
+	m.body += e.padding
+	m.unusual = r.is("payload=unusual")
+	if m.unusual {
+		m.properties["note"] = unusualText
+	}
 	switch r.Settings.get("ids") {
 	case "chosen":
 		m.id = 1 + p.count

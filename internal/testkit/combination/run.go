@@ -54,6 +54,7 @@ var verbs = map[string]func(*run, Step) error{
 	"close":       onConsumer((*run).close),
 	"cut":         onConsumer((*run).cut),
 	"change":      onConsumer((*run).change),
+	"resubscribe": onConsumer((*run).resubscribe),
 	"unsubscribe": onConsumer((*run).unsubscribe),
 	"relocate":    onConsumer((*run).relocate),
 

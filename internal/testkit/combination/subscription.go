@@ -143,6 +143,17 @@ func (r *run) change(c *consumer) error {
 	return r.open(c)
 }
 
+// resubscribe repeats the SUBSCRIBE of an MQTT client on its connection, with the other QoS. The backlog must stay.
+func (r *run) resubscribe(c *consumer) error {
+	if conn, ok := c.conn.(*mqttClient); ok {
+		conn.qos = 3 - conn.qos
+		if r.try(fmt.Sprint(c, " subscribe again"), func(ctx context.Context) error { return conn.subscribe(ctx, c.subscription) }) != nil {
+			r.disconnect(c)
+		}
+	}
+	return nil
+}
+
 func (r *run) unsubscribe(c *consumer) error {
 	if c.clientID == "" {
 		return nil

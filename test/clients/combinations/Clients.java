@@ -13,6 +13,7 @@ import javax.jms.JMSException;
 import javax.jms.Message;
 import javax.jms.MessageConsumer;
 import javax.jms.MessageProducer;
+import javax.jms.Queue;
 import javax.jms.Session;
 import javax.jms.TextMessage;
 import javax.jms.Topic;
@@ -64,6 +65,7 @@ public final class Clients {
         switch (command) {
             case "connect" -> client.connect(args.get(0), args.get(1), args.get(2));
             case "subscribe" -> client.subscribe(args.get(0), args.get(1), args.get(2), Boolean.parseBoolean(args.get(3)));
+            case "browse" -> client.browse(args.get(0));
             case "commit" -> client.commit();
             case "rollback" -> client.rollback();
             case "recover" -> client.recover(args.get(0));
@@ -109,6 +111,11 @@ public final class Clients {
         consumer = durableName.isEmpty()
                 ? session.createConsumer(destination(from), filter, noLocal)
                 : session.createDurableSubscriber((Topic) destination(from), durableName, filter, noLocal);
+    }
+
+    /** Opens a browser that is never read. */
+    private void browse(String queue) throws JMSException {
+        connection.createSession(false, Session.AUTO_ACKNOWLEDGE).createBrowser((Queue) destination(queue)).getEnumeration();
     }
 
     /** Takes the destination, body, priority and time to live, followed by names and values of properties. */

@@ -32,7 +32,7 @@ final class Requests {
 
     /** Reads requests until the input ends, and then ends the JVM. */
     static void serve(Handler handler) throws IOException {
-        PrintStream replies = System.out;
+        PrintStream replies = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         System.setOut(System.err);
         ExecutorService threads = Executors.newCachedThreadPool();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
