@@ -56,6 +56,7 @@ type Config struct {
 	Destinations  []message.Destination // queues and topics that are there from Start on
 	Virtual       Virtual
 	SelectorCache SelectorCache
+	Statistics    StatisticsPlugin
 	NoScheduler   bool // the properties AMQ_SCHEDULED_* mean nothing
 	MaxRepeat     int  // deliveries of one scheduled message at most; 0: no bound
 	NoAdvisories  bool
@@ -146,7 +147,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	if b.mu.reign != nil {
 		return errors.New("start broker: it is running")
 	}
-	r, err := newReign(ctx, &b.cfg)
+	r, err := newReign(ctx, b)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (c *Conn) createAll(op string, d message.Destination) error {
 		return &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
 	for _, one := range list {
-		if one.Kind.IsTemp() || isPattern(one.Name) || isAdvisory(one) || c.r.managesJobs(one) {
+		if one.Kind.IsTemp() || isPattern(one.Name) || isAdvisory(one) || c.r.managesJobs(one) || c.r.answersStatistics(one) {
 			continue
 		}
 		b := router{r: c.r, rt: new(route), from: c}

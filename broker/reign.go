@@ -19,6 +19,7 @@ const (
 
 // A reign is everything that a broker holds from Start to Stop.
 type reign struct {
+	broker     *Broker
 	cfg        *Config
 	began      time.Time
 	ctx        context.Context
@@ -57,12 +58,13 @@ type reign struct {
 	}
 }
 
-func newReign(ctx context.Context, cfg *Config) (*reign, error) {
+func newReign(ctx context.Context, b *Broker) (*reign, error) {
+	cfg := &b.cfg
 	comps, err := compile(cfg.Virtual.Composites)
 	if err != nil {
 		return nil, err
 	}
-	r := &reign{cfg: cfg, composites: comps, jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
+	r := &reign{broker: b, cfg: cfg, composites: comps, jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.conns.all, r.conns.clients, r.conns.ids = map[*Conn]struct{}{}, map[string]*Conn{}, map[string]*Conn{}
 	r.conns.gone = map[string]ProtocolStats{}

@@ -134,6 +134,9 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if c.r.managesJobs(m.Destination) {
 		return c.manageJobs(m, done)
 	}
+	if !m.ReplyTo.IsZero() && s.only == nil && c.r.answersStatistics(m.Destination) {
+		return c.answerStatistics(m, done)
+	}
 	if c.r.stamped && s.only == nil {
 		m = c.r.stamp(m)
 	}

@@ -39,7 +39,7 @@ const (
 
 // keys is the one table. A key that names no flag and no variable stands in the
 // file only; those of scoped exist once for each connector, policy and so on.
-var keys = slices.Concat(nodeKeys, siteKeys, connectorKeys, connectorProxyKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, directoryKeys, messagingKeys, selectorCacheKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
+var keys = slices.Concat(nodeKeys, siteKeys, connectorKeys, connectorProxyKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, directoryKeys, messagingKeys, selectorCacheKeys, statisticsKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
 
 var nodeKeys = []Key{
 	{Name: "broker.name", Flag: "broker-name", Env: "QUORATE_BROKER_NAME", XML: []string{pathBroker + "@brokerName"},

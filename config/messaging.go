@@ -26,7 +26,8 @@ type Messaging struct {
 	NoDurables bool // durable subscriptions are refused
 	MaxRepeat  int  // 0: no bound
 
-	MaxInflated int // bytes of a compressed body after inflation
+	MaxInflated int  // bytes of a compressed body after inflation
+	Statistics  bool // the statisticsBrokerPlugin answers requests
 	Advisories  bool
 	UserIDs     bool // consumers are told who sent a message
 

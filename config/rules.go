@@ -82,7 +82,6 @@ func init() { // the entering functions lead back to this table
 		"broker/transportConnectorURIs":     ignored("use transportConnectors"),
 		"broker/dataDirectoryFile":          refused("it says where the messages are: use the attribute dataDirectory"),
 
-		"broker/plugins/statisticsBrokerPlugin":     ignored(notYet),
 		"broker/plugins/traceBrokerPathPlugin":      ignored(notYet),
 		"broker/plugins/loggingBrokerPlugin":        ignored(notYet),
 		"broker/plugins/openTelemetryPlugin":        ignored(notYet),

@@ -105,6 +105,20 @@ func (n *Node) brokerURL() string {
 	if url := n.ownURL(t); url != "" {
 		return url
 	}
+	return n.boundURL(clientURL(t, ""), t)
+}
+
+// connectorURL returns the URL of the first connector for a protocol, or "" if there is none.
+func (n *Node) connectorURL(scheme, protocol string, secure bool) string {
+	i := slices.IndexFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, protocol) && (t.TLS != nil) == secure })
+	if i < 0 {
+		return ""
+	}
+	return n.boundURL(scheme+"://", n.cfg.Transports[i])
+}
+
+// boundURL appends the address of a connector to a prefix. The node's host name replaces a wildcard address.
+func (n *Node) boundURL(prefix string, t config.Connector) string {
 	host, port, err := net.SplitHostPort(t.Bind)
 	if err != nil {
 		return ""
@@ -112,5 +126,5 @@ func (n *Node) brokerURL() string {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = n.cfg.Store.Hostname
 	}
-	return clientURL(t, net.JoinHostPort(host, port))
+	return prefix + net.JoinHostPort(host, port)
 }

@@ -21,7 +21,7 @@ func Messaging(cfg *config.Config) (broker.Config, error) {
 		NoScheduler:  !m.Scheduler, NoDurables: m.NoDurables, MaxRepeat: m.MaxRepeat, NoAdvisories: !m.Advisories, UserIDs: m.UserIDs,
 		GCPeriod: m.PurgePeriod, GCSweep: m.PurgeSweep, IdleDurables: m.IdleDurables,
 		Stamp: broker.Stamp(m.Stamp), Force: persistence[m.Force], TraceBytes: cmp.Or(cfg.Usage.TraceLimit, -1),
-		SelectorCache: broker.SelectorCache(m.SelectorCache),
+		SelectorCache: broker.SelectorCache(m.SelectorCache), Statistics: broker.StatisticsPlugin{Enabled: m.Statistics, DataDirectory: cfg.DataDir},
 	}, err
 }
 
@@ -49,6 +49,8 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	}
 	c.Store, c.Spill, c.Room = n.reigning(term), n.spill, n.roomForClients
 	c.URL = n.brokerURL()
+	c.Statistics.BrokerID, c.Statistics.SSL = n.id, n.connectorURL("ssl", "tcp", true)
+	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)
 	c.Older = func() error { return older(n.replica.Status()) }
 	c.OlderPayloads, c.Limits.InflatedSize = olderPayloads(n.replica.Status), n.cfg.Messaging.MaxInflated
 	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.world.Now

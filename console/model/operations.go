@@ -176,6 +176,11 @@ func (s *Session) post(ctx context.Context, needed Role, m *message.Message) (id
 				return err
 			}
 		}
+		if b.ResetsStatistics(m) {
+			if err := s.May(Operator, "reset statistics"); err != nil {
+				return err
+			}
+		}
 		id, err = b.Post(s.named(ctx), m)
 		return err
 	})

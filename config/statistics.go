@@ -1,0 +1,10 @@
+package config
+
+var statisticsKeys = []Key{
+	{Name: "messaging.statistics", XML: []string{pathPlugins + "/statisticsBrokerPlugin"}, Type: "element", Without: "requests are ordinary messages", Since: third,
+		set: func(t *target, _ string) (string, error) {
+			t.cfg.Messaging.Statistics = true
+			return "", nil
+		},
+		Doc: "Answers messages to `ActiveMQ.Statistics.Broker`, `ActiveMQ.Statistics.Destination.NAME` and `ActiveMQ.Statistics.Subscription` with [statistics](monitoring.md#statistics-by-message)."},
+}
