@@ -25,18 +25,19 @@ const (
 
 // A subscription is the client's side of a broker's subscription.
 type subscription struct {
-	id          string // as the client calls it
-	named       bool   // it has an id: in 1.0 it need not
-	key         string // in session.subs
-	number      uint64
-	mode        ackMode
-	destination message.Destination
-	durable     string // its name, if it is durable
-	owner       *broker.Subscription
-	calls       sync.Mutex  // the broker takes one of Ack, Reject and Close at a time
-	unacked     []unacked   // in the order of delivery; guarded by session.mu
-	staged      int         // so many at the start of unacked are known to be in transactions; likewise
-	closed      atomic.Bool // nothing of it is written any more
+	id             string // as the client calls it
+	named          bool   // it has an id: in 1.0 it need not
+	key            string // in session.subs
+	number         uint64
+	mode           ackMode
+	destination    message.Destination
+	durable        string // its name, if it is durable
+	transformation string // the header of that name, which selects the text form of map messages
+	owner          *broker.Subscription
+	calls          sync.Mutex  // the broker takes one of Ack, Reject and Close at a time
+	unacked        []unacked   // in the order of delivery; guarded by session.mu
+	staged         int         // so many at the start of unacked are known to be in transactions; likewise
+	closed         atomic.Bool // nothing of it is written any more
 }
 
 // subscribe begins a subscription. One whose id is in use comes beside the other, as with
@@ -97,7 +98,7 @@ func (s *session) specify(f *frame.Frame) (*subscription, broker.Spec, error) {
 	if !hasID && s.version >= frame.V11 {
 		return nil, spec, wrong(missingHeader, "A SUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
 	}
-	sub := &subscription{id: id, named: hasID, key: strings.TrimSpace(id), mode: mode(f), destination: d}
+	sub := &subscription{id: id, named: hasID, key: strings.TrimSpace(id), mode: mode(f), destination: d, transformation: f.Value("transformation")}
 	if !hasID {
 		sub.key = name
 	}

@@ -65,7 +65,7 @@ func (w *writer) deliver(it *item) error {
 	}
 	s.Leased = true
 	if d := it.delivery; !d.End {
-		d.Message = payload.Portable(d.Message)
+		d.Message = transformMap(payload.Portable(d.Message), it.sub.transformation)
 	}
 	s.Buf = s.appendMessage(s.Buf, it.sub, it.delivery)
 	if body := deliveredBody(it.delivery); len(body) < bigBody || s.opt.FrameByFrame {

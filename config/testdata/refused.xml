@@ -18,7 +18,7 @@
     <plugins>
       <simpleAuthenticationPlugin/>
       <myPlugin/>
-      <statisticsBrokerPlugin/>
+      <loggingBrokerPlugin/>
     </plugins>
     <transportConnectors>
       <transportConnector name="stomp" uri="stomp://0.0.0.0:61613?maximumConnetions=5&amp;wireFormat.maxFrameSize=lots"/>

@@ -57,6 +57,9 @@ func (a *amqpClient) send(ctx context.Context, m outgoing) error {
 	}
 	out := &amqp.Message{Data: [][]byte{m.body}, Header: &amqp.MessageHeader{Durable: m.persistent, Priority: uint8(m.priority)},
 		Properties: &amqp.MessageProperties{CreationTime: &m.sent}, ApplicationProperties: map[string]any{}}
+	if m.reply != "" {
+		out.Properties.ReplyTo = &m.reply
+	}
 	if !m.expires.IsZero() {
 		out.Properties.AbsoluteExpiryTime = &m.expires
 	}

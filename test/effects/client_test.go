@@ -44,6 +44,7 @@ func parseDestination(text string) destination {
 
 type outgoing struct {
 	to            destination
+	reply         string // the name of a queue, or empty
 	body          []byte
 	persistent    bool
 	transacted    bool // in a transaction that stays open

@@ -87,6 +87,9 @@ func (w *openWire) send(ctx context.Context, m outgoing) error {
 	id := w.producers[m.to]
 	out := &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: id, MessageID: &wire.MessageID{ProducerID: id, ProducerSequenceID: w.next}, Destination: to,
 		Content: m.body, Persistent: m.persistent, Priority: uint8(m.priority), Timestamp: m.sent.UnixMilli(), Expiration: max(m.expires.UnixMilli(), 0)}
+	if m.reply != "" {
+		out.ReplyTo = &wire.Destination{Kind: openWireKinds["queue"], Name: m.reply}
+	}
 	if m.transacted {
 		out.TransactionID = &wire.LocalTransactionID{Value: 1, ConnectionID: *w.ID()}
 		if !w.begun {

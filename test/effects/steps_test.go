@@ -241,7 +241,7 @@ func (r *run) send(c *call) error {
 		return err
 	}
 	m := outgoing{to: parseDestination(c.arg(0)), persistent: c.options["persistent"] != "false", transacted: c.options["transaction"] != "",
-		compressed: c.options["compressed"] != "", priority: c.options.number("priority", 4), properties: map[string]string{}}
+		compressed: c.options["compressed"] != "", reply: c.options["reply"], priority: c.options.number("priority", 4), properties: map[string]string{}}
 	for name, value := range c.options {
 		if name[0] < 'a' {
 			m.properties[name] = value

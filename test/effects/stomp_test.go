@@ -93,6 +93,9 @@ func (s *stomp) send(ctx context.Context, m outgoing) error {
 	for name, value := range m.properties {
 		headers = append(headers, name, value)
 	}
+	if m.reply != "" {
+		headers = append(headers, "reply-to", "/queue/"+m.reply)
+	}
 	if m.transacted {
 		if !s.begun {
 			if err := s.do(ctx, "BEGIN", nil, "transaction", "t"); err != nil {

@@ -1,0 +1,154 @@
+package stomp
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// transformMap converts a map message to XML or JSON text in the layout that ActiveMQ uses, if the
+// subscription has a transformation header. A statistics reply is XML without that header. All
+// other messages are returned unchanged.
+func transformMap(m *message.Message, transformation string) *message.Message {
+	if m.Format != message.Map || m.Encoding != message.OpenWire {
+		return m
+	}
+	asJSON := strings.HasSuffix(transformation, "-json")
+	if !asJSON && !strings.HasSuffix(transformation, "-xml") && m.Type != "Advisory" {
+		return m
+	}
+	var entries []wire.Property
+	if len(m.Body) > 0 {
+		var err error
+		if entries, err = wire.DecodeMap(m.Body); err != nil {
+			return m.With("transformation-error", err.Error())
+		}
+	}
+	root := elementOf(entries)
+	var text *message.Message
+	if asJSON {
+		text = m.With("transformation", "jms-map-json")
+		text.Body = element{children: []element{root}}.appendJSON(nil)
+	} else {
+		text = m.With("transformation", "jms-map-xml")
+		text.Body = root.appendXML(nil, "")
+	}
+	text.Format, text.Encoding = message.Text, message.Canonical
+	return text
+}
+
+// An element is a value in the tree that both layouts describe. Its name is its Java type.
+type element struct {
+	name     string
+	text     string
+	literal  bool // the text is a JSON number or boolean
+	children []element
+}
+
+func elementOf(v any) element {
+	scalar := func(name string, literal bool) element {
+		text, _ := propertyText(v)
+		return element{name: name, text: text, literal: literal}
+	}
+	finite := func(f float64) bool { return !math.IsNaN(f) && !math.IsInf(f, 0) }
+	switch v := v.(type) {
+	case string:
+		return scalar("string", false)
+	case bool:
+		return scalar("boolean", true)
+	case int8:
+		return scalar("byte", true)
+	case int16:
+		return scalar("short", true)
+	case int32:
+		return scalar("int", true)
+	case int64:
+		return scalar("long", true)
+	case float32:
+		return scalar("float", finite(float64(v)))
+	case float64:
+		return scalar("double", finite(v))
+	case wire.Char:
+		return element{name: "char", text: string(rune(v))}
+	case []byte:
+		return element{name: "byte-array", text: base64.StdEncoding.EncodeToString(v)}
+	case []any:
+		list := element{name: "list"}
+		for _, item := range v {
+			list.children = append(list.children, elementOf(item))
+		}
+		return list
+	case []wire.Property:
+		table := element{name: "map"}
+		for _, p := range v {
+			table.children = append(table.children, element{name: "entry", children: []element{elementOf(p.Name), elementOf(p.Value)}})
+		}
+		return table
+	}
+	return element{name: "null"}
+}
+
+var xmlEntities = map[rune]string{'<': "&lt;", '>': "&gt;", '&': "&amp;", '"': "&quot;", '\'': "&apos;", '\r': "&#xd;"}
+
+func (e element) appendXML(b []byte, indent string) []byte {
+	if len(e.children) == 0 && (e.name == "null" || e.name == "map" || e.name == "list") {
+		return fmt.Appendf(b, "%s<%s/>", indent, e.name)
+	}
+	b = fmt.Appendf(b, "%s<%s>", indent, e.name)
+	for _, r := range e.text {
+		switch entity := xmlEntities[r]; {
+		case entity != "":
+			b = append(b, entity...)
+		case r < ' ' && r != '\n' && r != '\t', r == 0xFFFE, r == 0xFFFF: // XML 1.0 cannot express these
+			b = append(b, "\uFFFD"...)
+		default:
+			b = append(b, string(r)...)
+		}
+	}
+	for _, child := range e.children {
+		b = child.appendXML(append(b, '\n'), indent+"  ")
+	}
+	if len(e.children) > 0 {
+		b = append(append(b, '\n'), indent...)
+	}
+	return fmt.Appendf(b, "</%s>", e.name)
+}
+
+// appendJSON writes the children as an object. Several children of one name become an array.
+func (e element) appendJSON(b []byte) []byte {
+	if e.literal {
+		return append(b, e.text...)
+	}
+	if len(e.children) == 0 {
+		quoted, _ := json.Marshal(e.text) // a string can always be marshalled
+		return append(b, quoted...)
+	}
+	var names []string
+	byName := map[string][]element{}
+	for _, child := range e.children {
+		if byName[child.name] == nil {
+			names = append(names, child.name)
+		}
+		byName[child.name] = append(byName[child.name], child)
+	}
+	before := "{"
+	for _, name := range names {
+		b, before = fmt.Appendf(b, "%s%q:", before, name), ","
+		group := byName[name]
+		if len(group) == 1 {
+			b = group[0].appendJSON(b)
+			continue
+		}
+		b = append(b, '[')
+		for _, child := range group {
+			b = append(child.appendJSON(b), ',')
+		}
+		b[len(b)-1] = ']'
+	}
+	return append(b, '}')
+}
