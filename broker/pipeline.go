@@ -21,7 +21,8 @@ type pipeline struct {
 	draining bool
 	err      error // the first request that was not accepted ends them all [M11]
 
-	producerKey producerKey // only the goroutine that sends uses it
+	producerKey   producerKey   // only the goroutine that sends uses it
+	discardPermit discardPermit // likewise
 }
 
 // An op is one request in a pipeline.

@@ -45,7 +45,8 @@ type Producer struct {
 	ID string
 
 	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
-	// It may arrive over several bridges with different logins. Other producers are separate for each user.
+	// It may arrive over several bridges with different logins, so users who may remove the destination's
+	// messages share its key. All other producers are separate for each user.
 	Forwarded bool
 }
 
@@ -152,7 +153,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if p.ID, err = p.id(m.Destination); err != nil {
 		return err
 	}
-	c.separateByUser(p)
+	c.separateByUser(p, m.Destination)
 	s.msg, s.size = m, int64(m.Size())
 	if err := c.r.direct(c.ctx, &s, c); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -28,9 +29,9 @@ type producerKey struct {
 
 // separateByUser replaces the name and the id of a producer with those of the connection's user.
 // A message that was stored without a user keeps its key, so that it is found after an upgrade.
-func (c *Conn) separateByUser(p *Producer) {
+func (c *Conn) separateByUser(p *Producer, to message.Destination) {
 	pass := c.pass.Load()
-	if pass == nil || p.Forwarded || p.Name == "" && p.ID == "" {
+	if pass == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) {
 		return
 	}
 	keys, _ := c.r.cfg.Store.(sentKeys)
@@ -50,6 +51,23 @@ func (c *Conn) separateByUser(p *Producer) {
 	if !seen {
 		p.Name = last.stored
 	}
+}
+
+// mayDiscard reports whether the user could remove the messages of a destination anyway. Any client can
+// claim to be a bridge, so only such users share the keys of forwarded messages.
+func (c *Conn) mayDiscard(d message.Destination) bool {
+	now, last := permit{c.pass.Load(), d}, &c.pipe.discardPermit
+	if last.permit != now {
+		allowed := c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
+		*last = discardPermit{now, allowed}
+	}
+	return last.allowed
+}
+
+// A discardPermit caches the last result of mayDiscard.
+type discardPermit struct {
+	permit
+	allowed bool
 }
 
 // keyOfUser returns a digest of a user and a key. All guests count as one user, because they choose their names.

@@ -61,3 +61,19 @@ func TestDuplicateOfEarlierVersion(t *testing.T) {
 		}
 	}
 }
+
+// A user who may only write cannot pose as a bridge and make a real bridge's message a duplicate.
+func TestForwardedKeysAreSharedByPrivilegedUsersOnly(t *testing.T) {
+	for name, p := range duplicateKeys {
+		p.Forwarded = true
+		r := newRig(t, lock)
+		sendFrom(t, r.another("root"), Producer{}, nil) // creates the queue
+		for _, user := range []string{"w", "w", "wa", "rw", "root"} {
+			sendFrom(t, r.another(user), p, nil)
+		}
+		r.quiet()
+		if n := r.depth(queueNamed("t.q")); n != 3 {
+			t.Errorf("%s: the queue has %d messages, want the first, one of the writer and one of the bridges", name, n)
+		}
+	}
+}
