@@ -98,7 +98,10 @@ func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 		o.list = append(o.list, wire.Property{Name: "redeliveryDelay", Value: delay.Milliseconds()})
 	}
 	var err error
-	if o.properties, err = wire.AppendProperties(o.properties[:0], o.list, verbatim(m)); err == nil {
+	if o.properties, err = wire.AppendProperties(o.properties[:0], o.list, verbatim(m)); err != nil {
+		o.properties, err = wire.AppendProperties(o.properties[:0], encodable(o.list), verbatim(m))
+	}
+	if err == nil {
 		o.message.Properties = o.properties
 	}
 	clear(o.list)

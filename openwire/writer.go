@@ -63,6 +63,9 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	command := w.outgoing.dispatch(it.consumer, d, c.base)
 	c.aliases.apply(command.Message)
 	c.Buf, err = w.encoder.Append(c.Buf, command)
+	if errors.Is(err, wire.ErrTooBig) && omitLongFields(command.Message, c.agreed.Tight) {
+		c.Buf, err = w.encoder.Append(c.Buf, command)
+	}
 	if errors.Is(err, wire.ErrTooBig) {
 		if !w.declined {
 			w.declined = true

@@ -105,7 +105,7 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 		b = s.appendDestination(b, "original-destination", o)
 	}
 	for _, p := range m.Properties {
-		if p.Name == message.BrokerPath || standard(p.Name) && (p.Name != "reply-to" || !m.ReplyTo.IsZero()) {
+		if p.Name == "" || p.Name == message.BrokerPath || standard(p.Name) && (p.Name != "reply-to" || !m.ReplyTo.IsZero()) {
 			continue
 		}
 		if text, ok := propertyText(p.Value); ok {

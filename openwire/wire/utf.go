@@ -144,6 +144,12 @@ func utfLen(s string) (n, units int) {
 	return n, units
 }
 
+// FitsField reports whether a text fits into a field of a command, in the tight or the loose encoding.
+func FitsField(s string, tight bool) bool {
+	n, _ := utfLen(s)
+	return n <= longestTight || !tight && n <= longestLoose
+}
+
 // appendUTF appends s in Java's UTF-8. Bytes that are no UTF-8 become U+FFFD.
 func appendUTF(b []byte, s string) []byte {
 	if isPlain(s) {

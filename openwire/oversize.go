@@ -1,0 +1,36 @@
+package openwire
+
+import (
+	"slices"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// Other protocols allow longer texts than the fields of OpenWire. A consumer gets the message without
+// such a value. These functions run only after an encoding has failed.
+
+// omitLongFields removes the header fields that the encoding cannot hold, and reports whether there were any.
+func omitLongFields(m *wire.Message, tight bool) (omitted bool) {
+	if m == nil {
+		return false
+	}
+	for _, field := range []*string{&m.CorrelationID, &m.JMSType, &m.GroupID, &m.MessageID.TextView} {
+		if !wire.FitsField(*field, tight) {
+			*field, omitted = "", true
+		}
+	}
+	if m.ReplyTo != nil && !wire.FitsField(m.ReplyTo.Name, tight) {
+		m.ReplyTo, omitted = nil, true
+	}
+	return omitted
+}
+
+// encodable removes the properties that cannot be encoded, because they have or contain a name that is too long.
+func encodable(all []wire.Property) []wire.Property {
+	var scratch []byte
+	return slices.DeleteFunc(all, func(p wire.Property) bool {
+		var err error
+		scratch, err = wire.AppendMap(scratch[:0], []wire.Property{p})
+		return err != nil
+	})
+}
