@@ -1,0 +1,217 @@
+package payloads
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/amqp"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/seed"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/mqtt"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/stomp"
+)
+
+const (
+	topic    = "VirtualTopic.T"
+	selector = "colour = 'red'"
+	group    = "g"
+	patience = time.Minute
+)
+
+// queueOf names the queue of the virtual topic for a consumer.
+func queueOf(consumer string) string { return "Consumer." + consumer + "." + topic }
+
+// An envelope has the values on which the broker must act, whatever else the message contains.
+type envelope struct {
+	label      string // the property that identifies the message
+	colour     string // the property that the selector reads
+	persistent bool
+	expired    bool
+	delay      time.Duration
+}
+
+// A sample is the random content of a message in the encoding of one protocol.
+type sample interface {
+	// send returns when the broker has confirmed the message.
+	send(e envelope)
+	// compare reports the differences to a message that a consumer of the same protocol has received.
+	compare(received any, e envelope) error
+	// portable returns the body that every protocol must see. ok is false if the protocols see different bodies.
+	portable() (body []byte, ok bool)
+}
+
+// An arrival is a message that a consumer has received.
+type arrival struct {
+	label   string
+	body    []byte // of a text or bytes message
+	message any
+	invalid error // a rule of the protocol that the message breaks
+}
+
+// A protocol is a client of one kind.
+type protocol interface {
+	name() string
+	// producer connects, and returns a function that makes samples for that connection.
+	producer(t *testing.T) func(*generator) sample
+	// subscribe creates a subscription that keeps messages, and consume returns its messages one by one.
+	subscribe(t *testing.T)
+	consume(t *testing.T) func() arrival
+}
+
+// A sent message is expected by all consumers, or by none.
+type sent struct {
+	from protocol
+	sample
+	envelope
+}
+
+func (s sent) expected() bool { return s.colour == "red" && !s.expired && s.delay < time.Hour }
+
+func TestArbitraryPayloads(t *testing.T) {
+	seed.Each(t, 4, func(t *testing.T, n uint64) {
+		g := &generator{Rand: rand.New(rand.NewPCG(n, 0))}
+		node := solo.Start(t, broker.Config{})
+		stompPort := stompClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, node.Broker, stomp.Options{}) }))
+		protocols := []protocol{
+			openwireClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, node.Broker, openwire.Options{}) })),
+			amqpClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = amqp.Serve(ctx, c, node.Broker, amqp.Options{}) })),
+			mqttClient(node.Serve(func(ctx context.Context, c net.Conn) { _ = mqtt.Serve(ctx, c, node.Broker, mqtt.Options{}) })),
+			stompPort,
+		}
+		for _, p := range protocols {
+			p.subscribe(t)
+		}
+		grouped := stompPort.compete(t)
+		failover := g.IntN(2) == 0 // the next master has only what the store has
+		all := sendSamples(t, g, protocols, failover)
+		checkGroup(t, all, grouped)
+		if failover {
+			node.Failover()
+		}
+		for _, p := range protocols {
+			checkConsumer(t, p, all)
+		}
+	})
+}
+
+// sendSamples sends each sample in envelopes that keep it from the consumers, and then in envelopes that do not.
+func sendSamples(t *testing.T, g *generator, protocols []protocol, persistent bool) map[string]sent {
+	all := map[string]sent{}
+	for _, p := range protocols {
+		next := p.producer(t)
+		for i := range 4 {
+			g.large = 2
+			s := next(g)
+			for kind, e := range []envelope{
+				{colour: "blue"}, {colour: "red", expired: true}, {colour: "red", delay: time.Hour},
+				{colour: "red", delay: time.Millisecond}, {colour: "red"},
+			} {
+				e.label, e.persistent = fmt.Sprintf("%s-%d-%d", p.name(), i, kind), persistent || g.IntN(2) == 0
+				s.send(e)
+				all[e.label] = sent{p, s, e}
+			}
+		}
+	}
+	return all
+}
+
+// receiveAll calls check for each message until all expected ones have arrived. A message that must not
+// arrive was sent before an expected one, so it cannot go unnoticed.
+func receiveAll(t *testing.T, consumer string, all map[string]sent, next func() arrival, check func(sent, arrival)) {
+	t.Helper()
+	var missing []string
+	for label, s := range all {
+		if s.expected() {
+			missing = append(missing, label)
+		}
+	}
+	defer func() {
+		if len(missing) > 0 {
+			t.Logf("%s has not received %v", consumer, missing)
+		}
+	}()
+	for len(missing) > 0 {
+		a := next()
+		switch s, known := all[a.label]; {
+		case !known:
+			t.Fatalf("%s: a message has lost its properties: %v", consumer, a.invalid)
+		case s.expected():
+			missing = slices.DeleteFunc(missing, func(label string) bool { return label == a.label })
+			check(s, a)
+		case s.colour != "red" && consumer == "MQTT": // it has no selectors
+		default:
+			t.Errorf("%s receives %+v", consumer, s.envelope)
+		}
+	}
+}
+
+func checkConsumer(t *testing.T, p protocol, all map[string]sent) {
+	receiveAll(t, p.name(), all, p.consume(t), func(s sent, a arrival) {
+		err := a.invalid
+		if s.from == p {
+			err = s.compare(a.message, s.envelope)
+		} else if body, ok := s.portable(); ok && err == nil {
+			err = same("the body", string(a.body), string(body))
+		}
+		if err != nil {
+			t.Errorf("%s to %s: %v", s.label, p.name(), err)
+		}
+	})
+}
+
+// checkGroup checks that one of two competing consumers gets all messages of the group. MQTT has no groups.
+func checkGroup(t *testing.T, all map[string]sent, next func() arrival) {
+	owner := ""
+	receiveAll(t, "the group", all, next, func(s sent, a arrival) {
+		if s.from.name() == "MQTT" {
+			return
+		}
+		if owner == "" {
+			owner = subscriptionOf(a)
+		}
+		if subscriptionOf(a) != owner {
+			t.Errorf("%s has left its group", s.label)
+		}
+	})
+}
+
+// same returns an error that shows where two values begin to differ.
+func same(what, got, want string) error {
+	if got == want {
+		return nil
+	}
+	at := 0
+	for at < len(got) && at < len(want) && got[at] == want[at] {
+		at++
+	}
+	return fmt.Errorf("%s has %d bytes instead of %d, and from byte %d %.30q instead of %.30q", what, len(got), len(want), at, got[at:], want[at:])
+}
+
+func dial(t *testing.T, address string) net.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	must(t, err)
+	t.Cleanup(func() { conn.Close() })
+	must(t, conn.SetDeadline(time.Now().Add(patience)))
+	return conn
+}
+
+func write(t *testing.T, conn net.Conn, b []byte) {
+	t.Helper()
+	_, err := conn.Write(b)
+	must(t, err)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
