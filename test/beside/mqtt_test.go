@@ -46,6 +46,10 @@ type device struct {
 	stomp *stomp.Conn
 	seen  func(format string, args ...any)
 	asks  bool // whether its session goes on
+
+	// early has the messages that came before a SUBACK. MQTT allows that [MQTT-3.8.4], and ActiveMQ does it
+	// now and then, so they count as if they had come after it.
+	early []wire.Packet
 }
 
 // converse plays a script to one broker, and returns what came.
@@ -81,6 +85,9 @@ func converse(t *testing.T, addresses map[string]string, script string) string {
 		case len(words) == 0:
 			d.await(0)
 		default:
+			for len(d.early) > 0 {
+				d.await(0)
+			}
 			d.do(t, words)
 		}
 	}
@@ -181,6 +188,12 @@ func (d *device) say(p wire.Packet) { _, _ = d.Write(p.Append(nil, wire.V311)) }
 
 // await notes what comes until a packet of one type, or any for 0. It acknowledges messages.
 func (d *device) await(want wire.Type) {
+	if want == 0 && len(d.early) > 0 {
+		p := d.early[0]
+		d.early = d.early[1:]
+		d.note(p)
+		return
+	}
 	for {
 		_ = d.SetReadDeadline(time.Now().Add(most))
 		p, err := d.r.Read()
@@ -191,6 +204,10 @@ func (d *device) await(want wire.Type) {
 		} else if err != nil {
 			d.seen("closed")
 			return
+		}
+		if want == wire.TypeSuback && p.Type() == wire.TypePublish {
+			d.early = append(d.early, p)
+			continue
 		}
 		d.note(p)
 		if want == 0 || p.Type() == want {
