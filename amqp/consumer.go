@@ -155,6 +155,10 @@ func (k *consumer) awake() {
 
 // flow takes the client's credit.
 func (k *consumer) flow(f *wire.Flow) {
+	if tx, _ := f.Properties.Get("txn-id"); tx != nil { // [AMQP 4.4.3]
+		k.s.dismiss(k.peer, k, problem(wire.NotImplemented, "a flow cannot name a transaction; give the outcome of each message in the transaction instead"))
+		return
+	}
 	c := k.s.c
 	c.mu.Lock()
 	k.limit = f.DeliveryCount.Or(0) + min(f.LinkCredit.Or(0), math.MaxInt32)

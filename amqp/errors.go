@@ -3,6 +3,7 @@ package amqp
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -22,8 +23,10 @@ var conditions = map[broker.Kind]wire.Symbol{
 	broker.KindTxRolledBack:       wire.TransactionRollback,
 }
 
-// longestText bounds the text of an error, which may quote a client.
-const longestText = 4096
+const (
+	longestText = 4096 // bytes of the text of an error, which may quote a client
+	aroundText  = 192  // bytes of a frame with an error, without that text
+)
 
 // problem returns an error of this package.
 func problem(condition wire.Symbol, format string, args ...any) error {
@@ -37,6 +40,32 @@ func silent(err error) bool {
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
 
+// shortened returns a text as valid UTF-8 of at most n bytes.
+func shortened(text string, n int) string {
+	const ellipsis = "…"
+	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) <= n {
+		return text
+	}
+	return strings.ToValidUTF8(text[:n-len(ellipsis)], "") + ellipsis
+}
+
+// errorOf returns the error that a frame carries, or nil.
+func errorOf(body wire.Composite) *wire.Error {
+	switch b := body.(type) {
+	case *wire.Close:
+		return b.Error
+	case *wire.End:
+		return b.Error
+	case *wire.Detach:
+		return b.Error
+	case *wire.Disposition:
+		if r, ok := b.State.(*wire.Rejected); ok && b.Role == wire.RoleReceiver { // the other role repeats the client's error
+			return r.Error
+		}
+	}
+	return nil
+}
+
 // conditionOf returns what a client is told of an error.
 func conditionOf(err error) *wire.Error {
 	var own *wire.Error
@@ -46,9 +75,6 @@ func conditionOf(err error) *wire.Error {
 	}
 	kind := broker.KindOf(err)
 	e := &wire.Error{Condition: conditions[kind], Description: err.Error()}
-	if len(e.Description) > longestText {
-		e.Description = e.Description[:longestText] + "…"
-	}
 	switch {
 	case kind == broker.KindInvalidClientID: // as clients expect it of ActiveMQ
 		e.Info = wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}

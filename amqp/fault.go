@@ -39,6 +39,10 @@ func (c *conversation) readFailed(err error) {
 	case errors.As(err, &timeout) && timeout.Timeout():
 		err = errSilent
 		c.Blame(err)
+		if !c.Turns.Blocked() { // otherwise the Close would precede the outcomes of held messages
+			c.PushLast(item{body: &wire.Close{Error: &wire.Error{Condition: wire.ResourceLimitExceeded, Description: err.Error()}}}) // [AMQP 2.4.5]
+			c.Answer(c.bc.Leave)
+		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		c.Blame(fmt.Errorf("the client has gone in the middle of a frame: %w", err))
 	case c.opt.WarnOnClose && !errors.Is(err, net.ErrClosed):

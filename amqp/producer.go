@@ -41,6 +41,7 @@ type producer struct {
 	closed bool
 
 	attaching bool // its Attach is not answered yet
+	detaches  bool // an error ends the link, because its source does not allow the outcome rejected
 
 	current *incoming // a message whose end has not come
 }
@@ -52,6 +53,7 @@ type incoming struct {
 	sequence uint64 // producer.received when the message was whole
 	format   uint32
 	settled  bool // nobody waits for the outcome
+	resumed  bool // it is ignored, because the broker has no state of earlier links [AMQP 2.7.5]
 	state    wire.State
 	payload  []byte
 
@@ -261,14 +263,14 @@ func (p *producer) take(t *wire.Transfer, payload []byte) (*incoming, error) {
 		m = &incoming{id: t.DeliveryID.Or(0), number: p.count - p.first, format: t.MessageFormat.Or(0)}
 		p.current = m
 	}
-	m.settled = m.settled || t.Settled.Or(false)
+	m.settled, m.resumed = m.settled || t.Settled.Or(false), m.resumed || t.Resume
 	if t.State != nil {
 		m.state = t.State
 	}
 	if int32(p.limit-p.count) < 0 {
 		return m, problem(wire.TransferLimitExceeded, "message %d on a link with a credit up to %d", p.count, p.limit)
 	}
-	if t.Aborted {
+	if t.Aborted || m.resumed && !t.More {
 		p.current = nil
 		c.mu.parts -= len(m.payload)
 		p.taken++
@@ -340,6 +342,10 @@ func (p *producer) settle(in *incoming, err error) {
 	if err != nil && silent(err) {
 		return // the broker ends the connection
 	}
+	if err != nil && p.detaches {
+		p.end(in, err)
+		return
+	}
 	var state wire.State = accepted
 	if err != nil {
 		state = &wire.Rejected{Error: conditionOf(err)}
@@ -352,6 +358,15 @@ func (p *producer) settle(in *incoming, err error) {
 	if !in.settled {
 		p.s.outcome(wire.RoleReceiver, in.id, state)
 	}
+	p.answered(in)
+}
+
+// end detaches the link instead of giving a message an outcome.
+func (p *producer) end(in *incoming, err error) {
+	c := p.s.c
+	p.s.dismiss(p.peer, p, err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	p.answered(in)
 }
 

@@ -76,7 +76,7 @@ func (c *conversation) begin(channel uint16, b *wire.Begin) error {
 	case c.mu.sessions[channel] != nil:
 		return problem(wire.NotAllowed, "channel %d has a session already", channel)
 	case channel > channelMax:
-		return problem(wire.NotAllowed, "channel %d, %d is the highest", channel, channelMax)
+		return problem(wire.FramingError, "channel %d, %d is the highest", channel, channelMax)
 	case len(c.mu.channels) >= maxSessions:
 		return problem(wire.ResourceLimitExceeded, "more than %d sessions", maxSessions)
 	}

@@ -147,8 +147,7 @@ func cause(e *wire.Error) string {
 	if e == nil {
 		return ""
 	}
-	text := e.Error()
-	return text[:min(len(text), longestText)]
+	return shortened(e.Error(), longestText)
 }
 
 // settle tells the broker what became of deliveries from first to last. It reports false if the

@@ -104,6 +104,8 @@ func (s *session) coordinate(a *wire.Attach) {
 	b := s.answer(a)
 	l := coordinator{newProducer(s, a, b.Handle)}
 	l.work = l.order
+	// Most clients list no outcomes, and expect a rejection all the same [AMQP 4.2].
+	l.detaches = a.Source != nil && len(a.Source.Outcomes) > 0 && !slices.Contains(a.Source.Outcomes, "amqp:rejected:list")
 	b.Coordinator = &wire.Coordinator{Capabilities: []wire.Symbol{"amqp:local-transactions", "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"}}
 	s.add(a.Handle, l.producer)
 	c.mu.Lock()
@@ -133,6 +135,10 @@ func (l coordinator) order(in *incoming) {
 
 // declare begins a transaction [AMQP 4.2].
 func (l coordinator) declare(in *incoming, d *wire.Declare) {
+	if in.settled {
+		l.end(in, problem(wire.IllegalState, "a declare must not be settled, because its outcome has the identifier of the transaction"))
+		return
+	}
 	if d.GlobalID != nil {
 		l.settle(in, problem(wire.NotImplemented, "distributed transactions are not served"))
 		return
@@ -184,7 +190,7 @@ func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 		t.ended(c, false, func() { l.settle(in, nil) })
 	default:
 		t.tx.Commit(func(err error) {
-			end := func() { t.ended(c, err == nil, func() { l.settle(in, err) }) }
+			end := func() { t.ended(c, err == nil, func() { l.settle(in, rolledBack(err)) }) }
 			if err == nil {
 				end()
 			} else if !silent(err) { // this goroutine may be inside consumer.settle, which a rollback calls again
@@ -194,6 +200,14 @@ func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 			}
 		})
 	}
+}
+
+// rolledBack returns the error of a failed commit as a transaction error [AMQP 4.3]. It returns nil for nil.
+func rolledBack(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &wire.Error{Condition: wire.TransactionRollback, Description: conditionOf(err).Description}
 }
 
 // abandon rolls back what a link has begun that ends: nobody will discharge it.

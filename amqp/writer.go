@@ -49,6 +49,9 @@ func (w *writer) Encode(it *item) error {
 	if f, ok := it.body.(*wire.Flow); ok {
 		it.session.fill(f)
 	}
+	if e := errorOf(it.body); e != nil {
+		e.Description = shortened(e.Description, int(min(max(c.frame, wire.MinMaxFrameSize)-aroundText, longestText)))
+	}
 	c.Paid++
 	c.Leased = c.Leased || it.confirms
 	switch {

@@ -59,10 +59,14 @@ func testNames(t *testing.T, v wire.Version) map[string]bool {
 	return names
 }
 
-// TestConformanceTables: the tables list every statement once, and name only tests that exist.
+// TestConformanceTables: the tables list every statement once, and name only tests that exist. The manual explains each deviation.
 func TestConformanceTables(t *testing.T) {
 	line := regexp.MustCompile(`^(\S+) +\| [^|]+ \| (client|test:(?: [\w.]*Test\S+)+|(?:n/a|deviation): .+)$`)
 	testName := regexp.MustCompile(`(\w+\.)?Test\w+(/[\w-]+)?`)
+	manual, err := os.ReadFile("../docs/differences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, v := range versions {
 		file := "testdata/conformance-" + v.String() + ".txt"
 		table, err := os.ReadFile(file)
@@ -80,6 +84,10 @@ func TestConformanceTables(t *testing.T) {
 				continue
 			}
 			missing = slices.DeleteFunc(missing, func(n string) bool { return n == m[1] })
+			explained := regexp.MustCompile(`MQTT ` + regexp.QuoteMeta(v.String()) + `: [^|;]*\b` + regexp.QuoteMeta(m[1]) + `\b`)
+			if strings.HasPrefix(m[2], "deviation") && !explained.Match(manual) {
+				t.Errorf("%s: docs/differences.md does not explain the deviation from %s", file, m[1])
+			}
 			for _, name := range testName.FindAllString(m[2], -1) {
 				if !exists[name] {
 					t.Errorf("%s: %s names %s, which does not exist for this version", file, m[1], name)

@@ -599,6 +599,17 @@ var scenarios = map[string]scenario{
 			}
 		}
 	}},
+	"no-local-will": {wire.V5, func(s *stage) {
+		for _, s := range []*stage{s, newStage(s.T, s.v, Options{VirtualTopics: true})} {
+			witness := s.subscriber("witness", 1, "t")
+			sub := s.client("sub", persistent, withWill(wire.Publish{Topic: "t", QoS: 1, Payload: []byte("gone")}))
+			sub.subscribeWith(wire.Filter{Topic: "t", QoS: 1, NoLocal: true})
+			sub.Close()
+			witness.receive("t", "gone")
+			s.send(wire.Publish{Topic: "t", QoS: 1}, "other")
+			s.client("sub", persistent).receive("t", "other")
+		}
+	}},
 	"receive-maximum": {wire.V5, func(s *stage) {
 		sub := s.subscriber("sub", 2, "t", receiveMaximum(2))
 		s.send(wire.Publish{Topic: "t", QoS: 2}, numbers(3)...)
