@@ -222,15 +222,12 @@ func (m *maker) growBefore(ctx context.Context, over <-chan struct{}) {
 }
 
 func (m *maker) copyFiles(ctx context.Context, state string) error {
-	fs, p := m.r.fs, pace{rate: m.o.Rate}
-	var all, done int64
-	for _, f := range m.copy.Files {
-		all += f.Size
-	}
+	fs := m.r.fs
+	p, skip := m.o.progress(m.copy.Files)
 	for i := range m.copy.Files {
 		f := &m.copy.Files[i]
 		if f.SHA256 == "" {
-			sum, err := m.bring(ctx, f, fs.PathJoin(state, f.Name), &p)
+			sum, err := m.bring(ctx, f, fs.PathJoin(state, f.Name), p)
 			if err != nil {
 				return fmt.Errorf("copy %s: %w", f.Name, err)
 			}
@@ -239,9 +236,8 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 			if err := m.note(f); err != nil {
 				return err
 			}
-		}
-		if done += f.Size; m.o.Tell != nil {
-			m.o.Tell(done, all)
+		} else {
+			skip(*f)
 		}
 	}
 	return durable.SyncDir(fs, state)

@@ -11,6 +11,26 @@ import (
 type pace struct {
 	rate int64     // bytes a second; 0: no limit
 	next time.Time // when the next bytes may come
+
+	read func(n int) // if set, it is called with the bytes of each read
+}
+
+// progress returns a pace for copying files that reports to o.Tell. skip counts a file that needs no copying.
+func (o Options) progress(files []File) (p *pace, skip func(File)) {
+	p = &pace{rate: o.Rate}
+	if o.Tell == nil {
+		return p, func(File) {}
+	}
+	var all, done int64
+	for _, f := range files {
+		all += f.Size
+	}
+	add := func(n int64) {
+		done += n
+		o.Tell(min(done, all), all)
+	}
+	p.read = func(n int) { add(int64(n)) }
+	return p, func(f File) { add(f.Size) }
 }
 
 // slack is how late a timer may be without a loss of speed.
@@ -25,8 +45,11 @@ type paced struct {
 }
 
 // Read implements io.Reader.
-func (r *paced) Read(b []byte) (int, error) {
+func (r *paced) Read(b []byte) (n int, err error) {
 	p := r.p
+	if p.read != nil {
+		defer func() { p.read(n) }()
+	}
 	if p.rate <= 0 {
 		return r.r.Read(b)
 	}
@@ -40,7 +63,7 @@ func (r *paced) Read(b []byte) (int, error) {
 	} else if early < -slack {
 		p.next = now.Add(-slack)
 	}
-	n, err := r.r.Read(b)
+	n, err = r.r.Read(b)
 	p.next = p.next.Add(time.Duration(float64(n) / float64(p.rate) * float64(time.Second)))
 	return n, err
 }

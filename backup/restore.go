@@ -53,7 +53,7 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 	if gap != nil {
 		return nil, 0, gap
 	}
-	return nil, 0, fmt.Errorf("the backup begins at entry %d, %s: want a moment behind that", all[0].Position, all[0].Time.Format(time.RFC3339))
+	return nil, 0, fmt.Errorf("the backup begins at entry %d, %s: want a moment after that", all[0].Position, all[0].Time.Format(time.RFC3339))
 }
 
 // missing says what there is instead of a moment that no log reaches.

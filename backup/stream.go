@@ -31,13 +31,13 @@ func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, e
 	head := func(name string, size int64) error {
 		return out.WriteHeader(&tar.Header{Name: path.Join(c.Name, name), Size: size, Mode: 0o640, ModTime: s.Time, Format: tar.FormatPAX})
 	}
-	p := pace{rate: o.Rate}
+	p, _ := o.progress(c.Files)
 	for i := range c.Files {
 		f := &c.Files[i]
 		if err := head(path.Join(stateDir, f.Name), f.Size); err != nil {
 			return nil, err
 		}
-		if f.SHA256, err = send(ctx, src, s.ID, f, out, &p); err != nil {
+		if f.SHA256, err = send(ctx, src, s.ID, f, out, p); err != nil {
 			return nil, fmt.Errorf("copy %s: %w", f.Name, err)
 		}
 	}

@@ -59,7 +59,7 @@ func (h *habits) flags(f *pflag.FlagSet) {
 // apply checks the options and says how many messages all threads have together.
 func (h *habits) apply(t *traffic) error {
 	if h.each < 0 || h.sleep < 0 {
-		return fmt.Errorf("--messageCount %d, --sleep %d: want 0 or more", h.each, h.sleep)
+		return usagef("--messageCount %d, --sleep %d: want 0 or more", h.each, h.sleep)
 	}
 	if h.each > 0 {
 		t.count = h.each * t.threads
@@ -85,7 +85,7 @@ func document(where string) (string, error) {
 	path := where
 	if u, err := url.Parse(where); err == nil && u.Scheme != "" {
 		if u.Scheme != "file" {
-			return "", fmt.Errorf("--payloadUrl %s: want a file, like file:///tmp/order.xml", where)
+			return "", usagef("--payloadUrl %s: want a file, like file:///tmp/order.xml", where)
 		}
 		path = u.Path
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,6 +26,7 @@ type copying struct {
 	keep    int
 	rate    int
 	logOnly bool
+	archive string // of export: where the standard output goes
 	node    string // directory of the store that is copied
 }
 
@@ -70,11 +72,24 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, end()) }()
+	place := to
+	if to == "-" {
+		place = o.archive
+	}
+	if place != "" {
+		if err := outsideStore(place, o.node); err != nil {
+			return err
+		}
+	}
+	opts := backup.Options{Rate: int64(o.rate)}
+	if f, ok := c.ErrOrStderr().(*os.File); ok && isTerminal(f) {
+		opts.Tell = backupProgress(f, time.Now)
+	}
 	if to == "-" {
 		if o.logOnly || o.keep > 0 {
 			return usageError{errors.New("--log and --keep are for a directory")}
 		}
-		made, err := backup.Stream(ctx, from, c.OutOrStdout(), backup.Options{Rate: int64(o.rate)})
+		made, err := backup.Stream(ctx, from, c.OutOrStdout(), opts)
 		if err == nil {
 			fmt.Fprintf(c.ErrOrStderr(), "copied the state at entry %d\n", made.Position)
 		}
@@ -85,7 +100,7 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	opts := backup.Options{Rate: int64(o.rate), Reader: readerOf(to)}
+	opts.Reader = readerOf(to)
 	if o.logOnly {
 		return o.log(ctx, c.OutOrStdout(), r, to, from, opts)
 	}
@@ -94,6 +109,9 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 	tellGone(c.OutOrStdout(), made.Gone)
 	if err != nil {
 		return err
+	}
+	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // backup check reports damaged copies
+		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s has copies of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
 	return o.tell(c.OutOrStdout(), r, &made)
 }
@@ -241,7 +259,7 @@ func holding(c *backup.Copy) string {
 			h.Messages, h.Scheduled, h.Queues, h.Subscriptions, c.Position, dated(c.Time))
 	}
 	if end.Position > c.Position {
-		text += fmt.Sprintf("; the log behind it reaches to entry %d, %s", end.Position, dated(end.Time))
+		text += fmt.Sprintf("; the log after it reaches to entry %d, %s", end.Position, dated(end.Time))
 	}
 	return text
 }

@@ -95,7 +95,7 @@ func (t *beanTask) parse(args []string) (help bool, err error) {
 		case known:
 			if !given {
 				if i++; i == len(args) {
-					return false, fmt.Errorf("%s: want a value", name)
+					return false, usagef("%s: want a value", name)
 				}
 				value = args[i]
 			}
@@ -123,7 +123,7 @@ func (t *beanTask) parse(args []string) (help bool, err error) {
 // selects takes a --msgsel. An empty one, as a script makes it of a variable that is not set, would mean all messages.
 func (t *beanTask) selects(text string) error {
 	if strings.Trim(text, ", ") == "" {
-		return errors.New("--msgsel: want a condition, such as \"JMSPriority>5\"")
+		return usagef("--msgsel: want a condition, such as \"JMSPriority>5\"")
 	}
 	t.selectors = append(t.selectors, text)
 	return nil

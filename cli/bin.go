@@ -62,7 +62,7 @@ repeated: no message comes twice.`,
 		if done.Busy > 0 {
 			text += fmt.Sprintf("; %d are with consumers, or held by a transaction, and stay in the bin until that ends", done.Busy)
 		}
-		return said(c, "%s", text)
+		return allDone(said(c, "%s", text), int(done.Busy))
 	}
 	return c
 }

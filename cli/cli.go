@@ -55,6 +55,9 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+	root.InitDefaultCompletionCmd(args...)
+	strict(root)
+	checkUsage(root)
 	err := root.ExecuteContext(ctx)
 	var code exit
 	var misused usageError
@@ -64,6 +67,9 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 		return 0
 	case errors.As(err, &code):
 		return int(code)
+	case errors.Is(err, context.Canceled):
+		fmt.Fprintln(stderr, "quorate: "+printable(strings.NewReplacer(context.Canceled.Error(), "interrupted", "\n", "; ").Replace(err.Error())))
+		return int(exitInterrupted)
 	case errors.As(err, &refused):
 		fmt.Fprintf(stderr, "%v\nquorate: a node does not start with this configuration\n", err)
 		return 1

@@ -106,8 +106,11 @@ func clusterStatusCommand() *cobra.Command {
 		Short: "Tell who is master, how far each node is, and who is missing",
 		Long: `Asks the node of this machine what it knows of its cluster. Only the master knows
 how far the slaves are. The exit code is 1 if no node answers, or none is master.
-With --complete it is 1 also if a node is missing, being caught up, or unfit: one more
-fault could stop the service then.`,
+With --complete it is 1 also if a configured node is not a member, is missing, is being
+caught up, or is unfit: one more fault could stop the service then.
+
+On a second site the exit code is 1 if the first site does not answer. With --complete it
+is 0 only if the first site confirms, while the command runs, that no entry is missing.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
@@ -118,33 +121,34 @@ fault could stop the service then.`,
 		if err != nil {
 			return err
 		}
-		answers, _, err := ask(c.Context(), clients)
+		answers, by, err := ask(c.Context(), clients)
 		if err != nil {
 			fmt.Fprintf(c.ErrOrStderr(), "quorate: %v\n", err)
 		}
 		if len(answers) == 0 {
 			return exit(1)
 		}
+		var reasons []string
+		if err != nil {
+			reasons = append(reasons, "a node did not answer")
+		}
+		for i := range answers {
+			answers[i] = confirmedSite(c.Context(), by[i], answers[i])
+			reasons = append(reasons, gaps(answers[i])...)
+		}
 		show := func() error { return printCluster(c.OutOrStdout(), answers) }
 		if *asJSON {
 			show = func() error { return printJSON(c.OutOrStdout(), answers) }
 		}
-		return cmp.Or(show(), verdict(bestInformed(answers), *complete))
+		err = cmp.Or(show(), verdict(bestInformed(answers), *complete))
+		if *complete && len(reasons) > 0 {
+			slices.Sort(reasons)
+			fmt.Fprintf(c.ErrOrStderr(), "quorate: not complete: %s\n", printable(strings.Join(slices.Compact(reasons), "; ")))
+			return cmp.Or(err, error(exit(1)))
+		}
+		return err
 	}
 	return c
-}
-
-// verdict returns the exit code for a cluster: whether it serves, or whether it
-// would after one more fault.
-func verdict(st console.Status, complete bool) error {
-	if st.Site != nil && st.Ready {
-		return nil
-	}
-	weak := func(m console.Member) bool { return !m.Up || m.Learning || m.Unfit != "" }
-	if st.Master == "" || complete && (len(st.Members) == 0 || slices.ContainsFunc(st.Members, weak)) {
-		return exit(1)
-	}
-	return nil
 }
 
 // printCluster prints the cluster as the best informed of the nodes sees it.
@@ -153,7 +157,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	paint := paintFor(out)
 	master := st.Master
 	if master == "" {
-		master = paint.in(red, "none")
+		master = paint.in(red, "none known")
 	}
 	fmt.Fprintf(out, "broker %s   master %s   term %d   quorum %d of %d   election %s\n", st.Broker, master, st.Term, st.Quorum, st.Replicas, st.Election)
 	if len(st.Clients) > 0 {

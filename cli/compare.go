@@ -28,7 +28,7 @@ type twin struct {
 // compareStores applies each log up to the highest entry that is known to be
 // committed, as a start does, and compares what the stores hold then: queues,
 // messages, jobs, transactions. A node that does not have that entry is behind,
-// which is no fault, and is told of.
+// which is no fault, but leaves the result unknown.
 func compareStores(out io.Writer, dirs []string) error {
 	var twins []*twin
 	defer func() {
@@ -47,7 +47,7 @@ func compareStores(out io.Writer, dirs []string) error {
 	if err != nil {
 		return err
 	}
-	sums := map[[sha256.Size]byte]bool{}
+	sums, compared := map[[sha256.Size]byte]bool{}, 0
 	for _, t := range twins {
 		if got, err := t.log.Term(at); err != nil || got != term {
 			fmt.Fprintf(out, "%s: does not have entry %d yet, not compared\n", t.of, at)
@@ -58,10 +58,15 @@ func compareStores(out io.Writer, dirs []string) error {
 			return fmt.Errorf("%s: %w", t.of, err)
 		}
 		sums[sum] = true
+		compared++
 		fmt.Fprintf(out, "%s: at entry %d of term %d: %x\n", t.of, at, term, sum)
 	}
 	if len(sums) > 1 {
 		return fmt.Errorf("%w at entry %d", errDiffer, at)
+	}
+	if compared < len(twins) {
+		fmt.Fprintf(out, "incomplete: %d of %d stores have entry %d; whether the others agree is unknown\n", compared, len(twins), at)
+		return exitUnknown
 	}
 	fmt.Fprintln(out, "the same state")
 	return nil

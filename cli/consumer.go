@@ -101,13 +101,13 @@ func (r *consumer) run(ctx context.Context) error {
 		r.durable = ""
 	}
 	if r.durable != "" && r.clientID == "" {
-		return errors.New("--durable needs --client-id")
+		return usagef("--durable needs --client-id")
 	}
 	if !slices.Contains(ackModes, r.ackMode) {
-		return fmt.Errorf("--ackMode %s: want one of %s", r.ackMode, strings.Join(ackModes, ", "))
+		return usagef("--ackMode %s: want one of %s", r.ackMode, strings.Join(ackModes, ", "))
 	}
 	if r.batch < 1 {
-		return fmt.Errorf("--batchSize %d: want 1 or more", r.batch)
+		return usagef("--batchSize %d: want 1 or more", r.batch)
 	}
 	if err := r.habits.apply(r.traffic); err != nil {
 		return err

@@ -108,6 +108,8 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 		return code
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("whether a node runs cannot be seen by this user: %w", err)
+	case !running && unreachable(err):
+		return fmt.Errorf("whether a node runs is unknown: %w", err)
 	case asJSON && running:
 		return cmp.Or(printJSON(out, console.Status{PID: pid, Reason: "the node does not answer: " + err.Error(), Fault: true}), code)
 	case asJSON:

@@ -82,7 +82,7 @@ type demoNode struct {
 
 func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 	if base < 1 || base+demoLinks+demoNodes > 65535 {
-		return fmt.Errorf("--base-port %d: want 1 to %d", base, 65535-demoLinks-demoNodes)
+		return usagef("--base-port %d: want 1 to %d", base, 65535-demoLinks-demoNodes)
 	}
 	bin, err := self()
 	if err != nil {

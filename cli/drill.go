@@ -90,9 +90,9 @@ missing.
 func (d *drill) run(c *cobra.Command) error {
 	switch {
 	case !(d.rate > 0 && d.rate <= drillRate):
-		return fmt.Errorf("--rate %v: want more than 0, and %d at most", d.rate, drillRate)
+		return usagef("--rate %v: want more than 0, and %d at most", d.rate, drillRate)
 	case d.watch < 0 || d.watch > drillWatch:
-		return fmt.Errorf("--watch %v: want %v at most", d.watch, drillWatch)
+		return usagef("--watch %v: want %v at most", d.watch, drillWatch)
 	}
 	if d.kill != "" && d.file == "" && len(d.data) == 0 {
 		d.data = []string{d.kill}
@@ -168,6 +168,9 @@ func (d *drill) measure(ctx context.Context, id string) (*score, error) {
 	patience := drillDrain
 	if ctx.Err() != nil {
 		failure, patience = nil, drillConnect/3
+		if d.watch == 0 { // Ctrl-C is a regular end only for --watch
+			failure = errors.New("the drill was interrupted")
+		}
 	}
 	canary.finish(patience, s)
 	s.Duration = time.Since(s.Time).Seconds()

@@ -210,7 +210,11 @@ func TestDrillRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, _ := serve(t, c.st)
-			if _, stderr, code := quorate(t, append([]string{"drill", "--data", dir}, c.args...)...); code != 1 || !strings.Contains(stderr, c.want) {
+			status := 1
+			if strings.HasPrefix(name, "too ") || name == "two faults" { // usage errors
+				status = 2
+			}
+			if _, stderr, code := quorate(t, append([]string{"drill", "--data", dir}, c.args...)...); code != status || !strings.Contains(stderr, c.want) {
 				t.Errorf("exit code %d: %s", code, stderr)
 			}
 		})

@@ -32,6 +32,7 @@ backup' copies only what is new.`,
 		if err != nil {
 			return fmt.Errorf("export: %w", err)
 		}
+		o.archive = *file
 		c.SetOut(to)
 		if err := errors.Join(o.run(c.Context(), c, "-"), to.Sync(), to.Close()); err != nil {
 			return errors.Join(err, os.Remove(*file))

@@ -74,26 +74,11 @@ func (d *drill) choose(ctx context.Context, answers []console.Status, nodes []*c
 
 // spare refuses a drill that would be an outage.
 func spare(st console.Status, f *fault) error {
-	var missing []string
-	up := 0
-	for _, m := range st.Members {
-		switch {
-		case m.Vacant:
-			missing = append(missing, "a seat that nobody has taken")
-		case !m.Up:
-			missing = append(missing, m.Seat+" is missing")
-		case m.Learning:
-			missing = append(missing, m.Seat+" is catching up")
-		case m.Unfit != "":
-			missing = append(missing, m.Seat+" cannot be master: "+m.Unfit)
-		default:
-			up++
-		}
-	}
+	missing := memberGaps(st)
 	switch {
 	case len(missing) > 0:
 		return fmt.Errorf("not all nodes are fit (%s), and a drill with no spare may be an outage: wait until they are, or say --force", strings.Join(missing, "; "))
-	case f.takes && up <= st.Quorum:
+	case f.takes && len(st.Members) <= st.Quorum:
 		return fmt.Errorf("the cluster needs %d of its %d nodes, so this drill would be an outage: say --force if you want that", st.Quorum, st.Replicas)
 	}
 	return nil

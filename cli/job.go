@@ -50,7 +50,8 @@ func (s *sockets) jobs(c *cobra.Command, most int) ([]console.Job, error) {
 			return nil, err
 		}
 		all = append(all, page...)
-		if most > 0 && len(all) >= most {
+		if most > 0 && len(all) > most {
+			noteTruncated(c, most)
 			return all[:most], nil
 		}
 		if len(page) == 0 {
@@ -96,7 +97,7 @@ func jobMoveCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		at, err := moment(strings.Join(args[1:], " "), time.Now())
 		if err != nil {
-			return err
+			return usageError{err}
 		}
 		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, nil); err != nil {
 			return err

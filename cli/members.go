@@ -1,11 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ feeds it. This one is for two other cases:
     lost one is back, empty. If the lost disk turns up again, its store is refused.`,
 		Args: cobra.ExactArgs(1),
 	}
-	return decides(c, "Is the store of this node lost for good?", func(args []string) map[string]string {
+	return decides(c, confirmReplace, func(args []string) map[string]string {
 		return map[string]string{"do": "replace", "node": args[0]}
 	})
 }
@@ -42,19 +43,39 @@ has the node of this machine found it as soon as a majority is there.
 On a node that ran alone, and now waits for the others to be there without stores of their
 own, it decides that the cluster goes on with the messages of this node.
 
+On a restored or recovered node that has seen another such node serve, it decides that this
+node serves as soon as the other one is stopped.
+
 Run it on one node only, and never to replace a cluster whose messages you want: if a node
 that is missing has them, they stay behind.`,
 		Args: cobra.NoArgs,
 	}
-	return decides(c, "Has no other node messages that are still needed?", func([]string) map[string]string {
+	return decides(c, confirmInit, func([]string) map[string]string {
 		return map[string]string{"do": "init"}
 	})
 }
 
+func confirmReplace(st console.Status, args []string) (confirmation, error) {
+	var names []string
+	for _, m := range st.Members {
+		if strings.EqualFold(m.Seat, args[0]) {
+			return confirmation{"The store of " + m.Seat + " will no longer count for the cluster. Continue only if that store is lost permanently.",
+				"Give up the seat of", m.Seat}, nil
+		}
+		names = append(names, m.Seat)
+	}
+	return confirmation{}, fmt.Errorf("no node is called %q; the members are: %s", args[0], cmp.Or(strings.Join(names, ", "), "none"))
+}
+
+func confirmInit(st console.Status, _ []string) (confirmation, error) {
+	return confirmation{"Messages that are stored only on other nodes will be left out.", "Initialize the cluster from the node", st.Node}, nil
+}
+
 // decides makes a command that asks a person and tells the node.
-func decides(c *cobra.Command, question string, request func(args []string) map[string]string) *cobra.Command {
+func decides(c *cobra.Command, prompt func(console.Status, []string) (confirmation, error), request func(args []string) map[string]string) *cobra.Command {
 	s := socketsOf(c)
-	yes := c.Flags().BoolP("yes", "y", false, "do not ask")
+	var yes bool
+	addYesFlag(c, &yes)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		clients, err := s.clients()
 		if err != nil {
@@ -67,8 +88,14 @@ func decides(c *cobra.Command, question string, request func(args []string) map[
 			return err
 		}
 		to := max(slices.IndexFunc(answers, func(s console.Status) bool { return s.Role == console.Master }), 0)
-		if !*yes && !agreed(c.Context(), c.InOrStdin(), c.OutOrStdout(), question) {
-			return errors.New("nothing was changed")
+		if !yes {
+			q, err := prompt(answers[to], args)
+			if err == nil {
+				err = q.ask(c.Context(), c.InOrStdin(), c.OutOrStdout())
+			}
+			if err != nil {
+				return err
+			}
 		}
 		var answer struct{ Done string }
 		if err := by[to].Ask(c.Context(), http.MethodPost, "/members", request(args), &answer); err != nil {

@@ -66,11 +66,20 @@ func (s *sockets) messages(c *cobra.Command, queue string, query url.Values, mos
 		if err := s.api(c.Context(), http.MethodGet, []string{"queues", queue, "messages"}, query, nil, &part); err != nil {
 			return nil, err
 		}
-		if all = append(all, part.Items...); part.Next == "" || most > 0 && len(all) >= most {
+		if all = append(all, part.Items...); part.Next == "" {
+			return all, nil
+		}
+		if most > 0 && len(all) >= most {
+			noteTruncated(c, most)
 			return all, nil
 		}
 		query.Set("after", part.Next)
 	}
+}
+
+// noteTruncated says on the error output that a list stops at --count.
+func noteTruncated(c *cobra.Command, shown int) {
+	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
 }
 
 func printMessages(out io.Writer, all []api.Message) error {
@@ -137,7 +146,7 @@ func messageSendCommand() *cobra.Command {
 // comes while it works is left alone.
 func messageOperation(do, short string) *cobra.Command {
 	goes := do == "move" || do == "copy"
-	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\nSay which: --id, --selector or --all. Messages that consumers have stay with them."}
+	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\nSay which: --id, --selector or --all. Messages that consumers have stay with them.\nThe exit status is 1 if a selected message stays, or if no message has the id."}
 	if goes {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
@@ -173,7 +182,10 @@ func messageOperation(do, short string) *cobra.Command {
 		if done.Left > 0 {
 			text += fmt.Sprintf(", %d stay because nothing would keep them there", done.Left)
 		}
-		return said(c, "%s", text)
+		if sel.ID != "" && done.Done+done.Busy+done.Left == 0 {
+			return fmt.Errorf("queue %s has no matching message with the id %s", name, sel.ID)
+		}
+		return allDone(said(c, "%s", text), int(done.Busy+done.Left))
 	}
 	return c
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 )
@@ -28,11 +27,11 @@ func nameOf(want, text string) (string, error) {
 	kind, name := splitName(text)
 	switch {
 	case kind != "" && !strings.EqualFold(kind, want):
-		return "", fmt.Errorf("%q is a %s: want the name of a %s", text, kind, want)
+		return "", usagef("%q is a %s: want the name of a %s", text, kind, want)
 	case name == "":
-		return "", fmt.Errorf("%q has no name", text)
+		return "", usagef("%q has no name", text)
 	case strings.TrimSpace(text) != text: // it may be another one's that has none
-		return "", fmt.Errorf("%q has blanks around it", text)
+		return "", usagef("%q has blanks around it", text)
 	}
 	return name, nil
 }
@@ -45,19 +44,19 @@ func destinations(text string) (string, error) {
 		kind, name := splitName(one)
 		switch {
 		case name == "":
-			return "", fmt.Errorf("--destination %q: a name is missing", text)
+			return "", usagef("--destination %q: a name is missing", text)
 		case kind != "":
 			name = "/" + kind + "/" + name
 		case strings.HasPrefix(name, "/") && !strings.HasPrefix(name, "/temp-") && !strings.HasPrefix(name, "/remote-temp-"):
-			return "", fmt.Errorf("--destination %q: want /queue/NAME or /topic/NAME", text)
+			return "", usagef("--destination %q: want /queue/NAME or /topic/NAME", text)
 		case len(all) == 0 && !strings.HasPrefix(name, "/"):
 			name = "/queue/" + name
 		}
 		if strings.ContainsAny(name, "\u201c\u201d\u201e") {
-			return "", fmt.Errorf("--destination %q has quotation marks of a word processor: remove them", text)
+			return "", usagef("--destination %q has quotation marks of a word processor: remove them", text)
 		}
 		if _, second, ok := strings.Cut(name, ";"); ok && kindBefore.MatchString(strings.TrimSpace(second)) {
-			return "", fmt.Errorf("--destination %q: several are separated by commas", text)
+			return "", usagef("--destination %q: several are separated by commas", text)
 		}
 		all = append(all, name)
 	}

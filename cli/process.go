@@ -33,6 +33,9 @@ func processOf(ctx context.Context, cfg *config.Config) (int, error) {
 		return 0, errElsewhere
 	}
 	pid, running := runningPID(cfg.PIDFile) // a node that has not come as far as its socket, or has left it
+	if !running && unreachable(err) {
+		return 0, fmt.Errorf("whether a node runs is unknown: %w", err)
+	}
 	if !running {
 		return 0, fmt.Errorf("%w (%s)", console.ErrNotRunning, cfg.DataDir)
 	}
@@ -40,6 +43,11 @@ func processOf(ctx context.Context, cfg *config.Config) (int, error) {
 		return 0, errElsewhere
 	}
 	return pid, nil
+}
+
+// unreachable reports whether an error of the management socket leaves open whether a node runs.
+func unreachable(err error) bool {
+	return errors.Is(err, os.ErrPermission) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // holds reports whether a process has a file open. Without /proc it is taken for true.

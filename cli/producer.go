@@ -83,7 +83,7 @@ The options of ActiveMQ's own producer are understood as well, such as --brokerU
 
 func (p *producer) run(ctx context.Context) error {
 	if p.size < 0 || p.textSize < 0 || p.batch < 0 || p.life < 0 {
-		return errors.New("--size, --textMessageSize, --transactionBatchSize and --msgTTL cannot be below 0")
+		return usagef("--size, --textMessageSize, --transactionBatchSize and --msgTTL cannot be below 0")
 	}
 	if err := p.habits.apply(p.traffic); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (p *producer) message() (*client.Message, error) {
 	for _, h := range p.headers {
 		name, value, ok := bytes.Cut([]byte(h), []byte(":"))
 		if !ok || len(name) == 0 {
-			return nil, fmt.Errorf("--header %q: want name:value", h)
+			return nil, usagef("--header %q: want name:value", h)
 		}
 		m.Headers = append(m.Headers, frame.Header{Name: string(name), Value: string(value)})
 	}

@@ -202,13 +202,13 @@ func (p *prospect) loss() string {
 		return "Nothing that was confirmed is lost: this store has all of it, unless one of those above was put back from an older copy."
 	}
 	if best.Damage != "" && p.Nodes == 1 {
-		return fmt.Sprintf("The log of this store is damaged (%s). Entries up to %d can be read: what was confirmed behind them is lost.", best.Damage, best.Entry)
+		return fmt.Sprintf("The log of this store is damaged (%s). Entries up to %d can be read: what was confirmed after them is lost.", best.Damage, best.Entry)
 	}
 	by := ", by nodes whose stores are missing"
 	if p.Nodes == 1 {
 		by = ""
 	}
-	text := fmt.Sprintf("Lost is what was confirmed behind entry %d of term %d%s. "+
+	text := fmt.Sprintf("Lost is what was confirmed after entry %d of term %d%s. "+
 		"An entry has one message or several,\nor acknowledgements: what was consumed there may come again.", best.Entry, best.Term, by)
 	if p.GivenUp {
 		return text + "\nA person has given up this cluster before, and made another one out of one of its stores. That one has what was confirmed since."

@@ -155,10 +155,13 @@ such as ActiveMQ.DLQ. Messages without an original destination stay.`,
 			return err
 		}
 		text := fmt.Sprintf("sent %d messages of %s back where they died", back.Done, name)
+		if back.Busy > 0 {
+			text += fmt.Sprintf("; %d stay with consumers", back.Busy)
+		}
 		if back.Left > 0 {
 			text += fmt.Sprintf("; %d stay, because no durable subscription to their topic wants them", back.Left)
 		}
-		return said(c, "%s", text)
+		return allDone(said(c, "%s", text), int(back.Left+back.Busy))
 	}
 	return c
 }

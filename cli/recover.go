@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -43,7 +41,7 @@ for one node only. It may be interrupted and repeated.`,
 	}
 	r := &recovery{}
 	s := socketsOf(c)
-	c.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	addYesFlag(c, &r.yes)
 	c.Flags().BoolVar(&r.json, "json", false, "print what is there, and what may be lost, as JSON; changes nothing without --yes")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())
@@ -167,7 +165,10 @@ func (r *recovery) run(dirs []string) error {
 	if err == nil {
 		err = r.show(p)
 	}
-	if err != nil || !r.agreed(p) {
+	if err == nil && !r.yes && !r.json {
+		err = confirmRecover(best.Directory).ask(r.ctx, r.in, r.out)
+	}
+	if err != nil || r.json && !r.yes {
 		return errors.Join(err, discard(best.Directory))
 	}
 	if err := replica.Refound(vfs.Default, fresh, best.survivor.Identity.Cluster); err != nil {
@@ -264,37 +265,8 @@ func (r *recovery) tellRunning(dir string) error {
 	return printCluster(r.out, []console.Status{st})
 }
 
-// agreed asks, if nobody has agreed before.
-func (r *recovery) agreed(p *prospect) bool {
-	if r.yes || r.json {
-		return r.yes
-	}
-	question := "Are the missing stores lost for good, and shall this one go on as a new cluster?"
-	if p.Nodes == 1 {
-		question = "Shall this node go on with what this store has?"
-	}
-	if agreed(r.ctx, r.in, r.out, "\n"+question) {
-		return true
-	}
-	fmt.Fprintln(r.out, "nothing was changed")
-	return false
-}
-
-// agreed asks a person a question. Whoever interrupts the command does not agree.
-func agreed(ctx context.Context, in io.Reader, out io.Writer, question string) bool {
-	fmt.Fprint(out, question+" [yes/no] ")
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(in).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case a := <-answer:
-		return a == "yes" || a == "y"
-	case <-ctx.Done():
-		fmt.Fprintln(out)
-		return false
-	}
+func confirmRecover(dir string) confirmation {
+	return confirmation{"Messages that are not in this store will be left out. Continue only if no better store can be brought back.", "Create a new cluster from the store", dir}
 }
 
 // interruptible returns a context that ends when a person interrupts the command, or the terminal goes. What the

@@ -150,7 +150,7 @@ func TestRecoverWithoutLog(t *testing.T) {
 	if err := r.run([]string{dir}); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(out.String(), "behind entry 9 of term 3") {
+	if !strings.Contains(out.String(), "after entry 9 of term 3") {
 		t.Errorf("announced:\n%s", out.String())
 	}
 	now, err := seat.LoadIdentity(vfs.Default, dir)
@@ -167,7 +167,7 @@ func TestRecoverInterrupted(t *testing.T) {
 	silent, w := io.Pipe()
 	defer w.Close()
 	out := release(func() error { interrupt(); return nil })
-	if err := (&recovery{ctx: ctx, in: silent, out: out}).run([]string{dir}); err != nil {
+	if err := (&recovery{ctx: ctx, in: silent, out: out}).run([]string{dir}); !errors.Is(err, errNotConfirmed) {
 		t.Error(err)
 	}
 	if exists(dir+freshSuffix) || exists(dir+asideSuffix) {

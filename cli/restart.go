@@ -29,6 +29,7 @@ node comes back as it was started, with the flags given here changed, so that
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
+	ready := c.Flags().Bool("ready", false, "exit with 1 unless the node is ready after that time")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, out := c.Context(), c.OutOrStdout()
 		cfg, err := s.locate(args)
@@ -37,7 +38,7 @@ node comes back as it was started, with the flags given here changed, so that
 		}
 		pid, err := processOf(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
-			return started(start(ctx, out, cfg, s.arguments(args), wait), false)
+			return started(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		if err != nil {
 			return err
@@ -52,8 +53,9 @@ node comes back as it was started, with the flags given here changed, so that
 			return err
 		}
 		if before == nil {
-			return started(start(ctx, out, cfg, s.arguments(args), wait), false)
+			return started(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
+		before.ready = *ready
 		return before.again(ctx, out, s, wait)
 	}
 	return c
@@ -66,6 +68,7 @@ type launch struct {
 	dir     string
 	name    string // by which the program was called
 	environ []string
+	ready   bool // the next start fails unless the node becomes ready
 }
 
 // launchOf reads it from the kernel, which keeps it for as long as the process runs.
@@ -110,7 +113,7 @@ func (l *launch) again(ctx context.Context, out io.Writer, changes *settings, wa
 	if err != nil {
 		return err
 	}
-	args := append([]string{"start", "--wait=" + wait.String()}, l.flags.arguments(l.args)...)
+	args := append([]string{"start", "--wait=" + wait.String(), "--ready=" + strconv.FormatBool(l.ready)}, l.flags.arguments(l.args)...)
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Args[0] = l.name
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = l.dir, l.environ, out, out

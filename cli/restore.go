@@ -25,9 +25,9 @@ func restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Found a new cluster from a backup",
-		Long: `Makes the store of this node from a backup: a directory of quorate backup, or - for an
-archive at the standard input. The node has to be stopped, and its store's directory to be
-empty. When it starts, it is the first node of a new cluster with everything that the
+		Long: `Makes the store of this node from a backup: a directory of quorate backup, an archive,
+or - for an archive at the standard input. Run it on one node only. The node has to be
+stopped, and its store's directory to be empty. When it starts, it is the first node of a new cluster with everything that the
 backup has. The other nodes start with empty directories and catch up. A node that still
 has the old store cannot join.
 
@@ -42,6 +42,7 @@ or the number of an entry.
 	s := socketsOf(c)
 	store := c.Flags().String("store", "", "directory of the store to make, instead of that of --config")
 	until := c.Flags().String("until", "", "moment up to which it is restored")
+	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; without it the brokerName of the configuration")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		u, err := untilOf(*until, time.Now())
 		if err != nil {
@@ -58,43 +59,67 @@ or the number of an entry.
 				return err
 			}
 			dir = cfg.Store.Dir
+			if cfg.File != "" {
+				*broker = cmp.Or(*broker, cfg.BrokerName)
+			}
 		}
 		owned := dir // by whom the node runs as
 		if !exists(dir) {
 			owned = filepath.Dir(filepath.Clean(dir))
 		}
-		if args[0] == "-" {
+		if info, statErr := os.Stat(args[0]); args[0] == "-" || statErr == nil && !info.IsDir() {
 			if *until != "" {
 				return usageError{errors.New("--until is for a directory: an archive has one moment and no log")}
 			}
-			ctx, stop := interruptible(c.Context())
-			defer stop()
-			if err := restoreStream(ctx, c.OutOrStdout(), c.InOrStdin(), dir); err != nil {
-				return err
-			}
-			return likeOwner(owned, dir)
-		}
-		all, err := backup.Copies(vfs.Default, args[0])
-		if n := len(all); err != nil && n > 0 {
-			err = fmt.Errorf("%w\nto restore another copy, name its own directory; the newest is %s", err, filepath.Join(args[0], all[n-1].Name))
+			err = restoreArchive(c, args[0], *broker, dir)
+		} else {
+			err = restoreDirectory(c, args[0], *broker, u, dir)
 		}
 		if err != nil {
-			return err
-		}
-		from, at, err := backup.Find(all, u)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", from.Name, holding(from))
-		if other := passedOver(all, from); other != nil {
-			fmt.Fprintf(c.OutOrStdout(), "%s is of a cluster before it, whose messages are not in this one: %s\nto restore that instead, name %s\n", other.Name, holding(other), filepath.Join(args[0], other.Name))
-		}
-		if err := restore(c.Context(), c.OutOrStdout(), from, at, dir); err != nil {
 			return err
 		}
 		return likeOwner(owned, dir)
 	}
 	return c
+}
+
+// restoreArchive restores an archive from a file, or from the standard input if the name is "-".
+func restoreArchive(c *cobra.Command, name, broker, dir string) error {
+	in := c.InOrStdin()
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		in = f
+	}
+	ctx, stop := interruptible(c.Context())
+	defer stop()
+	return restoreStream(ctx, c.OutOrStdout(), in, broker, dir)
+}
+
+// restoreDirectory restores the broker's copy that reaches a moment.
+func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir string) error {
+	all, err := backup.Copies(vfs.Default, name)
+	if n := len(all); err != nil && n > 0 {
+		err = fmt.Errorf("%w\nto restore another copy, name its own directory; the newest is %s", err, filepath.Join(name, all[n-1].Name))
+	}
+	if err == nil {
+		all, err = copiesOf(all, broker)
+	}
+	if err != nil {
+		return err
+	}
+	from, at, err := backup.Find(all, u)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", from.Name, holding(from))
+	if other := passedOver(all, from); other != nil {
+		fmt.Fprintf(c.OutOrStdout(), "%s is of a cluster before it, whose messages are not in this one: %s\nto restore that instead, name %s\n", other.Name, holding(other), filepath.Join(name, other.Name))
+	}
+	return restore(c.Context(), c.OutOrStdout(), from, at, dir)
 }
 
 // passedOver returns the last copy before another one that is of a cluster which that did not come out
@@ -112,12 +137,13 @@ func restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s has the store of %s as it was at entry %d\nstart this node first, then the others with empty stores\n", dir, cmp.Or(from.Broker, from.Node), at)
+	_, err := fmt.Fprintf(out, "%s has the store of %s as it was at entry %d; %s\nstart this node first, then the others with empty stores; do not restore on them\n",
+		dir, cmp.Or(from.Broker, from.Node), at, contents(dir, at))
 	return err
 }
 
 // restoreStream restores an archive, which is unpacked beside the store.
-func restoreStream(ctx context.Context, out io.Writer, in io.Reader, dir string) (err error) {
+func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir string) (err error) {
 	if err := backup.Vacant(vfs.Default, dir); err != nil { // before all of it is read
 		return err
 	}
@@ -134,6 +160,9 @@ func restoreStream(ctx context.Context, out io.Writer, in io.Reader, dir string)
 	defer context.AfterFunc(ctx, func() { _ = w.CloseWithError(ctx.Err()) })()
 	defer pipe.Close()
 	from, err := backup.Unpack(ctx, vfs.Default, tmp, pipe)
+	if err == nil {
+		_, err = copiesOf([]*backup.Copy{from}, broker)
+	}
 	if err != nil {
 		return err
 	}

@@ -66,6 +66,9 @@ func (s *score) judge(failure error) {
 	if gap := max(s.ConfirmGap, s.DeliveryGap); gap > s.MaxGap {
 		s.Problems = append(s.Problems, fmt.Sprintf("a gap of %v, more than %v", seconds(gap), seconds(s.MaxGap)))
 	}
+	if s.Confirmed == 0 && len(s.Problems) == 0 {
+		s.Problems = append(s.Problems, "no message was confirmed, so nothing was measured")
+	}
 	s.OK = len(s.Problems) == 0
 }
 
@@ -99,6 +102,9 @@ func (s *score) print(out io.Writer) error {
 	verdict := paint.in(green, "fine: nothing lost, doubled or out of order, and no gap above "+seconds(s.MaxGap).String())
 	if !s.OK {
 		verdict = paint.in(red, "not fine: "+strings.Join(s.Problems, "; "))
+	}
+	if s.OK && s.MasterBefore == s.MasterAfter {
+		verdict += "\nthe master is the same as before, so this score does not prove that a failover works"
 	}
 	_, err := fmt.Fprintf(out, "\n%s\n", verdict)
 	return err

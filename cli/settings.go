@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -87,17 +86,17 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 	src := config.Sources{File: s.file, Environ: os.Environ(), Flags: map[string]string{}, Define: map[string]string{}}
 	named := s.set.Lookup("config") == nil || s.set.Changed("config")
 	if named && strings.TrimSpace(src.File) == "" {
-		return src, errors.New("the name of the configuration file is empty")
+		return src, usagef("the name of the configuration file is empty")
 	}
 	if rest, ok := strings.CutPrefix(src.File, "onfig"); ok && named && !exists(src.File) {
-		return src, fmt.Errorf("-config%s: did you mean --config?", rest)
+		return src, usagef("-config%s: did you mean --config?", rest)
 	}
 	for _, a := range args {
 		if !isFile(a) {
-			return src, fmt.Errorf("argument %q: want flags, or the path of an activemq.xml", a)
+			return src, usagef("argument %q: want flags, or the path of an activemq.xml", a)
 		}
 		if src.File != "" {
-			return src, fmt.Errorf("argument %q: the file %s is given already", a, src.File)
+			return src, usagef("argument %q: the file %s is given already", a, src.File)
 		}
 		src.File = a
 	}
@@ -107,7 +106,7 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 	for _, d := range s.define {
 		name, value, ok := strings.Cut(d, "=")
 		if !ok || name == "" {
-			return src, fmt.Errorf("-D%s: want -Dname=value", d)
+			return src, usagef("-D%s: want -Dname=value", d)
 		}
 		src.Define[name] = value
 	}

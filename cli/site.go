@@ -38,19 +38,48 @@ func printSite(out io.Writer, s *console.Site) error {
 	if s == nil {
 		return nil
 	}
-	state := fmt.Sprintf("%d entries and %v behind", s.Behind, time.Duration(s.BehindMillis)*time.Millisecond)
+	late := time.Duration(s.BehindMillis) * time.Millisecond
+	state := fmt.Sprintf("%d entries and %v behind", s.Behind, late)
 	switch {
 	case s.Fetching && s.Last > 0:
-		state = fmt.Sprintf("a checkpoint is on its way; until it has come, all that was confirmed in the last %v is missing", time.Duration(s.BehindMillis)*time.Millisecond)
+		state = fmt.Sprintf("a checkpoint is on its way; until it has come, all that was confirmed in the last %v is missing", late)
 	case s.Fetching:
 		state = "a checkpoint is on its way"
 	case s.Last == 0:
-		state = "nothing has been heard of it since this node started"
-	case s.Problem != "": // how many entries there are by now, nobody here knows
-		state = fmt.Sprintf("nothing comes: all that it confirmed in the last %v is missing", time.Duration(s.BehindMillis)*time.Millisecond)
+		state = "the lag is unknown: the first site has not answered since this node started"
+	case s.Unknown || s.Problem != "":
+		state = fmt.Sprintf("the lag is unknown: the first site does not answer. This node has all messages that were confirmed until %s (%v ago). "+
+			"Later messages, if there are any, are missing", dated(time.Now().Add(-late)), late)
+	case s.Behind == 0:
+		state = "0 entries behind"
 	}
 	_, err := fmt.Fprintf(out, "\nfollows %s: %s\n", cmp.Or(s.Leader, "another cluster"), state)
 	return err
+}
+
+// sitePatience is how long a status waits for the next answer of the first site.
+const sitePatience = 2 * time.Second
+
+// confirmedSite returns a status of a second site that the first site has confirmed after the call began.
+// Without such a confirmation, "0 entries" would only describe the past, so the lag is marked as unknown.
+func confirmedSite(ctx context.Context, node *console.Client, st console.Status) console.Status {
+	ctx, cancel := context.WithTimeout(ctx, sitePatience)
+	defer cancel()
+	for began := time.Now(); st.Site != nil && st.Ready; {
+		if rest(ctx, pollEvery) != nil {
+			if st.Site.Behind == 0 {
+				st.Site.Unknown, st.Ready, st.Reason = true, false, "the first site does not answer"
+			}
+			break
+		}
+		waited := time.Since(began)
+		if next, err := node.Status(ctx); err == nil {
+			if st = next; st.Site != nil && st.Site.Behind == 0 && st.Site.BehindMillis < waited.Milliseconds() {
+				break
+			}
+		}
+	}
+	return st
 }
 
 func sitePromoteCommand() *cobra.Command {
@@ -80,13 +109,16 @@ While the first cluster serves, this is refused: stop its nodes first.`,
 		if err != nil {
 			return err
 		}
-		if st := answers[0].Site; st != nil {
+		if st := confirmedSite(c.Context(), clients[0], answers[0]).Site; st != nil {
 			if err := printSite(c.OutOrStdout(), st); err != nil {
 				return err
 			}
 		}
 		if err := clients[0].Ask(c.Context(), http.MethodPost, "/api/v1/site/promote", api.Promotion{Force: *force}, nil); err != nil {
 			return err
+		}
+		if !*force {
+			fmt.Fprintln(c.OutOrStdout(), "no master of the first site was reached; if only the network is down, both sites serve from now on")
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
@@ -185,7 +217,7 @@ func tellLost(ctx context.Context, out io.Writer, cfg *config.Config) (err error
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d entries of the log never arrived there, behind entry %d\n", lost.Entries, s.Position)
+	fmt.Fprintf(out, "%d entries of the log never arrived there, after entry %d\n", lost.Entries, s.Position)
 	for _, q := range lost.Messages {
 		fmt.Fprintf(out, "  %d pending messages of %s\n", q.Messages, printable(q.Name))
 	}

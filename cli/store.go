@@ -52,12 +52,16 @@ is damaged. What the log holds beyond the index is checked record by record, and
 applied when the node starts.
 
 With --compare the stores of all nodes of a cluster are given. They are checked, and
-then compared: each must hold the same at the same entry of the log.`,
+then compared: each must hold the same at the same entry of the log. The exit code is 4
+if no difference was found, but a store is behind and could not be compared.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	compare := c.Flags().Bool("compare", false, "compare the contents of the stores with each other")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
 		out := c.OutOrStdout()
+		if *compare && len(dirs) < 2 {
+			return usagef("--compare needs at least two stores")
+		}
 		var errs []error
 		for _, dir := range dirs {
 			release, err := openable(dir)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -19,9 +18,9 @@ func (t *traffic) readToken() error {
 	case t.tokenFile == "":
 		return nil
 	case oauth.IsToken(t.tokenFile):
-		return errors.New("--token-file has a token as its value: want the name of a file")
+		return usagef("--token-file has a token as its value: want the name of a file")
 	case t.password != "":
-		return errors.New("both --token-file and --password are given: want one of them")
+		return usagef("both --token-file and --password are given: want one of them")
 	}
 	f, err := os.Open(t.tokenFile)
 	if err != nil {

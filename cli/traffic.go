@@ -63,10 +63,10 @@ func (t *traffic) prepare(out io.Writer) error {
 		return err
 	}
 	if t.threads < 1 || t.threads > 10_000 {
-		return fmt.Errorf("--threads %d: want 1 to 10000", t.threads)
+		return usagef("--threads %d: want 1 to 10000", t.threads)
 	}
 	if t.count < 0 {
-		return fmt.Errorf("--count %d: want 0 or more", t.count)
+		return usagef("--count %d: want 0 or more", t.count)
 	}
 	t.out, t.paint = out, paintFor(out)
 	return t.stores()

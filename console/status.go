@@ -31,22 +31,24 @@ const (
 // Status is what a node knows of itself and of its cluster. Nodes may differ
 // for a moment.
 type Status struct {
-	Broker    string    `json:"broker"`
-	Version   string    `json:"version"`
-	PID       int       `json:"pid"`
-	Started   time.Time `json:"started"`
-	Node      string    `json:"node"` // the seat of this node
-	Role      Role      `json:"role"`
-	Ready     bool      `json:"ready"`             // a master that serves, or a slave that follows
-	Reason    string    `json:"reason,omitempty"`  // why it is not ready, or why it failed
-	Fault     bool      `json:"fault,omitempty"`   // the reason is one that a person has to look at: it is not only that others are away
-	Master    string    `json:"master,omitempty"`  // the seat of the master, if one is known
-	Clients   []string  `json:"clients,omitempty"` // URLs by which clients reach the master
-	Console   string    `json:"console,omitempty"` // URL of this node's console
-	Election  string    `json:"election"`          // zookeeper, peers or none
-	Replicas  int       `json:"replicas"`
-	Quorum    int       `json:"quorum"`
-	Guarantee string    `json:"guarantee"` // what a confirmation means
+	Broker   string    `json:"broker"`
+	Version  string    `json:"version"`
+	PID      int       `json:"pid"`
+	Started  time.Time `json:"started"`
+	Node     string    `json:"node"` // the seat of this node
+	Role     Role      `json:"role"`
+	Ready    bool      `json:"ready"`             // a master that serves, or a slave that follows
+	Reason   string    `json:"reason,omitempty"`  // why it is not ready, or why it failed
+	Fault    bool      `json:"fault,omitempty"`   // the reason is one that a person has to look at: it is not only that others are away
+	Master   string    `json:"master,omitempty"`  // the seat of the master, if one is known
+	Clients  []string  `json:"clients,omitempty"` // URLs by which clients reach the master
+	Console  string    `json:"console,omitempty"` // URL of this node's console
+	Election string    `json:"election"`          // zookeeper, peers or none
+	Replicas int       `json:"replicas"`
+	// ConfiguredReplicas is the number of nodes in this node's configuration. Replicas is lower after a restore, until the others have joined.
+	ConfiguredReplicas int    `json:"configuredReplicas,omitempty"`
+	Quorum             int    `json:"quorum"`
+	Guarantee          string `json:"guarantee"` // what a confirmation means
 
 	Term      uint64 `json:"term"`
 	Position  uint64 `json:"position"`  // last entry of this node's log
@@ -70,6 +72,7 @@ type Site struct {
 	BehindMillis int64  `json:"behindMillis"`       // since it had committed what is here
 	Fetching     bool   `json:"fetching,omitempty"` // a checkpoint of it is on its way
 	Problem      string `json:"problem,omitempty"`  // why nothing comes
+	Unknown      bool   `json:"unknown,omitempty"`  // the cluster does not answer, so more entries than Behind may be missing
 }
 
 // A Failover is a change of the master.

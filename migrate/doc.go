@@ -17,6 +17,11 @@
 // branches that are prepared, commits those that have a record, and rolls the others back. There is
 // no file that could get lost, and the command may go on from another machine.
 //
+// # The way back
+//
+// ActiveMQ gives a published message to all subscriptions of its topic, and applies its virtual
+// destinations again. See together.go, audience.go and fanout.go.
+//
 // # Scheduled messages
 //
 // The schedule of a broker takes part in no transaction. See schedule.go.

@@ -102,6 +102,8 @@ type founder interface{ Init() }
 func (n *Node) initCluster() (string, error) {
 	st := n.replica.Status()
 	switch {
+	case st.Alone && st.Yielded:
+		return "this node serves with its own messages as soon as the other restored nodes are stopped", n.replica.Choose()
 	case st.Alone && !st.Chosen:
 		return "the cluster goes on with the messages of this node, which serves now", n.replica.Choose()
 	case st.Founded:

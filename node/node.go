@@ -61,6 +61,7 @@ type Node struct {
 
 	tokenKeys *oauth.Cache // the keys of token issuers
 
+	rival     atomic.Pointer[string] // the warning of watchOtherSite
 	renewOnce sync.Once
 	renew     chan struct{} // closed when the node has to start anew, as a person decided
 
@@ -163,6 +164,7 @@ func (n *Node) Run(ctx context.Context) error {
 		run("certificates", func(ctx context.Context) error { c.Watch(ctx, n.log); return nil })
 	}
 	run("ports", n.watchPorts)
+	run("other site", n.watchOtherSite)
 	n.follow(ctx)
 	cancel()
 	wg.Wait()

@@ -19,6 +19,7 @@ const outagePatience = 3 * time.Second
 type outage struct {
 	began time.Time // zero: there is a master, or this node waits for its first one
 	told  bool
+	had   bool // there was a master since this node started
 	timer *time.Timer
 }
 
@@ -27,6 +28,9 @@ type outage struct {
 func (o *outage) look(n *Node, st *replica.Status) {
 	served := st.Leader != 0 || st.Role == replica.Leader
 	switch {
+	case served && o.told && !o.had:
+		n.log.Info("There is a master", "after", time.Since(o.began).Round(time.Second/10))
+		o.end()
 	case served && o.told:
 		n.log.Warn("There is a master again", "after", time.Since(o.began).Round(time.Second/10))
 		fallthrough
@@ -44,7 +48,7 @@ func (o *outage) end() {
 	if o.timer != nil {
 		o.timer.Stop()
 	}
-	*o = outage{}
+	*o = outage{had: true}
 }
 
 func (o *outage) due() <-chan time.Time {

@@ -81,18 +81,28 @@ func (n *Node) whyAlone(st *replica.Status) string {
 
 // whyChosen says what a node waits for that a person made a new cluster of.
 func whyChosen(st *replica.Status) string {
-	var former, other []string
+	if st.Yielded {
+		return "another node was restored or recovered from the same cluster and has served clients, so it may have messages that this node lacks. " +
+			"Stop this node, move its store directory away, and start it: it joins the other one. " +
+			"To discard the other node's messages instead, stop that node and run here: quorate cluster init"
+	}
+	var former, waiting, other []string
 	for _, s := range st.Strangers {
-		if s.Kin {
+		if s.Kin && s.Waiting {
+			waiting = append(waiting, s.Seat)
+		} else if s.Kin {
 			former = append(former, s.Seat)
 		} else {
 			other = append(other, s.Seat)
 		}
 	}
 	switch {
+	case len(waiting) > 0:
+		return fmt.Sprintf("this node and %s were each restored or recovered, but a cluster starts from one node only. "+
+			"Stop all but one of them, move their store directories away, and start them again", strings.Join(waiting, " and "))
 	case len(former) > 0:
 		return fmt.Sprintf("a person decided that this node goes on alone, but %s still run with stores of the former cluster. "+
-			"If they have a master, nothing was lost: stop this node, and put its former store back. Otherwise stop them, and this node serves", strings.Join(former, " and "))
+			"If they have a master, nothing was lost: stop this node, and put its former store back or empty its store directory. Otherwise stop them, and this node serves", strings.Join(former, " and "))
 	case len(other) > 0:
 		return fmt.Sprintf("a person decided that this node goes on alone, but %s began empty and founded another cluster, which does not have its messages. "+
 			"Stop them, and this node serves. Then move their store directories away, and start them", strings.Join(other, " and "))

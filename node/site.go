@@ -255,19 +255,26 @@ func unanswered(err error) bool {
 	return !errors.As(err, &op) || op.Op != "remote error" && op.Op != "local error" // these are of TLS
 }
 
+// siteSilence is the time without an answer after which the lag is unknown. An idle first site answers ten times a second.
+const siteSilence = 5 * time.Second
+
 // Status implements console.Node.
 func (f *following) Status() console.Status {
 	s, st := f.cfg.Store, f.f.Status()
 	late, entries := st.Behind(f.world.Now())
+	if silent := f.world.Now().Sub(st.Heard); st.Problem == "" && !st.Fetching && !st.Heard.IsZero() && silent > siteSilence {
+		st.Problem = fmt.Sprintf("%s: no answer for %v", st.Leader, silent.Round(time.Second))
+	}
 	out := console.Status{
 		Broker: f.cfg.BrokerName, Version: f.version, PID: os.Getpid(), Started: f.started, Node: s.Seat(),
-		Election: string(s.Election), Replicas: s.Replicas, Quorum: s.Quorum(),
+		Election: string(s.Election), Replicas: s.Replicas, ConfiguredReplicas: s.Replicas, Quorum: s.Quorum(),
 		Guarantee: "this node serves no clients: it follows " + strings.Join(s.Follow, ", "),
 		Role:      console.Following, Ready: st.Problem == "" && !st.Fetching && !st.Heard.IsZero(), Reason: st.Problem,
 		Position: uint64(st.Position), Committed: uint64(st.Last), Applied: uint64(st.Position),
 		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, Queues: st.Queues, Messages: int64(st.Messages)},
 		Site:  &console.Site{Leader: st.Leader, Last: uint64(st.Last), Behind: entries, BehindMillis: late.Milliseconds(), Fetching: st.Fetching, Problem: st.Problem},
 	}
+	out.Site.Unknown = !out.Ready
 	f.mu.Lock()
 	out.Console = f.Node.mu.console
 	f.mu.Unlock()

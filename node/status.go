@@ -34,7 +34,7 @@ func (n *Node) Status() console.Status {
 	s := console.Status{
 		Broker: n.cfg.BrokerName, Version: n.version, PID: os.Getpid(), Started: n.started,
 		Node: st.Seat, Election: string(n.cfg.Store.Election), Replicas: store.Replicas,
-		Quorum: store.Quorum(), Guarantee: store.Guarantee(),
+		ConfiguredReplicas: n.cfg.Store.Replicas, Quorum: store.Quorum(), Guarantee: store.Guarantee(),
 		Term: st.Term, Position: uint64(st.LastIndex), Committed: uint64(st.Commit), Applied: uint64(st.Applied),
 	}
 	n.mu.Lock()
@@ -69,6 +69,9 @@ func (n *Node) Status() console.Status {
 	}
 	s.Notes = append(s.Notes, n.seatNotes(&st)...)
 	s.Notes = append(s.Notes, n.agedCertificates()...)
+	if note := n.rival.Load(); note != nil && *note != "" {
+		s.Notes = append(s.Notes, *note)
+	}
 	if st.Founded && lost(st) {
 		s.Notes = append(s.Notes, fmt.Sprintf("no quorum: %d of %d nodes are needed, missing: %s", s.Quorum, s.Replicas, missing(st)))
 	}

@@ -33,7 +33,7 @@ func (a *attachment) follow(l *loop) {
 		return
 	}
 	*a = attachment{master: l.leader, from: l.n.wal.LastIndex()}
-	l.n.slave.Info("Attaching to master: " + l.n.addressOf(l.leader))
+	l.n.slave.Info("Attaching to master: tcp://" + l.n.addressOf(l.leader))
 }
 
 // reported takes the first report of the master as what has to be reached.

@@ -47,6 +47,9 @@ type loop struct {
 	ordered      []string          // seats that a person gave up in this reign
 	chosen       bool              // a person decided that this node goes on with what it has
 	served       bool              // … and it has served since
+	yielded      bool              // … or it has seen another such node serve, see yield
+	insisted     bool              // … and a person chose it nevertheless
+	former       [16]byte          // the cluster that its store is from
 	settled      bool              // it has had a leader for long, see succession.go
 	calm         time.Duration     // link.Now() since when it has one
 	heeds        time.Duration     // link.Now() since when a successor of the cluster is there
@@ -84,7 +87,7 @@ type loop struct {
 }
 
 func newLoop(n *Node, s start) (*loop, error) {
-	l := &loop{n: n, id: n.self.id(), table: s.table, conf: s.conf, rescued: s.rescued, chosen: s.chosen, served: s.served, confIndex: s.applied, record: n.record}
+	l := &loop{n: n, id: n.self.id(), table: s.table, conf: s.conf, rescued: s.rescued, chosen: s.chosen, served: s.served, yielded: s.yielded, former: s.former, confIndex: s.applied, record: n.record}
 	l.slaves.init()
 	l.news.init()
 	l.shots.init(n)

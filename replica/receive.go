@@ -150,7 +150,7 @@ func (n *Node) expect(p link.Hello, s stream) (*download, error) {
 	if ID(m.GetTo()) != n.self.id() || ID(m.GetFrom()) != p.ID {
 		return nil, fmt.Errorf("snapshot from %s for %s", idText(ID(m.GetFrom())), idText(ID(m.GetTo())))
 	}
-	n.slave.Info("Attaching to master: " + p.Address)
+	n.slave.Info("Attaching to master: tcp://" + p.Address)
 	d := &download{n: n, s: s, offer: m, files: files, held: make(map[string]bool)}
 	return d, d.begin()
 }

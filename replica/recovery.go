@@ -27,9 +27,11 @@ type start struct {
 	applied wal.Index
 	table   *seat.Table // nil: no cluster yet
 	conf    *pb.ConfState
-	rescued bool // table and conf are not in the state yet
-	chosen  bool // a person decided that this node goes on with what it has, see rescue.go
-	served  bool // … and it has served since
+	rescued bool     // table and conf are not in the state yet
+	chosen  bool     // a person decided that this node goes on with what it has, see rescue.go
+	served  bool     // … and it has served since
+	yielded bool     // … or it has seen another such node serve
+	former  [16]byte // the cluster that its store is from
 }
 
 // self is this node's identity, and what it remembers of others'.

@@ -20,6 +20,7 @@ type Stranger struct {
 	Seat    string
 	Address string
 	Kin     bool // its store and this node's go back to the same cluster
+	Waiting bool // it was restored or recovered too, and has not served yet
 }
 
 // refusals are what a node knows of who does not fit to whom.
@@ -55,7 +56,7 @@ func (r *refusals) list(own [16]byte) []Stranger {
 	var out []Stranger
 	for id, s := range r.strangers {
 		if s.current() {
-			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own)})
+			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Waiting: s.peer.Empty})
 		} else {
 			delete(r.strangers, id)
 		}

@@ -52,7 +52,7 @@ func TestLines(t *testing.T) {
 				t.Errorf("the master does not say %q", line)
 			}
 		}
-		for _, line := range []string{"Attaching to master: " + l.name + ":1", "Slave requested: log/", "Attaching... Downloaded ", "msg=Attached"} {
+		for _, line := range []string{"Attaching to master: tcp://" + l.name + ":1", "Slave requested: log/", "Attaching... Downloaded ", "msg=Attached"} {
 			if !s.lines.has(line) {
 				t.Errorf("the slave does not say %q", line)
 			}

@@ -19,10 +19,11 @@ import (
 // what becomes of them.
 //
 // The file RESCUE says so. It has the new cluster's identity, 16 bytes, the former
-// one's, 16 bytes, and 1 when the node has served since.
+// one's, 16 bytes, 1 when the node has served since, and 1 when it has yielded.
 type rescue struct {
 	next, former [16]byte
 	served       bool
+	yielded      bool // see loop.yield
 }
 
 func (n *Node) readRescue() (*rescue, error) {
@@ -33,12 +34,12 @@ func (n *Node) readRescue() (*rescue, error) {
 	if len(b) < 32 {
 		return nil, fmt.Errorf("read %s: %w", fileRescue, errDamaged)
 	}
-	return &rescue{next: [16]byte(b), former: [16]byte(b[16:]), served: len(b) > 32 && b[32] == 1}, nil
+	return &rescue{next: [16]byte(b), former: [16]byte(b[16:]), served: len(b) > 32 && b[32] == 1, yielded: len(b) > 33 && b[33] == 1}, nil
 }
 
 func (n *Node) writeRescue(r rescue) error {
 	b := append(r.next[:], r.former[:]...)
-	return n.writeSealed(fileRescue, appendBool(b, r.served))
+	return n.writeSealed(fileRescue, appendBool(appendBool(b, r.served), r.yielded))
 }
 
 const (
@@ -104,6 +105,12 @@ func (n *Node) Choose() error {
 		if !l.waits() {
 			return errors.New("this node does not wait for a decision")
 		}
+		if l.yielded { // it serves when no other node of its line runs
+			r := rescue{next: l.table.Cluster, former: l.former}
+			l.yielded, l.insisted = false, true
+			n.writer.push(writeTask{call: func() error { return n.writeRescue(r) }})
+			return nil
+		}
 		r := rescue{next: l.table.Cluster, former: l.table.Cluster, served: true}
 		if err := n.writeRescue(r); err != nil {
 			return err
@@ -119,6 +126,7 @@ func (n *Node) rescued(s start) (start, error) {
 	if err != nil || r == nil || s.table == nil {
 		return s, err
 	}
+	s.former, s.yielded = r.former, r.yielded && r.next == n.self.get().Cluster
 	if r.next == s.table.Cluster {
 		s.chosen, s.served = true, r.served
 		return s, nil
@@ -150,10 +158,23 @@ func (l *loop) keepRescue() {
 // cluster before it serves: they may live, and serve.
 const lookout = 3 * time.Second
 
+// yield notes that another node was made from the same former cluster and already serves, as after a
+// restore on two nodes. That node has confirmed messages that this one lacks. So this one must not take
+// over when that one restarts: it waits for Choose, also after its own restart.
+func (l *loop) yield() {
+	if !l.chosen || l.served || l.yielded || l.insisted || !l.n.meetsSuccessorOf(l.former) {
+		return
+	}
+	l.yielded = true
+	r := rescue{next: l.table.Cluster, former: l.former, yielded: true}
+	l.n.writer.push(writeTask{call: func() error { return l.n.writeRescue(r) }})
+}
+
 // serveAlone lets a node that a person chose serve, unless a node of the former
 // cluster is there. Later ones do not matter any more: they are told, and heed it.
 func (l *loop) serveAlone() {
-	if !l.chosen || l.served || l.rescued || l.reign == nil || l.hold != "" || link.Now()-l.crowned < lookout || l.n.meetsKin() {
+	l.yield()
+	if !l.chosen || l.served || l.yielded || l.rescued || l.reign == nil || l.hold != "" || link.Now()-l.crowned < lookout || l.n.meetsKin() {
 		return
 	}
 	l.served = true

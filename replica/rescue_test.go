@@ -206,6 +206,39 @@ func TestSecondRecoveryHolds(t *testing.T) {
 	})
 }
 
+// A second node is restored by mistake while the first one serves. It does not take over when the first
+// one is away, even after its own restart, until a person chooses it.
+func TestSecondRestoreYields(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.even()
+		first, second := others(c, l)[0], others(c, l)[1]
+		for _, h := range c.hosts {
+			h.close()
+		}
+		c.refound(first)
+		first.apart = newJudge()
+		first.start()
+		c.eventually("the first serves alone", first.serves)
+		c.refound(second)
+		second.start()
+		c.eventually("the second yields", func() bool { return second.node.Status().Yielded })
+		first.close()
+		for range 2 {
+			<-time.After(time.Minute)
+			if second.serves() {
+				t.Fatal("the second serves without the messages of the first")
+			}
+			second.close()
+			second.start()
+		}
+		c.eventually("the second waits", func() bool { return second.node.Status().Yielded })
+		if err := second.node.Choose(); err != nil {
+			t.Fatal(err)
+		}
+		c.eventually("the second serves", second.serves)
+	})
+}
+
 // A node dies while it installs a snapshot, and its store is the one that is left.
 func TestRefoundWhileInstalling(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {

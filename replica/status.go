@@ -59,6 +59,7 @@ type Status struct {
 	Resizing  string // while leading: why the seats are not as many as configured
 	Learners  []ID   // fed by the leader, and no voters yet
 	Refused   string // why the master gives this node no seat
+	Yielded   bool   // with Chosen: it has seen another node serve that was made from the same cluster, and waits for Choose
 	Strangers []Stranger
 	NoLinks   map[string]string // by address, why there is no link, where a person has to set something right
 }
@@ -102,7 +103,7 @@ type view struct {
 	joining         ID
 	founded         bool
 	alone, held     bool
-	chosen          bool
+	chosen, yielded bool
 	succeeded       bool
 	resizing        string
 	learners        []ID
@@ -118,7 +119,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		ID: ID(who.ID), Seat: n.cfg.Seat, Role: v.role, Term: v.term, Leader: v.leader,
 		LastIndex: v.last, LastTerm: v.lastTerm, Commit: v.commit, Applied: v.applied,
-		Alone: v.alone, Held: v.held, Chosen: v.chosen, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(who.Cluster),
+		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(who.Cluster),
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
 	}
 	if n.mu.refusals.own.current() {
@@ -266,7 +267,7 @@ func (n *Node) failure() error {
 // publish makes the loop's state visible at the end of a turn.
 func (l *loop) publish() {
 	n := l.n
-	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waits(), held: l.held, chosen: l.chosen, succeeded: l.barredBySuccessor(), resizing: l.waiting, behind: l.behind()}
+	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waits(), held: l.held, chosen: l.chosen, yielded: l.yielded, succeeded: l.barredBySuccessor(), resizing: l.waiting, behind: l.behind()}
 	for _, id := range l.conf.GetLearners() {
 		v.learners = append(v.learners, ID(id))
 	}

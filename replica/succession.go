@@ -46,6 +46,13 @@ func (r *refusals) succeeded(own [16]byte) bool {
 	return false
 }
 
+// meetsSuccessorOf reports whether a node is there that serves a cluster which was made out of former.
+func (n *Node) meetsSuccessorOf(former [16]byte) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.refusals.succeeded(former)
+}
+
 // meetsKin reports whether a node is there whose store goes back to the same cluster.
 func (n *Node) meetsKin() bool {
 	own := n.self.get().Cluster

@@ -195,9 +195,12 @@ func (s *aSite) takeOver(ctx context.Context, from *aSite) {
 				kill(s.T.(*testing.T), n)
 			}
 		}
-		out := s.command(ctx, "store", "verify", "--compare", filepath.Join(last.Dir, "leveldb"), filepath.Join(follower.Dir, "leveldb"))
+		out, err := quorate(ctx, "store", "verify", "--compare", filepath.Join(last.Dir, "leveldb"), filepath.Join(follower.Dir, "leveldb"))
 		s.Start(follower)
 		if !strings.Contains(out, "not compared") {
+			if err != nil {
+				s.T.Fatalf("store verify: %v\n%s", err, out)
+			}
 			s.T.Logf("%s", out)
 			break
 		}

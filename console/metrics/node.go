@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"math"
+
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
 )
@@ -18,6 +20,7 @@ func (p *page) node(s *model.Session) {
 	p.one("quorate_node_ready", "1 if the node serves, or follows a master that does.", flag(st.Ready))
 	p.one("quorate_cluster_term", "Term of the last election.", float64(st.Term))
 	p.one("quorate_cluster_replicas", "Nodes that the cluster has.", float64(st.Replicas))
+	p.one("quorate_cluster_configured_replicas", "Nodes in the configuration of this node.", float64(st.ConfiguredReplicas))
 	p.one("quorate_cluster_quorum", "Nodes that have to be there.", float64(st.Quorum))
 	p.one("quorate_log_position", "Last entry of this node's log.", float64(st.Position))
 	p.one("quorate_log_committed", "Last entry that a majority holds, as far as this node knows.", float64(st.Committed))
@@ -26,7 +29,11 @@ func (p *page) node(s *model.Session) {
 	p.one("quorate_index_size_bytes", "Bytes of the index.", float64(st.Store.IndexBytes))
 	p.one("quorate_node_warnings", "Things that an operator should look at.", float64(len(st.Notes)))
 	if st.Site != nil {
-		p.one("quorate_site_behind_entries", "Entries that this node lacks of the cluster that it follows.", float64(st.Site.Behind))
+		behind := float64(st.Site.Behind)
+		if st.Site.Unknown && behind == 0 {
+			behind = math.NaN()
+		}
+		p.one("quorate_site_behind_entries", "Entries that this node lacks of the cluster that it follows; NaN if that is unknown.", behind)
 		p.one("quorate_site_behind_seconds", "Time since the cluster that this node follows had committed what is here.", float64(st.Site.BehindMillis)/1000)
 	}
 	p.members(st)

@@ -16,7 +16,7 @@ groups:
           summary: "{{ $labels.broker }} has no master: clients are not served"
           description: "`quorate cluster status` on any node says which nodes are missing."
       - alert: QuorateNothingAnswers
-        expr: max by (job) (up{job="quorate"}) == 0
+        expr: max by (job) (up{job="quorate"}) == 0 or absent(up{job="quorate"})
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -32,7 +32,7 @@ groups:
       - alert: QuorateQuorumAtEdge
         expr: |
           sum by (broker, instance) (quorate_member_up) <= on (broker, instance) quorate_cluster_quorum
-          and on (broker, instance) quorate_cluster_replicas > 1
+          and on (broker, instance) (quorate_cluster_replicas > 1 or quorate_cluster_configured_replicas > 1)
           and on (broker, instance) quorate_node_role{role="master"} == 1
         for: 5m
         labels: {severity: critical}
@@ -63,6 +63,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} neither serves nor follows a master"
           description: "`quorate status` on the node says why."
+      - alert: QuorateSiteBehind
+        expr: quorate_site_behind_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The second site {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: "A promotion would lose the messages of that time. `quorate cluster status` on the node shows whether the first site answers."
       - alert: QuorateBridgeDown
         expr: quorate_bridge_up == 0
         for: 5m

@@ -65,6 +65,7 @@ tests:
   - name: quorum at its edge, a slave away, one that lags, and a broken bridge
     interval: 15s
     input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x200'}
       - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x60'}
       - {series: 'quorate_cluster_replicas{broker="b", instance="n1"}', values: '3x60'}
       - {series: 'quorate_cluster_quorum{broker="b", instance="n1"}', values: '2x60'}
@@ -82,6 +83,23 @@ tests:
           - {labels: '{alertname="QuorateBridgeDown"}', value: 1}
           - {labels: '{alertname="QuorateSlaveAway", member="n3"}', value: 1}
           - {labels: '{alertname="QuorateSlaveLags", member="n2"}', value: 1}
+
+  - name: one node of three after a restore, a silent second site, and no scrape target
+    interval: 15s
+    input_series:
+      - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x60'}
+      - {series: 'quorate_cluster_replicas{broker="b", instance="n1"}', values: '1x60'}
+      - {series: 'quorate_cluster_configured_replicas{broker="b", instance="n1"}', values: '3x60'}
+      - {series: 'quorate_cluster_quorum{broker="b", instance="n1"}', values: '1x60'}
+      - {series: 'quorate_member_up{broker="b", instance="n1", member="n1"}', values: '1x60'}
+      - {series: 'quorate_site_behind_seconds{broker="b", instance="far"}', values: '0+15x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateQuorumAtEdge"}', value: 1}
+          - {labels: '{alertname="QuorateSiteBehind"}', value: 1}
+          - {labels: '{alertname="QuorateNothingAnswers"}', value: 1}
 
   - name: resources that come to their end
     interval: 15s
@@ -110,6 +128,7 @@ tests:
   - name: messages that do not move
     interval: 15s
     input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x200'}
       - {series: 'activemq_broker_blocked_producers{broker="b", instance="n1"}', values: '2x200'}
       - {series: 'activemq_broker_messages_redirected_to_dlq_total{broker="b", instance="n1"}', values: '0+1x200'}
       - {series: 'activemq_queue_consumers{broker="b", instance="n1", destination="forgotten"}', values: '0x200'}
@@ -131,6 +150,7 @@ tests:
   - name: discarded messages and a wrong balance
     interval: 15s
     input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x200'}
       - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="acknowledged"}', values: '0+100x80'}
       - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="slow_subscriber"}', values: '5x80'}
       - {series: 'activemq_broker_exits_total{broker="b", instance="n1", reason="failed_discarded"}', values: '0x60 1x20'}

@@ -211,6 +211,9 @@ func surplus(t *Table, p Peer, v View, refuse func(seat, format string, args ...
 		return refuse("", "its seat has been given to another node while it was away, and the cluster has all its messages: stop it; the seats are now %s; %s",
 			strings.Join(t.names(), ", "), then)
 	}
+	if strings.Contains(p.Seat, ":/") && !strings.Contains(p.Seat, "://") {
+		then = "with port 0 in bind, the name is the hostname and the store's directory, so a new disk needs the old path; otherwise " + then
+	}
 	return refuse("", "the cluster has %d seats (%s) and none is called %q or free: correct the node's hostname, bind or peers; %s",
 		t.Replicas, strings.Join(t.names(), ", "), p.Seat, then)
 }

@@ -2,6 +2,8 @@ package trial
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -50,9 +52,10 @@ func (r *trial) compare(ctx context.Context, dirs []string) {
 	if err != nil {
 		r.Fatal(err)
 	}
-	args := append([]string{"store", "verify", "--compare"}, dirs...)
+	args := append([]string{"store", "verify", fmt.Sprint("--compare=", len(dirs) > 1)}, dirs...)
 	out, err := exec.CommandContext(ctx, bin, args...).CombinedOutput()
-	if err != nil {
+	const behind = 4 // the exit status if a store lacks the last entry
+	if failed, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || failed.ExitCode() != behind) {
 		r.violation("store verify --compare: %v\n%s", err, out)
 		return
 	}

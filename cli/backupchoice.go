@@ -1,0 +1,101 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+// brokersOf returns the broker names in a backup. The copy of a stopped node has none.
+func brokersOf(all []*backup.Copy) (names []string) {
+	for _, c := range all {
+		if c.Broker != "" && !slices.Contains(names, c.Broker) {
+			names = append(names, c.Broker)
+		}
+	}
+	return names
+}
+
+// copiesOf returns the copies that may be restored for a broker. Without a name, all copies must be of one broker.
+func copiesOf(all []*backup.Copy, broker string) ([]*backup.Copy, error) {
+	names := brokersOf(all)
+	switch {
+	case broker == "" && len(names) > 1:
+		return nil, fmt.Errorf("the backup has copies of the brokers %s: choose one with --broker NAME", strings.Join(names, " and "))
+	case broker == "" || len(names) == 0:
+		return all, nil
+	case !slices.Contains(names, broker):
+		return nil, fmt.Errorf("the backup is of the broker %s, not of %s: to restore it anyway, add --broker %s", strings.Join(names, " and "), broker, names[len(names)-1])
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c *backup.Copy) bool { return c.Broker != "" && c.Broker != broker }), nil
+}
+
+// outsideStore returns an error if a path is in the directory of a store. The path need not exist.
+func outsideStore(path, storeDir string) error {
+	home, err := os.Stat(storeDir)
+	if err != nil {
+		return nil // the node runs elsewhere, as in a container
+	}
+	dir, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	for ; ; dir = filepath.Dir(dir) {
+		if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+			dir = resolved
+		}
+		if info, err := os.Stat(dir); err == nil && os.SameFile(info, home) {
+			return fmt.Errorf("%s is inside the store %s and would be lost with it: choose a place outside, preferably on another disk", path, storeDir)
+		}
+		if dir == filepath.Dir(dir) {
+			return nil
+		}
+	}
+}
+
+// backupProgress returns a function that prints the progress of a copy once a second at most.
+func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
+	last := now()
+	return func(done, all int64) {
+		if now().Sub(last) >= time.Second {
+			last = now()
+			fmt.Fprintf(out, "%s of %s copied\n", size(done), size(all))
+		}
+	}
+}
+
+// contents describes the messages of a stopped store at a log entry. It replays the log on a clone.
+func contents(dir string, at wal.Index) string {
+	u, err := usageAt(dir, at)
+	if err != nil {
+		return fmt.Sprintf("the number of messages is unknown: %v", err)
+	}
+	return fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs)
+}
+
+func usageAt(dir string, at wal.Index) (store.Usage, error) {
+	t, err := newTwin(dir)
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer t.remove()
+	s, err := store.Open(filepath.Join(t.dir, indexDirectory), store.Options{FS: vfs.Default})
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer s.Close() // the clone is discarded
+	s.SetLog(backup.Offline{Log: t.log})
+	err = replica.Replay(t.log, s, at)
+	return s.Usage(), err
+}

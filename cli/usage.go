@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// usagef returns an error for an invalid command line. The exit status is 2.
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// checkUsage makes every failed check of arguments and flag combinations a usageError, in c and all commands below it.
+func checkUsage(c *cobra.Command) {
+	for _, sub := range c.Commands() {
+		checkUsage(sub)
+	}
+	check := c.Args
+	if check == nil && c.HasSubCommands() {
+		return // cobra or strict reports unknown names
+	}
+	c.Args = func(c *cobra.Command, args []string) error {
+		var err error
+		if check != nil {
+			err = check(c, args)
+		}
+		switch {
+		case err == nil:
+		case strings.Contains(err.Error(), "arg(s)") && len(args) == 0:
+			err = errors.New("an argument is missing")
+		case strings.Contains(err.Error(), "arg(s)"):
+			err = fmt.Errorf("wrong number of arguments: %q", args)
+		}
+		for _, flags := range []func() error{c.ValidateRequiredFlags, c.ValidateFlagGroups} {
+			if err == nil {
+				err = flags()
+			}
+		}
+		if err != nil {
+			return usagef("%w\nusage: %s", err, c.UseLine())
+		}
+		return nil
+	}
+}

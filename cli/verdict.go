@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/console"
+)
+
+// Exit statuses that several commands share.
+const (
+	exitUnknown     exit = 4   // a check found no fault, but could not check everything
+	exitInterrupted exit = 130 // Ctrl-C
+)
+
+// verdict returns the exit code for a cluster: whether it serves, or whether it
+// would after one more fault.
+func verdict(st console.Status, complete bool) error {
+	serves := st.Master != "" && (st.Master != st.Node || st.Ready)
+	if st.Site != nil {
+		serves = st.Ready
+	}
+	if !serves || complete && len(gaps(st)) > 0 {
+		return exit(1)
+	}
+	return nil
+}
+
+// gaps returns the reasons why a node's status does not prove that the cluster is complete.
+func gaps(st console.Status) (reasons []string) {
+	if st.Site != nil {
+		if st.Site.Unknown || st.Site.Behind > 0 {
+			return []string{"the first site has not confirmed that this node has all its entries"}
+		}
+		return nil
+	}
+	switch {
+	case len(st.Members) == 0 || st.Node != "" && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node }):
+		reasons = append(reasons, st.Node+" is not a member")
+	case st.Node != "" && !st.Ready:
+		reasons = append(reasons, st.Node+" is not ready")
+	}
+	return append(reasons, memberGaps(st)...)
+}
+
+// memberGaps names the configured nodes that could not take over.
+func memberGaps(st console.Status) (reasons []string) {
+	if st.Replicas < st.ConfiguredReplicas {
+		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
+	}
+	for _, m := range st.Members {
+		switch {
+		case m.Vacant:
+			reasons = append(reasons, "a seat that nobody has taken")
+		case !m.Up:
+			reasons = append(reasons, m.Seat+" is missing")
+		case m.Learning:
+			reasons = append(reasons, m.Seat+" is catching up")
+		case m.Unfit != "":
+			reasons = append(reasons, m.Seat+" cannot be master: "+m.Unfit)
+		}
+	}
+	return reasons
+}
+
+// allDone returns a failure if an operation on messages left some of them out. The command has printed the counts.
+func allDone(printed error, skipped int) error {
+	if printed == nil && skipped > 0 {
+		return exit(1)
+	}
+	return printed
+}
