@@ -125,6 +125,7 @@ func filter(name, descriptor wire.Symbol, value any) wire.Pair {
 func readOptions(options url.Values, spec *broker.Spec) {
 	spec.Exclusive = options.Get("consumer.exclusive") == "true"
 	spec.Retroactive = options.Get("consumer.retroactive") == "true"
+	spec.Backfill = spec.Retroactive
 	if n, err := strconv.ParseInt(options.Get("consumer.priority"), 10, 8); err == nil {
 		spec.Priority = int(n)
 	}

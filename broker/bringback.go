@@ -65,7 +65,7 @@ func (r *reign) revivedDurable(ctx context.Context, op string, want store.Subscr
 	if box == nil {
 		var b store.Batch
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-		if _, err := r.logged(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}) }); err != nil {
+		if _, err := r.logged(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, false) }); err != nil {
 			return nil, err
 		}
 		box = find()

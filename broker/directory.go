@@ -35,6 +35,7 @@ type directory struct {
 	clients      map[string][]*mailbox // of subs, by client id
 	durables     map[string]*roster    // by topic
 	patterns     map[string]*roster    // durable subscriptions to topics with wildcards, by what those begin with; see literal
+	backfilling  []*mailbox            // of subs; see backfill
 	quotas       []quota
 	watchers     watchers
 	queueNames   nameIndex
@@ -206,7 +207,7 @@ func (d *directory) durablesOf(topic string) []*mailbox {
 			all = l.present(all, follows)
 		}
 	}
-	return all
+	return d.withoutBackfilling(all)
 }
 
 // follows reports whether a durable subscription is to a topic: its name, a pattern, or several

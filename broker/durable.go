@@ -47,12 +47,12 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	if other := c.r.rival(&want); other != nil {
 		return errorf(KindInUse, op, "client %q has a subscription %q already, and one of the two is shared", c.info.ClientID, want.Name)
 	}
-	box, err := c.durable(want)
+	box, err := c.durable(want, s.spec.Backfill)
 	for err == nil && !box.enter(s.spec.Group != "" && !s.spec.Exclusive) {
 		if !box.going(c.ctx) {
 			return inUse(&want)
 		}
-		box, err = c.durable(want)
+		box, err = c.durable(want, s.spec.Backfill)
 	}
 	if err != nil {
 		return err
@@ -62,8 +62,8 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	return nil
 }
 
-// durable gives the mailbox of a durable subscription as wanted.
-func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
+// durable gives the mailbox of a durable subscription as wanted. backfill applies to a new one.
+func (c *Conn) durable(want store.Subscription, backfill bool) (*mailbox, error) {
 	const op = "subscribe"
 	key := subscriber{want.Client, want.Name}
 	dir := &c.r.directory
@@ -85,11 +85,11 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 			}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken) }); err != nil {
+			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, backfill) }); err != nil {
 				return nil, err
 			}
 		case *box.durable == want:
-			return box, nil
+			return box, c.awaitBackfill(box)
 		default:
 			if err := c.mayAll(access.Read, box.dest); err != nil {
 				return nil, err // it may be somebody else's
@@ -103,7 +103,7 @@ func (c *Conn) durable(want store.Subscription) (*mailbox, error) {
 
 // createdDurable follows the creation of a durable subscription in the log. One
 // that was there already stays what it was. taken is the charge for a new one, or zero.
-func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge) {
+func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, backfill bool) {
 	defer r.directory.resources.release(&taken)
 	if err != nil {
 		return
@@ -119,7 +119,11 @@ func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscrip
 	if !ok {
 		return // the store failed
 	}
-	r.addDurable(out.Queue, info.Name, info.Subscription, taken).tail = uint64(info.Last)
+	box := r.addDurable(out.Queue, info.Name, info.Subscription, taken)
+	box.tail = uint64(info.Last)
+	if backfill && out.Code == store.Done {
+		r.startBackfill(box)
+	}
 	r.recordCreator(out.Queue, taken.user)
 	taken = charge{}
 }

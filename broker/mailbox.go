@@ -42,6 +42,8 @@ type mailbox struct {
 	linksMu   sync.Mutex   // held while links is replaced
 	linksGone atomic.Int32 // links that have left and are still in the list
 
+	backfilled chan struct{} // closed when the backfill has ended; nil if there was none
+
 	topicLedger *ledger // of the topic, for a subscription to exactly one topic; otherwise nil
 
 	// What follows is the shard's own.

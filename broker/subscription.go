@@ -33,6 +33,7 @@ type Spec struct {
 	Exclusive   bool   // queues: alone, as long as this is the first exclusive consumer; with Group: refused while it has others
 	Priority    int    // queues: consumers of a higher one are served first
 	Retroactive bool   // topics: what the topic's policy has kept, too
+	Backfill    bool   // a new durable subscription starts with the backlogs of the other durable subscriptions of its topics
 	MaxWaiting  int    // topics: messages that may wait for a slow subscriber, where the destination's policy has a higher limit; 0 is the policy's
 	ID          string // of the consumer, unique in the cluster; empty: the broker makes one
 	Via         string // the brokers of a network that stand between the consumer and this one, as "[east, west]"; advisories tell

@@ -44,7 +44,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),
 		Retroactive: info.Retroactive, MaxWaiting: int(max(info.MaximumPendingMessageLimit, 0)), Redelivers: true, ID: info.ConsumerID.String(), Value: k,
-		Via: pathText(info.BrokerPath),
+		Via: pathText(info.BrokerPath), Backfill: info.Retroactive && c.bridge == "" && !info.NetworkSubscription,
 	}
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {
 		spec.Selector = both(info.Selector, forwards(filter))

@@ -1,0 +1,227 @@
+package broker
+
+import (
+	"container/heap"
+	"errors"
+	"slices"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+const (
+	backfillMessages = 500     // in one batch, and in the pages of all cursors together
+	backfillBytes    = 1 << 20 // likewise
+)
+
+// A backfill copies into a new retroactive durable subscription the persistent messages that other
+// durable subscriptions of its topics have not acknowledged. ActiveMQ's store keeps one list for each
+// topic, so such a subscription starts with them there.
+//
+// The backlogs are merged by log index, which is the order of publication. Routes leave the subscription
+// out until the copy has ended, so that no new message overtakes an old one.
+type backfill struct {
+	box     *mailbox
+	cursors cursors
+	left    uint64 // messages that may still be read; it ends the copy if producers are faster
+
+	batch  store.Batch
+	copies []*message.Message // of batch
+	bytes  int
+}
+
+// A cursor reads one lane of a subscription. Its page is never empty.
+type cursor struct {
+	from *mailbox
+	page []store.Stored
+}
+
+// cursors is a heap with the oldest message first.
+type cursors []*cursor
+
+func (h cursors) Len() int           { return len(h) }
+func (h cursors) Less(i, j int) bool { return h[i].page[0].Index < h[j].page[0].Index }
+func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(c any)        { *h = append(*h, c.(*cursor)) }
+
+func (h *cursors) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// startBackfill begins the copy for a subscription that was just created. The directory's lock is held.
+func (r *reign) startBackfill(box *mailbox) {
+	dir, done := &r.directory, make(chan struct{})
+	box.backfilled = done
+	dir.backfilling = append(dir.backfilling, box)
+	r.wg.Go(func() {
+		defer close(done)
+		if err := (&backfill{box: box}).run(); err != nil {
+			r.complain(err, "cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+		}
+		dir.mu.Lock()
+		defer dir.mu.Unlock()
+		dir.backfilling = slices.DeleteFunc(dir.backfilling, func(b *mailbox) bool { return b == box })
+		dir.generation.Add(1)
+	})
+}
+
+// withoutBackfilling returns the subscriptions that receive new messages. mu is held.
+func (d *directory) withoutBackfilling(all []*mailbox) []*mailbox {
+	if len(d.backfilling) == 0 {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(b *mailbox) bool { return slices.Contains(d.backfilling, b) })
+}
+
+// awaitBackfill waits until a durable subscription receives new messages.
+func (c *Conn) awaitBackfill(box *mailbox) error {
+	if box.backfilled == nil {
+		return nil
+	}
+	select {
+	case <-box.backfilled:
+		return nil
+	case <-c.ctx.Done():
+		return c.gone(c.ctx.Err())
+	}
+}
+
+func (f *backfill) run() error {
+	if err := f.open(); err != nil {
+		return err
+	}
+	// Subscriptions have the same log index for their copies of a message.
+	var previous wal.Index
+	seen := map[string]bool{}
+	for ; len(f.cursors) > 0 && f.left > 0 && !f.box.removed.Load(); f.left-- {
+		c := f.cursors[0]
+		st := &c.page[0]
+		if st.Index != previous {
+			clear(seen)
+		}
+		previous = st.Index
+		if err := f.copy(c.from, st, seen); err != nil {
+			return err
+		}
+		if err := f.advance(); err != nil {
+			return err
+		}
+	}
+	return f.flush()
+}
+
+// sources returns the subscriptions that may have messages of the new one's topics.
+func (f *backfill) sources() (all []*mailbox) {
+	box, dir := f.box, &f.box.shard.r.directory
+	if !box.wild {
+		return dir.durablesOf(box.dest.Name)
+	}
+	dir.mu.RLock()
+	defer dir.mu.RUnlock()
+	for _, b := range dir.subs {
+		if b != box && (b.wild || box.follows(b.dest.Name)) {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// open makes a cursor for each lane that has messages.
+func (f *backfill) open() error {
+	for _, from := range f.sources() {
+		f.left += 2 * from.pending()
+		for lane := store.Lane(0); lane <= topPriority; lane++ {
+			page, err := f.box.shard.r.cfg.Store.Load(from.id, store.Pos{Lane: lane}, 1, 1)
+			if err != nil {
+				return err
+			}
+			if len(page) == 0 {
+				break
+			}
+			lane = page[0].Lane
+			f.cursors = append(f.cursors, &cursor{from, page})
+		}
+	}
+	heap.Init(&f.cursors)
+	return nil
+}
+
+// advance moves the first cursor to its next message.
+func (f *backfill) advance() (err error) {
+	c := f.cursors[0]
+	at := c.page[0].Pos
+	if c.page = c.page[1:]; len(c.page) == 0 {
+		n := len(f.cursors)
+		if c.page, err = f.box.shard.r.cfg.Store.Load(c.from.id, at, max(backfillMessages/n, 1), max(backfillBytes/n, 1)); err != nil {
+			return err
+		}
+	}
+	if len(c.page) == 0 || c.page[0].Lane != at.Lane {
+		heap.Pop(&f.cursors)
+	} else {
+		heap.Fix(&f.cursors, 0)
+	}
+	return nil
+}
+
+// copy adds a message to the batch if the subscription wants it, and seen does not have it.
+func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) error {
+	box, r := f.box, f.box.shard.r
+	m, err := message.DecodeHeader(st.Header)
+	if err != nil {
+		return err
+	}
+	key := m.Key()
+	if key == "" {
+		key = string(st.Header)
+	}
+	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.follows(from.destination(m).Name) || !selects(box.selector, m) {
+		return nil
+	}
+	if st.BodySize > 0 {
+		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
+			return ignoreMissing(err) // it was acknowledged meanwhile
+		}
+	}
+	size := len(st.Header) + len(m.Body)
+	if r.usage.full(true, int64(size)) != nil {
+		return errors.Join(errors.New("the store is full"), f.flush())
+	}
+	r.usage.take(int64(size))
+	seen[key] = true
+	f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: st.Header, Body: m.Body})
+	f.copies, f.bytes = append(f.copies, m), f.bytes+size
+	if len(f.copies) < backfillMessages && f.bytes < backfillBytes {
+		return nil
+	}
+	return f.flush()
+}
+
+// flush logs the batch, and waits until it is applied.
+func (f *backfill) flush() error {
+	box, r := f.box, f.box.shard.r
+	batch, copies := f.batch, f.copies
+	if len(copies) == 0 {
+		return nil
+	}
+	f.batch, f.copies, f.bytes = store.Batch{}, nil, 0
+	applied := make(chan error, 1)
+	r.cfg.Store.Propose(&batch, func(res store.Result, err error) {
+		for i := 0; err == nil && i < len(copies); i++ {
+			if seqs := res.Ops[i].Seqs; len(seqs) > 0 && seqs[0] != 0 {
+				box.enqueued(copies[i], false, seqs[0], nil)
+				box.shard.inbox.post(event{kind: evArrive, box: box, msg: copies[i], seq: uint64(seqs[0])})
+			}
+		}
+		applied <- storeError("subscribe", err)
+	})
+	select {
+	case err := <-applied:
+		return err
+	case <-r.ctx.Done():
+		return r.ctx.Err()
+	}
+}
