@@ -5,6 +5,7 @@
 #
 #   scripts/jms.sh 5.19.12          the project jms: the conformance suite of JMS
 #   scripts/jms.sh 5.19.12 apps     Spring, pools of connections, a transaction manager
+#   scripts/jms.sh 5.18.3 adapter   ActiveMQ's resource adapter
 set -eu
 cd "$(dirname "$0")/.."
 version=$1 project=${2:-jms}
@@ -37,7 +38,7 @@ if [ ! -d "$classes" ] || [ -n "$(find $sources -newer "$classes")" ]; then
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	mkdir "$new/sources"
 	for source in $sources; do
-		sed "s/javax\.jms/$api.jms/g" "$source" >"$new/sources/$(basename "$source")"
+		sed -E "s/javax\.(jms|resource)/$api.\1/g" "$source" >"$new/sources/$(basename "$source")"
 	done
 	javac -cp "$dir/jars/*" -d "$new" "$new"/sources/*.java >&2
 	rm -rf "$classes"

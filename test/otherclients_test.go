@@ -1,0 +1,79 @@
+package test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
+)
+
+// TestCPPCompatibility runs clients/cpp/checks.cpp. It needs ActiveMQ-CPP, which Debian does not package.
+func TestCPPCompatibility(t *testing.T) {
+	compatible(t)
+	ctx := timeout(t, 10*time.Minute)
+	flags, err := exec.CommandContext(ctx, "pkg-config", "--cflags", "--libs", "activemq-cpp").Output()
+	if err != nil {
+		t.Skipf("pkg-config does not find activemq-cpp: %v (install it, and set PKG_CONFIG_PATH)", err)
+	}
+	binary := filepath.Join(t.TempDir(), "checks")
+	args := append([]string{"-std=c++14", "-Wno-deprecated", "-o", binary, "clients/cpp/checks.cpp"}, strings.Fields(string(flags))...)
+	if out, err := exec.CommandContext(ctx, "c++", args...).CombinedOutput(); err != nil {
+		t.Fatalf("compile: %v\n%s", err, out)
+	}
+	runChecks(ctx, t, "", func(url string) *exec.Cmd { return exec.CommandContext(ctx, binary, url) })
+}
+
+// TestAdapterCompatibility runs clients/adapter/Adapter.java with ActiveMQ's resource adapter.
+func TestAdapterCompatibility(t *testing.T) {
+	compatible(t)
+	users, err := os.ReadFile("clients/adapter/users.xml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, version := range []string{"5.18.3", "6.1.8"} {
+		t.Run(version, func(t *testing.T) {
+			classes := jmsClient(t, version, "adapter")
+			ctx := timeout(t, 10*time.Minute)
+			runChecks(ctx, t, string(users), func(url string) *exec.Cmd { return jmsProgram(ctx, classes, "Adapter", url) })
+		})
+	}
+}
+
+// runChecks runs a program against three nodes with further configuration elements. The program prints
+// "ok NAME" for each check and "done" at its end. It prints "failover" to have the master killed.
+func runChecks(ctx context.Context, t *testing.T, elements string, command func(url string) *exec.Cmd) {
+	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, Elements: elements})
+	c.Start()
+	c.Master(ctx)
+	var failovers int
+	var done bool
+	p := start(t, command("failover:(tcp://"+strings.Join(c.OpenWire(), ",tcp://")+")?maxReconnectDelay=200"), func(line string) {
+		switch {
+		case line == "failover":
+			failovers++
+		case line == "done":
+			done = true
+		case strings.HasPrefix(line, "ok "):
+			t.Log(line)
+		default:
+			t.Error(line)
+		}
+	})
+	for handled, ended := 0, false; ; handled++ {
+		p.until(ctx, "its last check", func() bool { ended = done; return done || failovers > handled })
+		if ended {
+			break
+		}
+		dead := c.Master(ctx)
+		kill(t, dead)
+		c.Master(ctx)
+		restart(ctx, c, dead)
+		p.next()
+	}
+	p.end()
+}
