@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: consoles help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: consoles help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration import-stores import-bench beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -185,8 +185,14 @@ test-article: deps build ## kill the master of a ZooKeeper cluster KILLS (20) ti
 protection: build ## give clusters under all kinds of load users and TLS, node by node
 	QUORATE_PROTECTION=1 $(GO) test -count=1 -timeout 30m -run TestProtectedWhileItServes -v ./test
 
-migration: build ## move MESSAGES (100000) of a real ActiveMQ into a cluster and back, while applications run and everybody is killed; run the commands of docs/migrating.md
+migration: build ## move MESSAGES (100000) of a real ActiveMQ into a cluster and back, while applications run and everybody is killed; run the commands of docs/importing.md for a single broker
 	QUORATE_MIGRATION=$(or $(MESSAGES),100000) $(GO) test -count=1 -timeout 60m -run 'TestMigration|TestInPlace' -v ./test
+
+import-stores: ## import stores that real ActiveMQ 5.15, 5.18 and 6 write, and follow docs/importing.md with a real cluster; RECORD=1 renews the recorded stores
+	$(GO) test -count=1 -timeout 60m -v ./test/imports -activemq $(if $(RECORD),-record -run TestStores)
+
+import-bench: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STORES=directory keeps the stores for the next run
+	$(GO) test -count=1 -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'
 
 beside: build ## give the same files and frames to a real ActiveMQ; each difference has to be in docs/differences.md
 	QUORATE_BESIDE=1 $(GO) test -count=1 -timeout 20m -v ./test/beside

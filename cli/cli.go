@@ -149,8 +149,8 @@ It is configured by ActiveMQ's activemq.xml, or by flags alone.
 	}
 	add("node", startCommand(), stopCommand(), restartCommand(), statusCommand(), consoleCommand(world))
 	add("cluster", demoCommand(), clusterCommand(), siteCommand(), drillCommand())
-	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand())
-	add("file", backupCommand(), restoreCommand(), configCommand(), explainCommand(), storeCommand(), passwordCommand(), encryptCommand(), decryptCommand())
+	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand(), importCommand())
+	add("file", backupCommand(), hintingImport(restoreCommand()), configCommand(), explainCommand(), hintingImport(storeCommand()), passwordCommand(), encryptCommand(), decryptCommand())
 	root.AddCommand(beanTaskCommands()...)
 	root.AddCommand(exportCommand())
 	root.AddCommand(versionCommand())

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/durable"
-	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/internal/amqstore"
 )
 
 // pollEvery is how often a command looks whether a node has got further.
@@ -184,9 +184,8 @@ func (s *settings) introduce(out io.Writer, cfg *config.Config, report *config.R
 	for _, f := range report.Options() {
 		fmt.Fprintln(out, "  "+report.Text(f))
 	}
-	names, _ := vfs.Default.List(cfg.Store.Dir) // an error tells itself when the node starts
-	if node.Heritage(names) != "" {
-		fmt.Fprintln(out, "  a store of ActiveMQ is there, and its messages are not read: docs/migrating.md tells how to fetch them")
+	if _, command := amqstore.Leftover(cfg.Store.Dir, cfg.DataDir); command != "" {
+		fmt.Fprintln(out, "  a store of ActiveMQ is there, and its messages are not served until you import them (docs/importing.md): "+command)
 	}
 }
 

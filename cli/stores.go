@@ -28,7 +28,7 @@ func storeIn(dir string) (string, error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fmt.Errorf("%s is not the directory of a store, and there are %d in it: name that of the store", dir, len(found))
+		return "", withImportHint(fmt.Errorf("%s is not the directory of a store, and there are %d in it: name that of the store", dir, len(found)), dir)
 	}
 	return found[0], nil
 }

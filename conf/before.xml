@@ -1,8 +1,8 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  The ActiveMQ that ran in this installation before, for its messages only: it listens on port 61626 of this
-  machine, where "quorate migrate" fetches them (docs/migrating.md). brokerName and <persistenceAdapter> have to be
-  those of the old activemq.xml; these are the ones that ActiveMQ comes with.
+  Runs the former ActiveMQ of this installation on port 61626, so that "quorate migrate" can move the messages back
+  (docs/importing.md). brokerName and <persistenceAdapter> must match activemq.xml; these are ActiveMQ's defaults.
+  Never use <replicatedLevelDB> with Quorate's zkPath here: the cluster would elect no master.
 -->
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
        xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd

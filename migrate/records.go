@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,15 +25,16 @@ type record struct {
 	messages int
 	ids      string // of the messages, one a line, if no transaction knows them
 	id       *wire.MessageID
-	known    bool    // the old broker still had something of it
-	copies   *record // lists the copies that the new broker made of the batch; nil if it made none
+	queue    *wire.Destination // nil is Records
+	known    bool              // the old broker still had something of it
+	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
 }
 
 // message returns what a record is at the new broker. It has no time: from that a timeStampingBrokerPlugin would
 // reckon when it expires.
 func (r *record) message() (*wire.Message, error) {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: "from", Value: r.from}, {Name: "place", Value: r.place}, {Name: "messages", Value: int32(r.messages)}})
-	return &wire.Message{Kind: wire.TypeTextMessage, Destination: recordQueue, Persistent: true, Priority: 4,
+	return &wire.Message{Kind: wire.TypeTextMessage, Destination: cmp.Or(r.queue, recordQueue), Persistent: true, Priority: 4,
 		CorrelationID: r.name, Properties: properties, Content: wire.AppendText(nil, []byte(r.ids))}, err
 }
 

@@ -127,7 +127,7 @@ func (l *link) finished(ctx context.Context, seen *advised) error {
 
 // internal reports whether a queue belongs to a broker, not to applications.
 func internal(name string) bool {
-	return name == Records || name == Waiting || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
+	return name == Records || name == Waiting || name == Ledger || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
 }
 
 // shown is how people know a destination.

@@ -268,20 +268,20 @@ func (l *live) judge(ctx context.Context) {
 
 // TestMigrationPage runs the commands of docs/migrating.md.
 func TestMigrationPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/migrating.md")
+	page, err := os.ReadFile("../docs/importing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx := timeout(t, 10*time.Minute)
-	m := startMigrating(ctx, t, 1)
-	m.stock(ctx, "fill", m.amq, "30", "1", "3")
-	commands := regexp.MustCompile(`(?m)^ {4,}(quorate migrate .*)$`).FindAllStringSubmatch(string(page), -1)
-	if len(commands) < 5 {
-		t.Fatalf("the page has %d commands", len(commands))
+	between := func(from, to string) string {
+		_, text, found := strings.Cut(string(page), from)
+		if !found {
+			t.Fatalf("the page has no %q", from)
+		}
+		text, _, _ = strings.Cut(text, to)
+		return text
 	}
-	for _, c := range commands {
-		line := strings.NewReplacer("tcp://old:61616", "'"+m.amq+"'", "'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'", "'"+m.ours+"'").Replace(c[1])
-		bin, err := proc.Binary()
+	there, back := between("\n### 1.", "\n### 4.")+between("\n## From a single broker", "\n## "), between("\n## Going back", "\n## ")
+	bin, err := proc.Binary()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestMigrationPage(t *testing.T) {
 	m.stock(ctx, "check", m.amq, "30", "1") // the last one has brought all back
 }
 
-// TestInPlace runs the commands of docs/migrating.md for an archive that is unpacked over an ActiveMQ, there and back.
+// TestInPlace runs the commands of docs/importing.md for an archive that is unpacked over an ActiveMQ, there and back.
 func TestInPlace(t *testing.T) {
 	if os.Getenv("QUORATE_MIGRATION") == "" {
 		t.Skip("make migration runs this")

@@ -1,0 +1,34 @@
+package amqstore
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// Command returns the command line of quorate import with some arguments, quoted for a shell.
+func Command(args ...string) string {
+	line := "quorate import"
+	for _, arg := range args {
+		if !plainWord.MatchString(arg) {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		line += " " + arg
+	}
+	return line
+}
+
+// Leftover looks for ActiveMQ's stores in the store directory of a node, and then in its data directory. It returns
+// the directory that has one, and the command that imports the stores into the node. Both are empty if there is none.
+func Leftover(store, data string) (dir, command string) {
+	// Opening the node's own store reports an unreadable directory.
+	if names, _, _ := list(store); Recognize(names) != None {
+		return store, Command(slices.Concat([]string{store}, Schedulers(data), []string{"--data", data})...)
+	}
+	if found, _ := find(data, 2); len(found) > 0 {
+		return data, Command(data, "--data", data)
+	}
+	return "", ""
+}

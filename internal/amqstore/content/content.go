@@ -1,0 +1,143 @@
+// Package content describes the contents of an ActiveMQ store, whatever its format, and has the decoders
+// that the formats share. A Store holds the positions of messages. Bodies are read one at a time.
+package content
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A Store lists everything in one store that an import transfers.
+type Store struct {
+	Format string // such as "KahaDB"
+	Dir    string
+
+	Backlogs []*Backlog
+	Jobs     []Job
+	Branches []*Branch
+
+	// Damage lists the unreadable ranges that hold, or may hold, pending messages or acknowledgements.
+	Damage []Damage
+	// Warnings lists findings that do not make the import incomplete.
+	Warnings []string
+	// Lineage identifies the log of a LevelDB store. It is nil for other formats.
+	Lineage *Lineage
+
+	Reader
+}
+
+// A Reader reads the messages of a store. It is not safe for concurrent use.
+type Reader interface {
+	// Read returns a message that belongs to the caller. An unreadable message gives a *Damage.
+	Read(Ref) (*wire.Message, error)
+	Close()
+}
+
+// A Ref locates a message. Only the store's Reader interprets Position and Part.
+type Ref struct {
+	Position     int64
+	Part         int32
+	Redeliveries int32
+}
+
+// A Target is a queue or a durable subscription.
+type Target struct {
+	Queue string // empty for a subscription
+
+	Client, Name    string
+	Topic, Selector string // Topic may have wildcards
+	NoLocal         bool
+}
+
+func (t Target) String() string {
+	if t.Queue != "" {
+		return "queue://" + t.Queue
+	}
+	return fmt.Sprintf("topic://%s for %s of %s", t.Topic, t.Name, t.Client)
+}
+
+// A Backlog holds the pending messages of a target in their order. It leaves out the messages that a
+// prepared branch has acknowledged.
+type Backlog struct {
+	Target
+	Messages []Ref
+
+	// Doubtful lists older messages that ActiveMQ would not deliver although no acknowledgement of them is known.
+	Doubtful []Ref
+}
+
+// A Job is a scheduled message. Times are in milliseconds.
+type Job struct {
+	ID, Cron            string
+	Next, Delay, Period int64
+	Repeat              int32 // deliveries after the next one; -1 is forever
+	Message             Ref
+}
+
+// A Branch is a prepared XA transaction branch.
+type Branch struct {
+	ID          wire.XATransactionID
+	Sends, Acks []Operation
+}
+
+func (b *Branch) String() string {
+	return fmt.Sprintf("XA branch %d:%x:%x", b.ID.FormatID, b.ID.GlobalTransactionID, b.ID.BranchQualifier)
+}
+
+// An Operation is a message that a branch sends to a target, or acknowledges there.
+type Operation struct {
+	Target
+	Message Ref
+}
+
+// Warn adds a warning.
+func (s *Store) Warn(format string, args ...any) {
+	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
+}
+
+// Messages counts the pending messages, the scheduled messages and the messages of prepared branches.
+func (s *Store) Messages() int {
+	n := len(s.Jobs)
+	for _, b := range s.Backlogs {
+		n += len(b.Messages)
+	}
+	for _, b := range s.Branches {
+		n += len(b.Sends) + len(b.Acks)
+	}
+	return n
+}
+
+// Normalize sorts the backlogs and joins those of the same target. ActiveMQ stores a wildcard
+// subscription once for each topic, so its messages are interleaved by their positions.
+func (s *Store) Normalize() {
+	byTarget := map[Target][]*Backlog{}
+	for _, b := range s.Backlogs {
+		byTarget[b.Target] = append(byTarget[b.Target], b)
+	}
+	s.Backlogs = s.Backlogs[:0]
+	for _, parts := range byTarget {
+		s.Backlogs = append(s.Backlogs, join(parts))
+	}
+	slices.SortFunc(s.Backlogs, func(a, b *Backlog) int { return cmp.Compare(a.String(), b.String()) })
+	slices.SortFunc(s.Branches, func(a, b *Branch) int { return cmp.Compare(a.String(), b.String()) })
+}
+
+// join merges backlogs and keeps the order within each.
+func join(parts []*Backlog) *Backlog {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	left, right := join(parts[:len(parts)/2]), join(parts[len(parts)/2:])
+	a, b := left.Messages, right.Messages
+	all := make([]Ref, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		if b[0].Position < a[0].Position {
+			a, b = b, a
+		}
+		all, a = append(all, a[0]), a[1:]
+	}
+	return &Backlog{Target: left.Target, Messages: append(append(all, a...), b...), Doubtful: slices.Concat(left.Doubtful, right.Doubtful)}
+}

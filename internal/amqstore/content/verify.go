@@ -1,0 +1,131 @@
+package content
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/selector"
+)
+
+// Verify reads every message once. It moves unreadable messages to Damage, and removes the messages that
+// a subscription's selector does not match: ActiveMQ applies selectors when it delivers. With doubtful,
+// the doubtful messages become part of their backlogs.
+func (s *Store) Verify(ctx context.Context, doubtful bool) error {
+	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
+	for _, b := range s.Backlogs {
+		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.keeps(b.Selector, r) })
+		v.settleDoubtful(b, doubtful)
+	}
+	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.keeps("", j.Message) })
+	for _, b := range s.Branches {
+		b.Sends = slices.DeleteFunc(b.Sends, func(o Operation) bool { return !v.keeps(o.Selector, o.Message) })
+		b.Acks = slices.DeleteFunc(b.Acks, func(o Operation) bool { return !v.keeps(o.Selector, o.Message) })
+	}
+	s.Branches = slices.DeleteFunc(s.Branches, func(b *Branch) bool { return len(b.Sends)+len(b.Acks) == 0 })
+	return v.err
+}
+
+type verifier struct {
+	ctx       context.Context
+	store     *Store
+	selectors map[string]*selector.Selector
+	err       error // the first error that is not damage
+}
+
+func (v *verifier) keeps(selector string, r Ref) bool {
+	if v.err == nil {
+		v.err = v.ctx.Err()
+	}
+	if v.err != nil {
+		return true
+	}
+	m, err := v.store.Read(r)
+	if d, ok := errors.AsType[*Damage](err); ok {
+		v.store.lose(d)
+		return false
+	}
+	v.err = err
+	return err != nil || v.matches(selector, m)
+}
+
+func (v *verifier) settleDoubtful(b *Backlog, include bool) {
+	matching := slices.DeleteFunc(b.Doubtful, func(r Ref) bool {
+		m, err := v.store.Read(r) // the message is not pending, so ActiveMQ may have deleted its log
+		return err != nil || !v.matches(b.Selector, m)
+	})
+	switch b.Doubtful = nil; {
+	case include:
+		b.Messages = append(matching, b.Messages...)
+	case len(matching) > 0:
+		v.store.Warn("%s: %d messages may never have been delivered, because LevelDB skipped them when a later message did not match the selector. "+
+			"ActiveMQ would not deliver them after a restart. Pass --doubtful to import them", b, len(matching))
+	}
+}
+
+// matches applies a selector. One that does not parse matches everything here, and the target broker
+// refuses its subscription.
+func (v *verifier) matches(text string, m *wire.Message) bool {
+	if text == "" {
+		return true
+	}
+	sel, known := v.selectors[text]
+	if !known {
+		sel, _ = selector.Parse(text)
+		v.selectors[text] = sel
+	}
+	properties, err := wire.DecodeMap(m.Properties)
+	if sel == nil || err != nil {
+		return true
+	}
+	return sel.Match(func(name string) any {
+		if get := headers[name]; get != nil {
+			return get(m)
+		}
+		if i := slices.IndexFunc(properties, func(p wire.Property) bool { return p.Name == name }); i >= 0 {
+			return properties[i].Value
+		}
+		return nil
+	})
+}
+
+// headers gives the header fields as selector.Selector.Match expects them.
+var headers = map[string]func(*wire.Message) any{
+	"JMSMessageID":      func(m *wire.Message) any { return m.MessageID.String() },
+	"JMSCorrelationID":  func(m *wire.Message) any { return optional(m.CorrelationID, m.Blank&wire.BlankCorrelationID) },
+	"JMSType":           func(m *wire.Message) any { return optional(m.JMSType, m.Blank&wire.BlankJMSType) },
+	"JMSXGroupID":       func(m *wire.Message) any { return optional(m.GroupID, m.Blank&wire.BlankGroupID) },
+	"JMSXUserID":        func(m *wire.Message) any { return optional(m.UserID, m.Blank&wire.BlankUserID) },
+	"JMSXGroupSeq":      func(m *wire.Message) any { return m.GroupSequence },
+	"JMSPriority":       func(m *wire.Message) any { return int32(m.Priority) },
+	"JMSTimestamp":      func(m *wire.Message) any { return m.Timestamp },
+	"JMSExpiration":     func(m *wire.Message) any { return m.Expiration },
+	"JMSRedelivered":    func(m *wire.Message) any { return m.RedeliveryCounter > 0 },
+	"JMSXDeliveryCount": func(m *wire.Message) any { return m.RedeliveryCounter + 1 },
+	"JMSDeliveryMode":   func(*wire.Message) any { return "PERSISTENT" },
+	"JMSReplyTo":        func(m *wire.Message) any { return qualified(m.ReplyTo) },
+	"JMSDestination": func(m *wire.Message) any {
+		if m.OriginalDestination != nil {
+			return qualified(m.OriginalDestination)
+		}
+		return qualified(m.Destination)
+	},
+	"JMSActiveMQBrokerInTime": func(m *wire.Message) any { return m.BrokerInTime },
+}
+
+func optional(s string, blank wire.Blank) any {
+	if s == "" && blank == 0 {
+		return nil
+	}
+	return s
+}
+
+var schemes = map[wire.Type]string{wire.TypeQueue: "queue", wire.TypeTopic: "topic", wire.TypeTempQueue: "temp-queue", wire.TypeTempTopic: "temp-topic"}
+
+func qualified(d *wire.Destination) any {
+	if d == nil {
+		return nil
+	}
+	return schemes[d.Kind] + "://" + d.Name
+}

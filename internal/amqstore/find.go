@@ -1,0 +1,134 @@
+// Package amqstore finds and reads the stores of a stopped ActiveMQ. It opens their files only for reading.
+// DESIGN.md explains the decisions.
+package amqstore
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/kahadb"
+	"github.com/quorate/quorate/internal/amqstore/leveldb"
+)
+
+// A Format is a kind of store.
+type Format int
+
+// The formats.
+const (
+	None Format = iota
+	LevelDB
+	KahaDB
+	MultiKahaDB
+	Scheduler
+)
+
+// A Location is a directory with a store.
+type Location struct {
+	Format Format
+	Dir    string
+}
+
+// Recognize returns the format of a directory with the given entries.
+func Recognize(names []string) Format {
+	has := func(name string) bool { return slices.Contains(names, name) }
+	switch {
+	case has(leveldb.VersionFile):
+		return LevelDB
+	case has(kahadb.SchedulerIndexFile):
+		return Scheduler
+	case has(kahadb.TransactionDirectory):
+		return MultiKahaDB
+	case has("tmpDB.data"): // non-persistent messages, which ActiveMQ deletes when it starts
+		return None
+	case has(kahadb.IndexFile) || slices.ContainsFunc(names, isJournal):
+		return KahaDB
+	}
+	return None
+}
+
+func isJournal(name string) bool {
+	_, ok := kahadb.JournalNumber(name)
+	return ok
+}
+
+// searchDepth reaches data/BROKER/scheduler from the directory of an installation.
+const searchDepth = 3
+
+// Find returns the stores in a directory and below it.
+func Find(dir string) ([]Location, error) { return find(filepath.Clean(dir), searchDepth) }
+
+func find(dir string, depth int) (all []Location, err error) {
+	names, subdirectories, err := list(dir)
+	if err != nil {
+		return nil, err
+	}
+	format := Recognize(names)
+	if format != None {
+		all = append(all, Location{format, dir})
+	}
+	if format == LevelDB && slices.Contains(names, kahadb.IndexFile) {
+		all = append(all, Location{KahaDB, dir})
+	}
+	for _, sub := range subdirectories {
+		name := filepath.Base(sub)
+		if depth == 0 || name == "tmp_storage" || name == "lost+found" || format != None && slices.Contains([]string{"stash", "stash.tmp", kahadb.TransactionDirectory}, name) {
+			continue
+		}
+		below, err := find(sub, depth-1)
+		if err != nil {
+			return nil, err
+		}
+		// The KahaDB directories below a store are the parts of an mKahaDB, or archived journal files.
+		all = append(all, slices.DeleteFunc(below, func(l Location) bool { return l.Format == KahaDB && (format == MultiKahaDB || name == "data-archive") })...)
+	}
+	return all, nil
+}
+
+// list returns the names in a directory, and the paths of its subdirectories. It follows links.
+func list(dir string) (names, subdirectories []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("search for ActiveMQ stores: %w", err)
+	}
+	for _, e := range entries {
+		names = append(names, e.Name())
+		path, isDir := filepath.Join(dir, e.Name()), e.IsDir()
+		if e.Type()&os.ModeSymlink != 0 {
+			info, err := os.Stat(path)
+			isDir = err == nil && info.IsDir()
+		}
+		if isDir {
+			subdirectories = append(subdirectories, path)
+		}
+	}
+	return names, subdirectories, nil
+}
+
+// partsOf returns the KahaDB directories of an mKahaDB.
+func partsOf(dir string) (parts []string, err error) {
+	_, subdirectories, err := list(dir)
+	for _, sub := range subdirectories {
+		names, _, err := list(sub)
+		if err != nil {
+			return nil, err
+		}
+		if filepath.Base(sub) != kahadb.TransactionDirectory && Recognize(names) == KahaDB {
+			parts = append(parts, sub)
+		}
+	}
+	return parts, err
+}
+
+// Schedulers returns the scheduler stores in a data directory: ActiveMQ keeps one in BROKERNAME/scheduler.
+func Schedulers(data string) (dirs []string) {
+	_, subdirectories, _ := list(data) // an unreadable directory has no store that could be imported
+	for _, sub := range subdirectories {
+		dir := filepath.Join(sub, "scheduler")
+		if _, err := os.Stat(filepath.Join(dir, kahadb.SchedulerIndexFile)); err == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}

@@ -1,0 +1,291 @@
+// Package kahadb reads the KahaDB, mKahaDB and scheduler stores of ActiveMQ 5 and 6.
+//
+// The journal is the files db-N.log. Each is a series of batches:
+//
+//	0000001C02   "WRITE BATCH"   length (4)   Adler-32 (8)   records
+//
+// A record is its length (4), the byte 1, a command byte and a protobuf message with its length.
+//
+// ActiveMQ deletes journal files that the index no longer needs, including commit records and the deletions of
+// destinations. The journal alone can therefore mislead. This package recovers as ActiveMQ does: it loads the
+// index db.data with the redo file, and applies the journal from the index's checkpoint on.
+package kahadb
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// The names by which a directory is recognised.
+const (
+	IndexFile            = "db.data"
+	SchedulerIndexFile   = "scheduleDB.data"
+	TransactionDirectory = "txStore" // of an mKahaDB
+)
+
+// localFormat marks the XA ids that mKahaDB gives to local transactions.
+const localFormat = 61616
+
+// An opener builds a Store from one or more journals.
+type opener struct {
+	*content.Store
+	reader    reader
+	branches  map[wire.XATransactionID]*content.Branch
+	committed map[wire.XATransactionID]bool // the decisions of an mKahaDB; nil for a KahaDB
+}
+
+func open(format, dir string, fill func(*opener) error) (*content.Store, error) {
+	o := &opener{Store: &content.Store{Format: format, Dir: dir}, branches: map[wire.XATransactionID]*content.Branch{}}
+	o.Reader = &o.reader
+	if err := fill(o); err != nil {
+		o.Close()
+		return nil, err
+	}
+	o.Branches = slices.Collect(maps.Values(o.branches))
+	o.Normalize()
+	return o.Store, nil
+}
+
+// Open reads a KahaDB.
+func Open(ctx context.Context, dir string) (*content.Store, error) {
+	return open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir) })
+}
+
+// OpenMulti reads an mKahaDB whose KahaDB directories are parts.
+func OpenMulti(ctx context.Context, dir string, parts []string) (*content.Store, error) {
+	return open("mKahaDB", dir, func(o *opener) error {
+		if err := o.readDecisions(ctx, filepath.Join(dir, TransactionDirectory)); err != nil {
+			return err
+		}
+		for _, part := range parts {
+			if err := o.add(ctx, part); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// readDecisions reads the journal in which mKahaDB records that a transaction over several stores commits.
+func (o *opener) readDecisions(ctx context.Context, dir string) error {
+	o.committed = map[wire.XATransactionID]bool{}
+	j, err := openJournal(ctx, dir, &o.reader.files)
+	if err != nil {
+		return err
+	}
+	malformed, err := j.replay(ctx, 0, func(r record) error {
+		var f content.Fields
+		if r.command != cmdPrepare {
+			return nil
+		}
+		err := f.Parse(r.data)
+		if id := parseXid(f[1].Bytes); id != nil {
+			o.committed[*id] = true
+		}
+		return err
+	})
+	o.Damage = append(o.Damage, malformed...)
+	j.report(o.Store, 0, 0, false)
+	return err
+}
+
+// loadIndex calls load with an index, and reports whether that succeeded and whether ActiveMQ stopped normally.
+func (o *opener) loadIndex(j *journal, file string, load func(*pages) error) (loaded, clean bool, err error) {
+	path := filepath.Join(j.dir, file)
+	p, err := openPages(path[:len(path)-len(".data")])
+	if err == nil {
+		defer p.close()
+		if err = load(p); err == nil {
+			return true, p.clean, nil
+		}
+	}
+	switch {
+	case os.IsPermission(err) || err == errOldScheduler:
+		return false, false, fmt.Errorf("%s: %w", path, err)
+	case len(j.segments) == 0:
+		return false, false, fmt.Errorf("%s is not an ActiveMQ store, or is destroyed: %s has no valid batch, and the index %s is unreadable: %w", j.dir, filepath.Base(j.path(j.numbers[0])), file, err)
+	case j.complete():
+		o.Warn("the index %s is unreadable, so only the journal is used. It has all messages, but it does not list the queues that never had one: %v", path, err)
+	default:
+		o.Damage = append(o.Damage, content.Damage{File: path, Reason: fmt.Sprintf(
+			"the index is unreadable (%v). The journal alone may bring back consumed messages and omit committed ones", err)})
+	}
+	return false, false, nil
+}
+
+// add reads one KahaDB directory.
+func (o *opener) add(ctx context.Context, dir string) error {
+	j, err := openJournal(ctx, dir, &o.reader.files)
+	if err != nil {
+		return err
+	}
+	s := newState()
+	loaded, clean, err := o.loadIndex(j, IndexFile, s.load)
+	if err != nil {
+		return err
+	}
+	if !loaded {
+		s = newState()
+	}
+	malformed, err := j.replay(ctx, s.start(), s.apply)
+	if err != nil {
+		return err
+	}
+	o.Damage = append(o.Damage, malformed...)
+	j.report(o.Store, s.start(), s.checkpoint, clean)
+	part := o.reader.add(j)
+	o.collectBranches(s, part, loaded)
+	o.collectBacklogs(s, part)
+	return nil
+}
+
+func (o *opener) collectBranches(s *state, part int32, indexed bool) {
+	open := 0
+	all := slices.SortedFunc(maps.Values(s.transactions), func(a, b *transaction) int { return cmp.Compare(a.operations[0].at, b.operations[0].at) })
+	for _, tx := range all {
+		switch {
+		case !tx.prepared || tx.xid == nil:
+			open++
+		case s.applied(tx): // before 5.15.7 ActiveMQ could delete the commit record
+		case o.committed == nil || tx.xid.FormatID != localFormat:
+			o.addBranch(s, tx, part)
+		case o.committed[*tx.xid]:
+			for _, op := range tx.operations {
+				s.execute(op, 1<<62)
+			}
+		}
+	}
+	if open > 0 && !indexed {
+		o.Warn("%d transactions have no outcome in the journal and count as rolled back", open)
+	}
+}
+
+// applied reports whether a message of a transaction is in its destination.
+func (s *state) applied(tx *transaction) bool {
+	return slices.ContainsFunc(tx.operations, func(op operation) bool {
+		d := s.destinations[op.destination]
+		return d != nil && d.messages[op.id].at == op.at
+	})
+}
+
+// addBranch adds a prepared transaction, and takes the messages that it has acknowledged out of their backlogs.
+func (o *opener) addBranch(s *state, tx *transaction, part int32) {
+	b := o.branches[*tx.xid]
+	if b == nil {
+		b = &content.Branch{ID: *tx.xid}
+		o.branches[b.ID] = b
+	}
+	for _, op := range tx.operations {
+		d := s.destination(op.destination)
+		if op.command == cmdAdd {
+			for _, t := range d.targets() {
+				b.Sends = append(b.Sends, content.Operation{Target: t, Message: ref(op.at, part)})
+			}
+			continue
+		}
+		e, pending := d.messages[op.id]
+		target := content.Target{Queue: d.name.name}
+		if sub := d.subscriptions[op.subscription]; sub != nil && pending {
+			_, pending = sub.pending[e.seq]
+			target = sub.Target
+		} else if d.kind != kindQueue {
+			continue
+		}
+		if pending {
+			d.remove(op)
+			b.Acks = append(b.Acks, content.Operation{Target: target, Message: ref(e.at, part)})
+		}
+	}
+}
+
+// targets returns the queue, or the subscriptions of the topic.
+func (d *destination) targets() (all []content.Target) {
+	if d.kind == kindQueue {
+		return []content.Target{{Queue: d.name.name}}
+	}
+	for _, key := range slices.Sorted(maps.Keys(d.subscriptions)) {
+		all = append(all, d.subscriptions[key].Target)
+	}
+	return all
+}
+
+func ref(at location, part int32) content.Ref { return content.Ref{Position: int64(at), Part: part} }
+
+func (o *opener) collectBacklogs(s *state, part int32) {
+	for _, d := range s.destinations {
+		entries := slices.AppendSeq(make([]entry, 0, len(d.messages)), maps.Values(d.messages))
+		slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.seq, b.seq) })
+		if d.kind == kindQueue {
+			b := &content.Backlog{Target: content.Target{Queue: d.name.name}, Messages: make([]content.Ref, len(entries))}
+			for i, e := range entries {
+				b.Messages[i] = ref(e.at, part)
+			}
+			o.Backlogs = append(o.Backlogs, b)
+		}
+		for _, sub := range d.subscriptions {
+			b := &content.Backlog{Target: sub.Target}
+			for _, e := range entries {
+				if _, pending := sub.pending[e.seq]; pending {
+					b.Messages = append(b.Messages, ref(e.at, part))
+				}
+			}
+			o.Backlogs = append(o.Backlogs, b)
+		}
+	}
+}
+
+// A reader reads messages from journals.
+type reader struct {
+	files    content.Files
+	journals []*journal // by Ref.Part
+}
+
+func (r *reader) add(j *journal) int32 {
+	r.journals = append(r.journals, j)
+	return int32(len(r.journals) - 1)
+}
+
+func (r *reader) Close() { r.files.Close() }
+
+func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
+	j, at := r.journals[ref.Part], location(ref.Position)
+	rec, err := j.read(at)
+	if err != nil {
+		return nil, err
+	}
+	m, err := decodeMessage(rec)
+	if err != nil {
+		return nil, &content.Damage{File: j.path(at.file()), From: at.offset(), To: rec.end, Reason: "a message cannot be decoded: " + err.Error()}
+	}
+	return m, nil
+}
+
+func decodeMessage(r record) (*wire.Message, error) {
+	var f content.Fields
+	err := f.Parse(r.data)
+	if err == nil && r.command == cmdUpdate {
+		err = f.Parse(f[1].Bytes)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case r.command == cmdAddJob:
+		return content.Message(bytes.Clone(f[8].Bytes))
+	case r.command != cmdAdd && r.command != cmdUpdate:
+		return nil, fmt.Errorf("the record has the command %d", r.command)
+	}
+	m, err := content.Message(bytes.Clone(f[4].Bytes))
+	if n, bad := parseName(f[2].Bytes); err == nil && bad == nil && n.kind == kindTopic {
+		m.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: n.name}
+	}
+	return m, err
+}

@@ -1,0 +1,114 @@
+package kahadb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// schedulerToken begins page 0 of a scheduler's index from ActiveMQ 5.11 on.
+const schedulerToken = "\x57\xed\x64\x2b\x1e\xe3\x47\xb3\xbe\x6d\xb7\x29\x7d\x50\x04\x09"
+
+var errOldScheduler = errors.New("the scheduler store has the format of ActiveMQ 5.10 or earlier: start and stop a later ActiveMQ on a copy, which converts it")
+
+// A schedule is the scheduler's index with its journal applied.
+type schedule struct {
+	checkpoint location
+	jobs       map[string]content.Job
+}
+
+// OpenScheduler reads the store of scheduled messages.
+func OpenScheduler(ctx context.Context, dir string) (*content.Store, error) {
+	return open("scheduler", dir, func(o *opener) error {
+		j, err := openJournal(ctx, dir, &o.reader.files)
+		if err != nil {
+			return err
+		}
+		s := &schedule{jobs: map[string]content.Job{}}
+		loaded, clean, err := o.loadIndex(j, SchedulerIndexFile, s.load)
+		if err != nil {
+			return err
+		}
+		if !loaded {
+			s = &schedule{jobs: map[string]content.Job{}}
+		}
+		malformed, err := j.replay(ctx, s.checkpoint, s.apply)
+		o.Damage = append(o.Damage, malformed...)
+		j.report(o.Store, s.checkpoint, s.checkpoint, clean)
+		o.reader.add(j)
+		o.Jobs = slices.SortedFunc(maps.Values(s.jobs), func(a, b content.Job) int {
+			return cmp.Or(cmp.Compare(a.Next, b.Next), cmp.Compare(a.Message.Position, b.Message.Position))
+		})
+		return err
+	})
+}
+
+func (s *schedule) load(p *pages) error {
+	c, err := p.read(0)
+	if err != nil {
+		return err
+	}
+	if string(c.Take(16)) != schedulerToken {
+		return errOldScheduler
+	}
+	c.Int(4) // the version
+	s.checkpoint = readOptionalLocation(c)
+	return walkTree(p, c.Int(8), readText, func(_ string, c *content.Cursor) error {
+		readText(c) // the scheduler's name again
+		return walkTree(p, c.Int(8), readLong, s.loadJobs)
+	})
+}
+
+// loadJobs reads the jobs that are due at one time.
+func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
+	const sizeAndType = 5 // of a location
+	for n := c.Int(4); n > 0 && !c.Short; n-- {
+		j := content.Job{ID: readText(c), Repeat: int32(c.Int(4)), Next: due}
+		c.Take(8) // the start
+		j.Delay = c.Int(8)
+		c.Take(8) // the next time
+		j.Period, j.Cron, j.Message = c.Int(8), readText(c), ref(readLocation(c), 0)
+		if c.Take(sizeAndType); readOptionalLocation(c) != 0 {
+			c.Take(sizeAndType)
+		}
+		s.jobs[j.ID] = j
+	}
+	return nil
+}
+
+func (s *schedule) apply(r record) error {
+	if r.command < cmdAddJob || r.command > cmdDestroyScheduler || r.at <= s.checkpoint {
+		return nil
+	}
+	var f content.Fields
+	if err := f.Parse(r.data); err != nil {
+		return err
+	}
+	j, known := s.jobs[string(f[2].Bytes)]
+	switch r.command {
+	case cmdAddJob:
+		if !known {
+			s.jobs[f[2].Text()] = content.Job{ID: f[2].Text(), Cron: f[4].Text(), Delay: f[5].Int, Period: f[6].Int, Repeat: int32(f[7].Int), Next: f[9].Int, Message: ref(r.at, 0)}
+		}
+	case cmdRescheduleJob:
+		if known && j.Next <= f[3].Int {
+			if j.Next = f[4].Int; j.Cron == "" && j.Repeat > 0 {
+				j.Repeat--
+			}
+			s.jobs[j.ID] = j
+		}
+	case cmdRemoveJob:
+		delete(s.jobs, f[2].Text())
+	case cmdRemoveJobs:
+		maps.DeleteFunc(s.jobs, func(_ string, j content.Job) bool {
+			return f[2].Int <= j.Next && j.Next <= f[3].Int && j.Message.Position < int64(r.at)
+		})
+	case cmdDestroyScheduler:
+		clear(s.jobs)
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package kahadb
+
+import (
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+func text(number protowire.Number, s string) string {
+	return string(protowire.AppendString(protowire.AppendTag(nil, number, protowire.BytesType), s))
+}
+
+var (
+	onQueue = text(2, "\x08\x00"+text(2, "orders"))
+	// inLocal is the id that an mKahaDB gives to a local transaction.
+	inLocal = text(1, text(2, string(protowire.AppendVarint([]byte{8}, localFormat))+text(2, "b")+text(3, "g")))
+)
+
+func collected(s *state, committed map[wire.XATransactionID]bool) *opener {
+	o := &opener{Store: &content.Store{}, branches: map[wire.XATransactionID]*content.Branch{}, committed: committed}
+	o.collectBranches(s, 0, true)
+	o.collectBacklogs(s, 0)
+	return o
+}
+
+// A local transaction of an mKahaDB that is prepared in one store follows the decision in txStore.
+func TestPreparedLocalTransaction(t *testing.T) {
+	id := wire.XATransactionID{FormatID: localFormat, GlobalTransactionID: "g", BranchQualifier: "b"}
+	for decided, want := range map[bool]string{true: "[{2 0 0}]", false: "[{1 0 0}]"} {
+		s := newState()
+		for i, r := range []record{
+			{command: cmdAdd, data: []byte(onQueue + text(3, "old"))},
+			{command: cmdAdd, data: []byte(inLocal + onQueue + text(3, "new"))},
+			{command: cmdRemove, data: []byte(inLocal + onQueue + text(3, "old"))},
+			{command: cmdPrepare, data: []byte(inLocal)},
+		} {
+			r.at = location(i + 1)
+			if err := s.apply(r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o := collected(s, map[wire.XATransactionID]bool{id: decided})
+		if got := fmt.Sprint(o.Backlogs[0].Messages); got != want || len(o.branches) > 0 {
+			t.Errorf("committed %t: pending %s, want %s; %d branches", decided, got, want, len(o.branches))
+		}
+	}
+}
+
+// FuzzRecords reaches the decoders that checksums protect in a file.
+func FuzzRecords(f *testing.F) {
+	f.Add([]byte{cmdAdd, cmdPrepare, cmdRemove}, []byte(inLocal+onQueue+text(3, "id")), []byte(inLocal))
+	f.Add([]byte{cmdAddJob, cmdRescheduleJob, cmdSubscription}, []byte(text(1, "JMS")+text(2, "job")), []byte(text(1, text(2, "t"))+text(4, "info")))
+	f.Fuzz(func(t *testing.T, commands, a, b []byte) {
+		s, jobs := newState(), &schedule{jobs: map[string]content.Job{}}
+		for i, command := range commands {
+			r := record{at: location(i + 1), command: command, data: [][]byte{a, b}[i%2]}
+			// Errors are expected. A panic or an endless loop is the failure.
+			_, _ = s.apply(r), jobs.apply(r)
+			_, _ = decodeMessage(r)
+		}
+		if n := collected(s, nil).Messages() + len(jobs.jobs); n > 2*len(commands) {
+			t.Errorf("%d messages from %d records", n, len(commands))
+		}
+	})
+}

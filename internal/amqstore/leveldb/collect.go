@@ -1,0 +1,197 @@
+package leveldb
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A subscription is a durable subscription on one topic.
+type subscription struct {
+	content.Target
+	*collection
+	topic int64
+}
+
+// A collector turns the state into backlogs and branches.
+type collector struct {
+	*opener
+	names         map[int64]string // of queues and topics
+	parts         map[int64]int32  // Ref.Part of topics
+	subscriptions map[int64]*subscription
+	held          map[[2]int64]bool // subscription and sequence that a branch has acknowledged
+}
+
+func (o *opener) collect() {
+	c := &collector{opener: o, names: map[int64]string{}, parts: map[int64]int32{}, subscriptions: map[int64]*subscription{}, held: map[[2]int64]bool{}}
+	all := o.state.collections
+	maps.DeleteFunc(all, func(_ int64, one *collection) bool { return one.removed })
+	keys := slices.Sorted(maps.Keys(all))
+	c.identify(keys)
+	for _, key := range keys {
+		if all[key].kind == typeBranch {
+			c.branch(key, all[key])
+		}
+	}
+	for _, key := range keys {
+		switch one := all[key]; {
+		case one.kind == typeQueue && c.names[key] != "":
+			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: ordered(one.entries)})
+		case c.subscriptions[key] != nil:
+			o.Backlogs = append(o.Backlogs, c.backlog(key, c.subscriptions[key]))
+		case one.kind == typeUnknown && len(one.entries) > 0:
+			c.orphans(key, one)
+		}
+	}
+	o.Normalize()
+}
+
+func (c *collector) damaged(format string, args ...any) {
+	c.Damage = append(c.Damage, content.Damage{File: c.Dir, Reason: fmt.Sprintf(format, args...)})
+}
+
+// identify names the collections. If two have the same name, ActiveMQ uses the later one.
+func (c *collector) identify(keys []int64) {
+	seen := map[string]bool{}
+	for _, key := range slices.Backward(keys) {
+		one := c.state.collections[key]
+		if one.kind != typeQueue && one.kind != typeTopic || seen[string(one.meta)] {
+			continue
+		}
+		seen[string(one.meta)] = true
+		if scheme, name, _ := strings.Cut(string(one.meta), "://"); scheme == "queue" || scheme == "topic" {
+			c.names[key] = name
+		}
+		if one.kind == typeTopic {
+			c.reader.topics = append(c.reader.topics, c.names[key])
+			c.parts[key] = int32(len(c.reader.topics))
+		}
+	}
+	for _, key := range slices.Backward(keys) {
+		one := c.state.collections[key]
+		if one.kind != typeSubscription {
+			continue
+		}
+		var f content.Fields
+		if err := f.Parse(one.meta); err != nil {
+			c.damaged("the subscription with the key %d cannot be decoded: %v", key, err)
+			continue
+		}
+		id := fmt.Sprintf("%d %q %q", f[1].Int, f[2].Bytes, f[3].Bytes)
+		if c.parts[f[1].Int] == 0 || seen[id] {
+			continue // its topic was deleted, or it was replaced
+		}
+		seen[id] = true
+		topic := strings.ReplaceAll(cmp.Or(f[6].Text(), c.names[f[1].Int]), "topic://", "")
+		c.subscriptions[key] = &subscription{content.Target{Client: f[2].Text(), Name: f[3].Text(), Selector: f[4].Text(), Topic: topic}, one, f[1].Int}
+	}
+}
+
+func ordered(entries map[int64]content.Ref) []content.Ref {
+	all := make([]content.Ref, 0, len(entries))
+	for _, seq := range slices.Sorted(maps.Keys(entries)) {
+		all = append(all, entries[seq])
+	}
+	return all
+}
+
+// backlog returns the entries of the topic after the subscription's last acknowledgement.
+func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
+	b := &content.Backlog{Target: s.Target}
+	entries := c.state.collections[s.topic].entries
+	slices.Sort(s.acknowledged)
+	for _, seq := range slices.Sorted(maps.Keys(entries)) {
+		ref := entries[seq]
+		ref.Part = c.parts[s.topic]
+		switch i, acknowledged := slices.BinarySearch(s.acknowledged, seq); {
+		case c.held[[2]int64{key, seq}]:
+		case seq > s.acked:
+			b.Messages = append(b.Messages, ref)
+		case !acknowledged && i > 0:
+			b.Doubtful = append(b.Doubtful, ref)
+		}
+	}
+	return b
+}
+
+// orphans recovers the entries of a collection whose record is lost. Each message names its queue.
+func (c *collector) orphans(key int64, one *collection) {
+	c.damaged("the name of the destination with the key %d is lost. Only its queue messages can be recovered", key)
+	queues := map[string]*content.Backlog{}
+	for _, ref := range ordered(one.entries) {
+		m, err := c.Read(ref)
+		if err != nil || m.Destination.Kind != wire.TypeQueue || m.Destination.Name == "" {
+			continue
+		}
+		b := queues[m.Destination.Name]
+		if b == nil {
+			b = &content.Backlog{Target: content.Target{Queue: m.Destination.Name}}
+			queues[b.Queue], c.Backlogs = b, append(c.Backlogs, b)
+		}
+		b.Messages = append(b.Messages, ref)
+	}
+}
+
+func (c *collector) branch(key int64, one *collection) {
+	id, err := content.Command[*wire.XATransactionID](one.meta)
+	if err != nil {
+		c.damaged("the id of the prepared XA branch with the key %d cannot be decoded: %v", key, err)
+		return
+	}
+	b := &content.Branch{ID: *id}
+	for _, ref := range ordered(one.entries) {
+		c.send(b, ref)
+	}
+	for _, seq := range slices.Sorted(maps.Keys(one.acks)) {
+		c.acknowledge(b, one.acks[seq])
+	}
+	c.Branches = append(c.Branches, b)
+}
+
+// send adds a message to a branch, once for each subscription if it goes to a topic.
+func (c *collector) send(b *content.Branch, ref content.Ref) {
+	m, err := c.Read(ref)
+	if err != nil {
+		c.damaged("a message of %s is unreadable: %v", b, err)
+		return
+	}
+	if m.Destination.Kind == wire.TypeQueue {
+		b.Sends = append(b.Sends, content.Operation{Target: content.Target{Queue: m.Destination.Name}, Message: ref})
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.subscriptions)) {
+		if s := c.subscriptions[key]; c.names[s.topic] == m.Destination.Name {
+			b.Sends = append(b.Sends, content.Operation{Target: s.Target, Message: ref})
+		}
+	}
+}
+
+// acknowledge moves a pending message into a branch.
+func (c *collector) acknowledge(b *content.Branch, meta []byte) {
+	in := content.Cursor{Rest: meta}
+	in.Take(12) // position and length of the message
+	key, seq, subKey := in.Int(8), in.Int(8), in.Int(8)
+	if in.Short {
+		c.damaged("%s has acknowledged a message, but the index does not say which. The message stays pending", b)
+		return
+	}
+	from := c.state.collections[key]
+	if from == nil || c.names[key] == "" {
+		return
+	}
+	ref, pending := from.entries[seq]
+	switch s := c.subscriptions[subKey]; {
+	case !pending:
+	case from.kind == typeQueue:
+		delete(from.entries, seq)
+		b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: c.names[key]}, Message: ref})
+	case s != nil:
+		ref.Part, c.held[[2]int64{subKey, seq}] = c.parts[key], true
+		b.Acks = append(b.Acks, content.Operation{Target: s.Target, Message: ref})
+	}
+}

@@ -1,0 +1,232 @@
+// Package leveldb reads the LevelDB and replicated LevelDB stores of ActiveMQ 5.9 to 5.16.
+//
+// The log is a series of files that are named by the position of their first byte, %016x.log. A record is
+//
+//	'*'   kind (1)   CRC-32 of the data (4)   length (4)   data
+//
+// Records form units, and only a complete unit counts. ActiveMQ deletes the log files that have no pending
+// message, so the log alone is not enough. The directory %016x.index holds the state up to that position.
+// Open loads the newest of these snapshots and applies the log from there.
+package leveldb
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// VersionFile is the file that marks a directory as a LevelDB store.
+const VersionFile = "store-version.txt"
+
+const version = "activemq_leveldb_store:1"
+
+// Open reads the store in dir. logDir is ActiveMQ's logDirectory, or "".
+func Open(ctx context.Context, dir, logDir string) (*content.Store, error) {
+	text, err := os.ReadFile(filepath.Join(dir, VersionFile))
+	if err != nil {
+		return nil, err
+	}
+	if found := strings.TrimSpace(string(text)); found != version {
+		return nil, fmt.Errorf("%s contains %.40q, but an ActiveMQ LevelDB store has %q", filepath.Join(dir, VersionFile), found, version)
+	}
+	o := &opener{Store: &content.Store{Format: "LevelDB", Dir: dir, Lineage: &content.Lineage{}}, state: newState()}
+	if info, err := os.Stat(filepath.Join(dir, "stash")); err == nil && info.IsDir() {
+		o.Warn("this replica was interrupted while it copied from the master, so its earlier state is read from the directory stash")
+		dir, logDir = filepath.Join(dir, "stash"), ""
+	}
+	if o.reader.dir = logDir; logDir == "" {
+		o.reader.dir = dir
+	}
+	if o.reader.logs, err = numbered(o.reader.dir, ".log", 16); err != nil {
+		return nil, err
+	}
+	if len(o.reader.logs) == 0 {
+		return nil, fmt.Errorf("%s has no log files such as 0000000000000000.log: if ActiveMQ had a logDirectory, pass it with --log-directory", o.reader.dir)
+	}
+	o.Reader = &o.reader
+	if err = o.loadSnapshot(dir); err == nil {
+		err = o.replay(ctx)
+	}
+	if err != nil {
+		o.Close()
+		return nil, err
+	}
+	o.collect()
+	o.state = nil
+	return o.Store, nil
+}
+
+// An opener builds a Store.
+type opener struct {
+	*content.Store
+	reader   reader
+	state    *state
+	snapshot int64 // the position up to which the state is loaded
+}
+
+// loadSnapshot loads the newest snapshot. If it is unreadable, the replay begins at position 0 and reports
+// any gap in the log.
+func (o *opener) loadSnapshot(dir string) error {
+	all, err := numbered(dir, ".index", 16)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	position := all[len(all)-1]
+	path := filepath.Join(dir, fmt.Sprintf("%016x.index", position))
+	err = readIndex(path, o.state.load)
+	if err == nil && (!o.state.sealed || o.state.lastLog < o.reader.startOf(position-1)) {
+		err = errors.New("its last writes are missing")
+	}
+	switch {
+	case os.IsPermission(err):
+		return err
+	case err != nil:
+		o.state = newState()
+		o.Warn("the index %s is unreadable, so only the log is used: %v", path, err)
+	default:
+		o.snapshot = position
+	}
+	o.Lineage.End = position // the log must reach it in any case
+	return nil
+}
+
+func (o *opener) replay(ctx context.Context) error {
+	required, end := o.Lineage.End, int64(0)
+	var tail int64
+	for _, start := range o.reader.logs {
+		if start != end {
+			clear(o.state.staleRemovals) // the missing log may create them again
+			o.gap(max(end, o.snapshot), start)
+		}
+		f, err := o.reader.files.Get(o.reader.path(start))
+		if err != nil {
+			return err
+		}
+		s, err := scanLog(ctx, f, start, func(end int64, unit []record) { o.apply(f.Path, end-start, end <= o.snapshot, unit) })
+		if err != nil {
+			return err
+		}
+		for _, d := range s.damage {
+			if start+d.To > o.snapshot {
+				o.Damage = append(o.Damage, d)
+			} else {
+				clear(o.state.staleRemovals)
+				o.Warn("%v. The index covers this range, so it matters only if it holds pending messages", &d)
+			}
+		}
+		o.Lineage.Logs, end, tail = append(o.Lineage.Logs, s.Log), s.End, s.tail
+	}
+	if end >= o.snapshot {
+		o.state.dropStale()
+	}
+	o.gap(end, required)
+	if last := o.state.lastLog; last == o.snapshot && last > o.reader.logs[len(o.reader.logs)-1] {
+		o.Damage = append(o.Damage, content.Damage{File: o.reader.path(last), Reason: "the newest log file is missing"})
+	}
+	if o.Lineage.End = max(end, required); tail > 0 {
+		o.Warn("the last %d bytes of the log are an incomplete write, which is normal after a crash. ActiveMQ would discard them too", tail)
+	}
+	return nil
+}
+
+// gap reports log positions that the replay needs and no file has.
+func (o *opener) gap(from, to int64) {
+	if from >= to {
+		return
+	}
+	start := o.reader.startOf(from)
+	if logs := o.Lineage.Logs; len(logs) == 0 {
+		start = from
+	}
+	o.Damage = append(o.Damage, content.Damage{File: o.reader.path(start), From: from - start, To: to - start,
+		Reason: fmt.Sprintf("the log is truncated, or the file %016x.log is missing", from)})
+}
+
+func (o *opener) apply(path string, offset int64, beforeSnapshot bool, unit []record) {
+	if !beforeSnapshot {
+		o.state.dropStale()
+	}
+	for _, r := range unit {
+		if err := o.state.apply(r, beforeSnapshot); err != nil {
+			o.Damage = append(o.Damage, content.Damage{File: path, From: offset - 1, To: offset, Reason: "a record of the unit that ends here is malformed: " + err.Error()})
+			return
+		}
+	}
+}
+
+// A reader reads messages from the log.
+type reader struct {
+	dir    string
+	logs   []int64
+	files  content.Files
+	topics []string // by Ref.Part, from 1. Several destinations can share one message record.
+
+	lastStart int64
+	lastPath  string
+}
+
+func (r *reader) path(start int64) string {
+	if r.lastPath == "" || start != r.lastStart {
+		r.lastStart, r.lastPath = start, filepath.Join(r.dir, fmt.Sprintf("%016x.log", start))
+	}
+	return r.lastPath
+}
+
+// startOf returns the start of the last log file that begins at or before a position, or 0.
+func (r *reader) startOf(position int64) int64 {
+	i, found := slices.BinarySearch(r.logs, position)
+	if found {
+		return position
+	}
+	if i == 0 {
+		return 0
+	}
+	return r.logs[i-1]
+}
+
+func (r *reader) Close() { r.files.Close() }
+
+func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
+	start := r.startOf(ref.Position)
+	f, err := r.files.Get(r.path(start))
+	if err != nil {
+		return nil, err
+	}
+	at := ref.Position - start
+	h, ok := recordAt(f, at)
+	damage := func(reason string) error {
+		return &content.Damage{File: f.Path, From: at, To: at + headerSize + min(h.length, max(f.Size-at, 0)), Reason: reason}
+	}
+	switch {
+	case f.Err() != nil:
+		return nil, f.Err()
+	case at+headerSize > f.Size:
+		return nil, damage("the file is truncated, or the next log file is missing")
+	case !ok || h.kind != kindMessage:
+		return nil, damage("no valid message record")
+	}
+	b := bytes.Clone(f.At(at+headerSize, h.length))
+	m, err := content.Message(b)
+	if err != nil {
+		plain, notSnappy := uncompress(b) // nothing records logCompression
+		if notSnappy == nil {
+			m, err = content.Message(plain)
+		}
+	}
+	if err != nil {
+		return nil, damage("a message cannot be decoded: " + err.Error())
+	}
+	if ref.Part > 0 {
+		m.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: r.topics[ref.Part-1]}
+	}
+	m.RedeliveryCounter = ref.Redeliveries
+	return m, nil
+}

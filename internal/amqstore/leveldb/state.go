@@ -1,0 +1,200 @@
+package leveldb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// The types of collections.
+const (
+	typeUnknown      = 0 // its record is lost
+	typeQueue        = 1
+	typeTopic        = 2
+	typeBranch       = 3
+	typeSubscription = 4
+)
+
+// A collection is a queue, a topic, a prepared branch or a subscription.
+type collection struct {
+	kind    int64
+	meta    []byte
+	removed bool
+	entries map[int64]content.Ref // messages by sequence
+	acks    map[int64][]byte      // acknowledgements of a branch by sequence; nil if the index has lost one
+
+	acked        int64   // the last acknowledged sequence of a subscription
+	acknowledged []int64 // all values of acked in the logs, for a subscription with a selector
+	selects      bool
+}
+
+// A state is the index with the log applied.
+type state struct {
+	collections map[int64]*collection
+	lastLog     int64 // the newest log when the snapshot was taken
+	sealed      bool  // the index has the mark that ActiveMQ writes last before a snapshot
+
+	// staleRemovals has the collections whose last record before the snapshot removes them. ActiveMQ's replay
+	// misreads removals, so the snapshot of a slave can still have these collections.
+	staleRemovals map[int64]bool
+
+	fields content.Fields
+}
+
+func newState() *state {
+	return &state{collections: map[int64]*collection{}, staleRemovals: map[int64]bool{}}
+}
+
+func (s *state) collection(key int64) *collection {
+	c := s.collections[key]
+	if c == nil {
+		c = &collection{entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
+		s.collections[key] = c
+	}
+	return c
+}
+
+// load applies one write of the index.
+func (s *state) load(key, value []byte) error {
+	if string(key) == ":logs" && len(value) >= 8 { // a serialized list of positions
+		s.lastLog = int64(binary.BigEndian.Uint64(value[len(value)-8:]))
+	}
+	if string(key) == ":dirty" {
+		s.sealed = string(value) == "false"
+	}
+	if len(key) < 9 || key[0] != 'c' && key[0] != 'e' {
+		return nil
+	}
+	if err := s.fields.Parse(value); err != nil {
+		return err
+	}
+	c := s.collection(int64(binary.BigEndian.Uint64(key[1:])))
+	switch {
+	case key[0] == 'c' && value == nil:
+		c.removed = true
+	case key[0] == 'c':
+		c.define(&s.fields)
+	case value == nil:
+		c.remove(key[9:])
+	default:
+		c.put(key[9:], &s.fields, false)
+	}
+	return nil
+}
+
+func (c *collection) define(f *content.Fields) {
+	c.kind, c.meta, c.removed = f[2].Int, bytes.Clone(f[3].Bytes), false
+	var sub content.Fields
+	c.selects = c.kind == typeSubscription && sub.Parse(c.meta) == nil && len(sub[4].Bytes) > 0
+}
+
+func (c *collection) remove(key []byte) {
+	if len(key) == 8 {
+		seq := int64(binary.BigEndian.Uint64(key))
+		delete(c.entries, seq)
+		delete(c.acks, seq)
+	}
+}
+
+func (c *collection) put(key []byte, f *content.Fields, update bool) {
+	if len(key) != 8 {
+		if string(key) == "p" {
+			c.acked = f[3].Int
+		}
+		return
+	}
+	seq := int64(binary.BigEndian.Uint64(key))
+	ref, known := c.entries[seq]
+	switch meta := (content.Cursor{Rest: f[6].Bytes}); {
+	case f[4].Int == 0: // no message
+		c.acks[seq] = bytes.Clone(f[6].Bytes)
+	case update && known: // the log does not have the count
+		ref.Redeliveries++
+		c.entries[seq] = ref
+	case !update:
+		ref = content.Ref{Position: f[3].Int}
+		if meta.Varint() == 1 {
+			ref.Redeliveries = int32(meta.Varint())
+		}
+		c.entries[seq] = ref
+	}
+}
+
+// apply applies a log record. A record before the snapshot only corrects the faults of ActiveMQ's replay.
+func (s *state) apply(r record, beforeSnapshot bool) error {
+	if r.kind == kindRemoveCollection {
+		key, n := binary.Uvarint(r.data)
+		switch {
+		case n <= 0:
+			return errors.New("the removal of a collection has no key")
+		case beforeSnapshot:
+			s.staleRemovals[int64(key)] = true
+		default:
+			s.drop(int64(key))
+		}
+		return nil
+	}
+	if r.kind != kindAddCollection && r.kind != kindAddEntry && r.kind != kindUpdateEntry && r.kind != kindRemoveEntry {
+		return nil
+	}
+	f := &s.fields
+	if err := f.Parse(r.data); err != nil {
+		return err
+	}
+	if beforeSnapshot {
+		s.correct(r.kind, f)
+		return nil
+	}
+	c := s.collection(f[1].Int)
+	switch r.kind {
+	case kindAddCollection:
+		s.drop(f[1].Int) // keys are reused after a restart
+		c.define(f)
+	case kindRemoveEntry:
+		c.remove(f[2].Bytes)
+	default:
+		// A broker that has missed the removal in its replay continues to use the collection.
+		c.removed = c.removed && (r.kind != kindAddEntry || c.kind == typeBranch)
+		c.put(f[2].Bytes, f, r.kind == kindUpdateEntry)
+		c.noteAck(f)
+	}
+	return nil
+}
+
+func (c *collection) noteAck(f *content.Fields) {
+	if c.selects && string(f[2].Bytes) == "p" {
+		c.acknowledged = append(c.acknowledged, f[3].Int)
+	}
+}
+
+// correct handles a record that the snapshot already reflects. A replayed index lacks the details of the
+// acknowledgements in prepared branches.
+func (s *state) correct(kind byte, f *content.Fields) {
+	delete(s.staleRemovals, f[1].Int)
+	c := s.collections[f[1].Int]
+	if c == nil || kind == kindAddCollection {
+		return
+	}
+	c.noteAck(f)
+	if kind == kindAddEntry && len(f[2].Bytes) == 8 && f[6].Set {
+		seq := int64(binary.BigEndian.Uint64(f[2].Bytes))
+		if _, listed := c.acks[seq]; listed {
+			c.acks[seq] = bytes.Clone(f[6].Bytes)
+		}
+	}
+}
+
+func (s *state) drop(key int64) {
+	c := s.collection(key)
+	*c = collection{kind: c.kind, meta: c.meta, removed: true, entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
+}
+
+// dropStale applies the removals that the snapshot may have missed.
+func (s *state) dropStale() {
+	for key := range s.staleRemovals {
+		s.drop(key)
+		delete(s.staleRemovals, key)
+	}
+}

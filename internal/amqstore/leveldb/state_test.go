@@ -1,0 +1,98 @@
+package leveldb
+
+import (
+	"encoding/binary"
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// proto encodes the fields from 1 on. nil leaves one out.
+func proto(values ...any) (b []byte) {
+	for i, v := range values {
+		switch v := v.(type) {
+		case int:
+			b = protowire.AppendVarint(protowire.AppendTag(b, protowire.Number(i+1), protowire.VarintType), uint64(v))
+		case string:
+			b = protowire.AppendString(protowire.AppendTag(b, protowire.Number(i+1), protowire.BytesType), v)
+		}
+	}
+	return b
+}
+
+func long(n int) string { return string(binary.BigEndian.AppendUint64(nil, uint64(n))) }
+
+func collected(s *state) *content.Store {
+	o := &opener{Store: &content.Store{}, state: s}
+	o.Reader = &o.reader
+	s.dropStale()
+	o.collect()
+	return o.Store
+}
+
+// The snapshot of a slave can have a queue that the log before it removes.
+func TestRemovalThatTheSnapshotMissed(t *testing.T) {
+	remove := record{kindRemoveCollection, []byte{1}}
+	add := record{kindAddEntry, proto(1, long(2), 200, 50)}
+	for _, c := range []struct {
+		name          string
+		before, after []record
+		want          string
+	}{
+		{"no removal", nil, nil, "[1]"},
+		{"removed", []record{remove}, nil, "[]"},
+		{"used again before the snapshot", []record{remove, add}, nil, "[1]"},
+		{"used again after the snapshot", []record{remove}, []record{add}, "[1]"},
+		{"the key is reused", []record{remove, {kindAddCollection, proto(1, typeQueue, "queue://a")}}, nil, "[1]"},
+	} {
+		s := newState()
+		errs := []error{s.load([]byte("c"+long(1)), proto(1, typeQueue, "queue://a")), s.load([]byte("e"+long(1)+long(1)), proto(nil, nil, 100, 50))}
+		for _, r := range c.before {
+			errs = append(errs, s.apply(r, true))
+		}
+		s.dropStale()
+		for _, r := range c.after {
+			errs = append(errs, s.apply(r, false))
+		}
+		for _, err := range errs {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		var sizes []int
+		for _, b := range collected(s).Backlogs {
+			sizes = append(sizes, len(b.Messages))
+		}
+		if fmt.Sprint(sizes) != c.want {
+			t.Errorf("%s: queues of the sizes %v, want %s", c.name, sizes, c.want)
+		}
+	}
+}
+
+// FuzzRecords reaches the decoders that checksums protect in a file.
+func FuzzRecords(f *testing.F) {
+	f.Add(proto(1, typeSubscription, string(proto(2, "client", "name", "a = 1"))), proto(1, "p", 5), []byte("\x00\x01\x01kv\x00\x00\x00\x00\x01\x00\x00\x00"))
+	f.Add(proto(1, typeBranch, "\x00\x00\x00\x07\x70\x00\x00\x00\x07\x00\x00"), proto(1, long(1), nil, nil, nil, "meta"), []byte("\x02\x05\x06\x01\x02"))
+	f.Fuzz(func(t *testing.T, collection, entry, index []byte) {
+		s := newState()
+		// Errors are expected. A panic or an endless loop is the failure.
+		_ = s.apply(record{kindAddCollection, proto(2, typeTopic, "topic://t")}, false)
+		_ = readEntries(index, s.load)
+		_ = readBatch(index, s.load)
+		_ = (&manifest{tables: map[table]bool{}}).edit(index)
+		_, _ = uncompress(index)
+		_, _ = content.Message(index)
+		_ = s.apply(record{kindAddCollection, collection}, false)
+		for kind := range byte(kindUpdateEntry + 1) {
+			_ = s.apply(record{kind, entry}, kind != kindAddEntry)
+		}
+		store := collected(s)
+		defer store.Close()
+		if n := store.Messages(); n > len(index)+len(entry) {
+			t.Errorf("%d messages", n)
+		}
+	})
+}

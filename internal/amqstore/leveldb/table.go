@@ -1,0 +1,106 @@
+package leveldb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/golang/snappy"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+const (
+	footerSize = 48
+	tableMagic = 0xdb4775248b80fb57
+)
+
+// readTable visits the newest write of each key in a sorted table.
+func readTable(dir string, number int64, visit visitor) error {
+	f, err := content.Open(filepath.Join(dir, fmt.Sprintf("%06d.sst", number)))
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = content.Open(filepath.Join(dir, fmt.Sprintf("%06d.ldb", number)))
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	footer := f.At(f.Size-footerSize, footerSize)
+	if footer == nil || binary.LittleEndian.Uint64(footer[footerSize-8:]) != tableMagic {
+		return errors.New("the file is truncated or is not a table")
+	}
+	c := content.Cursor{Rest: footer}
+	c.Varint() // offset and size of the meta index
+	c.Varint()
+	var previous []byte
+	return readBlock(f, c.Rest, func(_, handle []byte) error {
+		return readBlock(f, handle, func(key, value []byte) error {
+			if len(key) < 8 {
+				return errors.New("a key has no sequence number")
+			}
+			key, deleted := key[:len(key)-8], key[len(key)-8] == 0
+			if previous != nil && bytes.Equal(key, previous) {
+				return nil // an older write
+			}
+			if previous = append(previous[:0], key...); deleted {
+				value = nil
+			}
+			return visit(key, value)
+		})
+	})
+}
+
+// readBlock visits the entries of the block that a handle names.
+func readBlock(f *content.File, handle []byte, visit visitor) error {
+	c := content.Cursor{Rest: handle}
+	offset, size := c.Varint(), c.Varint()
+	b := f.At(offset, size+5)
+	if c.Short || size < 0 || b == nil || !checksumHolds(b[size+1:], b[:size+1]) {
+		return fmt.Errorf("no valid block at byte %d", offset)
+	}
+	if b[size] == 0 {
+		return readEntries(bytes.Clone(b[:size]), visit)
+	}
+	b, err := uncompress(b[:size])
+	if err != nil {
+		return fmt.Errorf("block at byte %d: %w", offset, err)
+	}
+	return readEntries(b, visit)
+}
+
+// uncompress decodes a Snappy block. Snappy expands by a factor of less than 32.
+func uncompress(b []byte) ([]byte, error) {
+	if n, err := snappy.DecodedLen(b); err != nil || n/32 > len(b) {
+		return nil, snappy.ErrCorrupt
+	}
+	return snappy.Decode(nil, b)
+}
+
+// readEntries decodes a block, whose keys share prefixes.
+func readEntries(b []byte, visit visitor) error {
+	if len(b) < 4 {
+		return errors.New("a block is cut short")
+	}
+	restarts := int64(binary.LittleEndian.Uint32(b[len(b)-4:]))
+	c := content.Cursor{Rest: b}
+	c.Rest = c.Take(int64(len(b)) - 4*restarts - 4)
+	var key []byte
+	for len(c.Rest) > 0 {
+		shared, own, size := c.Varint(), c.Varint(), c.Varint()
+		if shared < 0 || shared > int64(len(key)) {
+			return errors.New("a key shares more bytes than the previous key has")
+		}
+		key = append(key[:shared], c.Take(own)...)
+		value := c.Take(size)
+		if c.Short {
+			break
+		}
+		if err := visit(key, value); err != nil {
+			return err
+		}
+	}
+	return complete(&c)
+}

@@ -1,0 +1,201 @@
+package amqstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/amqstore/kahadb"
+	"github.com/quorate/quorate/internal/amqstore/leveldb"
+)
+
+// Options are the optional arguments of Open.
+type Options struct {
+	LogDirectory string           // ActiveMQ's logDirectory, for a single LevelDB store
+	Doubtful     bool             // include the messages of content.Backlog.Doubtful
+	Reading      func(dir string) // is called before each store is read
+}
+
+// A Source is the stores to import.
+type Source struct {
+	Stores   []*content.Store
+	Replicas []Replica // all replicas, if several were given
+	Warnings []string
+}
+
+// Close closes the files of all stores.
+func (s *Source) Close() {
+	for _, one := range s.Stores {
+		one.Close()
+	}
+}
+
+func (s *Source) warn(format string, args ...any) {
+	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
+}
+
+// Open reads the stores in some directories and verifies their messages. Of several replicas it keeps the newest.
+// Damage is no error: the stores list it.
+func Open(ctx context.Context, dirs []string, o Options) (*Source, error) {
+	s := &Source{}
+	if err := s.open(ctx, dirs, o); err != nil {
+		s.Close()
+		return nil, err
+	}
+	for _, one := range s.Stores {
+		for _, text := range one.Warnings {
+			s.warn("%s: %s", one.Dir, text)
+		}
+	}
+	return s, nil
+}
+
+func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
+	found, err := locate(dirs)
+	if err != nil {
+		return err
+	}
+	all := slices.Concat(found...)
+	if n := len(slices.DeleteFunc(slices.Clone(all), func(l Location) bool { return l.Format != LevelDB })); o.LogDirectory != "" && n != 1 {
+		return fmt.Errorf("--log-directory needs exactly one LevelDB store, and %d were found", n)
+	}
+	var unreadable []error // replicas
+	for i, group := range found {
+		first := len(s.Stores)
+		for _, l := range group {
+			if o.Reading != nil {
+				o.Reading(l.Dir)
+			}
+			one, err := read(ctx, l, o)
+			switch {
+			case err == nil:
+				s.Stores = append(s.Stores, one)
+			case l.Format == LevelDB && isReplica(l.Dir) && !errors.Is(err, errRunning) && ctx.Err() == nil:
+				unreadable = append(unreadable, err)
+			default:
+				return err
+			}
+		}
+		if err := unambiguous(dirs[i], s.Stores[first:]); err != nil {
+			return err
+		}
+	}
+	if len(unreadable) > 0 {
+		return fmt.Errorf("%w\nAn unreadable replica may be the newest one. To import without it, leave it out", errors.Join(unreadable...))
+	}
+	s.warnSchedulers(all)
+	return s.chooseReplicas(ctx)
+}
+
+// locate returns the stores of each directory, each store once.
+func locate(dirs []string) (found [][]Location, err error) {
+	seen := map[Location]bool{}
+	for _, dir := range dirs {
+		group, err := Find(dir)
+		if err != nil {
+			return nil, err
+		}
+		if len(group) == 0 {
+			return nil, fmt.Errorf("%s has no ActiveMQ store: expected a directory that contains %s (LevelDB), %s (KahaDB) or %s (scheduler), or the data directory above it",
+				dir, leveldb.VersionFile, kahadb.IndexFile, kahadb.SchedulerIndexFile)
+		}
+		found = append(found, slices.DeleteFunc(group, func(l Location) bool {
+			l.Dir = canonical(l.Dir)
+			repeated := seen[l]
+			seen[l] = true
+			return repeated
+		}))
+	}
+	return found, nil
+}
+
+// canonical returns a path for comparisons.
+func canonical(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
+	return path
+}
+
+var errRunning = errors.New("is in use by a running ActiveMQ: stop that broker, or use quorate migrate")
+
+func read(ctx context.Context, l Location, o Options) (s *content.Store, err error) {
+	names, _, err := list(l.Dir)
+	if err != nil {
+		return nil, err
+	}
+	// The name is compared exactly, because a node's own lock file is LOCK. A replica locks only its index.
+	if slices.Contains(names, "lock") && locked(filepath.Join(l.Dir, "lock")) || locked(filepath.Join(l.Dir, "dirty.index", "LOCK")) {
+		return nil, fmt.Errorf("%s %w", l.Dir, errRunning)
+	}
+	switch l.Format {
+	case LevelDB:
+		s, err = leveldb.Open(ctx, l.Dir, o.LogDirectory)
+	case KahaDB:
+		s, err = kahadb.Open(ctx, l.Dir)
+	case Scheduler:
+		s, err = kahadb.OpenScheduler(ctx, l.Dir)
+	default:
+		var parts []string
+		if parts, err = partsOf(l.Dir); err == nil {
+			s, err = kahadb.OpenMulti(ctx, l.Dir, parts)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Verify(ctx, o.Doubtful); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// isReplica reports whether a LevelDB store was replicated.
+func isReplica(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "nodeid.txt"))
+	return err == nil
+}
+
+// unambiguous refuses a directory in which unrelated stores have messages. A broker uses one store, so the
+// others are backups or left over from an earlier configuration, and their messages may have been consumed.
+func unambiguous(dir string, stores []*content.Store) error {
+	var filled []string
+	replicas := 0
+	for _, s := range stores {
+		if s.Messages() > len(s.Jobs) {
+			filled = append(filled, fmt.Sprintf("%s (%s, %d messages)", s.Dir, s.Format, s.Messages()))
+			if s.Lineage != nil && isReplica(s.Dir) {
+				replicas++
+			}
+		}
+	}
+	if len(filled) < 2 || replicas == len(filled) {
+		return nil
+	}
+	return fmt.Errorf("%s has several stores with messages: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one", dir, strings.Join(filled, ", "))
+}
+
+// warnSchedulers points to scheduler stores beside the stores that were named.
+func (s *Source) warnSchedulers(all []Location) {
+	known := map[string]bool{}
+	for _, l := range all {
+		known[canonical(l.Dir)] = true
+	}
+	for _, l := range all {
+		for _, dir := range Schedulers(filepath.Dir(canonical(l.Dir))) {
+			if !known[dir] {
+				known[dir] = true
+				s.warn("the scheduled messages in %s are not included. Add that directory to import them", dir)
+			}
+		}
+	}
+}

@@ -1,0 +1,318 @@
+package amqstore_test
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/testkit/oldstore"
+)
+
+const (
+	crashedLevelDB = "leveldb-5.15.3-image"
+	stoppedLevelDB = "leveldb-native-5.15.3-stop"
+	crashedKahaDB  = "kahadb-5.15.3-kill"
+	stoppedKahaDB  = "kahadb-6.1.8-stop"
+)
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A reading is what Open has made of some directories.
+type reading struct {
+	*amqstore.Source
+	messages []string // target, id and checksum of each
+	damage   []content.Damage
+}
+
+func read(t testing.TB, o amqstore.Options, dirs ...string) (*reading, error) {
+	t.Helper()
+	source, err := amqstore.Open(t.Context(), dirs, o)
+	if err != nil {
+		return nil, err
+	}
+	defer source.Close()
+	r := &reading{Source: source}
+	for _, s := range source.Stores {
+		r.damage = append(r.damage, s.Damage...)
+		for _, b := range s.Backlogs {
+			for _, ref := range b.Messages {
+				m, err := s.Read(ref)
+				check(t, err)
+				r.messages = append(r.messages, fmt.Sprint(b, m.MessageID, crc32.ChecksumIEEE(m.Content)))
+			}
+		}
+	}
+	return r, nil
+}
+
+func mustRead(t testing.TB, dirs ...string) *reading {
+	t.Helper()
+	r, err := read(t, amqstore.Options{}, dirs...)
+	check(t, err)
+	return r
+}
+
+func glob(t testing.TB, dir, pattern string) []string {
+	t.Helper()
+	all, err := filepath.Glob(filepath.Join(dir, pattern))
+	if err != nil || len(all) == 0 {
+		t.Fatalf("%s has no %s: %v", dir, pattern, err)
+	}
+	return all
+}
+
+// rewrite replaces a file's contents, and returns the function that restores them.
+func rewrite(t testing.TB, path string, change func([]byte) []byte) (restore func()) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	check(t, err)
+	if changed := change(bytes.Clone(b)); changed == nil {
+		check(t, os.Remove(path))
+	} else {
+		check(t, os.WriteFile(path, changed, 0o644))
+	}
+	return func() { check(t, os.WriteFile(path, b, 0o644)) }
+}
+
+func used(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
+
+// Whatever happens to one file, the result is an error, reported damage, or the same messages.
+func TestNoDamageIsSilent(t *testing.T) {
+	harms := map[string]func([]byte) []byte{
+		"truncated": func(b []byte) []byte { return b[:used(b)/2] },
+		"flipped":   func(b []byte) []byte { b[used(b)/2] ^= 0x10; return b },
+		"zeroed":    func(b []byte) []byte { clear(b[used(b)/3 : used(b)/2]); return b },
+		"foreign":   func([]byte) []byte { return bytes.Repeat([]byte("PK\x03\x04 not a store *"), 500) },
+		"missing":   func([]byte) []byte { return nil },
+		"empty":     func([]byte) []byte { return []byte{} },
+	}
+	for name, patterns := range map[string][]string{
+		crashedLevelDB: {"*/*.log", "*/*.index/*"}, stoppedLevelDB: {"*/*.log", "*/*.index/*"},
+		crashedKahaDB: {"kahadb/db-*.log"}, stoppedKahaDB: {"kahadb/db-*.log", "kahadb/db.data"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			data, _ := oldstore.Unpack(t, name)
+			want, reported := mustRead(t, data), 0
+			for _, pattern := range patterns {
+				paths := glob(t, data, pattern)
+				newest := slices.MaxFunc(paths, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+				for _, path := range paths {
+					for harm, change := range harms {
+						restore := rewrite(t, path, change)
+						got, err := read(t, amqstore.Options{}, data)
+						restore()
+						switch {
+						case err != nil || len(got.damage) > 0:
+							reported++
+						case slices.Equal(got.messages, want.messages):
+						case filepath.Base(path) == "db.data" && (harm == "flipped" || harm == "zeroed"): // it has no checksums
+						case name == crashedKahaDB && path == newest && (harm == "missing" || harm == "empty"): // as after an earlier crash
+						default:
+							t.Errorf("%s %s: %d of %d messages, and no damage; warnings %q", harm, strings.TrimPrefix(path, data), len(got.messages), len(want.messages), got.Warnings)
+						}
+					}
+				}
+			}
+			if reported < len(harms) {
+				t.Errorf("only %d cases were reported", reported)
+			}
+		})
+	}
+}
+
+func TestDamageNamesItsRangeAndKeepsTheRest(t *testing.T) {
+	for name, pattern := range map[string]string{crashedLevelDB: "*/0000000000000000.log", stoppedKahaDB: "kahadb/db-1.log"} {
+		data, _ := oldstore.Unpack(t, name)
+		want, path, at := mustRead(t, data), glob(t, data, pattern)[0], 0
+		rewrite(t, path, func(b []byte) []byte {
+			at = bytes.Index(b, []byte("message 2 ")) // the pending message of the queue "pinned"
+			b[at] ^= 1
+			return b
+		})
+		got := mustRead(t, data)
+		if len(got.damage) != 1 || got.damage[0].File != path || !got.damage[0].Covers(int64(at)) || got.damage[0].To-got.damage[0].From > 4096 || got.damage[0].Messages != 1 {
+			t.Errorf("%s: byte %d is wrong, and the damage is %+v", name, at, got.damage)
+		}
+		if rest := slices.DeleteFunc(want.messages, func(m string) bool { return strings.Contains(m, "pinned") }); !slices.Equal(got.messages, rest) {
+			t.Errorf("%s: %d of %d other messages are readable", name, len(got.messages), len(rest))
+		}
+	}
+}
+
+func TestForeignDirectories(t *testing.T) {
+	for want, files := range map[string]map[string]string{
+		"has no ActiveMQ store":              {"notes.txt": "x", "tmp_storage/db-1.log": "x"},
+		"but an ActiveMQ LevelDB store has":  {"store-version.txt": "other:2"},
+		"pass it with --log-directory":       {"store-version.txt": "activemq_leveldb_store:1"},
+		"is not an ActiveMQ store, or is de": {"db.data": "SQLite format 3", "db-1.log": "some text of a log that is not a journal"},
+		"has no journal files":               {"db.data": "x"},
+	} {
+		dir := t.TempDir()
+		for name, text := range files {
+			check(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
+			check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+		}
+		if _, err := read(t, amqstore.Options{}, dir); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestLayouts(t *testing.T) {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
+	store, want := filepath.Join(data, "leveldb"), mustRead(t, data)
+	if got := mustRead(t, store, store); !slices.Equal(got.messages, want.messages) || !strings.Contains(fmt.Sprint(got.Warnings), "scheduler are not included") {
+		t.Errorf("the store alone has %d of %d messages, and the warnings %q", len(got.messages), len(want.messages), got.Warnings)
+	}
+	if got, err := read(t, amqstore.Options{Doubtful: true}, data); err != nil || len(got.messages) != len(want.messages)+11 {
+		t.Errorf("the 11 matching messages that LevelDB skipped are missing: %v", err)
+	}
+
+	other, _ := oldstore.Unpack(t, stoppedKahaDB)
+	check(t, os.Rename(store, filepath.Join(other, "leveldb")))
+	if _, err := read(t, amqstore.Options{}, other); err == nil || !strings.Contains(err.Error(), "several stores with messages") {
+		t.Errorf("two stores in one data directory: %v", err)
+	}
+
+	check(t, os.Mkdir(store, 0o755))
+	check(t, os.Rename(filepath.Join(other, "leveldb"), filepath.Join(store, "stash")))
+	check(t, os.Rename(filepath.Join(store, "stash", "store-version.txt"), filepath.Join(store, "store-version.txt")))
+	if got := mustRead(t, data); !slices.Equal(got.messages, want.messages) {
+		t.Errorf("the stash has %d of %d messages", len(got.messages), len(want.messages))
+	}
+
+	index := glob(t, store, "stash/*.index")[0]
+	check(t, os.Rename(index, filepath.Join(store, filepath.Base(index))))
+	check(t, os.Rename(filepath.Join(store, "stash"), filepath.Join(data, "logs")))
+	if got, err := read(t, amqstore.Options{LogDirectory: filepath.Join(data, "logs")}, data); err != nil || !slices.Equal(got.messages, want.messages) {
+		t.Errorf("with a log directory: %v", err)
+	}
+}
+
+// replica returns a replica of the crashed LevelDB store. change gets its last log, and the offsets of the messages there.
+func replica(t *testing.T, change func(log []byte, messages []int)) string {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
+	dir := filepath.Join(data, "leveldb")
+	check(t, os.WriteFile(filepath.Join(dir, "nodeid.txt"), []byte(dir), 0o644))
+	logs := glob(t, dir, "*.log")
+	rewrite(t, logs[len(logs)-1], func(b []byte) []byte {
+		var messages []int
+		for at := 0; at < len(b) && b[at] == '*'; at += 10 + int(binary.BigEndian.Uint32(b[at+6:])) {
+			if b[at+1] == 5 {
+				messages = append(messages, at)
+			}
+		}
+		change(b, messages)
+		return b
+	})
+	return dir
+}
+
+func TestReplicas(t *testing.T) {
+	whole := func([]byte, []int) {}
+	behind := func(b []byte, messages []int) { clear(b[messages[len(messages)-3]:]) }
+	damaged := func(b []byte, messages []int) { b[messages[len(messages)-9]+50] ^= 1 }
+	diverged := func(b []byte, messages []int) {
+		at := messages[len(messages)-9]
+		record := b[at+10:][:binary.BigEndian.Uint32(b[at+6:])]
+		copy(record, bytes.ReplaceAll(record, []byte("ID:"), []byte("XD:")))
+		binary.BigEndian.PutUint32(b[at+2:], crc32.ChecksumIEEE(record))
+	}
+	for _, c := range []struct {
+		name    string
+		changes []func([]byte, []int)
+		chosen  int // -1: none
+		says    string
+	}{
+		{"one is behind", []func([]byte, []int){behind, whole}, 1, "bytes behind"},
+		{"one is damaged", []func([]byte, []int){damaged, whole}, 1, "damaged"},
+		{"a deposed master is the longest", []func([]byte, []int){diverged, behind, behind}, 1, "XD:"},
+		{"no majority", []func([]byte, []int){diverged, behind}, -1, "XD:"},
+	} {
+		var dirs []string
+		for _, change := range c.changes {
+			dirs = append(dirs, replica(t, change))
+		}
+		got, err := read(t, amqstore.Options{}, dirs...)
+		switch {
+		case c.chosen < 0:
+			if err == nil || !strings.Contains(err.Error(), "No majority") || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("%s: %v", c.name, err)
+			}
+		case err != nil:
+			t.Errorf("%s: %v", c.name, err)
+		case len(got.Stores) != 1 || got.Stores[0].Dir != dirs[c.chosen] || len(got.damage) > 0 || !strings.Contains(fmt.Sprint(got.Replicas, got.Warnings), c.says):
+			t.Errorf("%s: %+v, warnings %q", c.name, got.Replicas, got.Warnings)
+		}
+	}
+}
+
+func TestTornWriteIsNoDamage(t *testing.T) {
+	got := mustRead(t, replica(t, func(b []byte, messages []int) { clear(b[messages[len(messages)-1]+40:]) }))
+	if len(got.damage) > 0 || !strings.Contains(fmt.Sprint(got.Warnings), "incomplete write") {
+		t.Errorf("damage %v, warnings %q", got.damage, got.Warnings)
+	}
+}
+
+func TestLeftover(t *testing.T) {
+	data, _ := oldstore.Unpack(t, stoppedKahaDB)
+	store := filepath.Join(data, "my store")
+	check(t, os.Rename(filepath.Join(data, "kahadb"), store))
+	if dir, command := amqstore.Leftover(store, data); dir != store || command != fmt.Sprintf("quorate import '%s' %s/localhost/scheduler --data %[2]s", store, data) {
+		t.Errorf("in the store's directory: %q, %q", dir, command)
+	}
+	if dir, command := amqstore.Leftover(filepath.Join(data, "new"), data); dir != data || command != "quorate import "+data+" --data "+data {
+		t.Errorf("beside the store's directory: %q, %q", dir, command)
+	}
+	if _, command := amqstore.Leftover(t.TempDir(), t.TempDir()); command != "" {
+		t.Errorf("in empty directories: %q", command)
+	}
+}
+
+// fuzzStore overwrites and truncates one file of a recorded store. Each message that Open lists must be readable.
+func fuzzStore(f *testing.F, name string, patterns ...string) {
+	data, _ := oldstore.Unpack(f, name)
+	var files []string
+	for _, pattern := range patterns {
+		files = append(files, glob(f, data, pattern)...)
+	}
+	for i := range min(len(files), 8) {
+		f.Add(uint8(i), uint32(4096+30*i), []byte{0xff, 0x7f, 0xff, 0xff}, i%3 == 0)
+	}
+	f.Fuzz(func(t *testing.T, file uint8, at uint32, patch []byte, cut bool) {
+		defer rewrite(t, files[int(file)%len(files)], func(b []byte) []byte {
+			i := int(at) % (used(b) + 1)
+			if end := i + copy(b[i:], patch); cut {
+				return b[:end]
+			}
+			return b
+		})()
+		if _, err := read(t, amqstore.Options{}, data); err != nil && !strings.Contains(err.Error(), data) {
+			t.Errorf("the error names no file: %v", err)
+		}
+	})
+}
+
+func FuzzLevelDBFiles(f *testing.F) { fuzzStore(f, crashedLevelDB, "*/*.log", "*/*.index/*") }
+func FuzzKahaDBFiles(f *testing.F)  { fuzzStore(f, stoppedKahaDB, "kahadb/db.data", "kahadb/db-*") }
+func FuzzSchedulerFiles(f *testing.F) {
+	fuzzStore(f, crashedKahaDB, "*/scheduler/scheduleDB.*", "*/scheduler/db-*")
+}
+func FuzzMultiKahaDBFiles(f *testing.F) {
+	fuzzStore(f, "mkahadb-5.18.3-kill", "*/txStore/db-*", "*/*orders/db*")
+}

@@ -1,0 +1,161 @@
+package amqstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/amqstore/leveldb"
+)
+
+// A Replica describes one copy of a replicated LevelDB store.
+type Replica struct {
+	Dir      string `json:"directory"`
+	End      int64  `json:"position"`
+	Messages int    `json:"messages"`
+	Chosen   bool   `json:"chosen"`
+	State    string `json:"state"`
+}
+
+// chooseReplicas replaces the replicas of each cluster with the newest.
+func (s *Source) chooseReplicas(ctx context.Context) error {
+	var clusters [][]*content.Store
+	for _, one := range s.Stores {
+		if one.Lineage == nil {
+			continue
+		}
+		i := slices.IndexFunc(clusters, func(c []*content.Store) bool {
+			return slices.ContainsFunc(c, func(other *content.Store) bool {
+				return isReplica(one.Dir) && isReplica(other.Dir) || one.Lineage.Relation(other.Lineage) == content.Same
+			})
+		})
+		if i < 0 {
+			i, clusters = len(clusters), append(clusters, nil)
+		}
+		clusters[i] = append(clusters[i], one)
+	}
+	for _, replicas := range clusters {
+		if len(replicas) > 1 {
+			if err := s.choose(ctx, replicas); err != nil {
+				return err
+			}
+		} else if isReplica(replicas[0].Dir) {
+			s.warn("%s is one replica of a cluster, and another replica may be newer. Name at least two of three replicas to have them compared", replicas[0].Dir)
+		}
+	}
+	return nil
+}
+
+// A comparison holds the position at which each pair of replicas diverges, or -1.
+type comparison map[[2]*content.Store]int64
+
+// confirmed reports whether a replica may be chosen. Positions have no term, so a deposed master can be longer
+// and wrong. Where two replicas diverge, a third one must have the same record as this one.
+func (c comparison) confirmed(s *content.Store, all []*content.Store) bool {
+	for _, rival := range all {
+		at := c[[2]*content.Store{s, rival}]
+		if rival != s && at >= 0 && !slices.ContainsFunc(all, func(witness *content.Store) bool {
+			own := c[[2]*content.Store{s, witness}]
+			return witness != s && c[[2]*content.Store{witness, rival}] == at && (own < 0 || own > at)
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *Source) choose(ctx context.Context, all []*content.Store) error {
+	slices.SortStableFunc(all, func(a, b *content.Store) int {
+		return cmp.Or(cmp.Compare(b.Lineage.End, a.Lineage.End), cmp.Compare(len(a.Damage), len(b.Damage)))
+	})
+	c := comparison{}
+	for i, a := range all {
+		c[[2]*content.Store{a, a}] = -1
+		for _, b := range all[:i] {
+			at, err := leveldb.Divergence(ctx, a, b)
+			if err != nil {
+				return err
+			}
+			c[[2]*content.Store{a, b}], c[[2]*content.Store{b, a}] = at, at
+		}
+	}
+	i := slices.IndexFunc(all, func(one *content.Store) bool { return c.confirmed(one, all) })
+	chosen := all[max(i, 0)]
+	var divergences []string
+	for _, one := range all {
+		at := c[[2]*content.Store{chosen, one}]
+		s.Replicas = append(s.Replicas, Replica{one.Dir, one.Lineage.End, one.Messages(), one == chosen, describe(one, chosen, at)})
+		if at >= 0 {
+			divergences = append(divergences, fmt.Sprintf("%s and %s diverge at log position %d.\n%s\n%s", chosen.Dir, one.Dir, at, onlyIn(chosen, one), onlyIn(one, chosen)))
+		}
+	}
+	if i < 0 {
+		return fmt.Errorf("%s\nNo majority shows which replica is right. Import only the replica of the last master, which ActiveMQ's logs name. "+
+			"Afterwards, --merge adds the messages that only another replica has", strings.Join(divergences, "\n"))
+	}
+	s.Warnings = append(s.Warnings, divergences...)
+	s.Stores = slices.DeleteFunc(s.Stores, func(one *content.Store) bool {
+		rejected := one != chosen && slices.Contains(all, one)
+		if rejected {
+			one.Close()
+		}
+		return rejected
+	})
+	return nil
+}
+
+func describe(one, chosen *content.Store, divergence int64) string {
+	var text string
+	switch behind := chosen.Lineage.End - one.Lineage.End; {
+	case one == chosen:
+		text = "newest, chosen"
+	case divergence >= 0:
+		text = fmt.Sprintf("diverges at position %d", divergence)
+	case one.Lineage.Relation(chosen.Lineage) == content.Unknown && behind > 0:
+		text = fmt.Sprintf("%d bytes behind, no common messages to compare", behind)
+	case behind > 0:
+		text = fmt.Sprintf("%d bytes behind", behind)
+	default:
+		text = "same position"
+	}
+	if len(one.Damage) > 0 {
+		text += ", damaged: " + one.Damage[0].Error()
+	}
+	return text
+}
+
+// maxListed bounds the messages that onlyIn names.
+const maxListed = 20
+
+// onlyIn describes the messages that are pending in a and not in b.
+func onlyIn(a, b *content.Store) string {
+	others := map[content.Key]bool{}
+	each(b, func(k content.Key, _ content.Target, _ string) { others[k] = true })
+	var lines []string
+	n := 0
+	each(a, func(k content.Key, t content.Target, id string) {
+		if others[k] {
+			return
+		}
+		if n++; n <= maxListed {
+			lines = append(lines, fmt.Sprintf("\n  %s in %s", id, t))
+		}
+	})
+	if n > maxListed {
+		lines = append(lines, fmt.Sprintf("\n  and %d more", n-maxListed))
+	}
+	return fmt.Sprintf("Messages that are pending only in %s: %d%s", a.Dir, n, strings.Join(lines, ""))
+}
+
+func each(s *content.Store, f func(key content.Key, t content.Target, id string)) {
+	for _, b := range s.Backlogs {
+		for _, ref := range b.Messages {
+			if m, err := s.Read(ref); err == nil { // Verify has read it
+				f(content.KeyOf(b.Target, m), b.Target, m.MessageID.String())
+			}
+		}
+	}
+}

@@ -1,0 +1,7 @@
+package migrate
+
+// Interrupted returns options with which an import calls f after each step.
+func (o ImportOptions) Interrupted(f func(step string) error) ImportOptions {
+	o.interrupt = f
+	return o
+}

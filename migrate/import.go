@@ -1,0 +1,231 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// ImportOptions say what Import sends, and where.
+type ImportOptions struct {
+	To     Broker
+	Stores []*content.Store
+	// Merge imports the messages of a replica that is older than one which was imported before.
+	Merge bool
+	// Progress, if set, is called after each batch with the number of messages that it has handled.
+	Progress func(place string, messages int)
+	// Say, if set, gets warnings.
+	Say func(string)
+
+	interrupt func(step string) error // for tests
+}
+
+// An Imported accounts for the messages of a queue, a subscription, a branch or the schedule.
+type Imported struct {
+	Place    string `json:"place"`
+	Messages int    `json:"messages"` // in the store
+	Imported int    `json:"imported"` // the broker confirmed them in this run
+	Before   int    `json:"before"`   // the broker has a record of an earlier import
+	Outdated int    `json:"outdated"` // a newer replica, which was imported before, did not have them
+	Problem  string `json:"problem,omitempty"`
+}
+
+// Complete reports whether the place and each of its messages is accounted for.
+func (i *Imported) Complete() bool {
+	return i.Problem == "" && i.Imported+i.Before+i.Outdated == i.Messages
+}
+
+// importClientID keeps two imports from running at the same time.
+const importClientID = "quorate-import"
+
+// An importer is one attempt of an import. It uses the connections of a mover that has no old broker.
+type importer struct {
+	mover
+	options    *ImportOptions
+	ledger     *ledger
+	clients    map[string]*link // open connections by client id
+	inUse      map[string]bool  // client ids of connected applications
+	store      *content.Store   // the one being imported
+	superseded bool             // a newer replica of store was imported
+	results    []*Imported
+}
+
+// Import sends the contents of ActiveMQ stores to a Quorate broker. Each batch is one transaction, which also
+// adds the keys of its messages to the queue [Ledger]. A message whose key is there is never sent again, so
+// another call continues after an error.
+func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
+	common := &Options{From: o.To, To: o.To, Say: o.Say, interrupt: o.interrupt}
+	ctx = common.announcing(ctx)
+	earlier := map[string]int{} // imported before a reconnect, by place
+	for {
+		im := &importer{mover: mover{opt: common}, options: &o, clients: map[string]*link{}, inUse: map[string]bool{}}
+		err := im.importAll(ctx)
+		lost := im.lost()
+		im.close()
+		if err == nil || ctx.Err() != nil || !lost || !common.lasting() {
+			for _, r := range im.results {
+				n := min(earlier[r.Place], r.Before)
+				r.Imported, r.Before, earlier[r.Place] = r.Imported+n, r.Before-n, earlier[r.Place]-n
+			}
+			return im.results, err
+		}
+		for _, r := range im.results {
+			earlier[r.Place] += r.Imported
+			im.progress(r.Place, -r.Imported-r.Before-r.Outdated)
+		}
+		common.say("the connection was lost, reconnecting: %v", err)
+		if err := rest(ctx, time.Second); err != nil {
+			return im.results, err
+		}
+	}
+}
+
+func (im *importer) progress(place string, messages int) {
+	if im.options.Progress != nil {
+		im.options.Progress(place, messages)
+	}
+}
+
+func (im *importer) importAll(ctx context.Context) (err error) {
+	if im.to, err = im.as(ctx, &im.opt.To, importClientID); errors.Is(err, errInUse) {
+		return fmt.Errorf("another import is running: %w", err)
+	} else if err != nil {
+		return fmt.Errorf("connect to the broker: %w", err)
+	}
+	if !im.to.ours() {
+		return fmt.Errorf("%s is not a Quorate broker", im.to)
+	}
+	if im.ledger, err = readLedger(ctx, im.to); err != nil {
+		return err
+	}
+	for _, im.store = range im.options.Stores {
+		if err := im.importStore(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// importStore imports one store. A refusal for one place does not stop the others.
+func (im *importer) importStore(ctx context.Context) error {
+	if err := im.compareReplicas(); err != nil {
+		return err
+	}
+	if err := im.recordReplica(ctx, false); err != nil {
+		return err
+	}
+	first := len(im.results)
+	// Branches come first, so the messages that they have acknowledged are at the head of their backlogs.
+	for _, b := range im.store.Branches {
+		if err := im.place(b.String(), len(b.Sends)+len(b.Acks), func(r *Imported) error { return im.branch(ctx, b, r) }); err != nil {
+			return err
+		}
+	}
+	for _, b := range im.store.Backlogs {
+		if err := im.place(b.String(), len(b.Messages), func(r *Imported) error { return im.backlog(ctx, b, r) }); err != nil {
+			return err
+		}
+	}
+	if n := len(im.store.Jobs); n > 0 {
+		if err := im.place("scheduled messages", n, func(r *Imported) error { return im.jobs(ctx, r) }); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(im.results[first:], func(r *Imported) bool { return !r.Complete() }) {
+		return nil
+	}
+	return im.recordReplica(ctx, true)
+}
+
+// place runs the import of one place, and records a refusal as its problem.
+func (im *importer) place(name string, messages int, run func(*Imported) error) error {
+	r := &Imported{Place: name, Messages: messages}
+	im.results = append(im.results, r)
+	im.ledger.beginPlace()
+	err := run(r)
+	_, refused := errors.AsType[*peer.Refused](err)
+	if err != nil && (im.lost() || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errRedefined)) {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if err != nil {
+		r.Problem = err.Error()
+	}
+	// Closing a connection also rolls back what a refusal has left open.
+	for client, l := range im.clients {
+		l.leave()
+		im.links = slices.DeleteFunc(im.links, func(other *link) bool { return other == l })
+		delete(im.clients, client)
+	}
+	return nil
+}
+
+// openTarget returns a writer whose messages go to one queue or subscription and nowhere else. It creates the target.
+func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
+	if t.Queue != "" {
+		if strings.ContainsAny(t.Queue, "*>,") {
+			return nil, &peer.Refused{Message: "the name is a pattern, so no queue can have it"}
+		}
+		w := &writer{link: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
+		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
+			return nil, err
+		}
+		return w, w.aim(ctx)
+	}
+	l, err := im.client(ctx, t.Client)
+	if err != nil {
+		return nil, err
+	}
+	if im.defined == nil {
+		if err := im.listDefinitions(ctx); err != nil {
+			return nil, err
+		}
+	}
+	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
+	if err := im.checkDefinition(ctx, s, l); err != nil {
+		return nil, err
+	}
+	im.defined[[2]string{s.Client, s.Name}] = s
+	target, err := s.open(ctx, l)
+	return &writer{link: l, target: target}, err
+}
+
+// listDefinitions asks for the broker's durable subscriptions. Opening one with another definition would empty it.
+func (im *importer) listDefinitions(ctx context.Context) error {
+	all, err := im.subscribedThere(ctx)
+	if err != nil {
+		return fmt.Errorf("list the durable subscriptions of the broker: %w", err)
+	}
+	im.defined = map[[2]string]*Subscription{}
+	for i, s := range all {
+		im.defined[[2]string{s.Client, s.Name}] = &all[i]
+	}
+	return nil
+}
+
+// client connects with the client id of a subscription. It waits only briefly: the import has its own client id
+// by now, so the broker has noticed the end of any earlier import.
+func (im *importer) client(ctx context.Context, id string) (*link, error) {
+	const attempts = 10
+	for i := 1; im.clients[id] == nil; i++ {
+		if im.inUse[id] {
+			return nil, fmt.Errorf("%w: stop the application %q and run this again", errInUse, id)
+		}
+		l, err := im.opt.To.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: id}})
+		if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Class, "InvalidClientID") {
+			im.inUse[id], err = i == attempts, rest(ctx, 50*time.Millisecond)
+		} else if err == nil {
+			im.clients[id], im.links = l, append(im.links, l)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return im.clients[id], nil
+}

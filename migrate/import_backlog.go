@@ -1,0 +1,147 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A shipment collects the messages of one place into batches, and leaves out those that the ledger has.
+type shipment struct {
+	im     *importer
+	result *Imported
+	open   func() (*writer, error) // is called before the first batch
+	writer *writer
+	batch  batch
+	keys   []content.Key
+}
+
+// add queues a message unless it was imported before.
+func (s *shipment) add(ctx context.Context, key content.Key, m *wire.Message) error {
+	key, repeated := s.im.ledger.distinct(key)
+	switch {
+	case s.im.ledger.has(key):
+		s.result.Before++
+	case s.im.superseded:
+		s.result.Outdated++
+	default:
+		if repeated { // a Java client would discard the second message with one identity
+			(&writer{link: s.im.to}).rename(m)
+		}
+		s.keys = append(s.keys, key)
+		if s.batch.add(&wire.MessageDispatch{Message: m}); s.batch.full() {
+			return s.flush(ctx)
+		}
+		return nil
+	}
+	s.im.progress(s.result.Place, 1)
+	return ctx.Err()
+}
+
+// flush sends the batch and its keys in one transaction.
+func (s *shipment) flush(ctx context.Context) (err error) {
+	if len(s.keys) == 0 {
+		return nil
+	}
+	if s.writer == nil {
+		if s.writer, err = s.open(); err != nil {
+			return err
+		}
+	}
+	n := len(s.batch.all)
+	if err := s.im.ledger.write(ctx, s.writer, s.result.Place, s.batch.all, s.keys); err != nil {
+		return err
+	}
+	s.result.Imported += n
+	s.batch, s.keys = batch{}, s.keys[:0]
+	s.im.progress(s.result.Place, n)
+	return s.im.at("imported")
+}
+
+// backlog creates a queue or a subscription and fills it. The target has a key of its own, so another run does not
+// create it again after an operator has deleted it.
+func (im *importer) backlog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
+	if len(b.Messages) == 0 && strings.ContainsAny(b.Queue, "*>,") {
+		return nil // ActiveMQ creates such a queue for a wildcard consumer
+	}
+	s := &shipment{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
+	defer func() {
+		if s.writer != nil {
+			err = errors.Join(err, s.writer.close(ctx))
+		}
+	}()
+	if key := content.NewKey("target", b.Queue, b.Client, b.Name, b.Topic, b.Selector); !im.ledger.has(key) && !im.superseded {
+		s.keys = append(s.keys, key)
+	}
+	for _, ref := range b.Messages {
+		m, err := im.read(ref)
+		if err == nil {
+			err = s.add(ctx, content.KeyOf(b.Target, m), m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.flush(ctx)
+}
+
+// retainProperty would make an old message of a backlog the retained message of its topic.
+const retainProperty = "ActiveMQ.Retain"
+
+// read returns a stored message as it is sent.
+func (im *importer) read(ref content.Ref) (*wire.Message, error) {
+	m, err := im.store.Read(ref)
+	if err != nil || m.Destination.Kind != wire.TypeTopic || !bytes.Contains(m.Properties, []byte(retainProperty)) {
+		return m, err
+	}
+	all, verbatim, err := wire.DecodeProperties(m.Properties)
+	if err == nil {
+		m.Properties, err = wire.AppendProperties(nil, slices.DeleteFunc(all, func(p wire.Property) bool { return p.Name == retainProperty }), verbatim)
+	}
+	return m, err
+}
+
+// jobs schedules the scheduled messages. These have not been routed yet, so they go to their destinations like new ones.
+func (im *importer) jobs(ctx context.Context, r *Imported) error {
+	s := &shipment{im: im, result: r, open: func() (*writer, error) { return &writer{link: im.to}, im.to.keepsTime(ctx) }}
+	var now time.Time
+	for _, stored := range im.store.Jobs {
+		if len(s.keys) == 0 {
+			now = time.Now() // one time for a batch keeps its order
+		}
+		m, err := im.store.Read(stored.Message)
+		if err != nil {
+			return err
+		}
+		if m, err = reschedule(m, stored, now); err != nil {
+			return &peer.Refused{Message: err.Error()}
+		}
+		if err := s.add(ctx, content.NewKey("job", stored.ID), m); err != nil {
+			return err
+		}
+	}
+	return s.flush(ctx)
+}
+
+// reschedule returns the message that schedules the remaining deliveries of a job. An overdue job is delivered at
+// once and keeps its repetitions, as it would be if ActiveMQ started.
+func reschedule(m *wire.Message, stored content.Job, now time.Time) (*wire.Message, error) {
+	j, err := readJob(m)
+	if err != nil {
+		return nil, err
+	}
+	j.cron, j.delay, j.period, j.repeat = stored.Cron, stored.Delay, stored.Period, int64(stored.Repeat)
+	j.due, j.left = max(stored.Next, now.UnixMilli()+1), j.repeat
+	original := m.OriginalDestination
+	m.OriginalDestination = m.Destination
+	again, err := j.message(now)
+	again.JMSType, again.OriginalDestination = m.JMSType, original
+	return again, err
+}

@@ -1,0 +1,220 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// branch repeats the work of a prepared branch under its own id and prepares it, so that its transaction manager
+// finds it. The key is recorded afterwards: a record inside the branch would vanish with a rollback.
+func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) error {
+	key := content.NewKey("branch", fmt.Sprint(b.ID.FormatID), b.ID.GlobalTransactionID, b.ID.BranchQualifier)
+	count := &r.Before
+	switch {
+	case im.ledger.has(key):
+	case im.superseded:
+		count = &r.Outdated
+	default:
+		ours, others, err := im.to.prepared(ctx)
+		if err == nil && !slices.ContainsFunc(append(ours, others...), func(x *wire.XATransactionID) bool { return *x == b.ID }) {
+			count, err = &r.Imported, im.prepareBranch(ctx, b)
+		}
+		if err == nil {
+			err = im.ledger.write(ctx, &writer{link: im.to}, r.Place, nil, []content.Key{key})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	*count = r.Messages
+	im.progress(r.Place, r.Messages)
+	return nil
+}
+
+// A branchWork is a branch that is being repeated.
+type branchWork struct {
+	*importer
+	id      *wire.XATransactionID
+	writers map[content.Target]*writer
+	readers []*reader
+	joined  []*link
+}
+
+func (im *importer) prepareBranch(ctx context.Context, b *content.Branch) error {
+	w := &branchWork{importer: im, id: &b.ID, writers: map[content.Target]*writer{}}
+	err := w.repeat(ctx, b)
+	for _, l := range w.joined {
+		if err == nil {
+			err = l.step(ctx, w.id, wire.End)
+		}
+	}
+	switch {
+	case len(w.joined) == 0:
+	case err == nil:
+		if err = w.joined[0].step(ctx, w.id, wire.Prepare); err == nil {
+			err = im.at("prepared")
+		}
+	default:
+		err = errors.Join(err, w.joined[0].step(ctx, w.id, wire.Rollback))
+	}
+	for _, r := range w.readers {
+		err = errors.Join(err, r.close(ctx))
+	}
+	return err
+}
+
+func (w *branchWork) repeat(ctx context.Context, b *content.Branch) error {
+	var targets []content.Target
+	acknowledged := map[content.Target][]content.Ref{}
+	for _, op := range b.Acks {
+		if acknowledged[op.Target] == nil {
+			targets = append(targets, op.Target)
+		}
+		acknowledged[op.Target] = append(acknowledged[op.Target], op.Message)
+	}
+	for _, t := range targets {
+		if err := w.acknowledge(ctx, t, acknowledged[t]); err != nil {
+			return err
+		}
+	}
+	for _, op := range b.Sends {
+		if err := w.send(ctx, op); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writer opens a target. Its connection joins the branch.
+func (w *branchWork) writer(ctx context.Context, t content.Target) (*writer, error) {
+	if to := w.writers[t]; to != nil {
+		return to, nil
+	}
+	to, err := w.openTarget(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	w.writers[t], w.readers = to, append(w.readers, to.target)
+	if !slices.Contains(w.joined, to.link) {
+		if err := to.link.step(ctx, w.id, wire.Begin); err != nil {
+			return nil, err
+		}
+		w.joined = append(w.joined, to.link)
+	}
+	return to, nil
+}
+
+func (w *branchWork) send(ctx context.Context, op content.Operation) error {
+	to, err := w.writer(ctx, op.Target)
+	if err != nil {
+		return err
+	}
+	m, err := w.read(op.Message)
+	if err == nil {
+		m, err = to.carry(&wire.MessageDispatch{Message: m})
+	}
+	if err != nil {
+		return err
+	}
+	m.TransactionID = w.id
+	return to.link.Ask(ctx, m)
+}
+
+// acknowledge imports the messages that the branch has acknowledged in a target, receives them, and acknowledges them
+// in the branch. It handles one message at a time, which bounds the memory.
+func (w *branchWork) acknowledge(ctx context.Context, t content.Target, refs []content.Ref) error {
+	to, err := w.writer(ctx, t)
+	if err != nil {
+		return err
+	}
+	from := to.target
+	if t.Queue != "" {
+		if from, err = w.consumerOf(ctx, to, refs); err != nil {
+			return err
+		}
+	}
+	for _, ref := range refs {
+		m, err := w.read(ref)
+		if err != nil {
+			return err
+		}
+		if m.Expiration < time.Now().Add(time.Minute).UnixMilli() {
+			m.Expiration = 0 // the broker would not deliver an expired message
+		}
+		if key, _ := w.ledger.distinct(content.KeyOf(t, m)); !w.ledger.has(key) {
+			if err := w.ledger.write(ctx, to, t.String(), []*wire.MessageDispatch{{Message: m}}, []content.Key{key}); err != nil {
+				return err
+			}
+		}
+		d, err := receive(ctx, from, m.MessageID.String())
+		if err != nil {
+			return err
+		}
+		ack := from.acknowledge([]*wire.MessageDispatch{d}, w.id)
+		ack.AckType = wire.AckIndividual
+		if err := to.link.Ask(ctx, ack); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consumerOf opens a consumer that selects some messages of a queue, and gets them before applications do.
+func (w *branchWork) consumerOf(ctx context.Context, to *writer, refs []content.Ref) (*reader, error) {
+	var ids []string
+	for _, ref := range refs {
+		m, err := w.read(ref)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, "'"+strings.ReplaceAll(m.MessageID.String(), "'", "''")+"'")
+	}
+	info := &wire.ConsumerInfo{Destination: to.queue, Priority: math.MaxInt8, PrefetchSize: int32(len(refs))}
+	if selector := "JMSMessageID IN (" + strings.Join(ids, ",") + ")"; len(selector) <= maxBranchSelector {
+		info.Selector = selector
+	} else {
+		info.PrefetchSize = 0
+	}
+	r, err := to.link.read(ctx, info)
+	if err == nil {
+		w.readers = append(w.readers, r)
+	}
+	return r, err
+}
+
+// maxBranchSelector is in bytes. The messages of a larger branch are found by reading the queue from its head.
+const maxBranchSelector = 8 << 10
+
+// receive waits for the message with a JMSMessageID. Other messages return to the broker when the reader closes.
+func receive(ctx context.Context, r *reader, id string) (*wire.MessageDispatch, error) {
+	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", id)}
+	for {
+		wait, cancel := context.WithTimeout(ctx, silence)
+		var err error
+		if r.info.PrefetchSize == 0 {
+			err = r.link.Ask(wait, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination})
+		}
+		var d *wire.MessageDispatch
+		if err == nil {
+			d, err = r.next(wait)
+		}
+		cancel()
+		switch {
+		case ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded):
+			return nil, missing
+		case err != nil:
+			return nil, err
+		case d.Message != nil && d.Message.MessageID.String() == id:
+			return d, nil
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package migrate
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// Ledger is the queue in which a broker keeps the keys of all imported messages. Unlike [Records] it is not
+// emptied, because the old files still have the messages after applications have consumed them.
+const Ledger = Records + ".Imported"
+
+var ledgerQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Ledger}
+
+// The places of the records that list no keys.
+const (
+	runPlace     = "run"
+	replicaPlace = "replica"
+)
+
+// A ledger is the contents of the queue Ledger.
+type ledger struct {
+	// keys has the number of the last place in which this run saw a key, shifted left by one. The lowest bit
+	// says that the broker has the key. One map serves both purposes to save memory.
+	keys     map[content.Key]uint32
+	place    uint32
+	replicas []importedReplica
+}
+
+// An importedReplica records the import of a LevelDB store.
+type importedReplica struct {
+	Dir      string           `json:"directory"`
+	Lineage  *content.Lineage `json:"lineage"`
+	Complete bool             `json:"complete"`
+}
+
+// readLedger browses the queue up to a record that it has just sent. That proves that the list is complete, and
+// that it includes the last transaction of a killed import.
+func readLedger(ctx context.Context, l *link) (*ledger, error) {
+	last := &record{name: newName(), place: runPlace, queue: ledgerQueue}
+	g := &ledger{keys: map[content.Key]uint32{}}
+	err := (&writer{link: l}).write(ctx, nil, last)
+	if err == nil {
+		err = g.browse(ctx, l, last.name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot tell which messages were imported before: queue %s: %w", Ledger, err)
+	}
+	return g, nil
+}
+
+func (g *ledger) browse(ctx context.Context, l *link, last string) error {
+	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, PrefetchSize: 20, Browser: true})
+	if err != nil {
+		return err
+	}
+	for {
+		d, err := r.next(ctx)
+		if err != nil {
+			return err
+		}
+		if d.Message == nil {
+			return fmt.Errorf("a record has disappeared: check that no consumer reads the queue and that no policy discards its messages")
+		}
+		one, err := readRecord(d.Message)
+		if err == nil && one.name == last {
+			return r.close(ctx)
+		}
+		if err == nil {
+			err = g.load(one)
+		}
+		if err == nil {
+			err = l.Send(r.acknowledge([]*wire.MessageDispatch{d}, nil), nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (g *ledger) load(r *record) error {
+	if r.place == replicaPlace {
+		var replica importedReplica
+		if err := json.Unmarshal([]byte(r.ids), &replica); err != nil || replica.Lineage == nil {
+			return fmt.Errorf("the record %s does not describe a replica", r.name)
+		}
+		g.replicas = append(g.replicas, replica)
+		return nil
+	}
+	for text := range strings.FieldsSeq(r.ids) {
+		b, err := base64.RawStdEncoding.DecodeString(text)
+		if err != nil || len(b) != len(content.Key{}) {
+			return fmt.Errorf("the record %s has the invalid key %.40q", r.name, text)
+		}
+		g.keys[content.Key(b)] = 1
+	}
+	return nil
+}
+
+func (g *ledger) has(key content.Key) bool { return g.keys[key]&1 == 1 }
+
+func (g *ledger) beginPlace() { g.place++ }
+
+// distinct returns a key that no earlier message of the current place has. A queue can hold one message twice.
+func (g *ledger) distinct(key content.Key) (_ content.Key, repeated bool) {
+	for g.keys[key]>>1 == g.place {
+		key, repeated = content.NewKey("again", string(key[:])), true
+	}
+	g.keys[key] = g.place<<1 | g.keys[key]&1
+	return key, repeated
+}
+
+// write sends messages and records keys in one transaction.
+func (g *ledger) write(ctx context.Context, w *writer, place string, all []*wire.MessageDispatch, keys []content.Key) error {
+	var text []byte
+	for _, key := range keys {
+		text = append(base64.RawStdEncoding.AppendEncode(text, key[:]), '\n')
+	}
+	if err := w.write(ctx, all, &record{name: newName(), place: place, messages: len(all), ids: string(text), queue: ledgerQueue}); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		g.keys[key] |= 1
+	}
+	return nil
+}
+
+// compareReplicas decides whether the current store is outdated. An older replica still has messages that were
+// consumed later, and the ledger has no keys for them.
+func (im *importer) compareReplicas() error {
+	im.superseded = false
+	own := im.store.Lineage
+	if own == nil || im.options.Merge {
+		return nil
+	}
+	var doubt error
+	var older string
+	for _, before := range im.ledger.replicas {
+		switch relation := own.Relation(before.Lineage); {
+		case relation == content.Different || own.End == before.Lineage.End:
+		case own.End > before.Lineage.End:
+			if relation == content.Same {
+				older = before.Dir
+			}
+		case relation == content.Same && before.Complete:
+			im.superseded = true
+			im.opt.say("%s is older than the replica %s, which was imported before, so nothing is imported from it. "+
+				"If that replica was the wrong one, --merge adds the messages that it did not have", im.store.Dir, before.Dir)
+			return nil
+		case relation == content.Same:
+			doubt = fmt.Errorf("%s is older than the replica %s, whose import is incomplete: finish that import, "+
+				"or pass --merge to add all messages of the older replica, including those that were consumed later", im.store.Dir, before.Dir)
+		case im.store.Messages() > 0:
+			doubt = fmt.Errorf("cannot tell whether %s is an outdated replica of %s, which was imported before: "+
+				"pass --merge if it belongs to another broker", im.store.Dir, before.Dir)
+		}
+	}
+	if older != "" && doubt == nil {
+		im.opt.say("%s is newer than the replica %s, which was imported before. That import may have brought messages that were already consumed", im.store.Dir, older)
+	}
+	return doubt
+}
+
+// recordReplica records that the import of a LevelDB store has begun, or that it is complete.
+func (im *importer) recordReplica(ctx context.Context, finished bool) error {
+	if im.store.Lineage == nil || im.superseded {
+		return nil
+	}
+	replica := importedReplica{im.store.Dir, im.store.Lineage, finished && len(im.store.Damage) == 0}
+	text, err := json.Marshal(replica)
+	if err != nil {
+		return err
+	}
+	return (&writer{link: im.to}).write(ctx, nil, &record{name: newName(), place: replicaPlace, ids: string(text), queue: ledgerQueue})
+}

@@ -1,0 +1,209 @@
+package imports
+
+import (
+	"bufio"
+	"flag"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/testkit/oldstore"
+	"github.com/quorate/quorate/migrate"
+)
+
+var (
+	withActiveMQ = flag.Bool("activemq", false, "run the tests that need real ActiveMQ brokers")
+	record       = flag.Bool("record", false, "write small stores into the testdata of package oldstore")
+)
+
+// javaOptions let 5.15.3's LevelDB run on Java 17.
+const javaOptions = "-XX:+UseSerialGC -Xmx512m --add-opens=java.base/jdk.internal.ref=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED --add-opens=java.base/java.nio=ALL-UNNAMED"
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func classPath(t testing.TB, version string) string {
+	t.Helper()
+	cmd := exec.Command("../../scripts/imports.sh", version)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	check(t, err)
+	return strings.TrimSpace(string(out))
+}
+
+// An activeMQ is a running OldStore program.
+type activeMQ struct {
+	url   string
+	cmd   *exec.Cmd
+	input io.WriteCloser
+	lines *bufio.Scanner
+	log   strings.Builder
+}
+
+func startActiveMQ(t testing.TB, version, mode, format, dir string, count int) *activeMQ {
+	t.Helper()
+	args := append(strings.Fields(javaOptions), "-XX:TieredStopAtLevel=1", "-cp", classPath(t, version), "OldStore", mode, format, dir, strconv.Itoa(count))
+	a := &activeMQ{cmd: exec.CommandContext(t.Context(), "java", args...)}
+	a.cmd.Stderr = &a.log
+	out, err := a.cmd.StdoutPipe()
+	check(t, err)
+	a.input, err = a.cmd.StdinPipe()
+	check(t, err)
+	check(t, a.cmd.Start())
+	t.Cleanup(a.kill)
+	a.lines = bufio.NewScanner(out)
+	a.await(t)
+	return a
+}
+
+func (a *activeMQ) await(t testing.TB) {
+	t.Helper()
+	for a.lines.Scan() {
+		if _, a.url, _ = strings.Cut(a.lines.Text(), "ready "); a.url != "" {
+			return
+		}
+	}
+	t.Fatalf("ActiveMQ: %v\n%s", a.cmd.Wait(), &a.log)
+}
+
+func (a *activeMQ) kill() {
+	_ = a.cmd.Process.Kill() // it may have ended
+	_ = a.cmd.Wait()
+}
+
+func (a *activeMQ) stop(t testing.TB) {
+	t.Helper()
+	check(t, a.input.Close())
+	check(t, a.cmd.Wait())
+}
+
+func copyOf(t testing.TB, dir string) string {
+	t.Helper()
+	to := filepath.Join(t.TempDir(), "data")
+	check(t, os.CopyFS(to, os.DirFS(dir)))
+	return to
+}
+
+// A storeCase ends with "stop", with "kill" during traffic, or with "image". An image is a copy of the files of an idle
+// broker, as kill -9 would leave them. Its reference is the same broker after a stop, because ActiveMQ cannot replay
+// the deletion of a destination from a LevelDB log.
+type storeCase struct {
+	version, format, end string
+	recorded             bool
+}
+
+var storeCases = []storeCase{
+	{"5.15.3", "leveldb", "stop", false},
+	{"5.15.3", "leveldb", "kill", false},
+	{"5.15.3", "leveldb", "image", true},
+	{"5.15.3", "leveldb-native", "stop", true},
+	{"5.15.3", "kahadb", "stop", false},
+	{"5.15.3", "kahadb", "kill", true},
+	{"5.15.3", "mkahadb", "kill", false},
+	{"5.18.3", "kahadb", "stop", false},
+	{"5.18.3", "kahadb", "kill", false},
+	{"5.18.3", "mkahadb", "kill", true},
+	{"6.1.8", "kahadb", "stop", true},
+	{"6.1.8", "kahadb", "kill", false},
+	{"6.1.8", "mkahadb", "stop", false},
+}
+
+// TestStores compares the import of a store with what the ActiveMQ that wrote it delivers from a copy.
+func TestStores(t *testing.T) {
+	if !*withActiveMQ {
+		t.Skip("make import-stores runs this")
+	}
+	for _, c := range storeCases {
+		if name := c.format + "-" + c.version + "-" + c.end; c.recorded || !*record {
+			t.Run(name, func(t *testing.T) {
+				data, want := c.write(t)
+				if *record {
+					oldstore.Pack(t, "../../internal/testkit/oldstore/testdata/"+name+".tar.gz", data, want)
+				}
+				oldstore.Compare(t, imported(t, data), want)
+			})
+		}
+	}
+}
+
+// write returns a data directory and ActiveMQ's inventory of it.
+func (c storeCase) write(t *testing.T) (data, inventory string) {
+	mode, rounds := "write", 40
+	if c.end == "kill" {
+		mode = "busy"
+	}
+	if *record {
+		rounds = 2
+	}
+	reference := filepath.Join(t.TempDir(), "data")
+	a := startActiveMQ(t, c.version, mode, c.format, reference, rounds)
+	if _, err := amqstore.Open(t.Context(), []string{reference}, amqstore.Options{}); err == nil || !strings.Contains(err.Error(), "running ActiveMQ") {
+		t.Errorf("the store of a running broker: %v", err)
+	}
+	switch c.end {
+	case "image":
+		data = copyOf(t, reference)
+		a.stop(t)
+	case "kill":
+		a.kill()
+		data = copyOf(t, reference)
+	default:
+		a.stop(t)
+		data = copyOf(t, reference)
+	}
+	inventory = c.delivered(t, c.version, reference)
+	if c.version == "5.15.3" && c.end == "kill" && strings.HasSuffix(c.format, "kahadb") {
+		// The replay of 5.15.3 takes "does not match the selector" for an acknowledgement of all earlier messages.
+		// Later versions deliver those from the same files.
+		section := regexp.MustCompile(`subscription "even".*\n( .*\n)*`)
+		inventory = section.ReplaceAllLiteralString(inventory, section.FindString(c.delivered(t, "5.18.3", copyOf(t, data))))
+	}
+	return data, inventory
+}
+
+func (c storeCase) delivered(t *testing.T, version, dir string) string {
+	a := startActiveMQ(t, version, "serve", c.format, dir, 0)
+	defer a.kill()
+	if !strings.HasPrefix(c.format, "leveldb") {
+		return oldstore.Inventory(t, a.url)
+	}
+	// Without a restart, LevelDB does not deliver all messages of a recovered branch that has ended.
+	return oldstore.RestartedInventory(t, a.url, func() string {
+		_, err := a.input.Write([]byte{'\n'})
+		check(t, err)
+		a.await(t)
+		return a.url
+	})
+}
+
+// imported imports a data directory into a new broker, and returns that broker's inventory.
+func imported(t *testing.T, data string) string {
+	source, err := amqstore.Open(t.Context(), []string{data}, amqstore.Options{})
+	check(t, err)
+	defer source.Close()
+	for _, s := range source.Stores {
+		if t.Logf("%s: %d messages, warnings %q", s.Format, s.Messages(), s.Warnings); len(s.Damage) > 0 {
+			t.Errorf("damage: %v", s.Damage)
+		}
+	}
+	url := oldstore.Target(t, broker.Config{})
+	results, err := migrate.Import(t.Context(), migrate.ImportOptions{To: migrate.Broker{URL: url}, Stores: source.Stores})
+	check(t, err)
+	for _, r := range results {
+		if !r.Complete() {
+			t.Errorf("%+v", r)
+		}
+	}
+	return oldstore.Inventory(t, url)
+}
