@@ -155,7 +155,7 @@ mutants: ## plant bugs, one at a time, and let the simulation find each within M
 model: ## check the models of founding, elections and the lease, and their mutants, with spin
 	./scripts/model.sh
 
-compat: build ## CLIENTS (5.15.3 5.19.12 6.4.0) and every version of their protocol against real nodes, as a table; then clients of AMQP and MQTT, side by side with a real ActiveMQ, and every page of the console
+compat: build ## CLIENTS (5.15.3 5.19.12 6.4.0) and every version of their protocol against real nodes, as a table; then the resource adapter, ActiveMQ-CPP if installed, clients of AMQP and MQTT, side by side with a real ActiveMQ, and every page of the console
 	QUORATE_COMPAT="$(or $(CLIENTS),all)" $(GO) test -count=1 -timeout 120m -run 'Compatibility$$|TestBesideActiveMQ|TestAMQPClients|TestMQTTClients|TestQpid' -v ./test
 	QUORATE_PAGES=1 $(GO) test -count=1 -timeout 20m -run TestPages -v ./console/web
 

@@ -25,7 +25,7 @@ func TestCPPCompatibility(t *testing.T) {
 	if out, err := exec.CommandContext(ctx, "c++", args...).CombinedOutput(); err != nil {
 		t.Fatalf("compile: %v\n%s", err, out)
 	}
-	runChecks(ctx, t, "", func(url string) *exec.Cmd { return exec.CommandContext(ctx, binary, url) })
+	runChecks(ctx, t, "", func(url, master string) *exec.Cmd { return exec.CommandContext(ctx, binary, url, master) })
 }
 
 // TestAdapterCompatibility runs clients/adapter/Adapter.java with ActiveMQ's resource adapter.
@@ -39,20 +39,20 @@ func TestAdapterCompatibility(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			classes := jmsClient(t, version, "adapter")
 			ctx := timeout(t, 10*time.Minute)
-			runChecks(ctx, t, string(users), func(url string) *exec.Cmd { return jmsProgram(ctx, classes, "Adapter", url) })
+			runChecks(ctx, t, string(users), func(url, _ string) *exec.Cmd { return jmsProgram(ctx, classes, "Adapter", url) })
 		})
 	}
 }
 
 // runChecks runs a program against three nodes with further configuration elements. The program prints
 // "ok NAME" for each check and "done" at its end. It prints "failover" to have the master killed.
-func runChecks(ctx context.Context, t *testing.T, elements string, command func(url string) *exec.Cmd) {
+func runChecks(ctx context.Context, t *testing.T, elements string, command func(url, master string) *exec.Cmd) {
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, Elements: elements})
 	c.Start()
-	c.Master(ctx)
+	url := "failover:(tcp://" + strings.Join(c.OpenWire(), ",tcp://") + ")?maxReconnectDelay=200"
 	var failovers int
 	var done bool
-	p := start(t, command("failover:(tcp://"+strings.Join(c.OpenWire(), ",tcp://")+")?maxReconnectDelay=200"), func(line string) {
+	p := start(t, command(url, "tcp://"+c.Master(ctx).OpenWire), func(line string) {
 		switch {
 		case line == "failover":
 			failovers++

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ func TestUpgradePayloads(t *testing.T) {
 	for _, n := range c.Others(old) {
 		replace(ctx, t, c, n, today)
 	}
-	p.makeMaster(today)
+	replace(ctx, t, c, old, earlier) // an upgraded node becomes the master
 	p.sendCompressed("mixed", "mixed.kept")
 	p.wantBlobRefused()
 	if err := old.Stop(ctx); err != nil {
@@ -49,7 +50,7 @@ func TestUpgradePayloads(t *testing.T) {
 	p.sendCompressed("absent")
 	p.wantBlobRefused()
 	restart(ctx, c, old)
-	p.makeMaster(earlier)
+	p.makeMaster(old)
 	p.wantText("mixed", false)
 	p.wantText("absent", false)
 
@@ -89,11 +90,18 @@ func (p payloads) must(err error) {
 	}
 }
 
-// makeMaster restarts masters until the master runs a given binary.
-func (p payloads) makeMaster(binary string) {
-	for n := p.c.Master(p.ctx); n.Binary != binary; n = p.c.Master(p.ctx) {
-		replace(p.ctx, p.t, p.c, n, n.Binary)
+// makeMaster makes a slave the master. The other slave misses a message, so it cannot win the election.
+func (p payloads) makeMaster(n *proc.Node) {
+	master := p.c.Master(p.ctx)
+	lagging := slices.DeleteFunc(p.c.Others(master), func(o *proc.Node) bool { return o == n })[0]
+	p.must(lagging.Stop(p.ctx))
+	p.sendCompressed("missed")
+	p.must(master.Stop(p.ctx))
+	p.c.Start(lagging)
+	if got := p.c.Master(p.ctx); got != n {
+		p.t.Fatalf("%s is the master, want %s", got.Name, n.Name)
 	}
+	restart(p.ctx, p.c, master)
 }
 
 func (p payloads) connect(handle func(openwire.Data)) *peer.Peer {

@@ -1,7 +1,7 @@
 // Uses ActiveMQ-CPP as applications do.
 //
-// Usage: checks URL. Each check prints "ok NAME" or "FAILED NAME: REASON". After the line "failover"
-// the program waits for a line on its standard input.
+// Usage: checks URL MASTER_URL. The second URL has no failover transport. Each check prints "ok NAME" or
+// "FAILED NAME: REASON". After the line "failover" the program waits for a line on its standard input.
 #include <activemq/core/ActiveMQConnection.h>
 #include <activemq/core/ActiveMQConnectionFactory.h>
 #include <activemq/core/ActiveMQXAConnectionFactory.h>
@@ -29,7 +29,7 @@ using std::string;
 template <class T> using Owned = std::unique_ptr<T>;
 
 const int waitMillis = 60000;
-string url;
+string url, masterUrl;
 
 void expect(bool holds, const string& what) {
     if (!holds) throw std::runtime_error(what);
@@ -237,7 +237,7 @@ void browserAndPull() {
 
 void distributedTransactions() {
     // The client's failover transport throws when it tracks an XA transaction.
-    activemq::core::ActiveMQXAConnectionFactory factory(url + (url.find('?') == string::npos ? "?" : "&") + "trackTransactions=false");
+    activemq::core::ActiveMQXAConnectionFactory factory(masterUrl);
     Owned<cms::XAConnection> connection(factory.createXAConnection());
     Owned<cms::XASession> session(connection->createXASession());
     Owned<cms::Queue> queue(session->createQueue("xa"));
@@ -292,11 +292,12 @@ void check(const string& name, void (*run)()) {
 }  // namespace
 
 int main(int argc, char** argv) {
-    if (argc != 2) {
-        std::cerr << "usage: checks URL" << std::endl;
+    if (argc != 3) {
+        std::cerr << "usage: checks URL MASTER_URL" << std::endl;
         return 2;
     }
     url = argv[1];
+    masterUrl = argv[2];
     activemq::library::ActiveMQCPP::initializeLibrary();
     check("encodings", encodings);
     check("bodies", bodies);
