@@ -2,8 +2,8 @@ package cli
 
 import (
 	"fmt"
-	"os"
-	"syscall"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // again makes this process begin anew, with the same arguments, environment,
@@ -13,5 +13,5 @@ func again() error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("start again: %w", syscall.Exec(bin, os.Args, os.Environ()))
+	return fmt.Errorf("start again: %w", platform.Reexec(bin))
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A copying is what the flags of backup say.
@@ -104,7 +105,7 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 	if o.logOnly {
 		return o.log(ctx, c.OutOrStdout(), r, to, from, opts)
 	}
-	opts.Keep, opts.Shared = o.keep, sameDisk(to, o.node)
+	opts.Keep, opts.Shared = o.keep, platform.SameDisk(to, o.node)
 	made, err := r.Make(ctx, from, opts)
 	tellGone(c.OutOrStdout(), made.Gone)
 	if err != nil {
@@ -225,18 +226,6 @@ func bestSource(answers []console.Status, before string) int {
 		}
 	}
 	return best
-}
-
-// sameDisk reports whether two directories are known to be on one file system.
-func sameDisk(a, b string) bool {
-	ai, aerr := os.Stat(a)
-	bi, berr := os.Stat(b)
-	if aerr != nil || berr != nil {
-		return false
-	}
-	as, aok := ai.Sys().(*syscall.Stat_t)
-	bs, bok := bi.Sys().(*syscall.Stat_t)
-	return aok && bok && as.Dev == bs.Dev
 }
 
 // readerOf is the name under which a node keeps its log for the next run into a directory.

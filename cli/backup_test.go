@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A release ends what keeps a command waiting, when that says so.
@@ -55,7 +56,7 @@ func TestBackupWaits(t *testing.T) {
 func TestSameDisk(t *testing.T) {
 	dir := t.TempDir()
 	for other, want := range map[string]bool{t.TempDir(): true, "/proc": false, dir + "/missing": false, "": false} {
-		if got := sameDisk(dir, other); got != want {
+		if got := platform.SameDisk(dir, other); got != want {
 			t.Errorf("%q: %v, want %v", other, got, want)
 		}
 	}

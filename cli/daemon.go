@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // pollEvery is how often a command looks whether a node has got further.
@@ -215,7 +216,7 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	cmd := exec.Command(bin, append([]string{consoleName}, args...)...)
 	cmd.Args[0] = calledAs(bin)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = platform.Detached()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
@@ -321,7 +322,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	case !visible:
 		return fmt.Errorf("%w; it does not answer here: %w", errElsewhere, err)
 	default: // it has not come as far as its socket, or hangs
-		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
+		if err := platform.Signal(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("stop process %d: %w", pid, err)
 		}
 	}
@@ -337,7 +338,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		return fmt.Errorf("the node has not stopped within %v: %w", cfg.StopTimeout, errElsewhere)
 	}
 	fmt.Fprintf(out, "process %d has not stopped within %v: killing it\n", pid, cfg.StopTimeout)
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+	if err := platform.Signal(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}
 	if !waitUntil(ctx, 10*time.Second, gone) {

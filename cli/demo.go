@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // What a demo is.
@@ -194,7 +195,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 	}
 	cmd := exec.Command(d.bin, args...)
 	cmd.Env = append(os.Environ(), "QUORATE_SECURITY_TOKEN="+d.token)
-	cmd.SysProcAttr = childOfMine()
+	cmd.SysProcAttr = platform.Supervised()
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return err

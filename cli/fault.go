@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A fault is what a drill does to the cluster while the canary lives.
@@ -50,7 +51,7 @@ func (d *drill) choose(ctx context.Context, answers []console.Status, nodes []*c
 			return nil, fmt.Errorf("--kill: %w", errElsewhere)
 		}
 		return &fault{name: "kill", plan: fmt.Sprintf("kill -9 process %d, %s (%s)", pid, st.Node, st.Role), takes: true, do: func(context.Context) error {
-			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+			if err := platform.Signal(pid, syscall.SIGKILL); err != nil {
 				return fmt.Errorf("kill process %d: %w", pid, err)
 			}
 			d.say(fmt.Sprintf("%s is dead; whatever supervises it, or you, has to start it again", st.Node))

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/home"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // defaults is the directory of this machine's own settings, /etc/default if empty. Tests have none.
@@ -131,7 +131,7 @@ func become(environ []string) error {
 		return fmt.Errorf("ACTIVEMQ_USER: %w", err)
 	}
 	uid, gid := ids[len(ids)-1], ids[len(ids)-2]
-	if err := errors.Join(syscall.Setgroups(ids[:len(ids)-2]), syscall.Setgid(gid), syscall.Setuid(uid)); err != nil {
+	if err := platform.SetUser(uid, gid, ids[:len(ids)-2]); err != nil {
 		return fmt.Errorf("become %s, as ACTIVEMQ_USER says: %w", name, err)
 	}
 	return nil

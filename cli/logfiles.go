@@ -12,9 +12,8 @@ import (
 	"slices"
 	"strconv"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/logline"
 )
 
@@ -107,7 +106,7 @@ func (l logFiles) reopen() error {
 	for fd, name := range l {
 		f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 		if err == nil {
-			err = errors.Join(unix.Dup2(int(f.Fd()), fd), f.Close())
+			err = errors.Join(platform.Redirect(fd, f), f.Close())
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("open the log again: %w", err))

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 func passwordCommand() *cobra.Command {
@@ -54,7 +54,7 @@ func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string)
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // which must not leave the terminal as it is meanwhile
 	defer stop()
 	if f, ok := in.(*os.File); ok {
-		if restore, ok := hideTyping(int(f.Fd())); ok {
+		if restore, ok := platform.HideTyping(int(f.Fd())); ok {
 			fmt.Fprint(out, prompt)
 			defer func() {
 				restore()
@@ -84,19 +84,4 @@ func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string)
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-}
-
-// hideTyping has a terminal not show what is typed, until restore is called. It reports false
-// if there is no terminal.
-func hideTyping(fd int) (restore func(), ok bool) {
-	before, err := unix.IoctlGetTermios(fd, unix.TCGETS)
-	if err != nil {
-		return nil, false
-	}
-	hidden := *before
-	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, unix.TCSETS, &hidden); err != nil {
-		return nil, false
-	}
-	return func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, before) }, true // it is there until the process ends
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A pidFile holds the id of the running process and is locked by it, so that a
@@ -68,7 +68,7 @@ func lockPIDFile(path string) (*pidFile, error) {
 		return nil, fmt.Errorf("pid file: %w", err)
 	}
 	f, err := lockFile(path)
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	if errors.Is(err, platform.ErrLocked) {
 		if pid, running := runningPID(path); running {
 			return nil, &runningError{pid, path}
 		}
@@ -90,11 +90,11 @@ func (p *pidFile) write() error {
 // removed by its owner between the two is not it any more.
 func lockFile(path string) (*os.File, error) {
 	for {
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
+		f, err := platform.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 		if err != nil {
 			return nil, err
 		}
-		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		if err := platform.Lock(f); err != nil {
 			f.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, err)
 		}
@@ -126,7 +126,7 @@ func runningPID(path string) (pid int, running bool) {
 		return 0, false
 	}
 	defer f.Close()
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); err == nil {
+	if err := platform.LockShared(f); err == nil {
 		return 0, false
 	}
 	raw := make([]byte, 32)

@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // The colours, where the output is a terminal.
@@ -33,10 +33,7 @@ func paintFor(out io.Writer) painter {
 	return painter(ok && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && isTerminal(f))
 }
 
-func isTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
-}
+func isTerminal(f *os.File) bool { return platform.IsTerminal(f) }
 
 func (p painter) in(colour, text string) string {
 	if !p {

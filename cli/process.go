@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // errElsewhere says that a node runs and its process cannot be reached from here.
@@ -73,7 +74,7 @@ func holds(pid int, file string) bool {
 
 // ended reports whether a process is gone, or only waits for its parent to ask for its end.
 func ended(pid int) bool {
-	if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+	if errors.Is(platform.Signal(pid, 0), syscall.ESRCH) {
 		return true
 	}
 	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))

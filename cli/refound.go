@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -253,7 +254,7 @@ func likeOwner(old, fresh string) error {
 	if err != nil || os.Geteuid() != 0 {
 		return err
 	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
+	uid, gid, ok := platform.Owner(info)
 	if !ok {
 		return nil
 	}
@@ -261,7 +262,7 @@ func likeOwner(old, fresh string) error {
 		if err != nil {
 			return err
 		}
-		return os.Lchown(path, int(owner.Uid), int(owner.Gid))
+		return os.Lchown(path, uid, gid)
 	})
 }
 
@@ -276,10 +277,4 @@ func syncTree(dir string) error {
 }
 
 // syncDir flushes a file or directory.
-func syncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func syncDir(path string) error { return platform.Sync(path) }

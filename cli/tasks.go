@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // This program under the name activemq takes the place of ActiveMQ's start script: its
@@ -77,7 +78,7 @@ func killCommand() *cobra.Command {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "INFO: sending SIGKILL to pid '%d'\n", pid)
-		return syscall.Kill(pid, syscall.SIGKILL)
+		return platform.Signal(pid, syscall.SIGKILL)
 	}
 	return c
 }

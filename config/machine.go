@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // defaultMemory is what the Go runtime may take where nothing limits it. The
@@ -57,7 +57,7 @@ func controlled(root string) int64 {
 			if n := limitIn(filepath.Join(root, mount, dir, file)); n > 0 && (lowest == 0 || n < lowest) {
 				lowest = n
 			}
-			if dir == "/" {
+			if dir == filepath.Dir(dir) {
 				break
 			}
 		}
@@ -81,9 +81,8 @@ func limitIn(file string) int64 {
 // that cannot be found out.
 func diskSize(dir string) int64 {
 	for {
-		var st unix.Statfs_t
-		if err := unix.Statfs(dir, &st); err == nil {
-			return int64(st.Blocks) * blockSize(&st)
+		if size, err := platform.DiskSize(dir); err == nil {
+			return size
 		}
 		parent := filepath.Dir(dir)
 		if parent == dir {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -43,6 +44,7 @@ func cleanPath(s string) (string, error) {
 		return "", err
 	case strings.HasPrefix(name, "~"):
 		return "", fmt.Errorf("%q: ~ is not replaced: write the whole path, or ${HOME} in the file", s)
+	case runtime.GOOS == "windows": // drive letters and UNC paths are valid
 	case strings.HasPrefix(name, `\\`) || len(name) > 1 && name[1] == ':' && (name[0]|0x20 >= 'a' && name[0]|0x20 <= 'z'):
 		return "", fmt.Errorf("%q is a path of Windows", s)
 	}

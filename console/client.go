@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"syscall"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // ErrNotRunning says that no node answers at a socket.
@@ -88,7 +90,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (in
 		req.Header.Set("Content-Type", "application/json")
 	}
 	resp, err := c.http.Do(req)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
 		return 0, fmt.Errorf("%s: %w", c.path, ErrNotRunning)
 	}
 	if err != nil {

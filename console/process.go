@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"syscall"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // Process returns the id of the node's process as the caller's kernel counts, whatever the
@@ -13,16 +15,16 @@ import (
 // see the process. A node that hangs is found, too, since the kernel answers for it.
 func (c *Client) Process(ctx context.Context) (int, error) {
 	conn, err := dial(ctx, c.path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
 		return 0, fmt.Errorf("%s: %w", c.path, ErrNotRunning)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", c.path, err)
 	}
 	defer conn.Close()
-	peer, err := peerOf(conn)
+	peer, err := platform.PeerOf(conn)
 	if err != nil {
 		return 0, fmt.Errorf("%s: whose socket it is: %w", c.path, err)
 	}
-	return int(peer.Pid), nil
+	return peer.PID, nil
 }

@@ -8,9 +8,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // ErrInUse says that another live process answers at the socket.
@@ -42,9 +43,9 @@ func lock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("management socket: %w", err)
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err := platform.Lock(f); err != nil {
 		f.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
+		if errors.Is(err, platform.ErrLocked) {
 			return nil, fmt.Errorf("management socket: %s is locked: %w", path, ErrInUse)
 		}
 		return nil, fmt.Errorf("management socket: lock %s: %w", path, err)
@@ -65,7 +66,24 @@ func listen(path string) (net.Listener, error) {
 			return nil, err
 		}
 	}
+	if runtime.GOOS == "windows" { // the socket inherits the access control list of its directory
+		return listenAt(path)
+	}
 	return listenPrivately(path)
+}
+
+// listenAt creates a socket file, which remains when the listener is closed.
+func listenAt(path string) (net.Listener, error) {
+	var ln *net.UnixListener
+	err := withShortPath(path, func(short string) (err error) {
+		ln, err = net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	ln.SetUnlinkOnClose(false) // the listener knows only the name that it was created with
+	return ln, nil
 }
 
 // listenPrivately makes the socket where nobody else can reach it, and gives it
@@ -77,15 +95,10 @@ func listenPrivately(path string) (net.Listener, error) {
 	}
 	defer os.RemoveAll(private)
 	made := filepath.Join(private, "s")
-	var ln *net.UnixListener
-	err = withShortPath(made, func(short string) (err error) {
-		ln, err = net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
-		return err
-	})
+	ln, err := listenAt(made)
 	if err != nil {
 		return nil, err
 	}
-	ln.SetUnlinkOnClose(false) // it knows the name that it was made with
 	if err := errors.Join(os.Chmod(made, 0o600), os.Rename(made, path)); err != nil {
 		ln.Close()
 		return nil, err
@@ -104,18 +117,12 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 	return conn, err
 }
 
-// withShortPath calls do with a path that fits into a socket's address, by way
-// of the open directory if it does not.
+// withShortPath calls do with a path that fits into a socket's address.
 func withShortPath(path string, do func(string) error) error {
 	if len(path) <= maxSocketPath {
 		return do(path)
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return do(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)))
+	return platform.WithShortPath(path, do)
 }
 
 // listener removes the socket when it is closed, and gives up the lock after.

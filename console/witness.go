@@ -2,14 +2,13 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"os/user"
 	"strconv"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A Change is what somebody has done to a node, or has tried to do.
@@ -42,31 +41,16 @@ func withSocket(ctx context.Context, c net.Conn) context.Context {
 func whose(ctx context.Context) (name, source string) {
 	const here = "local socket"
 	conn, _ := ctx.Value(socketKey{}).(net.Conn)
-	peer, err := peerOf(conn)
+	peer, err := platform.PeerOf(conn)
 	if err != nil {
 		return "unknown", here
 	}
-	name = strconv.Itoa(int(peer.Uid))
+	name = "unknown"
+	if peer.UID >= 0 {
+		name = strconv.Itoa(peer.UID)
+	}
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username
 	}
-	return name, fmt.Sprintf("%s, process %d", here, peer.Pid)
-}
-
-// peerOf returns the process at the other end of a unix socket, as the kernel knows it.
-func peerOf(conn net.Conn) (*unix.Ucred, error) {
-	socket, ok := conn.(*net.UnixConn)
-	if !ok {
-		return nil, errors.New("it is no unix socket")
-	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	var peer *unix.Ucred
-	var failed error
-	err = raw.Control(func(fd uintptr) {
-		peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	})
-	return peer, errors.Join(err, failed)
+	return name, fmt.Sprintf("%s, process %d", here, peer.PID)
 }

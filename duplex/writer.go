@@ -6,6 +6,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // FullBuffer is how many bytes are written at once.
@@ -129,7 +131,7 @@ func (c *Conn[T]) writeFailed(err error) {
 	c.lock.Lock()
 	gone := c.gone
 	c.lock.Unlock()
-	if gone || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+	if gone || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || platform.Is(err, syscall.ECONNRESET)) {
 		c.deafen()
 	} else {
 		c.End(err)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ const patience = 10 * time.Second
 
 // settingsFile returns the file that the start script reads, "" if there is none.
 func settingsFile(s Search, home, user string) string {
+	if runtime.GOOS == "windows" { // the files are shell scripts
+		return ""
+	}
 	name, rc := "activemq", ".activemqrc"
 	program := strings.TrimSuffix(filepath.Base(s.Program), ".sh")
 	instance, several := strings.CutPrefix(program, "activemq-instance-")
@@ -69,7 +73,7 @@ func source(file string, environ []string) ([]string, []string, error) {
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
-	if errors.Is(err, os.ErrNotExist) && file == "" { // an image without a shell
+	if (errors.Is(err, os.ErrNotExist) || errors.Is(err, exec.ErrNotFound)) && file == "" { // a system without a shell
 		return environ, strings.Fields(v["ACTIVEMQ_OPTS"] + " " + v["ACTIVEMQ_SSL_OPTS"]), nil
 	}
 	if ctx.Err() != nil {

@@ -2,12 +2,10 @@ package node
 
 import (
 	"fmt"
-	"math"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/transport"
 )
 
@@ -46,15 +44,8 @@ func divide(limit, held, peers int) files {
 	return f
 }
 
-// openFiles returns how many files this process may open. The Go runtime has
-// raised the soft limit to the hard one.
-func openFiles() int {
-	var l unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil || l.Cur > math.MaxInt32 {
-		return math.MaxInt32
-	}
-	return int(l.Cur)
-}
+// openFiles returns how many files this process may open.
+func openFiles() int { return platform.MaxOpenFiles() }
 
 // inherited returns how many descriptors are open before the node opens anything.
 func inherited() int {

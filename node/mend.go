@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -63,7 +64,7 @@ func (n *Node) mendable() bool {
 }
 
 func passes(err error) bool {
-	return err == nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
+	return err == nil || platform.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
 		errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, replica.ErrStalled)
 }
 

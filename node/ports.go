@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/transport"
 )
@@ -132,7 +133,7 @@ func (n *Node) portTrouble() string {
 
 // takenBy names who has the port of the links, if err says that it is taken.
 func takenBy(bind string, err error) string {
-	if _, port, _ := net.SplitHostPort(bind); errors.Is(err, syscall.EADDRINUSE) {
+	if _, port, _ := net.SplitHostPort(bind); platform.Is(err, syscall.EADDRINUSE) {
 		if by := transport.Holder(port); by.ID > 0 {
 			return fmt.Sprintf(" by %s, process %d", by.Name, by.ID)
 		}

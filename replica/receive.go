@@ -14,6 +14,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica/link"
 )
 
@@ -58,7 +59,7 @@ func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 // giveUp ends the receiving of a snapshot that cannot be taken.
 func (n *Node) giveUp(err error) {
 	n.slave.Warn(fmt.Sprintf("Unexpected session error: %v", err))
-	if errors.Is(err, errNoRoom) || errors.Is(err, syscall.ENOSPC) {
+	if errors.Is(err, errNoRoom) || platform.Is(err, syscall.ENOSPC) {
 		n.clearStaging() // the log needs the room
 	}
 	n.receivingEnds(err)

@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // formatVersion pins what Pebble writes; raising it is a decision, not an
@@ -315,5 +317,5 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 
 // noRoom reports whether an error says that a disk, or a user's part of it, is full.
 func noRoom(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	return platform.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

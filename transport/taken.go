@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -9,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // Try returns why a connector could not be opened now, nil if it could. Nobody can
@@ -22,33 +21,7 @@ func Try(name, bind string) error {
 	if addr.Port == 0 {
 		return nil
 	}
-	var at unix.Sockaddr
-	family := unix.AF_INET6
-	if v4 := addr.IP.To4(); v4 != nil && !v4.IsUnspecified() {
-		family, at = unix.AF_INET, &unix.SockaddrInet4{Port: addr.Port, Addr: [4]byte(v4)}
-	} else {
-		v6 := &unix.SockaddrInet6{Port: addr.Port}
-		if !addr.IP.IsUnspecified() {
-			copy(v6.Addr[:], addr.IP.To16())
-		}
-		at = v6
-	}
-	fd, err := unix.Socket(family, unix.SOCK_STREAM, 0)
-	if errors.Is(err, unix.EAFNOSUPPORT) && addr.IP.IsUnspecified() { // a machine without IPv6
-		at = &unix.SockaddrInet4{Port: addr.Port}
-		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
-	}
-	if err != nil {
-		return nil // which tells nothing of the port
-	}
-	defer unix.Close(fd)
-	unix.CloseOnExec(fd)
-	// As for the listener that comes later: connections that have ended do not count.
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
-	if family == unix.AF_INET6 && addr.IP.IsUnspecified() {
-		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)
-	}
-	if err := unix.Bind(fd, at); err != nil {
+	if err := platform.TryBind(addr); err != nil {
 		return explain(name, bind, err)
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // The kernel's probes find a peer that vanished, as in a power cut, only while
@@ -59,13 +59,5 @@ func (c *Conn) tcp() *net.TCPConn {
 // for so long. One that lives answers even while it takes nothing in.
 func vanished(c syscall.Conn, patience time.Duration) bool {
 	raw, err := c.SyscallConn()
-	if err != nil {
-		return false
-	}
-	var info *unix.TCPInfo
-	if raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }) != nil || err != nil {
-		return false
-	}
-	silent := time.Duration(info.Last_ack_recv) * time.Millisecond
-	return silent >= patience && (info.Retransmits >= 2 || info.Probes >= 2)
+	return err == nil && platform.Unresponsive(raw, patience)
 }

@@ -5,7 +5,8 @@ import (
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A spare is the file of a segment that the log needs no more, put aside for the
@@ -53,6 +54,6 @@ func (l *Log) temp(seq uint64) (path string, size int64) {
 // dirties whole pieces.
 func forget(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
-		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // advice
+		platform.DropCache(fd)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -44,7 +45,7 @@ func (e *ensemble) secure(ctx context.Context, raw net.Conn, address string) (ne
 func explain(err error) error {
 	_, strange := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case strange, errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case strange, errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET):
 		return errors.New("it does not speak TLS: want the secureClientPort of ZooKeeper")
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("it does not answer over TLS within %v", handshakeTime)

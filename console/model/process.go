@@ -5,7 +5,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A Process is what the Go runtime and the system tell of this one.
@@ -51,10 +51,7 @@ func ReadProcess() Process {
 	if v := list[7].Value; v.Kind() == metrics.KindFloat64 {
 		p.GCTime = time.Duration(v.Float64() * float64(time.Second))
 	}
-	var used unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_SELF, &used) == nil {
-		p.CPU = time.Duration(used.Utime.Nano() + used.Stime.Nano())
-	}
+	p.CPU = platform.CPUTime()
 	p.machine()
 	return p
 }

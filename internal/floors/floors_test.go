@@ -24,6 +24,8 @@ var layers = map[string]int{
 	"internal/limits": 0, "internal/webaccess": 0, "internal/pkcs12": 0,
 	"internal/oauth": 0,
 
+	"internal/platform": 0,
+
 	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
 
 	"wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,

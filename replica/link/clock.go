@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/quorate/quorate/internal/platform"
 )
 
 var clock atomic.Pointer[func() time.Duration]
@@ -15,11 +15,11 @@ func Now() time.Duration {
 	if f := clock.Load(); f != nil {
 		return (*f)()
 	}
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
+	t, err := platform.Uptime()
+	if err != nil {
 		panic("link: the machine has no clock that counts suspended time: " + err.Error())
 	}
-	return time.Duration(t.Nano())
+	return t
 }
 
 // SetClock replaces Now for tests in virtual time, nil restores it.

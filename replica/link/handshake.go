@@ -12,6 +12,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // The handshake. D dialed, A accepted; every block is a u16 length and as many
@@ -58,7 +60,7 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 		return Hello{}, err
 	}
 	theirs, proof, err := readBlock(c)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	if errors.Is(err, io.EOF) || platform.Is(err, syscall.ECONNRESET) {
 		return Hello{}, fmt.Errorf("%w, or does not accept ours: %w", ErrToken, err)
 	}
 	if err != nil {

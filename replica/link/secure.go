@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -100,7 +101,7 @@ func (m *Mesh) secure(raw net.Conn, addr string) (net.Conn, error) {
 		return c, nil
 	case strange && string(header.RecordHeader[:]) == magic[:len(header.RecordHeader)]:
 		return nil, errTLS{errPlainThere}
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return nil, errMute
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
 		return nil, err

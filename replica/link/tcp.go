@@ -2,13 +2,11 @@ package link
 
 import (
 	"context"
-	"errors"
 	"net"
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/tcp"
 )
 
@@ -38,7 +36,7 @@ func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // control sets what an accepted socket inherits from its listener, too.
 func control(_, _ string, c syscall.RawConn) error {
-	return setOption(c, unix.SOL_SOCKET, unix.SO_SNDBUF, sendBuffer)
+	return platform.SetSendBuffer(c, sendBuffer)
 }
 
 // bound sets the limit of a link. A stream has none: the kernel would also give up
@@ -53,11 +51,5 @@ func bound(c net.Conn) error {
 	if err != nil {
 		return err
 	}
-	return setOption(raw, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout.Milliseconds()))
-}
-
-func setOption(c syscall.RawConn, level, option, value int) error {
-	var err error
-	outer := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), level, option, value) })
-	return errors.Join(outer, err)
+	return platform.SetUserTimeout(raw, userTimeout)
 }

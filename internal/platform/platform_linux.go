@@ -1,0 +1,70 @@
+package platform
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	getTermios        = unix.TCGETS
+	setTermios        = unix.TCSETS
+	suspendAwareClock = unix.CLOCK_BOOTTIME
+)
+
+// blockSize is the unit of the counts in st. Bsize is the one for transfers, which may be larger.
+func blockSize(st *unix.Statfs_t) int64 { return cmp.Or(int64(st.Frsize), int64(st.Bsize)) }
+
+// Supervised returns the attributes of a child that receives Ctrl-C only through its parent.
+// On Linux the child also ends with the thread that started it.
+func Supervised() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+}
+
+// DropCache advises the kernel to remove a file from the page cache.
+func DropCache(fd uintptr) {
+	_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // only advice
+}
+
+// SetUserTimeout makes the kernel close a connection whose peer acknowledges no data for d.
+func SetUserTimeout(c syscall.RawConn, d time.Duration) error {
+	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+}
+
+// Unresponsive reports whether a TCP peer has left repeated packets unanswered for at least d.
+// A live peer answers even while its receive window is closed.
+func Unresponsive(c syscall.RawConn, d time.Duration) bool {
+	var info *unix.TCPInfo
+	err := control(c, func(fd uintptr) (err error) {
+		info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		return err
+	})
+	if err != nil {
+		return false
+	}
+	silent := time.Duration(info.Last_ack_recv) * time.Millisecond
+	return silent >= d && (info.Retransmits >= 2 || info.Probes >= 2)
+}
+
+// WithShortPath calls do with a short name for path, for the address of a Unix socket.
+func WithShortPath(path string, do func(string) error) error {
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return do(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)))
+}
+
+func peerOf(fd uintptr) (Peer, error) {
+	cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return Peer{}, err
+	}
+	return Peer{UID: int(cred.Uid), PID: int(cred.Pid)}, nil
+}

@@ -1,0 +1,35 @@
+//go:build !linux
+
+package platform
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// DropCache does nothing.
+func DropCache(uintptr) {}
+
+// Unresponsive reports false. Keep-alive probes and the system's retransmission timeout close such connections.
+func Unresponsive(syscall.RawConn, time.Duration) bool { return false }
+
+// WithShortPath reaches the directory through a temporary symbolic link.
+func WithShortPath(path string, do func(string) error) error {
+	dir, err := filepath.Abs(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp("", "q")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temp)
+	link := filepath.Join(temp, "d")
+	if err := os.Symlink(dir, link); err != nil {
+		return fmt.Errorf("the path is too long for a socket; use a shorter data directory: %w", err)
+	}
+	return do(filepath.Join(link, filepath.Base(path)))
+}

@@ -1,0 +1,47 @@
+//go:build unix
+
+package platform
+
+import (
+	"errors"
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+func setOption(c syscall.RawConn, level, option, value int) error {
+	return control(c, func(fd uintptr) error { return unix.SetsockoptInt(int(fd), level, option, value) })
+}
+
+// TryBind returns the error that a listener on addr would get. No client can connect
+// meanwhile: the port is bound, but never listened on.
+func TryBind(addr *net.TCPAddr) error {
+	var at unix.Sockaddr
+	family := unix.AF_INET6
+	if v4 := addr.IP.To4(); v4 != nil && !v4.IsUnspecified() {
+		family, at = unix.AF_INET, &unix.SockaddrInet4{Port: addr.Port, Addr: [4]byte(v4)}
+	} else {
+		v6 := &unix.SockaddrInet6{Port: addr.Port}
+		if !addr.IP.IsUnspecified() {
+			copy(v6.Addr[:], addr.IP.To16())
+		}
+		at = v6
+	}
+	fd, err := unix.Socket(family, unix.SOCK_STREAM, 0)
+	if errors.Is(err, unix.EAFNOSUPPORT) && addr.IP.IsUnspecified() { // a machine without IPv6
+		at = &unix.SockaddrInet4{Port: addr.Port}
+		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
+	}
+	if err != nil {
+		return nil // the error is not about the port
+	}
+	defer unix.Close(fd)
+	unix.CloseOnExec(fd)
+	// As for the listener that comes later: connections that have ended do not count.
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
+	if family == unix.AF_INET6 && addr.IP.IsUnspecified() {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)
+	}
+	return unix.Bind(fd, at)
+}

@@ -1,0 +1,42 @@
+package platform
+
+import (
+	"net"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+)
+
+func setOption(c syscall.RawConn, level, option, value int) error {
+	return control(c, func(fd uintptr) error { return windows.SetsockoptInt(windows.Handle(fd), level, option, value) })
+}
+
+// SetUserTimeout sets TCP_MAXRT, in whole seconds.
+func SetUserTimeout(c syscall.RawConn, d time.Duration) error {
+	return setOption(c, windows.IPPROTO_TCP, windows.TCP_MAXRT, int(max(d/time.Second, 1)))
+}
+
+// TryBind binds without SO_REUSEADDR, which on Windows would allow a port that is in use.
+func TryBind(addr *net.TCPAddr) error {
+	family, at := windows.AF_INET, windows.Sockaddr(&windows.SockaddrInet4{Port: addr.Port})
+	if v4 := addr.IP.To4(); v4 != nil {
+		at = &windows.SockaddrInet4{Port: addr.Port, Addr: [4]byte(v4)}
+	} else if addr.IP != nil {
+		family, at = windows.AF_INET6, &windows.SockaddrInet6{Port: addr.Port, Addr: [16]byte(addr.IP)}
+	}
+	fd, err := windows.Socket(family, windows.SOCK_STREAM, 0)
+	if err != nil {
+		return nil // the error is not about the port
+	}
+	defer windows.Closesocket(fd)
+	return windows.Bind(fd, at)
+}
+
+func peerOf(fd uintptr) (Peer, error) {
+	const getPeerPID = windows.IOC_OUT | windows.IOC_VENDOR | 256 // SIO_AF_UNIX_GETPEERPID in afunix.h
+	var pid, size uint32
+	err := windows.WSAIoctl(windows.Handle(fd), getPeerPID, nil, 0, (*byte)(unsafe.Pointer(&pid)), uint32(unsafe.Sizeof(pid)), &size, nil, 0)
+	return Peer{UID: -1, PID: int(pid)}, err
+}
