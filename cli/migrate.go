@@ -133,6 +133,9 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 			m.from.say(m.from.paint.in(yellow, text))
 		}
 	}}
+	if len(m.queues)+len(m.exclude) == 0 {
+		o.Takes = nil
+	}
 	if m.to.url == "" && !m.dryRun {
 		url, err := m.here(ctx)
 		if err != nil {

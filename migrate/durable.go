@@ -14,7 +14,7 @@ import (
 // subscription whose topic, selector or noLocal changes.
 func (s *Subscription) open(ctx context.Context, l *link) (*reader, error) {
 	return l.read(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
-		Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
+		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
 
 // subscription moves what waits for a durable subscription, which comes into being at the new
@@ -71,6 +71,38 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *link) 
 		return err
 	}
 	return s.sameAs(there)
+}
+
+// shared reports whether several MQTT or AMQP consumers share the subscription. Only a Quorate has those.
+func (s *Subscription) shared() bool {
+	return strings.HasPrefix(s.Client, "$share/") || strings.HasPrefix(s.Client, "$share-live/")
+}
+
+// movable returns the plan's subscriptions that the new broker can hold, and notes the others unless they are empty.
+func (m *mover) movable() []Subscription {
+	return slices.DeleteFunc(slices.Clone(m.plan.Subscriptions), func(s Subscription) bool {
+		if !s.shared() || m.to.ours() && !m.opt.plain {
+			return false
+		}
+		if !s.Counted || s.Messages > 0 {
+			m.plan.Left = append(m.plan.Left, Left{s.place(), "ActiveMQ has no shared subscriptions: let its consumers empty it at the old broker"})
+		}
+		return true
+	})
+}
+
+// undelivered notes the subscriptions that still have messages although the old broker delivered none, as during a redelivery delay.
+func (m *mover) undelivered(ctx context.Context) error {
+	if !m.from.ours() || len(m.plan.Subscriptions) == 0 {
+		return nil
+	}
+	all, err := m.opt.durables(ctx, &advised{})
+	for _, s := range all {
+		if s.Messages > 0 && !s.ofBridge() && !slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == s.place() }) {
+			m.plan.Left = append(m.plan.Left, Left{s.place(), fmt.Sprintf("%d messages cannot be delivered yet, for example because of a redelivery delay: run this again later", s.Messages)})
+		}
+	}
+	return err
 }
 
 // ofBridge reports whether a network connector has made the subscription.

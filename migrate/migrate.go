@@ -24,8 +24,8 @@ type Options struct {
 	Say func(string)
 	// AllowCopies moves messages even if an ActiveMQ then delivers them to additional subscriptions or queues.
 	AllowCopies bool
-	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. For that it connects
-	// briefly under their client ids.
+	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Unless the
+	// broker reports the counts, as a Quorate does, it connects briefly under their client ids.
 	CountSubscriptions bool
 
 	// For tests: what happens behind a step; whether the new broker is taken for an ActiveMQ.
@@ -98,7 +98,7 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 		}
 	}
 	for i := range p.Subscriptions {
-		if s := &p.Subscriptions[i]; o.CountSubscriptions && !s.InUse {
+		if s := &p.Subscriptions[i]; o.CountSubscriptions && !s.InUse && !s.Counted {
 			if err := o.countSubscription(ctx, s); err != nil {
 				return nil, fmt.Errorf("count the messages of %s: %w", s, err)
 			}
@@ -212,7 +212,7 @@ func (m *mover) stays(ctx context.Context) error {
 			return err
 		}
 		if q.Messages > 0 && !q.refused {
-			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are with its consumers at the old broker", q.Messages)})
+			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are with its consumers at the old broker, or are paused or delayed there", q.Messages)})
 		}
 	}
 	for i := range m.plan.bridges {
@@ -221,7 +221,7 @@ func (m *mover) stays(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return m.undelivered(ctx)
 }
 
 // bridge notes that messages wait for another broker. Its bridge gets them while it is connected.
@@ -295,7 +295,7 @@ func (m *mover) pass(ctx context.Context) error {
 			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 		}
 	}
-	for _, set := range groups(m.plan.Subscriptions) {
+	for _, set := range groups(m.movable()) {
 		if err := m.subscriptions(ctx, set); err != nil {
 			return err
 		}

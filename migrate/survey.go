@@ -81,6 +81,9 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if seen.hidden && o.Takes == nil {
+		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions or prepared transactions that this user may not see: run this as a user with all permissions"})
+	}
 	for _, s := range all {
 		if s.ofBridge() {
 			// ActiveMQ's advisory of a bridge's consumer names the subscriber's client id, not the bridge's.
@@ -142,6 +145,7 @@ type advised struct {
 	durables  map[[2]string]bool   // client and name of those in use
 	clients   map[string]string    // by connection: ActiveMQ does not name the client of a consumer
 	bridges   []*wire.ConsumerInfo // network subscriptions of queues
+	hidden    bool                 // durables has found that permissions hide a subscription or a prepared transaction
 }
 
 // silence is how long a broker may take to tell what it has.
@@ -203,7 +207,7 @@ func (a *advised) take(m *wire.Message) (there wire.Destination) {
 				a.bridges = append(a.bridges, d)
 			}
 		}
-		if d.SubscriptionName != "" && d.ConsumerID != nil {
+		if (d.SubscriptionName != "" || d.BlankSubscription) && d.ConsumerID != nil {
 			a.durables[[2]string{cmp.Or(d.ClientID, a.clients[d.ConsumerID.ConnectionID]), d.SubscriptionName}] = true
 		}
 	}
@@ -213,7 +217,7 @@ func (a *advised) take(m *wire.Message) (there wire.Destination) {
 // durables asks for the durable subscriptions as a broker of a network does, on a connection of its own.
 func (o *Options) durables(ctx context.Context, seen *advised) ([]Subscription, error) {
 	l, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
-		NetworkProperties: "consumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
+		NetworkProperties: "consumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
 	if err != nil {
 		return nil, err
 	}
@@ -224,11 +228,16 @@ func (o *Options) durables(ctx context.Context, seen *advised) ([]Subscription, 
 	}
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {
-		if c.SubscriptionName == "" || c.Destination == nil || !o.takes(c.Destination) {
+		seen.hidden = seen.hidden || c.Destination == nil && l.ours()
+		if c.SubscriptionName == "" && !c.BlankSubscription || c.Destination == nil || !o.takes(c.Destination) {
 			continue
 		}
-		all = append(all, Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
-			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]})
+		s := Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
+			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]}
+		if l.ours() && c.MaximumPendingMessageLimit > 0 { // the answer to pendingCounts
+			s.Messages, s.Counted = int(c.MaximumPendingMessageLimit-1), true
+		}
+		all = append(all, s)
 	}
 	slices.SortFunc(all, func(a, b Subscription) int {
 		return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.Name, b.Name))

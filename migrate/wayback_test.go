@@ -1,10 +1,13 @@
 package migrate
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -134,12 +137,66 @@ func TestSurveyCountsSubscriptions(t *testing.T) {
 	from.pending("c", "s", "t")
 	from.fill(topic("t"), 3)
 	o.CountSubscriptions = true
-	if p, err := Survey(limited(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
-		t.Errorf("survey: %+v, %v", p, err)
+	for _, o.From = range []Broker{from.Broker, from.asActiveMQ("old")} {
+		if p, err := Survey(limited(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
+			t.Errorf("survey: %+v, %v", p, err)
+		}
 	}
 	all := from.take(from.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
 	if len(all) != 3 || all[0].RedeliveryCounter != 0 {
 		t.Errorf("after the survey the subscription has %+v", all)
+	}
+}
+
+func TestSubscriptionWithEmptyName(t *testing.T) {
+	from, to, o := sides(t)
+	pending := func(s *side) []string {
+		l := s.client("c")
+		defer l.leave()
+		return s.texts(l, &wire.ConsumerInfo{Destination: topic("t"), BlankSubscription: true})
+	}
+	pending(from)
+	from.fill(topic("t"), 2)
+	move(t, o)
+	if got := pending(to); !slices.Equal(got, numbers(2)) {
+		t.Errorf("arrived: %q", got)
+	}
+}
+
+// A message in a redelivery delay is not delivered to the command, but it is still there.
+func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
+	policy := broker.DefaultPolicy()
+	policy.RedeliveryDelay = time.Hour
+	from, to := start(t, broker.Config{Name: "old", Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}), start(t, broker.Config{Name: "new"})
+	l := from.client("c")
+	r, err := (&Subscription{Name: "s", Topic: "t"}).open(limited(t), l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	from.fill(topic("t"), 1)
+	b, err := r.gather(limited(t))
+	if err != nil || len(b.all) != 1 {
+		t.Fatal(b, err)
+	}
+	reject := r.acknowledge(b.all, nil)
+	reject.AckType = wire.AckPoison
+	if err := errors.Join(l.Ask(limited(t), reject), r.close(limited(t))); err != nil {
+		t.Fatal(err)
+	}
+	l.leave()
+	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || !strings.Contains(p.Left[0].Why, "1 messages cannot be delivered yet") {
+		t.Errorf("left: %v", p.Left)
+	}
+}
+
+func TestSharedSubscriptionsStayOnTheWayBack(t *testing.T) {
+	from, to, o := sides(t)
+	o.plain = true
+	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{Subscriptions: []Subscription{
+		{Client: "$share/a", Counted: true}, {Client: "$share/b", Counted: true, Messages: 1}, {Client: "c"},
+	}}}
+	if got := m.movable(); len(got) != 1 || got[0].Client != "c" || len(m.plan.Left) != 1 || !strings.Contains(m.plan.Left[0].Place, "$share/b") {
+		t.Errorf("%v move, %v stay", got, m.plan.Left)
 	}
 }
 

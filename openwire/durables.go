@@ -20,6 +20,7 @@ type askedTopics struct {
 	all     []string
 	forced  []string // have ?forceDurable=true: every consumer counts as a durable subscriber
 	virtual bool     // useVirtualDestSubs: the consumers of virtual destinations count, too
+	counts  bool     // pendingCounts: see withCounts
 }
 
 // asksDurables reports whether the properties of a network connector ask for the list, and for which topics.
@@ -38,6 +39,7 @@ func asksDurables(asked string) (topics askedTopics, asks bool) {
 		}
 	}
 	topics.virtual = values["useVirtualDestSubs"] == "true"
+	topics.counts = values["pendingCounts"] == "true"
 	return topics, values["syncDurableSubs"] == "true"
 }
 
@@ -49,6 +51,22 @@ func matching(patterns []string, topics string) []string {
 	return slices.DeleteFunc(strings.Split(topics, ","), func(name string) bool {
 		return !slices.ContainsFunc(patterns, func(p string) bool { return broker.Match(p, name) })
 	})
+}
+
+// withCounts adds what quorate migrate needs to prove that nothing is left; ActiveMQ has no such option.
+// MaximumPendingMessageLimit becomes the number of pending messages plus one, so 0 means unknown. An entry
+// without a destination says that the user's permissions hide a subscription or a prepared transaction.
+func (c *conversation) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
+	pending, hidden := c.bc.Backlogs()
+	for _, s := range list {
+		if n, ok := pending[[2]string{s.ClientID, s.SubscriptionName}]; ok {
+			s.MaximumPendingMessageLimit = int32(min(n+1, math.MaxInt32))
+		}
+	}
+	if hidden {
+		list = append(list, &wire.ConsumerInfo{})
+	}
+	return list
 }
 
 // tellDurables sends the list to a broker that asks for it.
@@ -69,6 +87,9 @@ func (c *conversation) tellDurables() {
 			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
 				ClientID: s.Client, SubscriptionName: s.Name, BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal})
 		}
+	}
+	if topics.counts {
+		list = c.withCounts(list)
 	}
 	for _, s := range consumers {
 		for _, name := range matching(topics.forced, s.Destination.Name) {

@@ -1,0 +1,29 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/store"
+)
+
+// Backlogs returns the number of pending messages of each durable subscription that the connection may read, by
+// client id and name. hidden reports whether its permissions hide a subscription or a prepared transaction.
+func (c *Conn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
+	dir := &c.r.directory
+	dir.mu.RLock()
+	boxes := slices.Collect(maps.Values(dir.subs))
+	dir.mu.RUnlock()
+	pending = map[[2]string]uint64{}
+	for _, box := range boxes {
+		if c.mayAll(access.Read, box.dest) == nil {
+			pending[[2]string{box.durable.Client, box.durable.Name}] = box.pending()
+		} else {
+			hidden = true
+		}
+	}
+	return pending, hidden || slices.ContainsFunc(c.r.cfg.Store.Branches(), func(b store.Branch) bool {
+		return b.State == store.BranchPrepared && c.mayEnd(c.r.branches.known(b.Xid)) != nil
+	})
+}
