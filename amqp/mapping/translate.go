@@ -144,10 +144,10 @@ func (o outgoing) body() any {
 		return wire.Data{m.Body}
 	case message.Map:
 		all, _ := openwire.DecodeMap(m.Body) // what cannot be read is an empty map, as for JMS clients
-		return wire.Value{Value: fromOpenWire(all)}
+		return wire.Value{Value: theirs(all)}
 	case message.Stream:
 		all, _ := openwire.DecodeStream(m.Body)
-		if l := fromOpenWire(all).([]any); encoded == jms.EncodedSequence {
+		if l := theirs(all).([]any); encoded == jms.EncodedSequence {
 			return wire.Sequence{l}
 		} else {
 			return wire.Value{Value: l}

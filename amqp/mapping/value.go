@@ -10,10 +10,12 @@ import (
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// theirs turns the value of a property into one of AMQP.
+// theirs turns the value of a property, or of an OpenWire body, into one of AMQP.
 func theirs(v any) any {
 	switch v := v.(type) {
 	case message.Char:
+		return char(rune(v))
+	case openwire.Char:
 		return char(rune(v))
 	case string:
 		return valid(v)
@@ -24,36 +26,20 @@ func theirs(v any) any {
 		}
 		return out
 	case []message.Property:
-		out := make(wire.Map, len(v))
-		for i, p := range v {
-			out[i] = wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)}
-		}
-		return distinct(out)
+		return toMap(v)
+	case []openwire.Property:
+		return toMap(v)
 	}
 	return v
 }
 
-// fromOpenWire turns a value of a body into one of AMQP.
-func fromOpenWire(v any) any {
-	switch v := v.(type) {
-	case openwire.Char:
-		return char(rune(v))
-	case string:
-		return valid(v)
-	case []any:
-		out := make([]any, len(v))
-		for i := range v {
-			out[i] = fromOpenWire(v[i])
-		}
-		return out
-	case []openwire.Property:
-		out := make(wire.Map, len(v))
-		for i, p := range v {
-			out[i] = wire.Pair{Key: valid(p.Name), Value: fromOpenWire(p.Value)}
-		}
-		return distinct(out)
+func toMap[P message.Property | openwire.Property](all []P) wire.Map {
+	out := make(wire.Map, len(all))
+	for i := range all {
+		p := message.Property(all[i])
+		out[i] = wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)}
 	}
-	return v
+	return distinct(out)
 }
 
 // valid returns a text that is an AMQP string: invalid UTF-8 becomes U+FFFD [AMQP 1.6.20].

@@ -1,6 +1,6 @@
 package wire
 
-// Unreadable stands for a value that DecodeLeniently has passed over. It cannot be encoded.
+// Unreadable replaces a value that DecodeLeniently has skipped. It cannot be encoded.
 type Unreadable struct{}
 
 // DecodeLeniently is DecodeMessage for a reader that needs as much of a message as possible, and keeps
