@@ -97,7 +97,7 @@ func (k *consumer) noteBatch(a *wire.MessageAck) {
 		return
 	}
 	if b.extra {
-		_ = k.sub.Flow(0, -1, func() {}) // withdraws what is left of it
+		_ = k.sub.Flow(0, -1, func() {}) // withdraws the unused credit
 	}
 	b.checks, b.extra = 0, false
 	b.active = b.optimized // such a client also acknowledges single messages when they are far apart
