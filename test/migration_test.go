@@ -268,20 +268,20 @@ func (l *live) judge(ctx context.Context) {
 
 // TestMigrationPage runs the commands of docs/migrating.md.
 func TestMigrationPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/importing.md")
+	page, err := os.ReadFile("../docs/migrating.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	between := func(from, to string) string {
-		_, text, found := strings.Cut(string(page), from)
-		if !found {
-			t.Fatalf("the page has no %q", from)
-		}
-		text, _, _ = strings.Cut(text, to)
-		return text
+	ctx := timeout(t, 10*time.Minute)
+	m := startMigrating(ctx, t, 1)
+	m.stock(ctx, "fill", m.amq, "30", "1", "3")
+	commands := regexp.MustCompile(`(?m)^ {4,}(quorate migrate .*)$`).FindAllStringSubmatch(string(page), -1)
+	if len(commands) < 5 {
+		t.Fatalf("the page has %d commands", len(commands))
 	}
-	there, back := between("\n### 1.", "\n### 4.")+between("\n## From a single broker", "\n## "), between("\n## Going back", "\n## ")
-	bin, err := proc.Binary()
+	for _, c := range commands {
+		line := strings.NewReplacer("tcp://old:61616", "'"+m.amq+"'", "'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'", "'"+m.ours+"'").Replace(c[1])
+		bin, err := proc.Binary()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -298,16 +298,19 @@ func TestInPlace(t *testing.T) {
 	if os.Getenv("QUORATE_MIGRATION") == "" {
 		t.Skip("make migration runs this")
 	}
-	page, err := os.ReadFile("../docs/migrating.md")
+	page, err := os.ReadFile("../docs/importing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, page, _ = bytes.Cut(page, []byte("\n## In place of ActiveMQ"))
-	page, _, _ = bytes.Cut(page, []byte("\n## "))
-	there, back, ok := strings.Cut(string(page), "leads back")
-	if !ok {
-		t.Fatal("the page does not lead back")
+	between := func(from, to string) string {
+		_, text, found := strings.Cut(string(page), from)
+		if !found {
+			t.Fatalf("the page has no %q", from)
+		}
+		text, _, _ = strings.Cut(text, to)
+		return text
 	}
+	there, back := between("\n### 1.", "\n### 4.")+between("\n## From a single broker", "\n## "), between("\n## Going back", "\n## ")
 	bin, err := proc.Binary()
 	if err != nil {
 		t.Fatal(err)
