@@ -68,7 +68,7 @@ func (p *parser) complete(n *node, f function, args []*node) {
 	default:
 		n.args = args[:1]
 	}
-	n.regex = p.expression(args[f.regex], f.usage)
+	n.detail = &detail{regex: p.expression(args[f.regex], f.usage)}
 	if p.err != nil || len(args) < 3 {
 		return
 	}

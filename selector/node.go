@@ -46,12 +46,19 @@ type node struct {
 	offset  int     // where it starts in the text
 	args    []*node // operands, in the order of the text
 
-	literal value       // of opLiteral
-	name    string      // of opProperty
-	set     []string    // of opIn, sorted
-	like    *pattern    // of opLike
-	regex   *expression // of opRegex, opReplace and opSplit
+	literal value // of opLiteral; opProperty has its name here
+	*detail       // nil unless the operation uses one of its fields
 }
+
+// detail has the fields that few nodes need.
+type detail struct {
+	set   []string    // of opIn, sorted
+	like  *pattern    // of opLike
+	regex *expression // of opRegex, opReplace and opSplit
+}
+
+// name returns the name of an opProperty.
+func (n *node) name() string { return n.literal.s }
 
 // isCondition reports whether n is true, false or unknown by itself.
 func (n *node) isCondition() bool {
@@ -66,7 +73,7 @@ func (n *node) value(e *evaluation) value {
 	case opLiteral:
 		return n.literal
 	case opProperty:
-		return valueOf(e.get(n.name))
+		return valueOf(e.get(n.name()))
 	case opNegate:
 		return negate(n.args[0].value(e), n.convert)
 	case opAdd, opSubtract, opMultiply, opDivide, opRemainder:

@@ -112,8 +112,8 @@ func (p *parser) named() *node {
 		return p.call(t)
 	}
 	n := p.node(opProperty, t.offset)
-	n.name = t.text
-	p.names = append(p.names, n.name)
+	n.literal.s = t.text
+	p.names = append(p.names, t.text)
 	return n
 }
 

@@ -84,7 +84,7 @@ func (p *parser) in(left *node) *node {
 	}
 	n := p.node(opIn, left.offset, left)
 	p.expect("(")
-	n.set = []string{p.expect(stringToken).text}
+	n.detail = &detail{set: []string{p.expect(stringToken).text}}
 	for p.accept(",") {
 		n.set = append(n.set, p.expect(stringToken).text)
 	}
@@ -98,7 +98,7 @@ func (p *parser) likeness(left *node) *node {
 	p.notList(left)
 	pattern := p.expect(stringToken)
 	n := p.node(opLike, left.offset, left)
-	n.like = compileLike(pattern.text, p.escape())
+	n.detail = &detail{like: compileLike(pattern.text, p.escape())}
 	most, all := n.like.singles()
 	p.singles += all
 	switch {

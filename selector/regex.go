@@ -25,6 +25,7 @@ const (
 type expression struct {
 	re    *regexp.Regexp
 	size  int               // in instructions
+	bytes int               // of memory that re takes
 	parts []replacementPart // of REPLACE
 	limit int               // of SPLIT, as in Java: 0 drops empty strings at the end
 }
@@ -40,17 +41,16 @@ func (p *parser) expression(n *node, usage string) *expression {
 		p.reject(n.offset, fmt.Sprintf("the regular expression has %d bytes, want at most %d", len(s), maxExpression))
 		return nil
 	}
-	before := p.instructions
-	re, err := p.compile(s)
+	x, err := p.compile(s)
 	if err != nil {
 		p.reject(n.offset, err.Error())
 		return nil
 	}
-	return &expression{re: re, size: p.instructions - before}
+	return x
 }
 
 // compile compiles s within what the selector has left.
-func (p *parser) compile(s string) (*regexp.Regexp, error) {
+func (p *parser) compile(s string) (*expression, error) {
 	tree, err := syntax.Parse(s, syntax.Perl)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,11 @@ func (p *parser) compile(s string) (*regexp.Regexp, error) {
 	if p.instructions += len(prog.Inst); p.instructions > maxProgram {
 		return nil, fmt.Errorf("the regular expressions need %d instructions, want at most %d", p.instructions, maxProgram)
 	}
-	return regexp.Compile(s)
+	re, err := regexp.Compile(s)
+	if err != nil {
+		return nil, err
+	}
+	return &expression{re: re, size: len(prog.Inst), bytes: programSize(prog)}, nil
 }
 
 // find is REGEX: the expression may match anywhere. What is unset matches none.

@@ -123,7 +123,7 @@ var spellings = map[op]string{
 func spell(n *node) string {
 	switch n.op {
 	case opProperty:
-		return n.name
+		return n.name()
 	case opLiteral:
 		s, ok := n.literal.string()
 		switch {

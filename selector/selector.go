@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unsafe"
 )
 
 // maxText bounds a selector's text, and the strings that it builds, in bytes.
@@ -21,6 +22,7 @@ type Selector struct {
 	text    string
 	root    *node
 	names   []string
+	size    int
 	convert bool
 }
 
@@ -40,7 +42,9 @@ func Parse(text string) (*Selector, error) {
 		return nil, nil
 	}
 	slices.Sort(p.names)
-	return &Selector{text: text, root: root, names: slices.Compact(p.names), convert: convert}, nil
+	s := &Selector{text: text, root: root, names: slices.Clone(slices.Compact(p.names)), convert: convert}
+	s.size = int(unsafe.Sizeof(*s)) + len(text) + cap(s.names)*stringSize + root.size()
+	return s, nil
 }
 
 // unprefixed makes an error speak of the expression that starts at start: a door
@@ -133,5 +137,5 @@ func (s *Selector) Equality() (name string, value any, ok bool) {
 	if s.convert && literal.literal.kind != text {
 		return "", nil, false
 	}
-	return property.name, literal.literal.plain(), true
+	return property.name(), literal.literal.plain(), true
 }
