@@ -21,6 +21,7 @@ type Consumer struct {
 	Selector string
 	Match    func(*Entry) bool
 
+	machine *Machine
 	view    *view
 	served  uint64 // when it was served last, as the machine counts
 	owns    int    // groups
@@ -98,6 +99,7 @@ func (cs *consumers) owner() *Consumer {
 
 // Add lets c take messages.
 func (m *Machine) Add(c *Consumer) {
+	c.machine = m
 	m.cs.add(c)
 	m.viewOf(c).add(c)
 	if c.Exclusive {

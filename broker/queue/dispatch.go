@@ -22,6 +22,7 @@ func (m *Machine) Dispatch(now int64) {
 	}
 	m.shed()
 	m.load()
+	m.countIdleViews()
 }
 
 // hand gives out what it can.
@@ -72,7 +73,11 @@ func (m *Machine) queueUp() (more bool) {
 
 // lendOn gives back what was lent and not used.
 func (m *Machine) lendOn() {
-	for _, v := range m.pooledViews() {
+	if !m.borrowed.Load() {
+		return
+	}
+	m.borrowed.Store(false)
+	for _, v := range m.views {
 		if v.pooled == 0 {
 			continue
 		}

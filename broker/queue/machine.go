@@ -1,5 +1,7 @@
 package queue
 
+import "sync/atomic"
+
 // A Machine is one queue. Its methods are called by one goroutine at a time.
 type Machine struct {
 	limits    Limits
@@ -24,6 +26,9 @@ type Machine struct {
 	halted  bool // nothing could go out at the last Dispatch, to nobody
 	stalled bool // something could not be parked
 	crowded bool // the window may hold more than its limits allow
+
+	idleViews int         // so many views at the front of views have nothing to deliver; see pooledViews
+	borrowed  atomic.Bool // a pool has lent credit to a consumer since the last lendOn
 
 	ready     int // entries that are Ready, islands not counted
 	bytes     int // of counted stored ones, islands not counted

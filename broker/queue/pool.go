@@ -67,6 +67,7 @@ func (p *Pool) lend() {
 		c := p.line.Remove(p.line.Front()).(*Consumer)
 		c.place = nil
 		c.lent.Add(1)
+		c.machine.borrowed.Store(true)
 		p.free.Add(-1)
 		woken = append(woken, c)
 	}

@@ -69,7 +69,10 @@ func (m *Machine) viewOf(c *Consumer) *view {
 func (m *Machine) dropView(v *view) {
 	v.gone = true
 	drop := func(o *view) bool { return o == v }
-	m.views, _ = removeSorted(m.views, v, byCreation)
+	var at int
+	if m.views, at = removeSorted(m.views, v, byCreation); at < m.idleViews {
+		m.idleViews--
+	}
 	if v.active {
 		m.active = slices.DeleteFunc(m.active, drop)
 	}
@@ -78,6 +81,9 @@ func (m *Machine) dropView(v *view) {
 		m.plain = nil
 	} else {
 		delete(m.selective, v.selector)
+	}
+	if len(m.views) == 0 { // the unused capacity of a list may refer to v, and thus to a closed connection
+		m.views, m.active, m.scans, m.selective = nil, nil, nil, nil
 	}
 	w := &m.window
 	for i := len(w.list) - 1; i >= w.head; i-- {
@@ -245,14 +251,6 @@ func (m *Machine) activate(v *view) {
 	}
 }
 
-// pooledViews returns the views among which one may have a member with a pool.
-func (m *Machine) pooledViews() []*view {
-	if m.cs.pooled == 0 {
-		return nil
-	}
-	return m.views
-}
-
 func (m *Machine) activateAll() {
 	for _, v := range m.views {
 		m.activate(v)
@@ -263,7 +261,7 @@ func (m *Machine) activateAll() {
 func (m *Machine) at(v *view, i int) {
 	v.index, v.gen = i, m.window.gen
 	if i < len(m.window.list) {
-		v.cursor = m.window.list[i].Place
+		v.cursor, m.idleViews = m.window.list[i].Place, 0
 	} else {
 		v.cursor = last
 	}

@@ -1,0 +1,34 @@
+package queue
+
+// A pool gets credit without telling the machine, so Dispatch checks the views of pooled consumers each time.
+// That check is skipped for views that are known to have nothing to deliver. Otherwise adding or removing
+// n consumers with wildcards would take n² steps.
+
+// pooledViews returns the views among which a member with a pool may have something to receive.
+func (m *Machine) pooledViews() []*view {
+	if m.cs.pooled == 0 {
+		return nil
+	}
+	if !m.allInWindow() {
+		m.idleViews = 0
+	}
+	return m.views[m.idleViews:]
+}
+
+// allInWindow reports whether a view whose cursor has passed the window has nothing to deliver.
+func (m *Machine) allInWindow() bool {
+	return m.source[Stored].complete && m.source[Spilled].complete && m.parked == 0 && !m.stalled && !m.reloading
+}
+
+// countIdleViews extends idleViews at the end of a Dispatch.
+func (m *Machine) countIdleViews() {
+	if m.cs.pooled == 0 || !m.allInWindow() {
+		m.idleViews = 0
+		return
+	}
+	for ; m.idleViews < len(m.views); m.idleViews++ {
+		if v := m.views[m.idleViews]; v.cursor != last || v.active || !v.waits {
+			return
+		}
+	}
+}
