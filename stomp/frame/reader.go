@@ -170,15 +170,28 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 	r.spans = append(r.spans, s)
 }
 
-// giveHeaders hands the headers out as parts of one string.
+// sharedHead is the size up to which the headers of a frame are parts of one string. A header that outlives its
+// frame, such as the name of a new queue, keeps that whole string in memory.
+const sharedHead = 512
+
+// giveHeaders adds the headers to f, without the repeated ones.
 func (r *Reader) giveHeaders(f *Frame) {
-	head := string(r.head)
+	var head string
+	if len(r.head) <= sharedHead {
+		head = string(r.head)
+	}
 	var seen map[string]bool
 	if len(r.spans) > fewHeaders {
 		seen = make(map[string]bool, len(r.spans))
 	}
 	for _, s := range r.spans {
-		name := head[s.name:s.value]
+		var line string
+		if head != "" {
+			line = head[s.name:s.end]
+		} else {
+			line = string(r.head[s.name:s.end])
+		}
+		name := line[:s.value-s.name]
 		var repeated bool
 		if seen == nil {
 			_, repeated = f.Get(name)
@@ -187,7 +200,7 @@ func (r *Reader) giveHeaders(f *Frame) {
 			seen[name] = true
 		}
 		if !repeated {
-			f.Headers = append(f.Headers, Header{name, head[s.value:s.end]})
+			f.Headers = append(f.Headers, Header{name, line[len(name):]})
 		}
 	}
 }
