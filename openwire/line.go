@@ -25,6 +25,7 @@ type lines struct {
 	sessions map[int64]*line // by the session's number
 	txs      map[any]*line   // where a transaction has work, by its id as a value
 	left     []any           // ids of branches among them whose next step may come elsewhere, the oldest first
+	exceeded bool            // checkLimit has failed: commands are ignored until the error is written
 }
 
 func (s *lines) init() {
@@ -147,13 +148,13 @@ func (s *lines) step(id any, step wire.TransactionStep) {
 // route handles a command, or leaves it to its line, which it returns. Other sessions have nothing to do
 // with a command that is held back [S4].
 func (c *conversation) route(d wire.Data) (l *line, handled bool) {
-	if c.handledAfterLogout(d) {
+	if c.lines.exceeded || c.handledAfterLogout(d) {
 		return c.lines.main, true
 	}
 	l = c.lines.of(d)
 	if err := c.lines.checkLimit(); err != nil {
-		c.Blame(err)
-		c.End(err)
+		c.lines.exceeded = true
+		c.answer(request{}, lastWord(err))
 		return l, true
 	}
 	if c.Turns.Closed() {
