@@ -35,3 +35,25 @@ func (t *target) withoutEffect(k *Key) string {
 	}
 	return ""
 }
+
+// ignoreExcludedProtocols corrects the findings of an auto:// connector about keys of protocols that its
+// auto.protocols excludes. That option may follow those keys, so this runs after all options are known.
+func ignoreExcludedProtocols(c *Connector, findings []Finding) {
+	if c.Scheme != "auto" {
+		return
+	}
+	served := func(scheme string) bool { return slices.Contains(c.Speaks, scheme) }
+	for i := range findings {
+		f := &findings[i]
+		name, ok := strings.CutPrefix(f.key, "connector.")
+		if !ok || f.Verdict != Honoured && f.Verdict != Mapped {
+			continue
+		}
+		for _, p := range protocolKeys {
+			ofProtocols := slices.ContainsFunc(p.schemes, func(s string) bool { return slices.Contains(protocols["auto"].speaks, s) })
+			if ofProtocols && slices.Contains(strings.Fields(p.keys), name) && !slices.ContainsFunc(p.schemes, served) {
+				f.Verdict, f.Warning, f.Reason = Ignored, false, "it applies only to "+p.protocols+", which auto.protocols excludes"
+			}
+		}
+	}
+}

@@ -43,6 +43,27 @@ func TestKeysOfOtherProtocols(t *testing.T) {
 	}
 }
 
+func TestKeysOfExcludedProtocols(t *testing.T) {
+	for _, c := range []struct {
+		key, setting string
+		want         Verdict
+	}{
+		{"defaultKeepAlive", "transport.defaultKeepAlive=5000&amp;auto.protocols=default,stomp", Ignored},
+		{"defaultKeepAlive", "auto.protocols=default,stomp&amp;transport.defaultKeepAlive=5000", Ignored},
+		{"defaultKeepAlive", "transport.defaultKeepAlive=5000&amp;auto.protocols=mqtt", Honoured},
+		{"maxInactivityDuration", "auto.protocols=amqp&amp;wireFormat.default.maxInactivityDuration=5000", Ignored},
+		{"updateClusterClients", `auto.protocols=stomp" updateClusterClients="true`, Ignored},
+		{"updateClusterClients", `auto.protocols=mqtt" updateClusterClients="true`, Honoured},
+		{"protocolDetectionTimeOut", "auto.protocols=stomp&amp;protocolDetectionTimeOut=5000", Honoured},
+		{"protocols", "auto.protocols=stomp", Honoured},
+	} {
+		connector := `<transportConnectors><transportConnector uri="auto://127.0.0.1:0?` + c.setting + `"/></transportConnectors>`
+		if got := verdictOn(t, "connector."+c.key, connector); got != c.want {
+			t.Errorf("%s with %s is %v, want %v", c.key, c.setting, got, c.want)
+		}
+	}
+}
+
 func TestValuesWithoutEffect(t *testing.T) {
 	for _, c := range []struct {
 		key, content string

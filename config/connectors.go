@@ -75,7 +75,9 @@ func (l *loader) connector(e *element, path string) {
 		}
 	}
 	l.judge(&f, note, err)
+	first := len(l.report.Findings)
 	l.connectorOptions(&c, e, f.Line, query, path)
+	ignoreExcludedProtocols(&c, l.report.Findings[first:])
 	l.childrenOf(e, path)
 	if !c.monitored {
 		c.Inactivity = 0
