@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"context"
 	"net/url"
 
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/selector"
 	"github.com/quorate/quorate/store"
 )
 
@@ -29,37 +32,28 @@ func (c *Conn) creator() creator {
 
 // creator returns the creator of the destinations that the subscription names.
 func (s *Subscription) creator() creator {
-	if s.spec.Resumed {
-		return creator{}
-	}
-	return s.conn.creator()
+	by := s.conn.creator()
+	by.limited = by.limited && !s.spec.Resumed
+	return by
 }
 
-// checkScheduled refuses a scheduled message whose destination the connection could not create now.
-// The limits do not apply when the message is due.
-func (c *Conn) checkScheduled(to message.Destination) error {
-	const op = "send"
-	by := c.creator()
-	if !by.limited {
+// createScheduled creates the destinations of a scheduled message, or refuses the message at a limit.
+// The limits do not apply when the message is due, so the destinations must count from now on.
+func (c *Conn) createScheduled(ctx context.Context, to message.Destination) error {
+	if !c.creator().limited {
 		return nil
 	}
 	list, err := to.Split()
 	if err != nil {
-		return &Error{Kind: KindInvalidDestination, Op: op, Err: err}
+		return &Error{Kind: KindInvalidDestination, Op: "send", Err: err}
 	}
-	if by.user != "" {
-		c.r.countCreators()
-	}
-	dir := &c.r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
 	for _, d := range list {
-		if d.Kind == message.Queue && dir.queues[d.Name] == nil || d.Kind == message.Topic && dir.topics[d.Name] == nil {
-			taken, err := c.r.chargeDestination(op, d, by)
-			if err != nil {
-				return err
-			}
-			dir.resources.release(&taken)
+		if d.Kind != message.Queue && d.Kind != message.Topic {
+			continue
+		}
+		// The scheduler handles other errors when the message is due.
+		if _, err := c.r.routeTo(ctx, "send", d, c); KindOf(err) == KindResourceLimit {
+			return err
 		}
 	}
 	return nil
@@ -68,9 +62,11 @@ func (c *Conn) checkScheduled(to message.Destination) error {
 // chargeDestination counts a new destination, or refuses it. The directory's write lock is held.
 func (r *reign) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
 	rs := &r.directory.resources
-	want := chargeFor(resDestination, by.user, len(d.Name), 0)
-	if op == graveOp || !by.limited || d.Kind == message.Topic && isAdvisory(d) {
-		want.user = ""
+	want := destinationCharge(by.user, d)
+	if op == graveOp || d.Kind == message.Topic && isAdvisory(d) {
+		want.user, by.limited = "", false
+	}
+	if !by.limited {
 		return rs.force(want), nil
 	}
 	take := func() (charge, error) {
@@ -96,13 +92,8 @@ func (d *directory) watched(to message.Destination) bool {
 	return false
 }
 
-// chargeDurable counts a new durable subscription, or refuses it.
-func (c *Conn) chargeDurable(op string, sub *store.Subscription) (charge, error) {
-	return c.r.directory.resources.take(op, durableCharge(c.account(resDurable), sub))
-}
-
-func durableCharge(user string, sub *store.Subscription) charge {
-	return chargeFor(resDurable, user, len(sub.Client)+len(sub.Name)+len(sub.Topic), len(sub.Selector))
+func durableCharge(user string, sub *store.Subscription, sel *selector.Selector) charge {
+	return chargeFor(resDurable, user, limits.DurableBytes, len(sub.Client)+len(sub.Name)+len(sub.Topic), sel.Size())
 }
 
 // recordCreator stores the user of a queue or a durable subscription for later masters.

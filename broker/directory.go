@@ -76,7 +76,7 @@ func (d *directory) load(r *reign) {
 		case store.KindQueue:
 			b := r.mailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)
 			b.follow(q)
-			b.charge = d.resources.force(chargeFor(resDestination, "", len(q.Name), 0))
+			b.charge = d.resources.force(destinationCharge("", b.dest))
 			d.queues[q.Name] = b
 			d.queueNames.add(q.Name)
 			d.count(b.dest, 1)
@@ -131,7 +131,7 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 	b.selector = sel
 	dir := &r.directory
 	if b.charge = taken; taken.weight == 0 {
-		b.charge = dir.resources.force(durableCharge("", sub))
+		b.charge = dir.resources.force(durableCharge("", sub, sel))
 	}
 	dir.subs[subscriber{sub.Client, sub.Name}] = b
 	dir.clients[sub.Client] = append(dir.clients[sub.Client], b)
@@ -143,7 +143,7 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 	if all[key].add(b); !b.wild {
 		t := dir.topics[b.dest.Name]
 		if t == nil {
-			t = r.addTopic(b.dest, dir.resources.force(chargeFor(resDestination, "", len(b.dest.Name), 0)))
+			t = r.addTopic(b.dest, dir.resources.force(destinationCharge("", b.dest)))
 		}
 		b.topicLedger = &t.ledger
 	}

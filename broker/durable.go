@@ -47,12 +47,12 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	if other := c.r.rival(&want); other != nil {
 		return errorf(KindInUse, op, "client %q has a subscription %q already, and one of the two is shared", c.info.ClientID, want.Name)
 	}
-	box, err := c.durable(want, s.spec.Backfill)
+	box, err := s.durableMailbox(want)
 	for err == nil && !box.enter(s.spec.Group != "" && !s.spec.Exclusive) {
 		if !box.going(c.ctx) {
 			return inUse(&want)
 		}
-		box, err = c.durable(want, s.spec.Backfill)
+		box, err = s.durableMailbox(want)
 	}
 	if err != nil {
 		return err
@@ -62,9 +62,10 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	return nil
 }
 
-// durable gives the mailbox of a durable subscription as wanted. backfill applies to a new one.
-func (c *Conn) durable(want store.Subscription, backfill bool) (*mailbox, error) {
+// durableMailbox returns the mailbox of a durable subscription, which it creates or replaces if necessary.
+func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error) {
 	const op = "subscribe"
+	c := s.conn
 	key := subscriber{want.Client, want.Name}
 	dir := &c.r.directory
 	for {
@@ -79,13 +80,13 @@ func (c *Conn) durable(want store.Subscription, backfill bool) (*mailbox, error)
 			if err := c.mayAddDurable(want.Client); err != nil {
 				return nil, err
 			}
-			taken, err := c.chargeDurable(op, &want)
+			taken, err := dir.resources.take(op, durableCharge(c.account(resDurable), &want, s.selector))
 			if err != nil {
 				return nil, err
 			}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, backfill) }); err != nil {
+			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s.spec.Backfill) }); err != nil {
 				return nil, err
 			}
 		case *box.durable == want:

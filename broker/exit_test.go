@@ -434,6 +434,9 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 		a := r.connect("")
 		a.send(persistent(queueNamed("few.late"), "1").With(propDelay, int64(1000)), nil)
 		a.send(volatileMessage(queueNamed("few.late"), "2").With(propDelay, int64(1000)), nil)
+		if err := wait(t, func(done func(error)) { a.c.Delete(queueNamed("few.late"), done) }); err != nil {
+			t.Fatal(err)
+		}
 		a.sends(queueNamed("few.first"), 1, 1)
 		time.Sleep(2 * time.Second)
 		r.wantTotals(counted{ReasonUnroutable: 2})

@@ -2,9 +2,23 @@ package broker
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/limits"
 )
+
+// groupKey returns the name under which a queue knows a message group. A queue keeps this name after it has
+// released the message from memory, so the name has at most limits.GroupName bytes.
+func groupKey(id string) string {
+	if len(id) <= limits.GroupName {
+		return id
+	}
+	const kept = limits.GroupName - len("...") - 2*sha256.Size
+	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(id[:kept], ""), sha256.Sum256([]byte(id)))
+}
 
 // GroupStats tells about a message group of a queue.
 type GroupStats struct {
@@ -38,7 +52,7 @@ func (b *Broker) DropGroup(ctx context.Context, name, group string) (int, error)
 		if group == "" {
 			return m.DropGroups()
 		}
-		if m.DropGroup(group) {
+		if m.DropGroup(groupKey(group)) {
 			return 1
 		}
 		return 0

@@ -59,7 +59,7 @@ func (b *mailbox) entry(m *message.Message, seq uint64) *queue.Entry {
 func (b *mailbox) entryAt(p queue.Place, m *message.Message) *queue.Entry {
 	e := &queue.Entry{Place: p, Size: m.Size(), Expires: m.Expiration, Value: m}
 	if !b.dest.Kind.IsTopic() {
-		e.Group, e.GroupSeq = m.GroupID, m.GroupSeq
+		e.Group, e.GroupSeq = groupKey(m.GroupID), m.GroupSeq
 	}
 	return e
 }

@@ -46,11 +46,13 @@ func (sh *shelf) claim(c *Conn, owner, name string) (there bool, err error) {
 		under := sh.claims[key]
 		there := sh.notes[owner][name] != nil
 		if under == nil && !there {
-			sh.claims[key] = make(chan struct{})
+			if err = c.r.directory.resources.checkExchange(len(sh.notes[owner])); err == nil {
+				sh.claims[key] = make(chan struct{})
+			}
 		}
 		sh.mu.Unlock()
 		if under == nil {
-			return there, nil
+			return there, err
 		}
 		select {
 		case <-under:
@@ -66,13 +68,24 @@ func (sh *shelf) claimed(owner, name string, made bool) {
 	defer sh.mu.Unlock()
 	key := [2]string{owner, name}
 	if made && sh.notes[owner][name] == nil {
-		if sh.notes[owner] == nil {
-			sh.notes[owner] = map[string]*kept{}
-		}
-		sh.notes[owner][name] = &kept{names: 1}
+		sh.notesFor(owner, name)[name] = &kept{names: 1}
 	}
 	close(sh.claims[key])
 	delete(sh.claims, key)
+}
+
+// notesFor returns the notes of an owner, to which the caller adds name. It counts the owner and the name if they are new. mu is held.
+func (sh *shelf) notesFor(owner, name string) map[string]*kept {
+	own, rs := sh.notes[owner], &sh.r.directory.resources
+	if own == nil {
+		own = map[string]*kept{}
+		sh.notes[owner] = own
+		rs.countOwner(owner, 1)
+	}
+	if own[name] == nil {
+		rs.countNote(name, 1)
+	}
+	return own
 }
 
 // Note notes a name.
@@ -203,7 +216,8 @@ func (c *Conn) Forget(owner string, names []string, done func(error)) {
 				delete(own, name)
 			}
 		}
-		if len(own) == 0 {
+		if own != nil && len(own) == 0 {
+			c.r.directory.resources.countOwner(owner, -1)
 			delete(sh.notes, owner)
 		}
 	}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
@@ -40,14 +39,18 @@ func (c *Conn) MayProduce(to message.Destination) error {
 }
 
 func producerCharge(to message.Destination) charge {
-	return chargeFor(resProducer, "", len(to.Name), 0)
+	return chargeFor(resProducer, "", limits.ProducerBytes, len(to.Name), 0)
 }
 
-// chargeConsumer counts a new consumer, or refuses it.
-func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination) (charge, error) {
+// chargeConsumer counts a new consumer whose compiled selectors take so many bytes, or refuses it.
+func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors int) (charge, error) {
 	const op = "subscribe"
 	rs := &c.r.directory.resources
-	want := chargeFor(resConsumer, c.account(resConsumer), len(spec.Destination.Name)+len(spec.ID)+len(spec.Via), len(spec.Selector)+len(spec.Replay))
+	object := limits.ConsumerBytes
+	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
+		object = limits.TopicConsumerBytes
+	}
+	want := chargeFor(resConsumer, c.account(resConsumer), object, len(spec.Destination.Name)+len(spec.ID)+len(spec.Via)+len(spec.DurableName)+len(spec.Group), selectors)
 	if want.user != "" {
 		c.r.countCreators()
 	}
@@ -58,7 +61,7 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination) (charge, er
 		}
 	}
 	if spec.Resumed {
-		return rs.force(want), nil
+		return rs.takeReserved(c, want), nil
 	}
 	// Each Java client listens to advisories, and cannot connect without that consumer.
 	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !isAdvisory(d) })
@@ -97,26 +100,7 @@ func (l *link) countMatch(n int64) {
 // chargeConnection counts a new connection for its user, or refuses it.
 func (c *Conn) chargeConnection() (err error) {
 	if user := c.account(resConnection); user != "" && !c.info.AsOwner {
-		c.charge, err = c.r.directory.resources.take("connect", charge{user, 1, resConnection})
+		c.charge, err = c.r.directory.resources.take("connect", charge{user: user, weight: 1, kind: resConnection})
 	}
 	return err
-}
-
-// SubscriptionNote begins the name of a note that records one subscription of a stored session.
-// Such a subscription takes memory while its client is offline, even if it stores no messages.
-const SubscriptionNote = "about "
-
-func (rs *resources) countNote(name string, n int64) {
-	if strings.HasPrefix(name, SubscriptionNote) {
-		rs.subscriptionNotes.Add(n)
-	}
-}
-
-// MayStoreSubscription returns an error if stored sessions must not get another subscription.
-func (c *Conn) MayStoreSubscription() error {
-	rs := &c.r.directory.resources
-	if most := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(most) {
-		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", most)
-	}
-	return nil
 }

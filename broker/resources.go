@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/message"
 )
 
 // A resource is a kind of object that clients create, and whose number is limited.
@@ -23,12 +24,21 @@ const (
 type charge struct {
 	user   string // limits.UserKey; empty: no user's limit applies
 	weight int32  // toward the limit of the broker
+	bytes  int32  // toward limits.Quotas.ObjectBytes
 	kind   resource
 }
 
-// chargeFor returns the charge of an object with a name and a selector of these lengths.
-func chargeFor(kind resource, user string, name, selector int) charge {
-	return charge{user, int32(1 + name/limits.NameUnit + selector/limits.SelectorUnit), kind}
+// chargeFor returns the charge of an object from the bytes of the object itself, its names and its compiled selectors.
+func chargeFor(kind resource, user string, object, name, selector int) charge {
+	const copies = 2 // of a name
+	return charge{user, int32(1 + name/limits.NameUnit + selector/limits.SelectorUnit), int32(object + copies*name + selector), kind}
+}
+
+func destinationCharge(user string, d message.Destination) charge {
+	if d.Kind.IsTopic() {
+		return chargeFor(resDestination, user, limits.TopicBytes, len(d.Name), 0)
+	}
+	return chargeFor(resDestination, user, limits.QueueBytes, len(d.Name), 0)
 }
 
 // A resourceLimit is the limit of one kind of resource, with the words of its error.
@@ -43,6 +53,7 @@ type userLimit struct {
 	limits.PerUser
 	noun, key string
 	used      map[string]int
+	consumers map[string]int // the part of used that ends when the user's clients disconnect
 }
 
 // resources counts the objects of clients and enforces limits.Quotas.
@@ -55,21 +66,28 @@ type resources struct {
 	matches atomic.Int64
 
 	subscriptionNotes atomic.Int64 // see SubscriptionNote
+	sessionBytes      atomic.Int64 // memory of all notes
+	retained          atomic.Int64 // retained messages
+	retainedNames     atomic.Int64 // bytes of the names of their topics
+	bytes             atomic.Int64 // of all charges
 
 	mu   sync.Mutex // also guards userLimit.used, and each charge after it was taken
 	used [resourceKinds]int
+
+	reserved map[*Conn]int // see Conn.ReserveSubscriptions; guarded by mu
 }
 
 func (rs *resources) init(configured *limits.Quotas) {
 	if configured != nil {
 		rs.quotas = *configured
 	}
+	rs.reserved = map[*Conn]int{}
 	q := rs.quotas.WithDefaults(0)
 	perUser := func(p limits.PerUser, noun, key string) *userLimit {
 		if p.Default == 0 && len(p.Users) == 0 {
 			return nil
 		}
-		return &userLimit{p, noun, key, map[string]int{}}
+		return &userLimit{p, noun, key, map[string]int{}, map[string]int{}}
 	}
 	subscriptions := perUser(q.UserSubscriptions, "subscriptions", "maxSubscriptionsPerUser")
 	rs.quotas, rs.limit = q, [...]resourceLimit{
@@ -109,6 +127,23 @@ func (rs *resources) checkLocked(op string, c charge) error {
 	if l.most > 0 && rs.used[c.kind]+int(c.weight) > l.most {
 		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.most, l.noun, l.key)
 	}
+	if c.bytes == 0 {
+		return nil
+	}
+	return rs.checkMemory(op, int(c.bytes))
+}
+
+// memory returns the estimated bytes of all objects.
+func (rs *resources) memory() int64 {
+	return rs.bytes.Load() + rs.matches.Load()*(limits.MatchBytes/limits.TopicsPerMatch) + rs.sessionBytes.Load() +
+		rs.retained.Load()*limits.RetainedBytes + rs.retainedNames.Load()
+}
+
+// checkMemory returns an error if there is no memory for a new object of so many bytes.
+func (rs *resources) checkMemory(op string, bytes int) error {
+	if most := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > most {
+		return errorf(KindResourceLimit, op, "destinations, subscriptions, producers and sessions have together reached the limit of %d MiB of memory (broker.memory)", most>>20)
+	}
 	return nil
 }
 
@@ -139,12 +174,21 @@ func (rs *resources) assign(c *charge, user string) {
 	}
 }
 
-func (rs *resources) addLocked(c charge, sign int) {
-	rs.used[c.kind] += sign * int(c.weight)
+// addLocked adds n objects with a charge. n is negative to remove them.
+func (rs *resources) addLocked(c charge, n int) {
+	rs.used[c.kind] += n * int(c.weight)
+	rs.bytes.Add(int64(n) * int64(c.bytes))
 	if u := rs.limit[c.kind].user; u != nil && c.user != "" {
-		if u.used[c.user] += sign; u.used[c.user] == 0 {
-			delete(u.used, c.user)
+		addCount(u.used, c.user, n)
+		if c.kind == resConsumer {
+			addCount(u.consumers, c.user, n)
 		}
+	}
+}
+
+func addCount(counts map[string]int, user string, n int) {
+	if counts[user] += n; counts[user] == 0 {
+		delete(counts, user)
 	}
 }
 

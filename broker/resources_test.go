@@ -36,6 +36,19 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 		if rs := &dir.resources; rs.used != want || rs.matches.Load() != 0 || len(dir.watchers) != 0 {
 			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(dir.watchers), want)
 		}
+		bytes := 0
+		for _, b := range dir.queues {
+			bytes += int(b.charge.bytes)
+		}
+		for _, b := range dir.subs {
+			bytes += int(b.charge.bytes)
+		}
+		for _, topic := range dir.topics {
+			bytes += int(destinationCharge("", topic.dest).bytes)
+		}
+		if got := dir.resources.bytes.Load(); got != int64(bytes) {
+			t.Errorf("%d bytes are counted, want %d", got, bytes)
+		}
 	})
 	return r, c
 }

@@ -47,7 +47,7 @@ func (r *reign) direct(ctx context.Context, s *sending, from *Conn) error {
 	if err := from.mayRoute(s.msg.Destination); err != nil { // the broker itself makes it when the time comes
 		return err
 	}
-	if err := from.checkScheduled(s.msg.Destination); err != nil {
+	if err := from.createScheduled(ctx, s.msg.Destination); err != nil {
 		return err
 	}
 	s.msg = from.signed(s.msg)

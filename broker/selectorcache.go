@@ -24,7 +24,7 @@ type SelectorCache struct {
 
 const (
 	maxQueueSelectors = 1000     // selectors of one queue
-	maxSelectorBytes  = 16 << 20 // text of all selectors
+	maxSelectorBytes  = 32 << 20 // all selectors, compiled
 	// selectorGrace is how long a new master applies the selectors of the consumers that were connected
 	// to the previous master, if the cache does not keep these selectors anyway.
 	selectorGrace = time.Minute
@@ -92,7 +92,7 @@ func (c *selectorCache) load() {
 		}
 		cached := rec.value == selectorCached && c.r.cfg.SelectorCache.Enabled
 		c.ofLocked(rec.queue).byText[text] = &knownSelector{selector: sel, cached: cached, inherited: !cached}
-		c.bytes += len(text)
+		c.bytes += sel.Size()
 	}
 	for _, q := range c.queues {
 		c.updateLocked(q)
@@ -132,7 +132,7 @@ func (c *selectorCache) updateLocked(q *queueSelectors) {
 		case k.consumers == 0:
 			value = ""
 			delete(q.byText, text)
-			c.bytes -= len(text)
+			c.bytes -= k.selector.Size()
 		}
 		c.r.shelf.state.set(q.queue, selectorPrefix+text, value)
 	}
@@ -180,7 +180,7 @@ func (c *selectorCache) consumerAdded(l *link) {
 			k.cached = k.cached && other == ""
 		}
 	}
-	if q.byText[text] == nil && (len(q.byText) >= maxQueueSelectors || c.bytes+len(text) > maxSelectorBytes) {
+	if q.byText[text] == nil && (len(q.byText) >= maxQueueSelectors || c.bytes+sel.Size() > maxSelectorBytes) {
 		text, sel = "", nil // dropping a selector would lose messages
 		if k := q.byText[""]; cache && (k == nil || !k.cached) {
 			c.r.cfg.Logger.Warn("The selector cache is full: the queue now receives every message of its virtual topic",
@@ -191,7 +191,7 @@ func (c *selectorCache) consumerAdded(l *link) {
 	if k == nil {
 		k = &knownSelector{selector: sel}
 		q.byText[text] = k
-		c.bytes += len(text)
+		c.bytes += sel.Size()
 	}
 	k.consumers++
 	k.cached, k.inherited = k.cached || cache, false
@@ -230,8 +230,8 @@ func (c *selectorCache) queueDeleted(queue store.QueueID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if q := c.queues[queue]; q != nil {
-		for text := range q.byText {
-			c.bytes -= len(text)
+		for _, k := range q.byText {
+			c.bytes -= k.selector.Size()
 		}
 		delete(c.queues, queue)
 	}

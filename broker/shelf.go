@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -54,6 +55,19 @@ type kept struct {
 	topics  []string // that it was sent to
 	names   int      // that it is the latest for
 	cleared bool     // it says that there is none any more
+}
+
+// count counts a retained message that was added (n is 1) or dropped (n is -1). The names of all its topics
+// stay in memory until it is dropped.
+func (sh *shelf) count(e *kept, n int64) {
+	const header = 16 // of a string
+	bytes := cap(e.topics) * header
+	for _, name := range e.topics {
+		bytes += len(name)
+	}
+	rs := &sh.r.directory.resources
+	rs.retained.Add(n)
+	rs.retainedNames.Add(n * int64(bytes))
 }
 
 func (sh *shelf) init(r *reign) {
@@ -159,21 +173,14 @@ func (sh *shelf) arrived(m *message.Message, p store.Pos, body int) {
 	var gone []store.Pos
 	if m.Destination.Kind == message.TempQueue {
 		e.cleared = false
-		own := sh.notes[m.Destination.Name]
-		if own == nil {
-			own = map[string]*kept{}
-			sh.notes[m.Destination.Name] = own
-		}
-		if own[m.ID] == nil {
-			sh.r.directory.resources.countNote(m.ID, 1)
-		}
-		gone = take(own, m.ID, e, gone)
+		gone = take(sh.notesFor(m.Destination.Name, m.ID), m.ID, e, gone)
 	} else if all, err := m.Destination.Split(); err == nil {
 		for _, d := range all {
-			if !slices.Contains(e.topics, d.Name) {
-				e.topics = append(e.topics, d.Name)
-			}
+			e.topics = append(e.topics, strings.Clone(d.Name)) // the name may be part of a larger buffer
 		}
+		slices.Sort(e.topics)
+		e.topics = slices.Compact(e.topics)
+		sh.count(e, 1)
 		gone = sh.retain(e, gone)
 	}
 	sh.remove(gone)
@@ -221,6 +228,7 @@ func (sh *shelf) outdate(e *kept, name string, gone []store.Pos) []store.Pos {
 // drop has a message leave the store that is the latest of no topic.
 func (sh *shelf) drop(e *kept, gone []store.Pos) []store.Pos {
 	gone = append(gone, e.pos)
+	sh.count(e, -1)
 	for _, name := range e.topics {
 		if sh.older[name]--; sh.older[name] == 0 {
 			delete(sh.older, name)
@@ -291,15 +299,29 @@ func (s *sending) shelve(ctx context.Context, op string, r *reign) error {
 	if err != nil {
 		return err
 	}
-	r.shelf.mu.Lock()
-	full := len(r.shelf.topics) >= maxRetained && r.shelf.topics[s.msg.Destination.Name] == nil
-	r.shelf.mu.Unlock()
-	if full {
-		return errorf(KindResourceLimit, op, "%d topics have a retained message, which is the limit", maxRetained)
+	if err := r.shelf.mayRetain(op, s.msg.Destination.Name); err != nil {
+		return err
 	}
 	s.boxes = append([]*mailbox{box}, s.boxes...)
 	s.stored++
 	return nil
+}
+
+// mayRetain returns an error if a retained message for a topic would exceed a limit. A message that replaces
+// or clears another one is always accepted.
+func (sh *shelf) mayRetain(op, topic string) error {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	rs := &sh.r.directory.resources
+	switch most := rs.quotas.RetainedNameBytes; {
+	case sh.topics[topic] != nil:
+		return nil
+	case len(sh.topics) >= maxRetained:
+		return errorf(KindResourceLimit, op, "%d topics have a retained message, which is the limit", maxRetained)
+	case rs.retainedNames.Load()+int64(len(topic)) > int64(most):
+		return errorf(KindResourceLimit, op, "the names of topics with a retained message have reached the limit of %d bytes, which grows with broker.memory", most)
+	}
+	return rs.checkMemory(op, limits.RetainedBytes+len(topic))
 }
 
 // A Retained message is the latest of its topic that was sent to be kept. It is not to be changed.

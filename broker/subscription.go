@@ -139,7 +139,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.mayConsume(all); err != nil {
 		return nil, err
 	}
-	taken, err := c.chargeConsumer(&spec, all)
+	taken, err := c.chargeConsumer(&spec, all, sel.Size()+replay.Size())
 	if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func (r *reign) limitUnusedTopics(next message.Destination) {
 }
 
 func topicWeight(d message.Destination) int {
-	return int(chargeFor(resDestination, "", len(d.Name), 0).weight)
+	return int(destinationCharge("", d).weight)
 }
 
 // evictIdleTopics makes space for a destination that a limit refuses. It reports whether it removed a

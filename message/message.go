@@ -279,6 +279,7 @@ func (m *Message) Without(name string) *Message {
 // Size is an estimate of the memory that m holds, in bytes.
 func (m *Message) Size() int {
 	n := 256 + len(m.ID) + len(m.Identity) + len(m.Destination.Name) + len(m.CorrelationID) + len(m.Body)
+	n += len(m.GroupID) + len(m.Type) + len(m.UserID) + len(m.ReplyTo.Name) + len(m.Original.Name)
 	if m.Native != nil {
 		n += len(m.Native.ID) + len(m.Native.Before) + len(m.Native.After)
 	}
@@ -286,16 +287,25 @@ func (m *Message) Size() int {
 		n += len(w.Verbatim) + len(w.BlobURL) + len(w.MimeType) + len(w.Transaction.Owner) + len(w.Transaction.Branch)
 	}
 	for _, p := range m.Properties {
-		n += 48 + len(p.Name)
-		switch v := p.Value.(type) {
-		case string:
-			n += len(v)
-		case []byte:
-			n += len(v)
-		case []any:
-			n += 32 * len(v)
-		case []Property:
-			n += 64 * len(v)
+		n += 48 + len(p.Name) + valueSize(p.Value)
+	}
+	return n
+}
+
+// valueSize returns the bytes that a property value refers to.
+func valueSize(value any) (n int) {
+	switch v := value.(type) {
+	case string:
+		return len(v)
+	case []byte:
+		return len(v)
+	case []any:
+		for _, element := range v {
+			n += 32 + valueSize(element)
+		}
+	case []Property:
+		for _, p := range v {
+			n += 64 + len(p.Name) + valueSize(p.Value)
 		}
 	}
 	return n

@@ -68,7 +68,8 @@ func (c *conversation) connect(p *wire.Connect) error {
 	c.mu.Lock()
 	c.bc = bc // the next connection of the client may end this one already
 	c.mu.Unlock()
-	if err := c.mayUseSession(); err != nil {
+	release, err := c.admitSession()
+	if err != nil {
 		c.left.Do(func() {}) // the end of this connection must not change the session
 		bc.Close()
 		if silent(err) {
@@ -76,6 +77,7 @@ func (c *conversation) connect(p *wire.Connect) error {
 		}
 		return c.refuse(err)
 	}
+	defer release()
 	if c.opt.UserIDs {
 		c.userID = bc.UserID()
 	}

@@ -143,11 +143,15 @@ func idle(notes []string) []string {
 	return notes
 }
 
+// noteWeight returns what notes count toward maxLeft. Long client ids count more, so that abandoned sessions
+// cannot use up limits.SessionBytes.
+func noteWeight(client string, notes []string) int { return len(notes) * (1 + len(client)/256) }
+
 // bound forgets notes of one kind of the clients that are away for longest, if there are too many.
 func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(notes []string) []string, warning string) {
 	n, clients := 0, []string(nil)
 	for client := range s.away {
-		if u := len(kind(all[client])); u > 0 {
+		if u := noteWeight(client, kind(all[client])); u > 0 {
 			n += u
 			clients = append(clients, client)
 		}
@@ -156,7 +160,7 @@ func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(
 		return
 	}
 	slices.SortFunc(clients, func(a, b string) int { return cmp.Or(cmp.Compare(s.away[a], s.away[b]), cmp.Compare(a, b)) })
-	before, sessions := n, 0
+	forgotten, sessions := 0, 0
 	for _, client := range clients {
 		if n <= s.most*9/10 {
 			break
@@ -168,10 +172,11 @@ func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(
 				return nil
 			})
 		})
-		n -= len(notes)
+		n -= noteWeight(client, notes)
+		forgotten += len(notes)
 		sessions++
 	}
-	s.o.Logger.Warn(warning, "forgotten", before-n, "sessions", sessions, "limit", s.most)
+	s.o.Logger.Warn(warning, "forgotten", forgotten, "sessions", sessions, "limit", s.most)
 }
 
 // An authority says whose permissions apply to work on a session whose client is not connected.

@@ -1,7 +1,9 @@
 package mqtt
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -58,4 +60,63 @@ func TestStoredSessionResumesAtTheLimit(t *testing.T) {
 	p.settled()
 	other.publish("live", "1")
 	p.receive("live", "1")
+}
+
+func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
+	address, long := serveLimited(t, limits.Quotas{SessionBytes: 10_000}), strings.Repeat("x", 10_000)
+	p, _ := login(t, address, "device", five(60))
+	p.subscribe(0, long)
+	for _, filter := range []string{"plain", "$share/group/t"} {
+		if codes := p.subscribe(1, filter); !slices.Equal(codes, []wire.Code{wire.QuotaExceeded}) {
+			t.Errorf("%s: codes %v, want a refusal", filter, codes)
+		}
+	}
+	if code := connackCode(t, address, "new"); code != wire.QuotaExceeded {
+		t.Errorf("a new stored session gets code %#x", code)
+	}
+	login(t, address, "not stored", five(0))
+	if _, ack := login(t, address, "device", five(60)); !ack.Present {
+		t.Error("the stored session is gone")
+	}
+}
+
+// connackCode connects with a stored session of MQTT 5.
+func connackCode(t *testing.T, address, client string) wire.Code {
+	t.Helper()
+	c := &wire.Connect{ClientID: client}
+	five(60)(c)
+	p := dial(t, address, c.Version)
+	p.say(c)
+	return want[*wire.Connack](p).Code
+}
+
+// Subscriptions with QoS 0 do not count for a user while their session is offline.
+func TestResumedSessionsCountForTheirUser(t *testing.T) {
+	address := serveLimited(t, limits.Quotas{UserSubscriptions: limits.PerUser{Default: 3}})
+	leave := func(p *peer) {
+		p.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		p.wantEnd()
+	}
+	for i := range 2 {
+		p, _ := login(t, address, fmt.Sprint("device", i), five(60))
+		if codes := p.subscribe(0, "a", "b"); !slices.Equal(codes, []wire.Code{0, 0}) {
+			t.Fatalf("codes %v", codes)
+		}
+		leave(p)
+	}
+	first, _ := login(t, address, "device0", five(60))
+	if codes := first.subscribe(0, "c"); !slices.Equal(codes, []wire.Code{0}) {
+		t.Fatalf("the third subscription gets %v", codes)
+	}
+	if code := connackCode(t, address, "device1"); code != wire.QuotaExceeded {
+		t.Fatalf("a session beyond the limit gets code %#x", code)
+	}
+	leave(first)
+	second, ack := login(t, address, "device1", five(60))
+	if second.settled(); !ack.Present {
+		t.Fatal("the refused session is gone")
+	}
+	sender, _ := login(t, address, "sender")
+	sender.publish("b", "1")
+	second.receive("b", "1")
 }

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -37,8 +36,8 @@ func (c *conversation) sessionSources(notes []string) (all []place) {
 		all, stored[s.filter] = append(all, s.place), true
 	}
 	for _, n := range notes {
-		if f := strings.SplitN(n, " ", 7); strings.HasPrefix(n, about) && len(f) == 7 && !stored[f[6]] {
-			all = append(all, place{from: c.names.topic(f[6])})
+		if filter, ok := notedFilter(n); ok && !stored[filter] {
+			all = append(all, place{from: c.names.topic(filter)})
 		}
 	}
 	if topic, ok := c.delayedWillTopic(); ok {

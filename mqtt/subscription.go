@@ -279,10 +279,8 @@ func (c *conversation) take(f wire.Filter, p *wire.Properties) error {
 	if old != nil {
 		return c.replace(old, s)
 	}
-	if c.note(s) != "" {
-		if err := c.bc.MayStoreSubscription(); err != nil {
-			return err
-		}
+	if err := c.mayStore(s); err != nil {
+		return err
 	}
 	return c.beginNew(s)
 }

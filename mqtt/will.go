@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -39,6 +40,7 @@ var wills struct {
 	sync.Mutex
 	of      map[client]*will
 	delayed int
+	bytes   int // of the delayed ones
 }
 
 // take returns the message, once.
@@ -51,6 +53,7 @@ func (w *will) take() *message.Message {
 		w.waiting.Stop()
 		w.waiting = nil
 		wills.delayed--
+		wills.bytes -= m.Size()
 	}
 	return m
 }
@@ -130,9 +133,11 @@ func (c *conversation) bequeath() {
 		w.revoke()
 	}
 	wills.Lock()
-	waits := w.delay > 0 && c.expiry > 0 && w.message != nil && wills.delayed < maxDelayed && c.ctx.Err() == nil
+	waits := w.delay > 0 && c.expiry > 0 && w.message != nil && c.ctx.Err() == nil &&
+		wills.delayed < maxDelayed && wills.bytes+w.message.Size() <= limits.DelayedWillBytes
 	if waits {
 		wills.delayed++
+		wills.bytes += w.message.Size()
 		w.waiting = time.AfterFunc(min(w.delay, time.Duration(c.expiry)*time.Second), func() { // a DISCONNECT may have changed the latter
 			c.publishWill(context.WithoutCancel(c.ctx), w)
 			c.forgetWill()

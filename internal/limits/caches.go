@@ -7,7 +7,7 @@ var caches = []Limit{
 		Beyond: "The cache is emptied."},
 	{Resource: "Cached selectors of a virtual topic's queue", Scope: "queue", Source: "broker.maxQueueSelectors",
 		Beyond: "The queue receives every message of its virtual topic."},
-	{Resource: "Text of cached selectors", Scope: "broker", Source: "broker.maxSelectorBytes", Unit: Bytes,
+	{Resource: "Cached selectors, compiled", Scope: "broker", Source: "broker.maxSelectorBytes", Unit: Bytes,
 		Beyond: "The queue receives every message of its virtual topic."},
 	{Resource: "Producers known to duplicate detection", Scope: "cluster", Source: "node.producers",
 		Beyond: "The oldest producer is forgotten."},

@@ -15,6 +15,8 @@ const (
 	ConnectionConsumers = 40_000
 	ConnectionProducers = 50_000
 	UnusedTopics        = 50_000
+	SessionBytes        = 96 << 20
+	RetainedNameBytes   = 32 << 20
 )
 
 // BaseMemory is the default of broker.memory. With more memory, the defaults of Quotas grow in proportion.
@@ -22,8 +24,8 @@ const BaseMemory = 320 << 20
 
 // A long name or selector takes more memory, so its owner counts once more for each of these sizes.
 const (
-	NameUnit     = 512
-	SelectorUnit = 256
+	NameUnit     = 512     // bytes of the text
+	SelectorUnit = 2 << 10 // bytes of the compiled selector
 )
 
 // TopicsPerMatch is how many matching topics count as one of WildcardMatches. A queue counts as one.
@@ -38,6 +40,11 @@ type Quotas struct {
 	WildcardMatches int // destinations of all consumers that have wildcards or commas in their names
 	UnusedTopics    int // topics that are kept although nobody subscribes to them by name
 
+	SessionBytes      int // memory for the state of stored MQTT sessions
+	RetainedNameBytes int // names of the topics that have a retained message
+
+	ObjectBytes int64 // memory of all these objects together
+
 	// These apply to a connection whose connector sets no limit.
 	ConnectionConsumers, ConnectionProducers int
 
@@ -46,13 +53,16 @@ type Quotas struct {
 
 // WithDefaults fills in the defaults for a node whose memory target is so many bytes.
 func (q Quotas) WithDefaults(memory int64) Quotas {
-	scaled := func(n int64) int { return int(min(n*max(memory, BaseMemory)/BaseMemory, 1<<31-1)) }
+	scaled := func(n int64) int { return int(min(n*(max(memory, BaseMemory)>>20)/(BaseMemory>>20), 1<<31-1)) }
+	q.ObjectBytes = cmp.Or(q.ObjectBytes, q.objectBytes(scaled))
 	q.Destinations = cmp.Or(q.Destinations, scaled(Destinations))
 	q.Durables = cmp.Or(q.Durables, scaled(Durables))
 	q.Consumers = cmp.Or(q.Consumers, scaled(Consumers))
 	q.Producers = cmp.Or(q.Producers, scaled(Producers))
 	q.WildcardMatches = cmp.Or(q.WildcardMatches, scaled(WildcardMatches))
 	q.UnusedTopics = cmp.Or(q.UnusedTopics, scaled(UnusedTopics))
+	q.SessionBytes = cmp.Or(q.SessionBytes, scaled(SessionBytes))
+	q.RetainedNameBytes = cmp.Or(q.RetainedNameBytes, scaled(RetainedNameBytes))
 	q.ConnectionConsumers = cmp.Or(q.ConnectionConsumers, scaled(ConnectionConsumers))
 	q.ConnectionProducers = cmp.Or(q.ConnectionProducers, scaled(ConnectionProducers))
 	return q

@@ -17,6 +17,16 @@ const PermissionCache = 4 << 20
 // CompositeParts is the number of destinations in one name with commas.
 const CompositeParts = 10_000
 
+// GroupName is the number of bytes that a queue keeps of the name of a message group.
+const GroupName = 256
+
+// SessionRecords is the number of records up to which a stored session may begin QoS 2 exchanges
+// although stored sessions have reached SessionBytes.
+const SessionRecords = 1000
+
+// DelayedWillBytes is the size of all MQTT wills that wait for their delay.
+const DelayedWillBytes = 32 << 20
+
 // OpenWireSessions is the number of sessions of one connection, and also that of its transactions with work.
 const OpenWireSessions = 100_000
 

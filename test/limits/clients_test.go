@@ -1,3 +1,5 @@
+//go:build linux
+
 package limits
 
 import (
@@ -42,15 +44,20 @@ type mqttClient struct {
 }
 
 func (n *node) mqtt(lasting bool) *mqttClient {
+	c, err := n.mqttAs(fmt.Sprint("client", len(n.conns)), lasting)
+	check(n.t, err)
+	return c
+}
+
+func (n *node) mqttAs(id string, lasting bool) (*mqttClient, error) {
 	conn := n.dial()
 	c := &mqttClient{conn, mqtt.NewReader(conn, 1<<20)}
 	c.in.SetVersion(mqtt.V5)
-	connect := &mqtt.Connect{Version: mqtt.V5, ClientID: fmt.Sprint("client", len(n.conns)), Clean: !lasting}
+	connect := &mqtt.Connect{Version: mqtt.V5, ClientID: id, Clean: !lasting}
 	if lasting {
 		connect.Properties = (&mqtt.Properties{SessionExpiry: 3600}).Set(mqtt.SessionExpiry)
 	}
-	check(n.t, c.ask(connect.Append(nil, mqtt.V5)))
-	return c
+	return c, c.ask(connect.Append(nil, mqtt.V5))
 }
 
 // ask sends a packet and waits for the answer. A reason code from 0x80 on is an error.
@@ -61,6 +68,8 @@ func (c *mqttClient) ask(packet []byte) error {
 	switch p := answer.(type) {
 	case *mqtt.Suback:
 		codes = p.Codes
+	case *mqtt.Connack:
+		codes = append(codes, p.Code)
 	case *mqtt.Ack:
 		codes = append(codes, p.Code)
 	case *mqtt.Disconnect:

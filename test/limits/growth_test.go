@@ -1,3 +1,5 @@
+//go:build linux
+
 package limits
 
 import (
@@ -40,6 +42,10 @@ func TestGrowth(t *testing.T) {
 		{"consumers of one queue", 4000, requests(openWireCommands(never, openWireConsumer))},
 		{"exclusive consumers of one queue", 4000, requests(stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "activemq.exclusive:true"))},
 		{"consumers of one queue with different selectors", 4000, requests(stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "selector:a=#"))},
+		{"wildcard consumers of one queue", 2000,
+			requests(after(1, stompFrames(never, "SEND", "destination:/queue/q.1"), stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q.>")))},
+		{"wildcard consumers of one queue with different selectors", 2000,
+			requests(after(1, stompFrames(never, "SEND", "destination:/queue/q.1"), stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q.>", "selector:a=#")))},
 		{"subscriptions to one topic", 4000, requests(stompFrames(never, "SUBSCRIBE", "id:#", "destination:/topic/t"))},
 		{"subscriptions to different topics", 4000, requests(mqttSubscriptions(never, 0, false, "t/#"))},
 		{"wildcard subscriptions, each with a topic", 4000, requests(both(mqttTopics("t/#/a"), mqttSubscriptions(never, 0, false, "t/#/+")))},

@@ -1,3 +1,5 @@
+//go:build linux
+
 package limits
 
 import (
@@ -6,6 +8,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	mqtt "github.com/quorate/quorate/mqtt/wire"
 	"github.com/quorate/quorate/openwire/peer"
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
@@ -59,6 +62,59 @@ func mqttTopics(topic string) load {
 	}
 }
 
+// mqttTopicBatches is mqttTopics with one write for so many requests. Only the last request of a batch has an answer.
+func mqttTopicBatches(size int, topic string) load {
+	return func(n *node) step {
+		c := n.mqtt(false)
+		var batch []byte
+		return func(i int) error {
+			name := numbered(i, topic)[0]
+			if (i+1)%size != 0 {
+				batch = (&mqtt.Publish{Topic: name}).Append(batch, mqtt.V5)
+				return nil
+			}
+			defer func() { batch = batch[:0] }()
+			return c.ask(append(batch, publication(name, 0)...))
+		}
+	}
+}
+
+func mqttRetained(topic string) load {
+	return func(n *node) step {
+		c := n.mqtt(false)
+		return func(i int) error {
+			return c.ask((&mqtt.Publish{QoS: 1, ID: 1, Retain: true, Topic: numbered(i, topic)[0], Payload: []byte("on")}).Append(nil, mqtt.V5))
+		}
+	}
+}
+
+// mqttSessions leaves a stored session behind with each request.
+func mqttSessions(id string) load {
+	return func(n *node) step {
+		return func(i int) error {
+			defer n.disconnect()
+			_, err := n.mqttAs(numbered(i, id)[0], true)
+			return err
+		}
+	}
+}
+
+// mqttOfflineSubscriptions subscribes with QoS 0, and leaves a stored session behind after so many subscriptions.
+func mqttOfflineSubscriptions(perSession int, filter string) load {
+	return func(n *node) step {
+		var c *mqttClient
+		return func(i int) (err error) {
+			if i%perSession == 0 {
+				n.disconnect()
+				if c, err = n.mqttAs(fmt.Sprint("session", i), true); err != nil {
+					return err
+				}
+			}
+			return c.subscribe(0, numbered(i, filter)...)
+		}
+	}
+}
+
 // mqttPacket sends a packet that was encoded before the measurement.
 func mqttPacket(encode func() []byte) load {
 	return func(n *node) step {
@@ -83,6 +139,12 @@ var oneQueue = &openwire.Destination{Kind: openwire.TypeQueue, Name: "q"}
 
 func openWireConsumer(p *peer.Peer, i int64) openwire.Command {
 	return &openwire.ConsumerInfo{ConsumerID: p.Consumer(i), Destination: oneQueue, PrefetchSize: 1}
+}
+
+func wildcardConsumer(name string) func(*peer.Peer, int64) openwire.Command {
+	return func(p *peer.Peer, i int64) openwire.Command {
+		return &openwire.ConsumerInfo{ConsumerID: p.Consumer(i), Destination: &openwire.Destination{Kind: openwire.TypeQueue, Name: name}, Selector: "false", PrefetchSize: 1}
+	}
 }
 
 func openWireProducer(p *peer.Peer, i int64) openwire.Command {

@@ -1,3 +1,5 @@
+//go:build linux
+
 package limits
 
 import (
@@ -14,9 +16,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// memoryCap is the resident memory that a node may reach, in bytes.
+// memoryCap is the resident memory that a node may reach, in bytes. Each test fails if the kernel's record of the
+// node's peak is higher. The kernel does not enforce the cap: a control group needs privileges, and RLIMIT_DATA also
+// counts memory that the node has returned.
 const memoryCap = 512 << 20
 
 // A node is a process with the default limits and one connector for all protocols.
@@ -48,9 +54,26 @@ func start(t *testing.T) *node {
 	t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait() // the exit status is that of the signal
 		n.disconnect()
+		n.reportCrash()
+	})
+	t.Cleanup(func() { // before the node ends
+		if peak := n.peakMemory(); peak > memoryCap {
+			t.Errorf("the node has used %d MB, want at most %d MB", peak>>20, memoryCap>>20)
+		}
 	})
 	n.until("the node serves", func() bool { _, err := n.request("/leaderz", ""); return err == nil })
 	return n
+}
+
+var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic):.*`)
+
+// reportCrash fails the test if the node has crashed.
+func (n *node) reportCrash() {
+	text, err := os.ReadFile(n.log)
+	check(n.t, err)
+	if line := crashLine.Find(text); line != nil {
+		n.t.Errorf("the node has crashed: %s", line)
+	}
 }
 
 func check(t *testing.T, err error) {
@@ -117,18 +140,10 @@ func (n *node) request(path, body string) (string, error) {
 }
 
 // processorTime returns the time that all threads of the node have run.
-func (n *node) processorTime() (sum time.Duration) {
-	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", n.pid))
-	check(n.t, err)
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		check(n.t, err)
-		var ran time.Duration
-		_, err = fmt.Sscan(string(text), &ran)
-		check(n.t, err)
-		sum += ran
-	}
-	return sum
+func (n *node) processorTime() time.Duration {
+	var ran unix.Timespec
+	check(n.t, unix.ClockGettime(int32(^n.pid<<3|2), &ran)) // the clock of clock_getcpuclockid(3)
+	return time.Duration(ran.Nano())
 }
 
 // awaitIdle waits until the node has finished its work, and returns its processor time.

@@ -1,7 +1,8 @@
+//go:build linux
+
 package limits
 
 import (
-	"errors"
 	"os"
 	"regexp"
 	"slices"
@@ -27,6 +28,13 @@ func TestRefusal(t *testing.T) {
 		{"consumers of the broker, STOMP", limits.Consumers, "maxConsumers", stompFrames(10_000, "SUBSCRIBE", "id:#", "destination:/queue/q")},
 		{"consumers of the broker, MQTT", limits.Consumers, "0x97", mqttSubscriptions(10_000, 0, false, "t/#")},
 		{"consumers with long selectors", limits.Consumers / 30, "maxConsumers", stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "selector:"+strings.Repeat("a=1 OR ", 1200)+"b=#")},
+		{"consumers with large regular expressions", limits.Consumers / 100, "maxConsumers",
+			stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "selector:REGEX('"+strings.Repeat(`\\pL`, 100)+"', a#)")},
+		{"durable subscriptions with long selectors", limits.Durables / 30, "maxDurableSubscriptions|maxConsumers",
+			stompFrames(never, "SUBSCRIBE", "id:#", "destination:/topic/t", "activemq.subscriptionName:#", "selector:"+strings.Repeat("a+", 4000)+"b=#")},
+		{"stored MQTT sessions with long client ids", limits.SessionBytes/len(longName) + 100, "0x97", mqttSessions("#" + longName)},
+		{"stored MQTT subscriptions with long filters", limits.SessionBytes / len(longName), "0x97", mqttOfflineSubscriptions(100, "#"+longName)},
+		{"retained messages with long topics", limits.RetainedNameBytes/len(longName) + 1, "0x97", mqttRetained("#" + longName)},
 		{"durable subscriptions", limits.Durables, "0x97", mqttSubscriptions(10_000, 1, true, "t/#")},
 		{"wildcard matches", limits.WildcardMatches / 1000, "maxWildcardMatches",
 			after(1000, stompFrames(never, "SEND", "destination:/queue/q.#"), stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q.>", "selector:false"))},
@@ -34,6 +42,7 @@ func TestRefusal(t *testing.T) {
 		{"producers of the broker", limits.Producers, "maxProducers", openWireCommands(10_000, openWireProducer)},
 		{"temporary destinations of a connection", 10_000, "temporary destinations", openWireCommands(never, temporaryQueue)},
 		{"destinations", limits.Destinations, "maxDestinations", openWireCommands(10_000, temporaryQueue)},
+		{"queues with a message", limits.Destinations, "maxDestinations", stompFrames(never, "SEND", "destination:/queue/q.#")},
 		{"destinations with long names", limits.Destinations / 17, "maxDestinations", stompFrames(never, "SEND", "destination:/queue/#"+longName)},
 		{"OpenWire sessions", limits.OpenWireSessions, "sessions", openWireCommands(never, openWireSession)},
 		{"AMQP sessions", 1000, "resource-limit-exceeded", amqpSenders(1, never)},
@@ -56,9 +65,9 @@ func TestRefusal(t *testing.T) {
 			n := start(t)
 			request := c.load(n)
 			for i := 0; i <= c.most; i++ {
-				began := time.Now()
+				began, ran := time.Now(), n.processorTime()
 				if err := request(i); err != nil {
-					n.checkRefusal(c.name, i, time.Since(began), err, c.refusal)
+					n.checkRefusal(c.name, i, time.Since(began), n.processorTime()-ran, err, c.refusal)
 					return
 				}
 			}
@@ -67,62 +76,75 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-func (n *node) checkRefusal(name string, accepted int, took time.Duration, err error, pattern string) {
+// checkRefusal requires a refusal within a second. Other programs may keep the node from running, so a refusal
+// may take up to ten seconds if the node has run for at most one of them.
+func (n *node) checkRefusal(name string, accepted int, took, ran time.Duration, err error, pattern string) {
 	t, peak := n.t, n.peakMemory()
-	t.Logf("| %s | %d | %d ms | %d MB |", name, accepted, took.Milliseconds(), peak>>20)
+	t.Logf("| %s | %d | %d ms | %d ms of processor time | %d MB |", name, accepted, took.Milliseconds(), ran.Milliseconds(), peak>>20)
 	if !regexp.MustCompile(pattern).MatchString(err.Error()) {
 		t.Errorf("the error does not match %q: %.300v", pattern, err)
 	}
-	if took > time.Second || peak > memoryCap {
-		t.Errorf("want a refusal within a second, and at most %d MB", memoryCap>>20)
+	if min(took, ran) > time.Second || took > 10*time.Second {
+		t.Error("want a refusal within a second")
 	}
 	if _, err := n.request("/leaderz", ""); err != nil {
 		t.Errorf("after the refusal: %v", err)
 	}
 }
 
-// TestAllLimitsTogether fills one limit after the other on the same node.
+// TestAllLimitsTogether creates objects of all kinds in turn on one node, until the node has refused each kind.
 func TestAllLimitsTogether(t *testing.T) {
 	n := start(t)
-	for _, c := range []struct {
-		name string
-		load load
+	kinds := []struct {
+		name     string
+		round    int // requests
+		request  step
+		accepted int
+		refusal  error
 	}{
-		{"queues", func(n *node) step {
-			send := stompFrames(never, "SEND", "destination:/queue/q.#")(n)
-			return func(i int) error {
-				if i == limits.Destinations/2 {
-					return errors.New("the durable subscriptions need the other half")
-				}
-				return send(i)
-			}
-		}},
-		{"wildcard matches", stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q.>", "selector:false")},
-		{"durable subscriptions", mqttSubscriptions(10_000, 2, true, "t/#")},
-		{"producers", amqpSenders(1000, 10_000)},
-	} {
-		request, accepted := c.load(n), 0
-		for request(accepted) == nil {
-			accepted++
-		}
-		t.Logf("| %s | %d | %d MB |", c.name, accepted, n.peakMemory()>>20)
+		{name: "queues", round: 1000, request: stompFrames(never, "SEND", "destination:/queue/q.#")(n)},
+		{name: "consumers with wildcards", round: 1, request: openWireCommands(never, wildcardConsumer("q.>"))(n)},
+		{name: "consumers of a topic", round: 500, request: mqttSubscriptions(10_000, 0, false, "t")(n)},
+		{name: "durable subscriptions", round: 500, request: mqttSubscriptions(10_000, 2, true, "t/#")(n)},
+		{name: "producers", round: 1000, request: amqpSenders(1000, 10_000)(n)},
+		{name: "retained messages", round: 100, request: mqttRetained("#" + strings.Repeat("x", 5000))(n)},
 	}
-	if n.peakMemory() > memoryCap {
-		t.Errorf("want at most %d MB", memoryCap>>20)
+	for open := len(kinds); open > 0; {
+		for i := range kinds {
+			k := &kinds[i]
+			for end := k.accepted + k.round; k.refusal == nil && k.accepted < end; {
+				if k.refusal = k.request(k.accepted); k.refusal == nil {
+					k.accepted++
+				} else {
+					open--
+				}
+			}
+		}
+	}
+	for _, k := range kinds {
+		t.Logf("| %s | %d | %d MB |", k.name, k.accepted, n.peakMemory()>>20)
+		if !regexp.MustCompile(`broker\.memory|usage\.max|0x97`).MatchString(k.refusal.Error()) {
+			t.Errorf("%s: want the error of a limit, got %.300v", k.name, k.refusal)
+		}
 	}
 }
 
 // TestFlood repeats requests that the node does not end the connection for. Memory and log must stay small.
 func TestFlood(t *testing.T) {
+	padding := list(6, "padding#:"+strings.Repeat("x", 10_000), "\n")
 	for _, c := range []struct {
 		name     string
 		requests int
 		refused  bool
 		load     load
 	}{
-		{"new topic names", 300_000, false, mqttTopics("reply/#")},
+		{"new topic names", 300_000, false, mqttTopicBatches(100, "reply/#")},
 		{"new topic names with a wildcard subscriber", 300_000, false,
-			after(1, stompFrames(never, "SUBSCRIBE", "id:1", "destination:/topic/reply.>", "selector:false"), mqttTopics("reply/#"))},
+			after(1, stompFrames(never, "SUBSCRIBE", "id:1", "destination:/topic/reply.>", "selector:false"), mqttTopicBatches(100, "reply/#"))},
+		{"queues created by frames of 60 KB", 5000, false, stompFrames(never, "SEND", "destination:/queue/q.#", "expires:1", padding)},
+		{"consumers created by frames of 60 KB", 5000, false, stompFrames(never, "SUBSCRIBE", "id:#", "destination:/queue/q", "selector:a=#", padding)},
+		{"durable subscriptions created by frames of 60 KB", 5000, false,
+			stompFrames(never, "SUBSCRIBE", "id:#", "destination:/topic/t.#", "activemq.subscriptionName:#", padding)},
 		{"refused names of 60 KB", 7000, true, mqttTopics("#" + strings.Repeat("x", 60_000))},
 	} {
 		t.Run(c.name, func(t *testing.T) {

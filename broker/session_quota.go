@@ -1,0 +1,106 @@
+package broker
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+// SubscriptionNote begins the name of a note that records one subscription of a stored session.
+// Such a subscription takes memory while its client is offline, even if it stores no messages.
+const SubscriptionNote = "about "
+
+// The memory of the index of notes, without the names, in bytes.
+const (
+	noteOverhead  = 100
+	ownerOverhead = 320
+)
+
+// countNote counts a note that was added (n is 1) or removed (n is -1).
+func (rs *resources) countNote(name string, n int64) {
+	rs.sessionBytes.Add(n * int64(noteOverhead+len(name)))
+	if strings.HasPrefix(name, SubscriptionNote) {
+		rs.subscriptionNotes.Add(n)
+	}
+}
+
+// countOwner counts an owner that got its first note (n is 1) or lost its last note (n is -1).
+func (rs *resources) countOwner(owner string, n int64) {
+	rs.sessionBytes.Add(n * int64(ownerOverhead+len(owner)))
+}
+
+func (rs *resources) checkSessionBytes(op string) error {
+	if most := rs.quotas.SessionBytes; rs.sessionBytes.Load() >= int64(most) {
+		return errorf(KindResourceLimit, op, "stored sessions have reached the limit of %d bytes, which grows with broker.memory", most)
+	}
+	return nil
+}
+
+// checkExchange returns an error if a session with so many notes must not begin another QoS 2 exchange.
+// A session of ordinary size can publish even if other sessions have used up the limit.
+func (rs *resources) checkExchange(notes int) error {
+	if notes < limits.SessionRecords {
+		return nil
+	}
+	return rs.checkSessionBytes("send")
+}
+
+// MayStoreSession returns an error if there is no memory for another stored session, or for another
+// subscription of one.
+func (c *Conn) MayStoreSession() error {
+	const op = "store session"
+	rs := &c.r.directory.resources
+	return cmp.Or(rs.checkSessionBytes(op), rs.checkMemory(op, ownerOverhead+noteOverhead))
+}
+
+// MayStoreSubscription returns an error if stored sessions must not get another SubscriptionNote.
+func (c *Conn) MayStoreSubscription() error {
+	rs := &c.r.directory.resources
+	if most := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(most) {
+		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", most)
+	}
+	return nil
+}
+
+// ReserveSubscriptions counts the consumers that a stored session is about to resume (Spec.Resumed) for
+// the user. count returns their number, without the consumers of unshared durable subscriptions. It is
+// called only if users have a limit. The caller calls release after the last of these consumers.
+//
+// The error refuses the whole session, which stays stored. A user without consumers is never refused:
+// after a limit was lowered, the messages of the session could otherwise never be received.
+func (c *Conn) ReserveSubscriptions(count func() int) (release func(), err error) {
+	user := c.account(resConsumer)
+	if user == "" {
+		return func() {}, nil
+	}
+	c.r.countCreators()
+	n, one, rs := count(), charge{user: user, kind: resConsumer}, &c.r.directory.resources
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	u := rs.limit[resConsumer].user
+	if most := u.Of(user); n > 0 && most > 0 && u.used[user]+n > most && u.consumers[user] > 0 {
+		return nil, errorf(KindResourceLimit, "resume session", "user %.*s has %d %s, the session has %d more, and the limit is %d (usage.%s)",
+			longestName, user, u.used[user], u.noun, n, most, u.key)
+	}
+	rs.addLocked(one, n)
+	rs.reserved[c] = n
+	return func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		rs.addLocked(one, -rs.reserved[c])
+		delete(rs.reserved, c)
+	}, nil
+}
+
+// takeReserved counts a resumed consumer in place of one that the connection has reserved.
+func (rs *resources) takeReserved(c *Conn, want charge) charge {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if want.user != "" && rs.reserved[c] > 0 {
+		rs.reserved[c]--
+		rs.addLocked(charge{user: want.user, kind: resConsumer}, -1)
+	}
+	rs.addLocked(want, 1)
+	return want
+}

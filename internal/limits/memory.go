@@ -1,0 +1,37 @@
+package limits
+
+// ObjectBytes is the memory that destinations, subscriptions, producers, stored sessions and the index of retained
+// messages may take together on a node with BaseMemory. Each of their own limits fits in it, but not all at once.
+const ObjectBytes = BaseMemory * 3 / 4
+
+// The memory of one object without its names and selectors, in bytes. The figures come from heap profiles of `make limits`.
+const (
+	QueueBytes         = 2176
+	TopicBytes         = 640
+	DurableBytes       = 1600
+	ConsumerBytes      = 1024
+	TopicConsumerBytes = 2304 // includes the queue of its pending messages
+	ProducerBytes      = 448
+	MatchBytes         = 320 // of a queue; TopicsPerMatch topics take as much
+	RetainedBytes      = 160
+)
+
+// objectBytes returns the default of Quotas.ObjectBytes. A limit that is configured above its default adds
+// the memory of the additional objects, so that the configured number can be reached.
+func (q *Quotas) objectBytes(scaled func(int64) int) int64 {
+	sum := int64(scaled(ObjectBytes>>20)) << 20
+	for _, l := range []struct {
+		configured      int
+		standard, bytes int64
+	}{
+		{q.Destinations, Destinations, QueueBytes},
+		{q.Durables, Durables, DurableBytes + TopicBytes},
+		{q.Consumers, Consumers, TopicConsumerBytes + TopicBytes},
+		{q.Producers, Producers, ProducerBytes},
+		{q.WildcardMatches, WildcardMatches, MatchBytes},
+	} {
+		const names = 512 // of one object
+		sum += int64(max(l.configured-scaled(l.standard), 0)) * (l.bytes + names)
+	}
+	return sum
+}

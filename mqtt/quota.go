@@ -1,0 +1,61 @@
+package mqtt
+
+import "strings"
+
+// admitSession returns an error if the user may not use the client's session, or if the session would exceed
+// a limit. It changes nothing in the session. The caller calls release after it has resumed the session.
+func (c *conversation) admitSession() (release func(), err error) {
+	if err := c.mayUseSession(); err != nil {
+		return nil, err
+	}
+	notes, err := c.bc.Notes(c.clientID)
+	if err != nil {
+		return nil, err
+	}
+	if c.lasting && len(notes) == 0 {
+		// A session that an earlier version stored may have subscriptions and no notes.
+		if err := c.bc.MayStoreSession(); err != nil && len(c.remembered()) == 0 {
+			return nil, err
+		}
+	}
+	return c.bc.ReserveSubscriptions(func() int { return c.uncountedSubscriptions(notes) })
+}
+
+// uncountedSubscriptions returns how many subscriptions the session will resume that do not count for its
+// user while the client is offline. Those are all but its own durable subscriptions.
+func (c *conversation) uncountedSubscriptions(notes []string) (n int) {
+	if end, _ := expiryOf(notes); c.fresh || c.opt.Now().UnixMilli() >= end {
+		return 0
+	}
+	stored := map[string]bool{}
+	for _, s := range append(c.remembered(), c.memberships(notes)...) {
+		if stored[s.filter] = true; s.durable == "" || s.group != "" {
+			n++
+		}
+	}
+	for _, note := range notes {
+		if filter, ok := notedFilter(note); ok && !stored[filter] {
+			n++
+		}
+	}
+	return n
+}
+
+// notedFilter returns the topic filter in the note of a subscription. ok is false for another note.
+func notedFilter(note string) (filter string, ok bool) {
+	if f := strings.SplitN(note, " ", 7); strings.HasPrefix(note, about) && len(f) == 7 {
+		return f[6], true
+	}
+	return "", false
+}
+
+// mayStore returns an error if a new subscription would exceed a limit on stored sessions.
+func (c *conversation) mayStore(s *subscription) error {
+	if !c.lasting {
+		return nil
+	}
+	if err := c.bc.MayStoreSession(); err != nil || c.note(s) == "" {
+		return err
+	}
+	return c.bc.MayStoreSubscription()
+}
