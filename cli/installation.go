@@ -22,6 +22,8 @@ var defaults string
 type installation struct {
 	settings string // the file that changed variables, "" if there is none
 	unread   string // an activemq.xml that is there and does not count, and why
+
+	implied *service // the packaged service, if the command uses it without naming it
 }
 
 // install completes sources by the installation that this program belongs to. Where no
@@ -33,12 +35,15 @@ func install(src *config.Sources) (*installation, error) {
 		return nil, err
 	}
 	if src.File != "" {
-		return in, in.named(src, h)
+		if err := in.named(src, h); err != nil {
+			return nil, err
+		}
+		return in, in.useService(src)
 	}
 	bare := *src
 	bare.Options = h.Options
 	switch {
-	case selfMade(src) && !asActiveMQ():
+	case selfMade(src) && !asActiveMQ() && !inImage(src):
 		if h.Config != "" {
 			in.unread = h.Config + ": flags or variables say where nodes and clients connect. To read it as well, give --config"
 		}
@@ -48,11 +53,11 @@ func install(src *config.Sources) (*installation, error) {
 		return nil, err
 	case h.Config == "":
 		*src = bare
-		return in, nil
+		return in, in.useService(src)
 	}
 	full := bare
 	full.File, full.Environ = h.Config, h.Environ
-	if !hasStore(&full) && hasStore(&bare) { // an earlier version read no file that was not named
+	if !inImage(src) && !hasStore(&full) && hasStore(&bare) { // an earlier version read no file that was not named
 		in.unread = h.Config + ": a node without a file has its store here, and goes on with it. To read the file, give --config"
 		*src = bare
 		return in, nil

@@ -58,6 +58,9 @@ or the number of an entry.
 			if err != nil {
 				return err
 			}
+			if err := checkStorePlace(cfg); err != nil && len(s.data) == 0 {
+				return err
+			}
 			dir = cfg.Store.Dir
 			if cfg.File != "" {
 				*broker = cmp.Or(*broker, cfg.BrokerName)

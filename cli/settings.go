@@ -18,13 +18,14 @@ type settings struct {
 	file   string
 	define []string
 	set    *pflag.FlagSet
+	starts bool // the command starts a node
 
 	installed *installation // that was found when the sources were read
 }
 
 // settingsOf adds the flags to a command.
 func settingsOf(c *cobra.Command) *settings {
-	s := &settings{set: c.Flags()}
+	s := &settings{set: c.Flags(), starts: slices.Contains([]string{"start", "restart", consoleName}, c.Name())}
 	c.Flags().SortFlags = false
 	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml to read; without one (or "+config.FileVariable+") a node alone on loopback")
 	c.Flags().StringArrayVarP(&s.define, "define", "D", nil, "`name=value` for ${name} in the file; may be repeated")
@@ -117,6 +118,9 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 	}
 	var err error
 	s.installed, err = install(&src)
+	if err == nil && s.starts && s.installed.implied != nil {
+		err = s.installed.implied.checkOwner()
+	}
 	return src, err
 }
 

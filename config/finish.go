@@ -21,6 +21,7 @@ func (l *loader) finish() error {
 	if cfg.Store.Dir == "" {
 		cfg.Store.Dir = filepath.Join(cfg.DataDir, "store")
 	}
+	l.report.relativeStore = !filepath.IsAbs(cfg.Store.Dir)
 	if cfg.AdminSocket == "" {
 		cfg.AdminSocket = filepath.Join(cfg.DataDir, "quorate.sock")
 	}
@@ -49,12 +50,16 @@ func (l *loader) finish() error {
 	l.connectors()
 	l.networks()
 	l.console()
+	l.environmentLogins()
 	l.limits()
 	l.policies()
 	l.routing()
 	l.guard()
 	return nil
 }
+
+// StoreIsRelative reports whether Store.Dir was resolved against the working directory.
+func (c *Config) StoreIsRelative() bool { return c.report != nil && c.report.relativeStore }
 
 // election settles how many nodes there are and how they meet.
 func (l *loader) election() {

@@ -50,6 +50,8 @@ type Report struct {
 
 	imported []string // names of further files, see At
 
+	relativeStore bool // see Config.StoreIsRelative
+
 	conf, data string   // the configuration and data directories, for ConfFiles
 	read       []string // paths of the files that were read
 }
