@@ -1,18 +1,21 @@
-# podman build -t quorate . && podman run -v quorate:/data -p 61616:61616 -p 61613:61613 quorate
+# An image that replaces apache/activemq-classic. See docs/installation.md.
+#
+#   docker build -f Containerfile -t quorate .
 FROM docker.io/library/golang:1.26 AS build
 ARG VERSION=dev
 WORKDIR /src
 COPY . .
-RUN make build VERSION="$VERSION" && mkdir /data
+RUN make build VERSION="$VERSION" && deploy/container/rootfs.sh bin/quorate /rootfs && mkdir /data
 
 FROM scratch
-COPY --from=build /src/bin/quorate /quorate
+COPY --from=build /rootfs /
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
 VOLUME /data
-EXPOSE 61616 61613 61619 8161
-ENV QUORATE_DATA=/data QUORATE_OPENWIRE=0.0.0.0:61616 QUORATE_STOMP=0.0.0.0:61613
+EXPOSE 61616 5672 61613 1883 61614 8161 61619
+ENV ACTIVEMQ_INSTALL_PATH=/opt ACTIVEMQ_HOME=/opt/apache-activemq ACTIVEMQ_OPTS=-Djetty.host=0.0.0.0 QUORATE_DATA=/data PATH=/opt/apache-activemq/bin:/usr/bin:/bin
 STOPSIGNAL SIGTERM
-HEALTHCHECK CMD ["/quorate", "status"]
+HEALTHCHECK --interval=5s --start-period=60s CMD ["/quorate", "status", "--ready"]
 ENTRYPOINT ["/quorate"]
 CMD ["console"]

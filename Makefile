@@ -8,7 +8,7 @@ TORTURE_TIME ?= 10m
 LAST_RELEASE := 5d22405
 
 .DEFAULT_GOAL := help
-.PHONY: consoles help build run test unit e2e e2e-long lint lint-other api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration import-stores import-bench beside translation screenshots openwire-recordings deps dist packages clean
+.PHONY: consoles help build run test unit e2e e2e-long lint lint-other lint-systems api fmt bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog backup site site-load fuzz test-combinations torture recoveries torture-hours availability crowd disks store-long replica-long sim network mutants model compat monitors upgrade record-release test-article protection migration import-stores import-bench beside translation screenshots openwire-recordings deps dist packages clean
 
 help: ## print the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -47,7 +47,7 @@ e2e-long: build ## the same, with every rule of messaging under ZooKeeper, too
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
 
 # tidy looks at modules that no build needs. Where they cannot be fetched it says so, and has no diff.
-lint: api lint-other ## gofmt, go mod tidy, go vet, staticcheck, and the targets api and lint-other
+lint: api lint-other lint-systems ## gofmt, go mod tidy, go vet, staticcheck, and the targets api, lint-other and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
 	$(GO) vet ./... && $(GO) -C bench vet ./...
@@ -55,6 +55,9 @@ lint: api lint-other ## gofmt, go mod tidy, go vet, staticcheck, and the targets
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh
+
+lint-systems: ## type-check the program for macOS and Windows
+	$(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
 
 api: ## check that the Go API is compatible with the latest release (apidiff)
 	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
@@ -215,11 +218,11 @@ openwire-recordings: ## record again what ActiveMQ's client and broker write, fo
 deps: ## install the linters and the packages that the tests drive (Debian)
 	./scripts/deps.sh
 
-dist: ## build archives, .deb and .rpm of this commit into dist/, for each of ARCHS (amd64 arm64)
+dist: ## build archives, .deb and .rpm into dist/ for Linux on ARCHS (amd64 arm64), and archives for OTHERS (macOS, Windows)
 	VERSION=$(VERSION) ./scripts/dist.sh
 
 packages: ## boot a bare Debian, and install, use, upgrade and remove the .deb there (root, systemd-container, debootstrap)
-	ARCHS=$$(dpkg --print-architecture) VERSION=$(VERSION) ./scripts/dist.sh
+	ARCHS=$$(dpkg --print-architecture) OTHERS= VERSION=$(VERSION) ./scripts/dist.sh
 	./test/packages/run.sh
 
 clean: ## remove what was built

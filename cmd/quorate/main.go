@@ -4,11 +4,18 @@ package main
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"slices"
 	_ "time/tzdata" // images without a database of time zones would send at the wrong hour
 
 	"github.com/quorate/quorate/cli"
 )
 
 func main() {
+	// The program is the entry point of the container image, where a command may repeat the
+	// program's name, as in "activemq console".
+	if len(os.Args) > 1 && slices.Contains([]string{"activemq", "quorate"}, filepath.Base(os.Args[1])) {
+		os.Args = os.Args[1:]
+	}
 	os.Exit(cli.Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 }

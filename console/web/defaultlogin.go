@@ -12,7 +12,8 @@ import (
 var defaultLogins = []string{"admin", "user"}
 
 const setPassword = "Set a password in conf/jetty-realm.properties (ActiveMQ 5) or conf/users.properties (ActiveMQ 6), " +
-	"or add a user of the group admins to a simpleAuthenticationPlugin; `quorate password hash` prints a hash for it"
+	"or add a user of the group admins to a simpleAuthenticationPlugin; `quorate password hash` prints a hash for it. " +
+	"In a container, set ACTIVEMQ_WEB_USER and ACTIVEMQ_WEB_PASSWORD"
 
 // errDefaultLogin does not depend on whether the password is right, so it reveals nothing.
 var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPassword)

@@ -3,7 +3,7 @@
   One node that stores alone and serves this machine, until you change it:
 
     a cluster              take the file activemq.xml (with ZooKeeper) or peers.xml (without) from
-                           /usr/share/doc/quorate/conf, on all nodes
+                           /usr/share/doc/quorate/conf/samples, on all nodes
     coming from ActiveMQ   put your own activemq.xml here, then: quorate config check /etc/quorate/activemq.xml
 -->
 <beans xmlns="http://www.springframework.org/schema/beans">

@@ -20,9 +20,14 @@ contents:
   - {expand: true, src: "${STAGE}/README.md", dst: /usr/share/doc/quorate/README.md}
   - {expand: true, src: "${STAGE}/CHANGELOG.md", dst: /usr/share/doc/quorate/CHANGELOG.md}
   - {expand: true, src: "${STAGE}/LICENSE", dst: /usr/share/doc/quorate/copyright}
+  - {expand: true, src: "${STAGE}/share/man/man1/*.1.gz", dst: /usr/share/man/man1/}
+  - {expand: true, src: "${STAGE}/share/bash-completion/completions/quorate", dst: /usr/share/bash-completion/completions/quorate}
+  - {expand: true, src: "${STAGE}/share/fish/vendor_completions.d/quorate.fish", dst: /usr/share/fish/vendor_completions.d/quorate.fish}
+  - {expand: true, src: "${STAGE}/share/zsh/site-functions/_quorate", dst: /usr/share/zsh/vendor-completions/_quorate, packager: deb}
+  - {expand: true, src: "${STAGE}/share/zsh/site-functions/_quorate", dst: /usr/share/zsh/site-functions/_quorate, packager: rpm}
   - {src: deploy/package/quorate.service, dst: /usr/lib/systemd/system/quorate.service}
   - {src: deploy/package/activemq.xml, dst: /etc/quorate/activemq.xml, type: config|noreplace, file_info: {mode: 0640, group: quorate}}
-  - {src: deploy/package/default, dst: /etc/default/quorate, type: config|noreplace, file_info: {mode: 0640}}
+  - {src: deploy/package/default, dst: /etc/default/quorate, type: config|noreplace, file_info: {mode: 0640, group: quorate}}
   - {src: deploy/package/logrotate, dst: /etc/logrotate.d/quorate, type: config|noreplace}
 scripts:
   preinstall: deploy/package/preinstall.sh

@@ -24,7 +24,9 @@ dpkg -i quorate_*.deb
 systemd-analyze verify /usr/lib/systemd/system/quorate.service
 systemctl enable --now quorate
 waits
-quorate status --ready --data /var/lib/quorate
+quorate status --ready
+[ -s /usr/share/man/man1/quorate.1.gz ]
+[ -s /usr/share/bash-completion/completions/quorate ]
 [ "$(stat -c %U /proc/"$(systemctl show -p MainPID --value quorate)")" = quorate ]
 send 100
 
