@@ -6,11 +6,15 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// returns reports whether there is a mailbox for a dead letter to go back to. Live
-// subscriptions to a topic do not count: they have nothing that would keep it.
+// returns reports whether a dead letter may be sent to its original queue or topic. A topic needs a
+// durable subscription that would store it. The dead letter of a durable subscription returns only
+// to that subscription, because the topic's other subscribers have their own copies.
 func (r *reign) returns(m *message.Message) bool {
-	if !m.Original.Kind.IsTopic() || r.subscriptionNamed(m) != nil {
+	if !m.Original.Kind.IsTopic() {
 		return true
+	}
+	if _, named := m.Property(propSubscription); named {
+		return false
 	}
 	letter := revive(m)
 	return slices.ContainsFunc(r.directory.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.wanted(letter, nil) })

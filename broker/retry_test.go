@@ -60,8 +60,7 @@ func TestRetry(t *testing.T) {
 	wantKind(t, err, KindInvalidDestination)
 }
 
-// A dead letter of a durable subscription goes back to it alone, as long as it is
-// there.
+// A dead letter of a durable subscription goes back to it alone, and stays if it was deleted.
 func TestRetryOfADurableSubscription(t *testing.T) {
 	r := newRig(t, nil)
 	spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
@@ -80,8 +79,8 @@ func TestRetryOfADurableSubscription(t *testing.T) {
 	if err := wait(t, func(done func(error)) { a.c.RemoveDurable("a", "s", done) }); err != nil {
 		t.Fatal(err)
 	}
-	r.retry(dlq, 1)
-	b.expect("1") // to the topic
+	r.retry(dlq, 0)
+	b.nothing(r)
 }
 
 // What a consumer holds stays with it, and the messages of many are moved while
@@ -186,7 +185,7 @@ func TestRetryToNobody(t *testing.T) {
 		}
 	}
 	live.nothing(r)
-	c := r.connect("c")
+	c := r.connect("a")
 	c.subscribe(spec)
 	r.retry(dlq, 3)
 	c.expect("1", "2", "3")

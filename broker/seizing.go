@@ -78,11 +78,12 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return revivable(m) && (box.grave() || !r.cfg.Policies.grave(m.Original.Name))
 	}
 	return r.seized(ctx, op, s, &seizing{box: box, reason: ReasonRetried, wants: wants, to: func(r *reign, m *message.Message) (*sending, error) {
-		if !r.returns(m) {
+		sub := r.subscriptionNamed(m)
+		if sub == nil && !r.returns(m) {
 			return nil, nil
 		}
 		back := &sending{msg: revive(r.asCopy(m))}
-		if sub := r.subscriptionNamed(m); sub != nil {
+		if sub != nil {
 			back.boxes = []*mailbox{sub}
 			return back, nil
 		}

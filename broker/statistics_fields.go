@@ -13,7 +13,7 @@ func counterFields(s *DestinationStats) []message.Property {
 	return []message.Property{
 		{Name: "size", Value: int64(s.Pending)},
 		{Name: "enqueueCount", Value: int64(s.Enqueued)},
-		{Name: "dequeueCount", Value: int64(s.Dequeued)},
+		{Name: "dequeueCount", Value: int64(s.DequeueCount())},
 		{Name: "dispatchCount", Value: int64(s.Dispatched)},
 		{Name: "expiredCount", Value: int64(s.Expired)},
 		{Name: "inflightCount", Value: int64(s.InFlight)},
@@ -48,7 +48,7 @@ func (r *reign) brokerFields() []message.Property {
 		s := f.Counted()
 		total.Pending += s.Pending
 		total.InFlight += s.InFlight
-		total.Dequeued += s.Dequeued
+		total.Left += s.DequeueCount()
 		total.Dispatched += s.Dispatched
 		total.Expired += s.Expired
 		total.Consumers += s.Consumers
