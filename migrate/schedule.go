@@ -75,19 +75,60 @@ func (l *link) keepsTime(ctx context.Context) error {
 // are the first to go: where ActiveMQ removes one before others it may fail with a NullPointerException,
 // forget what is due at the same time, and not start any more.
 func (m *mover) browse(ctx context.Context) (some []*job, err error) {
+	return m.chooseJobs(func(f func(*job)) error { return m.from.eachJob(ctx, f) })
+}
+
+// chooseJobs selects the next batch from the jobs that list shows. Up to ActiveMQ 5.16 several jobs can have
+// one id, as the redeliveries of a virtual topic's message do. A removal by that id takes any of them, so
+// they move together or not at all.
+func (m *mover) chooseJobs(list func(func(*job)) error) (some []*job, err error) {
 	m.soon, m.listed = 0, map[string]bool{}
-	return some, m.from.eachJob(ctx, func(j *job) {
-		m.listed[j.id] = true
+	shared, excluded, due := false, map[string]bool{}, map[string]bool{}
+	choose := func(j *job) {
+		if some = append(some, j); len(some) > mostWindow/2 {
+			some = some[1:]
+		}
+	}
+	err = list(func(j *job) {
+		shared, m.listed[j.id] = shared || m.listed[j.id], true
 		switch {
 		case !m.opt.takes(j.shown.OriginalDestination):
+			excluded[j.id] = true
 		case j.isDue(time.Now()):
+			due[j.id] = true
 			m.soon++
 		default:
-			if some = append(some, j); len(some) > mostWindow/2 {
-				some = some[1:]
-			}
+			choose(j)
 		}
 	})
+	if err != nil || !shared {
+		return some, err
+	}
+	some = nil
+	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
+	err = list(func(j *job) {
+		switch {
+		case !m.opt.takes(j.shown.OriginalDestination) || due[j.id]:
+		case !excluded[j.id]:
+			choose(j)
+		case !slices.Contains(m.plan.Left, held):
+			m.plan.Left = append(m.plan.Left, held)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	chosen := map[string]bool{}
+	for _, j := range some {
+		chosen[j.id] = true
+	}
+	some = nil
+	err = list(func(j *job) {
+		if chosen[j.id] {
+			some = append(some, j)
+		}
+	})
+	return some, err
 }
 
 // eachJob calls f for each message that a broker has scheduled.
