@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,8 @@ type shipment struct {
 	writer *writer
 	batch  batch
 	keys   []content.Key
+	// independent says that the messages have no common order, so a refused one does not hold back the others.
+	independent bool
 }
 
 // add queues a message unless it was imported before.
@@ -55,14 +58,40 @@ func (s *shipment) flush(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	n := len(s.batch.all)
-	if err := s.im.ledger.write(ctx, s.writer, s.result.Place, s.batch.all, s.keys); err != nil {
+	if err := s.send(ctx, s.batch.all, s.keys); err != nil {
 		return err
 	}
-	s.result.Imported += n
 	s.batch, s.keys = batch{}, s.keys[:0]
-	s.im.progress(s.result.Place, n)
 	return s.im.at("imported")
+}
+
+// send writes messages. If the broker refuses independent ones, it halves the batch until it has found them.
+func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
+	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
+	_, refused := errors.AsType[*peer.Refused](err)
+	switch {
+	case err == nil:
+		s.result.Imported += len(all)
+		s.im.progress(s.result.Place, len(all))
+		return nil
+	case !refused || !s.independent || s.im.lost():
+		return err
+	case len(all) == 1:
+		s.refuse(all[0].Message, err)
+		return nil
+	}
+	half := len(all) / 2
+	if err := s.send(ctx, all[:half], keys[:half]); err != nil {
+		return err
+	}
+	return s.send(ctx, all[half:], keys[half:])
+}
+
+// refuse notes the first independent message that cannot be imported.
+func (s *shipment) refuse(m *wire.Message, err error) {
+	if s.result.Problem == "" {
+		s.result.Problem = fmt.Sprintf("the first refused message is %s to %s: %v", m.MessageID, shown(m.Destination), err)
+	}
 }
 
 // backlog creates a queue or a subscription and fills it. The target has a key of its own, so another run does not
@@ -110,7 +139,7 @@ func (im *importer) read(ref content.Ref) (*wire.Message, error) {
 
 // jobs schedules the scheduled messages. These have not been routed yet, so they go to their destinations like new ones.
 func (im *importer) jobs(ctx context.Context, r *Imported) error {
-	s := &shipment{im: im, result: r, open: func() (*writer, error) { return &writer{link: im.to}, im.to.keepsTime(ctx) }}
+	s := &shipment{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{link: im.to}, im.checkScheduler(ctx) }}
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -120,14 +149,37 @@ func (im *importer) jobs(ctx context.Context, r *Imported) error {
 		if err != nil {
 			return err
 		}
-		if m, err = reschedule(m, stored, now); err != nil {
-			return &peer.Refused{Message: err.Error()}
+		again, err := reschedule(m, stored, now)
+		if err != nil {
+			s.refuse(m, err)
+			continue
 		}
-		if err := s.add(ctx, content.NewKey("job", stored.ID), m); err != nil {
+		// Jobs for different destinations can have the same id.
+		if err := s.add(ctx, content.NewKey("job", stored.ID, shown(again.Destination)), again); err != nil {
 			return err
 		}
 	}
 	return s.flush(ctx)
+}
+
+// checkScheduler returns a refusal if the broker would deliver scheduled messages at once. Only a broker with a
+// scheduler refuses an invalid delay. Unlike keepsTime, this test needs no advisories and no further permission.
+func (im *importer) checkScheduler(ctx context.Context) error {
+	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: "invalid"}})
+	if err != nil {
+		return err
+	}
+	tx := im.to.transaction()
+	if err := im.to.step(ctx, tx, wire.Begin); err != nil {
+		return err
+	}
+	err = im.to.Ask(ctx, im.to.own(&wire.Message{Kind: wire.TypeMessage, Destination: ledgerQueue, Persistent: true, TransactionID: tx, Properties: properties}))
+	if err == nil {
+		err = &peer.Refused{Message: "the broker would deliver them at once: its schedulerSupport is off"}
+	} else if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
+		err = nil
+	}
+	return errors.Join(err, im.to.step(ctx, tx, wire.Rollback))
 }
 
 // reschedule returns the message that schedules the remaining deliveries of a job. An overdue job is delivered at

@@ -17,6 +17,9 @@ import (
 // branch repeats the work of a prepared branch under its own id and prepares it, so that its transaction manager
 // finds it. The key is recorded afterwards: a record inside the branch would vanish with a rollback.
 func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) error {
+	if b.ID.FormatID == format {
+		return im.interruptedBatch(ctx, b, r)
+	}
 	key := content.NewKey("branch", fmt.Sprint(b.ID.FormatID), b.ID.GlobalTransactionID, b.ID.BranchQualifier)
 	count := &r.Before
 	switch {

@@ -27,7 +27,10 @@ func Leftover(store, data string) (dir, command string) {
 	if names, _, _ := list(store); Recognize(names) != None {
 		return store, Command(slices.Concat([]string{store}, Schedulers(data), []string{"--data", data})...)
 	}
-	if found, _ := find(data, 2); len(found) > 0 {
+	if found, _ := new(search).find(data, 2); len(found) > 0 {
+		if !slices.ContainsFunc(found, func(l Location) bool { return l.Format != Scheduler }) {
+			return data, Command(found[0].Dir, "--data", data)
+		}
 		return data, Command(data, "--data", data)
 	}
 	return "", ""

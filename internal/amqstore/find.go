@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/kahadb"
 	"github.com/quorate/quorate/internal/amqstore/leveldb"
@@ -57,9 +58,14 @@ func isJournal(name string) bool {
 const searchDepth = 3
 
 // Find returns the stores in a directory and below it.
-func Find(dir string) ([]Location, error) { return find(filepath.Clean(dir), searchDepth) }
+func Find(dir string) ([]Location, error) { return new(search).find(filepath.Clean(dir), searchDepth) }
 
-func find(dir string, depth int) (all []Location, err error) {
+// A search walks the directories that may hold stores.
+type search struct {
+	broken []string // links without a target, in places where a store or a part of one can be
+}
+
+func (s *search) find(dir string, depth int) (all []Location, err error) {
 	names, subdirectories, err := list(dir)
 	if err != nil {
 		return nil, err
@@ -67,6 +73,9 @@ func find(dir string, depth int) (all []Location, err error) {
 	format := Recognize(names)
 	if format != None {
 		all = append(all, Location{format, dir})
+	}
+	if format == None || format == MultiKahaDB {
+		s.noteBrokenLinks(dir, names)
 	}
 	if format == LevelDB && slices.Contains(names, kahadb.IndexFile) {
 		all = append(all, Location{KahaDB, dir})
@@ -76,12 +85,42 @@ func find(dir string, depth int) (all []Location, err error) {
 		if depth == 0 || name == "tmp_storage" || name == "lost+found" || format != None && slices.Contains([]string{"stash", "stash.tmp", kahadb.TransactionDirectory}, name) {
 			continue
 		}
-		below, err := find(sub, depth-1)
+		below, err := s.find(sub, depth-1)
 		if err != nil {
 			return nil, err
 		}
 		// The KahaDB directories below a store are the parts of an mKahaDB, or archived journal files.
 		all = append(all, slices.DeleteFunc(below, func(l Location) bool { return l.Format == KahaDB && (format == MultiKahaDB || name == "data-archive") })...)
+	}
+	return all, nil
+}
+
+func (s *search) noteBrokenLinks(dir string, names []string) {
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		if target, err := os.Readlink(path); err == nil {
+			if _, err := os.Stat(path); err != nil {
+				s.broken = append(s.broken, path+" -> "+target)
+			}
+		}
+	}
+}
+
+// findAll is Find for an import. It fails where the search may have missed a store.
+func findAll(dir string) ([]Location, error) {
+	var s search
+	all, err := s.find(filepath.Clean(dir), searchDepth)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(s.broken) > 0:
+		return nil, fmt.Errorf("a store may be behind a symbolic link that cannot be followed: %s. Repair or remove the link, or name each store directly", strings.Join(s.broken, ", "))
+	case len(all) == 0:
+		return nil, fmt.Errorf("%s has no ActiveMQ store: expected a directory that contains %s (LevelDB), %s (KahaDB) or %s (scheduler), or the data directory above it",
+			dir, leveldb.VersionFile, kahadb.IndexFile, kahadb.SchedulerIndexFile)
+	case all[0].Dir != filepath.Clean(dir) && !slices.ContainsFunc(all, func(l Location) bool { return l.Format != Scheduler }):
+		return nil, fmt.Errorf("%s has scheduled messages, but no store of queues and subscriptions (%s for LevelDB, %s for KahaDB). "+
+			"Name the directory of the persistenceAdapter in activemq.xml, and %s for the scheduled messages", dir, leveldb.VersionFile, kahadb.IndexFile, all[0].Dir)
 	}
 	return all, nil
 }

@@ -96,13 +96,9 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 func locate(dirs []string) (found [][]Location, err error) {
 	seen := map[Location]bool{}
 	for _, dir := range dirs {
-		group, err := Find(dir)
+		group, err := findAll(dir)
 		if err != nil {
 			return nil, err
-		}
-		if len(group) == 0 {
-			return nil, fmt.Errorf("%s has no ActiveMQ store: expected a directory that contains %s (LevelDB), %s (KahaDB) or %s (scheduler), or the data directory above it",
-				dir, leveldb.VersionFile, kahadb.IndexFile, kahadb.SchedulerIndexFile)
 		}
 		found = append(found, slices.DeleteFunc(group, func(l Location) bool {
 			l.Dir = canonical(l.Dir)

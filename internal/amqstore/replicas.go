@@ -84,6 +84,11 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 	}
 	i := slices.IndexFunc(all, func(one *content.Store) bool { return c.confirmed(one, all) })
 	chosen := all[max(i, 0)]
+	if len(all) > 2 && !slices.ContainsFunc(all, func(one *content.Store) bool { return one != chosen && one.Lineage.End >= chosen.Lineage.Logs[0].Start }) {
+		// A quorum has every write, so a second replica would reach into this log.
+		return fmt.Errorf("%s has the highest log position, but its log begins at %d, after the end of every other replica. "+
+			"It may be left over from an earlier cluster, or belong to another one. Import only the replica of the last master, which ActiveMQ's logs name", chosen.Dir, chosen.Lineage.Logs[0].Start)
+	}
 	var divergences []string
 	for _, one := range all {
 		at := c[[2]*content.Store{chosen, one}]

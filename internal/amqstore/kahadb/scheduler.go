@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -18,7 +17,9 @@ var errOldScheduler = errors.New("the scheduler store has the format of ActiveMQ
 // A schedule is the scheduler's index with its journal applied.
 type schedule struct {
 	checkpoint location
-	jobs       map[string]content.Job
+	// jobs has the jobs of each id. Up to ActiveMQ 5.16 the id is that of the message, so the redeliveries of
+	// the copies of a virtual topic's message share it.
+	jobs map[string][]content.Job
 }
 
 // OpenScheduler reads the store of scheduled messages.
@@ -28,19 +29,22 @@ func OpenScheduler(ctx context.Context, dir string) (*content.Store, error) {
 		if err != nil {
 			return err
 		}
-		s := &schedule{jobs: map[string]content.Job{}}
+		s := &schedule{jobs: map[string][]content.Job{}}
 		loaded, clean, err := o.loadIndex(j, SchedulerIndexFile, s.load)
 		if err != nil {
 			return err
 		}
 		if !loaded {
-			s = &schedule{jobs: map[string]content.Job{}}
+			s = &schedule{jobs: map[string][]content.Job{}}
 		}
 		malformed, err := j.replay(ctx, s.checkpoint, s.apply)
 		o.Damage = append(o.Damage, malformed...)
 		j.report(o.Store, s.checkpoint, s.checkpoint, clean)
 		o.reader.add(j)
-		o.Jobs = slices.SortedFunc(maps.Values(s.jobs), func(a, b content.Job) int {
+		for _, same := range s.jobs {
+			o.Jobs = append(o.Jobs, same...)
+		}
+		slices.SortFunc(o.Jobs, func(a, b content.Job) int {
 			return cmp.Or(cmp.Compare(a.Next, b.Next), cmp.Compare(a.Message.Position, b.Message.Position))
 		})
 		return err
@@ -75,9 +79,33 @@ func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
 		if c.Take(sizeAndType); readOptionalLocation(c) != 0 {
 			c.Take(sizeAndType)
 		}
-		s.jobs[j.ID] = j
+		s.add(j)
 	}
 	return nil
+}
+
+// add adds a job unless its record was applied before. Like ActiveMQ, it ignores a second job with the same id and time.
+func (s *schedule) add(j content.Job) {
+	if !slices.ContainsFunc(s.jobs[j.ID], func(other content.Job) bool { return other.Message == j.Message || other.Next == j.Next }) {
+		s.jobs[j.ID] = append(s.jobs[j.ID], j)
+	}
+}
+
+// anyTime is the time in a record that removes a job by its id alone.
+const anyTime = -1
+
+// find returns the index of the job that a record with a due time refers to, or -1. The job's own time can be
+// earlier, because ActiveMQ deletes old records of reschedules. For anyTime it is the first job that is due.
+func (s *schedule) find(id string, due int64, at location) int {
+	same := s.jobs[id]
+	slices.SortFunc(same, func(a, b content.Job) int { return cmp.Compare(a.Next, b.Next) })
+	found := -1
+	for i, j := range same {
+		if j.Message.Position < int64(at) && (j.Next <= due || due == anyTime && found < 0) {
+			found = i
+		}
+	}
+	return found
 }
 
 func (s *schedule) apply(r record) error {
@@ -88,27 +116,35 @@ func (s *schedule) apply(r record) error {
 	if err := f.Parse(r.data); err != nil {
 		return err
 	}
-	j, known := s.jobs[string(f[2].Bytes)]
+	id := f[2].Text()
 	switch r.command {
 	case cmdAddJob:
-		if !known {
-			s.jobs[f[2].Text()] = content.Job{ID: f[2].Text(), Cron: f[4].Text(), Delay: f[5].Int, Period: f[6].Int, Repeat: int32(f[7].Int), Next: f[9].Int, Message: ref(r.at, 0)}
-		}
+		s.add(content.Job{ID: id, Cron: f[4].Text(), Delay: f[5].Int, Period: f[6].Int, Repeat: int32(f[7].Int), Next: f[9].Int, Message: ref(r.at, 0)})
 	case cmdRescheduleJob:
-		if known && j.Next <= f[3].Int {
+		if i := s.find(id, f[3].Int, r.at); i >= 0 {
+			j := &s.jobs[id][i]
 			if j.Next = f[4].Int; j.Cron == "" && j.Repeat > 0 {
 				j.Repeat--
 			}
-			s.jobs[j.ID] = j
 		}
 	case cmdRemoveJob:
-		delete(s.jobs, f[2].Text())
+		if i := s.find(id, cmp.Or(f[3].Int, anyTime), r.at); i >= 0 {
+			s.keep(id, slices.Delete(s.jobs[id], i, i+1))
+		}
 	case cmdRemoveJobs:
-		maps.DeleteFunc(s.jobs, func(_ string, j content.Job) bool {
-			return f[2].Int <= j.Next && j.Next <= f[3].Int && j.Message.Position < int64(r.at)
-		})
+		for id, same := range s.jobs {
+			s.keep(id, slices.DeleteFunc(same, func(j content.Job) bool {
+				return f[2].Int <= j.Next && j.Next <= f[3].Int && j.Message.Position < int64(r.at)
+			}))
+		}
 	case cmdDestroyScheduler:
 		clear(s.jobs)
 	}
 	return nil
+}
+
+func (s *schedule) keep(id string, jobs []content.Job) {
+	if s.jobs[id] = jobs; len(jobs) == 0 {
+		delete(s.jobs, id)
+	}
 }

@@ -55,7 +55,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add([]byte{cmdAdd, cmdPrepare, cmdRemove}, []byte(inLocal+onQueue+text(3, "id")), []byte(inLocal))
 	f.Add([]byte{cmdAddJob, cmdRescheduleJob, cmdSubscription}, []byte(text(1, "JMS")+text(2, "job")), []byte(text(1, text(2, "t"))+text(4, "info")))
 	f.Fuzz(func(t *testing.T, commands, a, b []byte) {
-		s, jobs := newState(), &schedule{jobs: map[string]content.Job{}}
+		s, jobs := newState(), &schedule{jobs: map[string][]content.Job{}}
 		for i, command := range commands {
 			r := record{at: location(i + 1), command: command, data: [][]byte{a, b}[i%2]}
 			// Errors are expected. A panic or an endless loop is the failure.

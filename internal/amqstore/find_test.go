@@ -1,0 +1,53 @@
+package amqstore_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/testkit/oldstore"
+)
+
+func refused(t *testing.T, reason string, dirs ...string) {
+	t.Helper()
+	if _, err := read(t, amqstore.Options{}, dirs...); err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("%v, want %q", err, reason)
+	}
+}
+
+func TestMissingStoreIsNoEmptyStore(t *testing.T) {
+	for name, pattern := range map[string]string{crashedLevelDB: "leveldb", "mkahadb-5.18.3-kill": "*/*orders"} {
+		data, _ := oldstore.Unpack(t, name)
+		want, store, away := mustRead(t, data), glob(t, data, pattern)[0], filepath.Join(t.TempDir(), "away")
+		check(t, os.Rename(store, away))
+		check(t, os.Symlink(away, store))
+		if got := mustRead(t, data); len(got.messages) != len(want.messages) {
+			t.Errorf("%s behind a link has %d of %d messages", name, len(got.messages), len(want.messages))
+		}
+		check(t, os.RemoveAll(away))
+		refused(t, store+" -> "+away, data)
+		if check(t, os.Remove(store)); name == crashedLevelDB {
+			refused(t, "no store of queues", data)
+			mustRead(t, filepath.Join(data, "localhost", "scheduler"))
+		}
+	}
+}
+
+// Two replicas were emptied and began again at position 0, and the third one still has the earlier cluster's log.
+func TestReplicaOfAnEarlierCluster(t *testing.T) {
+	var dirs []string
+	for i := range 3 {
+		dir := replica(t, func([]byte, []int) {})
+		remove := glob(t, dir, "0000000000000000.log")
+		if i > 0 {
+			remove = append(glob(t, dir, "*.log")[1:], glob(t, dir, "*.index")...)
+		}
+		for _, path := range remove {
+			check(t, os.RemoveAll(path))
+		}
+		dirs = append(dirs, dir)
+	}
+	refused(t, "earlier cluster", dirs...)
+}
