@@ -7,6 +7,7 @@ import (
 	"io"
 	"os/signal"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -134,7 +135,8 @@ func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstor
 func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *importReport) (err error) {
 	if im.to.url == "" {
 		if im.to.url, err = im.here(ctx); err != nil {
-			return fmt.Errorf("the import needs a running broker: start the node of this machine, or name a broker with --to or --data: %w", err)
+			reason, _, _ := strings.Cut(err.Error(), ": say --broker-url") // the flag of other commands
+			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%s)", reason)
 		}
 	}
 	if err := im.to.stores(); err != nil {

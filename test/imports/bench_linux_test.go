@@ -37,6 +37,7 @@ func startNode(t *testing.T) *node {
 	check(t, os.WriteFile(data+"/activemq.xml", fmt.Appendf(nil, `<broker xmlns="http://activemq.apache.org/schema/core" dataDirectory=%q>
 <transportConnectors><transportConnector name="openwire" uri=%q/></transportConnectors></broker>`, data, n.url), 0o644))
 	n.cmd = exec.Command(binary, "console", "--config", data+"/activemq.xml")
+	n.cmd.Env = append(os.Environ(), "QUORATE_CONSOLE=off")
 	check(t, n.cmd.Start())
 	t.Cleanup(func() {
 		n.stop()

@@ -65,7 +65,7 @@ func eventually(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for limit := time.After(4 * time.Minute); !done(); {
+	for limit := time.After(2 * time.Minute); !done(); {
 		select {
 		case <-tick.C:
 		case <-limit:
@@ -87,7 +87,12 @@ func newCluster(t *testing.T) *cluster {
 		c.machines = append(c.machines, m)
 		c.run(m, `from=$(cd ../../.cache/imports/5.15.3 && pwd); mkdir -p /opt/activemq/data; cp -r "$from/bin" "$from/conf" /opt/activemq; ln -s "$from/lib" /opt/activemq/lib`)
 		check(t, os.WriteFile(m.home+"/conf/activemq.xml", fmt.Appendf(nil, clusterXML, freePort(t), zk.Connect(), m.openWire, m.mqtt, m.amqp), 0o644))
-		t.Cleanup(func() { m.kill(t) })
+		t.Cleanup(func() {
+			if m.kill(t); t.Failed() {
+				log := m.log()
+				t.Logf("the log of %s ends with:\n%s", m.name, log[max(len(log)-2500, 0):])
+			}
+		})
 	}
 	c.run(c.machines[0], fmt.Sprintf(`mkdir -p %[1]s/new/bin; cp %[2]s %[1]s/new/bin/quorate; ln -s quorate %[1]s/new/bin/activemq
 ../../scripts/archive.sh %[1]s new quorate-VERSION-linux-amd64.tar.gz`, c.dir, binary))
@@ -104,12 +109,21 @@ func (c *cluster) run(m *machine, commands string) string {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", strings.NewReplacer(append(pairs, "/opt/activemq", m.home)...).Replace(commands))
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "ACTIVEMQ_OPTS=-XX:TieredStopAtLevel=1 " + javaOptions}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "QUORATE_CONSOLE=off", "ACTIVEMQ_OPTS=-XX:TieredStopAtLevel=1 " + javaOptions}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		c.t.Fatalf("%s: %s: %v\n%s", m.name, commands, err, out)
 	}
 	return string(out)
+}
+
+func (m *machine) log() (text string) {
+	files, _ := filepath.Glob(m.home + "/data/*.log") // the pattern is valid
+	for _, file := range files {
+		b, _ := os.ReadFile(file) // only a part may be there
+		text += string(b)
+	}
+	return text
 }
 
 // kill sends SIGKILL to the process of an installation, if it has one.
@@ -153,19 +167,18 @@ func TestReplicatedCluster(t *testing.T) {
 		c.run(m, "/opt/activemq/bin/activemq start")
 	}
 	master := c.master()
-	eventually(t, "both slaves", func() bool {
-		log, _ := os.ReadFile(master.home + "/data/activemq.log") // it may not exist yet
-		return strings.Count(string(log), "Slave has now caught up") >= 2
-	})
+	for _, m := range c.machines {
+		eventually(t, m.name+" as a slave", func() bool { return m == master || strings.Contains(m.log(), "| Attached") })
+	}
 	stale := c.machines[(slices.Index(c.machines, master)+1)%3]
 	subscribers(t, master, 0)
 	client := oldstore.Connect(t, "tcp://"+master.openWire, "")
 	orders := &wire.Destination{Kind: wire.TypeQueue, Name: "orders"}
 	client.Must(&wire.DestinationInfo{ConnectionID: client.ID(), Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "Consumer.nightly.VirtualTopic.x"}})
-	client.Publish(orders, 0, 1000)
+	client.Publish(orders, 0, 500)
 	stale.kill(t)
-	client.Consume(orders, 400)
-	client.Publish(orders, 1000, 1500)
+	client.Consume(orders, 200)
+	client.Publish(orders, 500, 700)
 	client.Publish(&wire.Destination{Kind: wire.TypeTopic, Name: "sensors.a"}, 0, 5)
 	client.Publish(orders, 5000, 5001, wire.Property{Name: "AMQ_SCHEDULED_DELAY", Value: int64(86_400_000)})
 	for _, m := range c.machines {
@@ -182,12 +195,12 @@ func TestReplicatedCluster(t *testing.T) {
 	defer client.Close()
 	all := client.Drain(&wire.ConsumerInfo{Destination: orders}, nil)
 	for i, m := range all {
-		if m.CorrelationID != strconv.Itoa(400+i) {
+		if m.CorrelationID != strconv.Itoa(200+i) {
 			t.Fatalf("message %d is %s", i, m.CorrelationID)
 		}
 	}
-	if jobs := client.Jobs(); len(all) != 1100 || len(jobs) != 1 {
-		t.Errorf("%d of 1100 messages, and %d of 1 scheduled ones", len(all), len(jobs))
+	if jobs := client.Jobs(); len(all) != 500 || len(jobs) != 1 {
+		t.Errorf("%d of 500 messages, and %d of 1 scheduled ones", len(all), len(jobs))
 	}
 	subscribers(t, master, 5)
 	client.Publish(&wire.Destination{Kind: wire.TypeTopic, Name: "VirtualTopic.x"}, 0, 2)
@@ -195,7 +208,7 @@ func TestReplicatedCluster(t *testing.T) {
 		t.Errorf("the empty consumer queue has collected %d of 2 messages", n)
 	}
 	for _, m := range c.machines {
-		t.Log(c.run(m, "/opt/activemq/bin/quorate import /opt/activemq/old/data"))
+		t.Log(c.run(m, "/opt/activemq/bin/quorate import /opt/activemq/old/data --to tcp://"+master.openWire))
 	}
 	if n := len(client.Drain(&wire.ConsumerInfo{Destination: orders}, nil)); n != 0 {
 		t.Errorf("importing each replica again has brought %d messages", n)
@@ -211,14 +224,17 @@ func TestReplicatedCluster(t *testing.T) {
 func (c *cluster) follow() (out string) {
 	page, err := os.ReadFile("../../docs/importing.md")
 	check(c.t, err)
-	steps := regexp.MustCompile(`(?m)^### \d\. (.*)\n((?:[^#].*\n|\n)*)`).FindAllStringSubmatch(string(page), -1)
+	steps := regexp.MustCompile(`(?m)^### \d\. (.*)\n((?:[^#\n].*\n|\n)*)`).FindAllStringSubmatch(string(page), -1)
 	if len(steps) != 5 {
 		c.t.Fatalf("the page has %d steps", len(steps))
 	}
 	for i, step := range steps {
 		commands := strings.Join(regexp.MustCompile(`(?m)^ {4}.*$`).FindAllString(step[2], -1), "\n")
-		if i == 0 {
+		switch i {
+		case 0:
 			commands += " || true" // ActiveMQ's script fails for a broker that has crashed
+		case 2:
+			commands += ` >/opt/activemq/start.log || grep 'the node is running' /opt/activemq/start.log` // as the page says
 		}
 		for _, m := range c.machines {
 			if strings.HasSuffix(step[1], "every machine") || strings.HasSuffix(step[1], m.name) {

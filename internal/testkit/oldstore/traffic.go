@@ -15,7 +15,9 @@ func Body(number int) string { return fmt.Sprintf("%-500d.", number) }
 func (c *Client) Publish(to *wire.Destination, first, end int, properties ...wire.Property) {
 	c.t.Helper()
 	encoded, err := wire.AppendMap(nil, properties)
-	check(c.t, err)
+	if check(c.t, err); len(properties) == 0 {
+		encoded = nil // ActiveMQ fails on an encoded null
+	}
 	for n := first; n < end; n++ {
 		c.number++
 		c.Must(&wire.Message{Kind: wire.TypeTextMessage, ProducerID: c.Producer(1), MessageID: &wire.MessageID{ProducerID: c.Producer(1), ProducerSequenceID: c.number},
