@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ImportOptions say what Import sends, and where.
+// ImportOptions are the arguments of Import.
 type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store

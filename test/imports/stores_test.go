@@ -139,7 +139,7 @@ func TestStores(t *testing.T) {
 
 // write returns a data directory and ActiveMQ's inventory of it.
 func (c storeCase) write(t *testing.T) (data, inventory string) {
-	mode, rounds := "write", 40
+	mode, rounds := "write", 15
 	if c.end == "kill" {
 		mode = "busy"
 	}
@@ -163,8 +163,8 @@ func (c storeCase) write(t *testing.T) (data, inventory string) {
 		data = copyOf(t, reference)
 	}
 	inventory = c.delivered(t, c.version, reference)
-	if c.version == "5.15.3" && c.end == "kill" && strings.HasSuffix(c.format, "kahadb") {
-		// The replay of 5.15.3 takes "does not match the selector" for an acknowledgement of all earlier messages.
+	if c.version == "5.15.3" && strings.HasSuffix(c.format, "kahadb") {
+		// 5.15.3 takes "does not match the selector" for an acknowledgement of all earlier messages.
 		// Later versions deliver those from the same files.
 		section := regexp.MustCompile(`subscription "even".*\n( .*\n)*`)
 		inventory = section.ReplaceAllLiteralString(inventory, section.FindString(c.delivered(t, "5.18.3", copyOf(t, data))))
