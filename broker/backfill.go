@@ -2,6 +2,7 @@ package broker
 
 import (
 	"container/heap"
+	"crypto/sha256"
 	"errors"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 const (
 	backfillMessages = 500     // in one batch, and in the pages of all cursors together
 	backfillBytes    = 1 << 20 // likewise
+	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
 )
 
 // A backfill copies into a new retroactive durable subscription the persistent messages that other
@@ -25,6 +27,10 @@ type backfill struct {
 	box     *mailbox
 	cursors cursors
 	left    uint64 // messages that may still be read; it ends the copy if producers are faster
+
+	// copied has a digest of the header of each copy. An earlier backfill has stored the same message
+	// under another log index. It is nil if there is only one cursor.
+	copied map[[16]byte]struct{}
 
 	batch  store.Batch
 	copies []*message.Message // of batch
@@ -145,6 +151,9 @@ func (f *backfill) open() error {
 			f.cursors = append(f.cursors, &cursor{from, page})
 		}
 	}
+	if len(f.cursors) > 1 {
+		f.copied = map[[16]byte]struct{}{}
+	}
 	heap.Init(&f.cursors)
 	return nil
 }
@@ -167,7 +176,7 @@ func (f *backfill) advance() (err error) {
 	return nil
 }
 
-// copy adds a message to the batch if the subscription wants it, and seen does not have it.
+// copy adds a message to the batch if the subscription wants it and has no copy of it yet.
 func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) error {
 	box, r := f.box, f.box.shard.r
 	m, err := message.DecodeHeader(st.Header)
@@ -181,6 +190,11 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.follows(from.destination(m).Name) || !selects(box.selector, m) {
 		return nil
 	}
+	sum := sha256.Sum256(st.Header)
+	digest := [16]byte(sum[:])
+	if _, again := f.copied[digest]; again {
+		return nil
+	}
 	if st.BodySize > 0 {
 		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
 			return ignoreMissing(err) // it was acknowledged meanwhile
@@ -192,6 +206,9 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	}
 	r.usage.take(int64(size))
 	seen[key] = true
+	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers
+		f.copied[digest] = struct{}{}
+	}
 	f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: st.Header, Body: m.Body})
 	f.copies, f.bytes = append(f.copies, m), f.bytes+size
 	if len(f.copies) < backfillMessages && f.bytes < backfillBytes {

@@ -62,3 +62,21 @@ func TestBackfillOfSeveralBatches(t *testing.T) {
 	}
 	c.nothing(r)
 }
+
+// The copies of an earlier backfill have other log indexes than their originals.
+func TestBackfillAfterAnotherBackfill(t *testing.T) {
+	r := newRig(t, nil)
+	c, topic := r.connect("c"), topicNamed("t")
+	c.subscribe(Spec{Destination: topic, DurableName: "first"}).Close(nil)
+	for _, body := range []string{"1", "2", "3"} {
+		m := persistent(topic, body)
+		m.ID = "ID:" + body
+		c.send(m, nil)
+	}
+	for _, name := range []string{"second", "third", "fourth"} {
+		late := r.connect(name)
+		late.subscribe(Spec{Destination: topic, DurableName: name, Backfill: true})
+		late.expect("1", "2", "3")
+		late.nothing(r)
+	}
+}
