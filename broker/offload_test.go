@@ -188,3 +188,31 @@ func TestDequeueCountIncludesEveryExit(t *testing.T) {
 		t.Errorf("DequeueCount is %d with %d acknowledged messages, want 4 with 1", d.DequeueCount(), d.Dequeued)
 	}
 }
+
+// A selector has to read each returned message. Those that it passes over must leave memory again.
+func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
+	const count = 600
+	r, _ := spilling(t, offloadPending, nil)
+	q, hoarder := queueNamed("q"), r.connect("hoarder")
+	hoarder.subscribe(Spec{Destination: q, Prefetch: count})
+	var bodies []string
+	for i := range count {
+		m := numbered(q, i)
+		if m.Persistent = false; i == count-1 {
+			m.Type = "last"
+		}
+		hoarder.send(m, nil)
+		hoarder.expect(string(m.Body))
+		bodies = append(bodies, fmt.Sprint(i))
+	}
+	hoarder.c.Close()
+	r.quiet()
+	picky := r.connect("picky")
+	picky.subscribe(Spec{Destination: q, Selector: "JMSType = 'last'"})
+	ack(t, await(t, picky.got), false)
+	r.quiet()
+	if memory := r.b.Usage().Memory; memory > count*1000/3 {
+		t.Errorf("%d messages that no consumer selects take %d bytes of memory", count, memory)
+	}
+	wantBodies(t, receiveAll(r, "q", count-1), bodies[:count-1])
+}

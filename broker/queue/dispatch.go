@@ -176,6 +176,9 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			continue
 		}
 		if e.Value == nil {
+			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view starts again further ahead, and needs them
+				m.dropPassed(i)
+			}
 			m.at(v, i)
 			m.reload(i)
 			break

@@ -30,3 +30,25 @@ func (m *Machine) erase(e *Entry) {
 	m.offloaded--
 	m.emit(Effect{Action: Erase, Entry: e})
 }
+
+// dropPassed drops the returned messages before list[i] that were read again and not selected, until
+// the window is within its limits. A selector would otherwise bring all of them into memory.
+func (m *Machine) dropPassed(i int) {
+	for i--; i >= m.window.head; i-- {
+		volatile, stored := m.pending > m.limits.Pending, m.bytes+m.isleBytes > m.limits.Bytes
+		if !volatile && !stored {
+			return
+		}
+		e := m.window.list[i]
+		if e.state != Ready || !e.offloaded && (e.Volatile || !e.Redelivered) {
+			continue
+		}
+		if e.Value == nil {
+			return // an earlier call has been here
+		}
+		if e.Volatile && volatile || !e.Volatile && stored {
+			m.uncount(e)
+			e.Value = nil
+		}
+	}
+}
