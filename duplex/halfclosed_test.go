@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	mqttwire "github.com/quorate/quorate/mqtt/wire"
 )
 
 // A client that half-closes its socket while its sends are blocked gets an answer to each of them.
@@ -43,6 +44,38 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 				synctest.Wait()
 				if all := got.Load() - before; answer == 0 || all < 3*answer {
 					t.Errorf("%d bytes of answers, want three answers of %d bytes", all, answer)
+				}
+			})
+		})
+	}
+}
+
+// An MQTT client that half-closes its socket gets a PUBACK for each message, whether the message waits
+// for space or only for the log.
+func TestHalfClosedMQTT(t *testing.T) {
+	for name, body := range map[string]string{"blocked": strings.Repeat("x", 3000), "not blocked": "x"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := protocols(t)[3]
+				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
+				server, client := connect()
+				go func() { _ = p.serve(t.Context(), server, n.Broker) }() // the answers are the result
+				got := make(chan []byte)
+				go func() {
+					all, _ := io.ReadAll(client) // until the server closes the connection
+					got <- all
+				}()
+				go client.Write(p.login)
+				time.Sleep(time.Second) // virtual time
+				n.Hold(true, false)
+				go client.Write(bytes.Repeat(p.send(body), 3))
+				time.Sleep(time.Second)
+				client.CloseWrite()
+				time.Sleep(8 * time.Second)
+				n.Hold(false, false)
+				puback := (&mqttwire.Ack{Kind: mqttwire.TypePuback, ID: 1}).Append(nil, mqttwire.V311)
+				if acks := bytes.Count(<-got, puback); acks != 3 {
+					t.Errorf("%d PUBACKs, want 3", acks)
 				}
 			})
 		})

@@ -32,6 +32,8 @@ type conversation struct {
 	reader *wire.Reader
 	reads  atomic.Uint64 // odd while the reader waits for the client, see Drain
 
+	confirms atomic.Bool // the client has published with QoS 1 or 2
+
 	// Set by the login, constant afterwards.
 	version  wire.Version
 	clientID string
@@ -171,12 +173,32 @@ func (c *conversation) readFailed(err error) {
 		c.end(err)
 	default:
 		c.leave() // before somebody else may have the client's identifier
-		c.Outlive(func() {
-			if !c.lasting || c.opt.Refuse {
-				c.bc.Leave()
-			} // else its next connection ends this one, and repeats the rest itself
-		})
+		if err == io.EOF {
+			c.answerHalfClosed()
+		} else {
+			c.Outlive(c.gone)
+		}
 		c.end(err)
+	}
+}
+
+// answerHalfClosed acknowledges the messages of a client that has closed its half of the connection,
+// because it may still read.
+func (c *conversation) answerHalfClosed() {
+	c.OutliveHalf(c.gone)
+	if !c.confirms.Load() {
+		return
+	}
+	c.gone()
+	c.wait(func(done func(error)) error { c.bc.After(done); return nil })
+	c.Answer(c.gone)
+}
+
+// gone tells the broker that the client has gone. The exception is a persistent session: its next
+// connection ends this one, and repeats the rest itself.
+func (c *conversation) gone() {
+	if !c.lasting || c.opt.Refuse {
+		c.bc.Leave()
 	}
 }
 

@@ -169,6 +169,7 @@ func (c *conversation) acceptance(p *wire.Publish) func(error) {
 	if p.QoS == 0 {
 		return nil
 	}
+	c.confirms.Store(true)
 	kind, id := wire.TypePuback, p.ID
 	if p.QoS == 2 {
 		kind = wire.TypePubrec
