@@ -167,6 +167,9 @@ func (c *Conn) maySendAll(d message.Destination) error {
 	if err := c.mayAll(access.Write, d); err != nil {
 		return err
 	}
+	if c.r.answersStatistics(d) {
+		return nil // a request creates nothing and may have wildcards; the router checks any other message
+	}
 	return c.mayRoute(d)
 }
 

@@ -27,10 +27,11 @@ const (
 // jobRemovals is how many jobs one batch removes.
 const jobRemovals = 500
 
-// managesJobs reports whether messages to d are for the scheduler. As in
-// ActiveMQ whatever begins with the name is, in any case and of any kind.
+// managesJobs reports whether messages to d are for the scheduler. As in ActiveMQ, that is every queue or topic
+// that begins with the name, in any case. Temporary destinations are excluded, because their permissions do not
+// depend on the name.
 func (r *reign) managesJobs(d message.Destination) bool {
-	return !r.cfg.NoScheduler && len(d.Name) >= len(jobDestination) && strings.EqualFold(d.Name[:len(jobDestination)], jobDestination)
+	return !r.cfg.NoScheduler && !d.Kind.IsTemp() && len(d.Name) >= len(jobDestination) && strings.EqualFold(d.Name[:len(jobDestination)], jobDestination)
 }
 
 // ChangesSchedules reports whether a message asks the broker to remove scheduled messages.

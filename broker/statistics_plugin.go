@@ -31,8 +31,9 @@ const (
 )
 
 // answersStatistics reports whether the plugin answers the messages to d that have a reply destination.
+// Temporary destinations are excluded, because their permissions do not depend on the name.
 func (r *reign) answersStatistics(d message.Destination) bool {
-	return r.cfg.Statistics.Enabled && (strings.HasPrefix(d.Name, destinationStatistics) ||
+	return r.cfg.Statistics.Enabled && !d.Kind.IsTemp() && (strings.HasPrefix(d.Name, destinationStatistics) ||
 		strings.HasPrefix(d.Name, brokerStatistics) || strings.HasPrefix(d.Name, subscriptionStatistics))
 }
 
