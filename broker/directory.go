@@ -313,6 +313,9 @@ func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination,
 	if err != nil {
 		return nil, err
 	}
+	if by.limited {
+		ctx = r.ctx // the log creates the queue even if the client disconnects, so the queue must be counted
+	}
 	var batch store.Batch
 	batch.CreateQueue(store.KindQueue, d.Name, nil)
 	out, err := r.logged(ctx, op, &batch, nil)

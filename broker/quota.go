@@ -39,7 +39,9 @@ func (c *Conn) MayProduce(to message.Destination) error {
 }
 
 func producerCharge(to message.Destination) charge {
-	return chargeFor(resProducer, "", limits.ProducerBytes, len(to.Name), 0)
+	c := chargeFor(resProducer, "", limits.ProducerBytes, len(to.Name), 0)
+	c.mayUseReserve = true
+	return c
 }
 
 // chargeConsumer counts a new consumer whose compiled selectors take so many bytes, or refuses it.
@@ -79,6 +81,8 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 		if err := rs.checkMatches(op); err != nil {
 			return charge{}, err
 		}
+	} else {
+		want.mayUseReserve = true
 	}
 	return rs.take(op, want)
 }

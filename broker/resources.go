@@ -26,12 +26,15 @@ type charge struct {
 	weight int32  // toward the limit of the broker
 	bytes  int32  // toward limits.Quotas.ObjectBytes
 	kind   resource
+
+	mayUseReserve bool // see limits.ReserveDivisor
 }
 
 // chargeFor returns the charge of an object from the bytes of the object itself, its names and its compiled selectors.
 func chargeFor(kind resource, user string, object, name, selector int) charge {
 	const copies = 2 // of a name
-	return charge{user, int32(1 + name/limits.NameUnit + selector/limits.SelectorUnit), int32(object + copies*name + selector), kind}
+	weight := 1 + name/limits.NameUnit + selector/limits.SelectorUnit
+	return charge{user: user, weight: int32(weight), bytes: int32(object + copies*name + selector), kind: kind}
 }
 
 func destinationCharge(user string, d message.Destination) charge {
@@ -73,6 +76,8 @@ type resources struct {
 
 	mu   sync.Mutex // also guards userLimit.used, and each charge after it was taken
 	used [resourceKinds]int
+
+	reserveBytes int64 // of the charges with mayUseReserve; guarded by mu
 
 	reserved map[*Conn]int // see Conn.ReserveSubscriptions; guarded by mu
 }
@@ -127,7 +132,7 @@ func (rs *resources) checkLocked(op string, c charge) error {
 	if l.most > 0 && rs.used[c.kind]+int(c.weight) > l.most {
 		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.most, l.noun, l.key)
 	}
-	if c.bytes == 0 {
+	if c.bytes == 0 || c.mayUseReserve && rs.reserveBytes+int64(c.bytes) <= rs.quotas.ObjectBytes/limits.ReserveDivisor {
 		return nil
 	}
 	return rs.checkMemory(op, int(c.bytes))
@@ -178,6 +183,9 @@ func (rs *resources) assign(c *charge, user string) {
 func (rs *resources) addLocked(c charge, n int) {
 	rs.used[c.kind] += n * int(c.weight)
 	rs.bytes.Add(int64(n) * int64(c.bytes))
+	if c.mayUseReserve {
+		rs.reserveBytes += int64(n) * int64(c.bytes)
+	}
 	if u := rs.limit[c.kind].user; u != nil && c.user != "" {
 		addCount(u.used, c.user, n)
 		if c.kind == resConsumer {

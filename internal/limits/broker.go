@@ -51,7 +51,7 @@ var broker = []Limit{
 	{Resource: "Queues that consumers with wildcards or commas receive from; ten topics count as one queue¹", Scope: "broker", Value: WildcardMatches, Key: "usage.maxWildcardMatches",
 		Beyond: "Another such consumer is refused, and so is a new destination that a wildcard matches."},
 	{Resource: "[Memory of all objects](#memory-of-all-objects) together¹", Scope: "broker", Value: ObjectBytes, Unit: Bytes,
-		Beyond: "A new destination, subscription, producer, stored session or retained topic is refused."},
+		Beyond: "A new destination, subscription, producer, stored session or retained topic is refused. Producers and consumers have a reserve."},
 	{Resource: "Connections", Scope: "user", Key: "usage.maxConnectionsPerUser",
 		Beyond: "The connection is refused."},
 	{Resource: "Destinations", Scope: "user", Key: "usage.maxDestinationsPerUser",

@@ -4,6 +4,10 @@ package limits
 // messages may take together on a node with BaseMemory. Each of their own limits fits in it, but not all at once.
 const ObjectBytes = BaseMemory * 3 / 4
 
+// ReserveDivisor sets the share of ObjectBytes that producers and consumers of a single destination may always use.
+// Stored objects outlive their clients, and could otherwise prevent every client from receiving stored messages.
+const ReserveDivisor = 16
+
 // The memory of one object without its names and selectors, in bytes. The figures come from heap profiles of `make limits`.
 const (
 	QueueBytes         = 2176

@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+// After an upgrade, or after broker.memory was lowered, the stored objects alone may exceed the memory limit.
+func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
+	const queues = 20
+	quotas := &limits.Quotas{}
+	r := newRig(t, func(c *Config) { c.Limits.Quotas = quotas })
+	a := r.connect("a")
+	for i := range queues {
+		a.sends(queueNamed(fmt.Sprint("q", i)), 1, 1)
+	}
+	quotas.ObjectBytes = queues * limits.QueueBytes
+	r.failover()
+	a, q := r.connect("a"), queueNamed("q0")
+	wantLimit(t, a.trySend(persistent(queueNamed("new"), "1"), nil), "broker.memory")
+	wantLimit(t, a.trySubscribe(Spec{Destination: queueNamed(">")}), "broker.memory")
+	r.must(a.c.MayProduce(q))
+	a.c.AddProducer("p", q)
+	first := a.subscribe(Spec{Destination: q, Prefetch: 1})
+	a.expect("1")
+	a.subscribe(Spec{Destination: q})
+	wantLimit(t, a.trySubscribe(Spec{Destination: q}), "broker.memory") // the reserve is used up
+	first.Close(nil)
+	a.subscribe(Spec{Destination: q})
+}
+
+// The log creates a queue even if its client has disconnected in the meantime.
+func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
+	const most = 3
+	r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: most}})
+	ann := r.connectAs(ConnInfo{User: "ann"})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for i := range 10 * most {
+		_, _ = ann.c.r.queueFor(ended, "send", queueNamed(fmt.Sprint("q", i)), ann.c.creator())
+	}
+	r.must(ann.c.caughtUp())
+	r.quiet()
+	r.failover()
+	if n := len(r.b.current().directory.boxes()); n != most {
+		t.Errorf("%d queues are stored, want %d", n, most)
+	}
+}
