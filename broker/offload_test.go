@@ -216,3 +216,37 @@ func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 	}
 	wantBodies(t, receiveAll(r, "q", count-1), bodies[:count-1])
 }
+
+// The returned messages of a group whose consumer is busy stay on disk while another consumer searches the queue.
+func TestBusyGroupKeepsOffloadedMessagesOnDisk(t *testing.T) {
+	const count = 600
+	r, _ := spilling(t, offloadPending, nil)
+	q, hoarder := queueNamed("q"), r.connect("hoarder")
+	hoarder.subscribe(Spec{Destination: q, Prefetch: count})
+	for i := range count {
+		m := numbered(q, i)
+		if m.Persistent = false; i < count-1 {
+			m.GroupID = "g"
+		}
+		hoarder.send(m, nil)
+		hoarder.expect(string(m.Body))
+	}
+	hoarder.c.Close()
+	r.quiet()
+	owner, other := r.connect("owner"), r.connect("other")
+	owner.subscribe(Spec{Destination: q, Prefetch: 1})
+	d := await(t, owner.got)
+	other.subscribe(Spec{Destination: q, Prefetch: 1})
+	ack(t, await(t, other.got), false)
+	r.quiet()
+	if memory := r.b.Usage().Memory; memory > count*1000/3 {
+		t.Errorf("%d messages of a busy group take %d bytes of memory", count, memory)
+	}
+	for i := range count - 1 {
+		if i > 0 {
+			d = await(t, owner.got)
+		}
+		wantBodies(t, []string{strings.TrimSpace(bodyOf(d))}, []string{fmt.Sprint(i)})
+		ack(t, d, false)
+	}
+}

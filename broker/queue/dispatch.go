@@ -176,6 +176,9 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			continue
 		}
 		if e.Value == nil {
+			if stuck.groups[e.Group] {
+				continue // it cannot be delivered now, so it is not read
+			}
 			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view starts again further ahead, and needs them
 				m.dropPassed(i)
 			}
