@@ -201,8 +201,8 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		}
 	}
 	size := len(st.Header) + len(m.Body)
-	if r.usage.full(true, int64(size)) != nil {
-		return errors.Join(errors.New("the store is full"), f.flush())
+	if r.usage.store.nearlyFull(int64(f.bytes + size)) {
+		return errors.Join(errors.New("the store is 90% full"), f.flush())
 	}
 	r.usage.take(int64(size))
 	seen[key] = true
@@ -215,6 +215,12 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		return nil
 	}
 	return f.flush()
+}
+
+// nearlyFull reports whether so many more bytes would leave less than a tenth of the capacity. A backfill ends
+// there. Otherwise a user who may only read could block all producers with a few subscriptions.
+func (s *share) nearlyFull(bytes int64) bool {
+	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
 }
 
 // flush logs the batch, and waits until it is applied.

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -79,4 +80,21 @@ func TestBackfillAfterAnotherBackfill(t *testing.T) {
 		late.expect("1", "2", "3")
 		late.nothing(r)
 	}
+}
+
+func TestBackfillLeavesSpaceForProducers(t *testing.T) {
+	var free atomic.Int64
+	free.Store(1 << 30)
+	r := newRig(t, func(c *Config) { c.Room = func() Room { return Room{Store: free.Load(), Temp: 1 << 30} } })
+	a, topic := r.connect("a"), topicNamed("t")
+	a.subscribe(Spec{Destination: topic, DurableName: "old"}).Close(nil)
+	for range 100 {
+		a.send(persistent(topic, strings.Repeat("x", 20_000)), nil)
+	}
+	free.Store(100_000) // a twentieth of the backlog
+	r.failover()
+	b := r.connect("b")
+	b.subscribe(Spec{Destination: topic, DurableName: "new", Backfill: true})
+	b.send(persistent(topic, "live"), nil)
+	b.expect("live")
 }
