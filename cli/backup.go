@@ -60,7 +60,7 @@ Of several nodes a slave is copied. A command on the node's machine needs no log
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		yield()
+		lowerPriority()
 		return o.run(ctx, c, args[0])
 	}
 	c.AddCommand(backupCheckCommand())
@@ -267,7 +267,7 @@ at its last entry. It is that of store verify --compare at the same entry.`,
 	}
 	digest := c.Flags().Bool("digest", false, "print the sum over the contents at the last entry")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		yield()
+		lowerPriority()
 		all, err := backup.Copies(vfs.Default, args[0])
 		if err == nil && len(all) == 0 {
 			err = fmt.Errorf("%s has no backup", args[0])
@@ -295,3 +295,6 @@ at its last entry. It is that of store verify --compare at the same entry.`,
 	}
 	return c
 }
+
+// lowerPriority is a variable because the tests that run a command in their own process must keep their priority.
+var lowerPriority = yield

@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asBinary) != "" {
 		os.Exit(Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
+	lowerPriority = func() {}
 	for _, v := range os.Environ() { // what is for tests: the binary would warn of it
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "QUORATE_") {
 			_ = os.Unsetenv(name)

@@ -123,11 +123,13 @@ func inImage(src *config.Sources) bool { return variable(src.Environ, "ACTIVEMQ_
 // not on the configuration file. A node that starts in another directory would not find the store.
 func checkStorePlace(cfg *config.Config) error {
 	here, err := os.Getwd()
-	below := func(path string) bool {
-		rel, err := filepath.Rel(here, path)
+	below := func(dir, path string) bool {
+		rel, err := filepath.Rel(dir, path)
 		return err == nil && filepath.IsLocal(rel)
 	}
-	if err != nil || cfg.File == "" || !cfg.StoreIsRelative() || below(cfg.File) || !below(cfg.Store.Dir) {
+	// The working directory belongs to the node if the configuration file is in it, or in its conf directory.
+	own := filepath.Dir(cfg.File) == here || below(filepath.Join(here, "conf"), cfg.File)
+	if err != nil || cfg.File == "" || !cfg.StoreIsRelative() || own || !below(here, cfg.Store.Dir) {
 		return err
 	}
 	return usagef("with %s the store would be %s, which depends on the working directory: give the node's --data DIR, or --store DIR", cfg.File, cfg.Store.Dir)
