@@ -92,6 +92,9 @@ func bySchedule(properties ...string) func(*fixture, operation) func() {
 		if !request(f.dial("stomp"), "SEND", slices.Concat(headersOf(o), properties)...) {
 			return func() {}
 		}
+		if o.name == "create" { // the send has created the queue, and the delivery has to create it again
+			f.must(f.Broker.Delete(f.context(), "shop.created"))
+		}
 		return func() {
 			f.Failover()
 			f.must(f.Broker.Reschedule(f.context(), f.jobs()[0].ID, time.Now()))
