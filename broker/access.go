@@ -156,7 +156,7 @@ func (c *Conn) maySend(d message.Destination) error {
 	if now.by == nil || now == c.wrote {
 		return nil
 	}
-	if err := c.maySendAll(d); err != nil {
+	if err := c.maySendOrRequest(d); err != nil {
 		return err
 	}
 	c.wrote = now
@@ -167,10 +167,16 @@ func (c *Conn) maySendAll(d message.Destination) error {
 	if err := c.mayAll(access.Write, d); err != nil {
 		return err
 	}
-	if c.r.answersStatistics(d) {
-		return nil // a request creates nothing and may have wildcards; the router checks any other message
-	}
 	return c.mayRoute(d)
+}
+
+// maySendOrRequest is maySendAll for the destination of a client's own message, which may be a statistics
+// request. A request creates nothing and may have wildcards. The router checks any other message.
+func (c *Conn) maySendOrRequest(d message.Destination) error {
+	if c.r.answersStatistics(d) {
+		return c.mayAll(access.Write, d)
+	}
+	return c.maySendAll(d)
 }
 
 // maySubscribe asks whether the user may read from all destinations of a subscription, and make
@@ -222,7 +228,7 @@ func (c *Conn) MaySend(d message.Destination) error {
 	if d.IsZero() {
 		return nil
 	}
-	return c.maySendAll(c.r.dotted(d))
+	return c.maySendOrRequest(c.r.dotted(d))
 }
 
 // MayCreate is MaySend for a client that creates a destination before it uses it.

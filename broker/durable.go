@@ -68,6 +68,8 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 	c := s.conn
 	key := subscriber{want.Client, want.Name}
 	dir := &c.r.directory
+	var held charge // for the new subscription, until the log has the request
+	defer dir.resources.release(&held)
 	for {
 		if err := c.usable(op); err != nil {
 			return nil, err
@@ -77,13 +79,11 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 		dir.mu.RUnlock()
 		switch {
 		case box == nil:
-			if err := c.mayAddDurable(want.Client); err != nil {
+			if err := s.admitDurable(&want, &held, &charge{}); err != nil {
 				return nil, err
 			}
-			taken, err := dir.resources.take(op, durableCharge(c.account(resDurable), &want, s.selector))
-			if err != nil {
-				return nil, err
-			}
+			taken := held
+			held = charge{}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
 			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s.spec.Backfill) }); err != nil {
@@ -95,11 +95,29 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if err := c.mayAll(access.Read, box.dest); err != nil {
 				return nil, err // it may be somebody else's
 			}
+			// A refused replacement must leave the old subscription in place.
+			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
+				return nil, err
+			}
 			if err := c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonSubscriptionReplaced) }); err != nil && !box.going(c.ctx) {
 				return nil, err
 			}
 		}
 	}
+}
+
+// admitDurable checks and counts a new durable subscription, unless held has its charge already.
+// old is the charge of the subscription that it replaces, or the zero charge.
+func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge) (err error) {
+	if held.weight > 0 {
+		return nil
+	}
+	c := s.conn
+	if err := c.mayAddDurable(want.Client); err != nil {
+		return err
+	}
+	*held, err = c.r.directory.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
+	return err
 }
 
 // createdDurable follows the creation of a durable subscription in the log. One

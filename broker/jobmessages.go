@@ -55,11 +55,13 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 		if m.ReplyTo.IsZero() {
 			break
 		}
-		if err = c.maySendAll(m.ReplyTo); err == nil {
+		ask := *m
+		ask.ReplyTo = c.r.dotted(m.ReplyTo)
+		if err = c.maySendAll(ask.ReplyTo); err == nil {
 			err = c.caughtUp()
 		}
 		if err == nil {
-			err = c.browseJobs(from, to, m)
+			err = c.browseJobs(from, to, &ask)
 		}
 	case actionRemove:
 		id, _ := m.Property(propJob)
@@ -223,6 +225,10 @@ func (c *Conn) jobMessage(j *store.Job, ask *message.Message) (*message.Message,
 
 // sendReply sends a message of the broker in answer to one of the connection's.
 func (c *Conn) sendReply(m *message.Message) error {
+	// The client's connection creates the reply destination, so that its permissions and limits apply.
+	if _, err := c.r.routeTo(c.ctx, "browse jobs", m.Destination, c); err != nil {
+		return err
+	}
 	s := sending{msg: m, size: int64(m.Size())}
 	if err := c.r.route(c.ctx, "browse jobs", &s, c.r.scheduler.c); err != nil {
 		return err

@@ -115,6 +115,20 @@ func (rs *resources) take(op string, c charge) (charge, error) {
 	return c, nil
 }
 
+// takeInPlaceOf is take for an object that replaces another one. The check ignores the old object, which
+// stays counted until it is released.
+func (rs *resources) takeInPlaceOf(op string, c charge, old *charge) (charge, error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.addLocked(*old, -1)
+	defer rs.addLocked(*old, 1)
+	if err := rs.checkLocked(op, c); err != nil {
+		return charge{}, err
+	}
+	rs.addLocked(c, 1)
+	return c, nil
+}
+
 // check returns the error that take would return.
 func (rs *resources) check(op string, c charge) error {
 	rs.mu.Lock()

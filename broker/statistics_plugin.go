@@ -46,7 +46,7 @@ func (b *Broker) ResetsStatistics(m *message.Message) bool {
 // answerStatistics sends the replies to a request, outside any transaction. The replies are sends of the
 // requesting connection, so its permissions and all limits apply to them.
 func (c *Conn) answerStatistics(request *message.Message, done func(error)) error {
-	if err := c.maySendAll(request.ReplyTo); err != nil {
+	if err := c.maySendAll(c.r.dotted(request.ReplyTo)); err != nil {
 		return err
 	}
 	if err := c.caughtUp(); err != nil {
