@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -155,6 +156,9 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *reader, w *writer
 
 // copy sends what is fresh of a batch, and acknowledges all of it.
 func (m *mover) copy(ctx context.Context, s *Subscription, r *reader, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
+	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
+		return err
+	}
 	sent := &record{name: newName(), from: r.link.String(), place: s.place(), messages: len(fresh), ids: namesOf(fresh)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {

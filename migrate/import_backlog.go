@@ -97,8 +97,16 @@ func (s *shipment) refuse(m *wire.Message, err error) {
 // backlog creates a queue or a subscription and fills it. The target has a key of its own, so another run does not
 // create it again after an operator has deleted it.
 func (im *importer) backlog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
-	if len(b.Messages) == 0 && strings.ContainsAny(b.Queue, "*>,") {
-		return nil // ActiveMQ creates such a queue for a wildcard consumer
+	ofMigration := b.Queue == Records || b.Queue == Waiting
+	switch empty := len(b.Messages) == 0; {
+	case empty && strings.ContainsAny(b.Queue, "*>,"): // ActiveMQ creates such a queue for a wildcard consumer
+		im.opt.say("%s is empty and is not created, because its name is a pattern. If it collects the messages of virtual topics, create a consumer queue for each topic", b)
+		return nil
+	case empty && ofMigration:
+		return nil
+	case ofMigration && !im.options.Merge:
+		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
+			"check that broker, and pass --merge to import this queue as it is"}
 	}
 	s := &shipment{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
 	defer func() {
@@ -154,8 +162,7 @@ func (im *importer) jobs(ctx context.Context, r *Imported) error {
 			s.refuse(m, err)
 			continue
 		}
-		// Jobs for different destinations can have the same id.
-		if err := s.add(ctx, content.NewKey("job", stored.ID, shown(again.Destination)), again); err != nil {
+		if err := s.add(ctx, jobKey(stored.ID, again.Destination), again); err != nil {
 			return err
 		}
 	}

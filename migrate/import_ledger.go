@@ -147,6 +147,9 @@ func (im *importer) compareReplicas() error {
 			if relation == content.Same {
 				older = before.Dir
 			}
+		case relation == content.Same && own.Diverges(before.Lineage):
+			return fmt.Errorf("%s diverges from the longer replica %s, which was imported before: that replica never had some of these messages. "+
+				"If this is the replica of the last master, pass --merge to add them", im.store.Dir, before.Dir)
 		case relation == content.Same && before.Complete:
 			im.superseded = true
 			im.opt.say("%s is older than the replica %s, which was imported before, so nothing is imported from it. "+

@@ -162,15 +162,20 @@ func drained(t *testing.T, url, client string, info wire.ConsumerInfo) string {
 func TestImportOfAnotherReplica(t *testing.T) {
 	t.Parallel()
 	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	written := func(checksum int64, stores []*content.Store) []*content.Store {
+		stores[0].Lineage.Tail = []content.Mark{{1100, checksum}}
+		return stores
+	}
 	for _, step := range []struct {
 		name          string
 		stores        []*content.Store
 		merge         bool
 		want, refusal string
 	}{
-		{name: "the first, with one message twice", stores: replica(1000, 2000, 7, 3, 4, 3), want: "3 4 3"},
+		{name: "the first, with one message twice", stores: written(1, replica(1000, 2000, 7, 3, 4, 3)), want: "3 4 3"},
 		{name: "an equal one", stores: replica(1000, 2000, 7, 3, 4, 3)},
-		{name: "an older one", stores: replica(1000, 1500, 7, 2, 3)},
+		{name: "an older one", stores: written(1, replica(1000, 1500, 7, 2, 3))},
+		{name: "a shorter one that diverges", stores: written(2, replica(1000, 1500, 7, 2, 3)), refusal: "diverges"},
 		{name: "a newer one", stores: replica(1000, 2500, 7, 4, 5), want: "5"},
 		{name: "one without a common log", stores: replica(0, 500, 8, 1), refusal: "cannot tell"},
 		{name: "another cluster", stores: replica(1000, 1200, 9, 20), want: "20"},

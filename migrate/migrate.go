@@ -51,6 +51,7 @@ type mover struct {
 	links    []*link // all that were opened
 	from, to *link
 	records  *records
+	imported *ledger                     // nil if the new broker has none
 	busy     map[[2]string]bool          // durable subscriptions that are in use at the new broker
 	listed   map[string]bool             // jobs that the old broker had when it was last asked
 	defined  map[[2]string]*Subscription // durable subscriptions of the new broker
@@ -283,6 +284,9 @@ func (m *mover) close() {
 func (m *mover) pass(ctx context.Context) error {
 	there, err := m.to.advised(ctx)
 	if err != nil {
+		return err
+	}
+	if err := m.readImported(ctx, there); err != nil {
 		return err
 	}
 	m.busy, m.defined = there.durables, map[[2]string]*Subscription{}

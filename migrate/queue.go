@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -52,6 +53,9 @@ func (m *mover) create(ctx context.Context, there *advised, q *Queue) error {
 
 // batch moves messages of a queue: see the package comment.
 func (m *mover) batch(ctx context.Context, r *reader, w *writer, b *batch) error {
+	if err := m.checkImported(content.Target{Queue: w.queue.Name}, b.all); err != nil {
+		return err
+	}
 	if err := w.aim(ctx); err != nil {
 		return err
 	}

@@ -176,6 +176,9 @@ func (l *link) manage(ctx context.Context, reply *wire.Destination, what ...wire
 // hold copies scheduled messages into the queue, the last one first. While they have the number of their
 // job they are not scheduled anew, and without an expiration and a time stamp they do not expire there: see record.message.
 func (m *mover) hold(ctx context.Context, some []*job) error {
+	if err := m.checkImportedJobs(some); err != nil {
+		return err
+	}
 	tx := m.to.transaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
 		return err

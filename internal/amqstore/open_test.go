@@ -233,6 +233,12 @@ func TestReplicas(t *testing.T) {
 		copy(record, bytes.ReplaceAll(record, []byte("ID:"), []byte("XD:")))
 		binary.BigEndian.PutUint32(b[at+2:], crc32.ChecksumIEEE(record))
 	}
+	lineage := func(change func([]byte, []int)) *content.Lineage {
+		return mustRead(t, replica(t, change)).Stores[0].Lineage
+	}
+	if shorter := lineage(behind); !shorter.Diverges(lineage(diverged)) || shorter.Diverges(lineage(whole)) || shorter.Diverges(lineage(damaged)) {
+		t.Error("the tails of the logs do not tell a divergent replica from one that is behind or damaged")
+	}
 	for _, c := range []struct {
 		name    string
 		changes []func([]byte, []int)

@@ -1,10 +1,30 @@
 package content
 
+import "slices"
+
 // A Lineage identifies the log of a LevelDB store. Replicas share their log files byte for byte, but no
 // file names the cluster.
 type Lineage struct {
 	End  int64 `json:"end"` // position after the last complete unit
 	Logs []Log `json:"logs"`
+	// Tail lists the last message records of the log, without a gap.
+	Tail []Mark `json:"tail,omitempty"`
+}
+
+// A Mark is the position and the checksum of a message record.
+type Mark [2]int64
+
+// maxTail bounds Lineage.Tail. A deposed master has only the writes that it could not replicate, so a divergence is near its end.
+const maxTail = 2048
+
+// LastMarks returns the marks that Lineage.Tail keeps.
+func LastMarks(all []Mark) []Mark { return all[max(len(all)-maxTail, 0):] }
+
+// Diverges reports whether this log has a message where the tail of a longer log has something else.
+func (l *Lineage) Diverges(longer *Lineage) bool {
+	return len(longer.Tail) > 0 && slices.ContainsFunc(l.Tail, func(m Mark) bool {
+		return m[0] >= longer.Tail[0][0] && !slices.Contains(longer.Tail, m)
+	})
 }
 
 // A Log describes one log file.

@@ -122,6 +122,10 @@ func (o *opener) replay(ctx context.Context) error {
 				o.Warn("%v. The index covers this range, so it matters only if it holds pending messages", &d)
 			}
 		}
+		if start != end || len(s.damage) > 0 {
+			o.Lineage.Tail = nil
+		}
+		o.Lineage.Tail = content.LastMarks(append(o.Lineage.Tail, s.marks...))
 		o.Lineage.Logs, end, tail = append(o.Lineage.Logs, s.Log), s.End, s.tail
 	}
 	if end >= o.snapshot {

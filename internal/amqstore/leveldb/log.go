@@ -65,7 +65,8 @@ type record struct {
 type scan struct {
 	content.Log
 	damage []content.Damage
-	tail   int64 // bytes after the last complete unit that a crash explains
+	tail   int64          // bytes after the last complete unit that a crash explains
+	marks  []content.Mark // the last messages of complete units after the last damage
 }
 
 // scanLog calls apply for each unit of a log file, with the position of the unit's end. After a
@@ -73,14 +74,18 @@ type scan struct {
 func scanLog(ctx context.Context, f *content.File, start int64, apply func(end int64, unit []record)) (*scan, error) {
 	s := &scan{Log: content.Log{Start: start, End: start}}
 	var unit []record
+	var marks []content.Mark // of the unit
 	for at := int64(0); at < f.Size && ctx.Err() == nil; {
 		h, ok := recordAt(f, at)
 		if !ok {
-			at = s.skip(f, at)
+			if at = s.skip(f, at); at < f.Size {
+				s.marks, marks = nil, nil
+			}
 			continue
 		}
 		switch h.kind {
 		case kindMessage:
+			marks = content.LastMarks(append(marks, content.Mark{start + at, int64(h.checksum)}))
 			if s.First == 0 {
 				s.First = uint64(at+1)<<32 | uint64(h.checksum)
 			}
@@ -92,7 +97,8 @@ func scanLog(ctx context.Context, f *content.File, start int64, apply func(end i
 			}
 			s.End = start + at + headerSize + h.length
 			apply(s.End, unit)
-			unit = unit[:0]
+			s.marks = content.LastMarks(append(s.marks, marks...))
+			unit, marks = unit[:0], marks[:0]
 		default:
 			unit = append(unit, record{h.kind, append([]byte(nil), f.At(at+headerSize, h.length)...)})
 		}

@@ -1,0 +1,49 @@
+package migrate
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// errImported refuses messages that the new broker has received from the old broker's files. They are not
+// discarded, because the operator may have purged the copies of a trial import.
+var errImported = &peer.Refused{Message: "quorate import has already copied messages from here to the new broker. " +
+	"Stop the old broker and import its files again, which adds only the new messages. " +
+	"To move all messages a second time, delete the queue " + Ledger + " at the new broker"}
+
+// readImported reads the ledger of the new broker once, if that broker has one.
+func (m *mover) readImported(ctx context.Context, there *advised) (err error) {
+	if m.imported == nil && m.to.ours() && there.places[*ledgerQueue] {
+		m.imported, err = readLedger(ctx, m.to)
+	}
+	return err
+}
+
+// checkImported returns errImported if the ledger has one of the messages of a target.
+func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) error {
+	if m.imported == nil {
+		return nil
+	}
+	for _, d := range all {
+		if d.Message.MessageID != nil && m.imported.has(content.KeyOf(t, d.Message)) {
+			return errImported
+		}
+	}
+	return nil
+}
+
+// checkImportedJobs returns errImported if the ledger has one of the jobs.
+func (m *mover) checkImportedJobs(all []*job) error {
+	for _, j := range all {
+		if to := j.shown.OriginalDestination; m.imported != nil && to != nil && m.imported.has(jobKey(j.id, to)) {
+			return errImported
+		}
+	}
+	return nil
+}
+
+// jobKey includes the destination, because jobs for different destinations can have the same id.
+func jobKey(id string, to *wire.Destination) content.Key { return content.NewKey("job", id, shown(to)) }

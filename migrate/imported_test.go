@@ -1,0 +1,89 @@
+package migrate
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// storedCopies is a store of messages that keep their ids.
+type storedCopies []*wire.Message
+
+func (storedCopies) Close() {}
+
+func (s storedCopies) Read(r content.Ref) (*wire.Message, error) {
+	m := *s[r.Position]
+	return &m, nil
+}
+
+// ActiveMQ starts again on files that were imported.
+func TestMigrationRefusesImportedMessages(t *testing.T) {
+	t.Parallel()
+	from, to, o := sides(t)
+	subscription := func(s *side) string {
+		l := s.client("app")
+		defer l.leave()
+		return strings.Join(s.texts(l, &wire.ConsumerInfo{Destination: topic("news"), SubscriptionName: "audit"}), " ")
+	}
+	subscription(from)
+	sent := storedCopies{text(queue("orders"), "0"), text(topic("news"), "1"), text(queue("later"), "2", wire.Property{Name: propDelay, Value: time.Hour.Milliseconds()})}
+	from.send(sent...)
+	store := &content.Store{Reader: sent, Backlogs: []*content.Backlog{
+		{Target: content.Target{Queue: "orders"}, Messages: []content.Ref{{Position: 0}}},
+		{Target: content.Target{Client: "app", Name: "audit", Topic: "news"}, Messages: []content.Ref{{Position: 1}}}}}
+	if err := from.client("").eachJob(limited(t), func(j *job) {
+		store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: time.Now().Add(time.Hour).UnixMilli(), Message: content.Ref{Position: 2}})
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Import(limited(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
+		t.Fatal(err)
+	}
+	from.fill(queue("new"), 1)
+
+	refused := map[string]bool{}
+	for _, l := range move(t, o).Left {
+		if strings.Contains(l.Why, "quorate import") {
+			refused[l.Place] = true
+		}
+	}
+	if len(refused) != 3 {
+		t.Errorf("refused: %v, want the queue, the subscription and the scheduled messages", refused)
+	}
+	for _, s := range []*side{from, to} {
+		jobs := 0
+		if err := s.client("").eachJob(limited(t), func(*job) { jobs++ }); err != nil {
+			t.Fatal(err)
+		}
+		if q, sub := strings.Join(s.drained("orders"), " "), subscription(s); q != "0" || sub != "1" || jobs != 1 {
+			t.Errorf("%s has %q in the queue, %q in the subscription and %d jobs", s.URL, q, sub, jobs)
+		}
+	}
+	if got := to.drained("new"); len(got) != 1 {
+		t.Errorf("the queue that was not imported has %q", got)
+	}
+}
+
+func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	var said []string
+	results, err := Import(limited(t), ImportOptions{To: to.Broker, Say: func(text string) { said = append(said, text) },
+		Stores: []*content.Store{{Reader: listed{text(recordQueue, "")}, Backlogs: []*content.Backlog{
+			{Target: content.Target{Queue: Records}, Messages: []content.Ref{{}}},
+			{Target: content.Target{Queue: Waiting}},
+			{Target: content.Target{Queue: "Consumer.a.VirtualTopic.>"}}}}}})
+	if err != nil || !strings.Contains(results[0].Problem, "interrupted") || !results[1].Complete() || !results[2].Complete() {
+		t.Fatalf("%v, %+v", err, results)
+	}
+	if !strings.Contains(strings.Join(said, "\n"), "Consumer.a.VirtualTopic.>") {
+		t.Errorf("no warning names the wildcard queue: %q", said)
+	}
+	if plan, err := Survey(limited(t), Options{From: to.Broker}); err != nil || plan.unmarked {
+		t.Errorf("the way back: %v, %+v", err, plan)
+	}
+}
