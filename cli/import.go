@@ -55,7 +55,7 @@ is 0 only if the stores are intact and the broker has confirmed every message.
 	f.StringVar(&im.logDirectory, "log-directory", "", "the logDirectory of a LevelDB store, if it had one")
 	f.BoolVar(&im.dryRun, "dry-run", false, "only list the contents; no broker is needed")
 	f.BoolVar(&im.salvage, "salvage", false, "import the readable messages of a damaged store")
-	f.BoolVar(&im.merge, "merge", false, "import a replica although a newer one was imported before")
+	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup although a newer one was imported before")
 	f.BoolVar(&im.doubtful, "doubtful", false, "also import the messages that LevelDB has skipped for subscriptions with a selector")
 	f.BoolVar(&im.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&im.from.quiet, "quiet", "q", false, "print no progress")

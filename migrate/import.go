@@ -17,7 +17,7 @@ import (
 type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
-	// Merge imports the messages of a replica that is older than one which was imported before.
+	// Merge imports the messages of a replica or a backup that is older than one which was imported before.
 	Merge bool
 	// Progress, if set, is called after each batch with the number of messages that it has handled.
 	Progress func(place string, messages int)
@@ -116,6 +116,9 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 // importStore imports one store. A refusal for one place does not stop the others.
 func (im *importer) importStore(ctx context.Context) error {
 	if err := im.compareReplicas(); err != nil {
+		return err
+	}
+	if err := im.checkBackup(ctx); err != nil {
 		return err
 	}
 	if err := im.recordReplica(ctx, false); err != nil {

@@ -19,8 +19,9 @@ var ledgerQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Ledger}
 
 // The places of the records that list no keys.
 const (
-	runPlace     = "run"
-	replicaPlace = "replica"
+	runPlace      = "run"
+	replicaPlace  = "replica"
+	journalsPlace = "journals"
 )
 
 // A ledger is the contents of the queue Ledger.
@@ -30,6 +31,7 @@ type ledger struct {
 	keys     map[content.Key]uint32
 	place    uint32
 	replicas []importedReplica
+	journals []importedJournals
 }
 
 // An importedReplica records the import of a LevelDB store.
@@ -84,6 +86,14 @@ func (g *ledger) browse(ctx context.Context, l *link, last string) error {
 }
 
 func (g *ledger) load(r *record) error {
+	if r.place == journalsPlace {
+		var store importedJournals
+		if err := json.Unmarshal([]byte(r.ids), &store); err != nil {
+			return fmt.Errorf("the record %s does not describe a store: %w", r.name, err)
+		}
+		g.journals = append(g.journals, store)
+		return nil
+	}
 	if r.place == replicaPlace {
 		var replica importedReplica
 		if err := json.Unmarshal([]byte(r.ids), &replica); err != nil || replica.Lineage == nil {

@@ -25,6 +25,8 @@ type Store struct {
 	Warnings []string
 	// Lineage identifies the log of a LevelDB store. It is nil for other formats.
 	Lineage *Lineage
+	// Journals identifies the journals of the other formats.
+	Journals []*Lineage
 
 	Reader
 }

@@ -2,8 +2,8 @@ package content
 
 import "slices"
 
-// A Lineage identifies the log of a LevelDB store. Replicas share their log files byte for byte, but no
-// file names the cluster.
+// A Lineage identifies the log of a store. Replicas and backups share their log files byte for byte, but no
+// file names the broker.
 type Lineage struct {
 	End  int64 `json:"end"` // position after the last complete unit
 	Logs []Log `json:"logs"`

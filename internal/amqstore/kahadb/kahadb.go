@@ -145,7 +145,7 @@ func (o *opener) add(ctx context.Context, dir string) error {
 	part := o.reader.add(j)
 	o.collectBranches(s, part, loaded)
 	o.collectBacklogs(s, part)
-	return nil
+	return o.noteLineage(j)
 }
 
 func (o *opener) collectBranches(s *state, part int32, indexed bool) {

@@ -47,7 +47,10 @@ func OpenScheduler(ctx context.Context, dir string) (*content.Store, error) {
 		slices.SortFunc(o.Jobs, func(a, b content.Job) int {
 			return cmp.Or(cmp.Compare(a.Next, b.Next), cmp.Compare(a.Message.Position, b.Message.Position))
 		})
-		return err
+		if err != nil {
+			return err
+		}
+		return o.noteLineage(j)
 	})
 }
 

@@ -1,0 +1,49 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// An importedJournals records the import of a KahaDB, an mKahaDB or a scheduler's store.
+type importedJournals struct {
+	Dir      string             `json:"directory"`
+	Journals []*content.Lineage `json:"journals"`
+}
+
+// olderThan reports whether one of the journals is a shorter copy of one of the other store.
+func (own importedJournals) olderThan(other importedJournals) bool {
+	return slices.ContainsFunc(own.Journals, func(a *content.Lineage) bool {
+		return slices.ContainsFunc(other.Journals, func(b *content.Lineage) bool {
+			return b != nil && a.End < b.End && a.Relation(b) == content.Same
+		})
+	})
+}
+
+// checkBackup refuses an older copy of a store that was imported before or is part of this import, and records
+// any other store. An older copy has messages that were consumed later, and the ledger has no keys for them.
+func (im *importer) checkBackup(ctx context.Context) error {
+	own := importedJournals{im.store.Dir, im.store.Journals}
+	if len(own.Journals) == 0 {
+		return nil
+	}
+	others := slices.Clone(im.ledger.journals)
+	for _, s := range im.options.Stores {
+		if s != im.store {
+			others = append(others, importedJournals{s.Dir, s.Journals})
+		}
+	}
+	if i := slices.IndexFunc(others, own.olderThan); i >= 0 && !im.options.Merge {
+		return fmt.Errorf("%s is an older copy of %s, which was imported before or is part of this import: "+
+			"leave it out, or pass --merge to add its messages, including those that were consumed later", own.Dir, others[i].Dir)
+	}
+	text, err := json.Marshal(own)
+	if err != nil {
+		return err
+	}
+	return (&writer{link: im.to}).write(ctx, nil, &record{name: newName(), place: journalsPlace, ids: string(text), queue: ledgerQueue})
+}
