@@ -65,26 +65,35 @@ func (s *shipment) flush(ctx context.Context) (err error) {
 	return s.im.at("imported")
 }
 
-// send writes messages. If the broker refuses independent ones, it halves the batch until it has found them.
+// send writes messages. If the broker refuses independent ones, or refuses the batch for its size, send halves the
+// batch until it has found the refused messages. The keys may begin with that of the target.
 func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
 	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
-	_, refused := errors.AsType[*peer.Refused](err)
+	refusal, refused := errors.AsType[*peer.Refused](err)
 	switch {
 	case err == nil:
 		s.result.Imported += len(all)
 		s.im.progress(s.result.Place, len(all))
 		return nil
-	case !refused || !s.independent || s.im.lost():
+	case !refused || len(all) == 0 || !s.independent && !tooLarge(refusal) || s.im.lost():
 		return err
-	case len(all) == 1:
+	case len(all) == 1 && s.independent:
 		s.refuse(all[0].Message, err)
 		return nil
+	case len(all) == 1:
+		return fmt.Errorf("message %s is too large, so it and the later messages are not imported: %w", all[0].Message.MessageID, err)
 	}
 	half := len(all) / 2
-	if err := s.send(ctx, all[:half], keys[:half]); err != nil {
+	firstKeys := half + len(keys) - len(all)
+	if err := s.send(ctx, all[:half], keys[:firstKeys]); err != nil {
 		return err
 	}
-	return s.send(ctx, all[half:], keys[half:])
+	return s.send(ctx, all[half:], keys[firstKeys:])
+}
+
+// tooLarge reports whether a transaction, a message or a frame exceeds the broker's size limit.
+func tooLarge(r *peer.Refused) bool {
+	return strings.Contains(r.Message, "the limit for one ") || strings.Contains(r.Message, errTooLong.Error())
 }
 
 // refuse notes the first independent message that cannot be imported.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -20,6 +21,7 @@ var ledgerQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Ledger}
 // The places of the records that list no keys.
 const (
 	runPlace      = "run"
+	originPlace   = "origin" // precedes all records except those of runs, so its absence shows that records were removed
 	replicaPlace  = "replica"
 	journalsPlace = "journals"
 )
@@ -30,6 +32,7 @@ type ledger struct {
 	// says that the broker has the key. One map serves both purposes to save memory.
 	keys     map[content.Key]uint32
 	place    uint32
+	origin   bool // the record of originPlace was read
 	replicas []importedReplica
 	journals []importedJournals
 }
@@ -49,6 +52,9 @@ func readLedger(ctx context.Context, l *link) (*ledger, error) {
 	err := (&writer{link: l}).write(ctx, nil, last)
 	if err == nil {
 		err = g.browse(ctx, l, last.name)
+	}
+	if err == nil && !g.origin {
+		err = (&writer{link: l}).write(ctx, nil, &record{name: newName(), place: originPlace, queue: ledgerQueue})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot tell which messages were imported before: queue %s: %w", Ledger, err)
@@ -86,6 +92,10 @@ func (g *ledger) browse(ctx context.Context, l *link, last string) error {
 }
 
 func (g *ledger) load(r *record) error {
+	if g.origin = g.origin || r.place == originPlace; !g.origin && r.place != runPlace {
+		return errors.New("its oldest records have disappeared: check that no consumer reads the queue and that no policy discards its messages. " +
+			"To import all messages again, including those that were imported before, delete the queue")
+	}
 	if r.place == journalsPlace {
 		var store importedJournals
 		if err := json.Unmarshal([]byte(r.ids), &store); err != nil {
