@@ -111,7 +111,7 @@ func (a *advisor) handle(e *Event) {
 func (a *advisor) confide(e *Event, to message.Destination, all []*link) {
 	var trusted, others []*link
 	for _, l := range all {
-		if l.sub.conn.may(access.Read, e.Destination) == nil {
+		if l.sub.conn.mayAll(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
 			trusted = append(trusted, l)
 		} else {
 			others = append(others, l)

@@ -23,12 +23,20 @@ func (c *Conn) mayRoute(d message.Destination) error {
 }
 
 // honest returns a message without an original destination that its sender may not write to: it
-// could make a dead letter of it, which an operator would send there.
+// could make a dead letter of it, which an operator would send there. Path separators are converted first,
+// because a retry uses the name as it is.
 func (c *Conn) honest(m *message.Message) *message.Message {
-	if m.Original.IsZero() || !c.judged() || c.maySendAll(m.Original) == nil {
+	if m.Original.IsZero() || !c.judged() {
+		return m
+	}
+	original := c.r.dotted(m.Original)
+	if c.maySendAll(original) != nil {
+		original = message.Destination{}
+	}
+	if original == m.Original {
 		return m
 	}
 	o := *m
-	o.Original = message.Destination{}
+	o.Original = original
 	return &o
 }

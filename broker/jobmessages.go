@@ -29,9 +29,10 @@ const jobRemovals = 500
 
 // managesJobs reports whether messages to d are for the scheduler. As in ActiveMQ, that is every queue or topic
 // that begins with the name, in any case. Temporary destinations are excluded, because their permissions do not
-// depend on the name.
+// depend on the name. A list of names is no request; the router refuses a list that contains this name.
 func (r *reign) managesJobs(d message.Destination) bool {
-	return !r.cfg.NoScheduler && !d.Kind.IsTemp() && len(d.Name) >= len(jobDestination) && strings.EqualFold(d.Name[:len(jobDestination)], jobDestination)
+	return !r.cfg.NoScheduler && !d.Kind.IsTemp() && len(d.Name) >= len(jobDestination) &&
+		strings.EqualFold(d.Name[:len(jobDestination)], jobDestination) && !d.Composite()
 }
 
 // ChangesSchedules reports whether a message asks the broker to remove scheduled messages.
@@ -232,6 +233,18 @@ func (c *Conn) sendReply(m *message.Message) error {
 	s := sending{msg: m, size: int64(m.Size())}
 	if err := c.r.route(c.ctx, "browse jobs", &s, c.r.scheduler.c); err != nil {
 		return err
+	}
+	// A reply does not wait for space, because the connection holds one of the few job readers.
+	if l := c.r.usage.full(s.logged(), s.size); l != nil {
+		return errorf(KindResourceLimit, "browse jobs", "%v", l)
+	}
+	for _, box := range s.boxes {
+		if !box.bounded() {
+			continue
+		}
+		if o := box.full(s.size); o != nil {
+			return errorf(KindResourceLimit, "browse jobs", "%v", o)
+		}
 	}
 	if err := c.gone(c.r.admission.acquire(c.ctx, s.size)); err != nil {
 		return err

@@ -55,6 +55,9 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if isPattern(d.Name) {
 		return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", d)
 	}
+	if !b.asks && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
+		return errorf(KindInvalidDestination, op, "%s takes only direct requests, not messages to a list of names, replies or forwarded messages", d)
+	}
 	back := slices.Contains(b.path, d)
 	all, seen := b.done[d]
 	if all && !back {

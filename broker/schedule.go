@@ -44,6 +44,9 @@ func (r *reign) direct(ctx context.Context, s *sending, from *Conn) error {
 	if err := checkNames("send", s.msg.Destination); err != nil {
 		return err
 	}
+	if list, err := s.msg.Destination.Split(); err == nil && slices.ContainsFunc(list, r.managesJobs) {
+		return errorf(KindInvalidDestination, "send", "%s: %s takes only direct requests, not messages to a list of names", s.msg.Destination, jobDestination)
+	}
 	if err := from.mayRoute(s.msg.Destination); err != nil { // the broker itself makes it when the time comes
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
@@ -97,6 +98,18 @@ func (c *Conn) replyForDestinations(request *message.Message) error {
 	patterns, err := message.Destination{Kind: request.Destination.Kind, Name: query}.Split()
 	if err != nil {
 		return &Error{Kind: KindInvalidDestination, Op: "send statistics", Err: err}
+	}
+	if request.Destination.Composite() {
+		// Each name in a list needs the permission that a request for that name alone needs.
+		for _, p := range patterns {
+			single := message.Destination{Kind: p.Kind, Name: destinationStatistics + "." + p.Name}
+			if p.Kind.IsTemp() {
+				single.Kind = request.Destination.Kind
+			}
+			if err := c.mayAll(access.Write, single); err != nil {
+				return err
+			}
+		}
 	}
 	_, withTimestamp := request.Property(propFirstTimestamp)
 	for _, s := range c.r.matchingDestinations(patterns) {
