@@ -88,6 +88,7 @@ func (b *mailbox) limits() queue.Limits {
 	}
 	if b.squeezed {
 		l.Messages, l.Bytes, l.Pending = min(l.Messages, 64), min(l.Bytes, 64<<10), min(l.Pending, 64<<10)
+		l.OnDemand = b.shard.r.cfg.Spill != nil
 	}
 	if b.shard.r.cfg.Spill == nil {
 		l.Pending = math.MaxInt

@@ -3,11 +3,12 @@ package queue
 // Limits bound a machine's window and say when a message is dead, when it may
 // go out and what may wait.
 type Limits struct {
-	Messages int // ready messages held in memory, and as many again that only some consumers select
-	Bytes    int // bytes of those that are in the store too
-	Pending  int // bytes of volatile messages held in memory; more of them spill
-	Aside    int // messages that wait in memory for the consumer of their group or for their time; 0: 20,000
-	Groups   int // groups whose consumer is remembered while nothing of them is under way; 0: 1,024
+	Messages int  // ready messages held in memory, and as many again that only some consumers select
+	Bytes    int  // bytes of those that are in the store too
+	Pending  int  // bytes of volatile messages held in memory; more of them spill
+	OnDemand bool // an arriving message is kept in memory only if the queue has a consumer
+	Aside    int  // messages that wait in memory for the consumer of their group or for their time; 0: 20,000
+	Groups   int  // groups whose consumer is remembered while nothing of them is under way; 0: 1,024
 
 	MaxRedeliveries     int     // failed deliveries after which a message is dead is one more; negative: never
 	RedeliveryDelay     int64   // milliseconds before what failed is delivered again, the first time

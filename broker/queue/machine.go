@@ -124,7 +124,7 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 	m.sub++
 	e.Seq, e.Sub, e.Volatile = m.tail, m.sub, true
 	b := &m.source[Spilled]
-	if b.covers(e.Place) && (m.pending+e.Size <= m.limits.Pending || m.pending == 0) {
+	if b.covers(e.Place) && m.caches() && (m.pending+e.Size <= m.limits.Pending || m.pending == 0) {
 		m.insert(e)
 		return
 	}
@@ -159,8 +159,12 @@ func (m *Machine) Restore(p Place) {
 
 // room reports whether one more stored message fits into the window.
 func (m *Machine) room(e *Entry) bool {
-	return m.ready == 0 || (m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
+	return m.caches() && (m.ready == 0 || m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
 }
+
+// caches reports whether arriving messages may enter the window. An empty window accepts a message of
+// any size, so many queues without consumers could otherwise hold an unlimited amount of memory.
+func (m *Machine) caches() bool { return !m.limits.OnDemand || len(m.cs.all) > 0 || m.trimming() }
 
 func (m *Machine) insert(e *Entry) {
 	i, _ := m.window.find(e.Place)
