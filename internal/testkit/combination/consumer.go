@@ -122,7 +122,7 @@ func (r *run) take(c *consumer, wait time.Duration) (*entry, error) {
 	}
 	var body string
 	err := r.try(fmt.Sprint(c, " receive"), func(ctx context.Context) (err error) {
-		body, err = c.conn.receive(ctx, wait)
+		body, err = c.receiveDespiteRace(ctx, wait)
 		return err
 	})
 	if err != nil {
@@ -133,12 +133,27 @@ func (r *run) take(c *consumer, wait time.Duration) (*entry, error) {
 	}
 	r.logf("%v receives %s", c, messageName(body))
 	c.unnoticedBreak = false
-	e := r.ledger.deliver(body, c.target, time.Now())
+	e := r.ledger.deliver(r.repairText(c.broker, body), c.target, time.Now())
 	c.held = append(c.held, e.at(c.target))
 	if c.options.is("ack=auto|dups-ok") {
 		return e, r.ack(c)
 	}
 	return e, nil
+}
+
+// receiveDespiteRace bounds a receive call that the Java client may never end. With a prefetch of 0,
+// that happens to a call at the moment of a disconnect, also at ActiveMQ.
+func (c *consumer) receiveDespiteRace(ctx context.Context, wait time.Duration) (string, error) {
+	if !c.unnoticedBreak || !c.options.is("prefetch=0") {
+		return c.conn.receive(ctx, wait)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait+5*time.Second)
+	defer cancel()
+	body, err := c.conn.receive(ctx, wait)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errConnectionLost
+	}
+	return body, err
 }
 
 func (r *run) receive(c *consumer) error {

@@ -284,7 +284,7 @@ func (d *drainer) readDeadLetters(key readerKey) {
 			d.delivered()
 			reader.lastDelivery = time.Now()
 			if err = reader.commit(ctx); outcomeOf(err) != refused {
-				d.ledger.find(body).dead++
+				d.ledger.find(d.repairText(key.broker, body)).dead++
 			}
 			if err != nil {
 				return err

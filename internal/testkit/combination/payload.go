@@ -19,6 +19,14 @@ func padding(s Settings) string {
 	return ""
 }
 
+// repairText undoes a fault of ActiveMQ, whose STOMP connector delivers an emoji as two encoded surrogates.
+func (r *run) repairText(broker int, body string) string {
+	if _, ours := r.brokers[broker].(*quorate); ours {
+		return body
+	}
+	return strings.ReplaceAll(body, "\xed\xa0\xbd\xed\xb8\x80", "\U0001F600")
+}
+
 // messageName returns the part of a body that identifies the message.
 func messageName(body string) string {
 	name, _, _ := strings.Cut(body, " ")
