@@ -268,7 +268,36 @@ func (r *reign) queueFor(ctx context.Context, op string, d message.Destination, 
 				return nil, &Error{Kind: KindNotMaster, Op: op, Err: ctx.Err()}
 			}
 		}
+		if by.limited {
+			return r.makeQueueDetached(ctx, op, d, by)
+		}
 		return r.makeQueue(ctx, op, d, by)
+	}
+}
+
+// makeQueueDetached finishes the creation even if the client disconnects. The log creates the queue
+// in any case, so the queue must be listed and counted.
+func (r *reign) makeQueueDetached(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+	var box *mailbox
+	done := make(chan error, 1)
+	r.conns.Lock() // stop sets closed before it waits for the goroutines
+	stopped := r.conns.closed
+	if !stopped {
+		r.wg.Go(func() {
+			var err error
+			box, err = r.makeQueue(r.ctx, op, d, by)
+			done <- err
+		})
+	}
+	r.conns.Unlock()
+	if stopped {
+		return r.makeQueue(ctx, op, d, by)
+	}
+	select {
+	case err := <-done:
+		return box, err
+	case <-ctx.Done():
+		return nil, &Error{Kind: KindNotMaster, Op: op, Err: ctx.Err()}
 	}
 }
 
@@ -312,9 +341,6 @@ func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination,
 	dir.mu.Unlock()
 	if err != nil {
 		return nil, err
-	}
-	if by.limited {
-		ctx = r.ctx // the log creates the queue even if the client disconnects, so the queue must be counted
 	}
 	var batch store.Batch
 	batch.CreateQueue(store.KindQueue, d.Name, nil)
