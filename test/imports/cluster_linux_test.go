@@ -215,9 +215,8 @@ func TestReplicatedCluster(t *testing.T) {
 	}
 	client.Close()
 	master.kill(t)
-	if c.master() == master {
-		t.Error("no failover")
-	}
+	// The killed process can accept connections for a moment after its command line has gone.
+	eventually(t, "another master", func() bool { return c.master() != master })
 }
 
 // follow runs the numbered steps of the page and returns the output of the last one.
