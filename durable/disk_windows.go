@@ -14,7 +14,7 @@ import (
 // Every package that writes a store imports this one, so each use of vfs.Default gets posixDisk.
 func init() { vfs.Default = posixDisk{vfs.Default} }
 
-// A posixDisk adds what the log and the store need and Pebble's file system lacks on Windows:
+// A posixDisk adds the POSIX behaviour that Pebble's file system lacks on Windows:
 // an open file can be renamed, replaced and removed, and a directory can be flushed.
 type posixDisk struct{ vfs.FS }
 

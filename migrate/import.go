@@ -160,7 +160,7 @@ func (im *importer) place(name string, messages int, run func(*Imported) error) 
 	if err != nil {
 		r.Problem = err.Error()
 	}
-	// Closing a connection also rolls back what a refusal has left open.
+	// Closing a connection also rolls back the open transaction of a refused batch.
 	for client, l := range im.clients {
 		l.leave()
 		im.links = slices.DeleteFunc(im.links, func(other *link) bool { return other == l })
