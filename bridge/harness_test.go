@@ -62,7 +62,9 @@ func (s *site) anew() {
 
 func (s *site) dial() net.Conn {
 	near, far := net.Pipe()
-	s.inner.Go(func() {
+	s.inner.Add(1)
+	s.Handle(far, func(_ context.Context, far net.Conn) {
+		defer s.inner.Done()
 		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true})
 	})
 	return near

@@ -40,7 +40,13 @@ func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for i := range 10 * most {
-		_, _ = ann.c.r.queueFor(ended, "send", queueNamed(fmt.Sprint("q", i)), ann.c.creator())
+		q := queueNamed(fmt.Sprint("q", i))
+		_, _ = ann.c.r.queueFor(ended, "send", q, ann.c.creator())
+		if finished, started := ann.c.r.directory.make(q.Name); started {
+			ann.c.r.directory.made(q.Name)
+		} else {
+			<-finished
+		}
 	}
 	r.must(ann.c.caughtUp())
 	r.quiet()

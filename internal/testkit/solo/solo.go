@@ -5,6 +5,7 @@ package solo
 
 import (
 	"context"
+	"maps"
 	"net"
 	"sync"
 	"testing"
@@ -39,7 +40,8 @@ type Node struct {
 	}
 	open struct {
 		sync.Mutex
-		conns []net.Conn
+		conns    []net.Conn                 // accepted from the network since the last Cut
+		handlers map[net.Conn]chan struct{} // each channel is closed when the handler returns
 	}
 }
 
@@ -58,6 +60,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	n := &Node{t: t, Store: st, done: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.wake.L = &n.mu
+	n.open.handlers = make(map[net.Conn]chan struct{})
 	n.mu.entries = make(map[wal.Index][]byte)
 	go n.apply()
 	st.SetLog(n)
@@ -110,9 +113,40 @@ func (n *Node) Failover() {
 	n.t.Helper()
 	n.Hold(false, true)
 	n.Broker.Stop(broker.ErrNotMaster)
-	n.Cut()
+	n.stopHandlers()
 	n.Hold(false, false)
 	n.Reign()
+}
+
+// stopHandlers closes all connections and waits for their handlers, as a real node does when it
+// steps down. Otherwise a handler of the old term could append a message that the next master
+// does not load.
+func (n *Node) stopHandlers() {
+	n.open.Lock()
+	handlers := maps.Clone(n.open.handlers)
+	n.open.Unlock()
+	for c := range handlers {
+		c.Close()
+	}
+	for _, done := range handlers {
+		<-done
+	}
+}
+
+// Handle runs handler for an in-process connection on a goroutine of its own. Failover closes the
+// connection, but Cut does not.
+func (n *Node) Handle(c net.Conn, handler func(context.Context, net.Conn)) {
+	done := make(chan struct{})
+	n.open.Lock()
+	defer n.open.Unlock()
+	n.open.handlers[c] = done
+	n.serving.Go(func() {
+		defer close(done)
+		handler(n.ctx, c)
+		n.open.Lock()
+		defer n.open.Unlock()
+		delete(n.open.handlers, c)
+	})
 }
 
 // Serve listens and hands each connection to handler, on a goroutine of its own. It
@@ -133,7 +167,7 @@ func (n *Node) Serve(handler func(context.Context, net.Conn)) string {
 			n.open.Lock()
 			n.open.conns = append(n.open.conns, c)
 			n.open.Unlock()
-			n.serving.Go(func() { handler(n.ctx, c) })
+			n.Handle(c, handler)
 		}
 	})
 	return port.Addr().String()
