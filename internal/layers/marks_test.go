@@ -1,4 +1,4 @@
-package floors
+package layers
 
 import (
 	"os"
@@ -28,7 +28,7 @@ func TestMarks(t *testing.T) {
 	mark := regexp.MustCompile(`\[([MSC]\d+)\]`)
 	for _, name := range strings.Fields(string(files)) {
 		raw, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil || name == "docs/rules.md" || name == "internal/floors/marks_test.go" {
+		if err != nil || name == "docs/rules.md" || name == "internal/layers/marks_test.go" {
 			continue // deleted and not committed, or about marks in general
 		}
 		for _, m := range mark.FindAllStringSubmatch(string(raw), -1) {

@@ -1,7 +1,7 @@
-// Package floors tests the import rules: a package imports only from lower
+// Package layers tests the import rules: a package imports only from lower
 // layers, and only the listed packages import certain libraries.
 // ARCHITECTURE.md describes the layers.
-package floors
+package layers
 
 import (
 	"encoding/json"
@@ -46,7 +46,7 @@ var layers = map[string]int{
 
 // testOnly lists the directories that hold tests and their helpers. They have
 // no layer: they may import any package, and the product must not import them.
-var testOnly = []string{"internal/floors", "internal/testkit", "test", "bench"}
+var testOnly = []string{"internal/layers", "internal/testkit", "test", "bench"}
 
 // importers names the packages that may import a library. More packages may
 // import Pebble's file system interface (vfs) than Pebble itself.

@@ -1,4 +1,4 @@
-package floors
+package layers
 
 import (
 	"bytes"
