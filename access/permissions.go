@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/wildcard"
 )
 
 // A Right is what an operation needs.
@@ -147,7 +148,7 @@ func (p *Permissions) matching(d Destination) []*Entry {
 	}
 	name := strings.Split(d.Name, ".")
 	for i := range p.Entries {
-		if e := &p.Entries[i]; e.Kind == d.Kind && holds(strings.Split(e.Pattern, "."), name) {
+		if e := &p.Entries[i]; e.Kind == d.Kind && wildcard.PermissionApplies(strings.Split(e.Pattern, "."), name) {
 			all = append(all, e)
 		}
 	}
@@ -180,30 +181,6 @@ func literal(pattern string) (n int) {
 	return n
 }
 
-// holds reports whether an entry holds for a name. The name may have wildcards
-// itself: then ActiveMQ looks in its own way for entries that concern it, and testdata
-// has its answers. A ">" of the name counts as an element of that name until an
-// element of the entry was "*".
-func holds(entry, name []string) bool {
-	wild := false
-	for len(name) > 0 {
-		switch {
-		case wild && name[0] == ">":
-			return true
-		case len(entry) == 0:
-			return false
-		case entry[0] == ">":
-			return true
-		case entry[0] == "*":
-			wild = true
-		case name[0] != "*" && name[0] != entry[0]:
-			return false
-		}
-		entry, name = entry[1:], name[1:]
-	}
-	return len(entry) == 0 || len(entry) == 1 && entry[0] == ">"
-}
-
 // AskAll answers whether somebody has a right to all that a name with wildcards matches,
 // for operations that do not ask again for each. One entry has to cover the name.
 func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
@@ -213,20 +190,9 @@ func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
 	}
 	name := strings.Split(d.Name, ".")
 	for _, e := range p.matching(d) {
-		if e.allows(id, right) && (e == p.Default || covers(strings.Split(e.Pattern, "."), name)) {
+		if e.allows(id, right) && (e == p.Default || wildcard.PermissionCovers(strings.Split(e.Pattern, "."), name)) {
 			return Answer{true, e.At}
 		}
 	}
 	return Answer{By: a.By}
-}
-
-// covers reports whether an entry holds for each name that a pattern matches.
-func covers(entry, name []string) bool {
-	for len(name) > 0 && len(entry) > 0 && entry[0] != ">" {
-		if name[0] == ">" || entry[0] != "*" && entry[0] != name[0] {
-			return false
-		}
-		entry, name = entry[1:], name[1:]
-	}
-	return len(entry) > 0 && entry[0] == ">" || len(entry) == 0 && len(name) == 0
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/wildcard"
 )
 
 // TestEntries compares with the answers of ActiveMQ's own map.
@@ -124,7 +125,7 @@ func FuzzHolds(f *testing.F) {
 		for i := range min(len(p), len(n)) {
 			want = want && (p[i] == "*" || p[i] == ">" || p[i] == n[i])
 		}
-		if got := holds(p, n); got != want {
+		if got := wildcard.PermissionApplies(p, n); got != want {
 			t.Errorf("%q for %q: got %v, want %v", pattern, name, got, want)
 		}
 	})

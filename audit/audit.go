@@ -13,14 +13,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/logrotate"
 )
 
 // A Record is one line.
@@ -154,7 +154,7 @@ func (l *Log) prepare(n int64) error {
 	if l.size == 0 || l.size+n <= l.most {
 		return nil
 	}
-	if err := errors.Join(l.release(), l.rotate()); err != nil {
+	if err := errors.Join(l.release(), logrotate.Rotate(l.path, kept, logrotate.StopOnError)); err != nil {
 		return err
 	}
 	return l.open()
@@ -182,18 +182,4 @@ func (l *Log) release() error {
 	f := l.file
 	l.file = nil
 	return f.Close()
-}
-
-// rotate gives each file the next number; the last one goes.
-func (l *Log) rotate() error {
-	for i := kept - 1; i >= 0; i-- {
-		from := l.path
-		if i > 0 {
-			from = fmt.Sprintf("%s.%d", l.path, i)
-		}
-		if err := os.Rename(from, fmt.Sprintf("%s.%d", l.path, i+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
@@ -139,7 +140,7 @@ func TestKilledRestore(t *testing.T) {
 		names, _ := disk.List(lone.Dir)
 		if _, err := seat.LoadIdentity(disk, lone.Dir); err != nil && len(names) > 0 && replica.Finished(disk, lone.Dir) == nil {
 			t.Fatalf("killed at operation %d: a node would start with %v", killed, names)
-		} else if err != nil && slices.Contains(names, nodeLog) { // between its last steps
+		} else if err != nil && slices.Contains(names, storedir.Log) { // between its last steps
 			if err := made.Restore(t.Context(), both{disk, fs}, lone.Dir, made.Position); err != nil {
 				t.Fatalf("killed at operation %d, and repeated: %v", killed, err)
 			}
@@ -166,11 +167,11 @@ func TestDigestAfterKill(t *testing.T) {
 	if err := c.assemble(t.Context(), fs, "/digest", end, true); err != nil {
 		t.Fatal(err)
 	}
-	l, err := wal.Open("/digest/"+nodeLog, wal.Options{FS: fs})
+	l, err := wal.Open("/digest/"+storedir.Log, wal.Options{FS: fs})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = DigestAt(fs, "/digest/"+nodeStore, l, end)
+	_, err = DigestAt(fs, "/digest/"+storedir.State, l, end)
 	if err = errors.Join(err, l.Close()); err != nil {
 		t.Fatal(err)
 	}

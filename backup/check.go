@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -65,12 +66,12 @@ func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index
 	if err := c.assemble(ctx, disk, tmp, at, true); err != nil {
 		return sum, err
 	}
-	l, err := wal.Open(disk.PathJoin(tmp, nodeLog), wal.Options{FS: disk})
+	l, err := wal.Open(disk.PathJoin(tmp, storedir.Log), wal.Options{FS: disk})
 	if err != nil {
 		return sum, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	return DigestAt(disk, disk.PathJoin(tmp, nodeStore), l, at)
+	return DigestAt(disk, disk.PathJoin(tmp, storedir.State), l, at)
 }
 
 // DigestAt applies a log to the index of a stopped node up to an entry, and returns the sum over what

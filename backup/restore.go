@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
@@ -77,15 +79,11 @@ func (c *Copy) at(t time.Time) wal.Index {
 	return last
 }
 
-// parts of a node's directory, as node lays it out.
-const (
-	nodeStore = "store"
-	nodeLog   = "log"
-	nodeNew   = replica.Restoring
-)
+// nodeNew is the subdirectory in which a restore builds the new store.
+const nodeNew = replica.Restoring
 
 // restored is what a restore has put into the directory before the store has an identity.
-var restored = []string{nodeLog, nodeStore, "RESCUE", "RESCUE.tmp", "IDENTITY.tmp"}
+var restored = []string{storedir.Log, storedir.State, "RESCUE", "RESCUE" + atomicfile.TempSuffix, "IDENTITY" + atomicfile.TempSuffix}
 
 // Restore makes a store of a copy, up to an entry, in the directory of a node that has none.
 // It is that of a new cluster. Everything is compared with its checksum on the way. What is
@@ -108,7 +106,7 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 	if err := c.assemble(ctx, disk, tmp, upTo, false); err != nil {
 		return errors.Join(err, disk.RemoveAll(tmp))
 	}
-	for _, part := range []string{nodeLog, nodeStore} {
+	for _, part := range []string{storedir.Log, storedir.State} {
 		if err := disk.RemoveAll(disk.PathJoin(dir, part)); err != nil {
 			return err
 		}
@@ -135,12 +133,12 @@ func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
 	if err := c.assemble(ctx, disk, tmp, c.End().Position, true); err != nil {
 		return errors.Join(err, disk.RemoveAll(tmp))
 	}
-	for _, part := range []string{nodeLog, nodeStore} { // the log first: a store without one is none
+	for _, part := range []string{storedir.Log, storedir.State} { // the log first: a store without one is none
 		if err := disk.RemoveAll(disk.PathJoin(dir, part)); err != nil {
 			return err
 		}
 	}
-	for _, part := range []string{nodeStore, nodeLog} {
+	for _, part := range []string{storedir.State, storedir.Log} {
 		if err := disk.Rename(disk.PathJoin(tmp, part), disk.PathJoin(dir, part)); err != nil {
 			return err
 		}
@@ -192,7 +190,7 @@ func (c *Copy) room(disk vfs.FS, dir string) error {
 // assemble puts state and log together. With link, tables are not copied: the store is only
 // looked at.
 func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index, link bool) error {
-	index := store.Place(disk, disk.PathJoin(dir, nodeStore))
+	index := store.Place(disk, disk.PathJoin(dir, storedir.State))
 	if err := durable.MakeDir(disk, index, 0o750); err != nil {
 		return err
 	}
@@ -205,10 +203,10 @@ func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.I
 			return err
 		}
 	}
-	if err := store.Settled(disk, disk.PathJoin(dir, nodeStore)); err != nil {
+	if err := store.Settled(disk, disk.PathJoin(dir, storedir.State)); err != nil {
 		return err
 	}
-	return c.copyLog(ctx, disk, disk.PathJoin(dir, nodeLog), upTo)
+	return c.copyLog(ctx, disk, disk.PathJoin(dir, storedir.Log), upTo)
 }
 
 // read compares a file with its checksum, and copies it to a path unless that is empty.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // Small files of a copy are text, and end with a line that has the checksum of all before.
@@ -22,21 +22,10 @@ const (
 // writeSealed replaces a small file in one step, durably.
 func writeSealed(disk vfs.FS, dir, name string, text []byte) error {
 	text = fmt.Appendf(text, sumLine, sha256.Sum256(text))
-	f, err := disk.Create(disk.PathJoin(dir, name+".tmp"), category)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err := atomicfile.Replace(disk, dir, name, text, category); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	if err := disk.Rename(disk.PathJoin(dir, name+".tmp"), disk.PathJoin(dir, name)); err != nil {
-		return err
-	}
-	return durable.SyncDir(disk, dir)
+	return nil
 }
 
 // readSealed returns the text of a small file, nil if there is none.

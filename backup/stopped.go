@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
@@ -46,15 +47,15 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	if err := disk.RemoveAll(s.tmp); err != nil {
 		return nil, err
 	}
-	for _, part := range []string{nodeLog, nodeStore} {
+	for _, part := range []string{storedir.Log, storedir.State} {
 		if err := twin(disk, disk.PathJoin(dir, part), disk.PathJoin(s.tmp, part)); err != nil {
 			return nil, err
 		}
 	}
-	if s.log, err = wal.Open(disk.PathJoin(s.tmp, nodeLog), wal.Options{FS: disk}); err != nil {
+	if s.log, err = wal.Open(disk.PathJoin(s.tmp, storedir.Log), wal.Options{FS: disk}); err != nil {
 		return nil, err
 	}
-	if s.state, err = store.Open(disk.PathJoin(s.tmp, nodeStore), store.Options{FS: disk}); err != nil {
+	if s.state, err = store.Open(disk.PathJoin(s.tmp, storedir.State), store.Options{FS: disk}); err != nil {
 		return nil, err
 	}
 	s.state.SetLog(Offline{s.log})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -197,14 +198,16 @@ func (t *table) new(consumer *wire.ConsumerInfo, of wire.Destination, durable bo
 func (t *table) insert(info wire.ConsumerInfo) *demand {
 	d, of := &demand{info: info, of: map[wire.ConsumerID]part{}, durables: map[subscriber]part{}}, *info.Destination
 	t.byName[of] = append(t.byName[of], d)
-	if isPattern(of.Name) {
+	if hasWildcardChar(of.Name) {
 		t.patterns = append(t.patterns, d)
 	}
 	t.change(d)
 	return d
 }
 
-func isPattern(name string) bool { return strings.ContainsAny(name, "*>") }
+// hasWildcardChar reports whether name contains "*" or ">". Unlike wildcard.IsPattern, it
+// also reports a character that is only part of an element.
+func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") }
 
 // durablePrefix begins the names of durable subscriptions that bridges have. The name of this broker
 // and the topic follow.
@@ -216,19 +219,11 @@ func (t *table) touch(d *demand) { t.changed = append(t.changed, d) }
 func (t *table) covering(of wire.Destination) []*demand {
 	all := slices.Clone(t.byName[of])
 	for _, d := range t.patterns {
-		if p := d.info.Destination; *p != of && p.Kind == of.Kind && covers(p.Name, of.Name) {
+		if p := d.info.Destination; *p != of && p.Kind == of.Kind && wildcard.Covers(p.Name, of.Name) {
 			all = append(all, d)
 		}
 	}
 	return all
-}
-
-// covers reports whether a pattern matches all that another one does.
-func covers(pattern, other string) bool {
-	if strings.HasSuffix(other, ">") && (!strings.HasSuffix(pattern, ">") || strings.Count(pattern, ".") > strings.Count(other, ".")) {
-		return false
-	}
-	return broker.Match(pattern, other)
 }
 
 // remove takes a consumer that has gone. Durable subscribers stay.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -198,11 +199,11 @@ func (t *table) covered(d *demand) bool {
 
 func (t *table) changeNarrower(wide *demand) {
 	pattern := wide.info.Destination.Name
-	if !isPattern(pattern) {
+	if !hasWildcardChar(pattern) {
 		return
 	}
 	for d := range t.each() {
-		if d != wide && d.durable() && covers(pattern, d.info.Destination.Name) {
+		if d != wide && d.durable() && wildcard.Covers(pattern, d.info.Destination.Name) {
 			t.change(d)
 		}
 	}
@@ -218,7 +219,7 @@ func (t *table) evict(d *demand) {
 	successors := map[*demand]bool{}
 	for _, p := range all {
 		for of := range t.destinations(p.info) {
-			if of.Kind != wire.TypeTopic || !covers(d.info.Destination.Name, of.Name) {
+			if of.Kind != wire.TypeTopic || !wildcard.Covers(d.info.Destination.Name, of.Name) {
 				continue
 			}
 			for _, s := range t.want(p.info, of) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -186,7 +187,7 @@ func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
 		if err := c.mayRead(d, durable); err != nil {
 			return err
 		}
-		if !durable && c.r.watches(d) || d.Kind.IsTopic() && isPattern(d.Name) {
+		if !durable && c.r.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
 			continue // it makes nothing
 		}
 		if err := c.mayMake(d); err != nil {

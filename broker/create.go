@@ -1,6 +1,9 @@
 package broker
 
-import "github.com/quorate/quorate/message"
+import (
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
+)
 
 // Create creates the queues and topics that a client names, unless they exist. A name with wildcards
 // creates nothing. Create may block until the log has a new queue.
@@ -36,7 +39,7 @@ func (c *Conn) createAll(op string, d message.Destination) error {
 		return &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
 	for _, one := range list {
-		if one.Kind.IsTemp() || isPattern(one.Name) || isAdvisory(one) || c.r.managesJobs(one) || c.r.answersStatistics(one) {
+		if one.Kind.IsTemp() || wildcard.IsPattern(one.Name) || isAdvisory(one) || c.r.managesJobs(one) || c.r.answersStatistics(one) {
 			continue
 		}
 		b := router{r: c.r, rt: new(route), from: c}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -135,7 +136,7 @@ func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscriptio
 	}
 	dir.subs[subscriber{sub.Client, sub.Name}] = b
 	dir.clients[sub.Client] = append(dir.clients[sub.Client], b)
-	b.wild = isPattern(sub.Topic) || b.dest.Composite()
+	b.wild = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
 	all, key := dir.rosterOf(b)
 	if all[key] == nil {
 		all[key] = &roster{}
@@ -184,7 +185,7 @@ func (d *directory) rosterOf(b *mailbox) (all map[string]*roster, key string) {
 	case b.dest.Composite():
 		return d.patterns, ""
 	}
-	return d.patterns, literal(b.durable.Topic)
+	return d.patterns, wildcard.Prefix(b.durable.Topic)
 }
 
 // durablesOf gives the durable subscriptions to a topic, by name and with
@@ -230,7 +231,7 @@ func checkName(op string, d message.Destination) error {
 		return errorf(KindInvalidDestination, op, "%s is neither a queue nor a topic", d)
 	case len(d.Name) > store.MaxName:
 		return errorf(KindInvalidDestination, op, "a name of %d bytes, at most %d are allowed", len(d.Name), store.MaxName)
-	case d.Kind.IsTemp() && isPattern(d.Name):
+	case d.Kind.IsTemp() && wildcard.IsPattern(d.Name):
 		return errorf(KindInvalidDestination, op, "%s: there are no wildcards for temporary destinations", d)
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"github.com/quorate/quorate/internal/wildcard"
 )
 
 // maxNameBlock is the size at which a block of a nameIndex is split.
@@ -76,7 +78,7 @@ func (x *nameIndex) withPrefix(prefix string) iter.Seq[string] {
 // matching returns the names that match a pattern, in order.
 func (x *nameIndex) matching(pattern string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		prefix := literal(pattern)
+		prefix := wildcard.Prefix(pattern)
 		if prefix != "" {
 			for name := range x.withPrefix(prefix) { // "a.>" matches "a"
 				if name == prefix && Match(pattern, name) && !yield(name) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -20,7 +21,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if err := checkName(op, d); err != nil {
 		return err
 	}
-	if d.Kind.IsTemp() || isPattern(d.Name) || d.Composite() {
+	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) || d.Composite() {
 		return errorf(KindInvalidDestination, op, "%s: want the name of one queue or topic", d)
 	}
 	if d.Kind == message.Topic {

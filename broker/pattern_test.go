@@ -4,13 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/store"
 )
 
 // TestLiteral: what a pattern is listed under is a beginning of each name that it matches.
 func TestLiteral(t *testing.T) {
 	for pattern, want := range map[string]string{">": "", "*": "", "*.b": "", "a.>": "a", "a.*.c": "a", "a.b.>": "a.b", "a..*": "a.", "a>.*": "a>"} {
-		if got := literal(pattern); got != want {
+		if got := wildcard.Prefix(pattern); got != want {
 			t.Errorf("%q begins with %q, want %q", pattern, got, want)
 		}
 	}

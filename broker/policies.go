@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -92,7 +93,7 @@ func (ps *Policies) entry(d message.Destination) *Entry {
 	var best *Entry
 	for i := range ps.Entries {
 		e := &ps.Entries[i]
-		if matches(e.Kind, e.Pattern, d) && (best == nil || overrides(e.Pattern, best.Pattern, d.Name)) {
+		if matches(e.Kind, e.Pattern, d) && (best == nil || wildcard.PolicyOverrides(e.Pattern, best.Pattern, d.Name)) {
 			best = e
 		}
 	}
@@ -107,7 +108,7 @@ func (ps *Policies) redelivery(d message.Destination) *Redelivery {
 	var best *Redelivery
 	for i := range ps.Redelivery {
 		r := &ps.Redelivery[i]
-		if matches(r.Kind, r.Pattern, d) && (best == nil || overrides(r.Pattern, best.Pattern, d.Name)) {
+		if matches(r.Kind, r.Pattern, d) && (best == nil || wildcard.PolicyOverrides(r.Pattern, best.Pattern, d.Name)) {
 			best = r
 		}
 	}

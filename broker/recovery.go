@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -183,7 +184,7 @@ func (d *directory) recovering(names []message.Destination) []*topic {
 		}
 	}
 	for _, name := range names {
-		if !isPattern(name.Name) {
+		if !wildcard.IsPattern(name.Name) {
 			add(d.topics[name.Name])
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -52,7 +53,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if err := checkName(op, d); err != nil {
 		return err
 	}
-	if isPattern(d.Name) {
+	if wildcard.IsPattern(d.Name) {
 		return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", d)
 	}
 	if !b.asks && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
@@ -171,7 +172,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 		if v.Local {
 			c = both(c, local)
 		}
-		for name := range dir.queueNames.withPrefix(strings.TrimSuffix(literal(v.Prefix), ".")) {
+		for name := range dir.queueNames.withPrefix(strings.TrimSuffix(wildcard.Prefix(v.Prefix), ".")) {
 			if !v.takes(name, d.Name) {
 				continue
 			}

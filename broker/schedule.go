@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/schedule"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -67,7 +68,7 @@ func checkNames(op string, d message.Destination) error {
 		if err := checkName(op, one); err != nil {
 			return err
 		}
-		if isPattern(one.Name) {
+		if wildcard.IsPattern(one.Name) {
 			return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", one)
 		}
 	}

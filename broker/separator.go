@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -56,7 +57,7 @@ func (d *directory) stores(to message.Destination) bool {
 	if to.Kind == message.Queue {
 		return d.queues[to.Name] != nil
 	}
-	if !isPattern(to.Name) {
+	if !wildcard.IsPattern(to.Name) {
 		return !d.durables[to.Name].empty()
 	}
 	for _, box := range d.subs {

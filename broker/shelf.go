@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -368,7 +369,7 @@ func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 func (sh *shelf) topicsOf(pattern string) (names []string, last store.Pos) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if !isPattern(pattern) {
+	if !wildcard.IsPattern(pattern) {
 		if sh.topics[pattern] != nil {
 			names = []string{pattern}
 		}

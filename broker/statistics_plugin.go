@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -132,7 +133,7 @@ func (c *Conn) replyForDestinations(request *message.Message) error {
 
 // matchingDestinations looks up a single name directly, because programs poll it and a broker may have 100,000 queues.
 func (r *reign) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
-	if len(patterns) == 1 && !isPattern(patterns[0].Name) {
+	if len(patterns) == 1 && !wildcard.IsPattern(patterns[0].Name) {
 		if s, ok := r.broker.Destination(patterns[0]); ok {
 			all = append(all, s)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 )
@@ -300,7 +301,7 @@ func (s *Subscription) open(all []message.Destination) error {
 // watches reports whether a subscription to d takes from all that match its
 // wildcards. A consumer of a virtual topic with wildcards has a queue of its own.
 func (r *reign) watches(d message.Destination) bool {
-	if !isPattern(d.Name) {
+	if !wildcard.IsPattern(d.Name) {
 		return false
 	}
 	if d.Kind == message.Queue {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 )
@@ -77,7 +78,7 @@ func (v *VirtualTopic) takes(queue, topic string) bool {
 // of this virtual topic: then it is a queue of its own.
 func (v *VirtualTopic) consumes(queue string) bool {
 	consumer, rest, ok := cutElements(queue, strings.Count(v.Prefix, "."))
-	if !ok || isPattern(consumer) || !Match(strings.TrimSuffix(v.Prefix, "."), consumer) {
+	if !ok || wildcard.IsPattern(consumer) || !Match(strings.TrimSuffix(v.Prefix, "."), consumer) {
 		return false
 	}
 	first, _, _ := strings.Cut(v.Name, ".")
@@ -93,7 +94,7 @@ func (v *VirtualTopic) feeds(queue string) bool {
 		consumer, topic, ok = cutElements(queue, strings.Count(v.Prefix, "."))
 		ok = ok && Match(strings.TrimSuffix(v.Prefix, "."), consumer)
 	}
-	return ok && (isPattern(topic) || Match(v.Name, strings.TrimSuffix(topic, v.Postfix)))
+	return ok && (wildcard.IsPattern(topic) || Match(v.Name, strings.TrimSuffix(topic, v.Postfix)))
 }
 
 // cutElements gives the first n elements of a name, and the others.

@@ -1,6 +1,10 @@
 package broker
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/quorate/quorate/internal/wildcard"
+)
 
 // watchers holds the subscriptions with wildcards by the literal prefix of their pattern, so that a new
 // destination is compared only with patterns that can match. The directory's lock guards it.
@@ -11,7 +15,7 @@ func (s *Subscription) watchKey() string {
 	if len(s.pattern) != 1 {
 		return ""
 	}
-	return literal(s.pattern[0].Name)
+	return wildcard.Prefix(s.pattern[0].Name)
 }
 
 func (w watchers) add(s *Subscription) {

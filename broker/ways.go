@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -87,7 +88,7 @@ func (v *Virtual) to(d message.Destination) []Way {
 		if !ok || !Match(strings.TrimSuffix(t.Prefix, "."), consumer) {
 			continue
 		}
-		if topic, ok := inside(rest, "", t.Postfix); ok && (Match(t.Name, topic) || t.consumes(d.Name) && isPattern(topic)) {
+		if topic, ok := inside(rest, "", t.Postfix); ok && (Match(t.Name, topic) || t.consumes(d.Name) && wildcard.IsPattern(topic)) {
 			w := Way{Verb: "gets copies from", Other: message.Destination{Kind: message.Topic, Name: topic}.String(), From: t.Said}
 			if t.SelectorAware {
 				w.When = "a consumer of the queue selects it"

@@ -2,11 +2,11 @@ package client
 
 import (
 	"crypto/rand"
-	"math"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/stomp/frame"
 )
@@ -47,14 +47,11 @@ func newOpenwire(o *Options, t *Target) *openwire {
 
 // offer is what this side of a connection would like.
 func (p *openwire) offer() wire.Options {
-	const initialDelay = 100 * time.Millisecond // ActiveMQ says nothing before, and silence counts from the beginning
 	idle := p.target.Inactivity
 	if idle == 0 {
 		idle = 3 * p.opt.HeartBeat[1]
 	}
-	return wire.Options{Version: wire.Newest, Tight: true, Cache: true, CacheSize: 1024, TCPNoDelay: true, MaxFrameSize: math.MaxInt64,
-		MaxInactivityDuration: max(idle, 0).Milliseconds(), MaxInactivityDurationInitialDelay: initialDelay.Milliseconds(),
-		ProviderName: "Quorate", PlatformDetails: "Go"}
+	return handshake.Offer(idle)
 }
 
 func (p *openwire) info() *wire.ConnectionInfo {

@@ -3,11 +3,10 @@ package client
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"strings"
-	"time"
 
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -59,23 +58,13 @@ func (c *openwireConversation) negotiate() error {
 	if !ok {
 		return fmt.Errorf("%v instead of WireFormatInfo", d.Type())
 	}
-	theirs, err := answer.Options()
+	agreed, err := handshake.Complete(mine, answer, c.encoder, c.reader)
 	if err != nil {
 		return err
 	}
-	agreed := wire.Agree(mine, theirs)
-	c.encoder.Use(agreed)
-	c.reader.Use(agreed)
-	limits := wire.Default()
-	limits.Frame = math.MaxInt32 // the broker has decided what is too long
-	c.reader.SetLimits(limits)
-	c.link.silence = time.Duration(agreed.MaxInactivityDuration) * time.Millisecond
-	c.link.beat = c.link.silence / 3
-	// These two fit between any other commands.
-	if c.link.heartbeat, err = c.encoder.Append(nil, &wire.KeepAliveInfo{}); err == nil {
-		c.link.farewell, err = c.encoder.Append(nil, &wire.ShutdownInfo{})
-	}
-	return err
+	c.link.silence, c.link.beat = agreed.Inactivity, agreed.Inactivity/3
+	c.link.heartbeat, c.link.farewell = agreed.KeepAlive, agreed.Shutdown
+	return nil
 }
 
 // say writes commands before the link has a writer.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/brokerurl"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -87,19 +88,12 @@ func ParseURL(s string) (Target, error) {
 		t.MaxAttempts, t.StartupAttempts = 0, 1
 		return t, t.add(s)
 	}
-	list, query := strings.TrimPrefix(rest, "//"), ""
-	if strings.HasPrefix(list, "(") {
-		end := strings.LastIndexByte(list, ')')
-		if end < 0 {
-			return t, fmt.Errorf("broker URL %q: the bracket is not closed", shown(s))
-		}
-		query = strings.TrimPrefix(list[end+1:], "?")
-		list = list[1:end]
-	} else {
-		list, query, _ = strings.Cut(list, "?")
+	addresses, query, err := brokerurl.SplitFlat(rest)
+	if err != nil {
+		return t, fmt.Errorf("broker URL %q: %w", shown(s), err)
 	}
-	for one := range strings.SplitSeq(strings.TrimRight(list, ", "), ",") {
-		if err := t.add(strings.TrimSpace(one)); err != nil {
+	for _, address := range addresses {
+		if err := t.add(address); err != nil {
 			return t, err
 		}
 	}

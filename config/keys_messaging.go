@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/internal/wildcard"
 )
 
 // Element paths of what concerns messages and is no policyEntry.
@@ -139,7 +141,7 @@ func destinationName(s string, kind Kind) (string, error) {
 		return "", fmt.Errorf("%q is not the name of a destination: want 1 to %d characters on one line", clip(s), maxName)
 	case strings.Contains(name, ","):
 		return "", fmt.Errorf("%q names several destinations: want one for each element", clip(s))
-	case isPattern(name):
+	case wildcard.IsPattern(name):
 		return "", fmt.Errorf("%q is a pattern: want the name of one destination", clip(s))
 	}
 	return name, nil

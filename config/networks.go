@@ -2,12 +2,14 @@ package config
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/brokerurl"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -371,42 +373,21 @@ func parseComposite(text string) (composite, error) {
 	if !ok || scheme == "" {
 		return c, fmt.Errorf("%q is not a URI: want static:(tcp://host:61616)", clip(text))
 	}
-	list := strings.TrimPrefix(rest, "//")
-	if slices.Contains([]string{"static", "masterslave"}, c.scheme) && !strings.HasPrefix(list, "(") {
-		list = "(" + list + ")"
+	if list := strings.TrimPrefix(rest, "//"); slices.Contains([]string{"static", "masterslave"}, c.scheme) && !strings.HasPrefix(list, "(") {
+		rest = "(" + list + ")"
 	}
-	if !strings.HasPrefix(list, "(") {
-		list, c.query, _ = strings.Cut(list, "?")
-		c.parts = []string{list}
-		return c, nil
+	var err error
+	c.parts, c.query, err = brokerurl.SplitNested(rest)
+	if trailing, ok := errors.AsType[*brokerurl.TrailingError](err); ok {
+		return c, fmt.Errorf("%q: only ?options may follow the bracket, and there is %q", clip(text), clip(trailing.Text))
 	}
-	depth, from := 0, 1
-	for i, r := range list {
-		switch {
-		case r == '(':
-			depth++
-		case r == ')':
-			depth--
-		}
-		if depth == 1 && r == ',' || depth == 0 {
-			if part := list[from:i]; part != "" {
-				c.parts = append(c.parts, part)
-			}
-			from = i + 1
-		}
-		if depth == 0 {
-			end := list[i+1:]
-			c.query = strings.TrimPrefix(end, "?")
-			if end != "" && c.query == end {
-				return c, fmt.Errorf("%q: only ?options may follow the bracket, and there is %q", clip(text), clip(end))
-			}
-			if c.parts == nil {
-				return c, fmt.Errorf("%q names no broker", clip(text))
-			}
-			return c, nil
-		}
+	switch {
+	case errors.Is(err, brokerurl.ErrEmpty):
+		return c, fmt.Errorf("%q names no broker", clip(text))
+	case err != nil:
+		return c, fmt.Errorf("%q: %w", clip(text), err)
 	}
-	return c, fmt.Errorf("%q: the bracket is not closed", clip(text))
+	return c, nil
 }
 
 // networks settles what the connections to other brokers need of the rest of the file.

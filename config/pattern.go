@@ -5,17 +5,6 @@ import (
 	"strings"
 )
 
-// isPattern reports whether a name has wildcards: elements are separated by
-// ".", "*" is one, ">" at the end is any rest.
-func isPattern(name string) bool {
-	for e := range strings.SplitSeq(name, ".") {
-		if e == "*" || e == ">" {
-			return true
-		}
-	}
-	return false
-}
-
 // checkPattern refuses what cannot be one.
 func checkPattern(p string) error {
 	if p == "" || len(p) > maxName || strings.ContainsAny(p, "\r\n\x00") {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
@@ -25,7 +26,7 @@ func newFilter(s *Subscription) filter {
 // wants reports whether the subscription would receive a message that is published again.
 func (f filter) wants(d *wire.MessageDispatch) bool {
 	to := cmp.Or(d.Message.Destination, d.Destination)
-	if to == nil || !overlap(f.s.Topic, to.Name) {
+	if to == nil || !wildcard.Overlap(f.s.Topic, to.Name) {
 		return false
 	}
 	return f.selector == nil || f.selector.Match(func(name string) any { return field(d.Message, name) })
@@ -69,27 +70,6 @@ func field(m *wire.Message, name string) any {
 		return properties[i].Value
 	}
 	return nil
-}
-
-// overlap reports whether two destination names have a destination in common. Each may be a list of wildcard patterns.
-func overlap(a, b string) bool {
-	for x := range strings.SplitSeq(a, ",") {
-		for y := range strings.SplitSeq(b, ",") {
-			if elementsOverlap(strings.Split(x, "."), strings.Split(y, ".")) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func elementsOverlap(a, b []string) bool {
-	for ; len(a) > 0 && len(b) > 0 && a[0] != ">" && b[0] != ">"; a, b = a[1:], b[1:] {
-		if a[0] != b[0] && a[0] != "*" && b[0] != "*" {
-			return false
-		}
-	}
-	return len(a)+len(b) == 0 || len(a) > 0 && a[0] == ">" || len(b) > 0 && b[0] == ">"
 }
 
 // lacks reports whether a stream would receive a message at the new broker that is not among its pending ones.
@@ -150,7 +130,7 @@ func groups(all []Subscription) (sets [][]*Subscription) {
 			continue
 		}
 		for topic := range parent {
-			if overlap(pattern, topic) {
+			if wildcard.Overlap(pattern, topic) {
 				parent[root(topic)] = root(pattern)
 			}
 		}

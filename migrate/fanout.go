@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -86,7 +87,7 @@ func (m *mover) obstacle(ctx context.Context, there *advised, d wire.Destination
 		return fmt.Sprintf("where the copies cannot be removed behind more than %d messages; let its consumers empty it, stop them", maxBacklog), nil
 	}
 	all, err := m.subscribedThere(ctx)
-	if i := slices.IndexFunc(all, func(s Subscription) bool { return overlap(s.Topic, d.Name) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(s Subscription) bool { return wildcard.Overlap(s.Topic, d.Name) }); i >= 0 {
 		return fmt.Sprintf("which has the durable subscription %s there; remove the forwarding from its configuration", &all[i]), nil
 	}
 	return "", err
@@ -100,7 +101,7 @@ func (m *mover) subscribedThere(ctx context.Context) ([]Subscription, error) {
 // consumed reports whether an application consumes from a destination.
 func (a *advised) consumed(d wire.Destination) bool {
 	for c := range a.consumers {
-		if c.Kind == d.Kind && overlap(c.Name, d.Name) {
+		if c.Kind == d.Kind && wildcard.Overlap(c.Name, d.Name) {
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -124,7 +125,7 @@ func (m *mover) publisher(ctx context.Context, streams []*stream) (*writer, erro
 				return nil, err
 			}
 			w.subscribed = w.subscribed || streams[n].there
-		} else if slices.ContainsFunc(streams, func(s *stream) bool { return overlap(k.Topic, s.s.Topic) }) {
+		} else if slices.ContainsFunc(streams, func(s *stream) bool { return wildcard.Overlap(k.Topic, s.s.Topic) }) {
 			if w.subscribed = true; !k.ofBridge() { // the broker path keeps messages from a bridge
 				w.bystanders = append(w.bystanders, newFilter(k))
 			}

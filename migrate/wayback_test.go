@@ -199,14 +199,3 @@ func TestSharedSubscriptionsStayOnTheWayBack(t *testing.T) {
 		t.Errorf("%v move, %v stay", got, m.plan.Left)
 	}
 }
-
-func TestOverlap(t *testing.T) {
-	for pair, want := range map[[2]string]bool{
-		{"a.b", "a.b"}: true, {"a.b", "a.c"}: false, {"a.*", "*.b"}: true, {"a.*", "a.b.c"}: false,
-		{"a.>", "a"}: true, {"a.>", "b.>"}: false, {"x,a.b", "a.>"}: true, {"a", "a.b"}: false,
-	} {
-		if overlap(pair[0], pair[1]) != want || overlap(pair[1], pair[0]) != want {
-			t.Errorf("%q: want %v", pair, want)
-		}
-	}
-}

@@ -17,13 +17,11 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"os"
-	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/processid"
 	"github.com/quorate/quorate/message"
 )
 
@@ -73,7 +71,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	if o.IDPrefix == "" {
-		o.IDPrefix = processID()
+		o.IDPrefix = processid.Prefix() + "-mqtt"
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }
@@ -92,15 +90,6 @@ func (o Options) withDefaults() Options {
 
 // connections numbers the connections of the process.
 var connections atomic.Uint64
-
-// processID makes identifiers of different processes differ as ActiveMQ's do.
-var processID = sync.OnceValue(func() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "localhost"
-	}
-	return "ID:" + host + "-" + strconv.Itoa(os.Getpid()) + "-" + strconv.FormatInt(time.Now().UnixMilli(), 10) + "-mqtt"
-})
 
 // Serve holds the conversation of one connection until it is over, then closes the connection. It returns nil when
 // the client or the broker ended it orderly, else what was wrong. If conn has a method Established(), it is called

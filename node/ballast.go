@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/storedir"
 )
 
 // A disk that somebody else fills to its last byte lets no node start, and none that
@@ -38,16 +39,16 @@ func MakeRoom(world World, s *config.Store) error {
 		return nil // it is not known, or there is no directory yet
 	}
 	errs := []error{remove(disk, filepath.Join(s.Dir, ballastFile))}
-	for _, name := range []string{"spill", "snapshot"} {
+	for _, name := range []string{storedir.Spill, storedir.Snapshot} {
 		errs = append(errs, disk.RemoveAll(filepath.Join(s.Dir, name)))
 	}
-	names, err := disk.List(filepath.Join(s.Dir, "log"))
+	names, err := disk.List(filepath.Join(s.Dir, storedir.Log))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		errs = append(errs, err)
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, ".tmp") { // the next open would do it, and needs room before
-			errs = append(errs, remove(disk, filepath.Join(s.Dir, "log", name)))
+			errs = append(errs, remove(disk, filepath.Join(s.Dir, storedir.Log, name)))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/oauth"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
@@ -210,14 +211,14 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
-	n.store, err = store.Open(filepath.Join(s.Dir, "store"), store.Options{
+	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), store.Options{
 		FS: n.world.FS, GenerationLog: s.GenerationSize, Spare: n.spared, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 	})
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
 	// Its limit holds senders back: what was confirmed before is always taken.
-	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, "spill"), store.SpillOptions{FS: n.world.FS, Spare: n.spared, OpenTables: n.files.spill, Logger: n.log})
+	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, storedir.Spill), store.SpillOptions{FS: n.world.FS, Spare: n.spared, OpenTables: n.files.spill, Logger: n.log})
 	if err != nil {
 		return fmt.Errorf("open the temporary store in %s: %w", s.Dir, err)
 	}

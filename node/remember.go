@@ -30,7 +30,8 @@ func (n *Node) remembered() []string {
 
 func (n *Node) keepRecord(record []byte) error { return n.keep(recordFile, record) }
 
-// keep writes a file of the store's directory anew.
+// keep replaces a file in the store directory. Unlike atomicfile.Replace it does not flush,
+// so a power cut can lose the file. A node starts without these files.
 func (n *Node) keep(name string, data []byte) error {
 	path := filepath.Join(n.cfg.Store.Dir, name)
 	f, err := n.world.FS.Create(path+".tmp", vfs.DiskWriteCategory("node"))

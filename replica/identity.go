@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica/seat"
 )
 
@@ -10,7 +11,7 @@ func (n *Node) openIdentity() error {
 	who, err := seat.LoadIdentity(n.fs, n.cfg.Dir)
 	if isNotExist(err) {
 		who, err = seat.NewIdentity(n.cfg.Seat), nil
-		if aerr := n.aside(dirLog); aerr != nil { // somebody else's, if anything
+		if aerr := n.aside(storedir.Log); aerr != nil { // somebody else's, if anything
 			return aerr
 		}
 	}

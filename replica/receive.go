@@ -14,6 +14,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica/link"
 )
@@ -320,9 +321,9 @@ func (d *download) sync() error {
 		dirs[d.n.fs.PathDir(d.n.fs.PathJoin(d.n.path(dirStaging), f.name))] = true
 	}
 	for dir := range dirs {
-		if err := d.n.syncDir(dir); err != nil {
+		if err := durable.SyncDir(d.n.fs, dir); err != nil {
 			return err
 		}
 	}
-	return d.n.syncDir(d.n.cfg.Dir)
+	return durable.SyncDir(d.n.fs, d.n.cfg.Dir)
 }

@@ -12,15 +12,14 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
 )
 
-const (
-	dirLog     = "log"
-	dirShots   = "snapshot" // checkpoints to be sent; emptied at open
-	dirStaging = "staging"  // the snapshot that is being received; kept, so that a transfer can go on
-)
+// dirStaging holds the snapshot that is being received; kept, so that a transfer can go on.
+const dirStaging = "staging"
 
 // start is what raft begins with.
 type start struct {
@@ -56,7 +55,7 @@ func (s *self) id() ID { return ID(s.get().ID) }
 // it acknowledged. The last never speaks under its old identity again: it keeps
 // its files, takes a new identity, and is caught up like an empty node [M4].
 func (n *Node) recover() (start, error) {
-	if err := n.fs.RemoveAll(n.path(dirShots)); err != nil {
+	if err := n.fs.RemoveAll(n.path(storedir.Snapshot)); err != nil {
 		return start{}, err
 	}
 	if err := n.openIdentity(); err != nil {
@@ -164,7 +163,7 @@ func hardState(st wal.State) *pb.HardState {
 // those that go are used again.
 func (n *Node) openLog() (*wal.Log, error) {
 	l := n.cfg.Limits
-	return wal.Open(n.path(dirLog), wal.Options{FS: n.fs, SegmentSize: l.SegmentBytes, Recycle: l.LogBytes >= 4*l.SegmentBytes})
+	return wal.Open(n.path(storedir.Log), wal.Options{FS: n.fs, SegmentSize: l.SegmentBytes, Recycle: l.LogBytes >= 4*l.SegmentBytes})
 }
 
 // reborn puts the log aside and makes a new identity. The new identity comes
@@ -176,12 +175,12 @@ func (n *Node) reborn() (start, error) {
 		}
 		n.wal = nil // in case it cannot be opened anew
 	}
-	for _, name := range []string{dirLog, fileFounding, fileInstall, fileRescue, fileSucceeded} {
+	for _, name := range []string{storedir.Log, fileFounding, fileInstall, fileRescue, fileSucceeded} {
 		if err := n.aside(name); err != nil {
 			return start{}, err
 		}
 	}
-	if err := n.syncDir(n.cfg.Dir); err != nil {
+	if err := durable.SyncDir(n.fs, n.cfg.Dir); err != nil {
 		return start{}, err
 	}
 	who := seat.NewIdentity(n.cfg.Seat)
@@ -215,7 +214,7 @@ func (n *Node) aside(name string) error {
 // LostLog returns the last log with entries that a node has put aside in dir, because it was
 // damaged, and "" if there is none. It may have what is nowhere else.
 func LostLog(fs vfs.FS, dir string) string {
-	all := asides(fs, dir, dirLog)
+	all := asides(fs, dir, storedir.Log)
 	for _, path := range slices.Backward(all) {
 		// A node that died before it had its new identity has put an empty one aside behind it.
 		// And there may be somebody else's directory of that name.

@@ -8,6 +8,9 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // Small files of a node's directory: magic 4 | version 1 | payload | CRC-32C 4
@@ -37,29 +40,10 @@ func (n *Node) writeSealed(name string, payload []byte) error {
 	b := append([]byte(sealedMagic[name]), sealedVersion)
 	b = append(b, payload...)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	if err := n.replace(name, b); err != nil {
+	if err := atomicfile.Replace(n.fs, n.cfg.Dir, name, b, diskCategory); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
-}
-
-func (n *Node) replace(name string, b []byte) error {
-	tmp := n.path(name + ".tmp")
-	f, err := n.fs.Create(tmp, diskCategory)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := n.fs.Rename(tmp, n.path(name)); err != nil {
-		return err
-	}
-	return n.syncDir(n.cfg.Dir)
 }
 
 // readSealed returns a file's payload, nil when there is none.
@@ -95,13 +79,5 @@ func (n *Node) removeSealed(name string) error {
 	if err := n.fs.Remove(n.path(name)); err != nil && !isNotExist(err) {
 		return err
 	}
-	return n.syncDir(n.cfg.Dir)
-}
-
-func (n *Node) syncDir(dir string) error {
-	d, err := n.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(n.fs, n.cfg.Dir)
 }

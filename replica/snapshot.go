@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/wal"
 )
@@ -70,7 +71,7 @@ func (s *checkpoints) make() {
 	}
 	s.wanted, s.making = false, true
 	s.count++
-	dir := s.n.path(dirShots, fmt.Sprintf("%06d", s.count))
+	dir := s.n.path(storedir.Snapshot, fmt.Sprintf("%06d", s.count))
 	s.n.applier.push(applyTask{call: func() {
 		c, err := s.n.checkpoint(dir)
 		s.n.inbox.call(func(l *loop) { l.shots.made(l, c, err) })
@@ -88,7 +89,7 @@ func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 			err = errors.Join(err, n.fs.RemoveAll(dir))
 		}
 	}()
-	if err := n.fs.MkdirAll(n.path(dirShots), 0o750); err != nil {
+	if err := n.fs.MkdirAll(n.path(storedir.Snapshot), 0o750); err != nil {
 		return nil, err
 	}
 	index, term, membership, err := n.cfg.Machine.Checkpoint(dir)

@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/storedir"
 )
 
 // [M6, M7] A new identity takes a seat: learner, snapshot closed at or above the
@@ -107,7 +109,7 @@ func TestSnapshotCannotBeMade(t *testing.T) {
 		victim.wipe()
 		victim.start()
 		<-time.After(30 * time.Second)
-		left, err := l.mem.List("/node/" + dirShots)
+		left, err := l.mem.List("/node/" + storedir.Snapshot)
 		if err != nil || len(left) > 1 {
 			t.Errorf("%d snapshots are left, %v", len(left), err)
 		}

@@ -23,13 +23,11 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"os"
-	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/processid"
 )
 
 // Broker is what a conversation needs of the broker: to be let in.
@@ -84,7 +82,7 @@ func (o Options) withDefaults() Options {
 		o.Server = "Quorate"
 	}
 	if o.IDPrefix == "" {
-		o.IDPrefix = processID()
+		o.IDPrefix = processid.Prefix()
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }
@@ -107,15 +105,6 @@ func (o Options) withDefaults() Options {
 // connections numbers the connections of the process, so that identifiers are
 // unique for its lifetime.
 var connections atomic.Uint64
-
-// processID makes identifiers of different processes differ as ActiveMQ's do.
-var processID = sync.OnceValue(func() string {
-	host, err := os.Hostname()
-	if err != nil {
-		host = "localhost"
-	}
-	return "ID:" + host + "-" + strconv.Itoa(os.Getpid()) + "-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
-})
 
 // Serve holds the conversation of one connection until it is over, then closes
 // the connection. It returns nil when the client or the broker ended it

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -90,7 +91,7 @@ func writeCheckpointMeta(fs vfs.FS, dir string, m *metaRecord) error {
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(m.membership)))
 	b = append(b, m.membership...)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	return replaceFile(fs, dir, metaFile, b)
+	return atomicfile.Replace(fs, dir, metaFile, b, vfs.WriteCategoryUnspecified)
 }
 
 func readCheckpointMeta(fs vfs.FS, dir string) (metaRecord, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // The file CURRENT names the directory of the index:
@@ -100,33 +100,10 @@ func readCurrent(fs vfs.FS, dir string) (string, error) {
 func writeCurrent(fs vfs.FS, dir, name string) error {
 	body := currentMagic + strconv.Itoa(currentV) + "\n" + name + "\n"
 	body += fmt.Sprintf("%08x\n", crc32.Checksum([]byte(body), castagnoli))
-	if err := replaceFile(fs, dir, currentFile, []byte(body)); err != nil {
+	if err := atomicfile.Replace(fs, dir, currentFile, []byte(body), vfs.WriteCategoryUnspecified); err != nil {
 		return fmt.Errorf("write %s: %w", currentFile, err)
 	}
 	return nil
-}
-
-// replaceFile gives a file new contents, durably and in one step.
-func replaceFile(fs vfs.FS, dir, name string, b []byte) error {
-	tmp := fs.PathJoin(dir, name+".tmp")
-	f, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return err
-	}
-	if err := fs.Rename(tmp, fs.PathJoin(dir, name)); err != nil {
-		return err
-	}
-	return durable.SyncDir(fs, dir)
 }
 
 func readFile(fs vfs.FS, name string) ([]byte, error) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // releasedDigest is what the first release said of the store in testdata, and of its log:
@@ -45,7 +47,7 @@ func TestFirstRelease(t *testing.T) {
 		if err := fs.MkdirAll(path.Dir(f.Name), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := replaceFile(fs, path.Dir(f.Name), path.Base(f.Name), b); err != nil {
+		if err := atomicfile.Replace(fs, path.Dir(f.Name), path.Base(f.Name), b, vfs.WriteCategoryUnspecified); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // TestOtherVersions: a store and a checkpoint whose keys are not ours are
@@ -26,7 +28,7 @@ func TestOtherVersions(t *testing.T) {
 			}
 			binary.LittleEndian.PutUint32(meta[4:], v)
 			meta = binary.LittleEndian.AppendUint32(meta[:len(meta)-4], crc32.Checksum(meta[:len(meta)-4], castagnoli))
-			if err := replaceFile(fs, "checkpoint", metaFile, meta); err != nil {
+			if err := atomicfile.Replace(fs, "checkpoint", metaFile, meta, vfs.WriteCategoryUnspecified); err != nil {
 				t.Fatal(err)
 			}
 			at, _, _ := s.Applied()
@@ -41,7 +43,7 @@ func TestOtherVersions(t *testing.T) {
 			if err := fs.MkdirAll("other/"+firstIndex, 0o750); err != nil {
 				t.Fatal(err)
 			}
-			if err := replaceFile(fs, "other", currentFile, fmt.Appendf(nil, "%s%08x\n", body, crc32.Checksum([]byte(body), castagnoli))); err != nil {
+			if err := atomicfile.Replace(fs, "other", currentFile, fmt.Appendf(nil, "%s%08x\n", body, crc32.Checksum([]byte(body), castagnoli)), vfs.WriteCategoryUnspecified); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := Open("other", Options{FS: fs}); !errors.Is(err, want) || errors.Is(err, ErrCorrupt) {

@@ -16,14 +16,13 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
 
 const (
-	storeDir    = "store"
-	logDir      = "log"
 	arrivingDir = "arriving" // a checkpoint of the first site
 	lockFile    = "LOCK"
 
@@ -137,16 +136,16 @@ func (f *Follower) path(name string) string { return f.cfg.FS.PathJoin(f.cfg.Dir
 
 // open opens store and log, if both are there.
 func (f *Follower) open() error {
-	for _, part := range []string{storeDir, logDir} {
+	for _, part := range []string{storedir.State, storedir.Log} {
 		if _, err := f.cfg.FS.Stat(f.path(part)); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	log, err := wal.Open(f.path(logDir), f.cfg.Log)
+	log, err := wal.Open(f.path(storedir.Log), f.cfg.Log)
 	if err != nil {
 		return err
 	}
-	s, err := store.Open(f.path(storeDir), f.cfg.Store)
+	s, err := store.Open(f.path(storedir.State), f.cfg.Store)
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
@@ -61,7 +61,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if err != nil {
 		return s, err
 	}
-	if err := replaceFile(f.cfg.FS, f.cfg.Dir, succeededFile, text); err != nil {
+	if err := atomicfile.Replace(f.cfg.FS, f.cfg.Dir, succeededFile, text, vfs.DiskWriteCategory("site")); err != nil {
 		return s, err
 	}
 	if err := replica.Refound(f.cfg.FS, f.cfg.Dir, s.Cluster); err != nil {
@@ -88,23 +88,4 @@ func Succeeded(disk vfs.FS, dir string) (*Succession, error) {
 		return nil, fmt.Errorf("%s: %w", succeededFile, err)
 	}
 	return s, nil
-}
-
-func replaceFile(disk vfs.FS, dir, name string, text []byte) error {
-	path := disk.PathJoin(dir, name)
-	f, err := disk.Create(path+".tmp", vfs.DiskWriteCategory("site"))
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := disk.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return durable.SyncDir(disk, dir)
 }

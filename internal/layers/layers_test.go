@@ -22,14 +22,13 @@ const module = "github.com/quorate/quorate/"
 var layers = map[string]int{
 	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
 	"internal/limits": 0, "internal/webaccess": 0, "internal/pkcs12": 0,
-	"internal/oauth": 0,
+	"internal/oauth": 0, "internal/platform": 0,
+	"internal/storedir": 0, "internal/wildcard": 0, "internal/brokerurl": 0, "internal/logrotate": 0, "internal/processid": 0,
 
-	"internal/platform": 0,
-
-	"durable": 1, "access": 1, "home": 1, "sslcontext": 1,
+	"durable": 1, "access": 1, "home": 1, "sslcontext": 1, "openwire/wire": 1,
 
 	"wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,
-	"stomp/frame": 2, "openwire/wire": 2, "amqp/wire": 2, "mqtt/wire": 2,
+	"stomp/frame": 2, "amqp/wire": 2, "mqtt/wire": 2, "internal/atomicfile": 2, "internal/handshake": 2,
 
 	"store": 3, "replica": 3, "client": 3, "openwire/peer": 3, "internal/payload": 3, "internal/amqstore": 3,
 
@@ -52,7 +51,7 @@ var testOnly = []string{"internal/layers", "internal/testkit", "test", "bench"}
 // import Pebble's file system interface (vfs) than Pebble itself.
 var importers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":           {"store"},
-	"github.com/cockroachdb/pebble/v2/vfs":       {"durable", "store", "wal", "replica", "backup", "node", "cli"},
+	"github.com/cockroachdb/pebble/v2/vfs":       {"durable", "internal/atomicfile", "store", "wal", "replica", "backup", "node", "cli"},
 	"go.etcd.io/raft/v3":                         {"replica"},
 	"github.com/go-zookeeper/zk":                 {"cluster"},
 	"github.com/spf13/cobra":                     {"cli", "cmd"},

@@ -10,20 +10,20 @@ import (
 )
 
 // TestMarks finds marks such as [M8] that docs/rules.md does not define, and definitions
-// that nobody refers to.
+// that no file refers to.
 func TestMarks(t *testing.T) {
 	const root = "../.."
 	raw, err := os.ReadFile(filepath.Join(root, "docs", "rules.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defined := map[string]bool{} // and whether it is used
+	defined := map[string]bool{} // the value is true if the mark is used
 	for _, m := range regexp.MustCompile(`(?m)^\| ([MSC]\d+) \|`).FindAllStringSubmatch(string(raw), -1) {
 		defined[m[1]] = false
 	}
 	files, err := exec.Command("git", "-C", root, "ls-files", "*.go", "*.md", "*.pml").Output()
 	if err != nil {
-		t.Skip("the files are listed by git: ", err)
+		t.Skip("cannot list the files with git: ", err)
 	}
 	mark := regexp.MustCompile(`\[([MSC]\d+)\]`)
 	for _, name := range strings.Fields(string(files)) {

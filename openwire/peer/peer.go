@@ -15,12 +15,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -126,14 +126,11 @@ func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
 
 // offer is what this side would like.
 func (p *Peer) offer() wire.Options {
-	const initialDelay = 100 * time.Millisecond // ActiveMQ says nothing before, and silence counts from the beginning
 	idle := p.opt.Inactivity
 	if idle == 0 {
 		idle = 30 * time.Second
 	}
-	return wire.Options{Version: wire.Newest, Tight: true, Cache: true, CacheSize: 1024, TCPNoDelay: true, MaxFrameSize: math.MaxInt64,
-		MaxInactivityDuration: max(idle, 0).Milliseconds(), MaxInactivityDurationInitialDelay: initialDelay.Milliseconds(),
-		ProviderName: "Quorate", PlatformDetails: "Go"}
+	return handshake.Offer(idle)
 }
 
 // negotiate exchanges offers, from which both sides conclude the same, and waits until the broker
@@ -172,22 +169,13 @@ func (p *Peer) negotiate() error {
 }
 
 func (p *Peer) agree(mine wire.Options, info *wire.WireFormatInfo) error {
-	theirs, err := info.Options()
+	agreed, err := handshake.Complete(mine, info, p.mu.encoder, p.reader)
 	if err != nil {
 		return err
 	}
-	p.theirs = theirs
-	agreed := wire.Agree(mine, theirs)
-	p.mu.encoder.Use(agreed)
-	p.reader.Use(agreed)
-	limits := wire.Default()
-	limits.Frame = math.MaxInt32 // the broker has decided what is too long
-	p.reader.SetLimits(limits)
-	p.silence = time.Duration(agreed.MaxInactivityDuration) * time.Millisecond
-	if p.alive, err = p.mu.encoder.Append(nil, &wire.KeepAliveInfo{}); err == nil {
-		p.farewell, err = p.mu.encoder.Append(nil, &wire.ShutdownInfo{})
-	}
-	return err
+	p.theirs, p.silence = agreed.Remote, agreed.Inactivity
+	p.alive, p.farewell = agreed.KeepAlive, agreed.Shutdown
+	return nil
 }
 
 func (p *Peer) login(ctx context.Context) error {

@@ -9,6 +9,8 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // An Identity is who a directory is. It is born with the directory; whoever
@@ -129,24 +131,8 @@ func (i Identity) encode() []byte {
 // Save makes the identity durable in a directory, in place of the one there:
 // written aside, flushed, renamed, and the directory flushed.
 func (i Identity) Save(fs vfs.FS, dir string) error {
-	path := fs.PathJoin(dir, identityFile)
-	f, err := fs.Create(path+".tmp", vfs.DiskWriteCategory("seat"))
-	if err != nil {
-		return err
+	if err := atomicfile.Replace(fs, dir, identityFile, i.encode(), vfs.DiskWriteCategory("seat")); err != nil {
+		return fmt.Errorf("write %s: %w", fs.PathJoin(dir, identityFile), err)
 	}
-	_, err = f.Write(i.encode())
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	if err := fs.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }

@@ -1,0 +1,14 @@
+// Package storedir names the subdirectories of a node's store directory that
+// several packages use. The names are part of the format on disk and must not change.
+package storedir
+
+const (
+	// Log holds the segments of the replicated log (package wal).
+	Log = "log"
+	// State holds the state that results from applying the log (package store).
+	State = "store"
+	// Snapshot holds snapshots that are ready to be sent to other nodes. It is emptied at startup.
+	Snapshot = "snapshot"
+	// Spill holds non-persistent messages that did not fit into memory.
+	Spill = "spill"
+)

@@ -1,0 +1,63 @@
+package wildcard
+
+import "strings"
+
+// PolicyOverrides reports whether the policy entry with pattern a takes
+// precedence over an earlier entry with pattern b. Both must match name.
+//
+// The order is ActiveMQ's: the exact name wins, then a pattern that the other
+// pattern covers, then the pattern that sorts first. ActiveMQ treats some
+// patterns as equal, such as a.* and a.>, and its choice between them varies
+// from start to start. Here the more specific pattern wins, or else the later entry.
+func PolicyOverrides(a, b, name string) bool {
+	if a == name || b == name {
+		return a == name
+	}
+	aCovers, bCovers := policyCovers(a, b), policyCovers(b, a)
+	switch {
+	case aCovers != bCovers:
+		return bCovers
+	case aCovers:
+		return specificity(a) >= specificity(b)
+	}
+	return a < b
+}
+
+// policyCovers reports whether ActiveMQ's policy lookup considers pattern to
+// match the pattern other. If pattern ends in ">", a "*" on either side equals
+// any element. Otherwise only a "*" in pattern does.
+func policyCovers(pattern, other string) bool {
+	ps, os := strings.Split(pattern, "."), strings.Split(other, ".")
+	n := len(ps)
+	rest := ps[n-1] == ">"
+	switch {
+	case rest && len(os) >= n:
+		ps = ps[:n-1]
+	case rest && len(os) == n-1: // a.> matches a
+	case !rest && len(os) == n:
+	default:
+		return false
+	}
+	for i := range min(len(ps), len(os)) {
+		if ps[i] != "*" && ps[i] != os[i] && (!rest || os[i] != "*") {
+			return false
+		}
+	}
+	return true
+}
+
+// specificity ranks a pattern. Literal elements count most, then "*"; ">" does
+// not count. A longer pattern therefore ranks above a shorter one.
+func specificity(pattern string) int {
+	n := 0
+	for e := range strings.SplitSeq(pattern, ".") {
+		switch e {
+		case ">":
+		case "*":
+			n++
+		default:
+			n += 1000
+		}
+	}
+	return n
+}
