@@ -24,10 +24,13 @@ import (
 //
 // The revision is that of the last commit that changed the product. "+" behind it
 // says that something was not committed.
-const ledgerFile = "test/torture/ledger.tsv"
+const (
+	ledgerFile      = "test/torture/ledger.tsv"       // tracked by Git
+	localLedgerFile = "test/torture/ledger.local.tsv" // ignored by Git
+)
 
 // notProduct are the parts of the tree that the product is not made of.
-var notProduct = []string{".", ":!internal", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
+var notProduct = []string{".", ":!internal/testkit", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
 
 // A record is a line of the ledger.
 type record struct {
@@ -59,8 +62,8 @@ func parseRecord(line string) (r record, err error) {
 }
 
 // enter adds the trials to the ledger.
-func enter(root, revision string, trials []trial.Options, states []trial.State) error {
-	f, err := os.OpenFile(filepath.Join(root, ledgerFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+func enter(path, revision string, trials []trial.Options, states []trial.State) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
@@ -100,16 +103,20 @@ func summary(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	data, err := os.ReadFile(filepath.Join(root, ledgerFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no run is in the ledger yet: make torture enters the first: %w", err)
+	var data []byte
+	for _, name := range []string{ledgerFile, localLedgerFile} {
+		b, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		data = append(data, b...)
 	}
-	if err != nil {
-		return err
+	if len(data) == 0 {
+		return errors.New("the ledger is empty: run make torture first")
 	}
 	sums, err := sum(string(data))
 	if err != nil {
-		return fmt.Errorf("%s: %w", ledgerFile, err)
+		return fmt.Errorf("%s followed by %s: %w", ledgerFile, localLedgerFile, err)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "revision\tdriver\truns\thours\tconfirmed\tfaults\tviolations")

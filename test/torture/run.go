@@ -55,7 +55,11 @@ func (p plan) run(ctx context.Context) int {
 	}
 	code := 0
 	if p.enter {
-		if err := enter(root, rev, trials, screen.states); err != nil {
+		ledger := localLedgerFile
+		if p.tracked {
+			ledger = ledgerFile
+		}
+		if err := enter(filepath.Join(root, ledger), rev, trials, screen.states); err != nil {
 			fmt.Fprintln(os.Stderr, "ledger:", err)
 			code = 1
 		}
