@@ -36,31 +36,31 @@ type Record struct {
 }
 
 const (
-	kept    = 5    // full files beside the one that is written
-	waiting = 4096 // records that wait for the disk at most
+	maxRotatedFiles = 5    // full files beside the one that is written
+	queueSize       = 4096 // records that wait for the disk at most
 )
 
 // A Log is a file that records are appended to. Its methods may be called by any goroutine.
 type Log struct {
-	path string
-	most int64 // bytes of one file
-	log  *slog.Logger
+	path    string
+	maxSize int64 // bytes of one file
+	log     *slog.Logger
 
-	records chan Record
-	lost    atomic.Int64
-	closing sync.Once
-	ended   chan struct{}
+	records   chan Record
+	lost      atomic.Int64
+	closeOnce sync.Once
+	done      chan struct{}
 
 	// Of the writing goroutine.
-	file *os.File
-	size int64
-	sick bool // the last record could not be written, which was said
+	file    *os.File
+	size    int64
+	failing bool // the last record could not be written, which was said
 }
 
 // Open returns a log whose files have size bytes each at most. That the file cannot be written
 // is told to log, and does not keep the log from being used.
 func Open(path string, size int64, log *slog.Logger) *Log {
-	l := &Log{path: path, most: size, log: log, records: make(chan Record, waiting), ended: make(chan struct{})}
+	l := &Log{path: path, maxSize: size, log: log, records: make(chan Record, queueSize), done: make(chan struct{})}
 	go l.run()
 	return l
 }
@@ -83,12 +83,12 @@ func (l *Log) Close() {
 	if l == nil {
 		return
 	}
-	l.closing.Do(func() { close(l.records) })
-	<-l.ended
+	l.closeOnce.Do(func() { close(l.records) })
+	<-l.done
 }
 
 func (l *Log) run() {
-	defer close(l.ended)
+	defer close(l.done)
 	for r := range l.records {
 		l.append(r)
 	}
@@ -102,17 +102,17 @@ func (l *Log) append(r Record) {
 	r.Lost = l.lost.Swap(0)
 	err := l.write(r)
 	if err == nil {
-		if l.sick || r.Lost > 0 {
+		if l.failing || r.Lost > 0 {
 			l.log.Warn("The audit log is written again", "file", l.path, "lost", r.Lost)
 		}
-		l.sick = false
+		l.failing = false
 		return
 	}
 	l.lost.Add(r.Lost + 1)
-	if !l.sick {
+	if !l.failing {
 		l.log.Error("The audit log cannot be written: records are lost until it can", "file", l.path, "error", err)
 	}
-	l.sick = true
+	l.failing = true
 }
 
 func (l *Log) write(r Record) error {
@@ -134,14 +134,14 @@ func (l *Log) write(r Record) error {
 	if n > 0 { // no line is left half written
 		err = errors.Join(err, l.file.Truncate(l.size))
 	}
-	return errors.Join(err, l.release())
+	return errors.Join(err, l.closeFile())
 }
 
 // prepare opens the file, and begins a new one if the next n bytes are too many for it.
 func (l *Log) prepare(n int64) error {
 	if l.file != nil {
-		if there, err := os.Stat(l.path); err != nil || !l.is(there) { // somebody has moved it
-			if err := l.release(); err != nil {
+		if onDisk, err := os.Stat(l.path); err != nil || !l.isOpenFile(onDisk) { // somebody has moved it
+			if err := l.closeFile(); err != nil {
 				return err
 			}
 		}
@@ -151,18 +151,18 @@ func (l *Log) prepare(n int64) error {
 			return err
 		}
 	}
-	if l.size == 0 || l.size+n <= l.most {
+	if l.size == 0 || l.size+n <= l.maxSize {
 		return nil
 	}
-	if err := errors.Join(l.release(), logrotate.Rotate(l.path, kept, logrotate.StopOnError)); err != nil {
+	if err := errors.Join(l.closeFile(), logrotate.Rotate(l.path, maxRotatedFiles, logrotate.StopOnError)); err != nil {
 		return err
 	}
 	return l.open()
 }
 
-func (l *Log) is(there os.FileInfo) bool {
-	mine, err := l.file.Stat()
-	return err == nil && os.SameFile(mine, there)
+func (l *Log) isOpenFile(onDisk os.FileInfo) bool {
+	opened, err := l.file.Stat()
+	return err == nil && os.SameFile(opened, onDisk)
 }
 
 func (l *Log) open() error {
@@ -178,7 +178,7 @@ func (l *Log) open() error {
 	return nil
 }
 
-func (l *Log) release() error {
+func (l *Log) closeFile() error {
 	f := l.file
 	l.file = nil
 	return f.Close()

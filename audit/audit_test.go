@@ -17,7 +17,7 @@ import (
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
 // read returns the records of a file. Every line has to be whole.
-func read(t *testing.T, path string) (all []Record) {
+func readRecords(t *testing.T, path string) (all []Record) {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -43,16 +43,16 @@ func TestRotation(t *testing.T) {
 	}
 	l.Close()
 	files, err := filepath.Glob(path + "*")
-	if err != nil || len(files) != kept+1 {
-		t.Fatalf("the files are %v, %v; want %d", files, err, kept+1)
+	if err != nil || len(files) != maxRotatedFiles+1 {
+		t.Fatalf("the files are %v, %v; want %d", files, err, maxRotatedFiles+1)
 	}
-	slices.Reverse(files)             // the oldest first
-	next := records - total(t, files) // the first that is kept
+	slices.Reverse(files)                    // the oldest first
+	next := records - countRecords(t, files) // the first that is kept
 	for _, f := range files {
 		if info, err := os.Stat(f); err != nil || info.Size() > size || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", f, info, err)
 		}
-		for _, r := range read(t, f) {
+		for _, r := range readRecords(t, f) {
 			if r.Time.UnixMilli() != int64(next) || r.User != "ann" || r.Lost != 0 {
 				t.Fatalf("%s has %+v where record %d should be", f, r, next)
 			}
@@ -61,9 +61,9 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-func total(t *testing.T, files []string) (n int) {
+func countRecords(t *testing.T, files []string) (n int) {
 	for _, f := range files {
-		n += len(read(t, f))
+		n += len(readRecords(t, f))
 	}
 	return n
 }
@@ -73,8 +73,8 @@ func total(t *testing.T, files []string) (n int) {
 func TestDiskIsGone(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
 	path := filepath.Join(dir, "audit.log")
-	var said strings.Builder
-	l := Open(path, 1000, slog.New(slog.NewTextHandler(&said, nil)))
+	var logged strings.Builder
+	l := Open(path, 1000, slog.New(slog.NewTextHandler(&logged, nil)))
 	l.append(Record{What: "1"})
 	l.append(Record{What: "2"})
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -83,12 +83,12 @@ func TestDiskIsGone(t *testing.T) {
 	l.append(Record{What: "3"})
 	l.append(Record{What: "4"})
 	l.Close()
-	got := read(t, path)
+	got := readRecords(t, path)
 	if len(got) != 2 || got[0].What != "3" || got[0].Lost != 2 || got[1].Lost != 0 {
 		t.Errorf("the file has %+v", got)
 	}
-	if n := strings.Count(said.String(), "cannot be written"); n != 1 {
-		t.Errorf("it was said %d times: %s", n, &said)
+	if n := strings.Count(logged.String(), "cannot be written"); n != 1 {
+		t.Errorf("it was said %d times: %s", n, &logged)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestDiskIsFull(t *testing.T) {
 	}
 	l.append(Record{What: "2"})
 	l.Close()
-	if got := read(t, path); len(got) != 1 || got[0].What != "2" || got[0].Lost != 1 {
+	if got := readRecords(t, path); len(got) != 1 || got[0].What != "2" || got[0].Lost != 1 {
 		t.Errorf("the file has %+v", got)
 	}
 }

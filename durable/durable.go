@@ -24,8 +24,8 @@ import (
 func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 	parent := disk.PathDir(dir)
 	_, err := disk.Stat(dir)
-	there := !errors.Is(err, fs.ErrNotExist)
-	if !there && parent != dir {
+	existed := !errors.Is(err, fs.ErrNotExist)
+	if !existed && parent != dir {
 		if err := MakeDir(disk, parent, perm); err != nil {
 			return err
 		}
@@ -34,7 +34,7 @@ func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 		return fmt.Errorf("make directory: %w", err)
 	}
 	err = SyncDir(disk, parent)
-	if there && errors.Is(err, fs.ErrPermission) {
+	if existed && errors.Is(err, fs.ErrPermission) {
 		return nil // what this process may not read it did not write to
 	}
 	return err

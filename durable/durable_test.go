@@ -15,24 +15,24 @@ import (
 // them was killed at any operation before.
 func TestMakeDir(t *testing.T) {
 	for _, dir := range []string{"a", "a/b", "/a/b/c/d"} {
-		for killed := 0; ; killed++ {
+		for failAt := 0; ; failAt++ {
 			mem, ops := vfs.NewCrashableMem(), 0
-			dying := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
-				if ops++; killed > 0 && ops >= killed {
+			faulty := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
+				if ops++; failAt > 0 && ops >= failAt {
 					return errorfs.ErrInjected
 				}
 				return nil
 			}))
-			first := MakeDir(dying, dir, 0o755)
-			if first != nil {
+			firstErr := MakeDir(faulty, dir, 0o755)
+			if firstErr != nil {
 				if err := MakeDir(mem, dir, 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if _, err := mem.CrashClone(vfs.CrashCloneCfg{}).Stat(dir); err != nil {
-				t.Errorf("%s, killed at operation %d: %v", dir, killed, err)
+				t.Errorf("%s, killed at operation %d: %v", dir, failAt, err)
 			}
-			if killed > 0 && first == nil {
+			if failAt > 0 && firstErr == nil {
 				break
 			}
 		}
@@ -62,13 +62,13 @@ func TestMakeDirOnDisk(t *testing.T) {
 
 // mute is a file system that does not tell how much room it has, the first times
 // that it is asked.
-type mute struct {
+type failingUsageFS struct {
 	vfs.FS
 	err   error
 	times int
 }
 
-func (m *mute) GetDiskUsage(string) (vfs.DiskUsage, error) {
+func (m *failingUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	if m.times--; m.times >= 0 {
 		return vfs.DiskUsage{}, m.err
 	}
@@ -77,14 +77,14 @@ func (m *mute) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 func TestRoom(t *testing.T) {
 	for _, c := range []struct {
-		disk  mute
+		disk  failingUsageFS
 		known bool
 	}{
-		{mute{}, true},
-		{mute{err: syscall.EINTR, times: 2}, true},
-		{mute{err: syscall.EINTR, times: 1000}, false},
-		{mute{err: syscall.EPERM, times: 1000}, false},
-		{mute{err: vfs.ErrUnsupported, times: 1000}, false},
+		{failingUsageFS{}, true},
+		{failingUsageFS{err: syscall.EINTR, times: 2}, true},
+		{failingUsageFS{err: syscall.EINTR, times: 1000}, false},
+		{failingUsageFS{err: syscall.EPERM, times: 1000}, false},
+		{failingUsageFS{err: vfs.ErrUnsupported, times: 1000}, false},
 	} {
 		if u, known := Room(&c.disk, "d"); known != c.known || known && u.AvailBytes != 7 {
 			t.Errorf("%v: %+v, %v", c.disk.err, u, known)
@@ -93,19 +93,19 @@ func TestRoom(t *testing.T) {
 }
 
 // closed is a file system in which directories cannot be opened.
-type closed struct{ vfs.FS }
+type unreadableDirFS struct{ vfs.FS }
 
-func (closed) OpenDir(name string) (vfs.File, error) {
+func (unreadableDirFS) OpenDir(name string) (vfs.File, error) {
 	return nil, &os.PathError{Op: "open", Path: name, Err: syscall.EACCES}
 }
 
 // A directory that was there may be in one that this process must not read.
 func TestParentIsClosed(t *testing.T) {
 	mem := vfs.NewMem()
-	if err := MakeDir(closed{mem}, "a", 0o755); !errors.Is(err, os.ErrPermission) {
+	if err := MakeDir(unreadableDirFS{mem}, "a", 0o755); !errors.Is(err, os.ErrPermission) {
 		t.Errorf("a new directory: %v", err)
 	}
-	if err := MakeDir(closed{mem}, "a", 0o755); err != nil {
+	if err := MakeDir(unreadableDirFS{mem}, "a", 0o755); err != nil {
 		t.Errorf("an old one: %v", err)
 	}
 }

@@ -28,10 +28,10 @@ import (
 var ErrClosed = errors.New("the connection was closed")
 
 // mostUnwritten is how many bytes may wait to be written before Room waits.
-const mostUnwritten = 1 << 20
+const maxBuffered = 1 << 20
 
 // lastWait bounds how long Close waits for the broker's answer.
-const lastWait = 2 * time.Second
+const closeTimeout = 2 * time.Second
 
 // A Refused is an exception of Java that a command was answered by.
 type Refused struct{ Class, Message string }
@@ -44,7 +44,7 @@ func (e *Refused) Error() string {
 	return e.Message + " (" + e.Class + ")"
 }
 
-func refused(t *wire.Throwable) *Refused {
+func newRefused(t *wire.Throwable) *Refused {
 	if t == nil {
 		return &Refused{Message: "refused without a reason"}
 	}
@@ -68,40 +68,40 @@ type Options struct {
 
 // A Peer is a connection that has logged in. Its methods may be called by any goroutine.
 type Peer struct {
-	conn    net.Conn
-	opt     Options
-	remote  *wire.BrokerInfo
-	theirs  wire.Options
-	reader  *wire.Reader
-	silence time.Duration // after which the broker is taken for dead; 0 is never
+	conn          net.Conn
+	opt           Options
+	remote        *wire.BrokerInfo
+	remoteOptions wire.Options
+	reader        *wire.Reader
+	readTimeout   time.Duration // after which the broker is taken for dead; 0 is never
 
 	// Encoded commands that fit between any two others.
-	alive, farewell []byte
+	keepAlive, shutdown []byte
 
 	mu struct {
 		sync.Mutex
-		encoder *wire.Encoder // the order of encoding is the order on the wire
-		buf     []byte        // not written yet
-		waiting map[int32]func(wire.Data, error)
-		last    int32 // number of a command
-		broken  bool
+		encoder       *wire.Encoder // the order of encoding is the order on the wire
+		buf           []byte        // not written yet
+		pending       map[int32]func(wire.Data, error)
+		lastCommandID int32 // number of a command
+		broken        bool
 	}
-	room    *sync.Cond // buf became shorter, or broken true; on mu
-	wake    chan struct{}
-	once    sync.Once
-	over    chan struct{} // closed by fail
-	cause   error         // set before over is closed
-	leaving atomic.Bool   // the farewell has begun
-	work    sync.WaitGroup
+	bufferFree *sync.Cond // buf became shorter, or broken true; on mu
+	wake       chan struct{}
+	failOnce   sync.Once
+	closed     chan struct{} // closed by fail
+	cause      error         // set before over is closed
+	closing    atomic.Bool   // the farewell has begun
+	goroutines sync.WaitGroup
 }
 
 // Open logs in on a connection, which it closes after an error. A *Refused says that the broker
 // does not want this client.
 func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
-	p := &Peer{conn: conn, opt: o, wake: make(chan struct{}, 1), over: make(chan struct{})}
-	p.reader = wire.NewReader(source{p})
-	p.mu.encoder, p.mu.waiting = wire.NewEncoder(), make(map[int32]func(wire.Data, error))
-	p.room = sync.NewCond(&p.mu)
+	p := &Peer{conn: conn, opt: o, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+	p.reader = wire.NewReader(deadlineReader{p})
+	p.mu.encoder, p.mu.pending = wire.NewEncoder(), make(map[int32]func(wire.Data, error))
+	p.bufferFree = sync.NewCond(&p.mu)
 	if p.opt.Handle == nil {
 		p.opt.Handle = func(wire.Data) {}
 	}
@@ -114,11 +114,11 @@ func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
 		conn.Close()
 		return nil, err
 	}
-	p.work.Go(p.read)
-	p.work.Go(p.write)
+	p.goroutines.Go(p.readLoop)
+	p.goroutines.Go(p.writeLoop)
 	if err := p.login(ctx); err != nil {
 		p.fail(err)
-		p.work.Wait()
+		p.goroutines.Wait()
 		return nil, err
 	}
 	return p, nil
@@ -136,8 +136,8 @@ func (p *Peer) offer() wire.Options {
 // negotiate exchanges offers, from which both sides conclude the same, and waits until the broker
 // has said who it is.
 func (p *Peer) negotiate() error {
-	mine := p.offer()
-	info, err := mine.Info()
+	offer := p.offer()
+	info, err := offer.Info()
 	if err != nil {
 		return err
 	}
@@ -155,11 +155,11 @@ func (p *Peer) negotiate() error {
 		}
 		switch d := d.(type) {
 		case *wire.WireFormatInfo:
-			err = p.agree(mine, d)
+			err = p.agree(offer, d)
 		case *wire.BrokerInfo:
 			p.remote = d
 		case *wire.ConnectionError:
-			err = refused(d.Exception)
+			err = newRefused(d.Exception)
 		}
 		if err != nil {
 			return err
@@ -168,13 +168,13 @@ func (p *Peer) negotiate() error {
 	return nil
 }
 
-func (p *Peer) agree(mine wire.Options, info *wire.WireFormatInfo) error {
-	agreed, err := handshake.Complete(mine, info, p.mu.encoder, p.reader)
+func (p *Peer) agree(offer wire.Options, info *wire.WireFormatInfo) error {
+	agreed, err := handshake.Complete(offer, info, p.mu.encoder, p.reader)
 	if err != nil {
 		return err
 	}
-	p.theirs, p.silence = agreed.Remote, agreed.Inactivity
-	p.alive, p.farewell = agreed.KeepAlive, agreed.Shutdown
+	p.remoteOptions, p.readTimeout = agreed.Remote, agreed.Inactivity
+	p.keepAlive, p.shutdown = agreed.KeepAlive, agreed.Shutdown
 	return nil
 }
 
@@ -202,7 +202,7 @@ func (p *Peer) login(ctx context.Context) error {
 func (p *Peer) Broker() *wire.BrokerInfo { return p.remote }
 
 // Offered returns what the broker has offered: its ProviderName tells what it is.
-func (p *Peer) Offered() wire.Options { return p.theirs }
+func (p *Peer) Offered() wire.Options { return p.remoteOptions }
 
 // ID returns the identifier of the connection.
 func (p *Peer) ID() *wire.ConnectionID { return p.opt.Login.ConnectionID }
@@ -218,12 +218,12 @@ func (p *Peer) Producer(n int64) *wire.ProducerID {
 }
 
 // Over is closed when the connection has ended; Err says why.
-func (p *Peer) Over() <-chan struct{} { return p.over }
+func (p *Peer) Over() <-chan struct{} { return p.closed }
 
 // Err returns why the connection has ended, nil while it has not.
 func (p *Peer) Err() error {
 	select {
-	case <-p.over:
+	case <-p.closed:
 		return p.cause
 	default:
 		return nil

@@ -28,14 +28,14 @@ func dial(t *testing.T, o openwire.Options) net.Conn {
 	return conn
 }
 
-func limited(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
 func TestConversation(t *testing.T) {
-	ctx, got := limited(t), make(chan *wire.MessageDispatch, 1)
+	ctx, got := testContext(t), make(chan *wire.MessageDispatch, 1)
 	p, err := peer.Open(ctx, dial(t, openwire.Options{BrokerName: "far"}), peer.Options{Handle: func(d wire.Data) {
 		if d, ok := d.(*wire.MessageDispatch); ok {
 			got <- d
@@ -69,18 +69,18 @@ func TestConversation(t *testing.T) {
 
 func TestLoginRefused(t *testing.T) {
 	conn := dial(t, openwire.Options{Login: func(string, string, string) (string, error) { return "", errors.New("no") }})
-	if _, err := peer.Open(limited(t), conn, peer.Options{}); !errors.As(err, new(*peer.Refused)) {
+	if _, err := peer.Open(testContext(t), conn, peer.Options{}); !errors.As(err, new(*peer.Refused)) {
 		t.Errorf("got %v", err)
 	}
 }
 
 // A stopped connection is one whose far end reads nothing more once it is told so.
-type stopped struct {
+type stalledConn struct {
 	net.Conn
 	now, over chan struct{}
 }
 
-func (s stopped) Read(b []byte) (int, error) {
+func (s stalledConn) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	select {
 	case <-s.now:
@@ -94,19 +94,19 @@ func (s stopped) Read(b []byte) (int, error) {
 // What a broker does not read waits, and whoever wants to send more waits with it until the end.
 func TestRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx := limited(t)
-		now, over := make(chan struct{}), make(chan struct{})
-		defer close(over)
+		ctx := testContext(t)
+		stall, release := make(chan struct{}), make(chan struct{})
+		defer close(release)
 		n := solo.Start(t, broker.Config{})
-		ours, theirs := net.Pipe()
+		clientConn, brokerConn := net.Pipe()
 		go func() {
-			_ = openwire.Serve(ctx, stopped{theirs, now, over}, n.Broker, openwire.Options{Inactivity: -1})
+			_ = openwire.Serve(ctx, stalledConn{brokerConn, stall, release}, n.Broker, openwire.Options{Inactivity: -1})
 		}()
-		p, err := peer.Open(ctx, ours, peer.Options{Inactivity: -1})
+		p, err := peer.Open(ctx, clientConn, peer.Options{Inactivity: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		close(now)
+		close(stall)
 		var sent atomic.Int64
 		ended := make(chan error, 1)
 		go func() {
@@ -127,9 +127,9 @@ func TestRoom(t *testing.T) {
 		if n := sent.Load(); n < 2 || n > 4 { // two wait, and as many may be on their way
 			t.Errorf("%d messages of 600 kB were taken", n)
 		}
-		why := errors.New("enough")
-		p.Break(why)
-		if err := <-ended; !errors.Is(err, why) {
+		cause := errors.New("enough")
+		p.Break(cause)
+		if err := <-ended; !errors.Is(err, cause) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -137,18 +137,18 @@ func TestRoom(t *testing.T) {
 
 // idle plays a broker that lets a client in and then says as little as ActiveMQ: nothing before the initial delay is
 // over, and a KeepAliveInfo each third of the time that it may be silent.
-func idle(conn net.Conn) {
+func serveIdleBroker(conn net.Conn) {
 	r, e := wire.NewReader(conn), wire.NewEncoder()
-	say := func(d wire.Data) error {
+	send := func(d wire.Data) error {
 		b, err := e.Append(nil, d)
 		if err == nil {
 			_, err = conn.Write(b)
 		}
 		return err
 	}
-	mine := wire.Options{Version: wire.Newest, MaxInactivityDuration: 3000, MaxInactivityDurationInitialDelay: 10_000}
-	agreed := mine
-	for in := false; !in; {
+	offer := wire.Options{Version: wire.Newest, MaxInactivityDuration: 3000, MaxInactivityDurationInitialDelay: 10_000}
+	agreed := offer
+	for loggedIn := false; !loggedIn; {
 		d, err := r.Read()
 		if err != nil {
 			return
@@ -156,20 +156,20 @@ func idle(conn net.Conn) {
 		switch d := d.(type) {
 		case *wire.WireFormatInfo:
 			theirs, _ := d.Options()
-			info, _ := mine.Info()
-			_ = say(info)
-			agreed = wire.Agree(mine, theirs)
+			info, _ := offer.Info()
+			_ = send(info)
+			agreed = wire.Agree(offer, theirs)
 			e.Use(agreed)
 			r.Use(agreed)
-			_ = say(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "idle"}, BrokerName: "idle"})
+			_ = send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "idle"}, BrokerName: "idle"})
 		case *wire.ConnectionInfo:
-			_ = say(&wire.Response{CorrelationID: d.CommandID})
-			in = true
+			_ = send(&wire.Response{CorrelationID: d.CommandID})
+			loggedIn = true
 		}
 	}
 	go func() { _, _ = io.Copy(io.Discard, conn) }()
 	time.Sleep(time.Duration(agreed.MaxInactivityDurationInitialDelay) * time.Millisecond)
-	for say(&wire.KeepAliveInfo{}) == nil {
+	for send(&wire.KeepAliveInfo{}) == nil {
 		time.Sleep(time.Duration(agreed.MaxInactivityDuration) * time.Millisecond / 3)
 	}
 }
@@ -177,11 +177,11 @@ func idle(conn net.Conn) {
 // An idle connection stays, from its beginning on.
 func TestIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, theirs := net.Pipe()
+		clientConn, brokerConn := net.Pipe()
 		var broker sync.WaitGroup
-		broker.Go(func() { idle(theirs) })
+		broker.Go(func() { serveIdleBroker(brokerConn) })
 		defer broker.Wait()
-		p, err := peer.Open(t.Context(), ours, peer.Options{})
+		p, err := peer.Open(t.Context(), clientConn, peer.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,7 +40,7 @@ func main() {
 }
 
 // A listed package is one object in the output of go list.
-type listed struct {
+type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
 	ImportMap       map[string]string // for the vendored packages of the standard library
@@ -48,7 +48,7 @@ type listed struct {
 }
 
 // list returns the package in dir after all its dependencies.
-func list(dir, system, arch string) ([]listed, error) {
+func list(dir, system, arch string) ([]listedPackage, error) {
 	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", ".")
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+arch)
@@ -56,9 +56,9 @@ func list(dir, system, arch string) ([]listed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	var all []listed
+	var all []listedPackage
 	for dec := json.NewDecoder(bytes.NewReader(out)); dec.More(); {
-		var p listed
+		var p listedPackage
 		if err := dec.Decode(&p); err != nil {
 			return nil, fmt.Errorf("go list: %w", err)
 		}
@@ -100,7 +100,7 @@ func (c checker) check(dir, target string) error {
 	return errors.Join(errs...)
 }
 
-func (c checker) parse(p listed) ([]*ast.File, error) {
+func (c checker) parse(p listedPackage) ([]*ast.File, error) {
 	var files []*ast.File
 	for _, name := range p.GoFiles {
 		path := filepath.Join(p.Dir, name)

@@ -29,21 +29,21 @@ func (p *Peer) send(c wire.Command, done func(wire.Data, error)) error {
 	if p.mu.broken {
 		return p.cause
 	}
-	p.mu.last++
-	*c.Header() = wire.Head{CommandID: p.mu.last, ResponseRequired: done != nil}
+	p.mu.lastCommandID++
+	*c.Header() = wire.Head{CommandID: p.mu.lastCommandID, ResponseRequired: done != nil}
 	var err error
 	if p.mu.buf, err = p.mu.encoder.Append(p.mu.buf, c); err != nil {
 		return err
 	}
 	if done != nil {
-		p.mu.waiting[p.mu.last] = done
+		p.mu.pending[p.mu.lastCommandID] = done
 	}
-	p.rouse()
+	p.wakeWriter()
 	return nil
 }
 
 // rouse has the writer look at what there is to write.
-func (p *Peer) rouse() {
+func (p *Peer) wakeWriter() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -62,12 +62,12 @@ func (p *Peer) Answer(ctx context.Context, c wire.Command) (wire.Data, error) {
 		d   wire.Data
 		err error
 	}
-	got := make(chan outcome, 1)
-	if err := p.send(c, func(d wire.Data, err error) { got <- outcome{d, err} }); err != nil {
+	result := make(chan outcome, 1)
+	if err := p.send(c, func(d wire.Data, err error) { result <- outcome{d, err} }); err != nil {
 		return nil, err
 	}
 	select {
-	case o := <-got:
+	case o := <-result:
 		return o.d, o.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -79,8 +79,8 @@ func (p *Peer) Answer(ctx context.Context, c wire.Command) (wire.Data, error) {
 func (p *Peer) Room() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.mu.broken && len(p.mu.buf) >= mostUnwritten {
-		p.room.Wait()
+	for !p.mu.broken && len(p.mu.buf) >= maxBuffered {
+		p.bufferFree.Wait()
 	}
 	if p.mu.broken {
 		return p.cause
@@ -95,62 +95,62 @@ func (p *Peer) Close() { p.CloseAfter(wire.DeliveredUnknown) }
 // CloseAfter is Close for who knows which messages were looked at: last is the highest
 // MessageID.BrokerSequenceID of them, or wire.NothingDelivered.
 func (p *Peer) CloseAfter(last int64) {
-	ctx, cancel := context.WithTimeout(context.Background(), lastWait)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if p.Ask(ctx, &wire.RemoveInfo{ObjectID: p.ID(), LastDeliveredSequenceID: last}) == nil {
-		p.leaving.Store(true)
-		_ = p.conn.SetWriteDeadline(time.Now().Add(lastWait))
-		_, _ = p.conn.Write(p.farewell) // nothing depends on it any more
+		p.closing.Store(true)
+		_ = p.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
+		_, _ = p.conn.Write(p.shutdown) // nothing depends on it any more
 	}
 	p.Break(ErrClosed)
-	p.work.Wait()
+	p.goroutines.Wait()
 }
 
 // Break ends the connection without a word. It does not wait.
-func (p *Peer) Break(why error) { p.fail(why) }
+func (p *Peer) Break(cause error) { p.fail(cause) }
 
 // fail ends the connection, once, and settles what waits for a response.
 func (p *Peer) fail(err error) {
-	p.once.Do(func() {
-		if p.leaving.Load() { // the broker may hang up first
+	p.failOnce.Do(func() {
+		if p.closing.Load() { // the broker may hang up first
 			err = ErrClosed
 		}
 		p.mu.Lock()
 		p.cause, p.mu.broken = err, true
-		waiting := p.mu.waiting
-		p.mu.waiting, p.mu.buf = nil, nil
-		p.room.Broadcast()
+		pending := p.mu.pending
+		p.mu.pending, p.mu.buf = nil, nil
+		p.bufferFree.Broadcast()
 		p.mu.Unlock()
-		close(p.over)
+		close(p.closed)
 		p.conn.Close()
-		for _, done := range waiting {
+		for _, done := range pending {
 			done(nil, err)
 		}
 	})
 }
 
 // source counts every byte as a sign of life.
-type source struct{ p *Peer }
+type deadlineReader struct{ p *Peer }
 
-func (s source) Read(b []byte) (int, error) {
-	if s.p.silence > 0 {
-		_ = s.p.conn.SetReadDeadline(time.Now().Add(s.p.silence))
+func (s deadlineReader) Read(b []byte) (int, error) {
+	if s.p.readTimeout > 0 {
+		_ = s.p.conn.SetReadDeadline(time.Now().Add(s.p.readTimeout))
 	}
 	return s.p.conn.Read(b)
 }
 
-func (p *Peer) read() {
+func (p *Peer) readLoop() {
 	for {
 		d, err := p.reader.Read()
 		if err == nil {
-			err = p.take(d)
+			err = p.dispatch(d)
 		}
 		if err == nil {
 			continue
 		}
-		var late net.Error
-		if errors.As(err, &late) && late.Timeout() {
-			err = fmt.Errorf("the broker was silent for %v", p.silence)
+		var netErr net.Error
+		if errors.As(err, &netErr) && netErr.Timeout() {
+			err = fmt.Errorf("the broker was silent for %v", p.readTimeout)
 		}
 		p.fail(err)
 		return
@@ -158,18 +158,18 @@ func (p *Peer) read() {
 }
 
 // take settles a response, and hands on everything else.
-func (p *Peer) take(d wire.Data) error {
+func (p *Peer) dispatch(d wire.Data) error {
 	switch d := d.(type) {
 	case *wire.Response:
-		p.settle(d.CorrelationID, d, nil)
+		p.complete(d.CorrelationID, d, nil)
 	case *wire.DataResponse:
-		p.settle(d.CorrelationID, d, nil)
+		p.complete(d.CorrelationID, d, nil)
 	case *wire.DataArrayResponse:
-		p.settle(d.CorrelationID, d, nil)
+		p.complete(d.CorrelationID, d, nil)
 	case *wire.IntegerResponse:
-		p.settle(d.CorrelationID, d, nil)
+		p.complete(d.CorrelationID, d, nil)
 	case *wire.ExceptionResponse:
-		p.settle(d.CorrelationID, nil, refused(d.Exception))
+		p.complete(d.CorrelationID, nil, newRefused(d.Exception))
 	case *wire.KeepAliveInfo:
 		if d.ResponseRequired {
 			return p.Send(&wire.KeepAliveInfo{}, nil)
@@ -178,17 +178,17 @@ func (p *Peer) take(d wire.Data) error {
 		return errors.New("the broker shuts down")
 	case *wire.ConnectionError: // it belongs to no request, so nothing that is under way may count on its outcome
 		p.opt.Handle(d)
-		return fmt.Errorf("the broker reports: %w", refused(d.Exception))
+		return fmt.Errorf("the broker reports: %w", newRefused(d.Exception))
 	default:
 		p.opt.Handle(d)
 	}
 	return nil
 }
 
-func (p *Peer) settle(command int32, d wire.Data, err error) {
+func (p *Peer) complete(command int32, d wire.Data, err error) {
 	p.mu.Lock()
-	done := p.mu.waiting[command]
-	delete(p.mu.waiting, command)
+	done := p.mu.pending[command]
+	delete(p.mu.pending, command)
 	p.mu.Unlock()
 	if done != nil {
 		done(d, err)
@@ -196,26 +196,26 @@ func (p *Peer) settle(command int32, d wire.Data, err error) {
 }
 
 // write writes what is queued, and a KeepAliveInfo where nothing was for a while.
-func (p *Peer) write() {
-	var beats <-chan time.Time
-	if p.silence > 0 {
-		t := time.NewTicker(p.silence / 4)
+func (p *Peer) writeLoop() {
+	var ticks <-chan time.Time
+	if p.readTimeout > 0 {
+		t := time.NewTicker(p.readTimeout / 4)
 		defer t.Stop()
-		beats = t.C
+		ticks = t.C
 	}
 	var spare []byte
 	for {
 		var err error
 		select {
 		case <-p.wake:
-			buf := p.queued(spare)
+			buf := p.swapBuffer(spare)
 			_, err = p.conn.Write(buf)
-			if spare = buf[:0]; cap(buf) > mostUnwritten {
+			if spare = buf[:0]; cap(buf) > maxBuffered {
 				spare = nil
 			}
-		case <-beats:
-			_, err = p.conn.Write(p.alive)
-		case <-p.over:
+		case <-ticks:
+			_, err = p.conn.Write(p.keepAlive)
+		case <-p.closed:
 			return
 		}
 		if err != nil {
@@ -226,11 +226,11 @@ func (p *Peer) write() {
 }
 
 // queued takes what is to be written, and leaves an empty buffer.
-func (p *Peer) queued(spare []byte) []byte {
+func (p *Peer) swapBuffer(spare []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	buf := p.mu.buf
 	p.mu.buf = spare
-	p.room.Broadcast()
+	p.bufferFree.Broadcast()
 	return buf
 }
