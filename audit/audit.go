@@ -1,12 +1,12 @@
-// Package audit writes who has done what: a line of JSON for each login, each refused
-// login and each change by an operator, in a file of its own.
+// Package audit writes the audit log: a file with one line of JSON for each login, each refused
+// login and each change made by an operator.
 //
 //	{"time":"2026-05-04T10:11:12.345Z","user":"ann","source":"10.1.2.3:51234","what":"login","protocol":"stomp+1.2"}
 //	{"time":"2026-05-04T10:11:13.001Z","user":"root","source":"local socket, process 4711","what":"purge","on":"queue://orders"}
 //
-// The file is bounded: a full one is renamed to NAME.1, that one to NAME.2, and the last one
-// goes. Nobody waits for the disk: what cannot be written is counted, and the count is written
-// as soon as the disk takes it.
+// The log is rotated by size: a full file is renamed to NAME.1, NAME.1 to NAME.2, and so on, and
+// the oldest file is deleted. Callers never wait for the disk. Records that cannot be written are
+// counted, and the next record that is written includes the count.
 package audit
 
 import (
@@ -23,27 +23,27 @@ import (
 	"github.com/quorate/quorate/internal/logrotate"
 )
 
-// A Record is one line.
+// A Record is one line of the audit log.
 type Record struct {
 	Time     time.Time `json:"time"`
 	User     string    `json:"user"`
 	Source   string    `json:"source"`
-	What     string    `json:"what"` // login, login refused, an operation of the console, …
+	What     string    `json:"what"` // the action: "login", "login refused" or a console operation
 	Protocol string    `json:"protocol,omitempty"`
-	On       string    `json:"on,omitempty"`    // what was changed
-	Error    string    `json:"error,omitempty"` // why it was not
-	Lost     int64     `json:"lost,omitempty"`  // records that could not be written before this one
+	On       string    `json:"on,omitempty"`    // the object of the action
+	Error    string    `json:"error,omitempty"` // the reason why the action failed
+	Lost     int64     `json:"lost,omitempty"`  // the number of records dropped before this record
 }
 
 const (
-	maxRotatedFiles = 5    // full files beside the one that is written
-	queueSize       = 4096 // records that wait for the disk at most
+	maxRotatedFiles = 5    // rotated files kept in addition to the current file
+	queueSize       = 4096 // maximum number of records waiting to be written
 )
 
-// A Log is a file that records are appended to. Its methods may be called by any goroutine.
+// A Log appends records to an audit file. It is safe for concurrent use.
 type Log struct {
 	path    string
-	maxSize int64 // bytes of one file
+	maxSize int64 // maximum size of one file, in bytes
 	log     *slog.Logger
 
 	records   chan Record
@@ -51,21 +51,22 @@ type Log struct {
 	closeOnce sync.Once
 	done      chan struct{}
 
-	// Of the writing goroutine.
+	// Only the writer goroutine uses these fields.
 	file    *os.File
 	size    int64
-	failing bool // the last record could not be written, which was said
+	failing bool // the last write failed, and the failure has been logged
 }
 
-// Open returns a log whose files have size bytes each at most. That the file cannot be written
-// is told to log, and does not keep the log from being used.
+// Open returns a Log that writes to path and rotates the file before it exceeds size bytes. Write
+// errors are reported to log; the Log remains usable.
 func Open(path string, size int64, log *slog.Logger) *Log {
 	l := &Log{path: path, maxSize: size, log: log, records: make(chan Record, queueSize), done: make(chan struct{})}
 	go l.run()
 	return l
 }
 
-// Write appends a record, later. It does not block. A nil Log takes nothing.
+// Write queues a record without blocking. If the queue is full, the record is dropped and counted.
+// Write does nothing on a nil Log.
 func (l *Log) Write(r Record) {
 	if l == nil {
 		return
@@ -77,8 +78,7 @@ func (l *Log) Write(r Record) {
 	}
 }
 
-// Close writes what was given to Write before, and closes the file. Nothing may be written
-// afterwards.
+// Close writes the queued records and closes the file. Write must not be called after Close.
 func (l *Log) Close() {
 	if l == nil {
 		return
@@ -103,14 +103,14 @@ func (l *Log) append(r Record) {
 	err := l.write(r)
 	if err == nil {
 		if l.failing || r.Lost > 0 {
-			l.log.Warn("The audit log is written again", "file", l.path, "lost", r.Lost)
+			l.log.Warn("Writing to the audit log has resumed", "file", l.path, "lost", r.Lost)
 		}
 		l.failing = false
 		return
 	}
 	l.lost.Add(r.Lost + 1)
 	if !l.failing {
-		l.log.Error("The audit log cannot be written: records are lost until it can", "file", l.path, "error", err)
+		l.log.Error("The audit log cannot be written: records are dropped until writing succeeds", "file", l.path, "error", err)
 	}
 	l.failing = true
 }
@@ -131,16 +131,16 @@ func (l *Log) write(r Record) error {
 		l.size += int64(n)
 		return nil
 	}
-	if n > 0 { // no line is left half written
+	if n > 0 { // remove the partial line
 		err = errors.Join(err, l.file.Truncate(l.size))
 	}
 	return errors.Join(err, l.closeFile())
 }
 
-// prepare opens the file, and begins a new one if the next n bytes are too many for it.
+// prepare opens the file if necessary, and rotates it if n more bytes would exceed the size limit.
 func (l *Log) prepare(n int64) error {
 	if l.file != nil {
-		if onDisk, err := os.Stat(l.path); err != nil || !l.isOpenFile(onDisk) { // somebody has moved it
+		if onDisk, err := os.Stat(l.path); err != nil || !l.isOpenFile(onDisk) { // another program moved or removed the file
 			if err := l.closeFile(); err != nil {
 				return err
 			}

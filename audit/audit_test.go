@@ -16,7 +16,7 @@ import (
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
-// read returns the records of a file. Every line has to be whole.
+// readRecords returns the records in a file. It fails the test if a line is incomplete.
 func readRecords(t *testing.T, path string) (all []Record) {
 	t.Helper()
 	data, err := os.ReadFile(path)
@@ -33,7 +33,7 @@ func readRecords(t *testing.T, path string) (all []Record) {
 	return all
 }
 
-// TestRotation: the files are bounded, in size and number, and follow each other.
+// Rotation limits the size and number of files, and keeps the records in order.
 func TestRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	const records, size = 200, 1000
@@ -47,7 +47,7 @@ func TestRotation(t *testing.T) {
 		t.Fatalf("the files are %v, %v; want %d", files, err, maxRotatedFiles+1)
 	}
 	slices.Reverse(files)                    // the oldest first
-	next := records - countRecords(t, files) // the first that is kept
+	next := records - countRecords(t, files) // the oldest record that was kept
 	for _, f := range files {
 		if info, err := os.Stat(f); err != nil || info.Size() > size || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", f, info, err)
@@ -68,9 +68,9 @@ func countRecords(t *testing.T, files []string) (n int) {
 	return n
 }
 
-// TestDiskIsGone: nobody waits for a file that cannot be written, the log says so once, and the
-// file says later how much is missing.
-func TestDiskIsGone(t *testing.T) {
+// While the file cannot be written, writes do not block and the error is logged once. The next
+// record in the file has the number of lost records.
+func TestMissingDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
 	path := filepath.Join(dir, "audit.log")
 	var logged strings.Builder
@@ -88,11 +88,11 @@ func TestDiskIsGone(t *testing.T) {
 		t.Errorf("the file has %+v", got)
 	}
 	if n := strings.Count(logged.String(), "cannot be written"); n != 1 {
-		t.Errorf("it was said %d times: %s", n, &logged)
+		t.Errorf("the error was logged %d times, want 1: %s", n, &logged)
 	}
 }
 
-// TestDiskIsFull: a record that the disk does not take is lost, and nothing else.
+// A full disk loses only the record whose write failed.
 func TestDiskIsFull(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	if err := os.Symlink("/dev/full", path); err != nil {
@@ -110,13 +110,13 @@ func TestDiskIsFull(t *testing.T) {
 	}
 }
 
-// TestWriteDoesNotWait: what the disk does not take in time is lost and counted.
+// Write drops and counts the records that do not fit into the queue.
 func TestWriteDoesNotWait(t *testing.T) {
 	l := &Log{records: make(chan Record, 1)}
 	for range 3 {
 		l.Write(Record{})
 	}
 	if n := l.lost.Load(); n != 2 {
-		t.Errorf("%d are lost, want 2", n)
+		t.Errorf("%d records were lost, want 2", n)
 	}
 }

@@ -1,9 +1,8 @@
-// Package durable makes directories and small files that a power cut does not
-// take away.
+// Package durable creates and flushes directories so that they survive a power cut, and reports
+// free disk space.
 //
-// A flush of a file says nothing about its name: that is an entry of the
-// directory, which has to be flushed as well [fsync(2)]. The same holds for a
-// directory and the one that it is in.
+// Flushing a file does not make its name durable. The name is an entry in the directory, which must
+// be flushed too [fsync(2)]. The same applies to a directory and its parent.
 package durable
 
 import (
@@ -15,12 +14,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MakeDir makes a directory, and those that it is in, unless they are there.
-// When it returns nil, a power cut leaves all of them.
+// MakeDir creates dir and any missing parents. If it returns nil, all of them survive a power cut.
 //
-// Each level is flushed before the next one is made. So only the lowest level
-// that is there may lack its flush, because a process was killed before it; it
-// is flushed again.
+// Each level is flushed before the next is created. If an earlier process was killed in between,
+// only the deepest existing level can be unflushed, so MakeDir flushes that level again.
 func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 	parent := disk.PathDir(dir)
 	_, err := disk.Stat(dir)
@@ -35,7 +32,7 @@ func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 	}
 	err = SyncDir(disk, parent)
 	if existed && errors.Is(err, fs.ErrPermission) {
-		return nil // what this process may not read it did not write to
+		return nil // this process cannot read the parent, so it did not create dir there
 	}
 	return err
 }
@@ -50,17 +47,17 @@ func MakePrivateDir(disk vfs.FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("read the permissions of a directory: %w", err)
 	}
-	if info.Sys() == nil || info.Mode()&0o007 == 0 { // Sys is nil in a file system in memory
+	if info.Sys() == nil || info.Mode()&0o007 == 0 { // Sys is nil for an in-memory file system
 		return nil
 	}
-	// Only the owner can change the mode. A directory of another owner stays as that owner has set it.
+	// Only the owner can change the mode. A directory that belongs to another user keeps its mode.
 	if err := os.Chmod(dir, info.Mode()&^0o007); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("restrict the permissions of a directory: %w", err)
 	}
 	return nil
 }
 
-// SyncDir makes the names in a directory durable, and the removal of names.
+// SyncDir flushes dir, which makes the creation, renaming and removal of its entries durable.
 func SyncDir(disk vfs.FS, dir string) error {
 	d, err := disk.OpenDir(dir)
 	if err != nil {

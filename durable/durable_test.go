@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// A power cut leaves directories of every depth, also when the process that made
-// them was killed at any operation before.
+// Directories of any depth survive a power cut, even if an earlier MakeDir was killed at an
+// arbitrary operation.
 func TestMakeDir(t *testing.T) {
 	for _, dir := range []string{"a", "a/b", "/a/b/c/d"} {
 		for failAt := 0; ; failAt++ {
@@ -55,13 +55,13 @@ func TestMakeDirOnDisk(t *testing.T) {
 	}
 	for _, in := range []string{"f", "f/z"} {
 		if err := MakeDir(vfs.Default, filepath.Join(top, in), 0o750); !errors.Is(err, syscall.ENOTDIR) {
-			t.Errorf("a file in the way of %s: %v", in, err)
+			t.Errorf("MakeDir(%s) with a file in the path: got %v, want ENOTDIR", in, err)
 		}
 	}
 }
 
-// mute is a file system that does not tell how much room it has, the first times
-// that it is asked.
+// A failingUsageFS returns err from the first calls of GetDiskUsage. times is the number of calls
+// that fail.
 type failingUsageFS struct {
 	vfs.FS
 	err   error
@@ -92,21 +92,21 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// closed is a file system in which directories cannot be opened.
+// An unreadableDirFS is a file system in which directories cannot be opened.
 type unreadableDirFS struct{ vfs.FS }
 
 func (unreadableDirFS) OpenDir(name string) (vfs.File, error) {
 	return nil, &os.PathError{Op: "open", Path: name, Err: syscall.EACCES}
 }
 
-// A directory that was there may be in one that this process must not read.
-func TestParentIsClosed(t *testing.T) {
+// An existing directory may have a parent that this process is not allowed to read.
+func TestUnreadableParent(t *testing.T) {
 	mem := vfs.NewMem()
 	if err := MakeDir(unreadableDirFS{mem}, "a", 0o755); !errors.Is(err, os.ErrPermission) {
-		t.Errorf("a new directory: %v", err)
+		t.Errorf("new directory: got %v, want a permission error", err)
 	}
 	if err := MakeDir(unreadableDirFS{mem}, "a", 0o755); err != nil {
-		t.Errorf("an old one: %v", err)
+		t.Errorf("existing directory: %v", err)
 	}
 }
 

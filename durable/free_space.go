@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Room returns how much room there is in a directory. It is not known where the
-// file system or a sandbox does not tell; that is no reason to stop anything.
+// Room returns the free space and usage of the file system that contains dir. known is false if the
+// file system or a sandbox does not report them. Callers should not treat that as a failure.
 func Room(disk vfs.FS, dir string) (u vfs.DiskUsage, known bool) {
 	const tries = 3 // a signal may interrupt the call [statfs(2)]
 	for range tries {

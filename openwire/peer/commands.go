@@ -10,12 +10,13 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Send queues a command, whose Head it fills in. With done, the broker is asked for a response, and
-// done gets the outcome: a *Refused, or the reason why the connection has ended, after which nobody
-// knows what became of the command. It is called by the goroutine that reads, and must not wait.
+// Send fills in the header of c and queues c for writing. If done is not nil, Send requests a
+// response and done receives the result: nil, a *Refused, or the error that ended the connection.
+// In the last case the outcome of the command is unknown. done is normally called by the reader
+// goroutine and must not block.
 //
-// An error means that the command was not sent and done will not be called. It is wire.ErrTooBig or
-// wire.ErrVersion where the broker cannot take the command; the connection goes on then.
+// If Send returns an error, the command was not sent and done is not called. wire.ErrTooBig and
+// wire.ErrVersion mean that the broker cannot accept this command; the connection stays open.
 func (p *Peer) Send(c wire.Command, done func(error)) error {
 	if done == nil {
 		return p.send(c, nil)
@@ -42,7 +43,7 @@ func (p *Peer) send(c wire.Command, done func(wire.Data, error)) error {
 	return nil
 }
 
-// rouse has the writer look at what there is to write.
+// wakeWriter signals writeLoop that the buffer has data.
 func (p *Peer) wakeWriter() {
 	select {
 	case p.wake <- struct{}{}:
@@ -56,7 +57,7 @@ func (p *Peer) Ask(ctx context.Context, c wire.Command) error {
 	return err
 }
 
-// Answer is Ask for a command whose response says more than "done".
+// Answer is like Ask, but also returns the response, for commands whose response carries data.
 func (p *Peer) Answer(ctx context.Context, c wire.Command) (wire.Data, error) {
 	type outcome struct {
 		d   wire.Data
@@ -74,8 +75,8 @@ func (p *Peer) Answer(ctx context.Context, c wire.Command) (wire.Data, error) {
 	}
 }
 
-// Room waits while the broker does not read what it was sent. It returns why the connection has
-// ended, if it has.
+// Room blocks until the write buffer is below its limit, which applies the broker's backpressure to
+// the caller. If the connection has ended, Room returns the cause.
 func (p *Peer) Room() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,31 +89,33 @@ func (p *Peer) Room() error {
 	return nil
 }
 
-// Close says farewell, so that everything that was sent before is handled, and returns when
-// nothing of the connection runs any more. It must not be called by Handle.
+// Close disconnects cleanly, so that the broker processes all commands sent so far. It returns when
+// the connection's goroutines have exited. Options.Handle must not call Close.
 func (p *Peer) Close() { p.CloseAfter(wire.DeliveredUnknown) }
 
-// CloseAfter is Close for who knows which messages were looked at: last is the highest
-// MessageID.BrokerSequenceID of them, or wire.NothingDelivered.
+// CloseAfter is like Close, but also reports which messages the caller has seen. last is their
+// highest MessageID.BrokerSequenceID, or wire.NothingDelivered.
 func (p *Peer) CloseAfter(last int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if p.Ask(ctx, &wire.RemoveInfo{ObjectID: p.ID(), LastDeliveredSequenceID: last}) == nil {
 		p.closing.Store(true)
 		_ = p.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
-		_, _ = p.conn.Write(p.shutdown) // nothing depends on it any more
+		_, _ = p.conn.Write(p.shutdown) // the broker has already removed the connection, so an error is harmless
 	}
 	p.Break(ErrClosed)
 	p.goroutines.Wait()
 }
 
-// Break ends the connection without a word. It does not wait.
+// Break closes the connection without a clean disconnect, and makes Err return cause. It does not
+// block.
 func (p *Peer) Break(cause error) { p.fail(cause) }
 
-// fail ends the connection, once, and settles what waits for a response.
+// fail closes the connection and fails all pending requests with err. Only the first call has an
+// effect.
 func (p *Peer) fail(err error) {
 	p.failOnce.Do(func() {
-		if p.closing.Load() { // the broker may hang up first
+		if p.closing.Load() { // the broker may close the socket first
 			err = ErrClosed
 		}
 		p.mu.Lock()
@@ -129,7 +132,8 @@ func (p *Peer) fail(err error) {
 	})
 }
 
-// source counts every byte as a sign of life.
+// A deadlineReader extends the read deadline before each read, so any received byte counts as
+// activity.
 type deadlineReader struct{ p *Peer }
 
 func (s deadlineReader) Read(b []byte) (int, error) {
@@ -150,14 +154,15 @@ func (p *Peer) readLoop() {
 		}
 		var netErr net.Error
 		if errors.As(err, &netErr) && netErr.Timeout() {
-			err = fmt.Errorf("the broker was silent for %v", p.readTimeout)
+			err = fmt.Errorf("no data received from the broker for %v", p.readTimeout)
 		}
 		p.fail(err)
 		return
 	}
 }
 
-// take settles a response, and hands on everything else.
+// dispatch handles responses and connection control commands, and passes all other commands to
+// Options.Handle.
 func (p *Peer) dispatch(d wire.Data) error {
 	switch d := d.(type) {
 	case *wire.Response:
@@ -175,10 +180,10 @@ func (p *Peer) dispatch(d wire.Data) error {
 			return p.Send(&wire.KeepAliveInfo{}, nil)
 		}
 	case *wire.ShutdownInfo:
-		return errors.New("the broker shuts down")
-	case *wire.ConnectionError: // it belongs to no request, so nothing that is under way may count on its outcome
+		return errors.New("the broker is shutting down")
+	case *wire.ConnectionError: // the error names no request, so the outcome of every pending request is unknown
 		p.opt.Handle(d)
-		return fmt.Errorf("the broker reports: %w", newRefused(d.Exception))
+		return fmt.Errorf("the broker reported an error: %w", newRefused(d.Exception))
 	default:
 		p.opt.Handle(d)
 	}
@@ -195,7 +200,8 @@ func (p *Peer) complete(command int32, d wire.Data, err error) {
 	}
 }
 
-// write writes what is queued, and a KeepAliveInfo where nothing was for a while.
+// writeLoop writes the buffered commands, and sends a KeepAliveInfo four times per inactivity
+// timeout.
 func (p *Peer) writeLoop() {
 	var ticks <-chan time.Time
 	if p.readTimeout > 0 {
@@ -225,7 +231,7 @@ func (p *Peer) writeLoop() {
 	}
 }
 
-// queued takes what is to be written, and leaves an empty buffer.
+// swapBuffer returns the buffered commands and installs spare as the new, empty buffer.
 func (p *Peer) swapBuffer(spare []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()

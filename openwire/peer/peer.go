@@ -1,13 +1,14 @@
-// Package peer is a connection to a broker that speaks OpenWire, command by command: for
-// programs that stand between two brokers, and must not lose a field of what they pass on.
-// Programs that send and receive messages use package client.
+// Package peer is a low-level OpenWire client that sends and receives individual commands. It is
+// meant for programs that forward messages between brokers and must preserve every field.
+// Applications should use package client.
 //
 //	p, err := peer.Open(ctx, conn, peer.Options{Login: wire.ConnectionInfo{UserName: "ann", Password: "…"}, Handle: handle})
 //	err = p.Ask(ctx, &wire.ConsumerInfo{ConsumerID: p.Consumer(1), Destination: queue, PrefetchSize: 1000})
 //
-// Session 1 of the connection has begun when Open returns. What is sent is queued and written by a
-// goroutine; another one reads, and calls Handle. So a Handle that passes messages on to another
-// Peer waits for that one's Room first: a slow broker then holds up the reading, and costs no memory.
+// Open also starts session 1. Outgoing commands are buffered, and one goroutine writes them. A
+// second goroutine reads commands and calls Options.Handle. A handler that forwards messages to
+// another Peer should call that Peer's Room method first. A slow broker then slows down the reading
+// instead of increasing memory use.
 package peer
 
 import (
@@ -24,19 +25,20 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ErrClosed is the error of a connection that was closed on this side.
+// ErrClosed means that the connection was closed locally.
 var ErrClosed = errors.New("the connection was closed")
 
-// mostUnwritten is how many bytes may wait to be written before Room waits.
+// maxBuffered is the number of unwritten bytes at which Room blocks.
 const maxBuffered = 1 << 20
 
-// lastWait bounds how long Close waits for the broker's answer.
+// closeTimeout limits how long Close waits for the broker's response.
 const closeTimeout = 2 * time.Second
 
-// A Refused is an exception of Java that a command was answered by.
+// A Refused is a Java exception that the broker returned in response to a command.
 type Refused struct{ Class, Message string }
 
-// Error has both parts, unless one is missing: many exceptions have no message.
+// Error returns the message and the class name. It omits an empty part; many exceptions have no
+// message.
 func (e *Refused) Error() string {
 	if e.Message == "" || e.Class == "" {
 		return e.Message + e.Class
@@ -46,57 +48,59 @@ func (e *Refused) Error() string {
 
 func newRefused(t *wire.Throwable) *Refused {
 	if t == nil {
-		return &Refused{Message: "refused without a reason"}
+		return &Refused{Message: "the broker refused the command and gave no reason"}
 	}
 	return &Refused{Class: t.Class, Message: t.Message}
 }
 
-// Options say who connects. The zero value is a client without a name.
+// Options configure a connection. The zero value is an anonymous client.
 type Options struct {
-	// Broker introduces this side as a broker of a network; nil: it is a client.
+	// Broker identifies this side as a broker in a network of brokers. It is nil for a client.
 	Broker *wire.BrokerInfo
-	// Login says who it is. The connection id and the client id are made up if they are missing.
+	// Login holds the credentials and identifiers. A missing connection ID or client ID is
+	// generated.
 	Login wire.ConnectionInfo
-	// Handle gets every command that is no response, one after the other. Nothing is read while it
-	// runs, responses included, so it must not wait for one. Commands belong to it, but for their
-	// identifiers and destinations, which must not be changed. nil ignores them.
+	// Handle is called sequentially for each received command, except responses, KeepAliveInfo and
+	// ShutdownInfo. Reading pauses while Handle runs, so Handle must not wait for a response.
+	// Handle owns the command, but must not modify its identifiers or destinations. If Handle is
+	// nil, the commands are discarded.
 	Handle func(wire.Data)
-	// Inactivity is how long the connection may be silent, if the broker does not want less;
-	// 30 s if zero, for ever if negative.
+	// Inactivity is how long the connection may be idle before it counts as dead. The broker may
+	// negotiate a shorter time. Zero means 30 s; a negative value disables the check.
 	Inactivity time.Duration
 }
 
-// A Peer is a connection that has logged in. Its methods may be called by any goroutine.
+// A Peer is a logged-in OpenWire connection. It is safe for concurrent use.
 type Peer struct {
 	conn          net.Conn
 	opt           Options
 	remote        *wire.BrokerInfo
 	remoteOptions wire.Options
 	reader        *wire.Reader
-	readTimeout   time.Duration // after which the broker is taken for dead; 0 is never
+	readTimeout   time.Duration // the negotiated inactivity timeout; 0 means none
 
-	// Encoded commands that fit between any two others.
+	// Encoded commands that can be written between any two other commands.
 	keepAlive, shutdown []byte
 
 	mu struct {
 		sync.Mutex
-		encoder       *wire.Encoder // the order of encoding is the order on the wire
-		buf           []byte        // not written yet
+		encoder       *wire.Encoder // commands must be written in the order of encoding
+		buf           []byte        // encoded commands that are not yet written
 		pending       map[int32]func(wire.Data, error)
-		lastCommandID int32 // number of a command
+		lastCommandID int32 // the ID of the last command sent
 		broken        bool
 	}
-	bufferFree *sync.Cond // buf became shorter, or broken true; on mu
+	bufferFree *sync.Cond // signalled when mu.buf shrinks or mu.broken is set
 	wake       chan struct{}
 	failOnce   sync.Once
 	closed     chan struct{} // closed by fail
-	cause      error         // set before over is closed
-	closing    atomic.Bool   // the farewell has begun
+	cause      error         // the error passed to fail; valid once closed is closed
+	closing    atomic.Bool   // Close is sending ShutdownInfo
 	goroutines sync.WaitGroup
 }
 
-// Open logs in on a connection, which it closes after an error. A *Refused says that the broker
-// does not want this client.
+// Open negotiates the wire format and logs in on conn. It closes conn on error. The error is a
+// *Refused if the broker rejects the client.
 func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
 	p := &Peer{conn: conn, opt: o, wake: make(chan struct{}, 1), closed: make(chan struct{})}
 	p.reader = wire.NewReader(deadlineReader{p})
@@ -124,7 +128,7 @@ func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
 	return p, nil
 }
 
-// offer is what this side would like.
+// offer returns the wire format options that this side proposes.
 func (p *Peer) offer() wire.Options {
 	idle := p.opt.Inactivity
 	if idle == 0 {
@@ -133,8 +137,7 @@ func (p *Peer) offer() wire.Options {
 	return handshake.Offer(idle)
 }
 
-// negotiate exchanges offers, from which both sides conclude the same, and waits until the broker
-// has said who it is.
+// negotiate exchanges wire format offers with the broker and waits for its BrokerInfo.
 func (p *Peer) negotiate() error {
 	offer := p.offer()
 	info, err := offer.Info()
@@ -151,7 +154,7 @@ func (p *Peer) negotiate() error {
 	for p.remote == nil {
 		d, err := p.reader.Read()
 		if err != nil {
-			return fmt.Errorf("is this a port for OpenWire? %w", err)
+			return fmt.Errorf("OpenWire handshake failed (check that this is an OpenWire port): %w", err)
 		}
 		switch d := d.(type) {
 		case *wire.WireFormatInfo:
@@ -184,7 +187,7 @@ func (p *Peer) login(ctx context.Context) error {
 		info.ConnectionID = &wire.ConnectionID{Value: "ID:quorate-" + rand.Text()}
 	}
 	if info.ClientID == "" {
-		info.ClientID = info.ConnectionID.Value // ActiveMQ demands one
+		info.ClientID = info.ConnectionID.Value // ActiveMQ requires a client ID
 	}
 	p.opt.Login = info
 	if p.opt.Broker != nil {
@@ -198,29 +201,30 @@ func (p *Peer) login(ctx context.Context) error {
 	return p.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: info.ConnectionID.Value, Value: 1}}, nil)
 }
 
-// Broker returns how the broker has introduced itself.
+// Broker returns the BrokerInfo that the broker sent.
 func (p *Peer) Broker() *wire.BrokerInfo { return p.remote }
 
-// Offered returns what the broker has offered: its ProviderName tells what it is.
+// Offered returns the wire format options that the broker proposed. Their ProviderName identifies
+// the broker product.
 func (p *Peer) Offered() wire.Options { return p.remoteOptions }
 
 // ID returns the identifier of the connection.
 func (p *Peer) ID() *wire.ConnectionID { return p.opt.Login.ConnectionID }
 
-// Consumer returns the identifier of a consumer of session 1.
+// Consumer returns the ID of consumer n in session 1.
 func (p *Peer) Consumer(n int64) *wire.ConsumerID {
 	return &wire.ConsumerID{ConnectionID: p.ID().Value, SessionID: 1, Value: n}
 }
 
-// Producer returns the identifier of a producer of session 1.
+// Producer returns the ID of producer n in session 1.
 func (p *Peer) Producer(n int64) *wire.ProducerID {
 	return &wire.ProducerID{ConnectionID: p.ID().Value, SessionID: 1, Value: n}
 }
 
-// Over is closed when the connection has ended; Err says why.
+// Over returns a channel that is closed when the connection ends. Err then returns the cause.
 func (p *Peer) Over() <-chan struct{} { return p.closed }
 
-// Err returns why the connection has ended, nil while it has not.
+// Err returns the error that ended the connection, or nil while the connection is open.
 func (p *Peer) Err() error {
 	select {
 	case <-p.closed:

@@ -21,7 +21,7 @@ import (
 func dial(t *testing.T, o openwire.Options) net.Conn {
 	t.Helper()
 	n := solo.Start(t, broker.Config{})
-	conn, err := net.Dial("tcp", n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, o) })) // the client sees it
+	conn, err := net.Dial("tcp", n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, o) })) // the client observes any error
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestConversation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := p.Ask(ctx, &wire.ConsumerInfo{ConsumerID: p.Consumer(2), Destination: q, Selector: "("}); !errors.As(err, new(*peer.Refused)) {
-		t.Errorf("a wrong selector: %v", err)
+		t.Errorf("invalid selector: got %v, want a refusal", err)
 	}
 	m := &wire.Message{Kind: wire.TypeMessage, ProducerID: p.Producer(1), Destination: q, MessageID: &wire.MessageID{ProducerID: p.Producer(1), ProducerSequenceID: 7}}
 	if err := p.Send(m, nil); err != nil {
@@ -74,24 +74,24 @@ func TestLoginRefused(t *testing.T) {
 	}
 }
 
-// A stopped connection is one whose far end reads nothing more once it is told so.
+// A stalledConn stops reading when stall is closed, and blocks until release is closed.
 type stalledConn struct {
 	net.Conn
-	now, over chan struct{}
+	stall, release chan struct{}
 }
 
 func (s stalledConn) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
 	select {
-	case <-s.now:
-		<-s.over
+	case <-s.stall:
+		<-s.release
 		return 0, net.ErrClosed
 	default:
 		return n, err
 	}
 }
 
-// What a broker does not read waits, and whoever wants to send more waits with it until the end.
+// If the broker stops reading, Room blocks the sender until the connection ends.
 func TestRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := testContext(t)
@@ -124,8 +124,8 @@ func TestRoom(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := sent.Load(); n < 2 || n > 4 { // two wait, and as many may be on their way
-			t.Errorf("%d messages of 600 kB were taken", n)
+		if n := sent.Load(); n < 2 || n > 4 { // two are buffered, and up to two more are being written
+			t.Errorf("%d messages of 600 kB were accepted, want 2 to 4", n)
 		}
 		cause := errors.New("enough")
 		p.Break(cause)
@@ -135,8 +135,8 @@ func TestRoom(t *testing.T) {
 	})
 }
 
-// idle plays a broker that lets a client in and then says as little as ActiveMQ: nothing before the initial delay is
-// over, and a KeepAliveInfo each third of the time that it may be silent.
+// serveIdleBroker accepts a login and then sends as little as ActiveMQ does: nothing during the
+// initial delay, and then three KeepAliveInfo commands per inactivity timeout.
 func serveIdleBroker(conn net.Conn) {
 	r, e := wire.NewReader(conn), wire.NewEncoder()
 	send := func(d wire.Data) error {
@@ -155,10 +155,10 @@ func serveIdleBroker(conn net.Conn) {
 		}
 		switch d := d.(type) {
 		case *wire.WireFormatInfo:
-			theirs, _ := d.Options()
+			clientOffer, _ := d.Options()
 			info, _ := offer.Info()
 			_ = send(info)
-			agreed = wire.Agree(offer, theirs)
+			agreed = wire.Agree(offer, clientOffer)
 			e.Use(agreed)
 			r.Use(agreed)
 			_ = send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "idle"}, BrokerName: "idle"})
@@ -174,7 +174,7 @@ func serveIdleBroker(conn net.Conn) {
 	}
 }
 
-// An idle connection stays, from its beginning on.
+// A connection that is idle from the start stays open.
 func TestIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clientConn, brokerConn := net.Pipe()

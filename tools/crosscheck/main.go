@@ -39,7 +39,7 @@ func main() {
 	os.Exit(status)
 }
 
-// A listed package is one object in the output of go list.
+// A listedPackage is one object in the output of go list.
 type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
