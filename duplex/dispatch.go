@@ -10,14 +10,14 @@ import (
 const Waiting = 1 << 20
 
 const (
-	patience = 20 * time.Millisecond // with a request, before somebody else reads on; up to twice that
-	lendable = 128 << 20             // bytes that all connections together may have beyond Waiting
-	overhead = 512                   // bytes of a request besides its message
-	again    = time.Second           // between two looks whether other connections have given back what they had of lendable
+	takeOverDelay   = 20 * time.Millisecond // with a request, before somebody else reads on; up to twice that
+	sharedLimit     = 128 << 20             // bytes that all connections together may have beyond Waiting
+	overhead        = 512                   // bytes of a request besides its message
+	recheckInterval = time.Second           // between two looks whether other connections have given back what they had of lendable
 )
 
 // lent is how much of lendable is in use.
-var lent atomic.Int64
+var sharedUsed atomic.Int64
 
 // A Line has the requests of a client that must keep their order: those of a session, for example. Other lines do not
 // wait for it. Its fields are changed under Turns.mu.
@@ -33,7 +33,7 @@ type Line struct {
 // A job is a request that waits in a line.
 type job struct {
 	size   int
-	lent   bool // size is part of lent, and not of Turns.bytes
+	shared bool // size is part of lent, and not of Turns.bytes
 	handle func()
 }
 
@@ -48,20 +48,20 @@ type Turns struct {
 	closed atomic.Bool
 	reader atomic.Int64 // counts the goroutines that became the reader
 
-	inside atomic.Pointer[Line] // whose request the reader is inside of, if that may block
-	calls  atomic.Uint64        // how often it was
-	timing atomic.Bool          // the timer runs: to stop it after each call would cost more than all the rest
+	current      atomic.Pointer[Line] // whose request the reader is inside of, if that may block
+	calls        atomic.Uint64        // how often it was
+	timerRunning atomic.Bool          // the timer runs: to stop it after each call would cost more than all the rest
 
-	mu    sync.Mutex
-	room  sync.Cond // less waits, a line is not busy any more, or closed; on mu
-	busy  int       // lines
-	bytes int       // that wait
-	timer *time.Timer
-	timed uint64 // the call that the timer looks at
+	mu        sync.Mutex
+	changed   sync.Cond // less waits, a line is not busy any more, or closed; on mu
+	busy      int       // lines
+	bytes     int       // that wait
+	timer     *time.Timer
+	timedCall uint64 // the call that the timer looks at
 }
 
 func (t *Turns) init(work *sync.WaitGroup, read func()) {
-	t.work, t.read, t.room.L = work, read, &t.mu
+	t.work, t.read, t.changed.L = work, read, &t.mu
 }
 
 // Reader names the reader of now. A reader that finds another name than at its begin has handled a request for so long
@@ -81,18 +81,18 @@ func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 			l.waiting = append(l.waiting, j)
 			return true
 		}
-		look := time.AfterFunc(again, t.look)
-		t.room.Wait()
-		look.Stop()
+		timer := time.AfterFunc(recheckInterval, t.wakeWaiters)
+		t.changed.Wait()
+		timer.Stop()
 	}
 	return t.closed.Load()
 }
 
 // look has whoever waits for room look again.
-func (t *Turns) look() {
+func (t *Turns) wakeWaiters() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.room.Broadcast()
+	t.changed.Broadcast()
 }
 
 // admit counts a job that is to wait, if there is room. mu is held.
@@ -101,17 +101,17 @@ func (t *Turns) admit(j *job) bool {
 		t.bytes += j.size
 		return true
 	}
-	j.lent = lent.Add(int64(j.size)) <= lendable
-	if !j.lent {
-		lent.Add(-int64(j.size))
+	j.shared = sharedUsed.Add(int64(j.size)) <= sharedLimit
+	if !j.shared {
+		sharedUsed.Add(-int64(j.size))
 	}
-	return j.lent
+	return j.shared
 }
 
 // release is the opposite of admit. mu is held.
 func (t *Turns) release(j job) {
-	if j.lent {
-		lent.Add(-int64(j.size))
+	if j.shared {
+		sharedUsed.Add(-int64(j.size))
 	} else {
 		t.bytes -= j.size
 	}
@@ -134,14 +134,14 @@ func (t *Turns) Blocking(l *Line, call func()) bool {
 		return false
 	}
 	t.calls.Add(1)
-	t.inside.Store(l)
-	if !t.timing.Load() {
+	t.current.Store(l)
+	if !t.timerRunning.Load() {
 		t.mu.Lock()
-		t.time()
+		t.startTimer()
 		t.mu.Unlock()
 	}
 	call()
-	if t.inside.CompareAndSwap(l, nil) {
+	if t.current.CompareAndSwap(l, nil) {
 		return false
 	}
 	t.mu.Lock() // takeOver may not be through
@@ -150,26 +150,26 @@ func (t *Turns) Blocking(l *Line, call func()) bool {
 }
 
 // time looks after some patience whether the call of now still lasts. mu is held.
-func (t *Turns) time() {
-	t.timed = t.calls.Load()
-	t.timing.Store(true)
+func (t *Turns) startTimer() {
+	t.timedCall = t.calls.Load()
+	t.timerRunning.Store(true)
 	if t.timer == nil {
-		t.timer = time.AfterFunc(patience, t.takeOver)
+		t.timer = time.AfterFunc(takeOverDelay, t.takeOver)
 	} else {
-		t.timer.Reset(patience)
+		t.timer.Reset(takeOverDelay)
 	}
 }
 
 // takeOver becomes the reader if the request is still held back.
 func (t *Turns) takeOver() {
 	t.mu.Lock()
-	t.timing.Store(false) // before inside is read: a call that begins now sees to the timer
-	l := t.inside.Load()
-	if l != nil && t.timed != t.calls.Load() {
-		t.time()
+	t.timerRunning.Store(false) // before inside is read: a call that begins now sees to the timer
+	l := t.current.Load()
+	if l != nil && t.timedCall != t.calls.Load() {
+		t.startTimer()
 		l = nil
 	}
-	if l == nil || t.closed.Load() || !t.inside.CompareAndSwap(l, nil) {
+	if l == nil || t.closed.Load() || !t.current.CompareAndSwap(l, nil) {
 		t.mu.Unlock()
 		return
 	}
@@ -189,7 +189,7 @@ func (t *Turns) takeOver() {
 func (t *Turns) Finish(l *Line) {
 	for {
 		t.mu.Lock()
-		t.room.Broadcast()
+		t.changed.Broadcast()
 		if len(l.waiting) == 0 || t.closed.Load() {
 			break
 		}
@@ -224,7 +224,7 @@ func (t *Turns) Idle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.busy > 0 && !t.closed.Load() {
-		t.room.Wait()
+		t.changed.Wait()
 	}
 }
 
@@ -233,7 +233,7 @@ func (t *Turns) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.closed.Store(true)
-	t.room.Broadcast()
+	t.changed.Broadcast()
 }
 
 // Closed reports whether nothing more is to be handled.

@@ -9,15 +9,15 @@ import (
 )
 
 // TestHeldBack: while a request is held back, other lines go on, and its own keeps its order.
-func TestHeldBack(t *testing.T) {
+func TestBlockedLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
-		c.say(t, "a1", "a2!", "b1", "a3", "b2!", "a4", "c1", "b3")
-		if got := c.said(); got != "a1 b1 c1" {
+		c := newTextConn(t)
+		c.send(t, "a1", "a2!", "b1", "a3", "b2!", "a4", "c1", "b3")
+		if got := c.handledSoFar(); got != "a1 b1 c1" {
 			t.Errorf("%q was handled while two lines are held back", got)
 		}
-		close(c.held)
-		got := strings.Fields(c.said())
+		close(c.unblock)
+		got := strings.Fields(c.handledSoFar())
 		for _, line := range []string{"a", "b", "c"} {
 			var own []string
 			for _, s := range got {
@@ -36,53 +36,53 @@ func TestHeldBack(t *testing.T) {
 }
 
 // TestRoomBehind: what waits is bounded, for a connection and for all of them. At the end all of it is free again.
-func TestRoomBehind(t *testing.T) {
+func TestQueuedBytesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		greedy, modest := talk(t), talk(t)
-		for _, c := range []*chat{greedy, modest} {
-			c.say(t, "a!")
+		large, small := newTextConn(t), newTextConn(t)
+		for _, c := range []*textConn{large, small} {
+			c.send(t, "a!")
 			synctest.Wait()
-			time.Sleep(2 * patience) // of the bubble: somebody else reads now
+			time.Sleep(2 * takeOverDelay) // of the bubble: somebody else reads now
 		}
-		wait := func(c *chat, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
+		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		left := 0
 		go func() {
-			for range 2 * lendable / Waiting {
-				wait(greedy, Waiting)
+			for range 2 * sharedLimit / Waiting {
+				wait(large, Waiting)
 				left++
 			}
 		}()
-		if synctest.Wait(); left < lendable/Waiting/2 || left > lendable/Waiting {
+		if synctest.Wait(); left < sharedLimit/Waiting/2 || left > sharedLimit/Waiting {
 			t.Errorf("%d MB wait behind a request", left)
 		}
-		wait(modest, Waiting/2) // blocks for ever if others have taken its room
-		greedy.End(nil)
-		modest.End(nil)
-		close(greedy.held)
-		close(modest.held)
-		if synctest.Wait(); lent.Load() != 0 {
-			t.Errorf("%d bytes stay in use", lent.Load())
+		wait(small, Waiting/2) // blocks for ever if others have taken its room
+		large.End(nil)
+		small.End(nil)
+		close(large.unblock)
+		close(small.unblock)
+		if synctest.Wait(); sharedUsed.Load() != 0 {
+			t.Errorf("%d bytes stay in use", sharedUsed.Load())
 		}
 	})
 }
 
 // TestRoomGivenBack: who waits for what another connection has of the shared room gets it when that ends, though its own
 // request is still held back: what makes room for that may be yet to read.
-func TestRoomGivenBack(t *testing.T) {
+func TestSharedLimitIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		greedy, modest := talk(t), talk(t)
-		for _, c := range []*chat{greedy, modest} {
-			c.say(t, "a!")
+		large, small := newTextConn(t), newTextConn(t)
+		for _, c := range []*textConn{large, small} {
+			c.send(t, "a!")
 			synctest.Wait()
-			time.Sleep(2 * patience) // of the bubble: somebody else reads now
+			time.Sleep(2 * takeOverDelay) // of the bubble: somebody else reads now
 		}
-		wait := func(c *chat, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
-		wait(greedy, 1)
-		wait(greedy, lendable-overhead)
-		wait(modest, 1)
+		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
+		wait(large, 1)
+		wait(large, sharedLimit-overhead)
+		wait(small, 1)
 		room := make(chan struct{})
 		go func() {
-			wait(modest, Waiting)
+			wait(small, Waiting)
 			close(room)
 		}()
 		synctest.Wait()
@@ -91,22 +91,22 @@ func TestRoomGivenBack(t *testing.T) {
 			t.Error("there was room")
 		default:
 		}
-		greedy.End(nil)
-		close(greedy.held)
+		large.End(nil)
+		close(large.unblock)
 		<-room
-		close(modest.held)
+		close(small.unblock)
 	})
 }
 
 // TestAfterTheEnd: nothing is handled after the end, when another goroutine may still be inside of the line.
 func TestAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
-		c.say(t, "a!", "a2")
+		c := newTextConn(t)
+		c.send(t, "a!", "a2")
 		c.End(nil)
 		c.Turns.Do(c.line["a"], 0, func() { t.Error("two goroutines are in a line") })
-		close(c.held)
-		if got := c.said(); got != "a!" || c.hungUp.Load() == 0 {
+		close(c.unblock)
+		if got := c.handledSoFar(); got != "a!" || c.hungUp.Load() == 0 {
 			t.Errorf("got %q, and the broker was told %d times", got, c.hungUp.Load())
 		}
 	})
@@ -114,7 +114,7 @@ func TestAfterTheEnd(t *testing.T) {
 
 // TestHeldTooLate: a request may get through at the moment when its line is held back because of it. Whoever is told
 // last finds the state of then.
-func TestHeldTooLate(t *testing.T) {
+func TestHeldCallbackRace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turns Turns
 		turns.init(new(sync.WaitGroup), func() {})

@@ -30,9 +30,9 @@ import (
 )
 
 const (
-	lastWrite   = 5 * time.Second // for the last item to leave
-	lastReading = 2 * time.Second // for a client to read it and go
-	outliving   = 5 * time.Minute // for messages that wait for room, and whose sender has gone
+	finalWriteTimeout = 5 * time.Second // for the last item to leave
+	lingerTimeout     = 2 * time.Second // for a client to read it and go
+	drainTimeout      = 5 * time.Minute // for messages that wait for room, and whose sender has gone
 )
 
 // Why a connection has ended.
@@ -83,21 +83,21 @@ type Conn[T any] struct {
 	once    sync.Once
 
 	// Guarded by the lock.
-	Queue  []T
-	Owed   int  // answers that are not written
-	Ending bool // the last item is queued: nothing is handled any more
-	Broken bool // nobody listens any more
-	linger bool // the last item is written: the client may read it
-	alone  bool // the last item does not wait for the lease, see Dismiss
-	gone   bool // the client says nothing more, and may not listen: to write in vain is no reason to end
-	cause  error
-	writer writer
+	Queue       []T
+	Owed        int  // answers that are not written
+	Ending      bool // the last item is queued: nothing is handled any more
+	Broken      bool // nobody listens any more
+	linger      bool // the last item is written: the client may read it
+	dismissed   bool // the last item does not wait for the lease, see Dismiss
+	inputClosed bool // the client says nothing more, and may not listen: to write in vain is no reason to end
+	cause       error
+	writer      writer
 
 	// Of the writing goroutine alone.
-	Buf    []byte
-	Leased bool // Buf has what may only leave under the lease
-	Paid   int  // answers of Owed that Buf has
-	torn   bool // the client has a frame whose end is still to come
+	Buf          []byte
+	Leased       bool // Buf has what may only leave under the lease
+	Paid         int  // answers of Owed that Buf has
+	partialFrame bool // the client has a frame whose end is still to come
 }
 
 // Init makes a connection ready. read reads until the connection is over, or until Turns says that somebody else reads.
@@ -120,10 +120,10 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 }
 
 // WaitForRoom waits while a client does not read what it is owed. It reports whether to read on.
-func (c *Conn[T]) WaitForRoom(most int) bool {
+func (c *Conn[T]) WaitForRoom(limit int) bool {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	for !c.Broken && !c.Ending && c.Owed >= most {
+	for !c.Broken && !c.Ending && c.Owed >= limit {
 		c.Room.Wait()
 	}
 	return !c.Broken
@@ -168,12 +168,12 @@ func (c *Conn[T]) End(cause error) {
 		c.Work.Go(c.speaker.HangUp) // a request may wait for what is in this client's hands
 		close(c.Over)
 		c.conn.Close()
-		c.deafen()
+		c.stopWriting()
 	})
 }
 
 // deafen has nothing more written.
-func (c *Conn[T]) deafen() {
+func (c *Conn[T]) stopWriting() {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.Broken = true
@@ -185,51 +185,51 @@ func (c *Conn[T]) deafen() {
 
 // Outlive handles what a client had sent before it went, and waits behind a request that is held back: programs
 // that do not wait for answers may end as soon as they have written everything. leave tells the broker that the client has gone.
-func (c *Conn[T]) Outlive(leave func()) {
+func (c *Conn[T]) Outlive(notifyBroker func()) {
 	if c.Turns.Blocked() {
-		c.deafen()
-		c.await(leave)
+		c.stopWriting()
+		c.drain(notifyBroker)
 	}
 }
 
 // OutliveHalf is Outlive for a client that has closed its half of the connection, and waits for the last item.
-func (c *Conn[T]) OutliveHalf(leave func()) {
+func (c *Conn[T]) OutliveHalf(notifyBroker func()) {
 	if c.Turns.Blocked() {
-		c.await(leave)
+		c.drain(notifyBroker)
 	}
 }
 
 // await waits until no request is held back, though the client may have gone.
-func (c *Conn[T]) await(leave func()) {
+func (c *Conn[T]) drain(notifyBroker func()) {
 	c.lock.Lock()
-	c.gone = true
+	c.inputClosed = true
 	c.lock.Unlock()
-	leave()
-	late := time.AfterFunc(outliving, func() { c.End(ErrGone) })
-	defer late.Stop()
+	notifyBroker()
+	timeout := time.AfterFunc(drainTimeout, func() { c.End(ErrGone) })
+	defer timeout.Stop()
 	c.Turns.Idle()
 }
 
 // Answer waits until the client has what it is owed, for a moment at most: one that has closed only its half of the connection
 // still reads, such as a script that writes all its requests at once. leave is that of Outlive.
-func (c *Conn[T]) Answer(leave func()) {
-	owes, late := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }, false
+func (c *Conn[T]) Answer(notifyBroker func()) {
+	pending, timedOut := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }, false
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	if !owes() {
+	if !pending() {
 		return
 	}
 	c.lock.Unlock()
-	leave()
+	notifyBroker()
 	c.lock.Lock()
-	end := time.AfterFunc(lastWrite, func() {
+	end := time.AfterFunc(finalWriteTimeout, func() {
 		c.lock.Lock()
 		defer c.lock.Unlock()
-		late = true
+		timedOut = true
 		c.Room.Broadcast()
 	})
 	defer end.Stop()
-	for owes() && !late {
+	for pending() && !timedOut {
 		c.Room.Wait()
 	}
 }
@@ -237,13 +237,13 @@ func (c *Conn[T]) Answer(leave func()) {
 // Discard reads on for a moment, so that the client gets to see the last item instead of a reset: until a deadline, or
 // until more has come than was on its way.
 func (c *Conn[T]) Discard() {
-	const onItsWay = 1 << 20
+	const maxDiscard = 1 << 20
 	c.lock.Lock()
 	if !c.linger {
-		_ = c.conn.SetReadDeadline(time.Now().Add(lastWrite))
+		_ = c.conn.SetReadDeadline(time.Now().Add(finalWriteTimeout))
 	}
 	c.lock.Unlock()
-	_, _ = io.CopyN(io.Discard, c.conn, onItsWay)
+	_, _ = io.CopyN(io.Discard, c.conn, maxDiscard)
 }
 
 // CleanUp follows End. It tells the broker, and waits for every goroutine.

@@ -20,10 +20,10 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
 				server, client := connect()
-				over := make(chan struct{})
+				done := make(chan struct{})
 				go func() {
 					_ = p.serve(t.Context(), server, n.Broker) // the answers are the result
-					close(over)
+					close(done)
 				}()
 				var got counter
 				go io.Copy(&got, client)
@@ -40,7 +40,7 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 				client.CloseWrite()
 				time.Sleep(8 * time.Second) // longer than the wait for answers that are not blocked
 				n.Hold(false, false)
-				<-over
+				<-done
 				synctest.Wait()
 				if all := got.Load() - before; answer == 0 || all < 3*answer {
 					t.Errorf("%d bytes of answers, want three answers of %d bytes", all, answer)

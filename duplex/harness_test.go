@@ -11,23 +11,23 @@ import (
 )
 
 // A chat is a conversation of lines of text. Its client is at the other end of a pipe, in the same bubble of synctest.
-type chat struct {
+type textConn struct {
 	Conn[string]
-	mu      sync.Mutex
-	handled []string         // what the client has said, in the order in which it was handled
-	line    map[string]*Line // by the first letter
-	held    chan struct{}    // requests that begin with "x" wait for it
-	away    atomic.Bool      // the lease is lost
-	hungUp  atomic.Int64
-	in      *bufio.Reader // of whoever reads
-	client  net.Conn
-	replies *bufio.Reader
+	mu        sync.Mutex
+	handled   []string         // what the client has said, in the order in which it was handled
+	line      map[string]*Line // by the first letter
+	unblock   chan struct{}    // requests that begin with "x" wait for it
+	leaseLost atomic.Bool      // the lease is lost
+	hungUp    atomic.Int64
+	in        *bufio.Reader // of whoever reads
+	client    net.Conn
+	replies   *bufio.Reader
 }
 
-func talk(t *testing.T) *chat {
+func newTextConn(t *testing.T) *textConn {
 	server, client := net.Pipe()
-	c := &chat{client: client, replies: bufio.NewReader(client), held: make(chan struct{}), line: map[string]*Line{}}
-	c.Init(server, &c.mu, c, c.read, Options{Leased: func() bool { return !c.away.Load() }})
+	c := &textConn{client: client, replies: bufio.NewReader(client), unblock: make(chan struct{}), line: map[string]*Line{}}
+	c.Init(server, &c.mu, c, c.read, Options{Leased: func() bool { return !c.leaseLost.Load() }})
 	c.in = bufio.NewReader(&c.Conn)
 	c.Work.Go(c.read)
 	t.Cleanup(func() {
@@ -38,8 +38,8 @@ func talk(t *testing.T) *chat {
 	return c
 }
 
-func (c *chat) read() {
-	me := c.Turns.Reader()
+func (c *textConn) read() {
+	reader := c.Turns.Reader()
 	for {
 		s, err := c.in.ReadString('\n')
 		if err != nil {
@@ -55,15 +55,15 @@ func (c *chat) read() {
 		}
 		c.mu.Unlock()
 		c.Turns.Do(l, len(s), func() { c.handle(s) })
-		if c.Turns.Reader() != me {
+		if c.Turns.Reader() != reader {
 			return
 		}
 	}
 }
 
-func (c *chat) handle(s string) {
+func (c *textConn) handle(s string) {
 	if strings.HasSuffix(s, "!") {
-		<-c.held
+		<-c.unblock
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,14 +71,14 @@ func (c *chat) handle(s string) {
 }
 
 // said returns what was handled once nothing more happens.
-func (c *chat) said() string {
+func (c *textConn) handledSoFar() string {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return strings.Join(c.handled, " ")
 }
 
-func (c *chat) say(t *testing.T, lines ...string) {
+func (c *textConn) send(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, s := range lines {
 		if _, err := c.client.Write([]byte(s + "\n")); err != nil {
@@ -87,7 +87,7 @@ func (c *chat) say(t *testing.T, lines ...string) {
 	}
 }
 
-func (c *chat) hear(t *testing.T) string {
+func (c *textConn) receive(t *testing.T) string {
 	t.Helper()
 	s, err := c.replies.ReadString('\n')
 	if err != nil {
@@ -96,12 +96,12 @@ func (c *chat) hear(t *testing.T) string {
 	return strings.TrimSuffix(s, "\n")
 }
 
-func (c *chat) Encode(s *string) error {
+func (c *textConn) Encode(s *string) error {
 	c.Paid++
 	c.Leased = !strings.HasPrefix(*s, "free")
 	c.Buf = append(append(c.Buf, *s...), '\n')
 	return nil
 }
 
-func (c *chat) Sent()   {}
-func (c *chat) HangUp() { c.hungUp.Add(1) }
+func (c *textConn) Sent()   {}
+func (c *textConn) HangUp() { c.hungUp.Add(1) }

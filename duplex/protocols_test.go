@@ -116,38 +116,38 @@ func amqpMessage() func(string) []byte {
 }
 
 // Halves have a pipe for each direction, so that each can be closed on its own.
-type halves struct {
+type pipePair struct {
 	net.Conn // what is read
 	out      net.Conn
 }
 
-func connect() (server, client *halves) {
+func connect() (server, client *pipePair) {
 	toServer, fromClient := net.Pipe()
 	toClient, fromServer := net.Pipe()
-	return &halves{toServer, fromServer}, &halves{toClient, fromClient}
+	return &pipePair{toServer, fromServer}, &pipePair{toClient, fromClient}
 }
 
-func (h *halves) Write(b []byte) (int, error)        { return h.out.Write(b) }
-func (h *halves) CloseWrite() error                  { return h.out.Close() }
-func (h *halves) SetWriteDeadline(t time.Time) error { return h.out.SetWriteDeadline(t) }
-func (h *halves) Close() error {
+func (h *pipePair) Write(b []byte) (int, error)        { return h.out.Write(b) }
+func (h *pipePair) CloseWrite() error                  { return h.out.Close() }
+func (h *pipePair) SetWriteDeadline(t time.Time) error { return h.out.SetWriteDeadline(t) }
+func (h *pipePair) Close() error {
 	h.out.Close()
 	return h.Conn.Close()
 }
 
-const deaf = "while the client reads nothing"
+const notReading = "while the client reads nothing"
 
 // Moments of a connection at which it may end.
-var moments = map[string]func(n *solo.Node, c *halves, p protocol){
-	"idle": func(_ *solo.Node, c *halves, p protocol) {
+var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
+	"idle": func(_ *solo.Node, c *pipePair, p protocol) {
 		go io.Copy(io.Discard, c)
 	},
-	"while a message is held back": func(n *solo.Node, c *halves, p protocol) {
+	"while a message is held back": func(n *solo.Node, c *pipePair, p protocol) {
 		go io.Copy(io.Discard, c)
 		n.Hold(true, false)
 		go c.Write(bytes.Join([][]byte{p.send(strings.Repeat("x", 3000)), p.send(strings.Repeat("x", 3000)), p.send("x")}, nil))
 	},
-	deaf: func(n *solo.Node, c *halves, p protocol) {
+	notReading: func(n *solo.Node, c *pipePair, p protocol) {
 		go func() {
 			for range 10000 { // more than may be owed
 				if _, err := c.Write(p.send("x")); err != nil {
@@ -158,31 +158,31 @@ var moments = map[string]func(n *solo.Node, c *halves, p protocol){
 	},
 }
 
-const half = "the client closes half"
+const halfClose = "the client closes half"
 
 // Ends of a connection.
-var ends = map[string]func(n *solo.Node, c *halves){
-	"the client goes":  func(_ *solo.Node, c *halves) { c.Close() },
-	half:               func(_ *solo.Node, c *halves) { c.CloseWrite() },
-	"the master loses": func(n *solo.Node, _ *halves) { n.Broker.Stop(broker.ErrNotMaster) },
+var ends = map[string]func(n *solo.Node, c *pipePair){
+	"the client goes":  func(_ *solo.Node, c *pipePair) { c.Close() },
+	halfClose:          func(_ *solo.Node, c *pipePair) { c.CloseWrite() },
+	"the master loses": func(n *solo.Node, _ *pipePair) { n.Broker.Stop(broker.ErrNotMaster) },
 }
 
 // TestEnds: however a connection ends, and when, nothing of it stays. The bubble fails if a goroutine does.
 func TestEnds(t *testing.T) {
 	for _, p := range protocols(t) {
-		for moment, reach := range moments {
+		for phase, reach := range phases {
 			for end, do := range ends {
-				if moment == deaf && end == half {
+				if phase == notReading && end == halfClose {
 					continue // it lives, and may read one day
 				}
-				t.Run(p.name+"/"+moment+"/"+end, func(t *testing.T) {
+				t.Run(p.name+"/"+phase+"/"+end, func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
 						server, client := connect()
-						over := make(chan struct{})
+						done := make(chan struct{})
 						go func() {
 							_ = p.serve(t.Context(), server, n.Broker) // however it ends
-							close(over)
+							close(done)
 						}()
 						go client.Write(p.login)
 						synctest.Wait()
@@ -190,7 +190,7 @@ func TestEnds(t *testing.T) {
 						synctest.Wait()
 						time.Sleep(time.Second) // of the bubble: somebody else reads now
 						do(n, client)
-						<-over
+						<-done
 						client.Close()
 					})
 				})
@@ -200,25 +200,25 @@ func TestEnds(t *testing.T) {
 }
 
 // TestLeftBehind: what a client had sent before it went enters when there is room. MQTT has topics only.
-func TestLeftBehind(t *testing.T) {
+func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 	for _, p := range protocols(t)[:3] {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
 				server, client := connect()
-				over := make(chan struct{})
+				done := make(chan struct{})
 				go func() {
 					_ = p.serve(t.Context(), server, n.Broker) // the client has gone
-					close(over)
+					close(done)
 				}()
 				go client.Write(p.login)
 				synctest.Wait()
-				moments["while a message is held back"](n, client, p)
+				phases["while a message is held back"](n, client, p)
 				time.Sleep(time.Second) // of the bubble: all of it is read now
 				client.Close()
 				synctest.Wait()
 				n.Hold(false, false)
-				<-over
+				<-done
 				synctest.Wait()
 				if got, _, err := n.Broker.Count(t.Context(), "q", broker.Question{}); got != 3 || err != nil {
 					t.Errorf("%d of 3 messages are there: %v", got, err)
@@ -243,10 +243,10 @@ func TestHalfClosed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := solo.Start(t, broker.Config{})
 				server, client := connect()
-				over := make(chan struct{})
+				done := make(chan struct{})
 				go func() {
 					_ = p.serve(t.Context(), server, n.Broker)
-					close(over)
+					close(done)
 				}()
 				var got counter
 				go io.Copy(&got, client)
@@ -259,7 +259,7 @@ func TestHalfClosed(t *testing.T) {
 				client.CloseWrite()
 				synctest.Wait()
 				n.Hold(false, false)
-				<-over
+				<-done
 				if synctest.Wait(); got.Load() == before {
 					t.Error("there was no answer")
 				}

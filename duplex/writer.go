@@ -14,8 +14,8 @@ import (
 const FullBuffer = 64 << 10
 
 const (
-	leasePause = 10 * time.Millisecond // between two questions for the lease
-	kept       = 1024                  // items that a queue may have had to be used again
+	leasePollInterval = 10 * time.Millisecond // between two questions for the lease
+	maxReusedQueue    = 1024                  // items that a queue may have had to be used again
 )
 
 // buffers are lent to a connection while it writes.
@@ -23,12 +23,12 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b
 
 // A writer is the state of the writing half, guarded by the lock.
 type writer struct {
-	running bool
-	more    bool // the Filler has something
-	wrote   time.Time
+	running   bool
+	more      bool // the Filler has something
+	lastWrite time.Time
 
 	beat     []byte // what tells the client that this side lives
-	beats    bool   // one is due
+	beatDue  bool   // one is due
 	interval time.Duration
 	timer    *time.Timer
 }
@@ -62,14 +62,14 @@ func (c *Conn[T]) AddLast(it T) {
 	}
 	c.Add(it)
 	c.Ending = true
-	_ = c.conn.SetWriteDeadline(time.Now().Add(lastWrite))
+	_ = c.conn.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	c.Room.Broadcast()
 }
 
 // Dismiss is AddLast for an item that does not wait for the lease: this node has lost it for good. What needs the lease
 // is dropped.
 func (c *Conn[T]) Dismiss(it T) {
-	c.alone = true
+	c.dismissed = true
 	c.AddLast(it)
 }
 
@@ -91,27 +91,27 @@ func (c *Conn[T]) Writes() bool { return c.writer.running && !c.Broken && !c.End
 
 // run writes what is queued, as much as is there with one call, until nothing is left.
 func (c *Conn[T]) run() {
-	lent := buffers.Get().(*[]byte)
-	c.Buf = (*lent)[:0]
+	pooled := buffers.Get().(*[]byte)
+	c.Buf = (*pooled)[:0]
 	w := &c.writer
 	var spare []T
 	for {
 		c.lock.Lock()
-		batch, beats, last := c.Queue, w.beats && !c.Ending, c.Ending
-		if c.Broken || len(batch) == 0 && !beats && !w.more {
+		batch, beatDue, last := c.Queue, w.beatDue && !c.Ending, c.Ending
+		if c.Broken || len(batch) == 0 && !beatDue && !w.more {
 			buf := c.Buf // the next goroutine has its own
 			w.running, c.Queue, c.Buf = false, nil, nil
 			c.Room.Broadcast()
 			c.lock.Unlock()
 			if cap(buf) <= 2*FullBuffer {
-				*lent = buf[:0]
-				buffers.Put(lent)
+				*pooled = buf[:0]
+				buffers.Put(pooled)
 			}
 			return
 		}
-		c.Queue, w.beats, w.more = spare[:0], false, false
+		c.Queue, w.beatDue, w.more = spare[:0], false, false
 		c.lock.Unlock()
-		err := c.say(batch, beats, last)
+		err := c.writeBatch(batch, beatDue, last)
 		if errors.Is(err, errDismissed) {
 			err = c.dismiss(batch, last)
 		}
@@ -120,7 +120,7 @@ func (c *Conn[T]) run() {
 		}
 		// The queue is in the spare one now, so what is too large to be kept leaves none.
 		clear(batch)
-		if spare = batch; cap(batch) > kept {
+		if spare = batch; cap(batch) > maxReusedQueue {
 			spare = nil
 		}
 	}
@@ -129,10 +129,10 @@ func (c *Conn[T]) run() {
 // writeFailed ends the connection. If its client is known to have gone, what it had sent is handled first: see Outlive.
 func (c *Conn[T]) writeFailed(err error) {
 	c.lock.Lock()
-	gone := c.gone
+	inputClosed := c.inputClosed
 	c.lock.Unlock()
-	if gone || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || platform.Is(err, syscall.ECONNRESET)) {
-		c.deafen()
+	if inputClosed || c.opt.ReadAfterReset && (errors.Is(err, syscall.EPIPE) || platform.Is(err, syscall.ECONNRESET)) {
+		c.stopWriting()
 	} else {
 		c.End(err)
 	}
@@ -142,7 +142,7 @@ var errDismissed = errors.New("the client is told to go")
 
 // dismiss drops what would need the lease, and writes the last item if that is there.
 func (c *Conn[T]) dismiss(batch []T, last bool) error {
-	if c.torn {
+	if c.partialFrame {
 		return ErrOver // nothing can follow half a frame
 	}
 	c.Buf, c.Leased = c.Buf[:0], false
@@ -150,13 +150,13 @@ func (c *Conn[T]) dismiss(batch []T, last bool) error {
 	if !last {
 		return nil
 	}
-	return c.sayLast(&batch[len(batch)-1])
+	return c.writeLast(&batch[len(batch)-1])
 }
 
-func (c *Conn[T]) say(batch []T, beats, last bool) error {
+func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) error {
 	for i := range batch {
 		if last && i+1 == len(batch) {
-			return c.sayLast(&batch[i])
+			return c.writeLast(&batch[i])
 		}
 		if err := c.speaker.Encode(&batch[i]); err != nil {
 			return err
@@ -170,7 +170,7 @@ func (c *Conn[T]) say(batch []T, beats, last bool) error {
 	if f, ok := c.speaker.(Filler); ok {
 		f.Fill()
 	}
-	if len(c.Buf) == 0 && beats {
+	if len(c.Buf) == 0 && beatDue {
 		c.Buf = append(c.Buf, c.writer.beat...)
 	}
 	return c.Flush()
@@ -178,7 +178,7 @@ func (c *Conn[T]) say(batch []T, beats, last bool) error {
 
 // sayLast writes the last item and leaves the client a moment to read it: a socket closed over unread bytes
 // would take the item back.
-func (c *Conn[T]) sayLast(it *T) error {
+func (c *Conn[T]) writeLast(it *T) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
@@ -196,7 +196,7 @@ func (c *Conn[T]) sayLast(it *T) error {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.linger = true
-	_ = c.conn.SetReadDeadline(time.Now().Add(lastReading))
+	_ = c.conn.SetReadDeadline(time.Now().Add(lingerTimeout))
 	return nil
 }
 
@@ -206,7 +206,7 @@ func (c *Conn[T]) Flush() error {
 		if err := c.write(c.Buf); err != nil {
 			return err
 		}
-		c.Buf, c.torn = c.Buf[:0], false
+		c.Buf, c.partialFrame = c.Buf[:0], false
 	}
 	c.Leased = false
 	c.speaker.Sent()
@@ -219,7 +219,7 @@ func (c *Conn[T]) Through(b []byte) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
-	c.Leased, c.torn = leased, true
+	c.Leased, c.partialFrame = leased, true
 	return c.write(b)
 }
 
@@ -242,7 +242,7 @@ func (c *Conn[T]) put(b []byte) error {
 	}
 	_, err := c.conn.Write(b)
 	c.lock.Lock()
-	c.writer.wrote = time.Now()
+	c.writer.lastWrite = time.Now()
 	if c.Paid > 0 {
 		c.Owed -= c.Paid
 		c.Paid = 0
@@ -260,7 +260,7 @@ func (c *Conn[T]) put(b []byte) error {
 // awaitLease waits until this node may deliver and confirm. There is nobody who could signal it: the lease is a
 // matter of the time that has passed. Signs of life go on meanwhile.
 func (c *Conn[T]) awaitLease() error {
-	t := time.NewTicker(leasePause)
+	t := time.NewTicker(leasePollInterval)
 	defer t.Stop()
 	for !c.opt.Leased() {
 		select {
@@ -269,10 +269,10 @@ func (c *Conn[T]) awaitLease() error {
 			return ErrOver
 		}
 		c.lock.Lock()
-		due, alone := c.writer.beats && !c.torn, c.alone
-		c.writer.beats = c.writer.beats && !due
+		due, dismissed := c.writer.beatDue && !c.partialFrame, c.dismissed
+		c.writer.beatDue = c.writer.beatDue && !due
 		c.lock.Unlock()
-		if alone {
+		if dismissed {
 			return errDismissed
 		}
 		if due {
@@ -285,10 +285,10 @@ func (c *Conn[T]) awaitLease() error {
 }
 
 // Beat has a sign of life written whenever nothing was for an interval. It has to fit between any two frames.
-func (c *Conn[T]) Beat(interval time.Duration, sign []byte) {
+func (c *Conn[T]) Beat(interval time.Duration, heartbeat []byte) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	c.writer.interval, c.writer.beat = interval, sign
+	c.writer.interval, c.writer.beat = interval, heartbeat
 	c.writer.timer = time.AfterFunc(interval, c.tick)
 }
 
@@ -299,9 +299,9 @@ func (c *Conn[T]) tick() {
 	if c.Broken || c.Ending {
 		return
 	}
-	idle := time.Since(w.wrote)
+	idle := time.Since(w.lastWrite)
 	if idle >= w.interval {
-		w.beats = true
+		w.beatDue = true
 		c.wake()
 		idle = 0
 	}

@@ -11,11 +11,11 @@ import (
 // TestQueuesOfAllLengths: a client reads slowly while queues of different lengths gather. Everything comes once, in order.
 func TestQueuesOfAllLengths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
+		c := newTextConn(t)
 		sent, got := 0, 0
 		read := func(n int) {
 			for range n {
-				if s := c.hear(t); s != fmt.Sprintf("%01000d", got) {
+				if s := c.receive(t); s != fmt.Sprintf("%01000d", got) {
 					t.Fatalf("got %.20q at place %d", s, got)
 				}
 				got++
@@ -33,21 +33,21 @@ func TestQueuesOfAllLengths(t *testing.T) {
 }
 
 // TestLastWord: the client gets the last item, and nothing behind it. The broker knows of the end before.
-func TestLastWord(t *testing.T) {
+func TestLastItem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
+		c := newTextConn(t)
 		c.Beat(time.Second, []byte("alive\n"))
 		c.Push("first")
 		c.PushLast("last")
 		c.Push("too late")
-		if got := c.hear(t); got != "first" {
+		if got := c.receive(t); got != "first" {
 			t.Errorf("got %q", got)
 		}
 		synctest.Wait()
 		if c.hungUp.Load() == 0 {
 			t.Error("the client may hear of the end before the broker does")
 		}
-		if got := c.hear(t); got != "last" {
+		if got := c.receive(t); got != "last" {
 			t.Errorf("got %q", got)
 		}
 		if s, err := c.replies.ReadString('\n'); err == nil {
@@ -59,30 +59,30 @@ func TestLastWord(t *testing.T) {
 // TestLease: what needs the lease waits for it. The client hears that this side lives, but not in the middle of a frame.
 func TestLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
+		c := newTextConn(t)
 		c.Beat(time.Second, []byte("alive\n"))
-		c.away.Store(true)
+		c.leaseLost.Store(true)
 		c.Push("message")
 		for range 3 {
-			if got := c.hear(t); got != "alive" {
+			if got := c.receive(t); got != "alive" {
 				t.Errorf("got %q without the lease", got)
 			}
 		}
-		c.away.Store(false)
-		if got := c.hear(t); got != "message" {
+		c.leaseLost.Store(false)
+		if got := c.receive(t); got != "message" {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 // TestDeafClient: a client that asks and does not read its answers is not read any more, until it does.
-func TestDeafClient(t *testing.T) {
+func TestClientThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
-		const most = 100
+		c := newTextConn(t)
+		const limit = 100
 		asked := 0
 		c.Work.Go(func() {
-			for asked < 10*most && c.WaitForRoom(most) {
+			for asked < 10*limit && c.WaitForRoom(limit) {
 				c.mu.Lock()
 				c.Owed++
 				c.Add("answer")
@@ -90,11 +90,11 @@ func TestDeafClient(t *testing.T) {
 				asked++
 			}
 		})
-		if synctest.Wait(); asked != most {
-			t.Errorf("%d answers wait, %d are allowed", asked, most)
+		if synctest.Wait(); asked != limit {
+			t.Errorf("%d answers wait, %d are allowed", asked, limit)
 		}
-		for range 10 * most {
-			c.hear(t)
+		for range 10 * limit {
+			c.receive(t)
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestDeafClient(t *testing.T) {
 // TestStoppedClient: a client that takes nothing for the write timeout is let go.
 func TestStoppedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := talk(t)
+		c := newTextConn(t)
 		c.opt.WriteTimeout = time.Minute
 		c.Push("message")
 		<-c.Over

@@ -6,7 +6,7 @@ import (
 )
 
 // results are what the kinds of acknowledgement mean.
-var results = [...]broker.Result{
+var ackResults = [...]broker.Result{
 	wire.AckDelivered:   broker.Received,
 	wire.AckPoison:      broker.Rejected, // which a redeliveryPlugin may catch
 	wire.AckStandard:    broker.Consumed,
@@ -17,18 +17,18 @@ var results = [...]broker.Result{
 }
 
 // acknowledge handles all kinds of acknowledgement.
-func (c *conversation) acknowledge(l *line, r request, a *wire.MessageAck) {
-	if int(a.AckType) >= len(results) {
+func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck) {
+	if int(a.AckType) >= len(ackResults) {
 		c.answer(r, invalid("an acknowledgement of type %d", a.AckType))
 		return
 	}
-	result := results[a.AckType]
+	result := ackResults[a.AckType]
 	var tx *broker.Tx
 	_, distributed := a.TransactionID.(*wire.XATransactionID)
 	if a.TransactionID != nil && (result == broker.Consumed || result == broker.Expired && !distributed) {
 		var err error
 		if tx, err = c.transaction(l, a.TransactionID); err != nil {
-			c.answer(r, unlessAgain(err))
+			c.answer(r, unlessIgnored(err))
 			return
 		}
 	}
@@ -43,38 +43,38 @@ func (c *conversation) acknowledge(l *line, r request, a *wire.MessageAck) {
 }
 
 // outcome returns what an acknowledgement says of its messages.
-func (c *conversation) outcome(k *consumer, a *wire.MessageAck, result broker.Result, tx *broker.Tx) broker.Outcome {
+func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Result, tx *broker.Tx) broker.Outcome {
 	switch {
-	case duplicate(a):
-		return c.refuse(k, a)
+	case rejectsDuplicate(a):
+		return c.handleDuplicate(k, a)
 	case result == broker.Rejected:
-		return broker.Outcome{Result: result, Cause: cause(a.PoisonCause)}
+		return broker.Outcome{Result: result, Cause: poisonCause(a.PoisonCause)}
 	case result == broker.Consumed:
-		c.goOn(k, a, tx != nil)
+		c.noteProgress(k, a, tx != nil)
 	}
 	return broker.Outcome{Result: result, Skipped: a.AckType == wire.AckUnmatched}
 }
 
 // settle tells the broker what became of the messages that an acknowledgement is about. It
 // reports false if the consumer was refused.
-func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx *broker.Tx) bool {
+func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome, tx *broker.Tx) bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {
 		return false
 	}
-	if tx != nil || how.Result == broker.Rejected {
+	if tx != nil || outcome.Result == broker.Rejected {
 		k.adoptRedeliveries(a)
 	}
 	k.withdraw(a)
-	set := k.resolve(a, how.Result, tx)
+	set := k.resolve(a, outcome.Result, tx)
 	individual := a.AckType == wire.AckIndividual && tx != nil
-	if individual || how.Result == broker.Received {
+	if individual || outcome.Result == broker.Received {
 		k.noteResent(a)
 	}
 	switch {
 	case individual:
-		k.book.noteIndividual(tx, set.last)
+		k.acks.noteIndividual(tx, set.last)
 		k.checkStray(a.LastMessageID, set.last, tx)
 	case a.AckType == wire.AckPoison && a.MessageCount == 1:
 		k.clearSuspect(set.last)
@@ -83,13 +83,13 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 		set = ackSet{}
 	}
 	if n := len(set.list) - 1; n >= 0 { // the last call carries the response
-		k.settleList(set.list[:n], how, tx)
+		k.settleList(set.list[:n], outcome, tx)
 		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
-	k.sub.Settle(set.first, set.last, how, tx, k.c.settle(r))
+	k.sub.Settle(set.first, set.last, outcome, tx, k.c.callback(r))
 	k.noteBatch(a)
 	k.awaitPull()
-	if k.pull != nil && (duplicate(a) || how.Result == broker.Received && a.FirstMessageID == nil || individual && k.mayConfirm(a.LastMessageID, set.last, tx)) {
+	if k.pull != nil && (rejectsDuplicate(a) || outcome.Result == broker.Received && a.FirstMessageID == nil || individual && k.mayConfirm(a.LastMessageID, set.last, tx)) {
 		_ = k.pull() // the client had the message that it got for this, and waits for another one
 	}
 	return true
@@ -98,7 +98,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, how broker.Outcome, tx 
 // delivery returns the broker's number of the delivery with a broker sequence, 0 if that
 // was given on an earlier connection. It may be too high for this one: the clock of the node
 // that gave it was ahead.
-func (c *conversation) delivery(sequence int64) uint64 {
+func (c *connection) delivery(sequence int64) uint64 {
 	d := uint64(max(sequence-c.base, 0))
 	if d > c.newest.Load() {
 		return 0
@@ -107,7 +107,7 @@ func (c *conversation) delivery(sequence int64) uint64 {
 }
 
 // cause returns the text that is noted in a dead letter.
-func cause(t *wire.Throwable) string {
+func poisonCause(t *wire.Throwable) string {
 	if t == nil {
 		return ""
 	}
@@ -115,5 +115,5 @@ func cause(t *wire.Throwable) string {
 	if t.Cause != nil {
 		text += ", caused by " + t.Cause.Class + ": " + t.Cause.Message
 	}
-	return text[:min(len(text), longestText)]
+	return text[:min(len(text), maxExceptionText)]
 }

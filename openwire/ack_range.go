@@ -18,18 +18,18 @@ import (
 type ackRange struct {
 	first, last broker.Unacked
 	count       int                 // including the acknowledged deliveries among doubtful
-	doubtful    map[uint64]struct{} // deliveries that an earlier range may have covered
+	ambiguous   map[uint64]struct{} // deliveries that an earlier range may have covered
 }
 
 // precedes reports whether every client passes a to the application before b.
 func precedes(a, b broker.Unacked) bool { return a.ID < b.ID && a.Priority >= b.Priority }
 
-func (r *ackRange) isDoubtful(u broker.Unacked) bool {
-	_, ok := r.doubtful[u.ID]
+func (r *ackRange) isAmbiguous(u broker.Unacked) bool {
+	_, ok := r.ambiguous[u.ID]
 	return ok
 }
 
-func (r *ackRange) names(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
+func (r *ackRange) isEndpoint(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
 
 // inDeliveryOrder returns the deliveries that a client means if it keeps the order of delivery.
 // ok is false if their number is not the count, or if the client may have received an earlier delivery
@@ -38,7 +38,7 @@ func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unac
 	for _, u := range held {
 		switch {
 		case u.ID > r.last.ID:
-		case u.ID >= r.first.ID || r.isDoubtful(u):
+		case u.ID >= r.first.ID || r.isAmbiguous(u):
 			covered = append(covered, u)
 		default:
 			return nil, false
@@ -53,12 +53,12 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 	lastIsRedelivered := r.last.Retrying || precedes(r.last, r.first)
 	for _, u := range held {
 		switch {
-		case r.names(u):
+		case r.isEndpoint(u):
 			certain = append(certain, u)
 		case u.Retrying:
 			possible = append(possible, u)
 		case precedes(u, r.first):
-			if r.isDoubtful(u) {
+			if r.isAmbiguous(u) {
 				certain = append(certain, u)
 			} else { // ActiveMQ 5.15 does not report the first redelivery
 				u.Retrying = true
@@ -88,7 +88,7 @@ func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
 // A resolution is what is known about the deliveries of an ackRange.
 type resolution struct {
 	covered   []broker.Unacked // in the order of their IDs
-	doubtful  []broker.Unacked // the client means `missing` of these
+	ambiguous []broker.Unacked // the client means `missing` of these
 	missing   int
 	reordered bool // the range proves that the client sorts by priority
 }
@@ -104,16 +104,16 @@ func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 	regular := len(certain) <= r.count && !slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Retrying })
 	// Some of them may wait for a redelivery that the client has not reported. That explains a surplus only
 	// once: the next range takes all that the application has seen.
-	if len(certain) > r.count && len(r.doubtful) == 0 {
-		possible = slices.DeleteFunc(slices.Clone(certain), r.names)
-		certain = slices.DeleteFunc(certain, func(u broker.Unacked) bool { return !r.names(u) })
+	if len(certain) > r.count && len(r.ambiguous) == 0 {
+		possible = slices.DeleteFunc(slices.Clone(certain), r.isEndpoint)
+		certain = slices.DeleteFunc(certain, func(u broker.Unacked) bool { return !r.isEndpoint(u) })
 		for i := range possible {
 			possible[i].Retrying = true
 		}
 	}
 	res := resolution{covered: certain}
 	res.choose(possible, r.count-len(certain))
-	res.reordered = regular && !fits && len(r.doubtful) == 0 && len(res.covered)+res.missing == r.count &&
+	res.reordered = regular && !fits && len(r.ambiguous) == 0 && len(res.covered)+res.missing == r.count &&
 		slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Priority != r.last.Priority })
 	return res
 }
@@ -139,12 +139,12 @@ func (res *resolution) choose(candidates []broker.Unacked, n int) {
 			res.covered = append(res.covered, u)
 			res.missing--
 		} else {
-			res.doubtful = append(res.doubtful, u)
+			res.ambiguous = append(res.ambiguous, u)
 		}
 	}
 	if res.missing == 0 {
-		res.doubtful = nil
+		res.ambiguous = nil
 	}
 	slices.SortFunc(res.covered, byID)
-	slices.Reverse(res.doubtful)
+	slices.Reverse(res.ambiguous)
 }

@@ -33,12 +33,12 @@ func TestRangesAgainstModel(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c := modelClient{byPriority: seed%2 == 0}
 		var held []broker.Unacked
-		acked, doubtful, missing := map[uint64]bool{}, map[uint64]struct{}{}, 0
+		acked, ambiguous, missing := map[uint64]bool{}, map[uint64]struct{}{}, 0
 		acknowledge := func() {
 			for _, u := range c.seen {
 				acked[u.ID] = true
 			}
-			r := ackRange{first: c.seen[0], last: c.seen[len(c.seen)-1], count: len(c.seen) + missing, doubtful: doubtful}
+			r := ackRange{first: c.seen[0], last: c.seen[len(c.seen)-1], count: len(c.seen) + missing, ambiguous: ambiguous}
 			res := r.resolve(held, c.byPriority)
 			if res.reordered && !c.byPriority {
 				t.Fatalf("seed %d: a client that keeps the order is taken for one that sorts", seed)
@@ -49,9 +49,9 @@ func TestRangesAgainstModel(t *testing.T) {
 				}
 			}
 			held = slices.DeleteFunc(held, func(u broker.Unacked) bool { return slices.Contains(res.covered, u) })
-			c.seen, doubtful, missing = nil, map[uint64]struct{}{}, res.missing
-			for _, u := range res.doubtful {
-				doubtful[u.ID] = struct{}{}
+			c.seen, ambiguous, missing = nil, map[uint64]struct{}{}, res.missing
+			for _, u := range res.ambiguous {
+				ambiguous[u.ID] = struct{}{}
 			}
 		}
 		for id, priorities := uint64(1), 1+rng.IntN(4); id <= 20 || len(c.buffer) > 0; {

@@ -14,7 +14,7 @@ import (
 // consumer whose transaction was open during a failover gets its messages again and confirms each one,
 // with "delivered" or with an individual acknowledgement. It keeps the first copies, and names those in
 // all later acknowledgements.
-type resent struct {
+type resentIndex struct {
 	all   map[messageKey][]resentCopy // a wildcard consumer may hold copies from several queues
 	size  int
 	limit int // the size at which settled deliveries are removed
@@ -25,7 +25,7 @@ type resentCopy struct {
 	from     message.Destination
 }
 
-func (r *resent) deliveries() (list []uint64) {
+func (r *resentIndex) deliveries() (list []uint64) {
 	for _, copies := range r.all {
 		for _, c := range copies {
 			list = append(list, c.delivery)
@@ -43,7 +43,7 @@ type messageKey struct {
 func keyOf(id *wire.MessageID) messageKey { return messageKey{*id.ProducerID, id.ProducerSequenceID} }
 
 // before reports whether a message was given on an earlier connection.
-func (k *consumer) before(id *wire.MessageID) bool {
+func (k *consumer) isOldCopy(id *wire.MessageID) bool {
 	return id != nil && k.c.delivery(id.BrokerSequenceID) == 0
 }
 
@@ -54,8 +54,8 @@ func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
 	if d != 0 || id.ProducerID == nil {
 		return d
 	}
-	for _, c := range k.book.resent.all[keyOf(id)] {
-		if (in == nil || c.from == from(in)) && k.sub.Holds(c.delivery) {
+	for _, c := range k.acks.resent.all[keyOf(id)] {
+		if (in == nil || c.from == fromDestination(in)) && k.sub.Holds(c.delivery) {
 			return c.delivery
 		}
 	}
@@ -64,13 +64,13 @@ func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
 
 // noteResent records the delivery of an acknowledgement that may confirm a resent message.
 func (k *consumer) noteResent(a *wire.MessageAck) {
-	id, r := a.LastMessageID, &k.book.resent
-	if !k.c.again || id.ProducerID == nil || a.MessageCount > 1 {
+	id, r := a.LastMessageID, &k.acks.resent
+	if !k.c.reconnected || id.ProducerID == nil || a.MessageCount > 1 {
 		return
 	}
 	c := resentCopy{delivery: k.c.delivery(id.BrokerSequenceID), from: k.from}
 	if a.Destination != nil {
-		c.from = from(a.Destination)
+		c.from = fromDestination(a.Destination)
 	}
 	if c.delivery != 0 && !k.sub.Fresh(c.delivery) {
 		r.add(keyOf(id), c, k.sub)
@@ -78,7 +78,7 @@ func (k *consumer) noteResent(a *wire.MessageAck) {
 }
 
 // add records a delivery of sub.
-func (r *resent) add(key messageKey, c resentCopy, sub *broker.Subscription) {
+func (r *resentIndex) add(key messageKey, c resentCopy, sub *broker.Subscription) {
 	if slices.Contains(r.all[key], c) {
 		return
 	}
@@ -90,7 +90,7 @@ func (r *resent) add(key messageKey, c resentCopy, sub *broker.Subscription) {
 }
 
 // prune removes the deliveries that are settled.
-func (r *resent) prune(sub *broker.Subscription) {
+func (r *resentIndex) prune(sub *broker.Subscription) {
 	kept := make(map[messageKey][]resentCopy)
 	r.size = 0
 	for key, copies := range r.all {
@@ -106,29 +106,29 @@ func (r *resent) prune(sub *broker.Subscription) {
 // does not confirm one whose old copy it had rolled back, but it may name that old copy later.
 type redeliveries struct {
 	mu sync.Mutex
-	resent
+	resentIndex
 }
 
 // written records a delivery. The writer calls it.
 func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, from(sent.Destination)}, d.Sub)
+	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, fromDestination(sent.Destination)}, d.Sub)
 }
 
 // adoptRedeliveries treats the redeliveries of the old copies that an acknowledgement names as confirmed.
 // A range of more than two messages does not name all of them, and is left alone. calls is held.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
-	if !k.c.again || a.MessageCount > 2 {
+	if !k.c.reconnected || a.MessageCount > 2 {
 		return
 	}
-	r := &k.book.redeliveries
+	r := &k.acks.redeliveries
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range []*wire.MessageID{a.FirstMessageID, a.LastMessageID} {
-		if k.before(id) && id.ProducerID != nil {
+		if k.isOldCopy(id) && id.ProducerID != nil {
 			for _, c := range r.all[keyOf(id)] {
-				k.book.resent.add(keyOf(id), c, k.sub)
+				k.acks.resent.add(keyOf(id), c, k.sub)
 			}
 		}
 	}
@@ -139,14 +139,14 @@ func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 // then those of this connection up to the last one.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
 	resent := map[uint64]bool{}
-	for _, d := range k.book.resent.deliveries() {
+	for _, d := range k.acks.resent.deliveries() {
 		resent[d] = true
 	}
 	held, count := k.unacked(0, math.MaxUint64, tx), int(a.MessageCount)
 	latest, _ := find(held, last)
-	continues := !k.before(a.LastMessageID)
+	continues := !k.isOldCopy(a.LastMessageID)
 	// Outside a transaction the count includes an unknown number of old messages, so it cannot show the order.
-	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.book.mixed()
+	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.acks.mixed()
 	if byPriority && continues {
 		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // those left out must not stop the consumer
 	}

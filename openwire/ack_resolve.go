@@ -14,32 +14,32 @@ const maxPriority = 9
 
 // An ackBook has what a consumer must remember to find the deliveries that an acknowledgement names.
 // consumer.calls guards all fields but priorities and redeliveries.
-type ackBook struct {
+type ackState struct {
 	priorities atomic.Uint32 // a bit for each priority that was delivered
 
-	held     []broker.Unacked    // a buffer
-	doubtful map[uint64]struct{} // deliveries that an ambiguous range may have covered
-	missing  int                 // how many of them it did cover
+	scratch   []broker.Unacked    // a buffer
+	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered
+	missing   int                 // how many of them it did cover
 
 	// The deliveries that the latest transaction acknowledged one by one. After a rollback the client
 	// names them as a range.
 	tx   *broker.Tx
 	inTx []uint64
 
-	resent       resent
+	resent       resentIndex
 	redeliveries redeliveries
 	stray        strayAcks
 }
 
 // delivered records the priority of a delivery.
-func (b *ackBook) delivered(priority uint8) {
+func (b *ackState) delivered(priority uint8) {
 	if bit := uint32(1) << min(priority, maxPriority); b.priorities.Load()&bit == 0 {
 		b.priorities.Or(bit)
 	}
 }
 
 // mixed reports whether the consumer got messages of different priorities.
-func (b *ackBook) mixed() bool {
+func (b *ackState) mixed() bool {
 	p := b.priorities.Load()
 	return p&(p-1) != 0
 }
@@ -64,13 +64,13 @@ type ackSet struct {
 // unacked lists the outstanding deliveries that were written to the client. The result is valid until
 // the next call.
 func (k *consumer) unacked(first, last uint64, tx *broker.Tx) []broker.Unacked {
-	k.book.held = k.sub.AppendUnacked(k.book.held[:0], first, min(last, k.c.newest.Load()), tx)
-	return k.book.held
+	k.acks.scratch = k.sub.AppendUnacked(k.acks.scratch[:0], first, min(last, k.c.newest.Load()), tx)
+	return k.acks.scratch
 }
 
 // resolve returns the deliveries that an acknowledgement of any type applies to. calls is held.
 func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.Tx) ackSet {
-	b := &k.book
+	b := &k.acks
 	last := k.delivery(a.LastMessageID, a.Destination)
 	if a.AckType == wire.AckIndividual || a.AckType == wire.AckUnmatched || a.FirstMessageID == nil && a.MessageCount == 1 && a.AckType != wire.AckStandard {
 		return ackSet{first: last, last: last}
@@ -91,8 +91,8 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	case result == broker.Received:
 		return k.resolveReceived(first, last, count)
 	case result != broker.Consumed && count > 0 && len(b.inTx) == count && b.inTx[0] == first && b.inTx[count-1] == last:
-		return k.only(slices.Sorted(slices.Values(b.inTx)), tx)
-	case k.before(a.FirstMessageID) || k.before(a.LastMessageID):
+		return k.outstandingAmong(slices.Sorted(slices.Values(b.inTx)), tx)
+	case k.isOldCopy(a.FirstMessageID) || k.isOldCopy(a.LastMessageID):
 		return k.resolveAcrossConnections(a, first, last, tx)
 	}
 	// In a transaction, a Java client that reorders messages acknowledges them one by one.
@@ -117,7 +117,7 @@ func (k *consumer) detectPriorityOrder(id uint64) {
 }
 
 // only returns the set of the outstanding deliveries among ids, which are sorted.
-func (k *consumer) only(ids []uint64, tx *broker.Tx) ackSet {
+func (k *consumer) outstandingAmong(ids []uint64, tx *broker.Tx) ackSet {
 	return ackSet{list: slices.DeleteFunc(k.unacked(ids[0], ids[len(ids)-1], tx), func(u broker.Unacked) bool {
 		_, ok := slices.BinarySearch(ids, u.ID)
 		return !ok
@@ -127,7 +127,7 @@ func (k *consumer) only(ids []uint64, tx *broker.Tx) ackSet {
 // resolveReceived returns the deliveries whose prefetch credit a "delivered" acknowledgement returns.
 // Too little credit would stop the consumer, so the set includes all that the application may have.
 func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
-	if !k.book.mixed() {
+	if !k.acks.mixed() {
 		if first > last {
 			first, last = 0, first
 		}
@@ -149,11 +149,11 @@ func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 
 // resolveRange resolves a range whose messages may have reached the application in another order.
 func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx *broker.Tx) ackSet {
-	b, held := &k.book, k.unacked(0, math.MaxUint64, tx)
+	b, held := &k.acks, k.unacked(0, math.MaxUint64, tx)
 	settles := result == broker.Consumed && tx == nil
 	r := ackRange{count: count}
 	if settles {
-		r.count, r.doubtful = count+b.missing, b.doubtful
+		r.count, r.ambiguous = count+b.missing, b.ambiguous
 	}
 	var hasFirst, hasLast bool
 	r.first, hasFirst = find(held, first)
@@ -161,7 +161,7 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	if !hasFirst || !hasLast { // the count includes messages that are settled already
 		set := ackSet{incomplete: true}
 		for _, u := range held {
-			if r.names(u) || !b.mixed() && first < u.ID && u.ID < last && !u.Retrying {
+			if r.isEndpoint(u) || !b.mixed() && first < u.ID && u.ID < last && !u.Retrying {
 				set.list = append(set.list, u)
 			}
 		}
@@ -175,13 +175,13 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	if res.reordered {
 		k.c.byPriority.Store(true)
 	}
-	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.again}
+	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.reconnected}
 	switch {
 	case settles:
-		k.doubt(res.doubtful, res.missing)
+		k.markAmbiguous(res.ambiguous, res.missing)
 	case result == broker.Rejected:
 		// The client will not name these messages again. A dead letter queue keeps all candidates.
-		set.list = append(set.list, res.doubtful...)
+		set.list = append(set.list, res.ambiguous...)
 		slices.SortFunc(set.list, byID)
 	}
 	return set
@@ -189,32 +189,32 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 
 // doubt records that the client has acknowledged n of some deliveries. They stay outstanding until a
 // later acknowledgement shows which ones, but they no longer count against the prefetch limit.
-func (k *consumer) doubt(list []broker.Unacked, n int) {
-	b := &k.book
-	b.doubtful, b.missing = nil, n
+func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
+	b := &k.acks
+	b.ambiguous, b.missing = nil, n
 	if n == 0 {
 		return
 	}
-	b.doubtful = make(map[uint64]struct{}, len(list))
+	b.ambiguous = make(map[uint64]struct{}, len(list))
 	for _, u := range list {
-		b.doubtful[u.ID] = struct{}{}
+		b.ambiguous[u.ID] = struct{}{}
 	}
 	k.settleList(list, broker.Outcome{Result: broker.Received}, nil)
 }
 
 // settleList settles each of some deliveries.
-func (k *consumer) settleList(list []broker.Unacked, how broker.Outcome, tx *broker.Tx) {
+func (k *consumer) settleList(list []broker.Unacked, outcome broker.Outcome, tx *broker.Tx) {
 	for _, u := range list {
-		k.sub.Settle(u.ID, u.ID, how, tx, nil)
+		k.sub.Settle(u.ID, u.ID, outcome, tx, nil)
 	}
 }
 
 // noteIndividual records a delivery that a transaction has acknowledged by itself.
-func (b *ackBook) noteIndividual(tx *broker.Tx, delivery uint64) {
+func (b *ackState) noteIndividual(tx *broker.Tx, delivery uint64) {
 	if b.tx != tx {
 		b.tx, b.inTx = tx, b.inTx[:0]
 	}
-	if len(b.inTx) < maxNamed {
+	if len(b.inTx) < maxTracked {
 		b.inTx = append(b.inTx, delivery)
 	}
 }
@@ -226,8 +226,8 @@ func (b *ackBook) noteIndividual(tx *broker.Tx, delivery uint64) {
 //   - It confirms a resent message while another thread rolls back. The confirmation then lands in the next
 //     transaction, or in the one that has just ended, although the application has to handle the message again.
 func (k *consumer) withdraw(a *wire.MessageAck) {
-	b := &k.book
-	if b.tx == nil || duplicate(a) {
+	b := &k.acks
+	if b.tx == nil || rejectsDuplicate(a) {
 		return
 	}
 	last := k.delivery(a.LastMessageID, a.Destination)
@@ -235,13 +235,13 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 	case wire.AckExpired:
 		b.inTx = slices.DeleteFunc(b.inTx, func(d uint64) bool { return d == last })
 	case wire.AckRedelivered, wire.AckPoison:
-		if k.before(a.FirstMessageID) && a.MessageCount > 1 { // the range has all resent messages
-			for _, d := range k.book.resent.deliveries() {
+		if k.isOldCopy(a.FirstMessageID) && a.MessageCount > 1 { // the range has all resent messages
+			for _, d := range k.acks.resent.deliveries() {
 				k.sub.Withdraw(d)
 			}
 		}
 	case wire.AckIndividual:
-		if _, local := a.TransactionID.(*wire.LocalTransactionID); !local || !k.before(a.LastMessageID) {
+		if _, local := a.TransactionID.(*wire.LocalTransactionID); !local || !k.isOldCopy(a.LastMessageID) {
 			return
 		}
 	default:
@@ -255,21 +255,21 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 // function returns those for which that may be wrong, marked as redelivered and without a failure.
 // calls is held.
 func (k *consumer) returnOutOfOrder(last uint64) {
-	b := &k.book
+	b := &k.acks
 	if k.browser || !b.mixed() && b.missing == 0 && len(b.inTx) == 0 {
 		return
 	}
 	held := k.unacked(0, math.MaxUint64, nil)
 	latest, unsettled := find(held, last)
 	inTx := slices.Sorted(slices.Values(b.inTx))
-	byPriority, transacted := k.c.byPriority.Load(), k.pace.Load() == paceTransactions || b.tx != nil
+	byPriority, transacted := k.c.byPriority.Load(), k.progress.Load() == progressTransacted || b.tx != nil
 	held = slices.DeleteFunc(held, func(u broker.Unacked) bool {
 		if u.ID <= last {
 			return !byPriority || u.Priority >= latest.Priority
 		}
-		_, doubtful := b.doubtful[u.ID]
+		_, ambiguous := b.ambiguous[u.ID]
 		_, rolledBack := slices.BinarySearch(inTx, u.ID)
-		return !doubtful && !rolledBack && (!unsettled || transacted || u.Priority <= latest.Priority)
+		return !ambiguous && !rolledBack && (!unsettled || transacted || u.Priority <= latest.Priority)
 	})
 	if len(held) > 0 {
 		k.sub.SetPrefetch(0) // or they come back to this consumer at once

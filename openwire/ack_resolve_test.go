@@ -20,7 +20,7 @@ func prefetched(t *testing.T, priorities ...uint8) (p *peer, id *wire.ConsumerID
 		text := strconv.Itoa(i + 1)
 		m := p.message("q", text)
 		m.Priority = priority
-		p.ask(m)
+		p.mustSucceed(m)
 		got = append(got, p.receive(text)...)
 	}
 	return p, id, func(numbers ...int) (list []*wire.MessageDispatch) {
@@ -41,13 +41,13 @@ func (p *peer) ackEach(number int64, all ...*wire.MessageDispatch) {
 	for _, d := range all {
 		a := ack(wire.AckIndividual, d)
 		a.FirstMessageID, a.TransactionID = nil, p.transaction(number)
-		p.ask(a)
+		p.mustSucceed(a)
 	}
 }
 
 func (p *peer) finish(number int64, step wire.TransactionStep) {
 	p.t.Helper()
-	p.ask(&wire.TransactionInfo{TransactionID: p.transaction(number), Step: step})
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: p.transaction(number), Step: step})
 }
 
 func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
@@ -75,12 +75,12 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p, id, pick := prefetched(t, c.priorities...)
 			if c.redelivers != nil {
-				p.ask(ack(wire.AckRedelivered, pick(c.redelivers...)...))
+				p.mustSucceed(ack(wire.AckRedelivered, pick(c.redelivers...)...))
 			}
 			for _, seen := range c.acks {
-				p.ask(ack(wire.AckStandard, pick(seen...)...))
+				p.mustSucceed(ack(wire.AckStandard, pick(seen...)...))
 			}
-			p.left(id, c.left...)
+			p.closeAndExpect(id, c.left...)
 		})
 	}
 }
@@ -88,7 +88,7 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 func TestDeliveredByPriorityOpensTheWindow(t *testing.T) {
 	p, _, pick := prefetched(t, 4, 9)
 	p.send("q", "3", "4")
-	p.ask(ack(wire.AckDelivered, pick(2, 1)...))
+	p.mustSucceed(ack(wire.AckDelivered, pick(2, 1)...))
 	p.receive("3", "4")
 }
 
@@ -96,15 +96,15 @@ func TestPoisonAfterIndividualAcknowledgements(t *testing.T) {
 	p, id, pick := prefetched(t, 4, 0, 4, 9)
 	p.ackEach(1, pick(1, 4, 3)...)
 	p.finish(1, wire.Rollback)
-	p.ask(ack(wire.AckPoison, pick(1, 4, 3)...))
+	p.mustSucceed(ack(wire.AckPoison, pick(1, 4, 3)...))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("1", "3", "4")
-	p.left(id, "2")
+	p.closeAndExpect(id, "2")
 }
 
 func TestCloseMarksWhatWasSeenOutOfOrder(t *testing.T) {
 	p, id, pick := prefetched(t, 4, 4, 9) // the application sees 3 and 1
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(1)[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(1)[0].Message.MessageID.BrokerSequenceID})
 	p.consume("q", 2, 10)
 	p.receive("1+1", "2", "3+1")
 }
@@ -115,15 +115,15 @@ func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
 		p := login(t, address, "c")
 		m := p.message("q", "1")
 		m.Expiration = time.Now().Add(time.Hour).UnixMilli()
-		p.ask(m)
+		p.mustSucceed(m)
 		id := p.consume("q", 1, 10)
 		got := p.receive("1")
 		p.ackEach(1, got...)
-		p.ask(ack(wire.AckExpired, got...))
+		p.mustSucceed(ack(wire.AckExpired, got...))
 		p.finish(1, step)
 		p.consume("ActiveMQ.DLQ", 3, 10)
 		p.receive("1")
-		p.left(id)
+		p.closeAndExpect(id)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestResentAndConfirmedIndividually(t *testing.T) {
 	p.finish(1, wire.Rollback)
 	p.ackEach(2, old[0])
 	p.finish(2, wire.CommitOnePhase)
-	p.ask(ack(wire.AckPoison, old[1]))
+	p.mustSucceed(ack(wire.AckPoison, old[1]))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("2")
-	p.left(id, "3+")
+	p.closeAndExpect(id, "3+")
 }
 
 // strayAck has a transaction name the old copy of "2" before that is resent, and roll back.
@@ -174,38 +174,38 @@ func TestStrayConfirmation(t *testing.T) {
 	t.Run("the client has dropped the message", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
 		p.ackEach(2, now[0])
-		p.refused(commit(p))
+		p.mustFail(commit(p))
 		p.ackEach(3, now[0])
 		p.finish(3, wire.CommitOnePhase)
-		again := p.receive("2+")
-		if was, is := now[1].Message.MessageID, again[0].Message.MessageID; is.TextView != was.String() || keyOf(is) == keyOf(was) {
-			t.Errorf("the message %+v comes again as %+v", was, is)
+		resent := p.receive("2+")
+		if was, replayed := now[1].Message.MessageID, resent[0].Message.MessageID; replayed.TextView != was.String() || keyOf(replayed) == keyOf(was) {
+			t.Errorf("the message %+v comes again as %+v", was, replayed)
 		}
-		p.ask(refusal(again[0]))
+		p.mustSucceed(duplicateAck(resent[0]))
 		p.ackEach(4, p.receive("2+")...)
 		p.finish(4, wire.CommitOnePhase)
-		p.left(id)
+		p.closeAndExpect(id)
 	})
 	t.Run("the application has both messages", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
 		p.ackEach(2, now[0])
-		p.refused(commit(p))
+		p.mustFail(commit(p))
 		p.ackEach(3, now[1], now[0])
 		p.finish(3, wire.CommitOnePhase)
-		p.left(id)
+		p.closeAndExpect(id)
 	})
 	t.Run("the transaction has only that message", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
-		p.refused(commit(p))
+		p.mustFail(commit(p))
 		p.ackEach(3, now[1])
 		p.finish(3, wire.CommitOnePhase)
-		p.left(id, "1+")
+		p.closeAndExpect(id, "1+")
 	})
 	t.Run("it lands in a transaction that never ends", func(t *testing.T) {
 		p, id, old, _ := strayAck(t)
 		p.ackEach(3, old[1])
 		p.finish(3, wire.CommitOnePhase)
-		p.left(id, "1+")
+		p.closeAndExpect(id, "1+")
 	})
 }
 
@@ -214,8 +214,8 @@ func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p, all := reconnected(t, "1")
 			other := p.consume("q", 5, 10)
-			p.ask(ack(wire.AckIndividual, p.receive("1+")...))
-			p.ask(&wire.RemoveInfo{ObjectID: other, LastDeliveredSequenceID: wire.NothingDelivered})
+			p.mustSucceed(ack(wire.AckIndividual, p.receive("1+")...))
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: other, LastDeliveredSequenceID: wire.NothingDelivered})
 			p.send("q", "2", "3")
 			id := p.consume("q", 1, 10)
 			all = append(all, p.receive("2", "3")...)
@@ -225,11 +225,11 @@ func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 			}
 			a := ack(wire.AckStandard, batch...)
 			a.TransactionID = p.transaction(1)
-			p.ask(a)
-			if e := p.refused(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
+			p.mustSucceed(a)
+			if e := p.mustFail(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
 				t.Errorf("the commit failed with %+v", e)
 			}
-			p.left(id, "2", "3")
+			p.closeAndExpect(id, "2", "3")
 		})
 	}
 }

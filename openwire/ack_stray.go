@@ -38,10 +38,10 @@ type suspect struct {
 
 // checkStray follows an individual acknowledgement of a delivery in a transaction. calls is held.
 func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx) {
-	s := &k.book.stray
+	s := &k.acks.stray
 	switch {
 	case delivery == 0 || id.ProducerID == nil:
-	case s.possible && k.before(id): // a confirmation names the new copy
+	case s.possible && k.isOldCopy(id): // a confirmation names the new copy
 	case s.possible:
 		if s.possible = false; !k.sub.Fresh(delivery) {
 			s.tx, s.suspects = tx, []suspect{{delivery, keyOf(id)}}
@@ -52,7 +52,7 @@ func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx
 		}
 	case tx != s.tx:
 		k.clearSuspect(delivery)
-	case len(s.suspects) < maxNamed && !slices.Contains(s.suspects, suspect{delivery, keyOf(id)}):
+	case len(s.suspects) < maxTracked && !slices.Contains(s.suspects, suspect{delivery, keyOf(id)}):
 		s.suspects = append(s.suspects, suspect{delivery, keyOf(id)})
 		k.failStray(tx)
 	}
@@ -64,7 +64,7 @@ func (k *consumer) failStray(tx *broker.Tx) {
 
 // clearSuspect records that the client has named a delivery again, and has skipped the suspects before it.
 func (k *consumer) clearSuspect(delivery uint64) {
-	s := &k.book.stray
+	s := &k.acks.stray
 	if i := slices.IndexFunc(s.suspects, func(x suspect) bool { return x.delivery == delivery }); i >= 0 {
 		k.returnSuspects(s.suspects[:i])
 		s.suspects, s.idle = s.suspects[i+1:], false
@@ -75,7 +75,7 @@ func (k *consumer) clearSuspect(delivery uint64) {
 func (k *consumer) sweepSuspects() {
 	k.calls.Lock()
 	defer k.calls.Unlock()
-	s := &k.book.stray
+	s := &k.acks.stray
 	s.suspects = slices.DeleteFunc(s.suspects, func(x suspect) bool { return !k.sub.Holds(x.delivery) })
 	if k.closed.Load() || len(s.suspects) == 0 {
 		return
@@ -107,5 +107,5 @@ func (k *consumer) returnSuspects(list []suspect) {
 // mayConfirm reports whether an individual acknowledgement may be the confirmation of a resent message.
 // A consumer without prefetch then still waits for a message. calls is held.
 func (k *consumer) mayConfirm(id *wire.MessageID, delivery uint64, tx *broker.Tx) bool {
-	return tx == k.book.stray.tx && !k.before(id) && !k.sub.Fresh(delivery)
+	return tx == k.acks.stray.tx && !k.isOldCopy(id) && !k.sub.Fresh(delivery)
 }

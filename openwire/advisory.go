@@ -14,37 +14,37 @@ import (
 // It is made of the properties that the broker gives the advisory, since these outlive a
 // stay on disk. Clients refuse to send to a temporary destination of which no DestinationInfo
 // told them, and network bridges end where a structure is missing.
-func advised(m *message.Message) wire.Data {
+func advisoryStructure(m *message.Message) wire.Data {
 	if m.Type != "Advisory" {
 		return nil
 	}
-	connection, path := &wire.ConnectionID{Value: text(m, "connectionId")}, brokers(text(m, "brokerPath"))
-	switch event := text(m, "event"); event {
+	connection, path := &wire.ConnectionID{Value: stringProperty(m, "connectionId")}, parsePath(stringProperty(m, "brokerPath"))
+	switch event := stringProperty(m, "event"); event {
 	case "DestinationAdded":
-		return &wire.DestinationInfo{ConnectionID: connection, Destination: origin(m), BrokerPath: path}
+		return &wire.DestinationInfo{ConnectionID: connection, Destination: advisoryDestination(m), BrokerPath: path}
 	case "DestinationRemoved":
-		return &wire.DestinationInfo{ConnectionID: connection, Destination: origin(m), OperationType: wire.RemoveDestination, BrokerPath: path}
+		return &wire.DestinationInfo{ConnectionID: connection, Destination: advisoryDestination(m), OperationType: wire.RemoveDestination, BrokerPath: path}
 	case "ConnectionStarted":
-		return &wire.ConnectionInfo{ConnectionID: connection, ClientID: text(m, "clientId"), UserName: text(m, "userName"), ClientIP: "tcp://" + text(m, "remoteAddress"), Manageable: true}
+		return &wire.ConnectionInfo{ConnectionID: connection, ClientID: stringProperty(m, "clientId"), UserName: stringProperty(m, "userName"), ClientIP: "tcp://" + stringProperty(m, "remoteAddress"), Manageable: true}
 	case "ConnectionStopped":
-		return removal(connection)
+		return newRemoveInfo(connection)
 	case "ConsumerAdded", "SlowConsumer":
 		return consumerInfo(m)
 	case "ConsumerRemoved":
-		return removal(consumerID(text(m, "consumerId")))
+		return newRemoveInfo(consumerID(stringProperty(m, "consumerId")))
 	case "SubscriptionRemoved":
-		return &wire.RemoveSubscriptionInfo{ConnectionID: connection, ClientID: text(m, "clientId"), SubscriptionName: text(m, "subscriptionName")}
+		return &wire.RemoveSubscriptionInfo{ConnectionID: connection, ClientID: stringProperty(m, "clientId"), SubscriptionName: stringProperty(m, "subscriptionName")}
 	case "ProducerAdded", "ProducerBlocked":
-		return &wire.ProducerInfo{ProducerID: producerID(cmp.Or(text(m, "producerId"), connection.Value)), Destination: origin(m)}
+		return &wire.ProducerInfo{ProducerID: producerID(cmp.Or(stringProperty(m, "producerId"), connection.Value)), Destination: advisoryDestination(m)}
 	case "ProducerRemoved":
-		return removal(producerID(text(m, "producerId")))
+		return newRemoveInfo(producerID(stringProperty(m, "producerId")))
 	case "MessageExpired", "MessageDead", "MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed":
-		return subject(m)
+		return advisoryMessage(m)
 	}
 	return nil
 }
 
-func removal(id wire.Data) *wire.RemoveInfo {
+func newRemoveInfo(id wire.Data) *wire.RemoveInfo {
 	return &wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.DeliveredUnknown}
 }
 
@@ -52,9 +52,9 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 	flag := func(name string) bool { v, _ := m.Property(name); return v == true }
 	number := func(name string) int32 { v, _ := m.Property(name); n, _ := v.(int32); return n }
 	info := &wire.ConsumerInfo{
-		ConsumerID: consumerID(text(m, "consumerId")), Destination: origin(m), Selector: text(m, "selector"), SubscriptionName: text(m, "subscriptionName"),
+		ConsumerID: consumerID(stringProperty(m, "consumerId")), Destination: advisoryDestination(m), Selector: stringProperty(m, "selector"), SubscriptionName: stringProperty(m, "subscriptionName"),
 		PrefetchSize: number("prefetchSize"), Priority: int8(number("priority")), Browser: flag("browser"), Exclusive: flag("exclusive"),
-		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: brokers(text(m, "brokerPath")),
+		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: parsePath(stringProperty(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
 	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
@@ -62,50 +62,50 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 			info.NetworkConsumerPath = k.remote // lets a bridge recognize a consumer that it reaches on two routes
 		}
 	}
-	if owner := text(m, "subscriptionOwner"); owner != "" {
+	if owner := stringProperty(m, "subscriptionOwner"); owner != "" {
 		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
 	} else if info.SubscriptionName != "" {
-		info.ClientID = text(m, "clientId")
+		info.ClientID = stringProperty(m, "clientId")
 	}
 	return info
 }
 
 // subject returns the message that an advisory is about, with its body if the policy of
 // its destination includes that.
-func subject(m *message.Message) *wire.Message {
+func advisoryMessage(m *message.Message) *wire.Message {
 	e, ok := m.Attached.(*broker.Event)
 	if !ok || e.Message == nil { // it was on disk
-		producer, sequence, _ := wire.ParseMessageID(text(m, "orignalMessageId"))
-		return &wire.Message{Kind: wire.TypeMessage, ProducerID: &producer, Destination: origin(m), MessageID: &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}}
+		producer, sequence, _ := wire.ParseMessageID(stringProperty(m, "orignalMessageId"))
+		return &wire.Message{Kind: wire.TypeMessage, ProducerID: &producer, Destination: advisoryDestination(m), MessageID: &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}}
 	}
-	about := new(outgoing).dispatch(&consumer{}, &broker.Delivery{Message: e.Message, Destination: e.Destination}, 0).Message
+	subject := new(outgoing).dispatch(&consumer{}, &broker.Delivery{Message: e.Message, Destination: e.Destination}, 0).Message
 	if m.Body == nil {
-		about.Content, about.Compressed = nil, false
+		subject.Content, subject.Compressed = nil, false
 	}
-	return about
+	return subject
 }
 
 // origin returns the destination that an advisory is about.
-func origin(m *message.Message) *wire.Destination {
-	d, err := message.ParseDestination(text(m, "orignalDestination"))
+func advisoryDestination(m *message.Message) *wire.Destination {
+	d, err := message.ParseDestination(stringProperty(m, "orignalDestination"))
 	if err != nil {
 		return nil
 	}
-	return to(d)
+	return toDestination(d)
 }
 
 func consumerID(id string) *wire.ConsumerID {
-	connection, session, value := parts(id)
+	connection, session, value := splitID(id)
 	return &wire.ConsumerID{ConnectionID: connection, SessionID: session, Value: value}
 }
 
 func producerID(id string) *wire.ProducerID {
-	connection, session, value := parts(id)
+	connection, session, value := splitID(id)
 	return &wire.ProducerID{ConnectionID: connection, SessionID: session, Value: value}
 }
 
 // parts takes connection:session:value apart. What looks otherwise is a connection.
-func parts(id string) (connection string, session, value int64) {
+func splitID(id string) (connection string, session, value int64) {
 	second := strings.LastIndexByte(id, ':')
 	first := strings.LastIndexByte(id[:max(second, 0)], ':')
 	if first < 0 {
@@ -119,7 +119,7 @@ func parts(id string) (connection string, session, value int64) {
 	return id[:first], session, value
 }
 
-func text(m *message.Message, name string) string {
+func stringProperty(m *message.Message, name string) string {
 	v, _ := m.Property(name)
 	s, _ := v.(string)
 	return s

@@ -15,7 +15,7 @@ func (p *peer) watch(topic string) func() wire.Data {
 	p.t.Helper()
 	p.sent++
 	id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: p.sent}
-	p.ask(&wire.ConsumerInfo{ConsumerID: id, PrefetchSize: 1000, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory." + topic}})
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, PrefetchSize: 1000, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory." + topic}})
 	var last wire.Data
 	return func() wire.Data {
 		p.t.Helper()
@@ -55,35 +55,35 @@ func TestAdvisoriesHaveBodies(t *testing.T) {
 	w2 := login(t, address, "w2")
 	next2 := w2.watch("Consumer.Queue.q")
 	consumer := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 7}
-	c.ask(&wire.ConsumerInfo{ConsumerID: consumer, Destination: queue, PrefetchSize: 3, Selector: "a = 1", Exclusive: true, Priority: 5})
+	c.mustSucceed(&wire.ConsumerInfo{ConsumerID: consumer, Destination: queue, PrefetchSize: 3, Selector: "a = 1", Exclusive: true, Priority: 5})
 	info, ok := next2().(*wire.ConsumerInfo)
 	check(info, ok && *info.ConsumerID == *consumer && *info.Destination == *queue && info.PrefetchSize == 3 && info.Selector == "a = 1" && info.Exclusive && info.Priority == 5 && !info.Browser)
-	c.ask(&wire.RemoveInfo{ObjectID: consumer})
-	gone, ok := next2().(*wire.RemoveInfo)
-	check(gone, ok && fmt.Sprint(gone.ObjectID) == "c:1:7")
+	c.mustSucceed(&wire.RemoveInfo{ObjectID: consumer})
+	removed, ok := next2().(*wire.RemoveInfo)
+	check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:7")
 
 	w3 := login(t, address, "w3")
 	next3 := w3.watch("Producer.Queue.q")
 	producer := &wire.ProducerID{ConnectionID: "c", SessionID: 1, Value: 9}
-	c.ask(&wire.ProducerInfo{ProducerID: producer, Destination: queue})
-	made, ok := next3().(*wire.ProducerInfo)
-	check(made, ok && *made.ProducerID == *producer && *made.Destination == *queue)
-	c.ask(&wire.RemoveInfo{ObjectID: producer})
-	gone, ok = next3().(*wire.RemoveInfo)
-	check(gone, ok && fmt.Sprint(gone.ObjectID) == "c:1:9")
+	c.mustSucceed(&wire.ProducerInfo{ProducerID: producer, Destination: queue})
+	added, ok := next3().(*wire.ProducerInfo)
+	check(added, ok && *added.ProducerID == *producer && *added.Destination == *queue)
+	c.mustSucceed(&wire.RemoveInfo{ObjectID: producer})
+	removed, ok = next3().(*wire.RemoveInfo)
+	check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:9")
 
 	w4 := login(t, address, "w4")
 	next4 := w4.watch("MessageDelivered.Queue.q")
 	sent := c.message("q", "hello")
-	c.ask(sent)
+	c.mustSucceed(sent)
 	m, ok := next4().(*wire.Message)
 	check(m, ok && m.MessageID.String() == sent.MessageID.String() && *m.Destination == *queue && m.Kind == wire.TypeTextMessage && string(m.Content) == string(sent.Content))
 
-	c.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+	c.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
 	c.conn.Close()
 	for {
-		if gone, ok := next().(*wire.RemoveInfo); ok {
-			check(gone, fmt.Sprint(gone.ObjectID) == "c")
+		if removed, ok := next().(*wire.RemoveInfo); ok {
+			check(removed, fmt.Sprint(removed.ObjectID) == "c")
 			break
 		}
 	}
@@ -93,12 +93,12 @@ func TestAdvisoriesHaveBodies(t *testing.T) {
 func TestAdvisoryFromDisk(t *testing.T) {
 	m := &message.Message{Type: "Advisory", Properties: []message.Property{{Name: "event", Value: "MessageDead"},
 		{Name: "orignalMessageId", Value: "ID:h-1-2:1:1:1:5"}, {Name: "orignalDestination", Value: "queue://q"}}}
-	got, ok := advised(m).(*wire.Message)
+	got, ok := advisoryStructure(m).(*wire.Message)
 	if !ok || got.MessageID.String() != "ID:h-1-2:1:1:1:5" || got.Destination.Name != "q" {
 		t.Errorf("%+v", got)
 	}
 	m.Type = "mine"
-	if d := advised(m); d != nil {
+	if d := advisoryStructure(m); d != nil {
 		t.Errorf("an application's message has %+v", d)
 	}
 }

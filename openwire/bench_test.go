@@ -11,7 +11,7 @@ import (
 // BenchmarkMessage turns a text message of 1 kB into the broker's and back, without the
 // network.
 func BenchmarkMessage(b *testing.B) {
-	c := &conversation{opt: Options{}.withDefaults()}
+	c := &connection{opt: Options{}.withDefaults()}
 	producer := &wire.ProducerID{ConnectionID: "ID:host.example.org-45121-1795438151494-1:1", SessionID: 1, Value: 1}
 	w := &wire.Message{Kind: wire.TypeTextMessage, ProducerID: producer, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "orders"},
 		MessageID: &wire.MessageID{ProducerID: producer, ProducerSequenceID: 12345}, Persistent: true, Priority: 4, Timestamp: 1795438151494,

@@ -22,11 +22,11 @@ import (
 
 // passingURL is where the clients of BenchmarkPassing connect. They are a process of their
 // own, so that all that this one spends is the broker's.
-const passingURL = "QUORATE_PASSING_URL"
+const throughputURL = "QUORATE_PASSING_URL"
 
 func TestMain(m *testing.M) {
-	if url := os.Getenv(passingURL); url != "" {
-		if err := pass(url, os.Stdin, os.Stdout); err != nil {
+	if url := os.Getenv(throughputURL); url != "" {
+		if err := runClients(url, os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -54,7 +54,7 @@ func BenchmarkPassing(b *testing.B) {
 			n := solo.Start(b, broker.Config{})
 			address := n.Serve(func(ctx context.Context, c net.Conn) { _ = p.serve(ctx, c, n.Broker) })
 			clients := exec.Command(os.Args[0])
-			clients.Env, clients.Stderr = append(os.Environ(), passingURL+"="+fmt.Sprintf(p.url, address)), os.Stderr
+			clients.Env, clients.Stderr = append(os.Environ(), throughputURL+"="+fmt.Sprintf(p.url, address)), os.Stderr
 			in, err1 := clients.StdinPipe()
 			out, err2 := clients.StdoutPipe()
 			if err := errors.Join(err1, err2, clients.Start()); err != nil {
@@ -68,11 +68,11 @@ func BenchmarkPassing(b *testing.B) {
 			wait()
 			b.ReportAllocs()
 			b.ResetTimer()
-			before := processorTime()
+			before := cpuTime()
 			fmt.Fprintln(in, b.N)
 			wait()
 			b.StopTimer()
-			b.ReportMetric(float64(processorTime()-before)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64(cpuTime()-before)/float64(b.N), "cpu-ns/op")
 			if err := clients.Wait(); err != nil {
 				b.Fatal(err)
 			}
@@ -81,7 +81,7 @@ func BenchmarkPassing(b *testing.B) {
 }
 
 // processorTime is what this process has used.
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
 		panic(err)
@@ -91,7 +91,7 @@ func processorTime() time.Duration {
 
 // pass connects two clients, writes a line, reads how many messages to pass, passes them, and
 // writes another line.
-func pass(url string, in, out *os.File) error {
+func runClients(url string, in, out *os.File) error {
 	ctx := context.Background()
 	from, err := client.Dial(ctx, url, client.Options{Window: 100})
 	if err != nil {

@@ -18,23 +18,23 @@ import (
 
 // meet takes the introduction of another broker. A client's has no effect. After the login, an
 // introduction only requests the list of durable subscriptions again.
-func (c *conversation) meet(info *wire.BrokerInfo) {
+func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 	if !info.NetworkConnection {
 		return
 	}
 	if c.bc != nil {
-		c.tellDurables()
+		c.sendDurables()
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection
 	if info.BrokerID != nil {
-		c.via = pathText([]*wire.BrokerID{info.BrokerID})
+		c.remoteBrokerPath = formatPath([]*wire.BrokerID{info.BrokerID})
 	}
-	c.asked = info.NetworkProperties
+	c.networkProperties = info.NetworkProperties
 }
 
 // welcome tells the operator of another broker, once it is let in.
-func (c *conversation) welcome() {
+func (c *connection) logBridgeConnected() {
 	if c.bridge == "" || c.opt.Inner {
 		return
 	}
@@ -45,7 +45,7 @@ func (c *conversation) welcome() {
 }
 
 // pathText writes a list of brokers as ActiveMQ does where selectors see it.
-func pathText(path []*wire.BrokerID) string {
+func formatPath(path []*wire.BrokerID) string {
 	if len(path) == 0 {
 		return ""
 	}
@@ -55,18 +55,18 @@ func pathText(path []*wire.BrokerID) string {
 			names = append(names, id.Value)
 		}
 	}
-	return "[" + strings.Join(names, pathComma) + "]"
+	return "[" + strings.Join(names, pathSeparator) + "]"
 }
 
-const pathComma = ", "
+const pathSeparator = ", "
 
 // brokers is the opposite of pathText.
-func brokers(path string) []*wire.BrokerID {
+func parsePath(path string) []*wire.BrokerID {
 	if len(path) < 2 {
 		return nil
 	}
 	var all []*wire.BrokerID
-	for name := range strings.SplitSeq(path[1:len(path)-1], pathComma) {
+	for name := range strings.SplitSeq(path[1:len(path)-1], pathSeparator) {
 		all = append(all, &wire.BrokerID{Value: name})
 	}
 	return all
@@ -77,7 +77,7 @@ const brokerPath = "JMSActiveMQBrokerPath"
 
 // forwards returns the selector of what a bridge may take: no message that has come through as
 // many brokers as it may, nor one that was at the bridge's other end.
-func forwards(f *wire.NetworkBridgeFilter) string {
+func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	switch {
 	case f.MessageTTL == 0:
 		return "FALSE"
@@ -86,9 +86,9 @@ func forwards(f *wire.NetworkBridgeFilter) string {
 	}
 	var limits []string
 	if f.NetworkBrokerID != nil {
-		limits = append(limits, "NOT ("+visited(f.NetworkBrokerID)+")")
+		limits = append(limits, "NOT ("+visitedSelector(f.NetworkBrokerID)+")")
 	}
-	if f.MessageTTL > 0 && f.MessageTTL <= mostHops {
+	if f.MessageTTL > 0 && f.MessageTTL <= maxHops {
 		limits = append(limits, brokerPath+" NOT LIKE '"+strings.Repeat("%,", int(f.MessageTTL)-1)+"%'")
 	}
 	if limits == nil {
@@ -98,22 +98,22 @@ func forwards(f *wire.NetworkBridgeFilter) string {
 }
 
 // visited returns the selector of messages that were at a broker.
-func visited(id *wire.BrokerID) string {
+func visitedSelector(id *wire.BrokerID) string {
 	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(id.Value)
-	var any []string
-	for _, around := range []string{"%[#]%", "%[#,%", "% #,%", "% #]%"} {
-		any = append(any, brokerPath+" LIKE '"+strings.Replace(around, "#", name, 1)+`' ESCAPE '\'`)
+	var conditions []string
+	for _, pattern := range []string{"%[#]%", "%[#,%", "% #,%", "% #]%"} {
+		conditions = append(conditions, brokerPath+" LIKE '"+strings.Replace(pattern, "#", name, 1)+`' ESCAPE '\'`)
 	}
-	return strings.Join(any, " OR ")
+	return strings.Join(conditions, " OR ")
 }
 
 // mostHops is the highest limit of brokers that is looked at. No network has so many.
-const mostHops = 100
+const maxHops = 100
 
 var conversionPrefixes = regexp.MustCompile(`^(\s*(no_)?convert_string_expressions:)*`)
 
 // both returns a selector that selects what two of them do; the first one may be "".
-func both(a, b string) string {
+func andSelectors(a, b string) string {
 	if a == "" {
 		return b
 	}

@@ -16,7 +16,7 @@ import (
 // subscriptions that has no subscriber in the list, including the backlog, so the list must be complete.
 
 // askedTopics are the topics of a request for the list.
-type askedTopics struct {
+type durablesRequest struct {
 	all     []string
 	forced  []string // have ?forceDurable=true: every consumer counts as a durable subscriber
 	virtual bool     // useVirtualDestSubs: the consumers of virtual destinations count, too
@@ -24,13 +24,13 @@ type askedTopics struct {
 }
 
 // asksDurables reports whether the properties of a network connector ask for the list, and for which topics.
-func asksDurables(asked string) (topics askedTopics, asks bool) {
+func parseDurablesRequest(connectorProperties string) (topics durablesRequest, requested bool) {
 	values := map[string]string{}
-	for _, p := range properties.Parse([]byte(asked)) {
+	for _, p := range properties.Parse([]byte(connectorProperties)) {
 		values[p.Name] = p.Value
 	}
-	for one := range strings.SplitSeq(strings.Trim(values["dynamicallyIncludedDestinations"], "[]"), ",") {
-		name, options, _ := strings.Cut(strings.TrimSpace(one), "?")
+	for entry := range strings.SplitSeq(strings.Trim(values["dynamicallyIncludedDestinations"], "[]"), ",") {
+		name, options, _ := strings.Cut(strings.TrimSpace(entry), "?")
 		if d, err := message.ParseDestination(name); err == nil && d.Kind == message.Topic {
 			topics.all = append(topics.all, d.Name)
 			if slices.Contains(strings.Split(strings.ToLower(options), "&"), "forcedurable=true") {
@@ -44,7 +44,7 @@ func asksDurables(asked string) (topics askedTopics, asks bool) {
 }
 
 // matching returns the topics of a subscription that match a pattern. A subscription may name several topics, separated by commas.
-func matching(patterns []string, topics string) []string {
+func matchingTopics(patterns []string, topics string) []string {
 	if slices.Contains(patterns, ">") {
 		return []string{topics}
 	}
@@ -56,7 +56,7 @@ func matching(patterns []string, topics string) []string {
 // withCounts adds what quorate migrate needs to prove that nothing is left; ActiveMQ has no such option.
 // MaximumPendingMessageLimit becomes the number of pending messages plus one, so 0 means unknown. An entry
 // without a destination says that the user's permissions hide a subscription or a prepared transaction.
-func (c *conversation) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
+func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
 	pending, hidden := c.bc.Backlogs()
 	for _, s := range list {
 		if n, ok := pending[[2]string{s.ClientID, s.SubscriptionName}]; ok {
@@ -70,9 +70,9 @@ func (c *conversation) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInf
 }
 
 // tellDurables sends the list to a broker that asks for it.
-func (c *conversation) tellDurables() {
-	topics, asks := asksDurables(c.asked)
-	if !asks || c.agreed.Version < 12 {
+func (c *connection) sendDurables() {
+	topics, requested := parseDurablesRequest(c.networkProperties)
+	if !requested || c.agreed.Version < 12 {
 		return
 	}
 	var list []*wire.ConsumerInfo
@@ -81,7 +81,7 @@ func (c *conversation) tellDurables() {
 		consumers = append(consumers, c.bc.VirtualTopicDemand()...)
 	}
 	for _, s := range durables {
-		for _, name := range matching(topics.all, s.Topic) {
+		for _, name := range matchingTopics(topics.all, s.Topic) {
 			// The ids must differ: ActiveMQ ignores a second consumer with the same id.
 			id := &wire.ConsumerID{ConnectionID: "OFFLINE-" + c.bc.ID(), SessionID: 1, Value: int64(len(list))}
 			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
@@ -92,9 +92,9 @@ func (c *conversation) tellDurables() {
 		list = c.withCounts(list)
 	}
 	for _, s := range consumers {
-		for _, name := range matching(topics.forced, s.Destination.Name) {
+		for _, name := range matchingTopics(topics.forced, s.Destination.Name) {
 			list = append(list, &wire.ConsumerInfo{ConsumerID: consumerID(s.ID), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
-				BrokerPath: brokers(s.Via), NetworkSubscription: s.Via != ""})
+				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}
 	}
 	if len(list) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions

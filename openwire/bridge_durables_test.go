@@ -13,13 +13,13 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	for i, name := range []string{"news.eu", "other"} {
-		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: name, Selector: "a = 1",
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: name, Selector: "a = 1",
 			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}})
 	}
 	b := dial(t, address, wire.Options{})
-	b.say(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "#comment\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[queue\\://x, topic\\://news.>]\n"})
-	b.say(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
-	list := b.want(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo)
+	b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "#comment\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[queue\\://x, topic\\://news.>]\n"})
+	b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+	list := b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo)
 	if len(list.SubscriptionInfos) != 1 {
 		t.Fatalf("%+v", list)
 	}
@@ -34,17 +34,17 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	for i, s := range [][2]string{{"news,other", "two"}, {"forced", "durable"}, {"forced", ""}, {"news", ""}} {
-		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
 			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s[0]}})
 	}
 	b := dial(t, address, wire.Options{})
-	b.say(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
+	b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
 		NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
-	b.say(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // as ActiveMQ does before its login
-	b.say(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+	b.write(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // as ActiveMQ does before its login
+	b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
 	var got []string
 	ids := map[wire.ConsumerID]bool{}
-	for _, s := range b.want(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos {
+	for _, s := range b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos {
 		got, ids[*s.ConsumerID] = append(got, s.Destination.Name+"/"+s.SubscriptionName), true
 	}
 	slices.Sort(got)
@@ -59,7 +59,7 @@ func TestMessageForOneConsumer(t *testing.T) {
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	subscribe := func(p *peer, prefetch int32) *wire.ConsumerID {
 		id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: int64(prefetch)}
-		p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, SubscriptionName: "s", PrefetchSize: prefetch})
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, SubscriptionName: "s", PrefetchSize: prefetch})
 		return id
 	}
 	a, b := login(t, address, "a"), login(t, address, "b")
@@ -67,16 +67,16 @@ func TestMessageForOneConsumer(t *testing.T) {
 	subscribe(b, 10)
 	m := a.message("", "for a")
 	m.Destination, m.TargetConsumerID, m.RedeliveryCounter = topic, target, 3
-	a.ask(m)
+	a.mustSucceed(m)
 	m = a.message("", "for both")
 	m.Destination = topic
-	a.ask(m)
+	a.mustSucceed(m)
 	b.receive("for both")
-	a.ask(&wire.RemoveInfo{ObjectID: target})
+	a.mustSucceed(&wire.RemoveInfo{ObjectID: target})
 	subscribe(a, 10)
 	a.receive("for a+3", "for both")
 
 	m = a.message("q", "for nobody")
 	m.TargetConsumerID = &wire.ConsumerID{ConnectionID: "b", SessionID: 1, Value: 10}
-	a.refused(m)
+	a.mustFail(m)
 }

@@ -12,8 +12,8 @@ func bridge(t *testing.T, address, id string) *peer {
 	t.Helper()
 	p := dial(t, address, wire.Options{})
 	p.id = id
-	p.say(&wire.BrokerInfo{BrokerName: "amq", BrokerID: &wire.BrokerID{Value: "ID:amq"}, NetworkConnection: true, NetworkProperties: "name=NC"})
-	p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: "NC_amq_outbound"})
+	p.write(&wire.BrokerInfo{BrokerName: "amq", BrokerID: &wire.BrokerID{Value: "ID:amq"}, NetworkConnection: true, NetworkProperties: "name=NC"})
+	p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: "NC_amq_outbound"})
 	return p
 }
 
@@ -25,16 +25,16 @@ func TestBridgeSendsAgain(t *testing.T) {
 		t.Helper()
 		m := p.message(queue, text)
 		m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: number}
-		p.ask(m)
+		p.mustSucceed(m)
 	}
 	p := bridge(t, address, "n1")
 	forward(p, "q", 5, "5")
 	forward(p, "q", 2, "2") // from another queue over there
 	forward(p, "other", 5, "5")
-	again := bridge(t, address, "n2") // before anybody has noticed that the first one is lost
-	forward(again, "q", 5, "5")
-	forward(again, "q", 2, "2")
-	forward(again, "q", 6, "6")
+	resent := bridge(t, address, "n2") // before anybody has noticed that the first one is lost
+	forward(resent, "q", 5, "5")
+	forward(resent, "q", 2, "2")
+	forward(resent, "q", 6, "6")
 	c := login(t, address, "c")
 	c.consume("q", 1, 10)
 	c.receive("5", "2", "6")
@@ -51,13 +51,13 @@ func TestBridgeReturns(t *testing.T) {
 		{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: 5},
 		{ProducerID: &wire.ProducerID{}, TextView: "of STOMP"},
 	} {
-		for _, path := range [][]*wire.BrokerID{through("a"), through("a", "localhost", "a"), through("a", "localhost", "a", "localhost", "a")} {
+		for _, path := range [][]*wire.BrokerID{pathOf("a"), pathOf("a", "localhost", "a"), pathOf("a", "localhost", "a", "localhost", "a")} {
 			for range 2 { // the second one is sent again
-				m := p.message("q", pathText(path))
+				m := p.message("q", formatPath(path))
 				m.MessageID, m.BrokerPath = id, path
-				p.ask(m)
+				p.mustSucceed(m)
 			}
-			c.receive(pathText(path))
+			c.receive(formatPath(path))
 		}
 	}
 	p.send("q", "last")

@@ -13,7 +13,7 @@ import (
 type Cluster struct {
 	mu      sync.Mutex
 	brokers string // as ConnectionControl has them
-	clients map[*conversation]struct{}
+	clients map[*connection]struct{}
 }
 
 // Set changes the addresses, which are those of all nodes, such as tcp://host:61616. The
@@ -27,26 +27,26 @@ func (s *Cluster) Set(urls []string) {
 	}
 	s.brokers = brokers
 	for c := range s.clients {
-		s.tellLocked(c)
+		s.sendLocked(c)
 	}
 }
 
 // join tells a client that has logged in, now and after each change.
-func (s *Cluster) join(c *conversation) {
+func (s *Cluster) join(c *connection) {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.clients == nil {
-		s.clients = make(map[*conversation]struct{})
+		s.clients = make(map[*connection]struct{})
 	}
 	s.clients[c] = struct{}{}
-	s.tellLocked(c)
+	s.sendLocked(c)
 }
 
 // leave forgets a client.
-func (s *Cluster) leave(c *conversation) {
+func (s *Cluster) leave(c *connection) {
 	if s == nil {
 		return
 	}
@@ -55,7 +55,7 @@ func (s *Cluster) leave(c *conversation) {
 	delete(s.clients, c)
 }
 
-func (s *Cluster) tellLocked(c *conversation) {
+func (s *Cluster) sendLocked(c *connection) {
 	if s.brokers != "" {
 		c.send(&wire.ConnectionControl{ConnectedBrokers: s.brokers})
 	}

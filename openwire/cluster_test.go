@@ -14,18 +14,18 @@ func TestClusterAddresses(t *testing.T) {
 	nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
 	_, address := serve(t, broker.Config{}, Options{Cluster: nodes, URL: "tcp://a:1"})
 	p := dial(t, address, wire.Options{})
-	p.say(&wire.ConnectionInfo{Head: wire.Head{CommandID: 1, ResponseRequired: true}, ConnectionID: &wire.ConnectionID{Value: "c"}, Manageable: true})
-	if got := p.want(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://b:1" || got.FaultTolerant || got.RebalanceConnection {
+	p.write(&wire.ConnectionInfo{Head: wire.Head{CommandID: 1, ResponseRequired: true}, ConnectionID: &wire.ConnectionID{Value: "c"}, Manageable: true})
+	if got := p.expect(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://b:1" || got.FaultTolerant || got.RebalanceConnection {
 		t.Errorf("%+v", got)
 	}
-	p.want(wire.TypeResponse)
+	p.expect(wire.TypeResponse)
 	other := login(t, address, "other") // it cannot use them
 	nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
 	nodes.Set([]string{"tcp://a:1", "tcp://c:1"})
-	if got := p.want(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://c:1" {
+	if got := p.expect(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://c:1" {
 		t.Errorf("%+v", got)
 	}
-	other.ask(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: "other", Value: 1}})
+	other.mustSucceed(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: "other", Value: 1}})
 	if len(other.queued) > 0 {
 		t.Errorf("a client that did not ask was told %+v", other.queued)
 	}

@@ -22,17 +22,17 @@ func TestLogin(t *testing.T) {
 	info := func(id, password string) *wire.ConnectionInfo {
 		return &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: "client", Password: password}
 	}
-	if e := p.refused(info("c1", "guess")); e.Class != "java.lang.SecurityException" || strings.Contains(e.Message, "wrong") {
+	if e := p.mustFail(info("c1", "guess")); e.Class != "java.lang.SecurityException" || strings.Contains(e.Message, "wrong") {
 		t.Errorf("%+v", e)
 	}
 	if d, err := p.read(); err != io.EOF {
 		t.Errorf("after the refusal came %v, %v", d, err)
 	}
-	dial(t, address, wire.Options{}).ask(info("c2", "secret"))
-	if e := dial(t, address, wire.Options{}).refused(info("c3", "secret")); e.Class != "javax.jms.InvalidClientIDException" {
+	dial(t, address, wire.Options{}).mustSucceed(info("c2", "secret"))
+	if e := dial(t, address, wire.Options{}).mustFail(info("c3", "secret")); e.Class != "javax.jms.InvalidClientIDException" {
 		t.Errorf("the client id of another connection: %+v", e)
 	}
-	if e := dial(t, address, wire.Options{}).refused(&wire.SessionInfo{}); !strings.Contains(e.Message, "before the ConnectionInfo") {
+	if e := dial(t, address, wire.Options{}).mustFail(&wire.SessionInfo{}); !strings.Contains(e.Message, "before the ConnectionInfo") {
 		t.Errorf("a session before the login: %+v", e)
 	}
 }
@@ -43,11 +43,11 @@ func TestVersions(t *testing.T) {
 	for version := int32(1); version <= wire.Newest; version++ {
 		p := dial(t, address, wire.Options{Version: version, Tight: version%2 == 0, Cache: version%3 == 0, CacheSize: 1024})
 		p.id = "c"
-		p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
+		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
 		p.send("q", "hello")
 		p.consume("q", 1, 10)
-		p.ask(ack(wire.AckStandard, p.receive("hello")...))
-		p.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+		p.mustSucceed(ack(wire.AckStandard, p.receive("hello")...))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
 	}
 }
 
@@ -58,20 +58,20 @@ func TestAcknowledgements(t *testing.T) {
 	p.send("q", "1", "2", "3", "4", "5", "6")
 	id := p.consume("q", 1, 2)
 	first := p.receive("1", "2")
-	p.ask(ack(wire.AckDelivered, first...)) // makes room, removes nothing
+	p.mustSucceed(ack(wire.AckDelivered, first...)) // makes room, removes nothing
 	second := p.receive("3", "4")
-	p.ask(ack(wire.AckIndividual, first[0], second[0])) // only 3
+	p.mustSucceed(ack(wire.AckIndividual, first[0], second[0])) // only 3
 	five := p.receive("5")
 	poison := ack(wire.AckPoison, second[1])
 	poison.PoisonCause = &wire.Throwable{Class: "java.lang.Throwable", Message: "too often"}
-	p.ask(poison)
+	p.mustSucceed(poison)
 	six := p.receive("6")
-	p.ask(ack(wire.AckStandard, first...))
-	p.ask(ack(wire.AckRedelivered, five...)) // the client tries again by itself
+	p.mustSucceed(ack(wire.AckStandard, first...))
+	p.mustSucceed(ack(wire.AckRedelivered, five...)) // the client tries again by itself
 	late := ack(wire.AckStandard, five...)
 	late.FirstMessageID, late.LastMessageID = &wire.MessageID{BrokerSequenceID: 7}, &wire.MessageID{BrokerSequenceID: 8}
-	p.ask(late) // of an earlier connection: nothing happens
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(late) // of an earlier connection: nothing happens
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
 	p.consume("q", 2, 10)
 	p.receive("5+1", "6")
 	p.consume("ActiveMQ.DLQ", 3, 10)
@@ -101,18 +101,18 @@ func TestRollback(t *testing.T) {
 	got := p.receive("1", "2")
 	for _, step := range []wire.TransactionStep{wire.Rollback, wire.CommitOnePhase} {
 		tx := &wire.LocalTransactionID{Value: int64(step), ConnectionID: wire.ConnectionID{Value: "c"}}
-		p.say(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+		p.write(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
 		m := p.message("out", "in "+map[wire.TransactionStep]string{wire.Rollback: "vain", wire.CommitOnePhase: "time"}[step])
 		m.TransactionID = tx
-		p.say(m)
+		p.write(m)
 		a := ack(wire.AckStandard, got...)
 		a.TransactionID = tx
-		p.say(a)
-		p.ask(&wire.TransactionInfo{TransactionID: tx, Step: step})
+		p.write(a)
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: step})
 	}
 	p.consume("out", 2, 10)
 	p.receive("in time")
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.DeliveredUnknown})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.DeliveredUnknown})
 	p.send("q", "3")
 	p.consume("q", 3, 10)
 	p.receive("3") // 1 and 2 are consumed
@@ -126,9 +126,9 @@ func TestRefusedInTransaction(t *testing.T) {
 	for _, text := range []string{"short", strings.Repeat("long", 100)} {
 		m := p.message("q", text)
 		m.TransactionID = tx
-		p.say(m)
+		p.write(m)
 	}
-	if e := p.refused(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
+	if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
 		t.Errorf("%+v", e)
 	}
 	p.send("q", "next")
@@ -142,14 +142,14 @@ func TestPull(t *testing.T) {
 	p := login(t, address, "c")
 	id := p.consume("q", 1, 0)
 	pull := &wire.MessagePull{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Timeout: -1}
-	p.ask(pull)
+	p.mustSucceed(pull)
 	p.receive("nothing")
 	pull.Timeout = 0 // wait for ever
-	p.ask(pull)
+	p.mustSucceed(pull)
 	p.send("q", "1", "2")
 	p.receive("1")
 	pull.Timeout = 60000
-	p.ask(pull)
+	p.mustSucceed(pull)
 	p.receive("2")
 }
 
@@ -159,9 +159,9 @@ func TestPullBrowser(t *testing.T) {
 	p := login(t, address, "c")
 	p.send("q", "1", "2")
 	id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
-	p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Browser: true})
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Browser: true})
 	for _, texts := range [][]string{{"1", "2", "nothing"}, {"nothing"}} {
-		p.ask(&wire.MessagePull{ConsumerID: id, Timeout: -1})
+		p.mustSucceed(&wire.MessagePull{ConsumerID: id, Timeout: -1})
 		p.receive(texts...)
 	}
 }
@@ -182,10 +182,10 @@ func TestBrowseSeveral(t *testing.T) {
 		{"a.2,new,b", []string{"3", "4"}},
 		{"c.>", nil},
 	} {
-		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)},
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)},
 			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: c.name}, PrefetchSize: 1, Browser: true})
 		for _, text := range c.want {
-			p.ask(ack(wire.AckStandard, p.receive(text)...))
+			p.mustSucceed(ack(wire.AckStandard, p.receive(text)...))
 		}
 		p.receive("nothing")
 	}
@@ -197,20 +197,20 @@ func TestPullPastTooLong(t *testing.T) {
 	login(t, address, "sender").send("q", strings.Repeat("x", 5000), "short")
 	p := dial(t, address, wire.Options{Version: wire.Newest, MaxFrameSize: 3000})
 	p.id = "c"
-	p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
-	p.ask(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
+	p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
+	p.mustSucceed(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
 	p.receive("short")
 }
 
 // TestPullOfDuplicates asks for a message after a failover, and is given what the client had
 // before: outside of a transaction, or within one. It waits for another one.
 func TestPullOfDuplicates(t *testing.T) {
-	_, p := comesBack(t, "1", "2", "3")
-	p.ask(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
-	p.ask(refusal(p.receive("1+1")[0]))
+	_, p := sendAndReconnect(t, "1", "2", "3")
+	p.mustSucceed(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
+	p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
 	expected := ack(wire.AckDelivered, p.receive("2+1")...)
 	expected.FirstMessageID = nil
-	p.ask(expected)
+	p.mustSucceed(expected)
 	p.receive("3+1")
 }
 
@@ -219,7 +219,7 @@ func TestPullOfDuplicates(t *testing.T) {
 func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 	p, _ := reconnected(t, "1", "2", "3")
 	id := p.consume("q", 1, 0)
-	p.ask(&wire.MessagePull{ConsumerID: id})
+	p.mustSucceed(&wire.MessagePull{ConsumerID: id})
 	p.ackEach(1, p.receive("1+1")...)
 	second := p.receive("2+1")
 	p.finish(1, wire.CommitOnePhase)
@@ -234,7 +234,7 @@ func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 // TestRefusedConsumer has a message that is too long come to a consumer whose subscription is
 // refused in the end.
 func TestRefusedConsumer(t *testing.T) {
-	new(consumer).refuse(&broker.Delivery{}, wire.ErrTooBig)
+	new(consumer).decline(&broker.Delivery{}, wire.ErrTooBig)
 }
 
 // TestReplay does what the failover transport does on a new connection: consumers begin
@@ -245,29 +245,29 @@ func TestReplay(t *testing.T) {
 	p := login(t, address, "c", failover)
 	p.send("q", "1")
 	m := p.message("q", "2")
-	p.ask(m)
+	p.mustSucceed(m)
 	id := p.consume("q", 1, 10)
 	old := p.receive("1", "2")
 	n.Failover()
 
 	p = dial(t, address, wire.Options{})
 	p.id, p.sent = "c", 2
-	p.say(&wire.ConnectionControl{FaultTolerant: true})
-	p.say(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c", FaultTolerant: true, FailoverReconnect: true})
+	p.write(&wire.ConnectionControl{FaultTolerant: true})
+	p.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c", FaultTolerant: true, FailoverReconnect: true})
 	p.consume("q", 1, 0)
-	p.ask(m) // again
-	p.ask(&wire.ConsumerControl{ConsumerID: id, Prefetch: 10})
-	again := p.receive("1+1", "2+1")
+	p.mustSucceed(m) // again
+	p.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 10})
+	resent := p.receive("1+1", "2+1")
 	// A transaction that was open acknowledges the messages as they came the first time.
-	for _, d := range again {
-		p.ask(ack(wire.AckDelivered, d))
+	for _, d := range resent {
+		p.mustSucceed(ack(wire.AckDelivered, d))
 	}
 	tx := &wire.LocalTransactionID{Value: 1}
 	a := ack(wire.AckStandard, old...)
 	a.TransactionID = tx
-	p.ask(a)
-	p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.DeliveredUnknown})
+	p.mustSucceed(a)
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.DeliveredUnknown})
 	p.send("q", "3")
 	p.consume("q", 2, 10)
 	p.receive("3")
@@ -291,11 +291,11 @@ func TestTakeover(t *testing.T) {
 // TestDuplicate refuses a message as Java clients do that had it before a failover. A listener may have
 // failed at it, so it is a dead letter once the consumer goes on.
 func TestDuplicate(t *testing.T) {
-	address, p := comesBack(t, "1", "2", "3")
+	address, p := sendAndReconnect(t, "1", "2", "3")
 	p.consume("q", 1, 10)
 	got := p.receive("1+1", "2+1", "3+1")
-	p.ask(refusal(got[0]))
-	p.ask(ack(wire.AckStandard, got[1]))
+	p.mustSucceed(duplicateAck(got[0]))
+	p.mustSucceed(ack(wire.AckStandard, got[1]))
 	p.conn.Close()
 	p = login(t, address, "d")
 	p.consume("q", 1, 10)
@@ -323,12 +323,12 @@ func TestUnknownInTransaction(t *testing.T) {
 		a := ack(wire.AckStandard, got...)
 		a.TransactionID = tx
 		change(a)
-		p.say(a)
-		if e := p.refused(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
+		p.write(a)
+		if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" {
 			t.Errorf("case %d: %+v", n, e)
 		}
 	}
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	p.consume("q", 2, 10)
 	p.receive("1")
 }
@@ -336,15 +336,15 @@ func TestUnknownInTransaction(t *testing.T) {
 // TestDuplicateInTransaction refuses a message in a session with transactions. The one that
 // had it may have been rolled back, so the message has to be kept.
 func TestDuplicateInTransaction(t *testing.T) {
-	_, p := comesBack(t, "1", "2")
+	_, p := sendAndReconnect(t, "1", "2")
 	p.consume("q", 1, 10)
 	got := p.receive("1+1", "2+1")
-	p.ask(refusal(got[0]))
+	p.mustSucceed(duplicateAck(got[0]))
 	tx := &wire.LocalTransactionID{Value: 1}
 	a := ack(wire.AckStandard, got[1])
 	a.TransactionID = tx
-	p.say(a)
-	p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+	p.write(a)
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
 	p.consume("ActiveMQ.DLQ", 2, 10)
 	p.receive("1")
 }
@@ -352,47 +352,47 @@ func TestDuplicateInTransaction(t *testing.T) {
 // TestDuplicateAtTheEnd ends a consumer before anything shows what became of a message that
 // it had before. The message comes again.
 func TestDuplicateAtTheEnd(t *testing.T) {
-	_, p := comesBack(t, "1")
+	_, p := sendAndReconnect(t, "1")
 	id := p.consume("q", 1, 10)
 	got := p.receive("1+1")
-	p.ask(refusal(got[0]))
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: got[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(duplicateAck(got[0]))
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: got[0].Message.MessageID.BrokerSequenceID})
 	p.consume("q", 2, 10)
 	p.receive("1+1")
 }
 
 // TestGoodbye answers the end of a connection when its acknowledgements are in the log.
-func TestGoodbye(t *testing.T) {
+func TestLogoutWaitsForAcks(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	p.send("q", "1")
 	p.consume("q", 1, 10)
 	got := p.receive("1")
 	n.Hold(true, false)
-	p.say(ack(wire.AckStandard, got...))
+	p.write(ack(wire.AckStandard, got...))
 	p.command++
-	p.say(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
-	p.say(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.want(wire.TypeKeepAliveInfo) // and nothing before it
+	p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
+	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
 	n.Hold(false, false)
-	p.want(wire.TypeResponse)
+	p.expect(wire.TypeResponse)
 }
 
 // TestBrowseWhatIsLeft opens a browser right after an acknowledgement in another session. It
 // waits for that, and does not show the message.
-func TestBrowseWhatIsLeft(t *testing.T) {
+func TestBrowserWaitsForAcks(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	p.send("q", "1")
 	p.consume("q", 1, 10)
 	got := p.receive("1")
 	n.Hold(true, false)
-	p.say(ack(wire.AckStandard, got...))
+	p.write(ack(wire.AckStandard, got...))
 	p.command++
-	p.say(&wire.ConsumerInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
+	p.write(&wire.ConsumerInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
 		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, Browser: true})
-	p.say(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.want(wire.TypeKeepAliveInfo) // and nothing before it
+	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
 	n.Hold(false, false)
 	if r, ok := p.response().(*wire.Response); !ok {
 		t.Errorf("the browser is answered by %+v", r)
@@ -404,25 +404,25 @@ func TestBrowseWhatIsLeft(t *testing.T) {
 func TestTemporary(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
-	p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1}, PrefetchSize: 1000, NoLocal: true,
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1}, PrefetchSize: 1000, NoLocal: true,
 		Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.TempTopic"}})
 	temp := &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}
-	var told []uint8
+	var got []uint8
 	for _, operation := range []uint8{wire.AddDestination, wire.RemoveDestination} {
-		p.ask(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: temp, OperationType: operation})
-		for len(told) == 0 || told[len(told)-1] != operation { // what is there already may be told twice
+		p.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: temp, OperationType: operation})
+		for len(got) == 0 || got[len(got)-1] != operation { // what is there already may be told twice
 			info, ok := p.next().Message.DataStructure.(*wire.DestinationInfo)
 			if !ok || *info.Destination != *temp {
 				t.Fatalf("the advisory has %+v", info)
 			}
-			told = append(told, info.OperationType)
+			got = append(got, info.OperationType)
 		}
 	}
 }
 
 // TestAnything sends every structure of the protocol without any content. Each is answered,
 // or ends the connection.
-func TestAnything(t *testing.T) {
+func TestEmptyCommands(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	o := wire.Options{Version: wire.Newest}
 	seen := 0
@@ -441,8 +441,8 @@ func TestAnything(t *testing.T) {
 		if command, ok := d.(wire.Command); ok {
 			command.Header().ResponseRequired = true
 		}
-		p.say(d)
-		p.say(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+		p.write(d)
+		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
 		for {
 			if got, err := p.read(); err != nil || got.Type() == wire.TypeKeepAliveInfo {
 				break
@@ -462,11 +462,11 @@ func TestManyTransactions(t *testing.T) {
 	p := login(t, address, "c")
 	for i := range int64(maxTransactions + 1) {
 		tx := &wire.LocalTransactionID{Value: i}
-		p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
 		m := p.message("q", "m")
 		m.TransactionID = tx
-		p.ask(m)
-		p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.Rollback})
+		p.mustSucceed(m)
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Rollback})
 	}
 }
 
@@ -476,13 +476,13 @@ func TestWindow(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	bad := p.message("no.*", "m")
-	p.ask(&wire.ProducerInfo{ProducerID: bad.ProducerID, WindowSize: 5000})
-	p.say(bad)
-	p.want(wire.TypeConnectionError)
-	p.want(wire.TypeProducerAck)
+	p.mustSucceed(&wire.ProducerInfo{ProducerID: bad.ProducerID, WindowSize: 5000})
+	p.write(bad)
+	p.expect(wire.TypeConnectionError)
+	p.expect(wire.TypeProducerAck)
 	tx := &wire.LocalTransactionID{Value: 1}
 	bad.TransactionID = tx
-	p.say(bad)
-	p.want(wire.TypeProducerAck)
-	p.refused(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+	p.write(bad)
+	p.expect(wire.TypeProducerAck)
+	p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
 }

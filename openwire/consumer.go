@@ -12,21 +12,21 @@ import (
 
 // A consumer is the client's side of a subscription.
 type consumer struct {
-	c       *conversation
-	id      wire.ConsumerID
-	from    message.Destination
-	browser bool
-	remote  []*wire.ConsumerID // the consumers at other brokers that a bridge subscribes for
-	closed  atomic.Bool        // nothing of it is written any more
-	over    atomic.Bool        // a browser has seen everything
-	pace    atomic.Int32       // see had
+	c          *connection
+	id         wire.ConsumerID
+	from       message.Destination
+	browser    bool
+	remote     []*wire.ConsumerID // the consumers at other brokers that a bridge subscribes for
+	closed     atomic.Bool        // nothing of it is written any more
+	browseDone atomic.Bool        // a browser has seen everything
+	progress   atomic.Int32       // see had
 
 	// calls is held during Settle and Close, of which the broker takes one at a time. It
 	// guards the fields below.
 	calls sync.Mutex
 	sub   *broker.Subscription // nil if it was refused
 	pull  func() error         // repeats the last MessagePull; nil: there was none
-	book  ackBook
+	acks  ackState
 
 	prefetch policyPrefetch
 	batches  batchProbe
@@ -34,22 +34,22 @@ type consumer struct {
 
 // subscribe begins a subscription. After a failover the client begins with a prefetch of
 // 0, and raises it when it is ready.
-func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
+func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("a ConsumerInfo without a consumer id or a destination")
 	}
-	k := &consumer{c: c, id: *info.ConsumerID, from: from(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
-	k.book.stray.possible = c.again && c.newest.Load() == 0 // restored consumers come before all deliveries
+	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
+	k.acks.stray.possible = c.reconnected && c.newest.Load() == 0 // restored consumers come before all deliveries
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),
 		Retroactive: info.Retroactive, MaxWaiting: int(max(info.MaximumPendingMessageLimit, 0)), Redelivers: true, ID: info.ConsumerID.String(), Value: k,
-		Via: pathText(info.BrokerPath), Backfill: info.Retroactive && c.bridge == "" && !info.NetworkSubscription,
+		Via: formatPath(info.BrokerPath), Backfill: info.Retroactive && c.bridge == "" && !info.NetworkSubscription,
 	}
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {
-		spec.Selector = both(info.Selector, forwards(filter))
+		spec.Selector = andSelectors(info.Selector, bridgeSelector(filter))
 		if len(info.NetworkConsumerPath) > 0 && filter.NetworkBrokerID != nil { // somebody consumes there
-			spec.Replay = both(info.Selector, forwards(filter)+" OR "+visited(filter.NetworkBrokerID))
+			spec.Replay = andSelectors(info.Selector, bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID))
 		}
 	}
 	k.calls.Lock() // the client may acknowledge before Subscribe returns
@@ -68,7 +68,7 @@ func (c *conversation) subscribe(l *line, info *wire.ConsumerInfo) (err error) {
 	return err
 }
 
-func (c *conversation) addConsumer(k *consumer) bool {
+func (c *connection) addConsumer(k *consumer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.consumers[k.id] != nil || c.Broken { // see outlive
@@ -78,14 +78,14 @@ func (c *conversation) addConsumer(k *consumer) bool {
 	return true
 }
 
-func (c *conversation) removeConsumer(k *consumer) {
+func (c *connection) removeConsumer(k *consumer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.mu.consumers, k.id)
 }
 
 // consumer looks up a consumer of this connection.
-func (c *conversation) consumer(id *wire.ConsumerID) *consumer {
+func (c *connection) consumer(id *wire.ConsumerID) *consumer {
 	if id == nil {
 		return nil
 	}
@@ -95,12 +95,12 @@ func (c *conversation) consumer(id *wire.ConsumerID) *consumer {
 }
 
 // Deliver takes a message from the broker. It does not block.
-func (c *conversation) Deliver(d *broker.Delivery) {
+func (c *connection) Deliver(d *broker.Delivery) {
 	k := d.Sub.Value().(*consumer)
 	if d.End {
-		k.over.Store(true)
+		k.browseDone.Store(true)
 	} else {
-		k.book.delivered(d.Message.Priority)
+		k.acks.delivered(d.Message.Priority)
 		k.scheduleProbe()
 	}
 	c.Push(item{delivery: d, consumer: k})
@@ -108,8 +108,8 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 
 // Abort has the client close a consumer that was too slow, and has ended. All else of the connection goes on. Bridges and
 // our own programs know no such command: they come back if the connection ends.
-func (c *conversation) Abort(s *broker.Subscription, reason error) {
-	if c.bridge != "" || c.out.outgoing.ours {
+func (c *connection) Abort(s *broker.Subscription, reason error) {
+	if c.bridge != "" || c.out.outgoing.quorateClient {
 		c.End(reason)
 		return
 	}
@@ -119,7 +119,7 @@ func (c *conversation) Abort(s *broker.Subscription, reason error) {
 }
 
 // control changes the prefetch of a consumer.
-func (c *conversation) control(d *wire.ConsumerControl) error {
+func (c *connection) control(d *wire.ConsumerControl) error {
 	if k := c.consumer(d.ConsumerID); k != nil {
 		k.calls.Lock()
 		defer k.calls.Unlock()
@@ -136,7 +136,7 @@ func (c *conversation) control(d *wire.ConsumerControl) error {
 
 // pull asks for one message. The answer is a MessageDispatch, which has no message if
 // there is none in time. A browser gets all without being asked, and at the end one without a message.
-func (c *conversation) pull(d *wire.MessagePull) error {
+func (c *connection) pull(d *wire.MessagePull) error {
 	k := c.consumer(d.ConsumerID)
 	if k == nil {
 		return nil
@@ -158,7 +158,7 @@ func (c *conversation) pull(d *wire.MessagePull) error {
 		if k.prefetch.active {
 			return k.pullAtLimit(wait)
 		}
-		if k.over.Load() && d.Timeout != 0 {
+		if k.browseDone.Load() && d.Timeout != 0 {
 			c.send(none)
 		}
 		return nil
@@ -178,7 +178,7 @@ func (c *conversation) pull(d *wire.MessagePull) error {
 func (k *consumer) end(last int64, done func(error)) {
 	k.closed.Store(true)
 	k.c.removeConsumer(k)
-	k.c.had.leave(k, last)
+	k.c.seenMessages.consumerClosed(k, last)
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {
@@ -187,7 +187,7 @@ func (k *consumer) end(last int64, done func(error)) {
 		}
 		return
 	}
-	seen := k.c.seen(last)
+	seen := k.c.lastSeenDelivery(last)
 	if seen > 0 {
 		k.returnOutOfOrder(uint64(seen))
 	}
@@ -197,7 +197,7 @@ func (k *consumer) end(last int64, done func(error)) {
 // seen returns the last delivery that a client has seen, from the broker sequence that it reports. It
 // reports the highest one of its sessions, which may come from a node whose clock was ahead: then
 // nobody knows.
-func (c *conversation) seen(last int64) int64 {
+func (c *connection) lastSeenDelivery(last int64) int64 {
 	if last < 0 {
 		return last
 	}
@@ -210,13 +210,13 @@ func (c *conversation) seen(last int64) int64 {
 
 // refuse leaves a message that this client cannot take to other consumers. A client that has asked for a
 // message gets the next one: it would wait for ever.
-func (k *consumer) refuse(d *broker.Delivery, why error) {
+func (k *consumer) decline(d *broker.Delivery, reason error) {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {
 		return // the message came before the subscription was refused
 	}
-	k.sub.Decline(d, why.Error())
+	k.sub.Decline(d, reason.Error())
 	if k.pull != nil {
 		_ = k.pull() // an error says that the consumer has gone
 	}

@@ -24,10 +24,10 @@ func TestCreatedQueueExists(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, Options{})
 			p := login(t, address, "c")
-			p.ask(create(p, "Consumer.A.VirtualTopic.t,Consumer.B.VirtualTopic.t,wild.>"))
+			p.mustSucceed(create(p, "Consumer.A.VirtualTopic.t,Consumer.B.VirtualTopic.t,wild.>"))
 			m := p.message("VirtualTopic.t", "kept")
 			m.Destination.Kind = wire.TypeTopic
-			p.ask(m)
+			p.mustSucceed(m)
 			p.consume("Consumer.A.VirtualTopic.t", 1, 10)
 			p.consume("Consumer.B.VirtualTopic.t", 2, 10)
 			p.receive("kept", "kept")
@@ -45,10 +45,10 @@ func TestCreationNeedsThePermission(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{})
 			guest, boss := login(t, address, "g", credentials("guest", "guest", "g")), login(t, address, "b", credentials("boss", "boss", "b"))
-			guest.refused(create(guest, "q"))
-			guest.refused(guest.message("q", "too early"))
-			boss.ask(create(boss, "q"))
-			guest.ask(create(guest, "q"))
+			guest.mustFail(create(guest, "q"))
+			guest.mustFail(guest.message("q", "too early"))
+			boss.mustSucceed(create(boss, "q"))
+			guest.mustSucceed(create(guest, "q"))
 			guest.send("q", "accepted")
 		})
 	}

@@ -14,9 +14,9 @@ func TestOversizedMessageStaysForOtherConsumers(t *testing.T) {
 	other.send("q", "before", long, "after")
 	p := dial(t, address, wire.Options{Version: wire.Newest, MaxFrameSize: 3000})
 	p.id = "c"
-	p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
+	p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
 	p.consume("q", 1, 10)
-	p.ask(ack(wire.AckStandard, p.receive("before", "after")...))
+	p.mustSucceed(ack(wire.AckStandard, p.receive("before", "after")...))
 	other.consume("q", 1, 10)
 	other.receive(long)
 }

@@ -40,7 +40,7 @@ func TestNumbersAreUnique(t *testing.T) {
 	for range 200_000 {
 		id := &wire.MessageID{ProducerSequenceID: max(number(), 1), ProducerID: &wire.ProducerID{
 			ConnectionID: fmt.Sprintf(connections[r.IntN(len(connections))], max(number(), 0)), SessionID: number(), Value: number()}}
-		name, sequence := numbered(id)
+		name, sequence := dedupKey(id)
 		text := fmt.Sprintf("%+v %d", *id.ProducerID, id.ProducerSequenceID)
 		if other, ok := of[place{name, sequence}]; ok && other != text {
 			t.Fatalf("%s and %s are both number %d of %s", other, text, sequence, name)
@@ -53,15 +53,15 @@ func TestNumbersAreUnique(t *testing.T) {
 }
 
 // failover makes the login one of the failover transport, the first one or a later one.
-func failover(again bool) func(*wire.ConnectionInfo) {
-	return func(info *wire.ConnectionInfo) { info.FaultTolerant, info.FailoverReconnect = true, again }
+func failover(resent bool) func(*wire.ConnectionInfo) {
+	return func(info *wire.ConnectionInfo) { info.FaultTolerant, info.FailoverReconnect = true, resent }
 }
 
 // TestAway has a client lose the answers to its last messages and come back after a minute,
 // in which others have sent 5,000 messages a second as JmsTemplate does: each with a producer,
 // a session or a connection of its own. What is there does not enter again, and what is new does.
 // Rate and memory are a tenth of the real ones.
-func TestAway(t *testing.T) {
+func TestDedupAfterLongDisconnect(t *testing.T) {
 	t.Parallel()
 	const messages, remembered = 60 * 500, 100_000 / 10
 	for name, id := range map[string]func(connection, n int64) *wire.MessageID{
@@ -72,21 +72,21 @@ func TestAway(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node, address := serve(t, broker.Config{}, Options{})
-			send := func(from, to int64, again bool) (p *peer) {
+			send := func(from, to int64, resent bool) (p *peer) {
 				for n := from; n <= to; n++ {
 					id := id(1, n)
 					if connection := id.ProducerID.ConnectionID; p == nil || p.id != connection {
-						p = login(t, address, connection, failover(again))
+						p = login(t, address, connection, failover(resent))
 					}
 					m := p.message("q", strconv.FormatInt(n, 10))
 					m.MessageID, m.ProducerID = id, id.ProducerID
-					p.ask(m)
+					p.mustSucceed(m)
 				}
 				return p
 			}
 			send(1, 5, false)
 			node.Failover()
-			others(t, node, remembered, messages, func(n int64) *wire.MessageID { return id(100, n) })
+			enqueueFromOthers(t, node, remembered, messages, func(n int64) *wire.MessageID { return id(100, n) })
 			p := send(4, 8, true)
 			p.consume("q", 1, 100)
 			p.receive("1+1", "2+1", "3+1", "4+1", "5+1", "6", "7", "8")
@@ -95,7 +95,7 @@ func TestAway(t *testing.T) {
 }
 
 // others puts messages into the store that other clients send, and holds that all are taken.
-func others(t *testing.T, node *solo.Node, remembered uint64, messages int64, id func(n int64) *wire.MessageID) {
+func enqueueFromOthers(t *testing.T, node *solo.Node, remembered uint64, messages int64, id func(n int64) *wire.MessageID) {
 	t.Helper()
 	done := make(chan store.Result, 1)
 	propose := func(b *store.Batch) store.Result {
@@ -114,7 +114,7 @@ func others(t *testing.T, node *solo.Node, remembered uint64, messages int64, id
 	for n := int64(1); n <= messages; {
 		var b store.Batch
 		for ; b.Len() < 1000 && n <= messages; n++ {
-			name, sequence := numbered(id(n))
+			name, sequence := dedupKey(id(n))
 			b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: queue}}, Producer: name, Sequence: sequence})
 		}
 		for _, out := range propose(&b).Ops {
@@ -134,8 +134,8 @@ func TestUsedIdentifiers(t *testing.T) {
 		p.send("q", "1", "2")
 		m := p.message("other", "2")
 		m.MessageID.ProducerSequenceID = 2
-		p.ask(m)
-		p.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+		p.mustSucceed(m)
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
 	}
 	p := login(t, address, "c", failover(true))
 	p.send("q", "1", "2", "3")
@@ -149,6 +149,6 @@ func BenchmarkNumbered(b *testing.B) {
 	id := messageID(1, 2, 3, 4567)
 	b.ReportAllocs()
 	for b.Loop() {
-		numbered(id)
+		dedupKey(id)
 	}
 }

@@ -6,14 +6,14 @@ import (
 )
 
 // kinds are those of the protocol, by the broker's.
-var kinds = [...]wire.Type{message.Queue: wire.TypeQueue, message.Topic: wire.TypeTopic, message.TempQueue: wire.TypeTempQueue, message.TempTopic: wire.TypeTempTopic}
+var destinationTypes = [...]wire.Type{message.Queue: wire.TypeQueue, message.Topic: wire.TypeTopic, message.TempQueue: wire.TypeTempQueue, message.TempTopic: wire.TypeTempTopic}
 
 // from turns a client's destination into the broker's. nil is none.
-func from(d *wire.Destination) message.Destination {
+func fromDestination(d *wire.Destination) message.Destination {
 	if d == nil {
 		return message.Destination{}
 	}
-	for kind, t := range kinds {
+	for kind, t := range destinationTypes {
 		if t == d.Kind && kind != 0 {
 			return message.Destination{Kind: message.Kind(kind), Name: d.Name}
 		}
@@ -22,17 +22,17 @@ func from(d *wire.Destination) message.Destination {
 }
 
 // to is the opposite of from.
-func to(d message.Destination) *wire.Destination {
+func toDestination(d message.Destination) *wire.Destination {
 	if d.IsZero() {
 		return nil
 	}
-	return &wire.Destination{Kind: kinds[d.Kind], Name: d.Name}
+	return &wire.Destination{Kind: destinationTypes[d.Kind], Name: d.Name}
 }
 
 // addProducerWithDestination is addProducer that first creates the destination of a new producer.
-func (c *conversation) addProducerWithDestination(l *line, info *wire.ProducerInfo) (err error) {
+func (c *connection) addProducerWithDestination(l *sessionQueue, info *wire.ProducerInfo) (err error) {
 	if _, known := c.producer(info.ProducerID); !known && info.ProducerID != nil && info.Destination != nil {
-		c.blocking(l, func() { err = l.conn.CreateForProducer(from(info.Destination)) })
+		c.blocking(l, func() { err = l.conn.CreateForProducer(fromDestination(info.Destination)) })
 	}
 	if err != nil {
 		return err
@@ -41,12 +41,12 @@ func (c *conversation) addProducerWithDestination(l *line, info *wire.ProducerIn
 }
 
 // destination creates or deletes a destination.
-func (c *conversation) destination(l *line, r request, info *wire.DestinationInfo) {
+func (c *connection) destination(l *sessionQueue, r request, info *wire.DestinationInfo) {
 	if info.Destination == nil {
 		c.answer(r, invalid("a DestinationInfo without a destination"))
 		return
 	}
-	d := from(info.Destination)
+	d := fromDestination(info.Destination)
 	switch {
 	case d.Kind.IsTemp() && info.OperationType == wire.AddDestination:
 		_, err := c.bc.TempDestination(d.Kind, d.Name)
@@ -59,6 +59,6 @@ func (c *conversation) destination(l *line, r request, info *wire.DestinationInf
 		c.blocking(l, func() { err = l.conn.Create(d) })
 		c.answer(r, err)
 	default:
-		c.blocking(l, func() { l.conn.Delete(d, c.settle(r)) })
+		c.blocking(l, func() { l.conn.Delete(d, c.callback(r)) })
 	}
 }

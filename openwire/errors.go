@@ -10,7 +10,7 @@ import (
 
 // classes is the one table of the exceptions that errors of the broker become. Java
 // clients make objects of them by name, and newer ones translate javax to jakarta.
-var classes = map[broker.Kind]string{
+var exceptionClasses = map[broker.Kind]string{
 	broker.KindInternal:           "javax.jms.JMSException",
 	broker.KindInvalidDestination: "javax.jms.InvalidDestinationException",
 	broker.KindInvalidSelector:    "javax.jms.InvalidSelectorException",
@@ -26,7 +26,7 @@ var classes = map[broker.Kind]string{
 // An exception is an error that the table does not know.
 type exception struct {
 	class, text string
-	last        bool // the connection ends with it
+	fatal       bool // the connection ends with it
 }
 
 func (e *exception) Error() string { return e.text }
@@ -36,33 +36,33 @@ func invalid(format string, args ...any) error {
 }
 
 // lastWord makes err end the connection.
-func lastWord(err error) error {
-	if silent(err) {
+func fatal(err error) error {
+	if mustNotAnswer(err) {
 		return err
 	}
 	t := throwable(err)
-	return &exception{class: t.Class, text: t.Message, last: true}
+	return &exception{class: t.Class, text: t.Message, fatal: true}
 }
 
 // silent reports whether nothing may be answered: the outcome is unknown, or this
 // node does not serve any more, and the client will ask the next one.
-func silent(err error) bool {
+func mustNotAnswer(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
 
 // longestText bounds the text of an exception, which may quote a client.
-const longestText = 4096
+const maxExceptionText = 4096
 
 func throwable(err error) *wire.Throwable {
-	t := &wire.Throwable{Message: err.Error(), Class: classes[broker.KindOf(err)]}
-	var of *broker.Error // whose cause may be an exception of ours
+	t := &wire.Throwable{Message: err.Error(), Class: exceptionClasses[broker.KindOf(err)]}
+	var brokerErr *broker.Error // whose cause may be an exception of ours
 	var e *exception
-	if !errors.As(err, &of) && errors.As(err, &e) {
+	if !errors.As(err, &brokerErr) && errors.As(err, &e) {
 		t.Class = e.class
 	}
-	if len(t.Message) > longestText {
-		t.Message = t.Message[:longestText] + "…"
+	if len(t.Message) > maxExceptionText {
+		t.Message = t.Message[:maxExceptionText] + "…"
 	}
 	return t
 }

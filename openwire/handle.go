@@ -3,7 +3,7 @@ package openwire
 import "github.com/quorate/quorate/openwire/wire"
 
 // handle does what a command says.
-func (c *conversation) handle(l *line, d wire.Data) {
+func (c *connection) handle(l *sessionQueue, d wire.Data) {
 	if c.IsEnding() {
 		return
 	}
@@ -22,14 +22,14 @@ func (c *conversation) handle(l *line, d wire.Data) {
 		return
 	}
 	r := c.expect(command)
-	if c.bc == nil && !beforeLogin(d) {
-		c.answer(r, lastWord(invalid("a %v before the ConnectionInfo", d.Type())))
+	if c.bc == nil && !allowedBeforeLogin(d) {
+		c.answer(r, fatal(invalid("a %v before the ConnectionInfo", d.Type())))
 		return
 	}
 	c.dispatch(l, r, d)
 }
 
-func beforeLogin(d wire.Data) bool {
+func allowedBeforeLogin(d wire.Data) bool {
 	switch d.(type) {
 	case *wire.ConnectionInfo, *wire.ConnectionControl, *wire.BrokerInfo, *wire.KeepAliveInfo, *wire.ShutdownInfo:
 		return true
@@ -40,7 +40,7 @@ func beforeLogin(d wire.Data) bool {
 }
 
 // dispatch handles a command and sees to it that r is answered.
-func (c *conversation) dispatch(l *line, r request, d wire.Data) {
+func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	switch d := d.(type) {
 	case *wire.Message:
 		c.publish(l, r, d)
@@ -70,13 +70,13 @@ func (c *conversation) dispatch(l *line, r request, d wire.Data) {
 	case *wire.RemoveSubscriptionInfo:
 		c.unsubscribe(l, r, d.SubscriptionName)
 	case *wire.KeepAliveInfo:
-		c.stillThere(d)
+		c.answerKeepAlive(d)
 	case *wire.ShutdownInfo:
 		if !c.Turns.Blocked() { // else the end of the stream follows what waits, see outlive
 			c.End(nil)
 		}
 	case *wire.BrokerInfo:
-		c.meet(d)
+		c.handleBrokerInfo(d)
 		c.answer(r, nil)
 	default:
 		// Orders to the broker (ControlCommand), responses and what only brokers say to
@@ -86,7 +86,7 @@ func (c *conversation) dispatch(l *line, r request, d wire.Data) {
 }
 
 // stillThere answers a KeepAliveInfo by another one, not by a response.
-func (c *conversation) stillThere(d *wire.KeepAliveInfo) {
+func (c *connection) answerKeepAlive(d *wire.KeepAliveInfo) {
 	if d.ResponseRequired {
 		c.Push(item{command: &wire.KeepAliveInfo{}, response: true})
 	}

@@ -50,15 +50,15 @@ func dial(t testing.TB, address string, o wire.Options) *peer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.say(info)
-	theirs, err := p.want(wire.TypeWireFormatInfo).(*wire.WireFormatInfo).Options()
+	p.write(info)
+	remote, err := p.expect(wire.TypeWireFormatInfo).(*wire.WireFormatInfo).Options()
 	if err != nil {
 		t.Fatal(err)
 	}
-	agreed := wire.Agree(o, theirs)
+	agreed := wire.Agree(o, remote)
 	p.r.Use(agreed)
 	p.e.Use(agreed)
-	p.want(wire.TypeBrokerInfo)
+	p.expect(wire.TypeBrokerInfo)
 	return p
 }
 
@@ -71,11 +71,11 @@ func login(t testing.TB, address, id string, change ...func(*wire.ConnectionInfo
 	for _, f := range change {
 		f(info)
 	}
-	p.ask(info)
+	p.mustSucceed(info)
 	return p
 }
 
-func (p *peer) say(d wire.Data) {
+func (p *peer) write(d wire.Data) {
 	p.t.Helper()
 	b, err := p.e.Append(nil, d)
 	if err != nil {
@@ -92,7 +92,7 @@ func (p *peer) read() (wire.Data, error) {
 	return p.r.Read()
 }
 
-func (p *peer) want(t wire.Type) wire.Data {
+func (p *peer) expect(t wire.Type) wire.Data {
 	p.t.Helper()
 	d, err := p.read()
 	if err != nil {
@@ -109,7 +109,7 @@ func (p *peer) request(d wire.Command) wire.Data {
 	p.t.Helper()
 	p.command++
 	*d.Header() = wire.Head{CommandID: p.command, ResponseRequired: true}
-	p.say(d)
+	p.write(d)
 	return p.response()
 }
 
@@ -130,7 +130,7 @@ func (p *peer) response() wire.Data {
 }
 
 // ask sends a command that has to succeed.
-func (p *peer) ask(d wire.Command) {
+func (p *peer) mustSucceed(d wire.Command) {
 	p.t.Helper()
 	r, ok := p.request(d).(*wire.Response)
 	if !ok || r.CorrelationID != p.command {
@@ -139,7 +139,7 @@ func (p *peer) ask(d wire.Command) {
 }
 
 // refused sends a command that has to fail, and returns the exception.
-func (p *peer) refused(d wire.Command) *wire.Throwable {
+func (p *peer) mustFail(d wire.Command) *wire.Throwable {
 	p.t.Helper()
 	got := p.request(d)
 	r, ok := got.(*wire.ExceptionResponse)
@@ -161,7 +161,7 @@ func (p *peer) message(queue, text string) *wire.Message {
 func (p *peer) send(queue string, texts ...string) {
 	p.t.Helper()
 	for _, text := range texts {
-		p.ask(p.message(queue, text))
+		p.mustSucceed(p.message(queue, text))
 	}
 }
 
@@ -169,7 +169,7 @@ func (p *peer) send(queue string, texts ...string) {
 func (p *peer) consume(queue string, number int64, prefetch int32) *wire.ConsumerID {
 	p.t.Helper()
 	id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: number}
-	p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}, PrefetchSize: prefetch})
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}, PrefetchSize: prefetch})
 	return id
 }
 
@@ -181,7 +181,7 @@ func (p *peer) next() *wire.MessageDispatch {
 		p.queued = p.queued[1:]
 		return d
 	}
-	return p.want(wire.TypeMessageDispatch).(*wire.MessageDispatch)
+	return p.expect(wire.TypeMessageDispatch).(*wire.MessageDispatch)
 }
 
 // receive takes deliveries whose texts have to be these. "+2" behind one stands for its
@@ -219,7 +219,7 @@ func ack(kind wire.AckType, all ...*wire.MessageDispatch) *wire.MessageAck {
 }
 
 // refusal is what a Java client says to a message that it had before.
-func refusal(d *wire.MessageDispatch) *wire.MessageAck {
+func duplicateAck(d *wire.MessageDispatch) *wire.MessageAck {
 	a := ack(wire.AckPoison, d)
 	a.PoisonCause = &wire.Throwable{Class: "java.lang.Throwable", Message: "Suppressing duplicate delivery on connection, consumer c:1:1"}
 	return a

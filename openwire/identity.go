@@ -14,7 +14,7 @@ import (
 const textViewVersion = 10
 
 // identityOf returns the Message.Identity of an incoming message, or "" if its JMSMessageID is its identity.
-func (c *conversation) identityOf(w *wire.Message) string {
+func (c *connection) identityOf(w *wire.Message) string {
 	id := w.MessageID
 	if c.bridge != "" && w.OriginalDestination != nil && w.Destination.Kind == wire.TypeQueue {
 		// The copies of a fan-out differ only in their queue. This broker may route several of them to one queue.
@@ -55,7 +55,7 @@ func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 	if !ok {
 		producer.ConnectionID = key
 	}
-	source := earlierDeadLetter(m)
+	source := legacyDeadLetterPrefix(m)
 	if source != "" && !o.noTextView {
 		producer.ConnectionID = source + producer.ConnectionID
 	}
@@ -63,8 +63,8 @@ func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 		o.id.TextView = shown
 	}
 	if o.producer == nil || *o.producer != producer {
-		another := producer
-		o.producer = &another
+		newProducer := producer
+		o.producer = &newProducer
 	}
 	o.id.ProducerID = o.producer
 }
@@ -73,7 +73,7 @@ func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 // A Java client keeps one duplicate window for all topics of a consumer, and one list of delivered messages
 // for all of its queues. Bridges need the common identity to recognise overlapping subscriptions.
 func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
-	if o.ours || o.noTextView || d.Original().IsZero() || !strings.ContainsAny(k.from.Name, "*>,") {
+	if o.quorateClient || o.noTextView || d.Original().IsZero() || !strings.ContainsAny(k.from.Name, "*>,") {
 		return
 	}
 	sequence := o.id.BrokerSequenceID
@@ -84,7 +84,7 @@ func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
 // earlierDeadLetter returns a prefix for the identity of a dead letter that an earlier release stored
 // without an identity of its own, and "" for any other message. The prefix stands for the queue or
 // durable subscription that the message came from.
-func earlierDeadLetter(m *message.Message) string {
+func legacyDeadLetterPrefix(m *message.Message) string {
 	if m.Identity != "" || m.Original.IsZero() {
 		return ""
 	}
@@ -92,6 +92,6 @@ func earlierDeadLetter(m *message.Message) string {
 		return ""
 	}
 	h := fnv.New64a()
-	h.Write([]byte(m.Original.String() + " " + text(m, "originalSubscription")))
+	h.Write([]byte(m.Original.String() + " " + stringProperty(m, "originalSubscription")))
 	return "ID:dlq-" + strconv.FormatUint(h.Sum64(), 36) + "-"
 }

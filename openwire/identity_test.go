@@ -34,11 +34,11 @@ func TestDeadLettersHaveTheirOwnIdentity(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "ID:c")
 	m := p.message("a,b,c", "order")
-	p.ask(m)
+	p.mustSucceed(m)
 	seen := copiesOf(t, m)
 	for i, queue := range []string{"a", "b", "c"} {
 		p.consume(queue, int64(i+1), 10)
-		p.ask(ack(wire.AckPoison, p.next()))
+		p.mustSucceed(ack(wire.AckPoison, p.next()))
 	}
 	p.consume("ActiveMQ.DLQ", 4, 10)
 	before := []*wire.MessageDispatch{p.next(), p.next(), p.next()}
@@ -58,7 +58,7 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "ID:c")
 	m := p.message("archive", "order")
-	p.ask(m)
+	p.mustSucceed(m)
 	seen, work := copiesOf(t, m), message.Destination{Kind: message.Queue, Name: "work"}
 	seen.seen[m.MessageID.Identity()] = true
 	p.consume("work", 1, 10)
@@ -75,9 +75,9 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 	seen.check(moved)
 
 	dlq := p.consume("ActiveMQ.DLQ", 2, 10)
-	p.ask(ack(wire.AckPoison, moved))
+	p.mustSucceed(ack(wire.AckPoison, moved))
 	seen.check(p.next())
-	p.ask(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
 	if done, err := n.Broker.Retry(t.Context(), "ActiveMQ.DLQ"); done != 1 || err != nil {
 		t.Fatalf("retried %d, %v", done, err)
 	}
@@ -88,10 +88,10 @@ func TestFanOutToOneConsumer(t *testing.T) {
 	for _, kind := range []wire.Type{wire.TypeQueue, wire.TypeTopic} {
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "ID:c")
-		p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
 		m := p.message("to.a,to.b", "order")
 		m.Destination.Kind = kind
-		p.ask(m)
+		p.mustSucceed(m)
 		copiesOf(t, m).check(p.next(), p.next())
 	}
 }
@@ -103,8 +103,8 @@ func TestReusedProducerID(t *testing.T) {
 	for range 2 {
 		p := login(t, address, "ID:c", func(i *wire.ConnectionInfo) { i.FaultTolerant = true })
 		m = p.message("q", "order")
-		p.ask(m)
-		p.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
+		p.mustSucceed(m)
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
 	}
 	p := login(t, address, "ID:reader")
 	p.consume("q", 1, 10)

@@ -10,8 +10,8 @@ import (
 )
 
 // incoming turns a client's message into the broker's.
-func (c *conversation) incoming(w *wire.Message) (*message.Message, error) {
-	format := slices.Index(types[:], w.Kind)
+func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
+	format := slices.Index(messageTypes[:], w.Kind)
 	if w.Kind == wire.TypeBlobMessage {
 		format = int(message.Plain)
 	}
@@ -21,20 +21,20 @@ func (c *conversation) incoming(w *wire.Message) (*message.Message, error) {
 	case w.Destination == nil || w.MessageID == nil || w.MessageID.ProducerID == nil:
 		return nil, invalid("a message without a destination, an id or a producer")
 	case w.Excess > 0:
-		return nil, &exception{class: classes[broker.KindResourceLimit],
+		return nil, &exception{class: exceptionClasses[broker.KindResourceLimit],
 			text: fmt.Sprintf("message %s has %d bytes, this connector takes %d at most (wireFormat.maxFrameSize)", w.MessageID, w.Excess, c.opt.MaxFrame)}
 	}
 	m := &message.Message{
-		ID: w.MessageID.String(), Identity: c.identityOf(w), Destination: from(w.Destination), Original: from(w.OriginalDestination), ReplyTo: from(w.ReplyTo),
+		ID: w.MessageID.String(), Identity: c.identityOf(w), Destination: fromDestination(w.Destination), Original: fromDestination(w.OriginalDestination), ReplyTo: fromDestination(w.ReplyTo),
 		CorrelationID: w.CorrelationID, Type: w.JMSType, GroupID: w.GroupID, GroupSeq: w.GroupSequence, UserID: c.user, Blank: fromBlank(w.Blank),
 		Timestamp: w.Timestamp, Expiration: w.Expiration, Priority: min(w.Priority, 9), Persistent: w.Persistent, Format: message.Format(format),
 	}
 	m.InTime = c.opt.Now().UnixMilli()
-	if err := c.lastWire.setPayload(m, w); err != nil {
+	if err := c.wireCache.setPayload(m, w); err != nil {
 		return nil, err
 	}
 	if w.BrokerPath != nil {
-		m = m.With(message.BrokerPath, pathText(w.BrokerPath))
+		m = m.With(message.BrokerPath, formatPath(w.BrokerPath))
 	}
 	return m, nil
 }

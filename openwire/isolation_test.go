@@ -9,7 +9,7 @@ import (
 
 // TestConsumersOfOthers: what a client says of a consumer that another connection has changes
 // nothing there, whatever it is.
-func TestConsumersOfOthers(t *testing.T) {
+func TestConsumersOfOtherConnections(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	victim, other := login(t, address, "victim"), login(t, address, "other")
 	victim.consume("q", 1, 1)
@@ -17,14 +17,14 @@ func TestConsumersOfOthers(t *testing.T) {
 	first := victim.receive("1")[0]
 	id := first.ConsumerID
 	for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual, wire.AckPoison, wire.AckExpired, wire.AckRedelivered} {
-		other.ask(ack(kind, first))
+		other.mustSucceed(ack(kind, first))
 	}
-	other.ask(&wire.ConsumerControl{ConsumerID: id, Prefetch: 100})
-	other.ask(&wire.MessagePull{ConsumerID: id, Destination: first.Destination, Timeout: 1})
-	other.ask(&wire.RemoveInfo{ObjectID: id})
-	other.ask(&wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "victim", Value: 1}})
+	other.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 100})
+	other.mustSucceed(&wire.MessagePull{ConsumerID: id, Destination: first.Destination, Timeout: 1})
+	other.mustSucceed(&wire.RemoveInfo{ObjectID: id})
+	other.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "victim", Value: 1}})
 
-	victim.ask(ack(wire.AckStandard, first)) // is still to be done, and what makes room for the next
+	victim.mustSucceed(ack(wire.AckStandard, first)) // is still to be done, and what makes room for the next
 	victim.receive("2")
 	other.consume("q", 1, 10)
 	other.send("q", "3")

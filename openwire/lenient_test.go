@@ -26,7 +26,7 @@ func TestNullSchedulingPropertiesAreIgnored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.ask(m)
+	p.mustSucceed(m)
 	p.consume("q", 1, 10)
 	p.receive("at once")
 }
@@ -42,10 +42,10 @@ func TestFloatingPointDelay(t *testing.T) {
 		}
 		return m
 	}
-	p.refused(delayed(0.5))
-	p.refused(delayed(1e300))
-	p.ask(delayed(float32(3_600_000)))
-	p.ask(delayed(1.0))
+	p.mustFail(delayed(0.5))
+	p.mustFail(delayed(1e300))
+	p.mustSucceed(delayed(float32(3_600_000)))
+	p.mustSucceed(delayed(1.0))
 	p.consume("q", 1, 10)
 	p.receive("delayed")
 }

@@ -13,7 +13,7 @@ import (
 const loginRefused = "User name or password is invalid."
 
 // connect lets the client in.
-func (c *conversation) connect(info *wire.ConnectionInfo) error {
+func (c *connection) connect(info *wire.ConnectionInfo) error {
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
 		return invalid("a ConnectionInfo without a connection id")
 	}
@@ -23,14 +23,14 @@ func (c *conversation) connect(info *wire.ConnectionInfo) error {
 	user, err := c.login(info)
 	if err != nil {
 		c.opt.Logger.Warn("OpenWire login refused", "remote", c.remote, "user", info.UserName, "error", err)
-		return &exception{class: "java.lang.SecurityException", text: loginRefused, last: true}
+		return &exception{class: "java.lang.SecurityException", text: loginRefused, fatal: true}
 	}
 	c.mu.Lock() // a late answer to the previous login reads the id
 	c.id, c.clientID, c.digest = *info.ConnectionID, info.ClientID, loginDigest(info)
 	c.mu.Unlock()
-	c.failover, c.again = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
-	if c.again {
-		c.repeated.until = time.Now().Add(replaying)
+	c.failover, c.reconnected = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
+	if c.reconnected {
+		c.xaReplay.until = time.Now().Add(replayWindow)
 	}
 	// Clients remember the highest number that they were given, also from earlier
 	// connections. In nanoseconds, numbers of two connections do not meet if one node's clock is a
@@ -38,12 +38,12 @@ func (c *conversation) connect(info *wire.ConnectionInfo) error {
 	c.base = c.opt.Now().UnixNano()
 	bc, err := c.broker.Connect(broker.ConnInfo{
 		ID: c.id.Value, Protocol: "openwire+" + strconv.Itoa(int(c.agreed.Version)), ClientID: c.clientID, User: user, Password: info.Password, TLS: sslcontext.StateOf(c.conn),
-		Remote: c.remote, Via: c.via, Steal: c.opt.Steal, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers, MaxProducers: c.opt.MaxProducers,
+		Remote: c.remote, Via: c.remoteBrokerPath, Steal: c.opt.Steal, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers, MaxProducers: c.opt.MaxProducers,
 	}, c)
 	if err != nil {
-		return lastWord(err)
+		return fatal(err)
 	}
-	c.lines.main.conn = bc
+	c.queues.main.conn = bc
 	c.mu.Lock()
 	c.bc = bc
 	c.mu.Unlock()
@@ -59,12 +59,12 @@ func (c *conversation) connect(info *wire.ConnectionInfo) error {
 	if info.Manageable {
 		c.opt.Cluster.join(c)
 	}
-	c.welcome()
-	c.tellDurables()
+	c.logBridgeConnected()
+	c.sendDurables()
 	return nil
 }
 
-func (c *conversation) login(info *wire.ConnectionInfo) (string, error) {
+func (c *connection) login(info *wire.ConnectionInfo) (string, error) {
 	if c.opt.Login == nil {
 		return info.UserName, nil
 	}

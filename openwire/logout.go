@@ -17,16 +17,16 @@ func loginDigest(info *wire.ConnectionInfo) [sha256.Size]byte {
 }
 
 // repeatLogin accepts a ConnectionInfo that repeats the current login, as the failover transport may.
-func (c *conversation) repeatLogin(info *wire.ConnectionInfo) error {
+func (c *connection) repeatLogin(info *wire.ConnectionInfo) error {
 	if loginDigest(info) != c.digest {
-		return lastWord(invalid("a ConnectionInfo for another login, but connection %.200s is still open: send its RemoveInfo first", c.id.Value))
+		return fatal(invalid("a ConnectionInfo for another login, but connection %.200s is still open: send its RemoveInfo first", c.id.Value))
 	}
 	return nil
 }
 
 // handledAfterLogout is called by the reading goroutine for each command. It reports true if the login
 // has ended and the command needs no further handling.
-func (c *conversation) handledAfterLogout(d wire.Data) bool {
+func (c *connection) handledAfterLogout(d wire.Data) bool {
 	if c.loggedOut == nil {
 		if r, ok := d.(*wire.RemoveInfo); ok && c.bc != nil {
 			if _, ok := r.ObjectID.(*wire.ConnectionID); ok {
@@ -59,7 +59,7 @@ func (c *conversation) handledAfterLogout(d wire.Data) bool {
 
 // resetLogin waits until the previous login has ended, and discards its state. It reports false if the
 // socket was closed meanwhile.
-func (c *conversation) resetLogin() bool {
+func (c *connection) resetLogin() bool {
 	if c.IsEnding() { // the RemoveInfo may have been ignored
 		return false
 	}
@@ -77,9 +77,9 @@ func (c *conversation) resetLogin() bool {
 		return false
 	}
 	c.bc, c.loggedOut, c.user = nil, nil, ""
-	c.lines = lines{}
-	c.lines.init()
-	c.repeated.until, c.repeated.transactions = time.Time{}, false
+	c.queues = sessionQueues{}
+	c.queues.init()
+	c.xaReplay.until, c.xaReplay.inTransactions = time.Time{}, false
 	c.newest.Store(0)
 	clear(c.mu.producers)
 	return true

@@ -41,13 +41,13 @@ func TestSecondLogin(t *testing.T) {
 	p.send("salaries", "secret")
 	p.consume("salaries", 1, 10)
 	p.receive("secret")
-	p.ask(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}})
+	p.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}})
 	tx := &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: p.id}, Value: 1}
 	uncommitted := p.message("salaries", "uncommitted")
 	uncommitted.TransactionID = tx
-	p.ask(uncommitted)
+	p.mustSucceed(uncommitted)
 
-	p.ask(p.removeInfo())
+	p.mustSucceed(p.removeInfo())
 	if b.HasClient("first") || len(b.Consumers()) > 0 {
 		t.Errorf("the client id or a consumer remains: %+v", b.Consumers())
 	}
@@ -56,12 +56,12 @@ func TestSecondLogin(t *testing.T) {
 			t.Errorf("%s remains", d.Destination)
 		}
 	}
-	if e := p.refused(p.message("salaries", "between")); !strings.Contains(e.Message, "after the connection was removed") {
+	if e := p.mustFail(p.message("salaries", "between")); !strings.Contains(e.Message, "after the connection was removed") {
 		t.Errorf("a message between two logins: %+v", e)
 	}
 
-	p.ask(p.connectionInfo("guest", "guest", "second"))
-	if e := p.refused(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+	p.mustSucceed(p.connectionInfo("guest", "guest", "second"))
+	if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
 		t.Errorf("a message of the second user: %+v", e)
 	}
 	p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
@@ -91,11 +91,11 @@ func TestSecondLoginIsChecked(t *testing.T) {
 		"another client":   {false, "boss", "boss", "b"},
 	} {
 		p := login(t, address, name, credentials("boss", "boss", name))
-		p.ask(p.connectionInfo("boss", "boss", name))
+		p.mustSucceed(p.connectionInfo("boss", "boss", name))
 		if c.logout {
-			p.ask(p.removeInfo())
+			p.mustSucceed(p.removeInfo())
 		}
-		p.refused(p.connectionInfo(c.user, c.password, c.client))
+		p.mustFail(p.connectionInfo(c.user, c.password, c.client))
 		if d, err := p.read(); err == nil {
 			t.Errorf("%s: the socket stays open, and carries %+v", name, d)
 		}
@@ -107,12 +107,12 @@ func TestPipelinedLogins(t *testing.T) {
 	_, address := serveTwoUsers(t)
 	p := login(t, address, "c", credentials("boss", "boss", "c"))
 	for range 20 {
-		p.say(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "open"}, PrefetchSize: 10})
-		p.say(p.message("open", "x"))
-		p.say(p.removeInfo())
-		p.say(p.connectionInfo("guest", "guest", "c"))
+		p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "open"}, PrefetchSize: 10})
+		p.write(p.message("open", "x"))
+		p.write(p.removeInfo())
+		p.write(p.connectionInfo("guest", "guest", "c"))
 	}
-	if e := p.refused(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+	if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
 		t.Errorf("a message of the last user: %+v", e)
 	}
 }

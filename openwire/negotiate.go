@@ -10,7 +10,7 @@ import (
 
 // offer sends what this side would like. Nothing else may follow before the client
 // has done the same.
-func (c *conversation) offer() error {
+func (c *connection) offer() error {
 	info, err := c.offered().Info()
 	if err != nil {
 		return err
@@ -19,7 +19,7 @@ func (c *conversation) offer() error {
 	return nil
 }
 
-func (c *conversation) offered() wire.Options {
+func (c *connection) offered() wire.Options {
 	return wire.Options{
 		Version: int32(c.opt.Newest), Tight: !c.opt.Loose, Cache: !c.opt.NoCache, CacheSize: 1024, StackTrace: true, TCPNoDelay: true, MaxFrameSize: int64(c.opt.MaxFrame),
 		MaxInactivityDuration: max(c.opt.Inactivity, 0).Milliseconds(), MaxInactivityDurationInitialDelay: c.opt.InitialDelay.Milliseconds(),
@@ -28,21 +28,21 @@ func (c *conversation) offered() wire.Options {
 }
 
 // negotiate takes the client's offer. From here on both sides use what both enable.
-func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
+func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	if c.agreed.Version != 0 {
 		return fmt.Errorf("a second WireFormatInfo")
 	}
-	theirs, err := info.Options()
+	remote, err := info.Options()
 	if err != nil {
 		return err
 	}
-	if theirs.Version < int32(c.opt.Oldest) {
-		return fmt.Errorf("the client speaks version %d of OpenWire, %d is the lowest that is allowed (minmumWireFormatVersion)", theirs.Version, c.opt.Oldest)
+	if remote.Version < int32(c.opt.Oldest) {
+		return fmt.Errorf("the client speaks version %d of OpenWire, %d is the lowest that is allowed (minmumWireFormatVersion)", remote.Version, c.opt.Oldest)
 	}
-	c.agreed = wire.Agree(c.offered(), theirs)
-	c.out.outgoing.ours = theirs.ProviderName == c.offered().ProviderName
-	c.lastWire.ours = c.out.outgoing.ours
-	c.out.outgoing.java = theirs.ProviderName == "ActiveMQ"
+	c.agreed = wire.Agree(c.offered(), remote)
+	c.out.outgoing.quorateClient = remote.ProviderName == c.offered().ProviderName
+	c.wireCache.quorateClient = c.out.outgoing.quorateClient
+	c.out.outgoing.java = remote.ProviderName == "ActiveMQ"
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
 	if n, ok := c.conn.(interface{ Negotiated() }); ok {
@@ -55,11 +55,11 @@ func (c *conversation) negotiate(info *wire.WireFormatInfo) error {
 		c.Silence = 2 * idle
 		e := wire.NewEncoder()
 		e.Use(c.agreed)
-		sign, err := e.Append(nil, &wire.KeepAliveInfo{})
+		keepAlive, err := e.Append(nil, &wire.KeepAliveInfo{})
 		if err != nil {
 			return err
 		}
-		c.Beat(idle/3, sign)
+		c.Beat(idle/3, keepAlive)
 	}
 	return nil
 }

@@ -14,21 +14,21 @@ import (
 // that was agreed, and loses its connection after twice the time.
 func TestInactivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, theirs := net.Pipe()
+		ours, remote := net.Pipe()
 		ended := make(chan error, 1)
 		go func() { ended <- Serve(t.Context(), ours, nil, Options{}) }()
-		p := &peer{t: t, conn: theirs, r: wire.NewReader(theirs), e: wire.NewEncoder()}
-		p.want(wire.TypeWireFormatInfo)
+		p := &peer{t: t, conn: remote, r: wire.NewReader(remote), e: wire.NewEncoder()}
+		p.expect(wire.TypeWireFormatInfo)
 		info, err := wire.Options{Version: 12, MaxInactivityDuration: 9000}.Info()
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.say(info)
+		p.write(info)
 		began := time.Now()
 		p.r.Use(wire.Options{Version: 12})
-		p.want(wire.TypeBrokerInfo)
+		p.expect(wire.TypeBrokerInfo)
 		for n := range 5 {
-			p.want(wire.TypeKeepAliveInfo)
+			p.expect(wire.TypeKeepAliveInfo)
 			if after := time.Since(began); after != time.Duration(n+1)*3*time.Second {
 				t.Errorf("KeepAliveInfo %d came after %v", n+1, after)
 			}
@@ -38,7 +38,7 @@ func TestInactivity(t *testing.T) {
 		if after := time.Since(began); after != 18*time.Second {
 			t.Errorf("the connection ended after %v", after)
 		}
-		if err := <-ended; !errors.Is(err, errSilent) {
+		if err := <-ended; !errors.Is(err, errInactive) {
 			t.Errorf("the conversation ended with %v", err)
 		}
 	})

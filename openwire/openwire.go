@@ -130,7 +130,7 @@ func (o Options) withDefaults() Options {
 // client has logged in; a method Fault(error) is told what the operator should know of
 // how the client behaved.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
-	c := newConversation(conn, b, o.withDefaults())
+	c := newConnection(conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { c.End(nil) })
 	defer stop()
 	if err := c.offer(); err != nil {

@@ -11,22 +11,22 @@ import (
 )
 
 // types are the kinds of messages, by the broker's formats.
-var types = [...]wire.Type{
+var messageTypes = [...]wire.Type{
 	message.Plain: wire.TypeMessage, message.Text: wire.TypeTextMessage, message.Bytes: wire.TypeBytesMessage,
 	message.Map: wire.TypeMapMessage, message.Stream: wire.TypeStreamMessage, message.Object: wire.TypeObjectMessage,
 }
 
 // outgoing turns deliveries into commands, in memory that the next one uses again.
 type outgoing struct {
-	command    wire.MessageDispatch
-	message    wire.Message
-	id         wire.MessageID
-	content    []byte
-	properties []byte
-	list       []wire.Property
-	ours       bool // the client is a program of this project, which refuses nothing
-	java       bool // the client is ActiveMQ's Java client
-	noTextView bool // the client speaks a version of the protocol before textViewVersion
+	command       wire.MessageDispatch
+	message       wire.Message
+	id            wire.MessageID
+	content       []byte
+	properties    []byte
+	list          []wire.Property
+	quorateClient bool // the client is a program of this project, which refuses nothing
+	java          bool // the client is ActiveMQ's Java client
+	noTextView    bool // the client speaks a version of the protocol before textViewVersion
 
 	// Most messages have the producer and the destination of the one before.
 	producer      *wire.ProducerID
@@ -39,7 +39,7 @@ type outgoing struct {
 
 // dispatch returns the command that brings a delivery. It is valid until the next call.
 func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.MessageDispatch {
-	o.command = wire.MessageDispatch{ConsumerID: &k.id, Destination: o.to(d.Destination)}
+	o.command = wire.MessageDispatch{ConsumerID: &k.id, Destination: o.cachedDestination(d.Destination)}
 	if d.End {
 		return &o.command // a browser has seen everything
 	}
@@ -51,10 +51,10 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	o.setID(m, base+int64(d.ID))
 	o.separateFanOut(k, d)
 	o.message = wire.Message{
-		Kind: types[m.Format], ProducerID: o.id.ProducerID, Destination: o.command.Destination, OriginalDestination: to(d.Original()), MessageID: &o.id,
+		Kind: messageTypes[m.Format], ProducerID: o.id.ProducerID, Destination: o.command.Destination, OriginalDestination: toDestination(d.Original()), MessageID: &o.id,
 		GroupID: m.GroupID, GroupSequence: m.GroupSeq, CorrelationID: m.CorrelationID, Persistent: m.Persistent, Expiration: m.Expiration,
-		Priority: m.Priority, ReplyTo: to(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
-		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advised(m), Blank: toBlank(m.Blank), BrokerPath: brokers(text(m, message.BrokerPath)),
+		Priority: m.Priority, ReplyTo: toDestination(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
+		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advisoryStructure(m), Blank: toBlank(m.Blank), BrokerPath: parsePath(stringProperty(m, message.BrokerPath)),
 	}
 	o.message.BrokerInTime, o.message.BrokerOutTime = min(cmp.Or(m.ReceivedAt(), o.now), o.now), o.now
 	o.command.Message = &o.message
@@ -63,21 +63,21 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	return &o.command
 }
 
-func (o *outgoing) to(d message.Destination) *wire.Destination {
-	if o.destination == nil || o.destination.Name != d.Name || o.destination.Kind != kinds[d.Kind] {
-		o.destination = to(d)
+func (o *outgoing) cachedDestination(d message.Destination) *wire.Destination {
+	if o.destination == nil || o.destination.Name != d.Name || o.destination.Kind != destinationTypes[d.Kind] {
+		o.destination = toDestination(d)
 	}
 	return o.destination
 }
 
 // toBlank is the opposite of fromBlank.
-func toBlank(b message.Blank) (theirs wire.Blank) {
+func toBlank(b message.Blank) (remote wire.Blank) {
 	for i := 0; b != 0 && i < len(blanks); i++ {
 		if b&blanks[i].own != 0 {
-			theirs |= blanks[i].wire
+			remote |= blanks[i].wire
 		}
 	}
-	return theirs
+	return remote
 }
 
 // setProperties takes over those of the message. A Java client refuses a message that has come
@@ -85,16 +85,16 @@ func toBlank(b message.Blank) (theirs wire.Blank) {
 // failover it is told so of what is only marked: with maximumRedeliveries=0 it would refuse the whole queue.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	delay := d.RedeliveryDelay()
-	again := delay > 0 || d.Inherited && !o.ours
-	if len(m.Properties) == 0 && !again {
+	markDelayed := delay > 0 || d.Inherited && !o.quorateClient
+	if len(m.Properties) == 0 && !markDelayed {
 		return
 	}
 	o.list = appendProperties(o.list[:0], m.Properties)
 	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath }) // it has a field of its own
-	if len(o.list) == 0 && !again {
+	if len(o.list) == 0 && !markDelayed {
 		return
 	}
-	if again {
+	if markDelayed {
 		o.list = append(o.list, wire.Property{Name: "redeliveryDelay", Value: delay.Milliseconds()})
 	}
 	var err error

@@ -10,14 +10,14 @@ import (
 )
 
 // A lastWire lets the messages of one transaction share their message.Wire.
-type lastWire struct {
+type wireCache struct {
 	atomic.Pointer[message.Wire]
-	ours bool // the client is one of Quorate's own programs; set before the login
+	quorateClient bool // the client is one of Quorate's own programs; set before the login
 }
 
 // setPayload stores the body and the properties of w in m, so that an OpenWire consumer gets the same
 // bytes. It does not inflate anything.
-func (l *lastWire) setPayload(m *message.Message, w *wire.Message) error {
+func (l *wireCache) setPayload(m *message.Message, w *wire.Message) error {
 	properties, verbatim, err := wire.DecodeProperties(w.Properties)
 	if err != nil {
 		return invalid("the properties of message %s: %v", m.ID, err)
@@ -45,9 +45,9 @@ func (l *lastWire) setPayload(m *message.Message, w *wire.Message) error {
 
 // producerTransaction returns the transaction that the application sent w in. A bridge has moved it to
 // OriginalTransactionID. So has the source of a migration, whose own transactions do not count.
-func (l *lastWire) producerTransaction(w *wire.Message) message.Transaction {
+func (l *wireCache) producerTransaction(w *wire.Message) message.Transaction {
 	id := w.TransactionID
-	if l.ours || id == nil && w.BrokerPath != nil {
+	if l.quorateClient || id == nil && w.BrokerPath != nil {
 		id = w.OriginalTransactionID
 	}
 	switch id := id.(type) {

@@ -72,7 +72,7 @@ func appendArbitraryMap(r *rand.Rand, b []byte, depth int) []byte {
 }
 
 func setArbitraryPayload(t *testing.T, r *rand.Rand, m *wire.Message) {
-	m.Kind, m.Properties = types[1+r.IntN(len(types)-1)], appendArbitraryMap(r, nil, 0)
+	m.Kind, m.Properties = messageTypes[1+r.IntN(len(messageTypes)-1)], appendArbitraryMap(r, nil, 0)
 	switch {
 	case r.IntN(10) == 0: // not even the layout is right
 		m.Content = append(arbitraryText(r), 1)
@@ -106,7 +106,7 @@ func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 			for i := range sent {
 				sent[i] = p.message("q", "")
 				setArbitraryPayload(t, r, sent[i])
-				p.ask(sent[i])
+				p.mustSucceed(sent[i])
 			}
 			check := func(stage string, added bool) (all []*wire.MessageDispatch) {
 				for i, want := range sent {
@@ -122,11 +122,11 @@ func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 				}
 				return all
 			}
-			p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 9}, Destination: sent[0].Destination, PrefetchSize: 200, Browser: true})
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 9}, Destination: sent[0].Destination, PrefetchSize: 200, Browser: true})
 			check("browsed", false)
 			p.receive("nothing")
 			p.consume("q", 1, 200)
-			p.ask(ack(wire.AckPoison, check("delivered", false)...))
+			p.mustSucceed(ack(wire.AckPoison, check("delivered", false)...))
 			p.consume("ActiveMQ.DLQ", 2, 200)
 			check("dead letter", true)
 		})
@@ -151,14 +151,14 @@ func TestCompressedBodyIsInflatedWhileANodeIsOlder(t *testing.T) {
 	blob.Kind, blob.Content, blob.RemoteBlobURL, blob.MimeType = wire.TypeBlobMessage, nil, "http://files.example/a", "text/csv"
 	long := compressed(strings.Repeat("x", 101))
 	for _, m := range []*wire.Message{blob, long} {
-		if e := p.refused(m); !strings.Contains(e.Message, "node b runs an earlier version") {
+		if e := p.mustFail(m); !strings.Contains(e.Message, "node b runs an earlier version") {
 			t.Errorf("%v is refused with %q", m.Kind, e.Message)
 		}
 	}
-	p.ask(compressed("short"))
+	p.mustSucceed(compressed("short"))
 	upgraded.Store(true)
-	p.ask(long)
-	p.ask(blob)
+	p.mustSucceed(long)
+	p.mustSucceed(blob)
 	p.consume("q", 1, 10)
 	if p.receive("short")[0].Message.Compressed {
 		t.Error("an earlier version could not deliver the first message")
@@ -177,14 +177,14 @@ func TestBrokerTimesAndProducerTransaction(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.UnixMilli(now.Load()) }})
 	p := login(t, address, "c")
 	tx := &wire.LocalTransactionID{Value: 7, ConnectionID: wire.ConnectionID{Value: "c"}}
-	p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
 	m := p.message("q", "a")
 	m.TransactionID = tx
-	p.ask(m)
-	p.ask(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+	p.mustSucceed(m)
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
 	p.send("q", "b")
 	now.Store(9000)
-	p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: m.Destination, PrefetchSize: 9, Browser: true})
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: m.Destination, PrefetchSize: 9, Browser: true})
 	all := p.receive("a", "b")
 	if got := all[0].Message; got.BrokerInTime != 5000 || got.BrokerOutTime != 9000 {
 		t.Errorf("in at %d and out at %d, want 5000 and 9000", got.BrokerInTime, got.BrokerOutTime)
@@ -204,7 +204,7 @@ func TestOrdinaryPayloadNeedsNoWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &message.Message{Format: message.Text}
-	if err := new(lastWire).setPayload(m, &wire.Message{Properties: properties, Content: wire.AppendText(nil, []byte("é😀"))}); err != nil {
+	if err := new(wireCache).setPayload(m, &wire.Message{Properties: properties, Content: wire.AppendText(nil, []byte("é😀"))}); err != nil {
 		t.Fatal(err)
 	}
 	if m.Wire != nil || string(m.Body) != "é😀" {

@@ -36,7 +36,7 @@ type policyPrefetch struct {
 	active   bool // the client times its receive calls itself, and must not get an empty dispatch
 	eligible bool // not a bridge, whose prefetchSize is always explicit
 	policy   int
-	told     bool
+	notified bool
 	pulls    bool        // the client was told 0
 	pullOnly bool        // the subscription's prefetch is 0 for the moment, although limit is higher
 	limit    int         // in effect
@@ -74,9 +74,9 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	if !canPull || k.browser {
 		p.limit = max(p.limit, 1)
 	}
-	if !p.told && !k.c.out.outgoing.ours {
-		p.told = true
-		k.tellPrefetch()
+	if !p.notified && !k.c.out.outgoing.quorateClient {
+		p.notified = true
+		k.sendPrefetch()
 	}
 	if p.pulls && p.limit > 0 && !k.browser && !k.from.Kind.IsTopic() {
 		p.pullOnly = true
@@ -87,8 +87,8 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 }
 
 // tellPrefetch sends the client the number that it is to use. calls is held.
-func (k *consumer) tellPrefetch() {
-	control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: to(k.from), Prefetch: int32(k.prefetch.limit)}
+func (k *consumer) sendPrefetch() {
+	control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: toDestination(k.from), Prefetch: int32(k.prefetch.limit)}
 	if k.prefetch.pulls {
 		control.Prefetch = 0
 	}

@@ -26,7 +26,7 @@ const (
 //
 // consumer.calls guards the fields other than waits.
 type batchProbe struct {
-	waits atomic.Bool // the next delivery starts the checks
+	armed atomic.Bool // the next delivery starts the checks
 
 	active    bool // the consumer may acknowledge in batches
 	optimized bool // it has optimizeAcknowledge
@@ -40,14 +40,14 @@ type batchProbe struct {
 func (k *consumer) watchBatches(requested int) {
 	b, p := &k.batches, &k.prefetch
 	b.requested, b.checks = requested, 0
-	b.active = p.active && p.limit > 0 && p.limit < requested && !k.browser && !k.pooled() && !k.c.out.outgoing.ours &&
+	b.active = p.active && p.limit > 0 && p.limit < requested && !k.browser && !k.pooled() && !k.c.out.outgoing.quorateClient &&
 		(b.optimized || k.from.Kind.IsTopic())
-	b.waits.Store(b.active)
+	b.armed.Store(b.active)
 }
 
 // scheduleProbe starts the timer of the next check, unless it runs or is not needed.
 func (k *consumer) scheduleProbe() {
-	if w := &k.batches.waits; w.Load() && w.CompareAndSwap(true, false) {
+	if w := &k.batches.armed; w.Load() && w.CompareAndSwap(true, false) {
 		time.AfterFunc(probePeriod, k.probe)
 	}
 }
@@ -60,7 +60,7 @@ func (k *consumer) probe() {
 	if !b.active || k.sub == nil || k.closed.Load() || k.pull != nil {
 		return
 	}
-	b.waits.Store(true)
+	b.armed.Store(true)
 	if k.sub.Outstanding() < p.limit {
 		b.checks = 0
 		return
@@ -81,7 +81,7 @@ func (k *consumer) probe() {
 		more = 1
 	default:
 		b.flushed = true
-		k.tellPrefetch()
+		k.sendPrefetch()
 	}
 	if more > 0 {
 		b.extra = true

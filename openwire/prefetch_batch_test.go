@@ -24,19 +24,19 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 			_, address := servePrefetch(t, 2)
 			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
-			p.controlled(&c.info)
+			p.requestControl(&c.info)
 			var texts []string
 			for i := range 110 {
 				texts = append(texts, fmt.Sprint(i))
 				m := sender.message("", texts[i])
 				m.Destination = c.info.Destination
-				sender.ask(m)
+				sender.mustSucceed(m)
 			}
 			batch := p.receive(texts[:c.batch]...)
 			if c.flushes {
-				p.want(wire.TypeConsumerControl)
+				p.expect(wire.TypeConsumerControl)
 			}
-			p.say(ack(wire.AckStandard, batch...))
+			p.write(ack(wire.AckStandard, batch...))
 			for _, want := range texts[c.batch:] {
 				d, ok := p.nextDispatch()
 				for !ok { // a further ConsumerControl may have crossed the acknowledgement

@@ -13,12 +13,12 @@ func loginAs(t testing.TB, address, id, provider string) *peer {
 	t.Helper()
 	p := dial(t, address, wire.Options{Version: wire.Newest, Tight: true, ProviderName: provider})
 	p.id = id
-	p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: id})
+	p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}, ClientID: id})
 	return p
 }
 
 // controlled sends a command, and returns the prefetch of the ConsumerControl that precedes the response.
-func (p *peer) controlled(d wire.Command) int32 {
+func (p *peer) requestControl(d wire.Command) int32 {
 	p.t.Helper()
 	control, ok := p.request(d).(*wire.ConsumerControl)
 	if !ok {
@@ -54,17 +54,17 @@ func TestPolicyPrefetchReplacesTheClientsDefault(t *testing.T) {
 			p := login(t, address, "c")
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 			if !c.info.Browser {
-				if got := p.controlled(&c.info); got != c.want {
+				if got := p.requestControl(&c.info); got != c.want {
 					t.Errorf("the client is told %d, want %d", got, c.want)
 				}
 			}
 			for i := range 10 {
 				m := p.message("", fmt.Sprint(i))
 				m.Destination = c.info.Destination
-				p.ask(m)
+				p.mustSucceed(m)
 			}
 			if c.info.Browser {
-				p.controlled(&c.info)
+				p.requestControl(&c.info)
 			}
 			for range c.want {
 				p.next()
@@ -88,7 +88,7 @@ func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
 	_, address := servePrefetch(t, 2)
 	p := login(t, address, "c")
 	p.send("q", "a", "b", "c")
-	if got := p.controlled(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
+	if got := p.requestControl(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
 		t.Errorf("the client is told %d, want 2", got)
 	}
 	p.receive("a", "b")
@@ -107,12 +107,12 @@ func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
 			texts := []string{"a", "b", "c", "d"}
 			p.send("q", texts...)
 			info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 1000}
-			if got := p.controlled(info); got != 0 {
+			if got := p.requestControl(info); got != 0 {
 				t.Errorf("the client is told %d, want 0", got)
 			}
 			p.receive(texts[:limit]...) // a listener gets these without a pull
 			for _, text := range texts[limit:3] {
-				p.ask(&wire.MessagePull{ConsumerID: info.ConsumerID, Destination: info.Destination})
+				p.mustSucceed(&wire.MessagePull{ConsumerID: info.ConsumerID, Destination: info.Destination})
 				p.receive(text)
 			}
 			p.consume("q", 2, 1)

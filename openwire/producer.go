@@ -13,25 +13,25 @@ type producer struct {
 	window bool // it waits for ProducerAcks
 }
 
-func (c *conversation) addProducer(l *line, info *wire.ProducerInfo) error {
+func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error {
 	if info.ProducerID == nil {
 		return invalid("a ProducerInfo without a producer id")
 	}
 	if _, known := c.producer(info.ProducerID); known {
 		return nil // the failover transport may repeat it
 	}
-	if err := l.conn.MayProduce(from(info.Destination)); err != nil {
+	if err := l.conn.MayProduce(fromDestination(info.Destination)); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	c.mu.producers[*info.ProducerID] = producer{window: info.WindowSize > 0}
 	c.mu.Unlock()
-	l.conn.AddProducer(info.ProducerID.String(), from(info.Destination))
+	l.conn.AddProducer(info.ProducerID.String(), fromDestination(info.Destination))
 	return nil
 }
 
 // producer looks up a producer of this connection.
-func (c *conversation) producer(id *wire.ProducerID) (p producer, known bool) {
+func (c *connection) producer(id *wire.ProducerID) (p producer, known bool) {
 	if id == nil {
 		return p, false
 	}
@@ -41,7 +41,7 @@ func (c *conversation) producer(id *wire.ProducerID) (p producer, known bool) {
 	return p, known
 }
 
-func (c *conversation) removeProducer(l *line, id wire.ProducerID) {
+func (c *connection) removeProducer(l *sessionQueue, id wire.ProducerID) {
 	c.mu.Lock()
 	delete(c.mu.producers, id)
 	c.mu.Unlock()
@@ -49,7 +49,7 @@ func (c *conversation) removeProducer(l *line, id wire.ProducerID) {
 }
 
 // producersOf returns the producers of a session.
-func (c *conversation) producersOf(id *wire.SessionID) []wire.ProducerID {
+func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var all []wire.ProducerID
@@ -62,23 +62,23 @@ func (c *conversation) producersOf(id *wire.SessionID) []wire.ProducerID {
 }
 
 // publish hands a message to the broker, which may hold the sender back.
-func (c *conversation) publish(l *line, r request, w *wire.Message) {
-	done := c.acceptance(r, w)
+func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
+	done := c.sendCallback(r, w)
 	m, err := c.incoming(w)
 	var tx *broker.Tx
 	if w.TransactionID != nil {
-		var wrong error
-		if tx, wrong = c.transaction(l, w.TransactionID); wrong != nil {
-			done(unlessAgain(wrong))
+		var txErr error
+		if tx, txErr = c.transaction(l, w.TransactionID); txErr != nil {
+			done(unlessIgnored(txErr))
 			return
 		}
 	}
 	if err == nil {
-		c.blocking(l, func() { err = c.sendOn(l, w, m, tx, done) })
+		c.blocking(l, func() { err = c.sendToTarget(l, w, m, tx, done) })
 	}
 	switch {
 	case err == nil:
-	case tx != nil && !r.response && !silent(err):
+	case tx != nil && !r.response && !mustNotAnswer(err):
 		tx.Fail(err) // nobody waits for an answer but the one who commits
 		done(nil)
 	default:
@@ -88,7 +88,7 @@ func (c *conversation) publish(l *line, r request, w *wire.Message) {
 
 // sendOn sends a message where its destination leads, or to what one consumer of this connection
 // reads from, if the message names that as its target.
-func (c *conversation) sendOn(l *line, w *wire.Message, m *message.Message, tx *broker.Tx, done func(error)) error {
+func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.Message, tx *broker.Tx, done func(error)) error {
 	if w.TargetConsumerID == nil {
 		return l.conn.SendFrom(c.producerOf(w), m, tx, done)
 	}
@@ -105,8 +105,8 @@ func (c *conversation) sendOn(l *line, w *wire.Message, m *message.Message, tx *
 
 // acceptance returns what is called with the outcome of a message. Its producer may count how
 // much is under way, and wait to hear that less is.
-func (c *conversation) acceptance(r request, w *wire.Message) func(error) {
-	done := c.settle(r)
+func (c *connection) sendCallback(r request, w *wire.Message) func(error) {
+	done := c.callback(r)
 	if r.response {
 		return done
 	}
@@ -124,9 +124,9 @@ func (c *conversation) acceptance(r request, w *wire.Message) func(error) {
 const maxProducerName = 512
 
 // producerOf says which message this is, so that one that is sent again is found.
-func (c *conversation) producerOf(w *wire.Message) broker.Producer {
+func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	id, returned := w.MessageID, ""
-	if n := c.returned(w); n > 0 { // it is not sent again: it has been here, gone on, and comes back
+	if n := c.returnCount(w); n > 0 { // it is not sent again: it has been here, gone on, and comes back
 		returned = fmt.Sprintf(" returned %d", n)
 	}
 	p := broker.Producer{Forwarded: c.bridge != ""}
@@ -138,11 +138,11 @@ func (c *conversation) producerOf(w *wire.Message) broker.Producer {
 	if id.ProducerSequenceID <= 0 || !c.failover && c.bridge == "" {
 		return p
 	}
-	p.Name, p.Sequence = numbered(id)
+	p.Name, p.Sequence = dedupKey(id)
 	if id.ProducerID.ConnectionID == c.id.Value && c.bridge == "" {
-		p.New = !c.again
+		p.New = !c.reconnected
 	} else { // it is another one's message, which may come for several queues
-		p.Name += " " + from(w.Destination).String() + returned
+		p.Name += " " + fromDestination(w.Destination).String() + returned
 	}
 	if len(p.Name) > maxProducerName {
 		return broker.Producer{}
@@ -151,7 +151,7 @@ func (c *conversation) producerOf(w *wire.Message) broker.Producer {
 }
 
 // returned counts how often another broker's message has left this one.
-func (c *conversation) returned(w *wire.Message) (times int) {
+func (c *connection) returnCount(w *wire.Message) (times int) {
 	for _, b := range w.BrokerPath {
 		if b != nil && b.Value == c.opt.BrokerID {
 			times++
@@ -162,6 +162,6 @@ func (c *conversation) returned(w *wire.Message) (times int) {
 
 // windowSize returns by how much the client counted a message.
 func windowSize(w *wire.Message) int32 {
-	const least = 1024
-	return least + int32(max(len(w.Content)+len(w.Properties), w.Excess))
+	const overhead = 1024
+	return overhead + int32(max(len(w.Content)+len(w.Properties), w.Excess))
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-var errSilent = errors.New("the client was silent for longer than was agreed")
+var errInactive = errors.New("the client was silent for longer than was agreed")
 
 // readFailed ends the connection. The operator hears of what cannot be read. That clients go
 // without a farewell is told only on request: many programs end like that.
-func (c *conversation) readFailed(err error) {
+func (c *connection) readFailed(err error) {
 	var timeout net.Error
 	halfClosed := err == io.EOF // the client may still read its responses
 	switch {
@@ -25,7 +25,7 @@ func (c *conversation) readFailed(err error) {
 			c.Blame(duplex.ErrGone)
 		}
 	case errors.As(err, &timeout) && timeout.Timeout():
-		err = errSilent
+		err = errInactive
 		c.Blame(err)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		c.Blame(fmt.Errorf("the client has gone in the middle of a command: %w", err))
@@ -34,17 +34,17 @@ func (c *conversation) readFailed(err error) {
 	}
 	if !errors.Is(err, wire.ErrMalformed) && !errors.Is(err, wire.ErrTooBig) {
 		if halfClosed {
-			c.OutliveHalf(c.gone)
+			c.OutliveHalf(c.notifyDisconnect)
 		} else {
-			c.Outlive(c.gone)
+			c.Outlive(c.notifyDisconnect)
 		}
-		c.Answer(c.gone)
+		c.Answer(c.notifyDisconnect)
 	}
 	c.End(err)
 }
 
 // gone tells the broker that the client has gone, if it was let in.
-func (c *conversation) gone() {
+func (c *connection) notifyDisconnect() {
 	if c.bc != nil {
 		c.bc.Leave()
 	}

@@ -17,33 +17,33 @@ import (
 )
 
 // A witness hears what the operator is told.
-type witness struct {
+type faultRecorder struct {
 	*net.TCPConn
 	faults chan<- string
 }
 
-func (w witness) Fault(err error) { w.faults <- err.Error() }
+func (w faultRecorder) Fault(err error) { w.faults <- err.Error() }
 
 // watched is serve with a witness of each connection. A connection that has ended without a
 // fault leaves an empty text.
-func watched(t *testing.T, o Options) (address string, faults <-chan string) {
-	heard := make(chan string, 100)
+func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan string) {
+	reported := make(chan string, 100)
 	n := solo.Start(t, broker.Config{})
 	return n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, witness{conn.(*net.TCPConn), heard}, n.Broker, o)
-		heard <- ""
-	}), heard
+		_ = Serve(ctx, faultRecorder{conn.(*net.TCPConn), reported}, n.Broker, o)
+		reported <- ""
+	}), reported
 }
 
 // unaware has a client send commands of any length, as ActiveMQ's did before 5.16.4.
-func (p *peer) unaware() {
+func (p *peer) ignoreFrameLimit() {
 	p.e.Use(wire.Options{Version: wire.Newest, Tight: true, Cache: true, CacheSize: 1024, StackTrace: true})
 }
 
 // TestFaults has clients misbehave. Each is let go, with one line for the operator where
 // something was wrong.
 func TestFaults(t *testing.T) {
-	address, faults := watched(t, Options{Oldest: 3, MaxFrame: 1000, WarnOnClose: true})
+	address, faults := serveWithFaults(t, Options{Oldest: 3, MaxFrame: 1000, WarnOnClose: true})
 	raw := func(b ...byte) func(*peer) {
 		return func(p *peer) { _, _ = p.conn.Write(b) }
 	}
@@ -58,28 +58,28 @@ func TestFaults(t *testing.T) {
 		"a frame without a size":   {do: raw(size(0)...), want: "a size of 0"},
 		"an unknown command":       {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
 		"half a command":           {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},
-		"a second negotiation":     {do: func(p *peer) { p.say(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
-		"a session before a login": {do: func(p *peer) { p.say(&wire.SessionInfo{}) }, want: "a SessionInfo before the ConnectionInfo"},
-		"an answer for a command":  {in: true, do: func(p *peer) { p.say(&wire.BrokerID{}) }, want: "where a command is expected"},
-		"a long command":           {in: true, do: func(p *peer) { p.say(partial) }, want: "allowed are 1000"},
+		"a second negotiation":     {do: func(p *peer) { p.write(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
+		"a session before a login": {do: func(p *peer) { p.write(&wire.SessionInfo{}) }, want: "a SessionInfo before the ConnectionInfo"},
+		"an answer for a command":  {in: true, do: func(p *peer) { p.write(&wire.BrokerID{}) }, want: "where a command is expected"},
+		"a long command":           {in: true, do: func(p *peer) { p.write(partial) }, want: "allowed are 1000"},
 		"no farewell":              {in: true, do: func(p *peer) { p.conn.Close() }, want: "without a farewell"},
-		"a farewell":               {in: true, do: func(p *peer) { p.say(&wire.ShutdownInfo{}) }},
+		"a farewell":               {in: true, do: func(p *peer) { p.write(&wire.ShutdownInfo{}) }},
 	} {
 		p := dial(t, address, wire.Options{})
-		p.unaware()
+		p.ignoreFrameLimit()
 		if c.in {
-			p.ask(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
+			p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
 		}
 		c.do(p)
-		told := <-faults
-		if !strings.Contains(told, c.want) || (told == "") != (c.want == "") {
-			t.Errorf("%s: the operator is told %q, want %q", name, told, c.want)
+		got := <-faults
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: the operator is told %q, want %q", name, got, c.want)
 		}
 		_, _ = io.Copy(io.Discard, p.conn)
 		p.conn.Close()
-		for ; told != ""; told = <-faults {
+		for ; got != ""; got = <-faults {
 			if c.want == "" {
-				t.Errorf("%s: the operator is told %q", name, told)
+				t.Errorf("%s: the operator is told %q", name, got)
 			}
 			c.want = ""
 		}
@@ -88,7 +88,7 @@ func TestFaults(t *testing.T) {
 
 // TestOldVersion refuses a client that speaks none of the versions that are allowed.
 func TestOldVersion(t *testing.T) {
-	address, faults := watched(t, Options{Oldest: 9})
+	address, faults := serveWithFaults(t, Options{Oldest: 9})
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
@@ -105,30 +105,30 @@ func TestOldVersion(t *testing.T) {
 	if _, err := conn.Write(b); err != nil {
 		t.Fatal(err)
 	}
-	if told := <-faults; !strings.Contains(told, "version 8") || !strings.Contains(told, "9 is the lowest") {
-		t.Errorf("the operator is told %q", told)
+	if got := <-faults; !strings.Contains(got, "version 8") || !strings.Contains(got, "9 is the lowest") {
+		t.Errorf("the operator is told %q", got)
 	}
 }
 
 // TestSlowReader ends a connection whose client reads nothing for longer than it may.
 func TestSlowReader(t *testing.T) {
-	address, faults := watched(t, Options{WriteTimeout: 50 * time.Millisecond})
+	address, faults := serveWithFaults(t, Options{WriteTimeout: 50 * time.Millisecond})
 	p := login(t, address, "c")
 	p.consume("q", 1, 1000)
 	sender := login(t, address, "sender")
 	for range 100 {
 		sender.send("q", strings.Repeat("x", 200_000))
 		select {
-		case told := <-faults:
-			if !strings.Contains(told, "soWriteTimeout") {
-				t.Errorf("the operator is told %q", told)
+		case got := <-faults:
+			if !strings.Contains(got, "soWriteTimeout") {
+				t.Errorf("the operator is told %q", got)
 			}
 			return
 		default:
 		}
 	}
-	if told := <-faults; !strings.Contains(told, "soWriteTimeout") {
-		t.Errorf("the operator is told %q", told)
+	if got := <-faults; !strings.Contains(got, "soWriteTimeout") {
+		t.Errorf("the operator is told %q", got)
 	}
 }
 
@@ -137,21 +137,21 @@ func TestSlowReader(t *testing.T) {
 func TestOversized(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{MaxFrame: 100 << 10})
 	p := login(t, address, "c")
-	p.unaware()
+	p.ignoreFrameLimit()
 	long := strings.Repeat("x", 1<<20)
-	if e := p.refused(p.message("q", long)); e.Class != "javax.jms.ResourceAllocationException" || !strings.Contains(e.Message, "102400") {
+	if e := p.mustFail(p.message("q", long)); e.Class != "javax.jms.ResourceAllocationException" || !strings.Contains(e.Message, "102400") {
 		t.Errorf("%+v", e)
 	}
 	p.send("q", "1")
 	tx := &wire.LocalTransactionID{Value: 1}
 	m := p.message("q", long)
 	m.TransactionID = tx
-	p.say(m) // nobody waits for an answer
-	if e := p.refused(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" || !strings.Contains(e.Message, "maxFrameSize") {
+	p.write(m) // nobody waits for an answer
+	if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" || !strings.Contains(e.Message, "maxFrameSize") {
 		t.Errorf("%+v", e)
 	}
-	p.say(p.message("q", long))
-	if e := p.want(wire.TypeConnectionError).(*wire.ConnectionError); !strings.Contains(e.Exception.Message, "maxFrameSize") {
+	p.write(p.message("q", long))
+	if e := p.expect(wire.TypeConnectionError).(*wire.ConnectionError); !strings.Contains(e.Exception.Message, "maxFrameSize") {
 		t.Errorf("%+v", e.Exception)
 	}
 	p.send("q", "2")
@@ -188,7 +188,7 @@ func TestAnswersBeforeTheLogin(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := taken.Load(); n == 0 || n > maxOwedThen {
+		if n := taken.Load(); n == 0 || n > maxPendingBeforeLogin {
 			t.Errorf("%d commands were read", n)
 		}
 		client.Close()

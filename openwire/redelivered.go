@@ -30,67 +30,67 @@ import (
 //   - It has come to its queue a second time: an operator has sent a dead letter back, for example.
 
 const (
-	maxNamed    = 10_000 // messages that were named and not refused yet
-	maxReturned = 10_000 // messages that were refused and went back
-	maxUndone   = 1000   // destinations where something may be undone
+	maxTracked    = 10_000 // messages that were named and not refused yet
+	maxReturned   = 10_000 // messages that were refused and went back
+	maxUnfinished = 1000   // destinations where something may be undone
 )
 
 // had are the messages that the client had before this connection.
-type had struct {
-	waiting atomic.Int32 // len(refused)
+type seenMessages struct {
+	numRejected atomic.Int32 // len(refused)
 
-	mu       sync.Mutex
-	refused  map[copyKey]undecided
-	named    map[copyKey]struct{}             // acknowledged as an earlier connection brought them, and not refused
-	returned map[copyKey]struct{}             // refused by a consumer that has ended since
-	undone   map[message.Destination]struct{} // from where consumers took that ended and had not gone on
+	mu         sync.Mutex
+	rejected   map[copyKey]rejectedDuplicate
+	acked      map[copyKey]struct{}             // acknowledged as an earlier connection brought them, and not refused
+	returned   map[copyKey]struct{}             // refused by a consumer that has ended since
+	unfinished map[message.Destination]struct{} // from where consumers took that ended and had not gone on
 }
 
 // A copyKey is a message in one queue, or for one consumer of a topic. Virtual topics and composite
 // destinations make several copies with the same identifier.
 type copyKey struct {
 	messageKey
-	from message.Destination
-	by   wire.ConsumerID // of a topic
+	from     message.Destination
+	consumer wire.ConsumerID // of a topic
 }
 
 // copyOf returns which copy an acknowledgement is about that names a message.
 func (k *consumer) copyOf(a *wire.MessageAck, id *wire.MessageID) copyKey {
 	key := copyKey{messageKey: keyOf(id), from: k.from}
 	if a.Destination != nil {
-		key.from = from(a.Destination)
+		key.from = fromDestination(a.Destination)
 	}
 	if key.from.Kind.IsTopic() {
-		key.by = k.id
+		key.consumer = k.id
 	}
 	return key
 }
 
 // An undecided is a message that waits for a decision.
-type undecided struct {
-	by       *consumer
-	delivery uint64
-	from     message.Destination
+type rejectedDuplicate struct {
+	consumer    *consumer
+	delivery    uint64
+	destination message.Destination
 }
 
 // A pace is how a consumer has acknowledged messages that this connection brought.
-type pace = int32
+type progress = int32
 
 const (
-	paceUnknown      pace = iota // not at all, or one by one
-	paceOn                       // it goes on, and is done with what it had before
-	paceTransactions             // so it does, but what it had may have been rolled back
+	progressUnknown    progress = iota // not at all, or one by one
+	progressAcked                      // it goes on, and is done with what it had before
+	progressTransacted                 // so it does, but what it had may have been rolled back
 )
 
 // duplicate reports whether a Java client refuses a message because it had it before.
-func duplicate(a *wire.MessageAck) bool {
+func rejectsDuplicate(a *wire.MessageAck) bool {
 	return a.AckType == wire.AckPoison && a.PoisonCause != nil &&
 		(strings.HasPrefix(a.PoisonCause.Message, "Suppressing duplicate delivery on connection") ||
 			strings.HasPrefix(a.PoisonCause.Message, "Duplicate non transacted delivery"))
 }
 
 // refuse returns what becomes of a message that the client had before.
-func (c *conversation) refuse(k *consumer, a *wire.MessageAck) broker.Outcome {
+func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Outcome {
 	delivery := c.delivery(a.LastMessageID.BrokerSequenceID)
 	switch {
 	case a.LastMessageID.ProducerID == nil:
@@ -103,26 +103,26 @@ func (c *conversation) refuse(k *consumer, a *wire.MessageAck) broker.Outcome {
 	case delivery == 0:
 		return broker.Outcome{Result: broker.Kept}
 	}
-	key, h := k.copyOf(a, a.LastMessageID), &c.had
-	r := undecided{by: k, delivery: delivery, from: key.from}
+	key, h := k.copyOf(a, a.LastMessageID), &c.seenMessages
+	r := rejectedDuplicate{consumer: k, delivery: delivery, destination: key.from}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, ok := h.named[key]; ok {
-		delete(h.named, key)
+	if _, ok := h.acked[key]; ok {
+		delete(h.acked, key)
 		return broker.Outcome{Result: broker.Consumed}
 	}
-	if how, known := h.decideLocked(&r, c.ofSession(nil)); known {
-		return how
+	if outcome, known := h.decideLocked(&r, c.consumersOf(nil)); known {
+		return outcome
 	}
-	if _, again := h.returned[key]; again {
+	if _, wasReturned := h.returned[key]; wasReturned {
 		delete(h.returned, key)
 		return broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and has refused it twice"}
 	}
-	if h.refused == nil {
-		h.refused = make(map[copyKey]undecided)
+	if h.rejected == nil {
+		h.rejected = make(map[copyKey]rejectedDuplicate)
 	}
-	h.refused[key] = r
-	h.waiting.Store(int32(len(h.refused)))
+	h.rejected[key] = r
+	h.numRejected.Store(int32(len(h.rejected)))
 	return broker.Outcome{Result: broker.Kept}
 }
 
@@ -134,42 +134,42 @@ func (k *consumer) fresh(delivery uint64) bool {
 
 // decideLocked returns what becomes of a refused message, if the consumers of the connection let
 // that be known.
-func (h *had) decideLocked(r *undecided, all []*consumer) (how broker.Outcome, known bool) {
-	how = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and may have failed at it"}
-	for d := range h.undone {
-		if takes(d, r.from) {
-			how = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and has closed a consumer that may have left it undone"}
+func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
+	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and may have failed at it"}
+	for d := range h.unfinished {
+		if consumesFrom(d, r.destination) {
+			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and has closed a consumer that may have left it undone"}
 		}
 	}
 	for _, k := range all {
-		if k != r.by && !k.shares(r.from) {
+		if k != r.consumer && !k.sharesQueue(r.destination) {
 			continue
 		}
-		switch k.pace.Load() {
-		case paceUnknown:
-			return how, false
-		case paceTransactions:
-			how = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, in a transaction that may have been rolled back"}
+		switch k.progress.Load() {
+		case progressUnknown:
+			return outcome, false
+		case progressTransacted:
+			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, in a transaction that may have been rolled back"}
 		}
 	}
-	return how, true
+	return outcome, true
 }
 
 // shares reports whether a consumer may have had a message of a queue. Of a topic each has its
 // own copies.
-func (k *consumer) shares(d message.Destination) bool {
-	return !k.browser && !d.Kind.IsTopic() && takes(k.from, d)
+func (k *consumer) sharesQueue(d message.Destination) bool {
+	return !k.browser && !d.Kind.IsTopic() && consumesFrom(k.from, d)
 }
 
 // takes reports whether a consumer of a destination, which may be several or a pattern, gets
 // messages of another one.
-func takes(from, d message.Destination) bool {
+func consumesFrom(from, d message.Destination) bool {
 	all, err := from.Split()
 	if err != nil {
 		return false // it was refused
 	}
-	for _, one := range all {
-		if one.Kind == d.Kind && broker.Match(one.Name, d.Name) {
+	for _, part := range all {
+		if part.Kind == d.Kind && broker.Match(part.Name, d.Name) {
 			return true
 		}
 	}
@@ -178,22 +178,22 @@ func takes(from, d message.Destination) bool {
 
 // goOn is told of each acknowledgement that consumes messages, before it takes effect, and
 // settles the refused ones that it decides.
-func (c *conversation) goOn(k *consumer, a *wire.MessageAck, transacted bool) {
-	pace := paceOn
+func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bool) {
+	next := progressAcked
 	if transacted {
-		pace = paceTransactions
+		next = progressTransacted
 	}
-	brought := c.delivery(a.LastMessageID.BrokerSequenceID) != 0
-	if brought && a.AckType != wire.AckIndividual && !k.pooled() && k.pace.Load() != pace {
-		k.pace.Store(pace)
+	onThisConnection := c.delivery(a.LastMessageID.BrokerSequenceID) != 0
+	if onThisConnection && a.AckType != wire.AckIndividual && !k.pooled() && k.progress.Load() != next {
+		k.progress.Store(next)
 	}
-	if !brought && !transacted {
-		c.name(k, a, a.LastMessageID)
+	if !onThisConnection && !transacted {
+		c.ackOldCopy(k, a, a.LastMessageID)
 	}
 	if a.FirstMessageID != nil && !transacted && c.delivery(a.FirstMessageID.BrokerSequenceID) == 0 {
-		c.name(k, a, a.FirstMessageID)
+		c.ackOldCopy(k, a, a.FirstMessageID)
 	}
-	c.decideRefused()
+	c.settleDuplicates()
 }
 
 // pooled reports whether an application server gives the consumer's messages to several sessions at
@@ -201,20 +201,20 @@ func (c *conversation) goOn(k *consumer, a *wire.MessageAck, transacted bool) {
 func (k *consumer) pooled() bool { return k.id.SessionID == -1 }
 
 // name settles a message that the client had before and has acknowledged now.
-func (c *conversation) name(k *consumer, a *wire.MessageAck, id *wire.MessageID) {
-	if !c.again || id.ProducerID == nil {
+func (c *connection) ackOldCopy(k *consumer, a *wire.MessageAck, id *wire.MessageID) {
+	if !c.reconnected || id.ProducerID == nil {
 		return
 	}
-	key, h := k.copyOf(a, id), &c.had
+	key, h := k.copyOf(a, id), &c.seenMessages
 	h.mu.Lock()
-	r, refused := h.refused[key]
+	r, refused := h.rejected[key]
 	if refused {
 		h.dropLocked(key)
-	} else if len(h.named) < maxNamed {
-		if h.named == nil {
-			h.named = make(map[copyKey]struct{})
+	} else if len(h.acked) < maxTracked {
+		if h.acked == nil {
+			h.acked = make(map[copyKey]struct{})
 		}
-		h.named[key] = struct{}{}
+		h.acked[key] = struct{}{}
 	}
 	h.mu.Unlock()
 	if refused {
@@ -222,51 +222,51 @@ func (c *conversation) name(k *consumer, a *wire.MessageAck, id *wire.MessageID)
 	}
 }
 
-func (h *had) dropLocked(key copyKey) {
-	delete(h.refused, key)
-	h.waiting.Store(int32(len(h.refused)))
+func (h *seenMessages) dropLocked(key copyKey) {
+	delete(h.rejected, key)
+	h.numRejected.Store(int32(len(h.rejected)))
 }
 
 // decideRefused settles the refused messages of which it is known now what became of them.
-func (c *conversation) decideRefused() {
-	h := &c.had
-	if h.waiting.Load() == 0 {
+func (c *connection) settleDuplicates() {
+	h := &c.seenMessages
+	if h.numRejected.Load() == 0 {
 		return
 	}
-	all := c.ofSession(nil)
-	known := make(map[undecided]broker.Outcome)
+	all := c.consumersOf(nil)
+	known := make(map[rejectedDuplicate]broker.Outcome)
 	h.mu.Lock()
-	for key, r := range h.refused {
-		if how, ok := h.decideLocked(&r, all); ok {
-			known[r] = how
+	for key, r := range h.rejected {
+		if outcome, ok := h.decideLocked(&r, all); ok {
+			known[r] = outcome
 			h.dropLocked(key)
 		}
 	}
 	h.mu.Unlock()
-	for r, how := range known {
-		r.settle(how)
+	for r, outcome := range known {
+		r.settle(outcome)
 	}
 }
 
 // settle tells the broker, unless the consumer has ended: then the message has gone back.
-func (r *undecided) settle(how broker.Outcome) {
-	r.by.calls.Lock()
-	defer r.by.calls.Unlock()
-	if r.by.sub != nil {
-		r.by.sub.Settle(r.delivery, r.delivery, how, nil, nil)
+func (r *rejectedDuplicate) settle(outcome broker.Outcome) {
+	r.consumer.calls.Lock()
+	defer r.consumer.calls.Unlock()
+	if r.consumer.sub != nil {
+		r.consumer.sub.Settle(r.delivery, r.delivery, outcome, nil, nil)
 	}
 }
 
 // leave is told that a consumer ends, which has seen the messages up to a broker sequence. What
 // it had refused goes back.
-func (h *had) leave(k *consumer, last int64) {
+func (h *seenMessages) consumerClosed(k *consumer, last int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if k.pace.Load() == paceUnknown && last != wire.NothingDelivered && !k.browser {
-		h.leaveUndoneLocked(k.from)
+	if k.progress.Load() == progressUnknown && last != wire.NothingDelivered && !k.browser {
+		h.markUnfinishedLocked(k.from)
 	}
-	for key, r := range h.refused {
-		if r.by == k {
+	for key, r := range h.rejected {
+		if r.consumer == k {
 			h.dropLocked(key)
 			h.returnLocked(key)
 		}
@@ -274,7 +274,7 @@ func (h *had) leave(k *consumer, last int64) {
 }
 
 // returnLocked notes that a refused message goes back.
-func (h *had) returnLocked(key copyKey) {
+func (h *seenMessages) returnLocked(key copyKey) {
 	if h.returned == nil {
 		h.returned = make(map[copyKey]struct{})
 	}
@@ -285,14 +285,14 @@ func (h *had) returnLocked(key copyKey) {
 }
 
 // leaveUndoneLocked notes where a consumer may have left something undone.
-func (h *had) leaveUndoneLocked(from message.Destination) {
-	if h.undone == nil {
-		h.undone = make(map[message.Destination]struct{})
+func (h *seenMessages) markUnfinishedLocked(from message.Destination) {
+	if h.unfinished == nil {
+		h.unfinished = make(map[message.Destination]struct{})
 	}
-	if len(h.undone) >= maxUndone { // anywhere, then
-		clear(h.undone)
-		h.undone[message.Destination{Kind: message.Queue, Name: ">"}] = struct{}{}
-		h.undone[message.Destination{Kind: message.Topic, Name: ">"}] = struct{}{}
+	if len(h.unfinished) >= maxUnfinished { // anywhere, then
+		clear(h.unfinished)
+		h.unfinished[message.Destination{Kind: message.Queue, Name: ">"}] = struct{}{}
+		h.unfinished[message.Destination{Kind: message.Topic, Name: ">"}] = struct{}{}
 	}
-	h.undone[from] = struct{}{}
+	h.unfinished[from] = struct{}{}
 }

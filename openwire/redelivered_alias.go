@@ -24,7 +24,7 @@ type aliases struct {
 func (a *aliases) add(key messageKey) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.keys == nil || len(a.keys) >= maxNamed {
+	if a.keys == nil || len(a.keys) >= maxTracked {
 		a.keys = make(map[messageKey]struct{}) // a message that is refused again is added again
 	}
 	a.keys[key] = struct{}{}
@@ -52,5 +52,5 @@ func (a *aliases) apply(m *wire.Message) {
 func (k *consumer) acksIndividuallyInTransactions() bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()
-	return k.book.tx != nil
+	return k.acks.tx != nil
 }

@@ -9,7 +9,7 @@ import (
 
 // twice has consumer 1 of a client receive "1" before a failover. The client comes back, and
 // consumer 2 gets the message, and others. It refuses the first one.
-func twice(t *testing.T) (address string, p *peer, old, now []*wire.MessageDispatch) {
+func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, Options{})
 	p = login(t, address, "c", failover(false))
@@ -26,7 +26,7 @@ func twice(t *testing.T) (address string, p *peer, old, now []*wire.MessageDispa
 }
 
 // comesBack has a client send messages to "q", and log in again after a failover.
-func comesBack(t *testing.T, texts ...string) (address string, p *peer) {
+func sendAndReconnect(t *testing.T, texts ...string) (address string, p *peer) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, Options{})
 	p = login(t, address, "c", failover(false))
@@ -39,7 +39,7 @@ func comesBack(t *testing.T, texts ...string) (address string, p *peer) {
 }
 
 // dies ends the client's process, and holds that these messages are left.
-func (p *peer) dies(address string, texts ...string) {
+func (p *peer) crashAndExpect(address string, texts ...string) {
 	p.t.Helper()
 	p.conn.Close()
 	p = login(p.t, address, "c") // takes over: the old connection is over then
@@ -62,85 +62,85 @@ func TestRefusedByAnother(t *testing.T) {
 		{"all", wire.AckStandard, true, []string{"1+1"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			address, p, _, now := twice(t)
-			p.ask(refusal(now[0]))
+			address, p, _, now := deliveredTwice(t)
+			p.mustSucceed(duplicateAck(now[0]))
 			if c.all {
 				a := ack(c.kind, now...)
 				a.FirstMessageID = nil
-				p.ask(a)
+				p.mustSucceed(a)
 			} else {
-				p.ask(ack(c.kind, now[1]))
+				p.mustSucceed(ack(c.kind, now[1]))
 			}
-			p.dies(address, c.left...)
+			p.crashAndExpect(address, c.left...)
 		})
 	}
 }
 
 // TestRefusedAndNamed has consumer 1 acknowledge the message as it came the first time, after or
 // before consumer 2 refuses it. It is consumed.
-func TestRefusedAndNamed(t *testing.T) {
+func TestRefusedAndAcknowledged(t *testing.T) {
 	for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual} {
 		for _, first := range []bool{false, true} {
-			address, p, old, now := twice(t)
+			address, p, old, now := deliveredTwice(t)
 			if first {
-				p.ask(ack(kind, old...))
+				p.mustSucceed(ack(kind, old...))
 			}
-			p.ask(refusal(now[0]))
+			p.mustSucceed(duplicateAck(now[0]))
 			if !first {
-				p.ask(ack(kind, old...))
+				p.mustSucceed(ack(kind, old...))
 			}
-			p.dies(address, "2+1", "3+1")
+			p.crashAndExpect(address, "2+1", "3+1")
 		}
 	}
 }
 
 // TestRefusedAndGoneOn has both consumers acknowledge messages that came after the failover.
 // They are done with what they had before.
-func TestRefusedAndGoneOn(t *testing.T) {
-	address, p, _, now := twice(t)
-	p.ask(&wire.MessagePull{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}})
+func TestRefusedAfterProgress(t *testing.T) {
+	address, p, _, now := deliveredTwice(t)
+	p.mustSucceed(&wire.MessagePull{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}})
 	p.send("q", "4")
-	p.ask(ack(wire.AckStandard, p.receive("4")...))
-	p.ask(refusal(now[0]))
-	p.ask(ack(wire.AckStandard, now[1]))
-	p.dies(address, "3+1")
+	p.mustSucceed(ack(wire.AckStandard, p.receive("4")...))
+	p.mustSucceed(duplicateAck(now[0]))
+	p.mustSucceed(ack(wire.AckStandard, now[1]))
+	p.crashAndExpect(address, "3+1")
 }
 
 // TestRefusedAndClosed closes consumer 1, which may have left its message undone. A dead letter keeps it.
 func TestRefusedAndClosed(t *testing.T) {
-	address, p, old, now := twice(t)
-	p.ask(refusal(now[0]))
-	p.ask(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
-	p.ask(ack(wire.AckStandard, now[1]))
+	address, p, old, now := deliveredTwice(t)
+	p.mustSucceed(duplicateAck(now[0]))
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(ack(wire.AckStandard, now[1]))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("1")
-	p.dies(address, "3+1")
+	p.crashAndExpect(address, "3+1")
 }
 
 // TestRefusedAndClosedElsewhere closes a consumer of another queue, which may have left something
 // undone there. That says nothing about this queue.
 func TestRefusedAndClosedElsewhere(t *testing.T) {
-	address, p, old, now := twice(t)
-	p.ask(ack(wire.AckStandard, old...))
-	p.ask(refusal(now[0]))
+	address, p, old, now := deliveredTwice(t)
+	p.mustSucceed(ack(wire.AckStandard, old...))
+	p.mustSucceed(duplicateAck(now[0]))
 	p.send("other", "5")
 	p.consume("other", 3, 1)
 	five := p.receive("5")
-	p.ask(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 3}, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
-	p.ask(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.NothingDelivered})
-	p.ask(ack(wire.AckStandard, now[1]))
-	p.ask(refusal(now[2]))
-	p.dies(address)
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 3}, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(ack(wire.AckStandard, now[1]))
+	p.mustSucceed(duplicateAck(now[2]))
+	p.crashAndExpect(address)
 }
 
 // TestRefusedTwice has a consumer for each message, none of which goes on. The second one that refuses
 // a message makes a dead letter of it: it would come to each of them.
 func TestRefusedTwice(t *testing.T) {
-	_, p := comesBack(t, "1")
+	_, p := sendAndReconnect(t, "1")
 	for i := range int64(2) {
 		id := p.consume("q", i, 1)
-		p.ask(refusal(p.receive("1+1")[0]))
-		p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	}
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("1")
@@ -160,19 +160,19 @@ func TestRefusedCopies(t *testing.T) {
 		p.sent = 1
 		p.consume("other", 1, 0)
 		if named {
-			p.ask(ack(wire.AckStandard, old...))
+			p.mustSucceed(ack(wire.AckStandard, old...))
 		}
 		p.consume("q", 2, 10)
-		p.ask(refusal(p.receive("1+1")[0]))
+		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
 		if named {
-			p.dies(address, "1+1")
+			p.crashAndExpect(address, "1+1")
 			continue
 		}
 		p.consume("other", 3, 10)
-		p.ask(refusal(p.receive("1+1")[0]))
+		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
 		p.send("q", "2")
-		p.ask(ack(wire.AckStandard, p.receive("2")...))
-		p.dies(address)
+		p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
+		p.crashAndExpect(address)
 	}
 }
 
@@ -184,15 +184,15 @@ func TestRefusedAfterRetry(t *testing.T) {
 	p.send("q", "1", "2")
 	p.consume("q", 1, 10)
 	got := p.receive("1", "2")
-	p.ask(ack(wire.AckPoison, got[0]))
+	p.mustSucceed(ack(wire.AckPoison, got[0]))
 	dead := p.consume("ActiveMQ.DLQ", 2, 1)
 	p.receive("1")
-	p.ask(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
 	if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); back.Done != 1 || err != nil {
 		t.Fatalf("sent back: %+v, %v", back, err)
 	}
-	p.ask(refusal(p.receive("1")[0]))
-	p.ask(ack(wire.AckStandard, got[1]))
+	p.mustSucceed(duplicateAck(p.receive("1")[0]))
+	p.mustSucceed(ack(wire.AckStandard, got[1]))
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	p.receive("1")
 }
@@ -200,12 +200,12 @@ func TestRefusedAfterRetry(t *testing.T) {
 // TestRefusedInServerSession: the sessions of an application server share a consumer. One that goes on
 // says nothing about another one, which may still work on the message.
 func TestRefusedInServerSession(t *testing.T) {
-	address, p := comesBack(t, "1")
-	p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1},
+	address, p := sendAndReconnect(t, "1")
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1},
 		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10})
 	got := p.receive("1+1")
 	p.send("q", "2")
-	p.ask(refusal(got[0]))
-	p.ask(ack(wire.AckStandard, p.receive("2")...))
-	p.dies(address, "1+1")
+	p.mustSucceed(duplicateAck(got[0]))
+	p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
+	p.crashAndExpect(address, "1+1")
 }

@@ -8,31 +8,31 @@ import (
 )
 
 // remove ends a connection, a session, a producer or a consumer.
-func (c *conversation) remove(l *line, r request, info *wire.RemoveInfo) {
+func (c *connection) remove(l *sessionQueue, r request, info *wire.RemoveInfo) {
 	switch id := info.ObjectID.(type) {
 	case *wire.ConsumerID:
 		if k := c.consumer(id); k != nil {
-			k.end(info.LastDeliveredSequenceID, c.settle(r))
+			k.end(info.LastDeliveredSequenceID, c.callback(r))
 			return
 		}
 	case *wire.ProducerID:
 		c.removeProducer(l, *id)
 	case *wire.SessionID:
-		for _, k := range c.ofSession(id) {
+		for _, k := range c.consumersOf(id) {
 			k.end(info.LastDeliveredSequenceID, nil)
 		}
 		for _, p := range c.producersOf(id) {
 			c.removeProducer(l, p)
 		}
 	case *wire.ConnectionID:
-		c.bye(r, info.LastDeliveredSequenceID)
+		c.logout(r, info.LastDeliveredSequenceID)
 		return
 	}
 	c.answer(r, nil)
 }
 
 // ofSession returns the consumers of a session, or all of them for nil.
-func (c *conversation) ofSession(id *wire.SessionID) []*consumer {
+func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var all []*consumer
@@ -47,15 +47,15 @@ func (c *conversation) ofSession(id *wire.SessionID) []*consumer {
 // bye ends the login with its client id, consumers, transactions and temporary destinations.
 // The response follows the last acknowledgements of the consumers, and the messages that wait
 // behind a blocked message. The client then closes the socket, or logs in again.
-func (c *conversation) bye(r request, last int64) {
-	all := c.ofSession(nil)
+func (c *connection) logout(r request, last int64) {
+	all := c.consumersOf(nil)
 	bc, loggedOut, settled := c.bc, c.loggedOut, make(chan struct{})
-	var left atomic.Int64
-	left.Store(int64(len(all)) + 1)
+	var remaining atomic.Int64
+	remaining.Store(int64(len(all)) + 1)
 	done := func(err error) {
-		if silent(err) {
+		if mustNotAnswer(err) {
 			c.End(err)
-		} else if left.Add(-1) == 0 {
+		} else if remaining.Add(-1) == 0 {
 			close(settled)
 		}
 	}
@@ -64,7 +64,7 @@ func (c *conversation) bye(r request, last int64) {
 	}
 	c.Work.Go(func() {
 		c.Turns.Idle()
-		for _, k := range c.ofSession(nil) { // they waited behind a blocked command
+		for _, k := range c.consumersOf(nil) { // they waited behind a blocked command
 			k.end(last, nil)
 		}
 		bc.After(done)
@@ -82,7 +82,7 @@ func (c *conversation) bye(r request, last int64) {
 
 // unsubscribe deletes a durable subscription of this client. The command names a client,
 // too, which does not count: nobody deletes the subscriptions of others.
-func (c *conversation) unsubscribe(l *line, r request, name string) {
+func (c *connection) unsubscribe(l *sessionQueue, r request, name string) {
 	done := func(err error) {
 		if err != nil && broker.KindOf(err) == broker.KindNotFound {
 			err = &exception{class: "javax.jms.InvalidDestinationException", text: err.Error()}

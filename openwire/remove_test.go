@@ -16,19 +16,19 @@ func TestUnsubscribe(t *testing.T) {
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	a, b := login(t, address, "a"), login(t, address, "b")
 	id := &wire.ConsumerID{ConnectionID: "a", SessionID: 1, Value: 1}
-	a.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, PrefetchSize: 10, SubscriptionName: "s"})
+	a.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, PrefetchSize: 10, SubscriptionName: "s"})
 	unsubscribe := func() *wire.RemoveSubscriptionInfo {
 		return &wire.RemoveSubscriptionInfo{ClientID: "a", SubscriptionName: "s"}
 	}
-	if e := a.refused(unsubscribe()); e.Class != "javax.jms.JMSException" {
+	if e := a.mustFail(unsubscribe()); e.Class != "javax.jms.JMSException" {
 		t.Errorf("a subscription in use: %+v", e)
 	}
-	a.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	a.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	for _, p := range []*peer{b, a} {
 		if p == a {
-			p.ask(unsubscribe())
+			p.mustSucceed(unsubscribe())
 		}
-		if e := p.refused(unsubscribe()); e.Class != "javax.jms.InvalidDestinationException" {
+		if e := p.mustFail(unsubscribe()); e.Class != "javax.jms.InvalidDestinationException" {
 			t.Errorf("client %s deletes what it does not have: %+v", p.id, e)
 		}
 	}
@@ -42,15 +42,15 @@ func TestNamelessSubscription(t *testing.T) {
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 	begin := &wire.ConsumerInfo{ConsumerID: id, Destination: topic, PrefetchSize: 10, BlankSubscription: true}
-	p.ask(begin)
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(begin)
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	m := p.message("", "1")
 	m.Destination = topic
-	p.ask(m)
-	p.ask(begin)
+	p.mustSucceed(m)
+	p.mustSucceed(begin)
 	p.receive("1")
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
-	p.ask(&wire.RemoveSubscriptionInfo{ClientID: "c"})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveSubscriptionInfo{ClientID: "c"})
 }
 
 // TestDeleteDestination deletes what nobody uses, with the messages that are in it.
@@ -61,15 +61,15 @@ func TestDeleteDestination(t *testing.T) {
 		return &wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: &wire.Destination{Kind: kind, Name: name}, OperationType: wire.RemoveDestination}
 	}
 	p.send("d", "1")
-	p.ask(remove(wire.TypeTopic, "d")) // is not the queue of that name
+	p.mustSucceed(remove(wire.TypeTopic, "d")) // is not the queue of that name
 	id := p.consume("d", 1, 10)
 	p.receive("1")
-	if e := p.refused(remove(wire.TypeQueue, "d")); e.Class != "javax.jms.JMSException" {
+	if e := p.mustFail(remove(wire.TypeQueue, "d")); e.Class != "javax.jms.JMSException" {
 		t.Errorf("a queue with a consumer: %+v", e)
 	}
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
-	p.ask(remove(wire.TypeQueue, "d"))
-	p.ask(remove(wire.TypeQueue, "d"))
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(remove(wire.TypeQueue, "d"))
+	p.mustSucceed(remove(wire.TypeQueue, "d"))
 	p.send("d", "2")
 	p.consume("d", 2, 10)
 	p.receive("2")
@@ -82,11 +82,11 @@ func TestBlankHeaders(t *testing.T) {
 	for _, blank := range []wire.Blank{0, wire.BlankCorrelationID | wire.BlankGroupID, wire.BlankJMSType} {
 		m := p.message("q", "")
 		m.Blank = blank
-		p.ask(m)
+		p.mustSucceed(m)
 	}
 	id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
-	p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, Selector: "JMSCorrelationID = ''"})
-	p.ask(ack(wire.AckStandard, p.receive("")...))
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, Selector: "JMSCorrelationID = ''"})
+	p.mustSucceed(ack(wire.AckStandard, p.receive("")...))
 	p.consume("q", 2, 10)
 	for _, want := range []wire.Blank{0, wire.BlankJMSType} {
 		if got := p.receive("")[0].Message.Blank; got != want {
@@ -98,8 +98,8 @@ func TestBlankHeaders(t *testing.T) {
 // TestGoneAfterMessages sends messages that want no response, and closes the socket while the first
 // of them waits for its queue to be made, with a farewell or without. None is lost, and what the client
 // had not acknowledged goes to others at once.
-func TestGoneAfterMessages(t *testing.T) {
-	for _, farewell := range []bool{false, true} {
+func TestDisconnectAfterAsyncSends(t *testing.T) {
+	for _, shutdown := range []bool{false, true} {
 		n, address := serve(t, broker.Config{}, Options{})
 		p, other := login(t, address, "c"), login(t, address, "d")
 		p.send("q", "mine")
@@ -108,10 +108,10 @@ func TestGoneAfterMessages(t *testing.T) {
 		other.consume("q", 1, 10)
 		n.Hold(true, false)
 		for _, text := range []string{"1", "2"} {
-			p.say(p.message("new", text))
+			p.write(p.message("new", text))
 		}
-		if farewell {
-			p.say(&wire.ShutdownInfo{})
+		if shutdown {
+			p.write(&wire.ShutdownInfo{})
 		}
 		p.conn.Close()
 		other.receive("mine+1")       // the broker has noticed
@@ -127,22 +127,22 @@ func TestGoneAfterMessages(t *testing.T) {
 
 // TestGoodbyeAfterMessages sends messages that want no response, and ends the connection while
 // the first of them waits for its queue to be made. None is lost.
-func TestGoodbyeAfterMessages(t *testing.T) {
+func TestLogoutAfterAsyncSends(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	n.Hold(true, false)
 	for _, text := range []string{"1", "2"} {
 		m := p.message("new", text)
 		m.Persistent = false
-		p.say(m)
+		p.write(m)
 	}
 	p.command++
-	p.say(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
-	p.say(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.want(wire.TypeKeepAliveInfo) // and nothing before it
+	p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
+	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
 	n.Hold(false, false)
-	p.want(wire.TypeResponse)
-	p.say(&wire.ShutdownInfo{})
+	p.expect(wire.TypeResponse)
+	p.write(&wire.ShutdownInfo{})
 	p = login(t, address, "d")
 	p.consume("new", 1, 10)
 	p.receive("1", "2")
@@ -158,10 +158,10 @@ func TestSlowConsumer(t *testing.T) {
 	p.send("slow", "1", "2")
 	id := p.consume("slow", 1, 1)
 	p.receive("1")
-	if told := p.want(wire.TypeConsumerControl).(*wire.ConsumerControl); !told.Close || *told.ConsumerID != *id {
-		t.Fatalf("the client is told %+v", told)
+	if got := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl); !got.Close || *got.ConsumerID != *id {
+		t.Fatalf("the client is told %+v", got)
 	}
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	p.consume("slow", 2, 10)
 	p.receive("1+1", "2")
 }

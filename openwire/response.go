@@ -14,7 +14,7 @@ type request struct {
 }
 
 // expect notes that a response is owed, if the client wants one.
-func (c *conversation) expect(d wire.Command) request {
+func (c *connection) expect(d wire.Command) request {
 	h := d.Header()
 	if h.ResponseRequired {
 		c.mu.Lock()
@@ -26,22 +26,22 @@ func (c *conversation) expect(d wire.Command) request {
 
 // answer ends a request with its outcome. An error that nobody asked for is reported
 // all the same, but for those of transactions, which wait for the commit.
-func (c *conversation) answer(r request, err error) {
+func (c *connection) answer(r request, err error) {
 	if err == nil {
 		if r.response {
-			c.Push(item{answers: r.id, response: true})
+			c.Push(item{correlationID: r.id, response: true})
 		}
 		return
 	}
-	if silent(err) {
+	if mustNotAnswer(err) {
 		c.End(err)
 		return
 	}
 	t := throwable(err)
 	c.opt.Logger.Debug("OpenWire command refused", "remote", c.remote, "class", t.Class, "error", err)
 	var e *exception
-	last := errors.As(err, &e) && e.last
-	if last && t.Class != classes[broker.KindSecurity] { // refused logins have a line of their own
+	last := errors.As(err, &e) && e.fatal
+	if last && t.Class != exceptionClasses[broker.KindSecurity] { // refused logins have a line of their own
 		c.Blame(err)
 	}
 	it := item{command: &wire.ExceptionResponse{Response: wire.Response{CorrelationID: r.id}, Exception: t}, response: true}
@@ -58,15 +58,15 @@ func (c *conversation) answer(r request, err error) {
 }
 
 // respond queues a response.
-func (c *conversation) respond(d wire.Data) { c.Push(item{command: d, response: true}) }
+func (c *connection) respond(d wire.Data) { c.Push(item{command: d, response: true}) }
 
 // send queues a command that answers nothing.
-func (c *conversation) send(d wire.Data) { c.Push(item{command: d}) }
+func (c *connection) send(d wire.Data) { c.Push(item{command: d}) }
 
 // settle returns what the broker calls with the outcome of a request.
-func (c *conversation) settle(r request) func(error) {
+func (c *connection) callback(r request) func(error) {
 	if !r.response {
-		return c.unasked // most acknowledgements
+		return c.doneNoResponse // most acknowledgements
 	}
 	return func(err error) { c.answer(r, err) }
 }

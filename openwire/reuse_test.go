@@ -22,7 +22,7 @@ func TestReuse(t *testing.T) {
 		properties := []wire.Property{{Name: fmt.Sprint("number", i%10), Value: int32(i)}, {Name: "text", Value: fmt.Sprint("value ", i)}}
 		m.Properties, _ = wire.AppendMap(nil, properties)
 		want = append(want, describe(m.CorrelationID, string(m.Content), properties))
-		p.say(m)
+		p.write(m)
 	}
 	p.consume("q", 1, int32(len(want)))
 	for i := range want {

@@ -15,11 +15,11 @@ func TestSessionsAndTransactionsAreLimited(t *testing.T) {
 			return &wire.MessageAck{ConsumerID: &wire.ConsumerID{}, TransactionID: &wire.LocalTransactionID{Value: n}}
 		},
 	} {
-		var s lines
+		var s sessionQueues
 		s.init()
 		s.main.conn = &broker.Conn{}
 		for n := range int64(limits.OpenWireSessions + 1) {
-			s.of(command(n))
+			s.queueFor(command(n))
 			if err := s.checkLimit(); (err != nil) != (n == limits.OpenWireSessions) {
 				t.Fatalf("%d %s: %v", n+1, name, err)
 			}

@@ -9,33 +9,33 @@ import (
 
 // A line handles the commands of one session in their order. What belongs to no session
 // has a line of its own.
-type line struct {
+type sessionQueue struct {
 	duplex.Line
 	conn *broker.Conn // nil before the login
 	txs  map[wire.LocalTransactionID]*broker.Tx
 }
 
-func newLine(conn *broker.Conn) *line {
-	return &line{conn: conn, txs: make(map[wire.LocalTransactionID]*broker.Tx)}
+func newSessionQueue(conn *broker.Conn) *sessionQueue {
+	return &sessionQueue{conn: conn, txs: make(map[wire.LocalTransactionID]*broker.Tx)}
 }
 
 // lines finds the line of a command. Only the reading goroutine uses it.
-type lines struct {
-	main     *line
-	sessions map[int64]*line // by the session's number
-	txs      map[any]*line   // where a transaction has work, by its id as a value
-	left     []any           // ids of branches among them whose next step may come elsewhere, the oldest first
-	exceeded bool            // checkLimit has failed: commands are ignored until the error is written
+type sessionQueues struct {
+	main     *sessionQueue
+	sessions map[int64]*sessionQueue // by the session's number
+	txs      map[any]*sessionQueue   // where a transaction has work, by its id as a value
+	ended    []any                   // ids of branches among them whose next step may come elsewhere, the oldest first
+	exceeded bool                    // checkLimit has failed: commands are ignored until the error is written
 }
 
-func (s *lines) init() {
-	s.main = newLine(nil)
-	s.sessions = make(map[int64]*line)
-	s.txs = make(map[any]*line)
+func (s *sessionQueues) init() {
+	s.main = newSessionQueue(nil)
+	s.sessions = make(map[int64]*sessionQueue)
+	s.txs = make(map[any]*sessionQueue)
 }
 
 // checkLimit returns an error if the client has named too many sessions or transactions.
-func (s *lines) checkLimit() error {
+func (s *sessionQueues) checkLimit() error {
 	if max(len(s.sessions), len(s.txs)) > limits.OpenWireSessions {
 		return invalid("a connection may have %d sessions, and as many open transactions", limits.OpenWireSessions)
 	}
@@ -45,15 +45,15 @@ func (s *lines) checkLimit() error {
 // of returns the line of a command. A transaction has that of the session which did the first
 // work in it: its commit does not say whose it is, and must not overtake what other sessions do
 // in it.
-func (s *lines) of(d wire.Data) *line {
+func (s *sessionQueues) queueFor(d wire.Data) *sessionQueue {
 	switch d := d.(type) {
 	case *wire.Message:
 		if d.ProducerID != nil {
-			return s.within(s.session(d.ProducerID.SessionID), d.TransactionID)
+			return s.forTransaction(s.session(d.ProducerID.SessionID), d.TransactionID)
 		}
 	case *wire.MessageAck:
 		if d.ConsumerID != nil {
-			return s.within(s.session(d.ConsumerID.SessionID), d.TransactionID)
+			return s.forTransaction(s.session(d.ConsumerID.SessionID), d.TransactionID)
 		}
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil {
@@ -72,7 +72,7 @@ func (s *lines) of(d wire.Data) *line {
 			return s.session(d.ProducerID.SessionID)
 		}
 	case *wire.TransactionInfo:
-		if id := valueOf(d.TransactionID); s.txs[id] != nil {
+		if id := txKey(d.TransactionID); s.txs[id] != nil {
 			l := s.txs[id]
 			s.step(id, d.Step)
 			return l
@@ -92,10 +92,10 @@ func (s *lines) of(d wire.Data) *line {
 	return s.main
 }
 
-func (s *lines) session(number int64) *line {
+func (s *sessionQueues) session(number int64) *sessionQueue {
 	l := s.sessions[number]
 	if l == nil && s.main.conn != nil {
-		l = newLine(s.main.conn.Session())
+		l = newSessionQueue(s.main.conn.Session())
 		s.sessions[number] = l
 	}
 	if l == nil {
@@ -106,8 +106,8 @@ func (s *lines) session(number int64) *line {
 
 // within returns the line of a transaction, which is l if it has none yet, or l if there is
 // no transaction.
-func (s *lines) within(l *line, tx wire.TransactionID) *line {
-	id := valueOf(tx)
+func (s *sessionQueues) forTransaction(l *sessionQueue, tx wire.TransactionID) *sessionQueue {
+	id := txKey(tx)
 	if id == nil {
 		return l
 	}
@@ -118,7 +118,7 @@ func (s *lines) within(l *line, tx wire.TransactionID) *line {
 }
 
 // valueOf returns the id of a transaction as something to compare, nil for none.
-func valueOf(tx wire.TransactionID) any {
+func txKey(tx wire.TransactionID) any {
 	switch id := tx.(type) {
 	case *wire.LocalTransactionID:
 		return *id
@@ -129,16 +129,16 @@ func valueOf(tx wire.TransactionID) any {
 }
 
 // maxLeft is how many branches on which the work has ended keep their line.
-const maxLeft = 64
+const maxEndedBranches = 64
 
 // step forgets the line of a transaction that ends.
-func (s *lines) step(id any, step wire.TransactionStep) {
+func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 	switch step {
 	case wire.Begin:
 	case wire.End, wire.Prepare:
-		if s.left = append(s.left, id); len(s.left) > maxLeft {
-			delete(s.txs, s.left[0])
-			s.left = s.left[1:]
+		if s.ended = append(s.ended, id); len(s.ended) > maxEndedBranches {
+			delete(s.txs, s.ended[0])
+			s.ended = s.ended[1:]
 		}
 	default:
 		delete(s.txs, id)
@@ -147,31 +147,31 @@ func (s *lines) step(id any, step wire.TransactionStep) {
 
 // route handles a command, or leaves it to its line, which it returns. Other sessions have nothing to do
 // with a command that is held back [S4].
-func (c *conversation) route(d wire.Data) (l *line, handled bool) {
-	if c.lines.exceeded || c.handledAfterLogout(d) {
-		return c.lines.main, true
+func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
+	if c.queues.exceeded || c.handledAfterLogout(d) {
+		return c.queues.main, true
 	}
-	l = c.lines.of(d)
-	if err := c.lines.checkLimit(); err != nil {
-		c.lines.exceeded = true
-		c.answer(request{}, lastWord(err))
+	l = c.queues.queueFor(d)
+	if err := c.queues.checkLimit(); err != nil {
+		c.queues.exceeded = true
+		c.answer(request{}, fatal(err))
 		return l, true
 	}
 	if c.Turns.Closed() {
 		return l, false
 	}
-	c.repeated.note(d)
-	if c.Turns.Busy(&l.Line) && !c.overtakes(d) && c.leave(l, d) {
+	c.xaReplay.note(d)
+	if c.Turns.Busy(&l.Line) && !c.mayOvertake(d) && c.enqueue(l, d) {
 		return l, false
 	}
 	c.handle(l, d)
 	return l, true
 }
 
-func (c *conversation) leave(l *line, d wire.Data) bool {
-	return c.Turns.Leave(&l.Line, size(d), func() {
+func (c *connection) enqueue(l *sessionQueue, d wire.Data) bool {
+	return c.Turns.Leave(&l.Line, payloadSize(d), func() {
 		c.handle(l, d)
-		c.waitForRoom()
+		c.waitForWriter()
 	})
 }
 
@@ -179,7 +179,7 @@ func (c *conversation) leave(l *line, d wire.Data) bool {
 // acknowledgement within a transaction keeps its place before the commit, and what a
 // consumer asks for its place behind the begin of that consumer: after a failover the client
 // does not wait for responses.
-func (c *conversation) overtakes(d wire.Data) bool {
+func (c *connection) mayOvertake(d wire.Data) bool {
 	switch d := d.(type) {
 	case *wire.MessageAck:
 		return d.TransactionID == nil
@@ -191,7 +191,7 @@ func (c *conversation) overtakes(d wire.Data) bool {
 	return false
 }
 
-func size(d wire.Data) int {
+func payloadSize(d wire.Data) int {
 	if m, ok := d.(*wire.Message); ok {
 		return len(m.Content) + len(m.Properties)
 	}
@@ -199,4 +199,4 @@ func size(d wire.Data) int {
 }
 
 // blocking makes a call of the broker that may block.
-func (c *conversation) blocking(l *line, call func()) { c.Turns.Blocking(&l.Line, call) }
+func (c *connection) blocking(l *sessionQueue, call func()) { c.Turns.Blocking(&l.Line, call) }

@@ -22,20 +22,20 @@ func TestBlockedSession(t *testing.T) {
 		m := p.message("small", text)
 		p.command++
 		m.Head = wire.Head{CommandID: p.command, ResponseRequired: true}
-		p.say(m)
+		p.write(m)
 	}
-	p.ask(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the messages
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the messages
 		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "small"}, PrefetchSize: 1})
 	messages := len(p.queued)
 	for _, d := range p.queued {
-		p.say(ack(wire.AckStandard, d))
+		p.write(ack(wire.AckStandard, d))
 	}
 	for responses := 0; messages < 3 || responses < 2; {
 		d, err := p.read()
 		switch d := d.(type) {
 		case *wire.MessageDispatch:
 			messages++
-			p.say(ack(wire.AckStandard, d))
+			p.write(ack(wire.AckStandard, d))
 		case *wire.Response:
 			responses++
 		default:
@@ -49,18 +49,18 @@ func TestBlockedSession(t *testing.T) {
 // its queue to be made, so the second one is not there yet.
 func TestConsumerThatWaits(t *testing.T) {
 	second := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}
-	for _, asks := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
+	for _, requested := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
 		n, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c")
 		p.send("q", "1")
 		n.Hold(true, false)
 		for i, queue := range []string{"new", "q"} {
-			p.say(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i + 1)},
+			p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i + 1)},
 				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}})
 		}
-		p.say(asks)
-		p.say(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-		p.want(wire.TypeKeepAliveInfo) // all of it was read
+		p.write(requested)
+		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+		p.expect(wire.TypeKeepAliveInfo) // all of it was read
 		n.Hold(false, false)
 		p.receive("1")
 	}
@@ -69,15 +69,15 @@ func TestConsumerThatWaits(t *testing.T) {
 // TestBranchesThatEndElsewhere has a connection take part in branches that another one prepares
 // and commits. It must not remember all of them.
 func TestBranchesThatEndElsewhere(t *testing.T) {
-	var s lines
+	var s sessionQueues
 	s.init()
-	const most = 1000
-	for i := range 10 * most {
+	const limit = 1000
+	for i := range 10 * limit {
 		id := branchID(strconv.Itoa(i))
-		s.of(&wire.Message{ProducerID: &wire.ProducerID{SessionID: 1}, TransactionID: id})
-		s.of(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
+		s.queueFor(&wire.Message{ProducerID: &wire.ProducerID{SessionID: 1}, TransactionID: id})
+		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
 	}
-	if n := len(s.txs); n > most {
+	if n := len(s.txs); n > limit {
 		t.Errorf("%d branches are remembered", n)
 	}
 }

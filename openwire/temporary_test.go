@@ -10,8 +10,8 @@ import (
 // consumeTemporary creates a temporary destination with a consumer.
 func (p *peer) consumeTemporary(kind wire.Type) (*wire.Destination, *wire.ConsumerID) {
 	d, id := &wire.Destination{Kind: kind, Name: p.id + ":1"}, &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}
-	p.ask(&wire.DestinationInfo{OperationType: wire.AddDestination, Destination: d})
-	p.ask(&wire.ConsumerInfo{ConsumerID: id, Destination: d, PrefetchSize: 2})
+	p.mustSucceed(&wire.DestinationInfo{OperationType: wire.AddDestination, Destination: d})
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: d, PrefetchSize: 2})
 	return d, id
 }
 
@@ -28,15 +28,15 @@ func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 			p, other := login(t, address, "c"), login(t, address, "other")
 			d, id := p.consumeTemporary(kind)
 			for _, text := range []string{"acknowledged", "delivered", "waiting"} {
-				other.ask(other.messageTo(d, text))
+				other.mustSucceed(other.messageTo(d, text))
 			}
 			got := p.receive("acknowledged", "delivered")
-			other.refused(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
-			p.ask(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
-			other.refused(other.messageTo(d, "late"))
-			p.ask(ack(wire.AckStandard, got[0]))
-			p.ask(&wire.RemoveInfo{ObjectID: id})
-			p.ask(p.removeInfo())
+			other.mustFail(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
+			p.mustSucceed(&wire.DestinationInfo{OperationType: wire.RemoveDestination, Destination: d})
+			other.mustFail(other.messageTo(d, "late"))
+			p.mustSucceed(ack(wire.AckStandard, got[0]))
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: id})
+			p.mustSucceed(p.removeInfo())
 		})
 	}
 }
@@ -48,8 +48,8 @@ func TestPersistentMessageOfTemporaryQueueBecomesDeadLetter(t *testing.T) {
 	for _, text := range []string{"non-persistent", "persistent"} {
 		m := p.messageTo(d, text)
 		m.Persistent = text == "persistent"
-		p.ask(m)
-		p.ask(ack(wire.AckPoison, p.receive(text)...))
+		p.mustSucceed(m)
+		p.mustSucceed(ack(wire.AckPoison, p.receive(text)...))
 	}
 	p.consume("ActiveMQ.DLQ", 2, 10)
 	p.receive("persistent")

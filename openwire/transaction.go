@@ -10,7 +10,7 @@ import (
 const maxTransactions = 1000
 
 // transact takes a transaction one step further.
-func (c *conversation) transact(l *line, r request, info *wire.TransactionInfo) {
+func (c *connection) transact(l *sessionQueue, r request, info *wire.TransactionInfo) {
 	if info.Step == wire.Recover {
 		c.recoverBranches(r)
 		return
@@ -20,7 +20,7 @@ func (c *conversation) transact(l *line, r request, info *wire.TransactionInfo) 
 	}
 	id, ok := info.TransactionID.(*wire.LocalTransactionID)
 	if x, ok := info.TransactionID.(*wire.XATransactionID); ok {
-		c.distribute(l, r, info, x)
+		c.transactXA(l, r, info, x)
 		return
 	}
 	if !ok {
@@ -43,16 +43,16 @@ func (c *conversation) transact(l *line, r request, info *wire.TransactionInfo) 
 	}
 	delete(l.txs, *id)
 	if info.Step == wire.Rollback {
-		tx.Rollback(c.settle(r))
+		tx.Rollback(c.callback(r))
 	} else {
-		c.blocking(l, func() { tx.Commit(c.settle(r)) })
+		c.blocking(l, func() { tx.Commit(c.callback(r)) })
 	}
 }
 
 // transaction returns the transaction that a command belongs to, and begins it if it is
 // not open: a client that consumes only does not always say so. The error is errAgain if the
 // command has had its effect before.
-func (c *conversation) transaction(l *line, id wire.TransactionID) (*broker.Tx, error) {
+func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (*broker.Tx, error) {
 	if x, ok := id.(*wire.XATransactionID); ok {
 		return c.branch(l, x)
 	}

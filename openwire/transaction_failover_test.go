@@ -12,42 +12,42 @@ import (
 // interrupted has a client receive "1" and "3" in a transaction, and another one "2", before a
 // failover. The client comes back and gets all of them. It expects the two that it had, says so,
 // and will acknowledge them as they came the first time.
-func interrupted(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, had, now []*wire.MessageDispatch) {
+func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, o)
 	p, other := login(t, address, "c", failover(false)), login(t, address, "d", failover(false))
 	p.send("q", "1", "2", "3")
 	id = p.consume("q", 1, 1)
-	had = p.receive("1")
+	old = p.receive("1")
 	other.consume("q", 1, 1)
 	other.receive("2")
-	p.ask(ack(wire.AckDelivered, had...))
-	had = append(had, p.receive("3")...)
+	p.mustSucceed(ack(wire.AckDelivered, old...))
+	old = append(old, p.receive("3")...)
 	n.Failover()
 	sent := p.sent
 	p = login(t, address, "c", failover(true))
 	p.sent = sent
 	p.consume("q", 1, 10)
 	now = p.receive("1+1", "2+1", "3+1")
-	p.ask(ack(wire.AckDelivered, now[0]))
-	p.ask(ack(wire.AckDelivered, now[2]))
-	return p, id, had, now
+	p.mustSucceed(ack(wire.AckDelivered, now[0]))
+	p.mustSucceed(ack(wire.AckDelivered, now[2]))
+	return p, id, old, now
 }
 
 // end acknowledges messages in a transaction, and commits it or rolls it back.
-func (p *peer) end(number int64, step wire.TransactionStep, all ...*wire.MessageDispatch) {
+func (p *peer) ackAndFinish(number int64, step wire.TransactionStep, all ...*wire.MessageDispatch) {
 	p.t.Helper()
 	tx := &wire.LocalTransactionID{Value: number, ConnectionID: wire.ConnectionID{Value: p.id}}
 	a := ack(wire.AckStandard, all...)
 	a.TransactionID = tx
-	p.ask(a)
-	p.ask(&wire.TransactionInfo{TransactionID: tx, Step: step})
+	p.mustSucceed(a)
+	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: step})
 }
 
 // left holds that these messages are in the queue when the consumer has gone.
-func (p *peer) left(id *wire.ConsumerID, texts ...string) {
+func (p *peer) closeAndExpect(id *wire.ConsumerID, texts ...string) {
 	p.t.Helper()
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	p.send("q", "last")
 	p.consume("q", 2, 10)
 	p.receive(append(texts, "last")...)
@@ -56,26 +56,26 @@ func (p *peer) left(id *wire.ConsumerID, texts ...string) {
 // TestReplayAmongOthers commits a transaction that was open during a failover. The message of
 // another consumer, which came between its own, stays.
 func TestReplayAmongOthers(t *testing.T) {
-	p, id, had, _ := interrupted(t, Options{})
-	p.end(1, wire.CommitOnePhase, had...)
-	p.left(id, "2+1")
+	p, id, old, _ := txAcrossFailover(t, Options{})
+	p.ackAndFinish(1, wire.CommitOnePhase, old...)
+	p.closeAndExpect(id, "2+1")
 }
 
 // TestReplayGoesOn consumes one more message in such a transaction. It came before one that the
 // client had.
-func TestReplayGoesOn(t *testing.T) {
-	p, id, had, now := interrupted(t, Options{})
-	p.end(1, wire.CommitOnePhase, had[0], had[1], now[1])
-	p.left(id)
+func TestReplayWithNewMessage(t *testing.T) {
+	p, id, old, now := txAcrossFailover(t, Options{})
+	p.ackAndFinish(1, wire.CommitOnePhase, old[0], old[1], now[1])
+	p.closeAndExpect(id)
 }
 
 // TestReplayRolledBack rolls such a transaction back. The client has the messages, and commits
 // them in the next one.
 func TestReplayRolledBack(t *testing.T) {
-	p, id, had, _ := interrupted(t, Options{})
-	p.end(1, wire.Rollback, had...)
-	p.end(2, wire.CommitOnePhase, had...)
-	p.left(id, "2+1")
+	p, id, old, _ := txAcrossFailover(t, Options{})
+	p.ackAndFinish(1, wire.Rollback, old...)
+	p.ackAndFinish(2, wire.CommitOnePhase, old...)
+	p.closeAndExpect(id, "2+1")
 }
 
 // TestReplayFromClockAhead commits such a transaction at a node whose clock is an hour behind
@@ -83,21 +83,21 @@ func TestReplayRolledBack(t *testing.T) {
 func TestReplayFromClockAhead(t *testing.T) {
 	var logins atomic.Int64
 	behind := func() time.Time { return time.Unix(1e9-3600*logins.Add(1), 0) }
-	p, id, had, _ := interrupted(t, Options{Now: behind})
-	p.end(1, wire.CommitOnePhase, had...)
-	p.left(id, "2+1")
+	p, id, old, _ := txAcrossFailover(t, Options{Now: behind})
+	p.ackAndFinish(1, wire.CommitOnePhase, old...)
+	p.closeAndExpect(id, "2+1")
 }
 
 // clock returns a clock for each login, and that of the second one is behind.
-func clock(behind time.Duration) func() time.Time {
+func laggingClock(behind time.Duration) func() time.Time {
 	var logins atomic.Int64
 	return func() time.Time { return time.Unix(1e9, 0).Add(-behind * time.Duration(logins.Add(1))) }
 }
 
 // TestNumbersDoNotMeet acknowledges a message of an earlier connection, whose node had a clock that was
 // a little ahead. It is no message of this connection.
-func TestNumbersDoNotMeet(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{Now: clock(2 * time.Microsecond)})
+func TestSequencesDoNotOverlap(t *testing.T) {
+	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
 	p := login(t, address, "c", failover(false))
 	p.send("q", "1")
 	p.consume("q", 1, 1)
@@ -108,8 +108,8 @@ func TestNumbersDoNotMeet(t *testing.T) {
 	p.send("q", "2", "3")
 	id := p.consume("q", 1, 10)
 	p.receive("1+1", "2", "3")
-	p.ask(ack(wire.AckIndividual, old...))
-	p.ask(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+	p.mustSucceed(ack(wire.AckIndividual, old...))
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	p.consume("q", 2, 10)
 	p.receive("1+1", "2", "3")
 }
@@ -117,7 +117,7 @@ func TestNumbersDoNotMeet(t *testing.T) {
 // TestSeenAfterClockAhead closes a client that has seen a message and reports a higher number, which a
 // node gave it whose clock was ahead. The message comes again with its mark.
 func TestSeenAfterClockAhead(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{Now: clock(time.Hour)})
+	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(time.Hour)})
 	p := login(t, address, "c", failover(false))
 	p.send("q", "1")
 	p.consume("q", 1, 1)
@@ -128,7 +128,7 @@ func TestSeenAfterClockAhead(t *testing.T) {
 	p.send("q", "2")
 	p.consume("q", 1, 10)
 	p.receive("1+1", "2")
-	p.ask(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
 	p = login(t, address, "d")
 	p.consume("q", 1, 10)
 	p.receive("1+1", "2+1")

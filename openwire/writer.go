@@ -9,19 +9,19 @@ import (
 
 // An item is one command in the queue of the writer.
 type item struct {
-	delivery *broker.Delivery
-	consumer *consumer     // of the delivery
-	command  wire.Data     // nil: the Response that says nothing but "done"
-	answers  int32         // the command that this Response is for
-	response bool          // it was owed, and confirms something
-	use      *wire.Options // no command: what was agreed holds from here on
+	delivery      *broker.Delivery
+	consumer      *consumer     // of the delivery
+	command       wire.Data     // nil: the Response that says nothing but "done"
+	correlationID int32         // the command that this Response is for
+	response      bool          // it was owed, and confirms something
+	use           *wire.Options // no command: what was agreed holds from here on
 }
 
 // A writer encodes what the client is told. The order of encoding must be the order on the wire.
 type writer struct {
 	declined bool // a message was too large for the client; only the first is logged
 
-	c        *conversation
+	c        *connection
 	encoder  *wire.Encoder
 	sent     []*broker.Delivery
 	outgoing outgoing
@@ -41,7 +41,7 @@ func (w *writer) Encode(it *item) (err error) {
 	case it.delivery != nil:
 		return w.encodeDelivery(it)
 	case it.command == nil:
-		w.done.CorrelationID = it.answers
+		w.done.CorrelationID = it.correlationID
 		c.Buf, err = w.encoder.Append(c.Buf, &w.done)
 	default:
 		c.Buf, err = w.encoder.Append(c.Buf, it.command)
@@ -72,11 +72,11 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 			c.opt.Logger.Warn("An OpenWire client skips messages that are too large for it", "remote", c.remote, "message", d.Message.ID, "error", err)
 		}
 		d.Written()
-		it.consumer.refuse(d, err)
+		it.consumer.decline(d, err)
 		return nil
 	}
-	if c.again && d.Redelivered && command.Message != nil {
-		it.consumer.book.redeliveries.written(d, command)
+	if c.reconnected && d.Redelivered && command.Message != nil {
+		it.consumer.acks.redeliveries.written(d, command)
 	}
 	if d.ID > c.newest.Load() {
 		c.newest.Store(d.ID)

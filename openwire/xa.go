@@ -30,15 +30,15 @@ var xaCodes = []struct {
 }
 
 const (
-	xaRolledBack = 100 // XA_RBROLLBACK
-	xaFailed     = -3  // XAER_RMERR
-	xaLater      = -7  // XAER_RMFAIL: the branch is as it was
+	xaRolledBack  = 100 // XA_RBROLLBACK
+	xaFailed      = -3  // XAER_RMERR
+	xaUnavailable = -7  // XAER_RMFAIL: the branch is as it was
 )
 
 // xaError turns an error about a branch into the exception that Java's clients look for: the
 // code is at the end of its text.
 func xaError(err error) error {
-	if err == nil || silent(err) {
+	if err == nil || mustNotAnswer(err) {
 		return err
 	}
 	code := xaFailed
@@ -46,7 +46,7 @@ func xaError(err error) error {
 	case broker.KindTxRolledBack:
 		code = xaRolledBack
 	case broker.KindSecurity:
-		code = xaLater
+		code = xaUnavailable
 	}
 	for _, c := range xaCodes {
 		if code != xaRolledBack && errors.Is(err, c.err) {
@@ -54,7 +54,7 @@ func xaError(err error) error {
 		}
 	}
 	text := err.Error()
-	return &exception{class: "javax.transaction.xa.XAException", text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), longestText/2)], code)}
+	return &exception{class: "javax.transaction.xa.XAException", text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), maxExceptionText/2)], code)}
 }
 
 func xid(id *wire.XATransactionID) store.Xid {
@@ -63,20 +63,20 @@ func xid(id *wire.XATransactionID) store.Xid {
 
 // errAgain says that a command in a branch has no effect: the client repeats it after a failover,
 // and the branch is prepared or has ended; or the branch can only be rolled back.
-var errAgain = errors.New("the branch has it already, or will be rolled back")
+var errIgnored = errors.New("the branch has it already, or will be rolled back")
 
 // branch returns the transaction of a branch that is still open.
-func (c *conversation) branch(l *line, id *wire.XATransactionID) (*broker.Tx, error) {
-	tx, err := l.conn.Branch(xid(id), c.again)
-	if c.again && broker.KindOf(err) == broker.KindNotFound && err != nil || errors.Is(err, broker.ErrTorn) {
-		return nil, errAgain
+func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
+	tx, err := l.conn.Branch(xid(id), c.reconnected)
+	if c.reconnected && broker.KindOf(err) == broker.KindNotFound && err != nil || errors.Is(err, broker.ErrTorn) {
+		return nil, errIgnored
 	}
 	return tx, xaError(err)
 }
 
 // beginBranch begins a branch, or the part that another session does in it.
-func (c *conversation) beginBranch(l *line, id *wire.XATransactionID) error {
-	if c.repeated.take(id) {
+func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) error {
+	if c.xaReplay.take(id) {
 		if err := l.conn.RepeatBranch(xid(id)); err != nil {
 			return xaError(err)
 		}
@@ -89,8 +89,8 @@ func (c *conversation) beginBranch(l *line, id *wire.XATransactionID) error {
 // with individual acknowledgements confirms such a message under the id of its open branch. If the
 // application has ended the branch meanwhile, the id is missing. The branch is then rolled back, so the
 // acknowledgement must not consume the message.
-func (c *conversation) confirmsOutsideBranch(a *wire.MessageAck) bool {
-	if !c.again || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.repeated.any() {
+func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
+	if !c.reconnected || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.xaReplay.hasReplayed() {
 		return false
 	}
 	k, delivery := c.consumer(a.ConsumerID), c.delivery(a.LastMessageID.BrokerSequenceID)
@@ -98,27 +98,27 @@ func (c *conversation) confirmsOutsideBranch(a *wire.MessageAck) bool {
 }
 
 // unlessAgain returns err, or nil if the command is to have no effect.
-func unlessAgain(err error) error {
-	if errors.Is(err, errAgain) {
+func unlessIgnored(err error) error {
+	if errors.Is(err, errIgnored) {
 		return nil
 	}
 	return err
 }
 
 // distribute takes a branch one step further.
-func (c *conversation) distribute(l *line, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
+func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	x := xid(id)
 	done := func(err error) { c.answer(r, xaError(err)) }
 	switch info.Step {
 	case wire.Begin:
-		c.answer(r, unlessAgain(c.beginBranch(l, id)))
+		c.answer(r, unlessIgnored(c.beginBranch(l, id)))
 	case wire.End:
 		c.answer(r, nil)
 	case wire.Prepare:
 		c.blocking(l, func() {
 			l.conn.Prepare(x, func(readOnly bool, err error) {
 				if err != nil {
-					c.repeated.refuse(id)
+					c.xaReplay.noteFailedPrepare(id)
 					done(err)
 					return
 				}
@@ -126,7 +126,7 @@ func (c *conversation) distribute(l *line, r request, info *wire.TransactionInfo
 				if readOnly {
 					vote = voteReadOnly
 				}
-				c.respondTo(r, vote)
+				c.respondVote(r, vote)
 			})
 		})
 	case wire.CommitOnePhase, wire.CommitTwoPhase:
@@ -134,7 +134,7 @@ func (c *conversation) distribute(l *line, r request, info *wire.TransactionInfo
 	case wire.Rollback:
 		c.blocking(l, func() {
 			l.conn.RollbackBranch(x, func(err error) {
-				if c.again && errors.Is(err, broker.ErrNoBranch) {
+				if c.reconnected && errors.Is(err, broker.ErrNoBranch) {
 					err = nil // it is repeated
 				}
 				done(err)
@@ -148,14 +148,14 @@ func (c *conversation) distribute(l *line, r request, info *wire.TransactionInfo
 }
 
 // respondTo answers a prepare.
-func (c *conversation) respondTo(r request, vote int) {
+func (c *connection) respondVote(r request, vote int) {
 	if r.response {
 		c.respond(&wire.IntegerResponse{Response: wire.Response{CorrelationID: r.id}, Result: int32(vote)})
 	}
 }
 
 // recoverBranches lists what a transaction manager may have to end.
-func (c *conversation) recoverBranches(r request) {
+func (c *connection) recoverBranches(r request) {
 	all := []wire.Data{}
 	for _, b := range c.bc.Branches() {
 		all = append(all, &wire.XATransactionID{FormatID: b.Format, GlobalTransactionID: b.Global, BranchQualifier: b.Branch})

@@ -12,7 +12,7 @@ import (
 
 // TestRepeated has a client log in again and begin a branch, after other commands. Some show that it
 // does not repeat branches any more.
-func TestRepeated(t *testing.T) {
+func TestXAReplayDetection(t *testing.T) {
 	x, local, session := branchID("x"), &wire.LocalTransactionID{Value: 1}, &wire.SessionInfo{}
 	begin := &wire.TransactionInfo{TransactionID: branchID("other"), Step: wire.Begin}
 	for _, c := range []struct {
@@ -32,8 +32,8 @@ func TestRepeated(t *testing.T) {
 		{"a rollback of what was refused", []wire.Data{&wire.TransactionInfo{TransactionID: branchID("refused"), Step: wire.Rollback}}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := repeated{until: time.Now().Add(time.Hour)}
-			s.refuse(branchID("refused"))
+			s := xaReplay{until: time.Now().Add(time.Hour)}
+			s.noteFailedPrepare(branchID("refused"))
 			for _, d := range append(c.before, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}) {
 				s.note(d)
 			}
@@ -43,8 +43,8 @@ func TestRepeated(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s := repeated{until: time.Now().Add(replaying)}
-		time.Sleep(replaying + 1)
+		s := xaReplay{until: time.Now().Add(replayWindow)}
+		time.Sleep(replayWindow + 1)
 		if s.note(begin); s.take(branchID("other")) {
 			t.Error("a branch is a repeated one that begins long after the login")
 		}
@@ -57,10 +57,10 @@ func TestManyRepeatedBranches(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c", failover(true))
 	for i := range 10_001 {
-		p.say(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
+		p.write(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
 	}
 	p.consume("out", 1, 10) // it has come to an end with these
-	p.work(branchID("new"), "1")
+	p.sendInBranch(branchID("new"), "1")
 	p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 	p.receive("1")
 }

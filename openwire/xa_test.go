@@ -57,15 +57,15 @@ func TestConfirmationOutsideBranch(t *testing.T) {
 	x, y := branchID("x"), branchID("y")
 	p.steps(x, wire.Begin, "done", wire.End, "done")
 	for _, d := range p.receive("1+1", "2+1") {
-		p.ask(ack(wire.AckIndividual, d))
+		p.mustSucceed(ack(wire.AckIndividual, d))
 	}
 	p.steps(x, wire.Rollback, "done")
 	p.steps(y, wire.Begin, "done")
 	handled := ack(wire.AckIndividual, old[0])
 	handled.TransactionID = y
-	p.ask(handled)
+	p.mustSucceed(handled)
 	p.steps(y, wire.End, "done", wire.CommitOnePhase, "done")
-	p.left(id, "2+1")
+	p.closeAndExpect(id, "2+1")
 }
 
 // TestBranchSteps goes through what a transaction manager may do, in order and out of it.
@@ -79,18 +79,18 @@ func TestBranchSteps(t *testing.T) {
 		p.steps(id, wire.Begin, "done")
 		if a != nil {
 			a.TransactionID = id
-			p.ask(a)
+			p.mustSucceed(a)
 		}
 		m := p.message("out", id.GlobalTransactionID)
 		m.TransactionID = id
-		p.ask(m)
+		p.mustSucceed(m)
 		p.steps(id, wire.End, "done")
 	}
 	got := p.receive("1")
 	x := branchID("x")
 	work(x, ack(wire.AckStandard, got...))
 	p.steps(x, wire.Prepare, "vote 0", wire.Recover, "1 branches", wire.Forget, "-6", wire.Rollback, "done", wire.Rollback, "-4")
-	p.ask(ack(wire.AckRedelivered, got...)) // the client handles it again by itself
+	p.mustSucceed(ack(wire.AckRedelivered, got...)) // the client handles it again by itself
 	y := branchID("y")
 	work(y, ack(wire.AckStandard, got...))
 	p.steps(y, wire.CommitTwoPhase, "-6", wire.Prepare, "vote 0", wire.Prepare, "vote 0", wire.CommitTwoPhase, "done", wire.CommitTwoPhase, "done",
@@ -104,7 +104,7 @@ func TestBranchSteps(t *testing.T) {
 	p.steps(branchID("empty"), wire.Begin, "done", wire.End, "done", wire.Prepare, "vote 3", wire.Prepare, "-4")
 	p.consume("out", 2, 10)
 	p.receive("y", "z")
-	p.ask(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.DeliveredUnknown})
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.DeliveredUnknown})
 	p.send("in", "2")
 	p.consume("in", 3, 10)
 	p.receive("2")
@@ -127,13 +127,13 @@ func TestRepeatedBranch(t *testing.T) {
 		if take != nil {
 			a := ack(wire.AckIndividual, take)
 			a.TransactionID = id
-			p.ask(a)
+			p.mustSucceed(a)
 		} else {
 			p.command++ // the client leaves it out
 		}
 		m := p.message("out", name)
 		m.TransactionID = id
-		p.ask(m)
+		p.mustSucceed(m)
 		return id
 	}
 	work(p, "prepared", got[0])
@@ -151,7 +151,7 @@ func TestRepeatedBranch(t *testing.T) {
 	p.steps(id, wire.Begin, "done")
 	m := p.message("out", "new")
 	m.TransactionID = id
-	p.ask(m)
+	p.mustSucceed(m)
 	p.steps(id, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 	p.consume("out", 2, 10)
 	p.receive("prepared", "new")
@@ -160,12 +160,12 @@ func TestRepeatedBranch(t *testing.T) {
 }
 
 // work sends a message in a branch, and ends that work.
-func (p *peer) work(x *wire.XATransactionID, text string) {
+func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.t.Helper()
 	p.steps(x, wire.Begin, "done")
 	m := p.message("out", text)
 	m.TransactionID = x
-	p.ask(m)
+	p.mustSucceed(m)
 	p.steps(x, wire.End, "done")
 }
 
@@ -182,8 +182,8 @@ func TestSharedBranch(t *testing.T) {
 				n, address := serve(t, broker.Config{}, Options{})
 				c, d, x := login(t, address, "c", failover(false)), login(t, address, "d", failover(false)), branchID("x")
 				began := c.command
-				c.work(x, "1")
-				d.work(x, "2")
+				c.sendInBranch(x, "1")
+				d.sendInBranch(x, "2")
 				change(n, c, d)
 				id := c.id
 				if name == "the second one breaks" {
@@ -191,9 +191,9 @@ func TestSharedBranch(t *testing.T) {
 				}
 				c = login(t, address, id, failover(true))
 				c.command = began
-				c.work(x, "1")
+				c.sendInBranch(x, "1")
 				c.steps(x, step, "100", wire.Rollback, "done")
-				c.work(branchID("next"), "3")
+				c.sendInBranch(branchID("next"), "3")
 				c.steps(branchID("next"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 				c.consume("out", 1, 10)
 				c.receive("3")
@@ -210,18 +210,18 @@ func TestAbandonedBranch(t *testing.T) {
 	d.send("in", "1")
 	d.consume("in", 1, 10)
 	got := d.receive("1")
-	c.work(x, "out 1")
+	c.sendInBranch(x, "out 1")
 	take := func(id *wire.XATransactionID) {
 		t.Helper()
 		a := ack(wire.AckStandard, got...)
 		a.TransactionID = id
-		d.ask(a)
+		d.mustSucceed(a)
 	}
 	take(x)
 	login(t, address, "c") // the first one is over
-	d.work(x, "out 2")
+	d.sendInBranch(x, "out 2")
 	d.steps(x, wire.Prepare, "100")
-	d.ask(ack(wire.AckRedelivered, got...))
+	d.mustSucceed(ack(wire.AckRedelivered, got...))
 	take(branchID("y"))
 	d.steps(branchID("y"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 	d.send("in", "last")

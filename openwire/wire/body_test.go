@@ -9,7 +9,7 @@ import (
 )
 
 // sent returns the messages of ActiveMQ's client in all recordings.
-func sent(t *testing.T) []*Message {
+func recordedMessages(t *testing.T) []*Message {
 	var all []*Message
 	for _, rec := range recordings(t) {
 		rewrite(t, rec, 0, func(d Data) {
@@ -25,7 +25,7 @@ func sent(t *testing.T) []*Message {
 // again, they have the same bytes.
 func TestBodies(t *testing.T) {
 	texts := make(map[string]int)
-	for _, m := range sent(t) {
+	for _, m := range recordedMessages(t) {
 		content := m.Content
 		if m.Compressed {
 			var err error
@@ -92,7 +92,7 @@ func remap(t *testing.T, b []byte) []byte {
 // TestProperties compares the typed properties of a message with what the
 // recorder's client set.
 func TestProperties(t *testing.T) {
-	for _, m := range sent(t) {
+	for _, m := range recordedMessages(t) {
 		if m.JMSType != "greeting" {
 			continue
 		}

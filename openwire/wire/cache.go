@@ -5,10 +5,10 @@ package wire
 // and from then on only the slot. Each direction has a cache of its own.
 
 // notKept is the slot of a structure that the reader does not keep.
-const notKept = 0xffff
+const noSlot = 0xffff
 
 // mostSlots is the size of ActiveMQ's cache if none was agreed.
-const mostSlots = 0x3fff
+const maxSlots = 0x3fff
 
 // cached goes over a field that holds a structure or nil, through the cache if
 // there is one.
@@ -19,66 +19,66 @@ func cached[D field](c *coder, p *D) {
 	case c.writing:
 		var none D
 		if *p == none {
-			c.remember(nil)
+			c.writeCached(nil)
 		} else {
-			c.remember(*p)
+			c.writeCached(*p)
 		}
 	case c.flag(false):
 		slot := c.short(0)
 		d := c.object(nil)
 		assign(c, p, d)
-		c.keep(slot, d)
+		c.cacheStore(slot, d)
 	default:
 		slot := int(c.short(0))
-		if slot >= len(c.kept) {
+		if slot >= len(c.readCache) {
 			c.fail(malformed("slot %d of the cache was never filled", slot))
 			return
 		}
-		assign(c, p, c.kept[slot])
+		assign(c, p, c.readCache[slot])
 	}
 }
 
 // keep stores what the peer told us to keep, which may be nil.
-func (c *coder) keep(slot uint16, d Data) {
-	if slot == notKept || c.err != nil {
+func (c *coder) cacheStore(slot uint16, d Data) {
+	if slot == noSlot || c.err != nil {
 		return
 	}
 	if int(slot) >= c.slots() {
 		c.fail(malformed("slot %d of a cache with %d", slot, c.slots()))
 		return
 	}
-	if grow := int(slot) + 1 - len(c.kept); grow > 0 {
+	if grow := int(slot) + 1 - len(c.readCache); grow > 0 {
 		if c.charge(grow / 16); c.err != nil { // a peer fills one after the other
 			return
 		}
-		c.kept = append(c.kept, make([]Data, grow)...)
+		c.readCache = append(c.readCache, make([]Data, grow)...)
 	}
-	c.kept[slot] = d
+	c.readCache[slot] = d
 }
 
 // slots returns the agreed size of the cache.
 func (c *coder) slots() int {
-	if c.CacheSize <= 0 || c.CacheSize > mostSlots {
-		return mostSlots
+	if c.CacheSize <= 0 || c.CacheSize > maxSlots {
+		return maxSlots
 	}
 	return int(c.CacheSize)
 }
 
 // remember writes d, or only its slot if the peer has it.
-func (c *coder) remember(d Data) {
-	slot, known := c.given.find(d, c.slots())
+func (c *coder) writeCached(d Data) {
+	slot, known := c.writeCache.find(d, c.slots())
 	c.flag(!known)
 	c.short(slot)
 	if known {
 		return
 	}
 	c.object(d)
-	c.given.put(slot, d) // in the reader's order: after what d itself consists of
+	c.writeCache.put(slot, d) // in the reader's order: after what d itself consists of
 }
 
 // A repeated structure is one that the cache takes. It is not changed once it
 // was written.
-type repeated interface {
+type cacheable interface {
 	Data
 	hash() uint32
 	equal(Data) bool
@@ -87,28 +87,28 @@ type repeated interface {
 // given is what the peer keeps for this side, in a table much smaller than the
 // peer allows: a connection sends few structures again and again. A structure
 // has one of neighbours slots, which begin at its hash.
-type given struct {
-	slots []repeated
-	turn  uint32
+type writeCache struct {
+	slots     []cacheable
+	evictions uint32
 }
 
 const (
-	givenSlots = 64 // a power of two
-	neighbours = 4
+	writeCacheSlots = 64 // a power of two
+	probeSlots      = 4
 )
 
 // find returns the slot of d and whether the peer has d there.
-func (g *given) find(d Data, size int) (slot uint16, known bool) {
-	r, ok := d.(repeated)
-	if !ok || size < givenSlots {
-		return notKept, false
+func (g *writeCache) find(d Data, size int) (slot uint16, known bool) {
+	r, ok := d.(cacheable)
+	if !ok || size < writeCacheSlots {
+		return noSlot, false
 	}
 	if g.slots == nil {
-		g.slots = make([]repeated, givenSlots)
+		g.slots = make([]cacheable, writeCacheSlots)
 	}
-	first, free := r.hash(), notKept
-	for i := range uint32(neighbours) {
-		at := (first + i) % givenSlots
+	first, free := r.hash(), noSlot
+	for i := range uint32(probeSlots) {
+		at := (first + i) % writeCacheSlots
 		switch old := g.slots[at]; {
 		case old == nil:
 			free = int(at)
@@ -116,16 +116,16 @@ func (g *given) find(d Data, size int) (slot uint16, known bool) {
 			return uint16(at), true
 		}
 	}
-	if free == notKept {
-		g.turn++
-		free = int((first + g.turn%neighbours) % givenSlots)
+	if free == noSlot {
+		g.evictions++
+		free = int((first + g.evictions%probeSlots) % writeCacheSlots)
 	}
 	return uint16(free), false
 }
 
-func (g *given) put(slot uint16, d Data) {
-	if slot != notKept {
-		g.slots[slot] = d.(repeated)
+func (g *writeCache) put(slot uint16, d Data) {
+	if slot != noSlot {
+		g.slots[slot] = d.(cacheable)
 	}
 }
 

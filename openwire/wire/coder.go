@@ -17,23 +17,23 @@ type coder struct {
 	bits []byte
 	bit  int // the next one to read
 
-	out   []byte // written so far
-	given given  // what the peer keeps
+	out        []byte     // written so far
+	writeCache writeCache // what the peer keeps
 
-	in      []byte           // what is read
-	at      int              // how much of it was
-	mine    bool             // in belongs to the command that is read
-	more    func(int) []byte // reads on where a frame comes in pieces
-	drop    func(int)        // passes over bodies and properties, where a frame is too long
-	whole   string           // in, of which texts may be parts; or empty
-	objects int              // that the frame may still have
-	depth   int              // of nested structures
-	kept    []Data           // what the peer told us to keep
-	spare   spare            // what is read into again
+	in        []byte           // what is read
+	pos       int              // how much of it was
+	ownsInput bool             // in belongs to the command that is read
+	readMore  func(int) []byte // reads on where a frame comes in pieces
+	drop      func(int)        // passes over bodies and properties, where a frame is too long
+	inString  string           // in, of which texts may be parts; or empty
+	objects   int              // that the frame may still have
+	depth     int              // of nested structures
+	readCache []Data           // what the peer told us to keep
+	free      freeList         // what is read into again
 
-	lenient  bool // text may be in any encoding: it is an application's
-	verbatim bool // out collects properties, see DecodeProperties
-	unusual  bool // the last property may encode to other bytes
+	lenient      bool // text may be in any encoding: it is an application's
+	verbatim     bool // out collects properties, see DecodeProperties
+	nonCanonical bool // the last property may encode to other bytes
 }
 
 // since reports whether the agreed version has the fields that follow.
@@ -46,23 +46,23 @@ func (c *coder) fail(err error) {
 }
 
 // left returns how many bytes are left to read.
-func (c *coder) left() int { return len(c.in) - c.at }
+func (c *coder) remaining() int { return len(c.in) - c.pos }
 
 // take returns the next n bytes, or nil after an error. Unless c.mine they are
 // valid until the next call only.
 func (c *coder) take(n int) []byte {
-	if n > c.left() && c.more != nil && c.err == nil {
-		c.in, c.at = c.more(n), 0
+	if n > c.remaining() && c.readMore != nil && c.err == nil {
+		c.in, c.pos = c.readMore(n), 0
 	}
 	if c.err != nil {
 		return nil
 	}
-	if uint(n) > uint(c.left()) {
-		c.fail(malformed("%d bytes wanted, %d left", n, c.left()))
+	if uint(n) > uint(c.remaining()) {
+		c.fail(malformed("%d bytes wanted, %d left", n, c.remaining()))
 		return nil
 	}
-	c.at += n
-	return c.in[c.at-n : c.at : c.at]
+	c.pos += n
+	return c.in[c.pos-n : c.pos : c.pos]
 }
 
 // flag goes over a boolean that is no field of its own. It returns v when
@@ -193,7 +193,7 @@ func (c *coder) data(p *[]byte) {
 	case c.err != nil:
 	case n == 0:
 		*p = []byte{}
-	case c.mine:
+	case c.ownsInput:
 		*p = b
 	default:
 		*p = slices.Clone(b)

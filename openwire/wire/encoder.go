@@ -11,8 +11,8 @@ import (
 // the order in which they were encoded, without a gap. An Encoder is not for use
 // by several goroutines at once.
 type Encoder struct {
-	c     coder
-	front int // bytes before the fields of the last command
+	c         coder
+	prefixLen int // bytes before the fields of the last command
 }
 
 // NewEncoder returns an encoder for WireFormatInfo. Use follows.
@@ -35,50 +35,50 @@ func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	}
 	// The size and the booleans stand in front and are known last. Most commands
 	// need as much room for them as the one before.
-	c.out = slices.Grow(b, e.front)[:start+e.front]
+	c.out = slices.Grow(b, e.prefixLen)[:start+e.prefixLen]
 	c.bits, c.bit, c.depth = c.bits[:0], 0, 0
 	d.fields(c)
-	e.makeRoom(start)
-	e.fillFront(c.out[start:], t)
+	e.resizePrefix(start)
+	e.writePrefix(c.out[start:], t)
 	out, err := c.out, c.err
 	c.out, c.err = nil, nil
 	if err != nil {
-		c.given = given{} // the peer does not get what the command had
+		c.writeCache = writeCache{} // the peer does not get what the command had
 		return b, fmt.Errorf("write %v: %w", t, err)
 	}
 	return out, nil
 }
 
 // makeRoom moves the fields to where the front of the frame ends.
-func (e *Encoder) makeRoom(start int) {
+func (e *Encoder) resizePrefix(start int) {
 	c := &e.c
-	front := 1
+	prefixLen := 1
 	if !c.SizePrefixDisabled {
-		front += 4
+		prefixLen += 4
 	}
 	if c.Tight {
 		n := len(c.bits)
-		front += 1 + n
+		prefixLen += 1 + n
 		if n >= 64 {
-			front++
+			prefixLen++
 		}
 		if n >= 256 {
-			front++
+			prefixLen++
 		}
 		if n > math.MaxInt16 {
 			c.fail(tooBig("bytes of booleans", n, math.MaxInt16))
 		}
 	}
-	if grow := front - e.front; grow > 0 {
+	if grow := prefixLen - e.prefixLen; grow > 0 {
 		c.out = slices.Insert(c.out, start, make([]byte, grow)...)
 	} else if grow < 0 {
 		c.out = slices.Delete(c.out, start, start-grow)
 	}
-	e.front = front
+	e.prefixLen = prefixLen
 }
 
 // fillFront writes what stands before the fields.
-func (e *Encoder) fillFront(frame []byte, t Type) {
+func (e *Encoder) writePrefix(frame []byte, t Type) {
 	c := &e.c
 	size := len(frame)
 	b := frame[:0]

@@ -24,7 +24,7 @@ func TestRefusedCommand(t *testing.T) {
 			"long text":     &Message{Kind: TypeTextMessage, Destination: good.Destination, ProducerID: good.ProducerID, UserID: long},
 			"big body":      &Message{Kind: TypeTextMessage, Destination: good.Destination, ProducerID: good.ProducerID, Content: make([]byte, 100<<10)},
 			"long list":     &Message{Kind: TypeTextMessage, Destination: good.Destination, ProducerID: good.ProducerID, Cluster: make([]*BrokerID, 1<<16)},
-			"many booleans": &DataArrayResponse{Data: tails(5)},
+			"many booleans": &DataArrayResponse{Data: nullArrays(5)},
 		} {
 			b, err := e.Append(before, d)
 			if name == "many booleans" && !o.Tight {
@@ -45,7 +45,7 @@ func TestRefusedCommand(t *testing.T) {
 }
 
 // tails returns n commands with 65,535 nulls each, which take a boolean each.
-func tails(n int) []Data {
+func nullArrays(n int) []Data {
 	all := make([]Data, n)
 	for i := range all {
 		all[i] = &DataArrayResponse{Data: make([]Data, math.MaxUint16)}

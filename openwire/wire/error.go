@@ -20,6 +20,6 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, args...)...)
 }
 
-func tooBig(what string, size, limit int) error {
-	return fmt.Errorf("%w: %d %s, allowed are %d", ErrTooBig, size, what, limit)
+func tooBig(unit string, size, limit int) error {
+	return fmt.Errorf("%w: %d %s, allowed are %d", ErrTooBig, size, unit, limit)
 }

@@ -129,8 +129,8 @@ func (x *MessageID) String() string {
 }
 
 func join(s string, numbers ...int64) string {
-	var room [128]byte // enough for most, and not on the heap
-	b := append(room[:0], s...)
+	var buf [128]byte // enough for most, and not on the heap
+	b := append(buf[:0], s...)
 	for _, n := range numbers {
 		b = strconv.AppendInt(append(b, ':'), n, 10)
 	}

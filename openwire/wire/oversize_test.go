@@ -60,7 +60,7 @@ func TestExcess(t *testing.T) {
 }
 
 // What is no message, or does not fill its frame, ends the stream as before.
-func TestExcessOfOthers(t *testing.T) {
+func TestExcessErrors(t *testing.T) {
 	limits := Limits{Frame: 100, Objects: 100, Excess: true}
 	part := append([]byte{byte(TypePartialCommand), 0, 0, 0, 0, 1, 0, 2, 0, 0}, make([]byte, 2<<16)...)
 	for _, tt := range []struct {

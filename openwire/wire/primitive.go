@@ -41,7 +41,7 @@ const bigString = 0x7fff / 4
 
 // oneText is how long a map may be for its texts to be parts of one string, which takes one
 // allocation instead of two a property. Each of them keeps all of it in memory.
-const oneText = 1 << 10
+const maxSharedString = 1 << 10
 
 // DecodeMap reads the properties of a message, or the body of a map message. The
 // result is nil for null and for no bytes at all. Nothing in it refers to b. Text may be in Java's
@@ -58,8 +58,8 @@ func decodeEntries(b []byte, objects int, verbatim bool) ([]Property, string, er
 		return nil, "", nil
 	}
 	c := coder{in: b, objects: objects, lenient: true, verbatim: verbatim}
-	if len(b) <= oneText {
-		c.whole = string(b)
+	if len(b) <= maxSharedString {
+		c.inString = string(b)
 	}
 	m := c.readMap()
 	return m, string(c.out), c.finish("a map")
@@ -76,7 +76,7 @@ func AppendMap(b []byte, m []Property) ([]byte, error) {
 func DecodeStream(b []byte) ([]any, error) {
 	c := coder{in: b, objects: Default().Objects, lenient: true}
 	var all []any
-	for c.left() > 0 && c.err == nil {
+	for c.remaining() > 0 && c.err == nil {
 		c.charge(1)
 		all = append(all, c.readValue())
 	}
@@ -92,9 +92,9 @@ func AppendStream(b []byte, values []any) ([]byte, error) {
 	return c.written(b)
 }
 
-func (c *coder) finish(what string) error {
-	if c.err == nil && c.left() > 0 {
-		c.fail(malformed("%d bytes behind %s", c.left(), what))
+func (c *coder) finish(kind string) error {
+	if c.err == nil && c.remaining() > 0 {
+		c.fail(malformed("%d bytes behind %s", c.remaining(), kind))
 	}
 	return c.err
 }
@@ -111,8 +111,8 @@ func (c *coder) enter(n, min int) bool {
 	if c.depth++; c.depth > maxDepth {
 		c.fail(malformed("maps and lists nest deeper than %d", maxDepth))
 	}
-	if n > c.left()/min {
-		c.fail(malformed("%d elements announced, %d bytes left", n, c.left()))
+	if n > c.remaining()/min {
+		c.fail(malformed("%d elements announced, %d bytes left", n, c.remaining()))
 	}
 	c.charge(n)
 	return c.err == nil
@@ -125,11 +125,11 @@ func (c *coder) readMap() []Property {
 	}
 	m := make([]Property, 0, n)
 	for range n {
-		from := c.at
+		from := c.pos
 		m = append(m, c.readProperty())
-		if c.unusual && c.verbatim && c.depth == 1 {
+		if c.nonCanonical && c.verbatim && c.depth == 1 {
 			c.keepVerbatim(m[len(m)-1], from)
-			c.unusual = false
+			c.nonCanonical = false
 		}
 	}
 	c.depth--
@@ -164,7 +164,7 @@ func (c *coder) readValue() any {
 		return nil
 	case valueBool:
 		n := c.number(1)
-		c.unusual = c.unusual || n > 1
+		c.nonCanonical = c.nonCanonical || n > 1
 		return n != 0
 	case valueByte:
 		return int8(c.number(1))
@@ -182,10 +182,10 @@ func (c *coder) readValue() any {
 		return math.Float32frombits(uint32(c.number(4)))
 	case valueString:
 		n := int(c.number(2))
-		c.unusual = c.unusual || n >= bigString
+		c.nonCanonical = c.nonCanonical || n >= bigString
 		return c.readUTF(n)
 	case valueBigString:
-		c.unusual = true
+		c.nonCanonical = true
 		return c.readUTF(int(int32(c.number(4))))
 	case valueBytes:
 		return append([]byte{}, c.take(int(int32(c.number(4))))...)
@@ -212,8 +212,8 @@ func (c *coder) writeMap(m []Property) {
 
 func (c *coder) writeName(s string) {
 	n, _ := utfLen(s)
-	if n > longestLoose {
-		c.fail(tooBig("bytes in the name of a property", n, longestLoose))
+	if n > maxLooseString {
+		c.fail(tooBig("bytes in the name of a property", n, maxLooseString))
 		return
 	}
 	c.short(uint16(n))

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	firstBuffer = 512      // what an idle connection pays
-	mostBuffer  = 64 << 10 // what a busy one reads at once
-	calmReads   = 64       // reads of a quarter of the buffer before it is halved
+	minBuffer        = 512      // what an idle connection pays
+	maxBuffer        = 64 << 10 // what a busy one reads at once
+	shrinkAfterReads = 64       // reads of a quarter of the buffer before it is halved
 )
 
 // A Reader reads the commands of a connection. It is not for use by several
@@ -19,12 +19,12 @@ type Reader struct {
 	limits Limits
 	c      coder
 
-	buf      []byte // buf[pos:end] was read from src and not yet looked at
-	pos, end int
-	full     bool // the last read filled buf
-	calm     int  // reads in a row that left most of buf unused
-	total    int  // bytes of a frame that is read in pieces
-	excess   excess
+	buf        []byte // buf[pos:end] was read from src and not yet looked at
+	pos, end   int
+	full       bool // the last read filled buf
+	smallReads int  // reads in a row that left most of buf unused
+	total      int  // bytes of a frame that is read in pieces
+	oversized  oversizedFrame
 }
 
 // NewReader returns a reader for WireFormatInfo, with the Default limits. It
@@ -39,7 +39,7 @@ func NewReader(src io.Reader) *Reader {
 func (r *Reader) Use(o Options) {
 	r.c = coder{Options: o}
 	if o.SizePrefixDisabled {
-		r.c.more = r.readMore
+		r.c.readMore = r.readMore
 	}
 }
 
@@ -57,7 +57,7 @@ func (r *Reader) Buffered() int { return r.end - r.pos }
 // nothing can be read any more, else the error of the source.
 func (r *Reader) Read() (Data, error) {
 	c := &r.c
-	c.in, c.at, c.mine, c.err = nil, 0, false, nil
+	c.in, c.pos, c.ownsInput, c.err = nil, 0, false, nil
 	c.objects, c.depth, r.total = r.limits.Objects, 0, 0
 	if !c.SizePrefixDisabled {
 		if err := r.readFrame(); err != nil {
@@ -68,8 +68,8 @@ func (r *Reader) Read() (Data, error) {
 	}
 	d, err := c.command()
 	c.in = nil
-	if r.excess.size > 0 {
-		return r.endExcess(d, err)
+	if r.oversized.size > 0 {
+		return r.endOversized(d, err)
 	}
 	return d, err
 }
@@ -88,12 +88,12 @@ func (c *coder) command() (Data, error) {
 	if c.Tight {
 		c.readBits()
 	}
-	d := c.empty(t)
+	d := c.newData(t)
 	if d != nil {
 		d.fields(c)
 	}
-	if c.err == nil && c.left() > 0 {
-		c.fail(malformed("%d bytes more than its fields need", c.left()))
+	if c.err == nil && c.remaining() > 0 {
+		c.fail(malformed("%d bytes more than its fields need", c.remaining()))
 	}
 	if c.err != nil {
 		return nil, fmt.Errorf("read %v: %w", t, c.err)
@@ -115,12 +115,12 @@ func (r *Reader) readFrame() error {
 		if !r.limits.Excess {
 			return tooBig("bytes announced", size, r.limits.Frame)
 		}
-		r.readExcess(size)
+		r.beginOversized(size)
 		return nil
 	}
 	var err error
-	r.c.in, r.c.mine, err = r.take(size)
-	return unended(err)
+	r.c.in, r.c.ownsInput, err = r.take(size)
+	return unexpectedEOF(err)
 }
 
 // readMore brings n bytes of a frame that is read in pieces.
@@ -129,16 +129,16 @@ func (r *Reader) readMore(n int) []byte {
 		r.c.fail(tooBig("bytes", r.total, r.limits.Frame))
 		return nil
 	}
-	b, mine, err := r.take(n)
+	b, owned, err := r.take(n)
 	if err != nil {
-		r.c.fail(unended(err))
+		r.c.fail(unexpectedEOF(err))
 	}
-	r.c.mine = mine
+	r.c.ownsInput = owned
 	return b
 }
 
 // unended turns the end of the stream in the middle of a frame into an error.
-func unended(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
@@ -148,14 +148,14 @@ func unended(err error) error {
 // take returns the next n bytes. Few of them lie in the buffer until the next call,
 // many have memory of their own, which grows as they arrive.
 func (r *Reader) take(n int) (b []byte, own bool, err error) {
-	if n <= mostBuffer {
+	if n <= maxBuffer {
 		if err := r.fill(n); err != nil {
 			return nil, false, err
 		}
 		r.pos += n
 		return r.buf[r.pos-n : r.pos], false, nil
 	}
-	b = append(make([]byte, 0, mostBuffer), r.buf[r.pos:r.end]...)
+	b = append(make([]byte, 0, maxBuffer), r.buf[r.pos:r.end]...)
 	r.pos = r.end
 	for len(b) < n {
 		if len(b) == cap(b) {
@@ -186,9 +186,9 @@ func (r *Reader) fill(n int) error {
 			return err
 		}
 		if r.full = r.end == len(r.buf); k > len(r.buf)/4 {
-			r.calm = 0
+			r.smallReads = 0
 		} else {
-			r.calm++
+			r.smallReads++
 		}
 	}
 	return nil
@@ -200,15 +200,15 @@ func (r *Reader) resize() {
 	size := len(r.buf)
 	switch {
 	case size == 0:
-		size = firstBuffer
-	case r.full && size < mostBuffer:
+		size = minBuffer
+	case r.full && size < maxBuffer:
 		size *= 2
-	case r.calm >= calmReads && size > firstBuffer && r.end < size/2:
+	case r.smallReads >= shrinkAfterReads && size > minBuffer && r.end < size/2:
 		size /= 2
 	default:
 		return
 	}
 	buf := make([]byte, size)
 	copy(buf, r.buf[:r.end])
-	r.buf, r.full, r.calm = buf, false, 0
+	r.buf, r.full, r.smallReads = buf, false, 0
 }

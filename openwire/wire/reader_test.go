@@ -63,7 +63,7 @@ func TestRefused(t *testing.T) {
 }
 
 // TestMemoryFollowsTheBytes announces much and sends little.
-func TestMemoryFollowsTheBytes(t *testing.T) {
+func TestAnnouncedLengthIsNotAllocated(t *testing.T) {
 	list := []byte{byte(TypeDataArrayResponse), 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff}
 	for name, in := range map[string][]byte{
 		"frame": frame(100<<20, 1, 2, 3),
@@ -116,20 +116,20 @@ func TestPieces(t *testing.T) {
 
 func TestBufferFollowsTheTraffic(t *testing.T) {
 	e := NewEncoder()
-	calm, _ := e.Append(nil, &KeepAliveInfo{})
-	busy := bytes.Repeat(calm, 100000)
+	small, _ := e.Append(nil, &KeepAliveInfo{})
+	busy := bytes.Repeat(small, 100000)
 	r := NewReader(io.MultiReader(bytes.NewReader(busy), iotest.OneByteReader(bytes.NewReader(busy[:10000]))))
-	most := 0
+	peak := 0
 	for {
 		if _, err := r.Read(); err == io.EOF {
 			break
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, len(r.buf))
+		peak = max(peak, len(r.buf))
 	}
-	if most != mostBuffer || len(r.buf) != firstBuffer {
-		t.Errorf("a busy connection has %d bytes, a calm one %d", most, len(r.buf))
+	if peak != maxBuffer || len(r.buf) != minBuffer {
+		t.Errorf("a busy connection has %d bytes, a calm one %d", peak, len(r.buf))
 	}
 }
 

@@ -105,7 +105,7 @@ func TestSessions(t *testing.T) {
 	t.Log(seen)
 }
 
-func rewrite(t *testing.T, rec *recording, side byte, see func(Data)) {
+func rewrite(t *testing.T, rec *recording, side byte, visit func(Data)) {
 	o, stream := rec.agreed(t), rec.stream(side)
 	src, copies := bytes.NewReader(stream), new(bytes.Buffer)
 	r, copied, e := NewReader(src), NewReader(copies), NewEncoder()
@@ -117,7 +117,7 @@ func rewrite(t *testing.T, rec *recording, side byte, see func(Data)) {
 		if err != nil {
 			t.Fatalf("%s, side %d, byte %d: %v", rec.name, side, at, err)
 		}
-		see(d)
+		visit(d)
 		b, err := e.Append(nil, d)
 		if err != nil {
 			t.Fatalf("%s, %v: %v", rec.name, d.Type(), err)

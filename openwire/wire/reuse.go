@@ -2,7 +2,7 @@ package wire
 
 // spare holds structures that nobody uses any more, to be read into again. They are those of
 // which nearly all commands of a client consist.
-type spare struct {
+type freeList struct {
 	message *Message
 	ack     *MessageAck
 	ids     [2]*MessageID
@@ -12,7 +12,7 @@ type spare struct {
 // used for later ones. Texts, bodies, and the structures that the cache may keep stay as they
 // are.
 func (r *Reader) Reuse(d Data) {
-	s := &r.c.spare
+	s := &r.c.free
 	switch d := d.(type) {
 	case *Message:
 		s.put(d.MessageID)
@@ -26,7 +26,7 @@ func (r *Reader) Reuse(d Data) {
 	}
 }
 
-func (s *spare) put(id *MessageID) {
+func (s *freeList) put(id *MessageID) {
 	if id == nil {
 		return
 	}
@@ -35,7 +35,7 @@ func (s *spare) put(id *MessageID) {
 }
 
 // take returns an empty structure, nil if none is to spare.
-func (s *spare) take(t Type) Data {
+func (s *freeList) take(t Type) Data {
 	switch {
 	case t == TypeMessageID && s.ids[0] != nil:
 		id := s.ids[0]

@@ -14,11 +14,11 @@ func TestReuse(t *testing.T) {
 	for _, rec := range recordings(t) {
 		for side := range byte(2) {
 			stream, o := rec.stream(side), rec.agreed(t)
-			fresh, thrifty := NewReader(bytes.NewReader(stream)), NewReader(bytes.NewReader(stream))
+			fresh, reusing := NewReader(bytes.NewReader(stream)), NewReader(bytes.NewReader(stream))
 			var want, got []Data
 			for {
 				a, errA := fresh.Read()
-				b, errB := thrifty.Read()
+				b, errB := reusing.Read()
 				if !errors.Is(errB, errA) {
 					t.Fatalf("%s: %v, with reuse %v", rec.name, errA, errB)
 				}
@@ -27,12 +27,12 @@ func TestReuse(t *testing.T) {
 				}
 				if len(want) == 0 {
 					fresh.Use(o)
-					thrifty.Use(o)
+					reusing.Use(o)
 				}
-				want, got = append(want, a), append(got, taken(b))
-				thrifty.Reuse(b)
-				for i := range thrifty.buf[:thrifty.pos] {
-					thrifty.buf[i] = 0xff
+				want, got = append(want, a), append(got, shallowCopy(b))
+				reusing.Reuse(b)
+				for i := range reusing.buf[:reusing.pos] {
+					reusing.buf[i] = 0xff
 				}
 			}
 			for i := range want {
@@ -45,7 +45,7 @@ func TestReuse(t *testing.T) {
 }
 
 // taken returns a command of which only the structures that are used again are copies.
-func taken(d Data) Data {
+func shallowCopy(d Data) Data {
 	id := func(id *MessageID) *MessageID {
 		if id == nil {
 			return nil

@@ -21,7 +21,7 @@ func (c *coder) object(d Data) Data {
 	}
 	c.byte(&t)
 	if !c.writing {
-		d = c.empty(Type(t))
+		d = c.newData(Type(t))
 	} else if since := kinds[t].since; !c.since(since) {
 		c.fail(fmt.Errorf("%w: %v came with version %d, the peer speaks %d", ErrVersion, Type(t), since, c.Version))
 	}
@@ -31,8 +31,8 @@ func (c *coder) object(d Data) Data {
 	if c.depth++; c.depth > maxDepth {
 		c.fail(malformed("structures nest deeper than %d", maxDepth))
 	}
-	if c.Tight && Type(t).aware() && c.flag(false) {
-		c.frameInside(d)
+	if c.Tight && Type(t).marshallAware() && c.flag(false) {
+		c.nestedFrame(d)
 	} else {
 		d.fields(c)
 	}
@@ -42,11 +42,11 @@ func (c *coder) object(d Data) Data {
 
 // aware reports whether a boolean before a nested structure tells if it is a
 // whole frame with booleans of its own. ActiveMQ never writes one.
-func (t Type) aware() bool {
+func (t Type) marshallAware() bool {
 	return t == TypeWireFormatInfo || t >= TypeMessage && t <= TypeBlobMessage
 }
 
-func (c *coder) frameInside(d Data) {
+func (c *coder) nestedFrame(d Data) {
 	bits, bit := c.bits, c.bit
 	c.take(5) // its size and its type
 	c.bits = nil
@@ -56,14 +56,14 @@ func (c *coder) frameInside(d Data) {
 }
 
 // empty returns a new structure to read into.
-func (c *coder) empty(t Type) Data {
+func (c *coder) newData(t Type) Data {
 	k := &kinds[t]
 	if k.empty == nil || !c.since(k.since) {
 		c.fail(malformed("%v is unknown in version %d", t, c.Version))
 		return nil
 	}
 	c.charge(1)
-	if d := c.spare.take(t); d != nil {
+	if d := c.free.take(t); d != nil {
 		return d
 	}
 	return k.empty()
@@ -119,7 +119,7 @@ func list[D field](c *coder, p *[]D) {
 	}
 	n := int(c.short(uint16(len(*p))))
 	if !c.writing {
-		if c.announced(n); c.err != nil {
+		if c.checkListLength(n); c.err != nil {
 			return
 		}
 		*p = make([]D, n)
@@ -132,12 +132,12 @@ func list[D field](c *coder, p *[]D) {
 }
 
 // announced checks the length of a list, whose elements have a boolean at least.
-func (c *coder) announced(n int) {
-	left := c.left()
+func (c *coder) checkListLength(n int) {
+	left := c.remaining()
 	if c.Tight {
 		left = 8*len(c.bits) - c.bit
 	}
-	if n > left && c.more == nil {
+	if n > left && c.readMore == nil {
 		c.fail(malformed("a list of %d, of which there can be %d", n, left))
 	}
 	c.charge(n)

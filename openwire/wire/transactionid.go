@@ -2,7 +2,7 @@ package wire
 
 // A TransactionID is a *LocalTransactionID or an *XATransactionID.
 type TransactionID interface {
-	repeated
+	cacheable
 	transaction()
 }
 

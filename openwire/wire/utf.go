@@ -13,8 +13,8 @@ import (
 // The longest text of a field, in bytes. ActiveMQ takes the length for a signed
 // number in the tight encoding.
 const (
-	longestLoose = 0xffff
-	longestTight = 0x7ffe
+	maxLooseString = 0xffff
+	maxTightString = 0x7ffe
 )
 
 // string goes over text that may be null. The empty string is written as null.
@@ -39,10 +39,10 @@ func (c *coder) utf(p *string) {
 		*p = c.readUTF(int(c.short(0)))
 		return
 	}
-	plain, limit := isPlain(*p), longestLoose
+	plain, limit := isPlain(*p), maxLooseString
 	if c.Tight {
 		c.flag(plain)
-		limit = longestTight
+		limit = maxTightString
 	}
 	n, _ := utfLen(*p)
 	if n > limit {
@@ -55,13 +55,13 @@ func (c *coder) utf(p *string) {
 
 func (c *coder) readUTF(n int) string {
 	b := c.take(n)
-	if c.whole != "" {
-		if s := c.whole[c.at-len(b) : c.at]; isPlain(s) {
+	if c.inString != "" {
+		if s := c.inString[c.pos-len(b) : c.pos]; isPlain(s) {
 			return s
 		}
 	}
 	if c.verbatim && !isPlainBytes(b) {
-		c.unusual = true
+		c.nonCanonical = true
 	}
 	text, err := decodeUTF(b, c.lenient)
 	if err != nil {
@@ -73,7 +73,7 @@ func (c *coder) readUTF(n int) string {
 const lows, highs = 0x0101010101010101, 0x8080808080808080
 
 // suspicious has a bit for a byte of x above 0x7f, or for a zero that borrowed.
-func suspicious(x uint64) uint64 { return (x | (x - lows)) & highs }
+func nonPlainBits(x uint64) uint64 { return (x | (x - lows)) & highs }
 
 // isPlain reports whether s is ASCII without NUL, which has the same bytes in both kinds
 // of UTF-8.
@@ -82,7 +82,7 @@ func isPlain(s string) bool {
 	for ; i+8 <= len(s); i += 8 {
 		x := uint64(s[i]) | uint64(s[i+1])<<8 | uint64(s[i+2])<<16 | uint64(s[i+3])<<24 |
 			uint64(s[i+4])<<32 | uint64(s[i+5])<<40 | uint64(s[i+6])<<48 | uint64(s[i+7])<<56
-		if suspicious(x) != 0 {
+		if nonPlainBits(x) != 0 {
 			return false
 		}
 	}
@@ -147,7 +147,7 @@ func utfLen(s string) (n, units int) {
 // FitsField reports whether a text fits into a field of a command, in the tight or the loose encoding.
 func FitsField(s string, tight bool) bool {
 	n, _ := utfLen(s)
-	return n <= longestTight || !tight && n <= longestLoose
+	return n <= maxTightString || !tight && n <= maxLooseString
 }
 
 // appendUTF appends s in Java's UTF-8. Bytes that are no UTF-8 become U+FFFD.

@@ -18,7 +18,7 @@ func DecodeProperties(b []byte) (all []Property, verbatim string, err error) {
 
 // keepVerbatim records the property that was read from c.in[from:] if it encodes differently.
 func (c *coder) keepVerbatim(p Property, from int) {
-	if read := c.in[from:c.at]; c.err == nil && !bytes.Equal(encodeProperty(p), read) {
+	if read := c.in[from:c.pos]; c.err == nil && !bytes.Equal(encodeProperty(p), read) {
 		c.out = append(c.out, read...)
 	}
 }
@@ -37,14 +37,14 @@ func AppendProperties(b []byte, all []Property, verbatim string) ([]byte, error)
 		return AppendMap(b, all)
 	}
 	originals := map[string][]string{} // by the encoding of their decoded form
-	for r := (coder{in: []byte(verbatim), objects: Default().Objects, lenient: true}); r.left() > 0; {
-		from := r.at
+	for r := (coder{in: []byte(verbatim), objects: Default().Objects, lenient: true}); r.remaining() > 0; {
+		from := r.pos
 		p := r.readProperty()
 		if r.err != nil {
 			return b, r.err
 		}
 		key := string(encodeProperty(p))
-		originals[key] = append(originals[key], verbatim[from:r.at])
+		originals[key] = append(originals[key], verbatim[from:r.pos])
 	}
 	c := coder{writing: true, out: binary.BigEndian.AppendUint32(b, uint32(len(all)))}
 	for _, p := range all {
