@@ -6,73 +6,76 @@ import (
 	"time"
 )
 
-// Waiting is how many bytes of a connection may always wait behind requests that are held back.
+// Waiting is the number of bytes that each connection may always queue behind blocked requests.
 const Waiting = 1 << 20
 
 const (
-	takeOverDelay   = 20 * time.Millisecond // with a request, before somebody else reads on; up to twice that
-	sharedLimit     = 128 << 20             // bytes that all connections together may have beyond Waiting
-	overhead        = 512                   // bytes of a request besides its message
-	recheckInterval = time.Second           // between two looks whether other connections have given back what they had of lendable
+	takeOverDelay   = 20 * time.Millisecond // a request blocks for one to two times this long before another goroutine reads
+	sharedLimit     = 128 << 20             // bytes that all connections together may queue beyond Waiting
+	overhead        = 512                   // bytes charged for each request in addition to its message
+	recheckInterval = time.Second           // interval between checks for free space under sharedLimit
 )
 
-// lent is how much of lendable is in use.
+// sharedUsed is the number of bytes of sharedLimit that are in use.
 var sharedUsed atomic.Int64
 
-// A Line has the requests of a client that must keep their order: those of a session, for example. Other lines do not
-// wait for it. Its fields are changed under Turns.mu.
+// A Line is a request queue. It holds requests that must be handled in order, such as those of one
+// session. A blocked Line does not delay other Lines. Turns.mu guards changes to its fields.
 type Line struct {
-	// Held is called when a request of the line is held back, and when none is any more. It asks Turns.Busy
-	// for the state of now, since the two calls may overtake each other. It may be nil.
+	// Held, if not nil, is called when the Line becomes blocked and when it becomes unblocked. The
+	// two calls may overtake each other, so Held must get the current state from Turns.Busy.
 	Held func()
 
-	busy    atomic.Bool // a goroutine of its own does what waits, since a request was held back
+	busy    atomic.Bool // a request has blocked, and a dedicated goroutine handles the queued requests
 	waiting []job
 }
 
-// A job is a request that waits in a line.
+// A job is a request that is queued in a Line.
 type job struct {
 	size   int
-	shared bool // size is part of lent, and not of Turns.bytes
+	shared bool // size is charged to sharedUsed instead of Turns.bytes
 	handle func()
 }
 
-// Turns sees to it that a client whose request is held back is still heard.
+// Turns dispatches requests, and keeps a connection reading while a request is blocked.
 //
-// Normally the reading goroutine handles each request itself. When one takes longer than patience, a second
-// goroutine becomes the reader, and the first one belongs to the line of that request: it handles in order what the
-// reader leaves there, and goes when nothing is left.
+// Normally the reading goroutine handles each request itself. If a request takes longer than
+// takeOverDelay, a second goroutine becomes the reader. The first goroutine stays with the Line of
+// that request. It handles, in order, the requests that the new reader queues there, and stops when
+// the Line is empty.
 type Turns struct {
 	work   *sync.WaitGroup
 	read   func()
 	closed atomic.Bool
-	reader atomic.Int64 // counts the goroutines that became the reader
+	reader atomic.Int64 // incremented each time another goroutine becomes the reader
 
-	current      atomic.Pointer[Line] // whose request the reader is inside of, if that may block
-	calls        atomic.Uint64        // how often it was
-	timerRunning atomic.Bool          // the timer runs: to stop it after each call would cost more than all the rest
+	current      atomic.Pointer[Line] // Line of the reader's current call, if that call may block
+	calls        atomic.Uint64        // number of such calls so far
+	timerRunning atomic.Bool          // the timer is left running, because stopping it after each call would dominate the cost
 
 	mu        sync.Mutex
-	changed   sync.Cond // less waits, a line is not busy any more, or closed; on mu
-	busy      int       // lines
-	bytes     int       // that wait
+	changed   sync.Cond // uses mu; signalled when a job leaves a Line, a Line is no longer busy, or on Close
+	busy      int       // number of busy Lines
+	bytes     int       // queued bytes that are charged to this connection
 	timer     *time.Timer
-	timedCall uint64 // the call that the timer looks at
+	timedCall uint64 // value of calls when the timer was started
 }
 
 func (t *Turns) init(work *sync.WaitGroup, read func()) {
 	t.work, t.read, t.changed.L = work, read, &t.mu
 }
 
-// Reader names the reader of now. A reader that finds another name than at its begin has handled a request for so long
-// that somebody else reads: it finishes the line of that request, and goes.
+// Reader returns the ID of the current reader. If the ID has changed after a goroutine has handled
+// a request, another goroutine has taken over reading. The previous reader must then finish the
+// Line of that request and stop.
 func (t *Turns) Reader() int64 { return t.reader.Load() }
 
-// Busy reports whether a request of a line is held back. What belongs behind it is left to the line.
+// Busy reports whether l has a blocked request. Later requests for l must be queued with Leave.
 func (t *Turns) Busy(l *Line) bool { return l.busy.Load() }
 
-// Leave leaves a request to a busy line, and waits while there is no room for it. It reports false if the line is not
-// busy any more: then the caller handles the request itself. At the end of the connection it is dropped.
+// Leave queues a request in a busy Line, and blocks while the queue limits are reached. It returns
+// false if the Line is no longer busy, and the caller must then handle the request itself. If the
+// connection has closed, the request is dropped.
 func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,14 +91,15 @@ func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 	return t.closed.Load()
 }
 
-// look has whoever waits for room look again.
+// wakeWaiters makes goroutines that wait for queue space check again.
 func (t *Turns) wakeWaiters() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.changed.Broadcast()
 }
 
-// admit counts a job that is to wait, if there is room. mu is held.
+// admit reserves queue space for a job, and reports whether there was enough. The caller holds
+// t.mu.
 func (t *Turns) admit(j *job) bool {
 	if t.bytes == 0 || t.bytes+j.size <= Waiting {
 		t.bytes += j.size
@@ -108,7 +112,7 @@ func (t *Turns) admit(j *job) bool {
 	return j.shared
 }
 
-// release is the opposite of admit. mu is held.
+// release frees the space that admit reserved. The caller holds t.mu.
 func (t *Turns) release(j job) {
 	if j.shared {
 		sharedUsed.Add(-int64(j.size))
@@ -117,7 +121,7 @@ func (t *Turns) release(j job) {
 	}
 }
 
-// Do handles a request that may block, or leaves it to its line.
+// Do handles a request that may block, or queues it if its Line is busy.
 func (t *Turns) Do(l *Line, size int, handle func()) {
 	switch {
 	case t.closed.Load(), l.busy.Load() && t.Leave(l, size, handle):
@@ -126,8 +130,8 @@ func (t *Turns) Do(l *Line, size int, handle func()) {
 	}
 }
 
-// Blocking makes a call that may block. It reports whether somebody else has become the reader because of it: then
-// Finish follows, once the request is handled.
+// Blocking runs a call that may block. It reports whether another goroutine became the reader
+// during the call. In that case the caller must call Finish after it has handled the request.
 func (t *Turns) Blocking(l *Line, call func()) bool {
 	if l.busy.Load() { // the caller is not the reader
 		call()
@@ -144,12 +148,13 @@ func (t *Turns) Blocking(l *Line, call func()) bool {
 	if t.current.CompareAndSwap(l, nil) {
 		return false
 	}
-	t.mu.Lock() // takeOver may not be through
+	t.mu.Lock() // wait for takeOver to finish its update
 	defer t.mu.Unlock()
 	return l.busy.Load()
 }
 
-// time looks after some patience whether the call of now still lasts. mu is held.
+// startTimer schedules a check of whether the current call is still running after takeOverDelay.
+// The caller holds t.mu.
 func (t *Turns) startTimer() {
 	t.timedCall = t.calls.Load()
 	t.timerRunning.Store(true)
@@ -160,10 +165,10 @@ func (t *Turns) startTimer() {
 	}
 }
 
-// takeOver becomes the reader if the request is still held back.
+// takeOver makes the calling goroutine the reader if the timed call is still blocked.
 func (t *Turns) takeOver() {
 	t.mu.Lock()
-	t.timerRunning.Store(false) // before inside is read: a call that begins now sees to the timer
+	t.timerRunning.Store(false) // before current is read, so that a call that starts now restarts the timer
 	l := t.current.Load()
 	if l != nil && t.timedCall != t.calls.Load() {
 		t.startTimer()
@@ -185,7 +190,7 @@ func (t *Turns) takeOver() {
 	t.read()
 }
 
-// Finish handles what waits in a line, until nothing does.
+// Finish handles the queued requests of a Line until it is empty.
 func (t *Turns) Finish(l *Line) {
 	for {
 		t.mu.Lock()
@@ -212,14 +217,14 @@ func (t *Turns) Finish(l *Line) {
 	}
 }
 
-// Blocked reports whether a request is held back, and others may wait behind it.
+// Blocked reports whether any Line has a blocked request.
 func (t *Turns) Blocked() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.busy > 0 && !t.closed.Load()
 }
 
-// Idle waits until no request is held back and none waits behind one, or the connection is over.
+// Idle waits until no request is blocked or queued, or until the connection closes.
 func (t *Turns) Idle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -228,7 +233,8 @@ func (t *Turns) Idle() {
 	}
 }
 
-// Close has nothing more handled. A request that is under way ends with the client's connection at the broker.
+// Close stops the handling of requests. A request in progress ends when the broker's side of the
+// connection closes.
 func (t *Turns) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -236,5 +242,5 @@ func (t *Turns) Close() {
 	t.changed.Broadcast()
 }
 
-// Closed reports whether nothing more is to be handled.
+// Closed reports whether Close has been called.
 func (t *Turns) Closed() bool { return t.closed.Load() }

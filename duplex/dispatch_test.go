@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestHeldBack: while a request is held back, other lines go on, and its own keeps its order.
+// TestBlockedLine checks that a blocked Line keeps its order and does not delay other Lines.
 func TestBlockedLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -35,14 +35,15 @@ func TestBlockedLine(t *testing.T) {
 	})
 }
 
-// TestRoomBehind: what waits is bounded, for a connection and for all of them. At the end all of it is free again.
+// TestQueuedBytesAreLimited checks the limits on queued requests, per connection and in total.
+// Closing the connections must free all the space.
 func TestQueuedBytesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large, small := newTextConn(t), newTextConn(t)
 		for _, c := range []*textConn{large, small} {
 			c.send(t, "a!")
 			synctest.Wait()
-			time.Sleep(2 * takeOverDelay) // of the bubble: somebody else reads now
+			time.Sleep(2 * takeOverDelay) // virtual time; a second goroutine takes over reading
 		}
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		left := 0
@@ -55,7 +56,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 		if synctest.Wait(); left < sharedLimit/Waiting/2 || left > sharedLimit/Waiting {
 			t.Errorf("%d MB wait behind a request", left)
 		}
-		wait(small, Waiting/2) // blocks for ever if others have taken its room
+		wait(small, Waiting/2) // blocks forever if another connection has taken this connection's own allowance
 		large.End(nil)
 		small.End(nil)
 		close(large.unblock)
@@ -66,15 +67,16 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	})
 }
 
-// TestRoomGivenBack: who waits for what another connection has of the shared room gets it when that ends, though its own
-// request is still held back: what makes room for that may be yet to read.
+// TestSharedLimitIsReleased checks that a connection gets the shared queue space that another
+// connection frees by closing, even while its own request is still blocked. The input that unblocks
+// that request may still be unread.
 func TestSharedLimitIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large, small := newTextConn(t), newTextConn(t)
 		for _, c := range []*textConn{large, small} {
 			c.send(t, "a!")
 			synctest.Wait()
-			time.Sleep(2 * takeOverDelay) // of the bubble: somebody else reads now
+			time.Sleep(2 * takeOverDelay) // virtual time; a second goroutine takes over reading
 		}
 		wait := func(c *textConn, size int) { c.Turns.Leave(c.line["a"], size, func() {}) }
 		wait(large, 1)
@@ -98,7 +100,8 @@ func TestSharedLimitIsReleased(t *testing.T) {
 	})
 }
 
-// TestAfterTheEnd: nothing is handled after the end, when another goroutine may still be inside of the line.
+// TestAfterTheEnd checks that no request is handled after End, when another goroutine may still be
+// working on the Line.
 func TestAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -112,8 +115,8 @@ func TestAfterTheEnd(t *testing.T) {
 	})
 }
 
-// TestHeldTooLate: a request may get through at the moment when its line is held back because of it. Whoever is told
-// last finds the state of then.
+// TestHeldCallbackRace completes a request at the moment when its Line is marked as blocked. The
+// Held call that finishes last must see the final state.
 func TestHeldCallbackRace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turns Turns

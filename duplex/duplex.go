@@ -1,24 +1,28 @@
-// Package duplex holds what the connections of all protocols have in common: a client sends and
-// receives at the same time, and neither direction may wait for the other.
+// Package duplex implements the connection handling that all protocols share. A client sends and
+// receives at the same time, and neither direction may block the other.
 //
 // # Reading
 //
-// One goroutine reads, and handles what it has read. When the broker holds a request back, because it
-// has no room for a message, the client's acknowledgements must still be read: they may be what makes
-// room [S4]. So another goroutine reads on, and what belongs behind the request waits in its Line.
-// What waits is bounded, for each connection and for all of them; beyond that nobody reads.
+// One goroutine reads requests and handles them. When flow control blocks a request, the client's
+// acknowledgements must still be read, because they may free the space that the request needs [S4].
+// A second goroutine therefore takes over reading. Requests that must stay behind the blocked
+// request wait in its request queue, a Line. The size of waiting requests is limited per connection
+// and across all connections. At the limit, reading pauses.
 //
 // # Writing
 //
-// What goes to the client is queued, so that the broker never waits for a client that reads slowly. A
-// goroutine that exists while there is something to write takes all that is queued, has the protocol
-// encode it, and writes it at once. An idle connection costs one goroutine and no buffer; a second goroutine
-// once a request was held back, since the one that serves the connection has to stay.
+// Output is queued, so the broker never waits for a slow client. A writer goroutine runs only while
+// there is output. It takes all queued items, has the protocol encode them, and writes them
+// together.
 //
-// # The end
+// An idle connection costs one goroutine and no buffer. After a request has blocked, it costs two
+// goroutines, because the original goroutine cannot return before the connection closes.
 //
-// A last item may be said before the connection ends. The broker knows of the end before the client
-// does: what the connection had to itself, its client id for one, is free when the client comes again.
+// # Closing
+//
+// A final item may be written before the connection closes. The broker is notified before the
+// client, so the connection's exclusive resources, such as its client ID, are free when the client
+// reconnects.
 package duplex
 
 import (
@@ -30,50 +34,52 @@ import (
 )
 
 const (
-	finalWriteTimeout = 5 * time.Second // for the last item to leave
-	lingerTimeout     = 2 * time.Second // for a client to read it and go
-	drainTimeout      = 5 * time.Minute // for messages that wait for room, and whose sender has gone
+	finalWriteTimeout = 5 * time.Second // time allowed for writing the final item
+	lingerTimeout     = 2 * time.Second // time for the client to read the final item and disconnect
+	drainTimeout      = 5 * time.Minute // time that blocked messages may wait after their sender has disconnected
 )
 
-// Why a connection has ended.
+// Reasons for closing a connection.
 var (
-	ErrOver    = errors.New("the conversation is over") // there is nothing more to say
+	ErrOver    = errors.New("the conversation is over") // no more output follows
 	ErrStopped = errors.New("the client took nothing for longer than soWriteTimeout")
 	ErrGone    = errors.New("the client has gone without a farewell")
 )
 
-// A Speaker is the protocol of a connection, whose items are of type T. Others than the writing goroutine call
-// only HangUp.
+// A Speaker is the protocol handler of a connection. It encodes output items of type T. Only the
+// writer goroutine calls Encode and Sent. Any goroutine may call HangUp.
 type Speaker[T any] interface {
 	// Encode appends an item to Conn.Buf.
 	Encode(*T) error
-	// Sent lets go of what was encoded: the client has it.
+	// Sent releases the encoded items after they have been written.
 	Sent()
-	// HangUp ends the client's connection at the broker, if it has one already.
+	// HangUp closes the broker's side of the connection, if the client has logged in.
 	HangUp()
 }
 
-// A Filler is a Speaker that has more to say than what is queued. Fill appends to Conn.Buf when the queue is
-// empty, and calls Conn.Wake if it did not append all.
+// A Filler is a Speaker that also produces output outside the queue. Fill is called after the
+// queued items are encoded, and appends to Conn.Buf. If output remains, Fill calls Conn.Wake.
 type Filler interface{ Fill() }
 
-// Options say how to write.
+// Options configure the writing side of a connection.
 type Options struct {
-	Leased       func() bool   // whether this node may deliver and confirm just now [M8]
-	WriteTimeout time.Duration // ends a connection whose client takes nothing for so long; 0 is never
+	Leased       func() bool   // reports whether this node currently holds the lease to deliver and confirm [M8]
+	WriteTimeout time.Duration // closes the connection if a write blocks for this long; 0 means no timeout
 
-	// ReadAfterReset keeps the connection open for reading when a write fails because the client has
-	// closed its socket. The reader gets what the client had sent, and then ends the connection.
+	// ReadAfterReset keeps the connection open for reading when a write fails because the client
+	// has closed its socket. The reader handles the remaining input and then closes the connection.
 	ReadAfterReset bool
 }
 
-// A Conn is the connection with a client. A conversation embeds it, and shares its lock with it.
+// A Conn is a client connection. A protocol's connection type embeds it and shares its lock with
+// it.
 type Conn[T any] struct {
 	Turns Turns
 	Over  chan struct{}  // closed by End
 	Work  sync.WaitGroup // goroutines that CleanUp waits for
-	Room  sync.Cond      // on the lock: Owed became less, nothing is written any more, or the connection has ended
-	// Silence is the time after which the client is taken for dead; 0 is never. It belongs to the reader.
+	Room  sync.Cond      // uses the lock; signalled when Owed decreases, the writer stops or the connection closes
+	// Silence is the inactivity timeout: the time without input after which the client is
+	// considered dead. Zero means no timeout. Only the reader uses it.
 	Silence time.Duration
 
 	conn    net.Conn
@@ -84,30 +90,31 @@ type Conn[T any] struct {
 
 	// Guarded by the lock.
 	Queue       []T
-	Owed        int  // answers that are not written
-	Ending      bool // the last item is queued: nothing is handled any more
-	Broken      bool // nobody listens any more
-	linger      bool // the last item is written: the client may read it
-	dismissed   bool // the last item does not wait for the lease, see Dismiss
-	inputClosed bool // the client says nothing more, and may not listen: to write in vain is no reason to end
+	Owed        int  // number of pending responses that are not yet written
+	Ending      bool // the final item is queued, and no more requests are handled
+	Broken      bool // writing has stopped for good
+	linger      bool // the final item is written, and the client has time to read it
+	dismissed   bool // the final item does not wait for the lease; see Dismiss
+	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection
 	cause       error
 	writer      writer
 
-	// Of the writing goroutine alone.
+	// Used only by the writer goroutine.
 	Buf          []byte
-	Leased       bool // Buf has what may only leave under the lease
-	Paid         int  // answers of Owed that Buf has
-	partialFrame bool // the client has a frame whose end is still to come
+	Leased       bool // Buf holds data that may be written only under the lease
+	Paid         int  // number of pending responses (see Owed) that are in Buf
+	partialFrame bool // only part of the current frame has been written
 }
 
-// Init makes a connection ready. read reads until the connection is over, or until Turns says that somebody else reads.
+// Init initializes the connection. The function read must read requests until the connection
+// closes, or until Turns.Reader shows that another goroutine has become the reader.
 func (c *Conn[T]) Init(conn net.Conn, lock *sync.Mutex, s Speaker[T], read func(), o Options) {
 	c.conn, c.lock, c.speaker, c.opt = conn, lock, s, o
 	c.Over, c.Room.L = make(chan struct{}), lock
 	c.Turns.init(&c.Work, read)
 }
 
-// Read reads from the client. Every byte counts as life.
+// Read reads from the client. Any input restarts the inactivity timeout.
 func (c *Conn[T]) Read(p []byte) (int, error) {
 	if c.Silence > 0 {
 		c.lock.Lock()
@@ -119,7 +126,8 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 	return c.conn.Read(p)
 }
 
-// WaitForRoom waits while a client does not read what it is owed. It reports whether to read on.
+// WaitForRoom blocks while at least limit responses are pending. It reports whether reading should
+// continue.
 func (c *Conn[T]) WaitForRoom(limit int) bool {
 	c.lock.Lock()
 	defer c.lock.Unlock()
@@ -129,22 +137,22 @@ func (c *Conn[T]) WaitForRoom(limit int) bool {
 	return !c.Broken
 }
 
-// IsEnding reports whether the last item is queued.
+// IsEnding reports whether the final item is queued.
 func (c *Conn[T]) IsEnding() bool {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	return c.Ending
 }
 
-// Blame tells the operator that a connection ends because of its client. The server that has accepted it
-// makes few lines of many.
+// Blame reports a client error that closes the connection to the operator. The server that accepted
+// the connection limits the rate of these log lines.
 func (c *Conn[T]) Blame(err error) {
 	if f, ok := c.conn.(interface{ Fault(error) }); ok {
 		f.Fault(err)
 	}
 }
 
-// Because notes why the connection is about to end. The first reason counts.
+// Because records the reason why the connection is about to close. Only the first reason is kept.
 func (c *Conn[T]) Because(err error) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
@@ -153,26 +161,26 @@ func (c *Conn[T]) Because(err error) {
 	}
 }
 
-// Cause returns why the connection has ended, nil if that was orderly.
+// Cause returns the reason why the connection closed, or nil after a clean disconnect.
 func (c *Conn[T]) Cause() error {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	return c.cause
 }
 
-// End closes the connection. Only the first call counts.
+// End closes the connection. Only the first call has an effect.
 func (c *Conn[T]) End(cause error) {
 	c.once.Do(func() {
 		c.Because(cause)
 		c.Turns.Close()
-		c.Work.Go(c.speaker.HangUp) // a request may wait for what is in this client's hands
+		c.Work.Go(c.speaker.HangUp) // a blocked request may be waiting for resources that this client holds
 		close(c.Over)
 		c.conn.Close()
 		c.stopWriting()
 	})
 }
 
-// deafen has nothing more written.
+// stopWriting disables all further writes.
 func (c *Conn[T]) stopWriting() {
 	c.lock.Lock()
 	defer c.lock.Unlock()
@@ -183,8 +191,9 @@ func (c *Conn[T]) stopWriting() {
 	c.Room.Broadcast()
 }
 
-// Outlive handles what a client had sent before it went, and waits behind a request that is held back: programs
-// that do not wait for answers may end as soon as they have written everything. leave tells the broker that the client has gone.
+// Outlive finishes the blocked and queued requests of a client that has disconnected. A program
+// that does not wait for responses may exit as soon as it has written its last request. If any
+// request is blocked, Outlive stops writing and calls notifyBroker to report the disconnect.
 func (c *Conn[T]) Outlive(notifyBroker func()) {
 	if c.Turns.Blocked() {
 		c.stopWriting()
@@ -192,14 +201,15 @@ func (c *Conn[T]) Outlive(notifyBroker func()) {
 	}
 }
 
-// OutliveHalf is Outlive for a client that has closed its half of the connection, and waits for the last item.
+// OutliveHalf is like Outlive, but keeps writing. It is for a client that has half-closed the
+// connection and is waiting for the remaining output.
 func (c *Conn[T]) OutliveHalf(notifyBroker func()) {
 	if c.Turns.Blocked() {
 		c.drain(notifyBroker)
 	}
 }
 
-// await waits until no request is held back, though the client may have gone.
+// drain waits until no request is blocked. It closes the connection after drainTimeout.
 func (c *Conn[T]) drain(notifyBroker func()) {
 	c.lock.Lock()
 	c.inputClosed = true
@@ -210,8 +220,9 @@ func (c *Conn[T]) drain(notifyBroker func()) {
 	c.Turns.Idle()
 }
 
-// Answer waits until the client has what it is owed, for a moment at most: one that has closed only its half of the connection
-// still reads, such as a script that writes all its requests at once. leave is that of Outlive.
+// Answer waits until all pending responses are written, for at most finalWriteTimeout. A client
+// that has half-closed the connection is still reading, for example a script that writes all its
+// requests at once. notifyBroker is the same as for Outlive.
 func (c *Conn[T]) Answer(notifyBroker func()) {
 	pending, timedOut := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }, false
 	c.lock.Lock()
@@ -234,8 +245,8 @@ func (c *Conn[T]) Answer(notifyBroker func()) {
 	}
 }
 
-// Discard reads on for a moment, so that the client gets to see the last item instead of a reset: until a deadline, or
-// until more has come than was on its way.
+// Discard reads and discards input, so that the client receives the final item instead of a
+// connection reset. It stops at a deadline, or after more bytes than could have been in flight.
 func (c *Conn[T]) Discard() {
 	const maxDiscard = 1 << 20
 	c.lock.Lock()
@@ -246,7 +257,8 @@ func (c *Conn[T]) Discard() {
 	_, _ = io.CopyN(io.Discard, c.conn, maxDiscard)
 }
 
-// CleanUp follows End. It tells the broker, and waits for every goroutine.
+// CleanUp must be called after End. It closes the broker's side of the connection and waits for all
+// goroutines.
 func (c *Conn[T]) CleanUp() {
 	c.speaker.HangUp()
 	c.Work.Wait()

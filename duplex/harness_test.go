@@ -10,16 +10,17 @@ import (
 	"testing/synctest"
 )
 
-// A chat is a conversation of lines of text. Its client is at the other end of a pipe, in the same bubble of synctest.
+// A textConn is a connection with a line-based text protocol. Its client is at the other end of a
+// pipe, in the same synctest bubble.
 type textConn struct {
 	Conn[string]
 	mu        sync.Mutex
-	handled   []string         // what the client has said, in the order in which it was handled
-	line      map[string]*Line // by the first letter
-	unblock   chan struct{}    // requests that begin with "x" wait for it
-	leaseLost atomic.Bool      // the lease is lost
+	handled   []string         // requests in the order in which they were handled
+	line      map[string]*Line // keyed by the first letter of the request
+	unblock   chan struct{}    // requests that end with "!" block until it is closed
+	leaseLost atomic.Bool      // makes Options.Leased return false
 	hungUp    atomic.Int64
-	in        *bufio.Reader // of whoever reads
+	in        *bufio.Reader // used by the current reader
 	client    net.Conn
 	replies   *bufio.Reader
 }
@@ -70,7 +71,7 @@ func (c *textConn) handle(s string) {
 	c.handled = append(c.handled, s)
 }
 
-// said returns what was handled once nothing more happens.
+// handledSoFar waits until all goroutines are blocked, and returns the handled requests.
 func (c *textConn) handledSoFar() string {
 	synctest.Wait()
 	c.mu.Lock()

@@ -22,12 +22,13 @@ import (
 	"github.com/quorate/quorate/stomp"
 )
 
-// A protocol is one that clients speak. What they say needs no answers to be understood.
+// A protocol holds a server and pre-encoded client input. The input does not depend on the server's
+// responses.
 type protocol struct {
 	name  string
 	serve func(context.Context, net.Conn, *broker.Broker) error
 	login []byte
-	send  func(body string) []byte // a persistent message to "q", whose confirmation the client wants
+	send  func(body string) []byte // encodes a persistent message to "q" that requests a confirmation
 }
 
 func protocols(t *testing.T) []protocol {
@@ -88,7 +89,7 @@ func openwireMessage(t *testing.T) func(string) []byte {
 	}
 }
 
-// mqttLogin also subscribes, so that somebody has to keep what is sent.
+// mqttLogin also subscribes, so that the broker must store the messages.
 func mqttLogin() []byte {
 	b := (&mqttwire.Connect{Version: mqttwire.V311, ClientID: "c"}).Append(nil, mqttwire.V311)
 	return (&mqttwire.Subscribe{ID: 1, Filters: []mqttwire.Filter{{Topic: "q", QoS: 1}}}).Append(b, mqttwire.V311)
@@ -115,9 +116,9 @@ func amqpMessage() func(string) []byte {
 	}
 }
 
-// Halves have a pipe for each direction, so that each can be closed on its own.
+// A pipePair has one pipe for each direction, so that each direction can be closed separately.
 type pipePair struct {
-	net.Conn // what is read
+	net.Conn // the reading side
 	out      net.Conn
 }
 
@@ -137,7 +138,7 @@ func (h *pipePair) Close() error {
 
 const notReading = "while the client reads nothing"
 
-// Moments of a connection at which it may end.
+// phases bring a connection into the states in which it may be closed.
 var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 	"idle": func(_ *solo.Node, c *pipePair, p protocol) {
 		go io.Copy(io.Discard, c)
@@ -149,7 +150,7 @@ var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 	},
 	notReading: func(n *solo.Node, c *pipePair, p protocol) {
 		go func() {
-			for range 10000 { // more than may be owed
+			for range 10000 { // more than the limit on pending responses
 				if _, err := c.Write(p.send("x")); err != nil {
 					return
 				}
@@ -160,20 +161,21 @@ var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 
 const halfClose = "the client closes half"
 
-// Ends of a connection.
+// ends are the ways in which a connection can close.
 var ends = map[string]func(n *solo.Node, c *pipePair){
 	"the client goes":  func(_ *solo.Node, c *pipePair) { c.Close() },
 	halfClose:          func(_ *solo.Node, c *pipePair) { c.CloseWrite() },
 	"the master loses": func(n *solo.Node, _ *pipePair) { n.Broker.Stop(broker.ErrNotMaster) },
 }
 
-// TestEnds: however a connection ends, and when, nothing of it stays. The bubble fails if a goroutine does.
+// TestEnds closes a connection in every way and in every phase. synctest fails the test if a
+// goroutine leaks.
 func TestEnds(t *testing.T) {
 	for _, p := range protocols(t) {
 		for phase, reach := range phases {
 			for end, do := range ends {
 				if phase == notReading && end == halfClose {
-					continue // it lives, and may read one day
+					continue // the client is alive and may still read
 				}
 				t.Run(p.name+"/"+phase+"/"+end, func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
@@ -181,14 +183,14 @@ func TestEnds(t *testing.T) {
 						server, client := connect()
 						done := make(chan struct{})
 						go func() {
-							_ = p.serve(t.Context(), server, n.Broker) // however it ends
+							_ = p.serve(t.Context(), server, n.Broker) // any result is acceptable
 							close(done)
 						}()
 						go client.Write(p.login)
 						synctest.Wait()
 						reach(n, client, p)
 						synctest.Wait()
-						time.Sleep(time.Second) // of the bubble: somebody else reads now
+						time.Sleep(time.Second) // virtual time; a second goroutine takes over reading
 						do(n, client)
 						<-done
 						client.Close()
@@ -199,7 +201,8 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-// TestLeftBehind: what a client had sent before it went enters when there is room. MQTT has topics only.
+// TestQueuedRequestsSurviveDisconnect checks that messages sent before a disconnect are stored once
+// there is space. MQTT is excluded because it has only topics.
 func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 	for _, p := range protocols(t)[:3] {
 		t.Run(p.name, func(t *testing.T) {
@@ -208,13 +211,13 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 				server, client := connect()
 				done := make(chan struct{})
 				go func() {
-					_ = p.serve(t.Context(), server, n.Broker) // the client has gone
+					_ = p.serve(t.Context(), server, n.Broker) // the client disconnects
 					close(done)
 				}()
 				go client.Write(p.login)
 				synctest.Wait()
 				phases["while a message is held back"](n, client, p)
-				time.Sleep(time.Second) // of the bubble: all of it is read now
+				time.Sleep(time.Second) // virtual time; all input has been read afterwards
 				client.Close()
 				synctest.Wait()
 				n.Hold(false, false)
@@ -228,7 +231,7 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 	}
 }
 
-// A counter counts what is written to it.
+// A counter counts the bytes written to it.
 type counter struct{ atomic.Int64 }
 
 func (c *counter) Write(b []byte) (int, error) {
@@ -236,7 +239,8 @@ func (c *counter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestHalfClosed: who writes requests, closes that half and reads on gets the answers.
+// TestHalfClosed checks that a client that writes requests and half-closes the connection still
+// receives the responses.
 func TestHalfClosed(t *testing.T) {
 	for _, p := range protocols(t)[:2] {
 		t.Run(p.name, func(t *testing.T) {
@@ -250,7 +254,7 @@ func TestHalfClosed(t *testing.T) {
 				}()
 				var got counter
 				go io.Copy(&got, client)
-				go client.Write(append(p.login, p.send("x")...)) // there is a queue now
+				go client.Write(append(p.login, p.send("x")...)) // creates the queue
 				synctest.Wait()
 				n.Hold(true, false)
 				go client.Write(p.send("x"))

@@ -10,37 +10,37 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// FullBuffer is how many bytes are written at once.
+// FullBuffer is the number of buffered bytes that triggers a write.
 const FullBuffer = 64 << 10
 
 const (
-	leasePollInterval = 10 * time.Millisecond // between two questions for the lease
-	maxReusedQueue    = 1024                  // items that a queue may have had to be used again
+	leasePollInterval = 10 * time.Millisecond // interval between lease checks
+	maxReusedQueue    = 1024                  // maximum capacity of a queue slice that is reused
 )
 
-// buffers are lent to a connection while it writes.
+// buffers is a pool of write buffers. A connection holds one only while it writes.
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
 
-// A writer is the state of the writing half, guarded by the lock.
+// A writer is the state of the writing side of a connection. Conn.lock guards it.
 type writer struct {
 	running   bool
-	more      bool // the Filler has something
+	more      bool // the Filler has more output
 	lastWrite time.Time
 
-	beat     []byte // what tells the client that this side lives
-	beatDue  bool   // one is due
+	beat     []byte // the encoded heartbeat
+	beatDue  bool   // a heartbeat must be sent
 	interval time.Duration
 	timer    *time.Timer
 }
 
-// Push queues an item, and makes sure that somebody writes it.
+// Push queues an item and starts the writer goroutine if necessary.
 func (c *Conn[T]) Push(it T) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.Add(it)
 }
 
-// Add is Push for a caller that holds the lock.
+// Add is like Push, but the caller holds the lock.
 func (c *Conn[T]) Add(it T) {
 	if !c.Broken && !c.Ending {
 		c.Queue = append(c.Queue, it)
@@ -48,14 +48,14 @@ func (c *Conn[T]) Add(it T) {
 	}
 }
 
-// PushLast is Push for an item that nothing follows.
+// PushLast queues the final item. Later items are dropped.
 func (c *Conn[T]) PushLast(it T) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	c.AddLast(it)
 }
 
-// AddLast is PushLast for a caller that holds the lock.
+// AddLast is like PushLast, but the caller holds the lock.
 func (c *Conn[T]) AddLast(it T) {
 	if c.Broken || c.Ending {
 		return
@@ -66,14 +66,14 @@ func (c *Conn[T]) AddLast(it T) {
 	c.Room.Broadcast()
 }
 
-// Dismiss is AddLast for an item that does not wait for the lease: this node has lost it for good. What needs the lease
-// is dropped.
+// Dismiss is like AddLast, for a node that has permanently lost its lease. The final item does not
+// wait for the lease, and output that needs the lease is dropped.
 func (c *Conn[T]) Dismiss(it T) {
 	c.dismissed = true
 	c.AddLast(it)
 }
 
-// Wake has the Filler asked. The caller holds the lock.
+// Wake schedules a call of the Filler. The caller holds the lock.
 func (c *Conn[T]) Wake() {
 	c.writer.more = true
 	c.wake()
@@ -86,10 +86,11 @@ func (c *Conn[T]) wake() {
 	}
 }
 
-// Writes reports whether something is being written, and more may follow. The caller holds the lock.
+// Writes reports whether the writer goroutine is running and more items may follow. The caller
+// holds the lock.
 func (c *Conn[T]) Writes() bool { return c.writer.running && !c.Broken && !c.Ending }
 
-// run writes what is queued, as much as is there with one call, until nothing is left.
+// run is the writer goroutine. It writes the queued items in batches until the queue is empty.
 func (c *Conn[T]) run() {
 	pooled := buffers.Get().(*[]byte)
 	c.Buf = (*pooled)[:0]
@@ -99,7 +100,7 @@ func (c *Conn[T]) run() {
 		c.lock.Lock()
 		batch, beatDue, last := c.Queue, w.beatDue && !c.Ending, c.Ending
 		if c.Broken || len(batch) == 0 && !beatDue && !w.more {
-			buf := c.Buf // the next goroutine has its own
+			buf := c.Buf // the next writer goroutine takes its own buffer
 			w.running, c.Queue, c.Buf = false, nil, nil
 			c.Room.Broadcast()
 			c.lock.Unlock()
@@ -118,7 +119,8 @@ func (c *Conn[T]) run() {
 		if err != nil {
 			c.writeFailed(err)
 		}
-		// The queue is in the spare one now, so what is too large to be kept leaves none.
+		// The queue now uses the spare slice. The batch becomes the next spare, unless it is too
+		// large to keep.
 		clear(batch)
 		if spare = batch; cap(batch) > maxReusedQueue {
 			spare = nil
@@ -126,7 +128,8 @@ func (c *Conn[T]) run() {
 	}
 }
 
-// writeFailed ends the connection. If its client is known to have gone, what it had sent is handled first: see Outlive.
+// writeFailed closes the connection after a write error. If the client is known to have
+// disconnected, only writing stops, so that its remaining requests are handled first. See Outlive.
 func (c *Conn[T]) writeFailed(err error) {
 	c.lock.Lock()
 	inputClosed := c.inputClosed
@@ -140,13 +143,14 @@ func (c *Conn[T]) writeFailed(err error) {
 
 var errDismissed = errors.New("the client is told to go")
 
-// dismiss drops what would need the lease, and writes the last item if that is there.
+// dismiss drops the output that needs the lease, and writes the final item if the batch contains
+// it.
 func (c *Conn[T]) dismiss(batch []T, last bool) error {
 	if c.partialFrame {
-		return ErrOver // nothing can follow half a frame
+		return ErrOver // no item can follow a partial frame
 	}
 	c.Buf, c.Leased = c.Buf[:0], false
-	c.speaker.HangUp() // so that nothing of it counts as sent
+	c.speaker.HangUp() // so that the dropped output does not count as sent
 	if !last {
 		return nil
 	}
@@ -176,8 +180,8 @@ func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) error {
 	return c.Flush()
 }
 
-// sayLast writes the last item and leaves the client a moment to read it: a socket closed over unread bytes
-// would take the item back.
+// writeLast writes the final item and gives the client time to read it. Closing a socket that has
+// unread input sends a reset, which could discard the item.
 func (c *Conn[T]) writeLast(it *T) error {
 	if err := c.Flush(); err != nil {
 		return err
@@ -200,7 +204,7 @@ func (c *Conn[T]) writeLast(it *T) error {
 	return nil
 }
 
-// Flush writes what is encoded. What needs the lease waits for it.
+// Flush writes the contents of Buf. If the data needs the lease, Flush waits for it.
 func (c *Conn[T]) Flush() error {
 	if len(c.Buf) > 0 {
 		if err := c.write(c.Buf); err != nil {
@@ -213,7 +217,8 @@ func (c *Conn[T]) Flush() error {
 	return nil
 }
 
-// Through writes b from where it lies, behind what is encoded. It belongs to a frame that has begun there.
+// Through flushes Buf and then writes b without copying it. b must continue a frame that was
+// started in Buf.
 func (c *Conn[T]) Through(b []byte) error {
 	leased := c.Leased
 	if err := c.Flush(); err != nil {
@@ -257,8 +262,8 @@ func (c *Conn[T]) put(b []byte) error {
 	return err
 }
 
-// awaitLease waits until this node may deliver and confirm. There is nobody who could signal it: the lease is a
-// matter of the time that has passed. Signs of life go on meanwhile.
+// awaitLease waits until this node may deliver and confirm. It polls, because the lease depends on
+// elapsed time and no event signals it. Heartbeats continue during the wait.
 func (c *Conn[T]) awaitLease() error {
 	t := time.NewTicker(leasePollInterval)
 	defer t.Stop()
@@ -284,7 +289,8 @@ func (c *Conn[T]) awaitLease() error {
 	return nil
 }
 
-// Beat has a sign of life written whenever nothing was for an interval. It has to fit between any two frames.
+// Beat writes heartbeat whenever nothing has been written for interval. The heartbeat must be valid
+// between any two frames.
 func (c *Conn[T]) Beat(interval time.Duration, heartbeat []byte) {
 	c.lock.Lock()
 	defer c.lock.Unlock()

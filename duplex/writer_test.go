@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestQueuesOfAllLengths: a client reads slowly while queues of different lengths gather. Everything comes once, in order.
+// TestQueuesOfAllLengths queues batches of different sizes for a slow client. Every item must
+// arrive once and in order.
 func TestQueuesOfAllLengths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -21,7 +22,7 @@ func TestQueuesOfAllLengths(t *testing.T) {
 				got++
 			}
 		}
-		for _, n := range []int{1, 800, 2000, 800, 800, 800} { // each while the ones before are written
+		for _, n := range []int{1, 800, 2000, 800, 800, 800} { // each batch is queued while earlier batches are being written
 			for range n {
 				c.Push(fmt.Sprintf("%01000d", sent))
 				sent++
@@ -32,7 +33,8 @@ func TestQueuesOfAllLengths(t *testing.T) {
 	})
 }
 
-// TestLastWord: the client gets the last item, and nothing behind it. The broker knows of the end before.
+// TestLastItem checks that the client receives the final item and nothing after it, and that the
+// broker is notified first.
 func TestLastItem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -56,7 +58,8 @@ func TestLastItem(t *testing.T) {
 	})
 }
 
-// TestLease: what needs the lease waits for it. The client hears that this side lives, but not in the middle of a frame.
+// TestLease checks that output that needs the lease waits for it, and that heartbeats continue
+// between frames.
 func TestLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -75,7 +78,7 @@ func TestLease(t *testing.T) {
 	})
 }
 
-// TestDeafClient: a client that asks and does not read its answers is not read any more, until it does.
+// TestClientThatDoesNotRead checks that reading pauses until the client has read its responses.
 func TestClientThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -99,7 +102,8 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// TestStoppedClient: a client that takes nothing for the write timeout is let go.
+// TestStoppedClient checks that a client is disconnected if it reads nothing within the write
+// timeout.
 func TestStoppedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)

@@ -5,10 +5,10 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// results are what the kinds of acknowledgement mean.
+// ackResults maps each acknowledgement type to the broker's result.
 var ackResults = [...]broker.Result{
 	wire.AckDelivered:   broker.Received,
-	wire.AckPoison:      broker.Rejected, // which a redeliveryPlugin may catch
+	wire.AckPoison:      broker.Rejected, // a redeliveryPlugin may intercept the message
 	wire.AckStandard:    broker.Consumed,
 	wire.AckRedelivered: broker.Retrying,
 	wire.AckIndividual:  broker.Consumed,
@@ -33,8 +33,8 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 		}
 	}
 	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
-		// It was delivered on an earlier connection, and comes again. A transaction that
-		// counts on it must not be committed.
+		// The messages were delivered on an earlier connection and will be redelivered. A
+		// transaction that acknowledges them must not commit.
 		if tx != nil {
 			tx.Fail(invalid("consumer %v acknowledged messages that it did not get on this connection", a.ConsumerID))
 		}
@@ -42,7 +42,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 	}
 }
 
-// outcome returns what an acknowledgement says of its messages.
+// outcome returns the outcome that an acknowledgement assigns to its messages.
 func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Result, tx *broker.Tx) broker.Outcome {
 	switch {
 	case rejectsDuplicate(a):
@@ -55,8 +55,8 @@ func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Resu
 	return broker.Outcome{Result: result, Skipped: a.AckType == wire.AckUnmatched}
 }
 
-// settle tells the broker what became of the messages that an acknowledgement is about. It
-// reports false if the consumer was refused.
+// settle reports the outcome of the acknowledged messages to the broker. It returns false if the
+// broker refused the consumer's subscription.
 func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome, tx *broker.Tx) bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()
@@ -90,14 +90,14 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	k.noteBatch(a)
 	k.awaitPull()
 	if k.pull != nil && (rejectsDuplicate(a) || outcome.Result == broker.Received && a.FirstMessageID == nil || individual && k.mayConfirm(a.LastMessageID, set.last, tx)) {
-		_ = k.pull() // the client had the message that it got for this, and waits for another one
+		_ = k.pull() // the last pull returned a duplicate, so the client is still waiting for a message
 	}
 	return true
 }
 
-// delivery returns the broker's number of the delivery with a broker sequence, 0 if that
-// was given on an earlier connection. It may be too high for this one: the clock of the node
-// that gave it was ahead.
+// delivery converts a broker sequence to the broker's delivery ID. It returns 0 if the sequence
+// comes from an earlier connection. Such a sequence can also be too high for this connection, if
+// the clock of the previous node was ahead.
 func (c *connection) delivery(sequence int64) uint64 {
 	d := uint64(max(sequence-c.base, 0))
 	if d > c.newest.Load() {
@@ -106,7 +106,7 @@ func (c *connection) delivery(sequence int64) uint64 {
 	return d
 }
 
-// cause returns the text that is noted in a dead letter.
+// poisonCause returns the failure cause that is recorded in a dead-lettered message.
 func poisonCause(t *wire.Throwable) string {
 	if t == nil {
 		return ""

@@ -6,18 +6,19 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// An ackRange is the first and the last message that an application has received since the previous
-// acknowledgement, and their number. The order is that of the application, which may differ from the
-// order of delivery:
+// An ackRange describes the messages that an application has received since the previous
+// acknowledgement: the first, the last and their count. The order is the application's, which may
+// differ from the delivery order:
 //
-//   - A client with messagePrioritySupported takes the highest priority from its prefetch buffer first.
-//   - A client with nonBlockingRedelivery puts a message that was rolled back behind newer ones.
+//   - A client with messagePrioritySupported takes the highest priority from its prefetch buffer
+//     first.
+//   - A client with nonBlockingRedelivery places a rolled-back message after newer messages.
 //
-// Clients do not report these options. One rule holds for all of them: the first delivery of a message
-// reaches the application before every later delivery of the same or a lower priority.
+// Clients do not report these options. One rule holds for all clients: the first delivery of a
+// message reaches the application before every later delivery of the same or a lower priority.
 type ackRange struct {
 	first, last broker.Unacked
-	count       int                 // including the acknowledged deliveries among doubtful
+	count       int                 // includes the ambiguous deliveries that were acknowledged
 	ambiguous   map[uint64]struct{} // deliveries that an earlier range may have covered
 }
 
@@ -31,9 +32,9 @@ func (r *ackRange) isAmbiguous(u broker.Unacked) bool {
 
 func (r *ackRange) isEndpoint(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
 
-// inDeliveryOrder returns the deliveries that a client means if it keeps the order of delivery.
-// ok is false if their number is not the count, or if the client may have received an earlier delivery
-// after the first one.
+// inDeliveryOrder returns the deliveries that the range covers if the client keeps the delivery
+// order. ok is false if their number differs from r.count, or if the client may have received an
+// earlier delivery after r.first.
 func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unacked, ok bool) {
 	for _, u := range held {
 		switch {
@@ -47,8 +48,8 @@ func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unac
 	return covered, r.first.ID <= r.last.ID && len(covered) == r.count
 }
 
-// classify returns the deliveries that the range covers in any order of the client, and those that it
-// covers in some orders.
+// classify returns the deliveries that the range covers in every possible client order, and those
+// that it covers in only some orders.
 func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.Unacked) {
 	lastIsRedelivered := r.last.Retrying || precedes(r.last, r.first)
 	for _, u := range held {
@@ -73,8 +74,8 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 	return certain, possible
 }
 
-// fitsPriorityOrder reports whether the count is also right for a client that has emptied its buffer of
-// all priorities above that of the last message.
+// fitsPriorityOrder reports whether the count also matches a client that has taken from its buffer
+// all messages with a higher priority than the last message.
 func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
 	n := len(certain)
 	for _, u := range possible {
@@ -85,16 +86,16 @@ func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
 	return n == r.count
 }
 
-// A resolution is what is known about the deliveries of an ackRange.
+// A resolution is the result of mapping an ackRange to deliveries.
 type resolution struct {
-	covered   []broker.Unacked // in the order of their IDs
-	ambiguous []broker.Unacked // the client means `missing` of these
+	covered   []broker.Unacked // sorted by ID
+	ambiguous []broker.Unacked // the range covers `missing` of these, but it is unknown which
 	missing   int
 	reordered bool // the range proves that the client sorts by priority
 }
 
-// resolve finds the deliveries among held that the range covers. held has the outstanding deliveries in the
-// order of their IDs. byPriority is true if the client is known to sort by priority.
+// resolve finds the deliveries in held that the range covers. held lists the outstanding
+// deliveries, sorted by ID. byPriority is true if the client is known to sort by priority.
 func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 	certain, possible := r.classify(held)
 	inOrder, fits := r.inDeliveryOrder(held)
@@ -102,8 +103,9 @@ func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 		return resolution{covered: inOrder}
 	}
 	regular := len(certain) <= r.count && !slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Retrying })
-	// Some of them may wait for a redelivery that the client has not reported. That explains a surplus only
-	// once: the next range takes all that the application has seen.
+	// If more deliveries seem certain than the count allows, some may be waiting for a redelivery
+	// that the client has not reported. This explanation is accepted only once: the next range
+	// covers everything that the application has seen.
 	if len(certain) > r.count && len(r.ambiguous) == 0 {
 		possible = slices.DeleteFunc(slices.Clone(certain), r.isEndpoint)
 		certain = slices.DeleteFunc(certain, func(u broker.Unacked) bool { return !r.isEndpoint(u) })
@@ -118,15 +120,16 @@ func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 	return res
 }
 
-// choose adds the candidates that are in every choice of n of them. A choice that lacks a delivery also
-// lacks all that the delivery precedes, unless the client redelivers one of the two.
+// choose adds to res.covered the candidates that are part of every valid choice of n candidates. A
+// choice that omits a delivery also omits all deliveries that it precedes, unless the client is
+// redelivering one of the two.
 func (res *resolution) choose(candidates []broker.Unacked, n int) {
 	if n <= 0 {
 		return
 	}
 	n = min(n, len(candidates))
 	res.missing = n
-	var later [maxPriority + 1]int // by priority
+	var later [maxPriority + 1]int // number of later candidates, by priority
 	for _, u := range slices.Backward(candidates) {
 		excluded := 1
 		if p := min(u.Priority, maxPriority); !u.Retrying {

@@ -26,8 +26,9 @@ func (c *modelClient) receive() {
 	c.buffer = slices.Delete(c.buffer, next, next+1)
 }
 
-// TestRangesAgainstModel interleaves deliveries, receives and acknowledgements at random. No range may
-// cover a message that the application has not seen. Nothing may be left when it has acknowledged all.
+// TestRangesAgainstModel interleaves deliveries, receives and acknowledgements at random. No range
+// may cover a message that the application has not seen. No delivery may remain after the
+// application has acknowledged all of them.
 func TestRangesAgainstModel(t *testing.T) {
 	for seed := range uint64(20_000) {
 		rng := rand.New(rand.NewPCG(seed, 0))

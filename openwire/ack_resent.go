@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// resent has the deliveries of messages that the client already had on an earlier connection. A
-// consumer whose transaction was open during a failover gets its messages again and confirms each one,
-// with "delivered" or with an individual acknowledgement. It keeps the first copies, and names those in
-// all later acknowledgements.
+// A resentIndex finds the new deliveries of messages that the client already received on an earlier
+// connection. A consumer whose transaction was open during a failover receives its messages again,
+// and confirms each with a "delivered" or an individual acknowledgement. It keeps the old copies,
+// and refers to those in all later acknowledgements.
 type resentIndex struct {
 	all   map[messageKey][]resentCopy // a wildcard consumer may hold copies from several queues
 	size  int
@@ -34,7 +34,7 @@ func (r *resentIndex) deliveries() (list []uint64) {
 	return list
 }
 
-// A messageKey is a message, whichever connection brought it.
+// A messageKey identifies a message independently of the connection that delivered it.
 type messageKey struct {
 	producer wire.ProducerID
 	sequence int64
@@ -42,13 +42,13 @@ type messageKey struct {
 
 func keyOf(id *wire.MessageID) messageKey { return messageKey{*id.ProducerID, id.ProducerSequenceID} }
 
-// before reports whether a message was given on an earlier connection.
+// isOldCopy reports whether id refers to a delivery on an earlier connection.
 func (k *consumer) isOldCopy(id *wire.MessageID) bool {
 	return id != nil && k.c.delivery(id.BrokerSequenceID) == 0
 }
 
-// delivery returns the broker's number of the delivery that a message id stands for, or 0 if there is
-// none. in is the destination of the message, or nil if the client does not name it.
+// delivery returns the ID of the delivery that a message ID refers to, or 0 if there is none. in is
+// the destination of the message, or nil if the client does not name it.
 func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
 	d := k.c.delivery(id.BrokerSequenceID)
 	if d != 0 || id.ProducerID == nil {
@@ -102,8 +102,9 @@ func (r *resentIndex) prune(sub *broker.Subscription) {
 	r.all, r.limit = kept, 2*r.size+64
 }
 
-// redeliveries has all redelivered messages that were written to a consumer after a reconnect. The client
-// does not confirm one whose old copy it had rolled back, but it may name that old copy later.
+// redeliveries indexes all redelivered messages that were written to a consumer after a reconnect.
+// The client does not confirm a redelivery if it had rolled back the old copy, but it may
+// acknowledge that old copy later.
 type redeliveries struct {
 	mu sync.Mutex
 	resentIndex
@@ -116,8 +117,9 @@ func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, fromDestination(sent.Destination)}, d.Sub)
 }
 
-// adoptRedeliveries treats the redeliveries of the old copies that an acknowledgement names as confirmed.
-// A range of more than two messages does not name all of them, and is left alone. calls is held.
+// adoptRedeliveries marks a redelivery as confirmed if the acknowledgement names its old copy. It
+// ignores a range of more than two messages, because such a range does not name all of them. The
+// caller holds k.calls.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 	if !k.c.reconnected || a.MessageCount > 2 {
 		return
@@ -134,9 +136,9 @@ func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 	}
 }
 
-// resolveAcrossConnections resolves a range that names a message of an earlier connection. first and last
-// are 0 for a message that this connection has not brought again. The range has the resent messages, and
-// then those of this connection up to the last one.
+// resolveAcrossConnections resolves a range that names a message from an earlier connection. first
+// or last is 0 if that message was not redelivered on this connection. The range covers the resent
+// messages, followed by the new messages up to last.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
 	resent := map[uint64]bool{}
 	for _, d := range k.acks.resent.deliveries() {
@@ -148,7 +150,7 @@ func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint
 	// Outside a transaction the count includes an unknown number of old messages, so it cannot show the order.
 	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.acks.mixed()
 	if byPriority && continues {
-		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // those left out must not stop the consumer
+		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // deliveries outside the result must not stall the consumer
 	}
 	isEnd := func(u broker.Unacked) bool { return u.ID == first || u.ID == last }
 	isNew := func(u broker.Unacked) bool {

@@ -12,17 +12,17 @@ import (
 
 const maxPriority = 9
 
-// An ackBook has what a consumer must remember to find the deliveries that an acknowledgement names.
-// consumer.calls guards all fields but priorities and redeliveries.
+// An ackState holds the state that a consumer needs to map an acknowledgement to deliveries.
+// consumer.calls guards all fields except priorities and redeliveries.
 type ackState struct {
 	priorities atomic.Uint32 // a bit for each priority that was delivered
 
-	scratch   []broker.Unacked    // a buffer
+	scratch   []broker.Unacked    // reused by consumer.unacked
 	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered
-	missing   int                 // how many of them it did cover
+	missing   int                 // number of ambiguous deliveries that the range did cover
 
-	// The deliveries that the latest transaction acknowledged one by one. After a rollback the client
-	// names them as a range.
+	// inTx lists the deliveries that tx, the latest transaction, acknowledged individually. After a
+	// rollback the client refers to them as a range.
 	tx   *broker.Tx
 	inTx []uint64
 
@@ -38,7 +38,7 @@ func (b *ackState) delivered(priority uint8) {
 	}
 }
 
-// mixed reports whether the consumer got messages of different priorities.
+// mixed reports whether the consumer has received messages of different priorities.
 func (b *ackState) mixed() bool {
 	p := b.priorities.Load()
 	return p&(p-1) != 0
@@ -54,11 +54,12 @@ func find(held []broker.Unacked, id uint64) (broker.Unacked, bool) {
 	return held[i], true
 }
 
-// An ackSet is the deliveries that an acknowledgement applies to: a list, and all from first to last.
+// An ackSet is the set of deliveries that an acknowledgement applies to: those in list, and those
+// from first to last.
 type ackSet struct {
 	list        []broker.Unacked
 	first, last uint64 // first is 0 for the oldest delivery; last is 0 for none
-	incomplete  bool   // the client also means messages that are not in the set
+	incomplete  bool   // the acknowledgement also covers messages that are not in the set
 }
 
 // unacked lists the outstanding deliveries that were written to the client. The result is valid until
@@ -68,7 +69,8 @@ func (k *consumer) unacked(first, last uint64, tx *broker.Tx) []broker.Unacked {
 	return k.acks.scratch
 }
 
-// resolve returns the deliveries that an acknowledgement of any type applies to. calls is held.
+// resolve returns the deliveries that an acknowledgement of any type applies to. The caller holds
+// k.calls.
 func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.Tx) ackSet {
 	b := &k.acks
 	last := k.delivery(a.LastMessageID, a.Destination)
@@ -95,7 +97,7 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	case k.isOldCopy(a.FirstMessageID) || k.isOldCopy(a.LastMessageID):
 		return k.resolveAcrossConnections(a, first, last, tx)
 	}
-	// In a transaction, a Java client that reorders messages acknowledges them one by one.
+	// In a transaction, a Java client that reorders messages acknowledges them individually.
 	if first <= last && (tx != nil || !b.mixed() && b.missing == 0) {
 		held := k.unacked(first, last, tx)
 		if n := len(held); n > 0 && held[0].ID == first && held[n-1].ID == last && (n == count || count <= 0) {
@@ -116,7 +118,7 @@ func (k *consumer) detectPriorityOrder(id uint64) {
 	}
 }
 
-// only returns the set of the outstanding deliveries among ids, which are sorted.
+// outstandingAmong returns the outstanding deliveries among ids, which must be sorted.
 func (k *consumer) outstandingAmong(ids []uint64, tx *broker.Tx) ackSet {
 	return ackSet{list: slices.DeleteFunc(k.unacked(ids[0], ids[len(ids)-1], tx), func(u broker.Unacked) bool {
 		_, ok := slices.BinarySearch(ids, u.ID)
@@ -124,8 +126,9 @@ func (k *consumer) outstandingAmong(ids []uint64, tx *broker.Tx) ackSet {
 	})}
 }
 
-// resolveReceived returns the deliveries whose prefetch credit a "delivered" acknowledgement returns.
-// Too little credit would stop the consumer, so the set includes all that the application may have.
+// resolveReceived returns the deliveries for which a "delivered" acknowledgement restores prefetch
+// credit. Too little credit would stall the consumer, so the set includes every delivery that the
+// application may have received.
 func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 	if !k.acks.mixed() {
 		if first > last {
@@ -147,7 +150,8 @@ func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 	return ackSet{list: slices.DeleteFunc(held, func(u broker.Unacked) bool { return precedes(latest, u) && u.ID != first })}
 }
 
-// resolveRange resolves a range whose messages may have reached the application in another order.
+// resolveRange resolves a range whose messages may have reached the application out of delivery
+// order.
 func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx *broker.Tx) ackSet {
 	b, held := &k.acks, k.unacked(0, math.MaxUint64, tx)
 	settles := result == broker.Consumed && tx == nil
@@ -158,7 +162,7 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	var hasFirst, hasLast bool
 	r.first, hasFirst = find(held, first)
 	r.last, hasLast = find(held, last)
-	if !hasFirst || !hasLast { // the count includes messages that are settled already
+	if !hasFirst || !hasLast { // the count includes messages that are already settled
 		set := ackSet{incomplete: true}
 		for _, u := range held {
 			if r.isEndpoint(u) || !b.mixed() && first < u.ID && u.ID < last && !u.Retrying {
@@ -167,7 +171,7 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 		}
 		return set
 	}
-	// Only a range that consumes needs the check for a second order that fits.
+	// Only a range that consumes messages must be checked for a second matching order.
 	if inOrder, fits := r.inDeliveryOrder(held); fits && result != broker.Consumed && !k.c.byPriority.Load() {
 		return ackSet{list: inOrder}
 	}
@@ -180,15 +184,17 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	case settles:
 		k.markAmbiguous(res.ambiguous, res.missing)
 	case result == broker.Rejected:
-		// The client will not name these messages again. A dead letter queue keeps all candidates.
+		// The client will not refer to these messages again, so all candidates go to the dead
+		// letter queue.
 		set.list = append(set.list, res.ambiguous...)
 		slices.SortFunc(set.list, byID)
 	}
 	return set
 }
 
-// doubt records that the client has acknowledged n of some deliveries. They stay outstanding until a
-// later acknowledgement shows which ones, but they no longer count against the prefetch limit.
+// markAmbiguous records that the client has acknowledged n of the listed deliveries. The deliveries
+// stay outstanding until a later acknowledgement resolves the ambiguity, but they do not count
+// against the prefetch limit.
 func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
 	b := &k.acks
 	b.ambiguous, b.missing = nil, n
@@ -202,14 +208,14 @@ func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
 	k.settleList(list, broker.Outcome{Result: broker.Received}, nil)
 }
 
-// settleList settles each of some deliveries.
+// settleList settles each delivery in list.
 func (k *consumer) settleList(list []broker.Unacked, outcome broker.Outcome, tx *broker.Tx) {
 	for _, u := range list {
 		k.sub.Settle(u.ID, u.ID, outcome, tx, nil)
 	}
 }
 
-// noteIndividual records a delivery that a transaction has acknowledged by itself.
+// noteIndividual records a delivery that was acknowledged individually in a transaction.
 func (b *ackState) noteIndividual(tx *broker.Tx, delivery uint64) {
 	if b.tx != tx {
 		b.tx, b.inTx = tx, b.inTx[:0]
@@ -219,12 +225,13 @@ func (b *ackState) noteIndividual(tx *broker.Tx, delivery uint64) {
 	}
 }
 
-// withdraw takes a delivery out of an open transaction if a later acknowledgement contradicts the
-// individual one there. The Java client does that in two cases:
+// withdraw removes a delivery from an open transaction if a later acknowledgement contradicts the
+// individual acknowledgement in that transaction. The Java client causes this in two cases:
 //
-//   - It acknowledges a message before it checks the expiry.
-//   - It confirms a resent message while another thread rolls back. The confirmation then lands in the next
-//     transaction, or in the one that has just ended, although the application has to handle the message again.
+//   - It acknowledges a message before it checks whether the message has expired.
+//   - It confirms a resent message while another thread rolls back. The confirmation then lands in
+//     the next transaction, or in the one that has just ended, although the application has to
+//     process the message again.
 func (k *consumer) withdraw(a *wire.MessageAck) {
 	b := &k.acks
 	if b.tx == nil || rejectsDuplicate(a) {
@@ -235,7 +242,7 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 	case wire.AckExpired:
 		b.inTx = slices.DeleteFunc(b.inTx, func(d uint64) bool { return d == last })
 	case wire.AckRedelivered, wire.AckPoison:
-		if k.isOldCopy(a.FirstMessageID) && a.MessageCount > 1 { // the range has all resent messages
+		if k.isOldCopy(a.FirstMessageID) && a.MessageCount > 1 { // the range covers all resent messages
 			for _, d := range k.acks.resent.deliveries() {
 				k.sub.Withdraw(d)
 			}
@@ -250,10 +257,10 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 	k.sub.Withdraw(last)
 }
 
-// returnOutOfOrder prepares the end of a consumer whose application received the delivery last most
-// recently. The broker assumes that the application saw exactly the deliveries up to that one. This
-// function returns those for which that may be wrong, marked as redelivered and without a failure.
-// calls is held.
+// returnOutOfOrder prepares to close a consumer. last is the delivery that the application received
+// most recently. The broker assumes that the application saw exactly the deliveries up to last. The
+// deliveries for which that assumption may be wrong go back to their queue, flagged as redelivered
+// but not counted as failed. The caller holds k.calls.
 func (k *consumer) returnOutOfOrder(last uint64) {
 	b := &k.acks
 	if k.browser || !b.mixed() && b.missing == 0 && len(b.inTx) == 0 {
@@ -272,7 +279,7 @@ func (k *consumer) returnOutOfOrder(last uint64) {
 		return !ambiguous && !rolledBack && (!unsettled || transacted || u.Priority <= latest.Priority)
 	})
 	if len(held) > 0 {
-		k.sub.SetPrefetch(0) // or they come back to this consumer at once
+		k.sub.SetPrefetch(0) // otherwise they are immediately redelivered to this consumer
 		k.settleList(held, broker.Outcome{Result: broker.Returned}, nil)
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// prefetched has a consumer hold the messages "1", "2", … with these priorities.
+// prefetched returns a consumer that has prefetched the messages "1", "2", … with the given
+// priorities.
 func prefetched(t *testing.T, priorities ...uint8) (p *peer, id *wire.ConsumerID, pick func(...int) []*wire.MessageDispatch) {
 	t.Helper()
 	_, address := serve(t, broker.Config{}, Options{})
@@ -35,7 +36,7 @@ func (p *peer) transaction(number int64) *wire.LocalTransactionID {
 	return &wire.LocalTransactionID{Value: number, ConnectionID: wire.ConnectionID{Value: p.id}}
 }
 
-// ackEach acknowledges messages one by one in a transaction, as with transactedIndividualAck.
+// ackEach acknowledges messages individually in a transaction, as with transactedIndividualAck.
 func (p *peer) ackEach(number int64, all ...*wire.MessageDispatch) {
 	p.t.Helper()
 	for _, d := range all {
@@ -127,7 +128,8 @@ func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
 	}
 }
 
-// reconnected has a consumer receive messages, and come back to the next master.
+// reconnected returns a client that has received the messages and then reconnected after a
+// failover.
 func reconnected(t *testing.T, texts ...string) (p *peer, old []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, Options{})
@@ -155,7 +157,8 @@ func TestResentAndConfirmedIndividually(t *testing.T) {
 	p.closeAndExpect(id, "3+")
 }
 
-// strayAck has a transaction name the old copy of "2" before that is resent, and roll back.
+// strayAck acknowledges the old copy of "2" in a transaction and rolls back. It then acknowledges
+// the new copy in the next transaction.
 func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	p, old = reconnected(t, "1", "2")
@@ -163,7 +166,7 @@ func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.Mess
 	now = p.receive("1+", "2+")
 	p.ackEach(1, old[1])
 	p.finish(1, wire.Rollback)
-	p.ackEach(2, now[1]) // the confirmation, or the application
+	p.ackEach(2, now[1]) // either the client's confirmation or the application's acknowledgement
 	return p, id, old, now
 }
 

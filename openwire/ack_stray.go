@@ -8,16 +8,18 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// strayAcks guards against a race in the Java client with individual acknowledgements. After a reconnect,
-// the client rolls back the transaction that has the old copy of a message. Meanwhile its dispatch thread
-// confirms the resent copy. That acknowledgement lands in the next transaction, and the client may drop both
-// copies. The commit would consume a message that the application has not handled.
+// strayAcks guards against a race in a Java client that uses individual acknowledgements. After a
+// reconnect, the client rolls back the transaction that holds the old copy of a message. Meanwhile
+// its dispatch thread confirms the resent copy. That acknowledgement lands in the next transaction,
+// and the client may drop both copies. The commit would then consume a message that the application
+// has not processed.
 //
-// Such an acknowledgement looks like any other, but it is the first one of a restored consumer and names a
-// redelivered message. If it follows a rollback, or if that transaction acknowledges more messages, the commit
-// fails. The client then redelivers the messages that it really has, in order. Those that it skips go back to
-// their queue. So do those that it neither reports as rolled back nor names within strayWait: it may
-// have dropped all of them.
+// A stray acknowledgement looks like any other, but it is the first from a restored consumer and it
+// names a redelivered message. If it follows a rollback, or if its transaction acknowledges further
+// messages, the commit fails. The client then redelivers, in order, the messages that it really
+// holds. Messages that it skips go back to their queue. Messages that it neither reports as rolled
+// back nor acknowledges within strayWait also go back, because the client may have dropped all of
+// them.
 type strayAcks struct {
 	possible bool // the consumer is restored and has not acknowledged a delivery of this connection
 
@@ -36,7 +38,8 @@ type suspect struct {
 	key      messageKey
 }
 
-// checkStray follows an individual acknowledgement of a delivery in a transaction. calls is held.
+// checkStray checks whether an individual acknowledgement in a transaction may be stray. The caller
+// holds k.calls.
 func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx) {
 	s := &k.acks.stray
 	switch {
@@ -62,7 +65,8 @@ func (k *consumer) failStray(tx *broker.Tx) {
 	tx.Fail(invalid("consumer %v has reconnected, and may have acknowledged a message that the application has not received", &k.id))
 }
 
-// clearSuspect records that the client has named a delivery again, and has skipped the suspects before it.
+// clearSuspect records that the client has acknowledged a delivery again. The client has skipped
+// the earlier suspects, so they go back to their queue.
 func (k *consumer) clearSuspect(delivery uint64) {
 	s := &k.acks.stray
 	if i := slices.IndexFunc(s.suspects, func(x suspect) bool { return x.delivery == delivery }); i >= 0 {
@@ -71,7 +75,8 @@ func (k *consumer) clearSuspect(delivery uint64) {
 	}
 }
 
-// sweepSuspects returns the remaining suspects if their transaction has been over for strayWait.
+// sweepSuspects sends the remaining suspects back to their queue once their transaction has been
+// over for strayWait.
 func (k *consumer) sweepSuspects() {
 	k.calls.Lock()
 	defer k.calls.Unlock()
@@ -90,8 +95,9 @@ func (k *consumer) sweepSuspects() {
 	s.timer.Reset(strayWait)
 }
 
-// returnSuspects sends suspects back to their queue, except those that the client has reported as rolled
-// back: it still has them. They need an alias, or the client would confirm them again.
+// returnSuspects sends suspects back to their queue, except those that the client has reported as
+// rolled back and therefore still holds. The returned messages need an alias, or the client would
+// confirm them again.
 func (k *consumer) returnSuspects(list []suspect) {
 	for _, x := range list {
 		if held := k.unacked(x.delivery, x.delivery, nil); len(held) == 0 || held[0].Retrying {
@@ -104,8 +110,9 @@ func (k *consumer) returnSuspects(list []suspect) {
 	}
 }
 
-// mayConfirm reports whether an individual acknowledgement may be the confirmation of a resent message.
-// A consumer without prefetch then still waits for a message. calls is held.
+// mayConfirm reports whether an individual acknowledgement may be the confirmation of a resent
+// message. In that case a consumer without prefetch is still waiting for a message. The caller
+// holds k.calls.
 func (k *consumer) mayConfirm(id *wire.MessageID, delivery uint64, tx *broker.Tx) bool {
 	return tx == k.acks.stray.tx && !k.isOldCopy(id) && !k.sub.Fresh(delivery)
 }

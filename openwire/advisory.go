@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// advised returns the structure that ActiveMQ puts into an advisory, nil for what is none.
-// It is made of the properties that the broker gives the advisory, since these outlive a
-// stay on disk. Clients refuse to send to a temporary destination of which no DestinationInfo
-// told them, and network bridges end where a structure is missing.
+// advisoryStructure returns the data structure that ActiveMQ attaches to an advisory, or nil if m
+// is not an advisory. The structure is built from the advisory's properties, because properties
+// survive when the message is written to disk.
+//
+// The structure is required. Clients refuse to send to a temporary destination for which they have
+// seen no DestinationInfo, and a network bridge stops if a structure is missing.
 func advisoryStructure(m *message.Message) wire.Data {
 	if m.Type != "Advisory" {
 		return nil
@@ -70,11 +72,11 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 	return info
 }
 
-// subject returns the message that an advisory is about, with its body if the policy of
-// its destination includes that.
+// advisoryMessage returns the message that an advisory is about. The body is included only if the
+// destination's policy asks for it.
 func advisoryMessage(m *message.Message) *wire.Message {
 	e, ok := m.Attached.(*broker.Event)
-	if !ok || e.Message == nil { // it was on disk
+	if !ok || e.Message == nil { // the advisory was read back from disk
 		producer, sequence, _ := wire.ParseMessageID(stringProperty(m, "orignalMessageId"))
 		return &wire.Message{Kind: wire.TypeMessage, ProducerID: &producer, Destination: advisoryDestination(m), MessageID: &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}}
 	}
@@ -85,7 +87,7 @@ func advisoryMessage(m *message.Message) *wire.Message {
 	return subject
 }
 
-// origin returns the destination that an advisory is about.
+// advisoryDestination returns the destination that an advisory is about.
 func advisoryDestination(m *message.Message) *wire.Destination {
 	d, err := message.ParseDestination(stringProperty(m, "orignalDestination"))
 	if err != nil {
@@ -104,7 +106,8 @@ func producerID(id string) *wire.ProducerID {
 	return &wire.ProducerID{ConnectionID: connection, SessionID: session, Value: value}
 }
 
-// parts takes connection:session:value apart. What looks otherwise is a connection.
+// splitID splits an ID of the form connection:session:value. An ID of any other form is returned as
+// the connection.
 func splitID(id string) (connection string, session, value int64) {
 	second := strings.LastIndexByte(id, ':')
 	first := strings.LastIndexByte(id[:max(second, 0)], ':')

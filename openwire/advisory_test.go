@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// watch subscribes to an advisory topic and returns what tells of the next one.
+// watch subscribes to an advisory topic. The returned function reads the data structure of the next
+// advisory.
 func (p *peer) watch(topic string) func() wire.Data {
 	p.t.Helper()
 	p.sent++
@@ -24,7 +25,7 @@ func (p *peer) watch(topic string) func() wire.Data {
 			if m.JMSType != "Advisory" || m.Persistent {
 				p.t.Errorf("%+v", m)
 			}
-			if !reflect.DeepEqual(m.DataStructure, last) { // what is there already may be told twice
+			if !reflect.DeepEqual(m.DataStructure, last) { // an existing object may be advised twice
 				last = m.DataStructure
 				return last
 			}
@@ -89,7 +90,7 @@ func TestAdvisoriesHaveBodies(t *testing.T) {
 	}
 }
 
-// What was on disk has nothing attached. A structure is there all the same.
+// An advisory that was read from disk has no attached event, but it still gets a data structure.
 func TestAdvisoryFromDisk(t *testing.T) {
 	m := &message.Message{Type: "Advisory", Properties: []message.Property{{Name: "event", Value: "MessageDead"},
 		{Name: "orignalMessageId", Value: "ID:h-1-2:1:1:1:5"}, {Name: "orignalDestination", Value: "queue://q"}}}

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// BenchmarkMessage turns a text message of 1 kB into the broker's and back, without the
-// network.
+// BenchmarkMessage converts a text message of 1 kB to a broker message and back, without network
+// I/O.
 func BenchmarkMessage(b *testing.B) {
 	c := &connection{opt: Options{}.withDefaults()}
 	producer := &wire.ProducerID{ConnectionID: "ID:host.example.org-45121-1795438151494-1:1", SessionID: 1, Value: 1}

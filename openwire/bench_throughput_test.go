@@ -20,8 +20,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// passingURL is where the clients of BenchmarkPassing connect. They are a process of their
-// own, so that all that this one spends is the broker's.
+// throughputURL names the environment variable with the URL for the clients of BenchmarkPassing.
+// The clients run in a separate process, so that this process measures only the broker.
 const throughputURL = "QUORATE_PASSING_URL"
 
 func TestMain(m *testing.M) {
@@ -35,9 +35,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// BenchmarkPassing has one client send persistent texts of 1 KiB with two properties to another
-// one, which acknowledges each. The log is in memory and has one copy: what is left is what a
-// message costs the broker itself.
+// BenchmarkPassing sends persistent text messages of 1 KiB with two properties from one client to
+// another, which acknowledges each message. The log is in memory and has one replica, so the result
+// is the broker's own cost per message.
 func BenchmarkPassing(b *testing.B) {
 	for _, p := range []struct {
 		name, url string
@@ -80,7 +80,7 @@ func BenchmarkPassing(b *testing.B) {
 	}
 }
 
-// processorTime is what this process has used.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime() time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
@@ -89,8 +89,8 @@ func cpuTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// pass connects two clients, writes a line, reads how many messages to pass, passes them, and
-// writes another line.
+// runClients connects two clients, writes a line, reads the number of messages, transfers the
+// messages and writes another line.
 func runClients(url string, in, out *os.File) error {
 	ctx := context.Background()
 	from, err := client.Dial(ctx, url, client.Options{Window: 100})

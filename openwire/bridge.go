@@ -8,16 +8,18 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A broker of ActiveMQ with a networkConnector is a client that introduces itself by a
-// BrokerInfo. It listens to the advisories of consumers, takes for each of them the
-// messages of its own queue, and sends them here; those of staticallyIncludedDestinations
-// in any case. It keeps a message until its response has come, and sends it again after a
-// lost connection. What only goes from broker to client is not served: a bridge in both
-// directions (duplex) brings messages and takes none. The bridges of package bridge are such
-// clients, too, and take messages as well as bring them.
+// An ActiveMQ broker with a networkConnector connects as a client and identifies itself with a
+// BrokerInfo. It subscribes to consumer advisories and forwards the messages of its own queue for
+// each consumer. It always forwards the messages of staticallyIncludedDestinations. It keeps a
+// message until the response arrives, and resends it after a lost connection.
+//
+// Commands that only a broker sends to a client are not supported in the opposite direction. A
+// duplex bridge from ActiveMQ therefore forwards messages to this broker but receives none. The
+// bridges of package bridge connect in the same way, and both send and receive messages.
 
-// meet takes the introduction of another broker. A client's has no effect. After the login, an
-// introduction only requests the list of durable subscriptions again.
+// handleBrokerInfo records the identity of a remote broker. A BrokerInfo from an ordinary client
+// has no effect. After the login, a BrokerInfo only requests the list of durable subscriptions
+// again.
 func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 	if !info.NetworkConnection {
 		return
@@ -33,7 +35,7 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 	c.networkProperties = info.NetworkProperties
 }
 
-// welcome tells the operator of another broker, once it is let in.
+// logBridgeConnected logs that a remote broker has logged in.
 func (c *connection) logBridgeConnected() {
 	if c.bridge == "" || c.opt.Inner {
 		return
@@ -44,7 +46,7 @@ func (c *connection) logBridgeConnected() {
 	}
 }
 
-// pathText writes a list of brokers as ActiveMQ does where selectors see it.
+// formatPath formats a list of brokers as ActiveMQ presents it to selectors.
 func formatPath(path []*wire.BrokerID) string {
 	if len(path) == 0 {
 		return ""
@@ -60,7 +62,7 @@ func formatPath(path []*wire.BrokerID) string {
 
 const pathSeparator = ", "
 
-// brokers is the opposite of pathText.
+// parsePath is the inverse of formatPath.
 func parsePath(path string) []*wire.BrokerID {
 	if len(path) < 2 {
 		return nil
@@ -72,11 +74,12 @@ func parsePath(path string) []*wire.BrokerID {
 	return all
 }
 
-// brokerPath is what selectors call the brokers that a message has come through.
+// brokerPath is the selector identifier for the list of brokers that a message has passed through.
 const brokerPath = "JMSActiveMQBrokerPath"
 
-// forwards returns the selector of what a bridge may take: no message that has come through as
-// many brokers as it may, nor one that was at the bridge's other end.
+// bridgeSelector returns the selector for the messages that a bridge may forward. It excludes
+// messages that have reached the hop limit, and messages that have already visited the broker at
+// the other end of the bridge.
 func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	switch {
 	case f.MessageTTL == 0:
@@ -97,7 +100,8 @@ func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	return brokerPath + " IS NULL OR " + strings.Join(limits, " AND ")
 }
 
-// visited returns the selector of messages that were at a broker.
+// visitedSelector returns a selector that matches messages which have passed through the given
+// broker.
 func visitedSelector(id *wire.BrokerID) string {
 	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(id.Value)
 	var conditions []string
@@ -107,12 +111,12 @@ func visitedSelector(id *wire.BrokerID) string {
 	return strings.Join(conditions, " OR ")
 }
 
-// mostHops is the highest limit of brokers that is looked at. No network has so many.
+// maxHops is the highest hop limit that is enforced. No real network has that many brokers.
 const maxHops = 100
 
 var conversionPrefixes = regexp.MustCompile(`^(\s*(no_)?convert_string_expressions:)*`)
 
-// both returns a selector that selects what two of them do; the first one may be "".
+// andSelectors returns the conjunction of two selectors. a may be empty.
 func andSelectors(a, b string) string {
 	if a == "" {
 		return b

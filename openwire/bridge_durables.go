@@ -11,19 +11,22 @@ import (
 	"github.com/quorate/quorate/properties"
 )
 
-// A broker that introduces itself may ask for the durable subscriptions (syncDurableSubs) to the topics in its
-// dynamicallyIncludedDestinations. The list is sent after the login. ActiveMQ deletes each of its own durable
-// subscriptions that has no subscriber in the list, including the backlog, so the list must be complete.
+// A remote broker may request the list of durable subscriptions (syncDurableSubs) to the topics in
+// its dynamicallyIncludedDestinations. The list is sent after the login. ActiveMQ deletes each of
+// its own durable subscriptions that has no subscriber in the list, including the backlog, so the
+// list must be complete.
 
-// askedTopics are the topics of a request for the list.
+// A durablesRequest holds the topics and options of a request for the list of durable
+// subscriptions.
 type durablesRequest struct {
 	all     []string
-	forced  []string // have ?forceDurable=true: every consumer counts as a durable subscriber
-	virtual bool     // useVirtualDestSubs: the consumers of virtual destinations count, too
+	forced  []string // topics with ?forceDurable=true: every consumer counts as a durable subscriber
+	virtual bool     // useVirtualDestSubs: consumers of virtual destinations also count
 	counts  bool     // pendingCounts: see withCounts
 }
 
-// asksDurables reports whether the properties of a network connector ask for the list, and for which topics.
+// parseDurablesRequest parses the properties of a network connector, and reports whether they
+// request the list of durable subscriptions.
 func parseDurablesRequest(connectorProperties string) (topics durablesRequest, requested bool) {
 	values := map[string]string{}
 	for _, p := range properties.Parse([]byte(connectorProperties)) {
@@ -43,7 +46,8 @@ func parseDurablesRequest(connectorProperties string) (topics durablesRequest, r
 	return topics, values["syncDurableSubs"] == "true"
 }
 
-// matching returns the topics of a subscription that match a pattern. A subscription may name several topics, separated by commas.
+// matchingTopics returns the topics of a subscription that match one of the patterns. A
+// subscription may name several topics, separated by commas.
 func matchingTopics(patterns []string, topics string) []string {
 	if slices.Contains(patterns, ">") {
 		return []string{topics}
@@ -53,9 +57,10 @@ func matchingTopics(patterns []string, topics string) []string {
 	})
 }
 
-// withCounts adds what quorate migrate needs to prove that nothing is left; ActiveMQ has no such option.
-// MaximumPendingMessageLimit becomes the number of pending messages plus one, so 0 means unknown. An entry
-// without a destination says that the user's permissions hide a subscription or a prepared transaction.
+// withCounts adds the message counts that quorate migrate needs to verify that no messages remain.
+// ActiveMQ has no such option. MaximumPendingMessageLimit is set to the number of pending messages
+// plus one, so 0 means unknown. An entry without a destination means that the user's permissions
+// hide a subscription or a prepared transaction.
 func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
 	pending, hidden := c.bc.Backlogs()
 	for _, s := range list {
@@ -69,7 +74,7 @@ func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo 
 	return list
 }
 
-// tellDurables sends the list to a broker that asks for it.
+// sendDurables sends the list of durable subscriptions if the remote broker has requested it.
 func (c *connection) sendDurables() {
 	topics, requested := parseDurablesRequest(c.networkProperties)
 	if !requested || c.agreed.Version < 12 {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A broker that asks is told the durable subscriptions to the topics that it names.
+// A remote broker can request the durable subscriptions to specific topics.
 func TestBrokerAsksForSubscriptions(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -28,8 +28,9 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 	}
 }
 
-// ActiveMQ deletes its subscription, with the backlog, if the list lacks the subscriber. So the list has subscriptions
-// to several topics, those to topics with options, and the plain consumers of forceDurable topics.
+// ActiveMQ deletes its subscription, with the backlog, if the subscriber is missing from the list.
+// The list must therefore include subscriptions to several topics, subscriptions to topics with
+// options, and plain consumers of forceDurable topics.
 func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -53,7 +54,8 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	}
 }
 
-// A message for one consumer goes to what that reads from, with its count, and nowhere else.
+// A message with a target consumer goes only to that consumer's subscription, and keeps its
+// redelivery count.
 func TestMessageForOneConsumer(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}

@@ -15,7 +15,8 @@ func pathOf(names ...string) (path []*wire.BrokerID) {
 	return path
 }
 
-// A bridge gets what has not come too far, and has not been at its other end.
+// A bridge receives only messages that are within the hop limit and have not visited the remote
+// broker.
 func TestBridgeFilter(t *testing.T) {
 	for _, c := range []struct {
 		path []*wire.BrokerID
@@ -43,7 +44,8 @@ func TestBridgeFilter(t *testing.T) {
 	}
 }
 
-// The way of a message stays with it, and with a consumer that stands for others in advisories.
+// A message keeps its broker path, and the advisory for a network consumer includes the consumer's
+// broker path.
 func TestBrokerPath(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "p")

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// bridge connects as a broker of ActiveMQ does that forwards messages.
+// bridge connects like an ActiveMQ broker that forwards messages.
 func bridge(t *testing.T, address, id string) *peer {
 	t.Helper()
 	p := dial(t, address, wire.Options{})
@@ -17,8 +17,8 @@ func bridge(t *testing.T, address, id string) *peer {
 	return p
 }
 
-// A bridge sends the messages of many producers through one of its own. What it sends
-// again after a lost connection is there once, in each queue.
+// A bridge forwards the messages of many producers through a single producer. A message that it
+// resends after a lost connection is stored only once in each queue.
 func TestBridgeSendsAgain(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{Steal: true})
 	forward := func(p *peer, queue string, number int64, text string) {
@@ -29,9 +29,9 @@ func TestBridgeSendsAgain(t *testing.T) {
 	}
 	p := bridge(t, address, "n1")
 	forward(p, "q", 5, "5")
-	forward(p, "q", 2, "2") // from another queue over there
+	forward(p, "q", 2, "2") // from another queue on the remote broker
 	forward(p, "other", 5, "5")
-	resent := bridge(t, address, "n2") // before anybody has noticed that the first one is lost
+	resent := bridge(t, address, "n2") // before the broker notices that the first connection is lost
 	forward(resent, "q", 5, "5")
 	forward(resent, "q", 2, "2")
 	forward(resent, "q", 6, "6")
@@ -42,7 +42,7 @@ func TestBridgeSendsAgain(t *testing.T) {
 	c.receive("5")
 }
 
-// A message that has been here, has gone to another broker and comes back is no copy of the one that came first.
+// A message that returns from another broker is not a duplicate of its first arrival.
 func TestBridgeReturns(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p, c := bridge(t, address, "n1"), login(t, address, "c")
@@ -52,7 +52,7 @@ func TestBridgeReturns(t *testing.T) {
 		{ProducerID: &wire.ProducerID{}, TextView: "of STOMP"},
 	} {
 		for _, path := range [][]*wire.BrokerID{pathOf("a"), pathOf("a", "localhost", "a"), pathOf("a", "localhost", "a", "localhost", "a")} {
-			for range 2 { // the second one is sent again
+			for range 2 { // the second send is a resend
 				m := p.message("q", formatPath(path))
 				m.MessageID, m.BrokerPath = id, path
 				p.mustSucceed(m)

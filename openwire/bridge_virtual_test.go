@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A bridge of ActiveMQ finds the consumer of a virtual topic in the list and in an advisory, with the same id.
+// An ActiveMQ bridge finds the consumer of a virtual topic both in the subscription list and in an
+// advisory, under the same ID.
 func TestVirtualDestinationConsumerIsListedAndAdvised(t *testing.T) {
 	_, address := serve(t, broker.Config{Virtual: broker.Virtual{ConsumerDemand: true}}, Options{})
 	p, consumer := login(t, address, "c"), &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}

@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Cluster tells clients under which addresses they reach its nodes. Clients with the
-// failover transport add these to their own list, or put them in its place: whoever knows
-// one node finds them all. The zero value says nothing.
+// A Cluster sends the addresses of all nodes to clients. A client with the failover transport adds
+// the addresses to its own list or replaces that list, so one known address is enough to find every
+// node. The zero value sends nothing.
 type Cluster struct {
 	mu      sync.Mutex
-	brokers string // as ConnectionControl has them
+	brokers string // in the format of ConnectionControl.ConnectedBrokers
 	clients map[*connection]struct{}
 }
 
-// Set changes the addresses, which are those of all nodes, such as tcp://host:61616. The
-// clients are told if it is a change.
+// Set replaces the addresses of all nodes, such as tcp://host:61616. If they have changed, it sends
+// them to the clients.
 func (s *Cluster) Set(urls []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,7 +31,7 @@ func (s *Cluster) Set(urls []string) {
 	}
 }
 
-// join tells a client that has logged in, now and after each change.
+// join sends the addresses to a client that has logged in, and registers the client for updates.
 func (s *Cluster) join(c *connection) {
 	if s == nil {
 		return
@@ -45,7 +45,7 @@ func (s *Cluster) join(c *connection) {
 	s.sendLocked(c)
 }
 
-// leave forgets a client.
+// leave unregisters a client.
 func (s *Cluster) leave(c *connection) {
 	if s == nil {
 		return

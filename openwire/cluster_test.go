@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Clients that can use them get the addresses of the nodes after their login, and again
-// when they change.
+// Manageable clients receive the node addresses after the login and after each change.
 func TestClusterAddresses(t *testing.T) {
 	nodes := new(Cluster)
 	nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
@@ -19,7 +18,7 @@ func TestClusterAddresses(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	p.expect(wire.TypeResponse)
-	other := login(t, address, "other") // it cannot use them
+	other := login(t, address, "other") // not manageable
 	nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
 	nodes.Set([]string{"tcp://a:1", "tcp://c:1"})
 	if got := p.expect(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://c:1" {

@@ -13,14 +13,15 @@ import (
 )
 
 const (
-	maxPendingResponses   = 8192 // responses owed before no more commands are read
-	maxPendingBeforeLogin = 16   // the same before the login
+	maxPendingResponses   = 8192 // number of unwritten responses at which reading pauses
+	maxPendingBeforeLogin = 16   // the same limit before the login
 )
 
-// A conversation is one connection. It is the broker's Outlet.
+// A connection is the state of one client connection. It implements broker.Outlet.
 //
-// What only the reading goroutine touches needs no lock, nor does what belongs to a line:
-// Turns sees to it that one goroutine at a time handles the commands of a session.
+// Fields that only the reading goroutine uses need no lock. Neither does the state of a
+// sessionQueue, because duplex.Turns ensures that only one goroutine at a time handles the commands
+// of a session.
 type connection struct {
 	duplex.Conn[item]
 	opt    Options
@@ -34,27 +35,27 @@ type connection struct {
 	bc                *broker.Conn // nil before the login
 	id                wire.ConnectionID
 	clientID          string
-	user              string // JMSXUserID of its messages
-	bridge            string // the name of the client, if it is a broker
-	remoteBrokerPath  string // its identifier, as message.BrokerPath has it
-	duplex            bool   // that broker wants messages, too
-	networkProperties string // what that broker wants to know, see tellDurables
-	failover          bool   // the client sends again what had no answer
-	reconnected       bool   // it repeats the state of an earlier connection
-	base              int64  // the broker sequence of a delivery is its ID above this
+	user              string // JMSXUserID of the client's messages
+	bridge            string // name of the remote broker, if the client is a bridge
+	remoteBrokerPath  string // ID of that broker, in the format of message.BrokerPath
+	duplex            bool   // the remote broker also wants to receive messages
+	networkProperties string // options of the remote network connector; see sendDurables
+	failover          bool   // the client resends unanswered commands after a reconnect
+	reconnected       bool   // the client is replaying the state of an earlier connection
+	base              int64  // a delivery's broker sequence is base plus its ID
 
-	digest    [sha256.Size]byte // of the login
-	loggedOut chan struct{}     // not nil after the RemoveInfo of the connection; closed when the login has ended
+	digest    [sha256.Size]byte // see loginDigest
+	loggedOut chan struct{}     // created on the connection's RemoveInfo; closed when the logout is complete
 
-	newest atomic.Uint64 // the highest ID of a delivery that the client was given
+	newest atomic.Uint64 // highest ID of a delivery sent to the client
 
 	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
-	doneNoResponse func(error) // settles every request that wants no response
+	doneNoResponse func(error) // shared callback for requests that need no response
 
 	queues       sessionQueues
-	xaReplay     xaReplay // branches
+	xaReplay     xaReplay // detects replayed XA branches
 	seenMessages seenMessages
 	aliases      aliases
 	wireCache    wireCache
@@ -80,8 +81,8 @@ func newConnection(conn net.Conn, b Broker, o Options) *connection {
 	return c
 }
 
-// read reads and handles commands until the connection is over, or until another
-// goroutine has taken the reading over.
+// read reads and handles commands until the connection closes or another goroutine takes over as
+// the reader.
 func (c *connection) read() {
 	reader := c.Turns.Reader()
 	for {
@@ -104,8 +105,8 @@ func (c *connection) read() {
 	}
 }
 
-// waitForRoom holds the reading while the client does not read what it is owed. It
-// reports whether to go on.
+// waitForWriter blocks while the client has too many unwritten responses. It reports whether
+// reading should continue.
 func (c *connection) waitForWriter() bool {
 	if c.bc == nil {
 		return c.WaitForRoom(maxPendingBeforeLogin)
@@ -113,9 +114,10 @@ func (c *connection) waitForWriter() bool {
 	return c.WaitForRoom(maxPendingResponses)
 }
 
-// Close ends the connection on the broker's behalf. It does not block. Nothing is
-// said: a client that loses its connection goes to the next master. Only an expired token is
-// reported, because a failover client would retry with it forever, unseen by the application.
+// Close closes the connection on behalf of the broker. It does not block. No error is sent, because
+// a client that loses its connection moves on to the next master. The exception is an expired
+// token: a failover client would retry with it forever, and the application would never see the
+// error.
 func (c *connection) Close(err error) {
 	if errors.Is(err, broker.ErrTokenExpired) {
 		c.answer(request{}, fatal(err))

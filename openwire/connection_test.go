@@ -51,14 +51,14 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestAcknowledgements goes through the kinds of acknowledgement.
+// TestAcknowledgements checks each acknowledgement type.
 func TestAcknowledgements(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
 	p.send("q", "1", "2", "3", "4", "5", "6")
 	id := p.consume("q", 1, 2)
 	first := p.receive("1", "2")
-	p.mustSucceed(ack(wire.AckDelivered, first...)) // makes room, removes nothing
+	p.mustSucceed(ack(wire.AckDelivered, first...)) // restores prefetch credit and removes nothing
 	second := p.receive("3", "4")
 	p.mustSucceed(ack(wire.AckIndividual, first[0], second[0])) // only 3
 	five := p.receive("5")
@@ -67,10 +67,10 @@ func TestAcknowledgements(t *testing.T) {
 	p.mustSucceed(poison)
 	six := p.receive("6")
 	p.mustSucceed(ack(wire.AckStandard, first...))
-	p.mustSucceed(ack(wire.AckRedelivered, five...)) // the client tries again by itself
+	p.mustSucceed(ack(wire.AckRedelivered, five...)) // the client redelivers the message locally
 	late := ack(wire.AckStandard, five...)
 	late.FirstMessageID, late.LastMessageID = &wire.MessageID{BrokerSequenceID: 7}, &wire.MessageID{BrokerSequenceID: 8}
-	p.mustSucceed(late) // of an earlier connection: nothing happens
+	p.mustSucceed(late) // refers to an earlier connection and is ignored
 	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
 	p.consume("q", 2, 10)
 	p.receive("5+1", "6")
@@ -92,7 +92,8 @@ func propertiesText(all []wire.Property) string {
 	return b.String()
 }
 
-// TestRollback leaves with the client what it has, and sends nothing.
+// TestRollback checks that the client keeps its messages after a rollback, and that the
+// transaction's sends are discarded.
 func TestRollback(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -118,7 +119,7 @@ func TestRollback(t *testing.T) {
 	p.receive("3") // 1 and 2 are consumed
 }
 
-// TestRefusedInTransaction has the commit tell what nobody was told before.
+// TestRefusedInTransaction checks that the commit reports the failure of an asynchronous send.
 func TestRefusedInTransaction(t *testing.T) {
 	_, address := serve(t, broker.Config{Limits: broker.Limits{MessageSize: 100}}, Options{})
 	p := login(t, address, "c")
@@ -136,7 +137,7 @@ func TestRefusedInTransaction(t *testing.T) {
 	p.receive("next")
 }
 
-// TestPull asks for messages one by one.
+// TestPull pulls messages one at a time.
 func TestPull(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -144,7 +145,7 @@ func TestPull(t *testing.T) {
 	pull := &wire.MessagePull{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Timeout: -1}
 	p.mustSucceed(pull)
 	p.receive("nothing")
-	pull.Timeout = 0 // wait for ever
+	pull.Timeout = 0 // wait forever
 	p.mustSucceed(pull)
 	p.send("q", "1", "2")
 	p.receive("1")
@@ -153,7 +154,8 @@ func TestPull(t *testing.T) {
 	p.receive("2")
 }
 
-// TestPullBrowser asks a browser for its messages, which come anyway, and for more.
+// TestPullBrowser checks that a browser receives its messages regardless of pulls, and that a pull
+// after the last message gets an empty dispatch.
 func TestPullBrowser(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -166,7 +168,7 @@ func TestPullBrowser(t *testing.T) {
 	}
 }
 
-// TestBrowseSeveral looks through several queues with one browser, by their names and by wildcards.
+// TestBrowseSeveral browses several queues with one browser, by name and by wildcard.
 func TestBrowseSeveral(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -191,7 +193,7 @@ func TestBrowseSeveral(t *testing.T) {
 	}
 }
 
-// TestPullPastTooLong asks for a message where the first one is longer than the client takes.
+// TestPullPastTooLong checks that a pull skips a message that exceeds the client's frame size.
 func TestPullPastTooLong(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	login(t, address, "sender").send("q", strings.Repeat("x", 5000), "short")
@@ -202,8 +204,8 @@ func TestPullPastTooLong(t *testing.T) {
 	p.receive("short")
 }
 
-// TestPullOfDuplicates asks for a message after a failover, and is given what the client had
-// before: outside of a transaction, or within one. It waits for another one.
+// TestPullOfDuplicates checks that the broker repeats a pull that returned a duplicate after a
+// failover, both outside and inside a transaction.
 func TestPullOfDuplicates(t *testing.T) {
 	_, p := sendAndReconnect(t, "1", "2", "3")
 	p.mustSucceed(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
@@ -231,14 +233,14 @@ func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 	}
 }
 
-// TestRefusedConsumer has a message that is too long come to a consumer whose subscription is
-// refused in the end.
+// TestRefusedConsumer declines an oversized message for a consumer whose subscription was refused
+// after the delivery.
 func TestRefusedConsumer(t *testing.T) {
 	new(consumer).decline(&broker.Delivery{}, wire.ErrTooBig)
 }
 
-// TestReplay does what the failover transport does on a new connection: consumers begin
-// without a prefetch, and what had no answer is sent again.
+// TestReplay imitates the failover transport on a new connection: consumers start with a prefetch
+// of 0, and unanswered commands are resent.
 func TestReplay(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	failover := func(info *wire.ConnectionInfo) { info.FaultTolerant = true }
@@ -255,10 +257,10 @@ func TestReplay(t *testing.T) {
 	p.write(&wire.ConnectionControl{FaultTolerant: true})
 	p.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c", FaultTolerant: true, FailoverReconnect: true})
 	p.consume("q", 1, 0)
-	p.mustSucceed(m) // again
+	p.mustSucceed(m) // resend
 	p.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 10})
 	resent := p.receive("1+1", "2+1")
-	// A transaction that was open acknowledges the messages as they came the first time.
+	// A transaction that was open during the failover acknowledges the old copies.
 	for _, d := range resent {
 		p.mustSucceed(ack(wire.AckDelivered, d))
 	}
@@ -273,7 +275,7 @@ func TestReplay(t *testing.T) {
 	p.receive("3")
 }
 
-// TestTakeover has a client come back whose old connection nobody has noticed to be lost.
+// TestTakeover reconnects a client before the broker has noticed that its old connection is lost.
 func TestTakeover(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	old := login(t, address, "c")
@@ -288,8 +290,9 @@ func TestTakeover(t *testing.T) {
 	p.receive("1+1")
 }
 
-// TestDuplicate refuses a message as Java clients do that had it before a failover. A listener may have
-// failed at it, so it is a dead letter once the consumer goes on.
+// TestDuplicate rejects a message as a duplicate, as a Java client does after a failover. A
+// listener may have failed to process the message, so it is dead-lettered once the consumer makes
+// progress.
 func TestDuplicate(t *testing.T) {
 	address, p := sendAndReconnect(t, "1", "2", "3")
 	p.consume("q", 1, 10)
@@ -304,8 +307,8 @@ func TestDuplicate(t *testing.T) {
 	p.receive("1")
 }
 
-// TestUnknownInTransaction acknowledges within transactions what this connection never gave
-// the client. Somebody else gets those messages, so the commit must fail.
+// TestUnknownInTransaction acknowledges, in transactions, messages that were not delivered on this
+// connection. Another consumer will receive those messages, so the commit must fail.
 func TestUnknownInTransaction(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -333,8 +336,8 @@ func TestUnknownInTransaction(t *testing.T) {
 	p.receive("1")
 }
 
-// TestDuplicateInTransaction refuses a message in a session with transactions. The one that
-// had it may have been rolled back, so the message has to be kept.
+// TestDuplicateInTransaction rejects a duplicate in a transacted session. The transaction that
+// first received the message may have been rolled back, so the message must be kept.
 func TestDuplicateInTransaction(t *testing.T) {
 	_, p := sendAndReconnect(t, "1", "2")
 	p.consume("q", 1, 10)
@@ -349,8 +352,8 @@ func TestDuplicateInTransaction(t *testing.T) {
 	p.receive("1")
 }
 
-// TestDuplicateAtTheEnd ends a consumer before anything shows what became of a message that
-// it had before. The message comes again.
+// TestDuplicateAtTheEnd closes a consumer while the outcome of a rejected duplicate is unknown. The
+// message is redelivered.
 func TestDuplicateAtTheEnd(t *testing.T) {
 	_, p := sendAndReconnect(t, "1")
 	id := p.consume("q", 1, 10)
@@ -361,7 +364,8 @@ func TestDuplicateAtTheEnd(t *testing.T) {
 	p.receive("1+1")
 }
 
-// TestGoodbye answers the end of a connection when its acknowledgements are in the log.
+// TestLogoutWaitsForAcks checks that the response to a connection's RemoveInfo is sent only after
+// its acknowledgements are in the log.
 func TestLogoutWaitsForAcks(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -373,13 +377,13 @@ func TestLogoutWaitsForAcks(t *testing.T) {
 	p.command++
 	p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
 	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
+	p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 	n.Hold(false, false)
 	p.expect(wire.TypeResponse)
 }
 
-// TestBrowseWhatIsLeft opens a browser right after an acknowledgement in another session. It
-// waits for that, and does not show the message.
+// TestBrowserWaitsForAcks opens a browser right after an acknowledgement in another session. The
+// browser waits for the acknowledgement and does not show the message.
 func TestBrowserWaitsForAcks(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -392,7 +396,7 @@ func TestBrowserWaitsForAcks(t *testing.T) {
 	p.write(&wire.ConsumerInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
 		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, Browser: true})
 	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
+	p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 	n.Hold(false, false)
 	if r, ok := p.response().(*wire.Response); !ok {
 		t.Errorf("the browser is answered by %+v", r)
@@ -400,7 +404,8 @@ func TestBrowserWaitsForAcks(t *testing.T) {
 	p.receive("nothing")
 }
 
-// TestTemporary tells a client of its temporary queue before anybody can name it.
+// TestTemporary checks that a client receives advisories when its temporary queue is created and
+// deleted.
 func TestTemporary(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -410,7 +415,7 @@ func TestTemporary(t *testing.T) {
 	var got []uint8
 	for _, operation := range []uint8{wire.AddDestination, wire.RemoveDestination} {
 		p.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: temp, OperationType: operation})
-		for len(got) == 0 || got[len(got)-1] != operation { // what is there already may be told twice
+		for len(got) == 0 || got[len(got)-1] != operation { // an existing destination may be advised twice
 			info, ok := p.next().Message.DataStructure.(*wire.DestinationInfo)
 			if !ok || *info.Destination != *temp {
 				t.Fatalf("the advisory has %+v", info)
@@ -420,8 +425,8 @@ func TestTemporary(t *testing.T) {
 	}
 }
 
-// TestAnything sends every structure of the protocol without any content. Each is answered,
-// or ends the connection.
+// TestEmptyCommands sends every structure of the protocol with all fields empty. The broker must
+// answer each one or close the connection.
 func TestEmptyCommands(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	o := wire.Options{Version: wire.Newest}
@@ -455,8 +460,7 @@ func TestEmptyCommands(t *testing.T) {
 	}
 }
 
-// TestManyTransactions begins more transactions one after the other than may be open at
-// the same time.
+// TestManyTransactions runs more than maxTransactions transactions in sequence.
 func TestManyTransactions(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -470,8 +474,8 @@ func TestManyTransactions(t *testing.T) {
 	}
 }
 
-// TestWindow has a message refused whose producer counts how much is under way: it has to
-// hear of the end of that, or it waits for ever in the end.
+// TestWindow checks that a producer with a window receives a ProducerAck for a refused message.
+// Otherwise the producer would eventually block forever.
 func TestWindow(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")

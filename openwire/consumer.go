@@ -10,36 +10,36 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A consumer is the client's side of a subscription.
+// A consumer is the OpenWire state of one subscription.
 type consumer struct {
 	c          *connection
 	id         wire.ConsumerID
 	from       message.Destination
 	browser    bool
-	remote     []*wire.ConsumerID // the consumers at other brokers that a bridge subscribes for
-	closed     atomic.Bool        // nothing of it is written any more
-	browseDone atomic.Bool        // a browser has seen everything
-	progress   atomic.Int32       // see had
+	remote     []*wire.ConsumerID // the consumers on other brokers that a bridge subscribes for
+	closed     atomic.Bool        // no more deliveries are written
+	browseDone atomic.Bool        // the browser has received all messages
+	progress   atomic.Int32       // see redelivered.go
 
-	// calls is held during Settle and Close, of which the broker takes one at a time. It
-	// guards the fields below.
+	// calls is held during Settle and Close, because the broker allows only one such call at a
+	// time. It guards the fields below.
 	calls sync.Mutex
-	sub   *broker.Subscription // nil if it was refused
-	pull  func() error         // repeats the last MessagePull; nil: there was none
+	sub   *broker.Subscription // nil if the broker refused the subscription
+	pull  func() error         // repeats the last MessagePull; nil before the first one
 	acks  ackState
 
 	prefetch policyPrefetch
 	batches  batchProbe
 }
 
-// subscribe begins a subscription. After a failover the client begins with a prefetch of
-// 0, and raises it when it is ready.
+// subscribe creates a subscription. After a failover the client starts with a prefetch of 0, and
+// raises it when it is ready.
 func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("a ConsumerInfo without a consumer id or a destination")
 	}
 	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
-	k.acks.stray.possible = c.reconnected && c.newest.Load() == 0 // restored consumers come before all deliveries
+	k.acks.stray.possible = c.reconnected && c.newest.Load() == 0 // the client restores its consumers before any delivery
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),
@@ -48,14 +48,14 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	}
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {
 		spec.Selector = andSelectors(info.Selector, bridgeSelector(filter))
-		if len(info.NetworkConsumerPath) > 0 && filter.NetworkBrokerID != nil { // somebody consumes there
+		if len(info.NetworkConsumerPath) > 0 && filter.NetworkBrokerID != nil { // the remote broker has a consumer
 			spec.Replay = andSelectors(info.Selector, bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID))
 		}
 	}
 	k.calls.Lock() // the client may acknowledge before Subscribe returns
 	defer k.calls.Unlock()
 	if !c.addConsumer(k) {
-		return nil // the failover transport may repeat it
+		return nil // the failover transport may resend the command
 	}
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
 	k.batches.optimized = info.OptimizedAcknowledge
@@ -71,7 +71,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 func (c *connection) addConsumer(k *consumer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.consumers[k.id] != nil || c.Broken { // see outlive
+	if c.mu.consumers[k.id] != nil || c.Broken { // see duplex.Conn.Outlive
 		return false
 	}
 	c.mu.consumers[k.id] = k
@@ -94,7 +94,7 @@ func (c *connection) consumer(id *wire.ConsumerID) *consumer {
 	return c.mu.consumers[*id]
 }
 
-// Deliver takes a message from the broker. It does not block.
+// Deliver queues a delivery from the broker for writing. It does not block.
 func (c *connection) Deliver(d *broker.Delivery) {
 	k := d.Sub.Value().(*consumer)
 	if d.End {
@@ -106,8 +106,9 @@ func (c *connection) Deliver(d *broker.Delivery) {
 	c.Push(item{delivery: d, consumer: k})
 }
 
-// Abort has the client close a consumer that was too slow, and has ended. All else of the connection goes on. Bridges and
-// our own programs know no such command: they come back if the connection ends.
+// Abort asks the client to close a slow consumer that the broker has aborted. The rest of the
+// connection is not affected. Bridges and Quorate's own clients do not support that command, so
+// their connection is closed instead and they reconnect.
 func (c *connection) Abort(s *broker.Subscription, reason error) {
 	if c.bridge != "" || c.out.outgoing.quorateClient {
 		c.End(reason)
@@ -127,15 +128,16 @@ func (c *connection) control(d *wire.ConsumerControl) error {
 			spec := k.sub.Spec()
 			k.sub.SetPrefetch(k.choosePrefetch(&spec, int(max(d.Prefetch, 0))))
 			if k.pull != nil && k.prefetch.active && k.sub.Outstanding() == 0 {
-				return k.pull() // a pull that the client has repeated after a failover
+				return k.pull() // the client has resent a pull after a failover
 			}
 		}
 	}
 	return nil
 }
 
-// pull asks for one message. The answer is a MessageDispatch, which has no message if
-// there is none in time. A browser gets all without being asked, and at the end one without a message.
+// pull handles a request for one message. The reply is a MessageDispatch, which is empty if no
+// message arrives before the timeout. A browser receives all messages without pulling, followed by
+// an empty MessageDispatch.
 func (c *connection) pull(d *wire.MessagePull) error {
 	k := c.consumer(d.ConsumerID)
 	if k == nil {
@@ -172,9 +174,9 @@ func (c *connection) pull(d *wire.MessagePull) error {
 	return k.pull()
 }
 
-// end ends a subscription. What is queued of it is not written any more. Of what the
-// client has, the messages up to the broker sequence last may have been seen, the others
-// go back as if nothing had happened.
+// end closes a subscription and discards its queued deliveries. The application may have seen the
+// messages up to the broker sequence last. The other prefetched messages go back to their queue
+// unchanged.
 func (k *consumer) end(last int64, done func(error)) {
 	k.closed.Store(true)
 	k.c.removeConsumer(k)
@@ -194,9 +196,10 @@ func (k *consumer) end(last int64, done func(error)) {
 	k.sub.CloseAfter(seen, done)
 }
 
-// seen returns the last delivery that a client has seen, from the broker sequence that it reports. It
-// reports the highest one of its sessions, which may come from a node whose clock was ahead: then
-// nobody knows.
+// lastSeenDelivery converts the broker sequence that a client reports on close to the ID of the
+// last delivery that it has seen. The client reports the highest sequence of all its sessions. That
+// sequence may come from a node whose clock was ahead, in which case the result is
+// broker.DeliveriesUnknown.
 func (c *connection) lastSeenDelivery(last int64) int64 {
 	if last < 0 {
 		return last
@@ -208,16 +211,16 @@ func (c *connection) lastSeenDelivery(last int64) int64 {
 	return d
 }
 
-// refuse leaves a message that this client cannot take to other consumers. A client that has asked for a
-// message gets the next one: it would wait for ever.
+// decline leaves a message that this client cannot receive to other consumers. A pull is repeated,
+// because the client would otherwise wait forever.
 func (k *consumer) decline(d *broker.Delivery, reason error) {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {
-		return // the message came before the subscription was refused
+		return // the message was delivered before the subscription was refused
 	}
 	k.sub.Decline(d, reason.Error())
 	if k.pull != nil {
-		_ = k.pull() // an error says that the consumer has gone
+		_ = k.pull() // an error means that the consumer has closed
 	}
 }

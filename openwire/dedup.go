@@ -5,7 +5,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// numbered returns the name and the number by which the broker knows a message.
+// dedupKey returns the producer name and sequence number that the broker uses to detect a
+// duplicate.
 func dedupKey(id *wire.MessageID) (name string, sequence uint64) {
 	p := broker.Numbered(id.ProducerID.ConnectionID, id.ProducerID.SessionID, id.ProducerID.Value, id.ProducerSequenceID)
 	return p.Name, p.Sequence

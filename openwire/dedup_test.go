@@ -13,14 +13,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// messageID makes an identifier as the Java client does.
+// messageID builds a message ID in the format of the Java client.
 func messageID(connection, session, producer, n int64) *wire.MessageID {
 	return &wire.MessageID{ProducerSequenceID: n, ProducerID: &wire.ProducerID{
 		ConnectionID: fmt.Sprintf("ID:host-40123-1766500000000-1:%d", connection), SessionID: session, Value: producer}}
 }
 
-// TestNumbersAreUnique draws identifiers near to each other, of all forms. No two have the
-// same name and number.
+// TestNumbersAreUnique generates similar message IDs in all formats, and checks that no two have
+// the same deduplication key.
 func TestNumbersAreUnique(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(seed.Of(t), 0))
@@ -52,15 +52,16 @@ func TestNumbersAreUnique(t *testing.T) {
 	}
 }
 
-// failover makes the login one of the failover transport, the first one or a later one.
+// failover returns a login option for the failover transport, for either the first login or a
+// reconnect.
 func failover(resent bool) func(*wire.ConnectionInfo) {
 	return func(info *wire.ConnectionInfo) { info.FaultTolerant, info.FailoverReconnect = true, resent }
 }
 
-// TestAway has a client lose the answers to its last messages and come back after a minute,
-// in which others have sent 5,000 messages a second as JmsTemplate does: each with a producer,
-// a session or a connection of its own. What is there does not enter again, and what is new does.
-// Rate and memory are a tenth of the real ones.
+// TestDedupAfterLongDisconnect has a client lose the responses to its last messages and reconnect
+// after a minute. Meanwhile other clients send 5,000 messages per second as JmsTemplate does, with
+// a new producer, session or connection for each message. Resent messages must be dropped and new
+// messages stored. The test scales the rate and the deduplication memory to a tenth.
 func TestDedupAfterLongDisconnect(t *testing.T) {
 	t.Parallel()
 	const messages, remembered = 60 * 500, 100_000 / 10
@@ -94,7 +95,8 @@ func TestDedupAfterLongDisconnect(t *testing.T) {
 	}
 }
 
-// others puts messages into the store that other clients send, and holds that all are taken.
+// enqueueFromOthers stores messages from other clients, and checks that the store accepts all of
+// them.
 func enqueueFromOthers(t *testing.T, node *solo.Node, remembered uint64, messages int64, id func(n int64) *wire.MessageID) {
 	t.Helper()
 	done := make(chan store.Result, 1)
@@ -125,8 +127,8 @@ func enqueueFromOthers(t *testing.T, node *solo.Node, remembered uint64, message
 	}
 }
 
-// TestUsedIdentifiers has a client begin anew with the identifiers of an earlier one, and use
-// one of them for two queues. Its messages are no repetitions, until it says that it has reconnected.
+// TestUsedIdentifiers has a new client reuse the message IDs of an earlier client, and use one ID
+// for two queues. Its messages are not treated as duplicates until it reports a reconnect.
 func TestUsedIdentifiers(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	for range 2 {

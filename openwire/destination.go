@@ -5,10 +5,11 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// kinds are those of the protocol, by the broker's.
+// destinationTypes maps the broker's destination kinds to OpenWire types.
 var destinationTypes = [...]wire.Type{message.Queue: wire.TypeQueue, message.Topic: wire.TypeTopic, message.TempQueue: wire.TypeTempQueue, message.TempTopic: wire.TypeTempTopic}
 
-// from turns a client's destination into the broker's. nil is none.
+// fromDestination converts an OpenWire destination to a broker destination. nil becomes the zero
+// value.
 func fromDestination(d *wire.Destination) message.Destination {
 	if d == nil {
 		return message.Destination{}
@@ -21,7 +22,7 @@ func fromDestination(d *wire.Destination) message.Destination {
 	return message.Destination{}
 }
 
-// to is the opposite of from.
+// toDestination is the inverse of fromDestination.
 func toDestination(d message.Destination) *wire.Destination {
 	if d.IsZero() {
 		return nil
@@ -29,7 +30,8 @@ func toDestination(d message.Destination) *wire.Destination {
 	return &wire.Destination{Kind: destinationTypes[d.Kind], Name: d.Name}
 }
 
-// addProducerWithDestination is addProducer that first creates the destination of a new producer.
+// addProducerWithDestination is like addProducer, but first creates the destination of a new
+// producer.
 func (c *connection) addProducerWithDestination(l *sessionQueue, info *wire.ProducerInfo) (err error) {
 	if _, known := c.producer(info.ProducerID); !known && info.ProducerID != nil && info.Destination != nil {
 		c.blocking(l, func() { err = l.conn.CreateForProducer(fromDestination(info.Destination)) })

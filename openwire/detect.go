@@ -2,9 +2,9 @@ package openwire
 
 import "github.com/quorate/quorate/openwire/wire"
 
-// Begins reports whether a client that sends these bytes first speaks OpenWire. sure is
-// false while they are too few to tell. The first command is a WireFormatInfo: its size in
-// four bytes, its type, and the word ActiveMQ.
+// Begins detects the protocol: it reports whether the first bytes from a client are OpenWire.
+// certain is false if there are too few bytes to decide. The first command is a WireFormatInfo,
+// which starts with a four-byte size, its type and the word ActiveMQ.
 func Begins(first []byte) (matches, certain bool) {
 	const size = 4
 	const begin = string(rune(wire.TypeWireFormatInfo)) + "ActiveMQ"

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// classes is the one table of the exceptions that errors of the broker become. Java
-// clients make objects of them by name, and newer ones translate javax to jakarta.
+// exceptionClasses maps the broker's error kinds to Java exception classes. Java clients
+// instantiate the class by name, and newer clients translate javax to jakarta.
 var exceptionClasses = map[broker.Kind]string{
 	broker.KindInternal:           "javax.jms.JMSException",
 	broker.KindInvalidDestination: "javax.jms.InvalidDestinationException",
@@ -23,10 +23,11 @@ var exceptionClasses = map[broker.Kind]string{
 	broker.KindTxRolledBack:       "javax.jms.TransactionRolledBackException",
 }
 
-// An exception is an error that the table does not know.
+// An exception is an error with an explicit Java class, for cases that exceptionClasses does not
+// cover.
 type exception struct {
 	class, text string
-	fatal       bool // the connection ends with it
+	fatal       bool // the connection is closed after the exception is sent
 }
 
 func (e *exception) Error() string { return e.text }
@@ -35,7 +36,7 @@ func invalid(format string, args ...any) error {
 	return &exception{class: "javax.jms.JMSException", text: fmt.Sprintf(format, args...)}
 }
 
-// lastWord makes err end the connection.
+// fatal wraps err so that reporting it closes the connection.
 func fatal(err error) error {
 	if mustNotAnswer(err) {
 		return err
@@ -44,19 +45,20 @@ func fatal(err error) error {
 	return &exception{class: t.Class, text: t.Message, fatal: true}
 }
 
-// silent reports whether nothing may be answered: the outcome is unknown, or this
-// node does not serve any more, and the client will ask the next one.
+// mustNotAnswer reports whether the connection must be closed without a response to err. This
+// applies if the outcome is unknown or if this node is no longer the master. The client then
+// retries on the next master.
 func mustNotAnswer(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
 
-// longestText bounds the text of an exception, which may quote a client.
+// maxExceptionText limits the length of an exception message, which may quote client input.
 const maxExceptionText = 4096
 
 func throwable(err error) *wire.Throwable {
 	t := &wire.Throwable{Message: err.Error(), Class: exceptionClasses[broker.KindOf(err)]}
-	var brokerErr *broker.Error // whose cause may be an exception of ours
+	var brokerErr *broker.Error // takes precedence over an exception that it wraps
 	var e *exception
 	if !errors.As(err, &brokerErr) && errors.As(err, &e) {
 		t.Class = e.class

@@ -2,7 +2,7 @@ package openwire
 
 import "github.com/quorate/quorate/openwire/wire"
 
-// handle does what a command says.
+// handle checks that a command is allowed in the connection's current state, and executes it.
 func (c *connection) handle(l *sessionQueue, d wire.Data) {
 	if c.IsEnding() {
 		return
@@ -39,7 +39,7 @@ func allowedBeforeLogin(d wire.Data) bool {
 	return false
 }
 
-// dispatch handles a command and sees to it that r is answered.
+// dispatch executes a command and ensures that r is answered.
 func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	switch d := d.(type) {
 	case *wire.Message:
@@ -72,20 +72,20 @@ func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	case *wire.KeepAliveInfo:
 		c.answerKeepAlive(d)
 	case *wire.ShutdownInfo:
-		if !c.Turns.Blocked() { // else the end of the stream follows what waits, see outlive
+		if !c.Turns.Blocked() { // otherwise readFailed closes the connection after the queued commands
 			c.End(nil)
 		}
 	case *wire.BrokerInfo:
 		c.handleBrokerInfo(d)
 		c.answer(r, nil)
 	default:
-		// Orders to the broker (ControlCommand), responses and what only brokers say to
-		// each other have no effect, as in ActiveMQ where nobody waits for them.
+		// ControlCommand, responses and broker-to-broker commands have no effect. ActiveMQ also
+		// ignores them unless it expects them.
 		c.answer(r, nil)
 	}
 }
 
-// stillThere answers a KeepAliveInfo by another one, not by a response.
+// answerKeepAlive answers a KeepAliveInfo with another KeepAliveInfo instead of a Response.
 func (c *connection) answerKeepAlive(d *wire.KeepAliveInfo) {
 	if d.ResponseRequired {
 		c.Push(item{command: &wire.KeepAliveInfo{}, response: true})

@@ -13,25 +13,25 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// serve starts a node that speaks OpenWire, and returns its address.
+// serve starts a node that serves OpenWire, and returns the node and its address.
 func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, o) // a test sees what the client sees
+		_ = Serve(ctx, conn, n.Broker, o) // tests observe errors through the client
 	})
 }
 
-// A peer is a client that says what a test tells it to, as ActiveMQ's would.
+// A peer is a scripted client that imitates ActiveMQ's Java client.
 type peer struct {
 	t       testing.TB
 	conn    net.Conn
 	r       *wire.Reader
 	e       *wire.Encoder
-	id      string // of the connection
+	id      string // connection ID
 	command int32
 	sent    int64
-	queued  []*wire.MessageDispatch // that came while a response was awaited
+	queued  []*wire.MessageDispatch // deliveries that arrived before an awaited response
 }
 
 // dial connects and negotiates.
@@ -104,7 +104,7 @@ func (p *peer) expect(t wire.Type) wire.Data {
 	return d
 }
 
-// request sends a command that wants a response, and returns that.
+// request sends a command that requires a response, and returns the response.
 func (p *peer) request(d wire.Command) wire.Data {
 	p.t.Helper()
 	p.command++
@@ -113,7 +113,8 @@ func (p *peer) request(d wire.Command) wire.Data {
 	return p.response()
 }
 
-// response returns what comes next and is no delivery. Those may stand before it.
+// response returns the next command that is not a delivery. It queues any deliveries that arrive
+// first.
 func (p *peer) response() wire.Data {
 	p.t.Helper()
 	for {
@@ -129,7 +130,7 @@ func (p *peer) response() wire.Data {
 	}
 }
 
-// ask sends a command that has to succeed.
+// mustSucceed sends a command and checks that it succeeds.
 func (p *peer) mustSucceed(d wire.Command) {
 	p.t.Helper()
 	r, ok := p.request(d).(*wire.Response)
@@ -138,7 +139,7 @@ func (p *peer) mustSucceed(d wire.Command) {
 	}
 }
 
-// refused sends a command that has to fail, and returns the exception.
+// mustFail sends a command, checks that it fails, and returns the exception.
 func (p *peer) mustFail(d wire.Command) *wire.Throwable {
 	p.t.Helper()
 	got := p.request(d)
@@ -157,7 +158,7 @@ func (p *peer) message(queue, text string) *wire.Message {
 		Persistent: true, Timestamp: 1, MessageID: &wire.MessageID{ProducerID: producer, ProducerSequenceID: p.sent}, Content: wire.AppendText(nil, []byte(text))}
 }
 
-// send sends texts to a queue.
+// send sends text messages to a queue.
 func (p *peer) send(queue string, texts ...string) {
 	p.t.Helper()
 	for _, text := range texts {
@@ -165,7 +166,7 @@ func (p *peer) send(queue string, texts ...string) {
 	}
 }
 
-// consume begins a subscription of session 1.
+// consume creates a consumer in session 1.
 func (p *peer) consume(queue string, number int64, prefetch int32) *wire.ConsumerID {
 	p.t.Helper()
 	id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: number}
@@ -184,8 +185,8 @@ func (p *peer) next() *wire.MessageDispatch {
 	return p.expect(wire.TypeMessageDispatch).(*wire.MessageDispatch)
 }
 
-// receive takes deliveries whose texts have to be these. "+2" behind one stands for its
-// redelivery counter.
+// receive reads deliveries and checks their texts. A suffix such as "+2" is the expected redelivery
+// counter.
 func (p *peer) receive(texts ...string) []*wire.MessageDispatch {
 	p.t.Helper()
 	var all []*wire.MessageDispatch
@@ -211,14 +212,14 @@ func (p *peer) receive(texts ...string) []*wire.MessageDispatch {
 	return all
 }
 
-// ack acknowledges from the first to the last of some deliveries.
+// ack returns an acknowledgement of the range from the first to the last of the deliveries.
 func ack(kind wire.AckType, all ...*wire.MessageDispatch) *wire.MessageAck {
 	first, last := all[0], all[len(all)-1]
 	return &wire.MessageAck{ConsumerID: first.ConsumerID, Destination: first.Destination, AckType: kind,
 		FirstMessageID: first.Message.MessageID, LastMessageID: last.Message.MessageID, MessageCount: int32(len(all))}
 }
 
-// refusal is what a Java client says to a message that it had before.
+// duplicateAck returns the acknowledgement with which a Java client rejects a duplicate.
 func duplicateAck(d *wire.MessageDispatch) *wire.MessageAck {
 	a := ack(wire.AckPoison, d)
 	a.PoisonCause = &wire.Throwable{Class: "java.lang.Throwable", Message: "Suppressing duplicate delivery on connection, consumer c:1:1"}

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// textViewVersion is the first version of the protocol whose message ids have a TextView.
+// textViewVersion is the first protocol version whose message IDs have a TextView.
 const textViewVersion = 10
 
 // identityOf returns the Message.Identity of an incoming message, or "" if its JMSMessageID is its identity.
@@ -26,14 +26,16 @@ func (c *connection) identityOf(w *wire.Message) string {
 	return id.Identity()
 }
 
-// textOnly reports whether setID made an identifier from an id that has no producer and sequence number.
+// textOnly reports whether setID built id from a message ID that has no producer and sequence
+// number.
 func textOnly(id *wire.MessageID) bool {
 	return id.ProducerSequenceID == 0 && id.ProducerID.ConnectionID == id.TextView
 }
 
-// unnumberedKey returns the key by which the store detects a resend of a bridged message that has no
-// sequence number. It returns "" for an id that an AMQP sender chose: earlier releases stored such an id
-// without the identity, and the sender may reuse it. The prefix keeps the key apart from duplicate-id headers.
+// unnumberedKey returns the key that the store uses to detect a resend of a bridged message without
+// a sequence number. It returns "" for an ID that an AMQP sender chose: earlier releases stored
+// such an ID without the identity, and the sender may reuse it. The prefix separates these keys
+// from duplicate-id headers.
 func unnumberedKey(id *wire.MessageID) string {
 	if strings.HasPrefix(id.Untagged().ProducerID.ConnectionID, "ID:AMQP_") {
 		return ""
@@ -41,8 +43,8 @@ func unnumberedKey(id *wire.MessageID) string {
 	return "\x00" + id.Identity()
 }
 
-// setID sets the identifier of the outgoing message. Clients require a producer even if the message's
-// id has another form than ActiveMQ's.
+// setID sets the ID of the outgoing message. Clients require a producer ID even if the message ID
+// is not in ActiveMQ's format.
 func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 	key, shown := m.Key(), m.JMSMessageID()
 	if o.noTextView && m.Identity != "" {
@@ -81,9 +83,9 @@ func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
 	o.id.BrokerSequenceID = sequence
 }
 
-// earlierDeadLetter returns a prefix for the identity of a dead letter that an earlier release stored
-// without an identity of its own, and "" for any other message. The prefix stands for the queue or
-// durable subscription that the message came from.
+// legacyDeadLetterPrefix returns an identity prefix for a dead-lettered message that an earlier
+// release stored without an identity of its own. It returns "" for any other message. The prefix
+// identifies the queue or durable subscription that the message came from.
 func legacyDeadLetterPrefix(m *message.Message) string {
 	if m.Identity != "" || m.Original.IsZero() {
 		return ""

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// copies checks that deliveries show one JMSMessageID, and that no Java client would take one for another.
+// copies checks that deliveries share one JMSMessageID but have distinct identities, so that a Java
+// client does not treat them as duplicates.
 type copies struct {
 	t     *testing.T
 	shown string
@@ -96,7 +97,8 @@ func TestFanOutToOneConsumer(t *testing.T) {
 	}
 }
 
-// A client that starts with the identifiers of an earlier one sends new messages, also for the next broker.
+// If a new client reuses the IDs of an earlier client, its messages get distinct identities, so
+// downstream brokers also accept them.
 func TestReusedProducerID(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	var m *wire.Message

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// incoming turns a client's message into the broker's.
+// incoming converts an OpenWire message to a broker message.
 func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	format := slices.Index(messageTypes[:], w.Kind)
 	if w.Kind == wire.TypeBlobMessage {
@@ -39,7 +39,7 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	return m, nil
 }
 
-// blanks are the texts that may be "" and not null.
+// blanks lists the headers for which the empty string differs from null.
 var blanks = [...]struct {
 	wire wire.Blank
 	own  message.Blank
@@ -65,8 +65,8 @@ func fromProperties(all []wire.Property) []message.Property {
 	return out
 }
 
-// fromValue turns a value into the one that message knows: the same, but for three
-// types.
+// fromValue converts a property value to its representation in package message. Only chars, maps
+// and lists differ.
 func fromValue(v any) any {
 	switch v := v.(type) {
 	case wire.Char:

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestConsumersOfOthers: what a client says of a consumer that another connection has changes
-// nothing there, whatever it is.
+// TestConsumersOfOtherConnections checks that no command can affect a consumer of another
+// connection.
 func TestConsumersOfOtherConnections(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	victim, other := login(t, address, "victim"), login(t, address, "other")
@@ -24,7 +24,7 @@ func TestConsumersOfOtherConnections(t *testing.T) {
 	other.mustSucceed(&wire.RemoveInfo{ObjectID: id})
 	other.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "victim", Value: 1}})
 
-	victim.mustSucceed(ack(wire.AckStandard, first)) // is still to be done, and what makes room for the next
+	victim.mustSucceed(ack(wire.AckStandard, first)) // the message is still unacknowledged; this frees credit for the next
 	victim.receive("2")
 	other.consume("q", 1, 10)
 	other.send("q", "3")

@@ -9,10 +9,11 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// loginRefused is the answer to a wrong name or password, whichever it was, in ActiveMQ's words.
+// loginRefused is ActiveMQ's error text for a wrong user name or password. It does not reveal which
+// was wrong.
 const loginRefused = "User name or password is invalid."
 
-// connect lets the client in.
+// connect handles a ConnectionInfo: it authenticates the client and connects it to the broker.
 func (c *connection) connect(info *wire.ConnectionInfo) error {
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
 		return invalid("a ConnectionInfo without a connection id")
@@ -25,16 +26,16 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 		c.opt.Logger.Warn("OpenWire login refused", "remote", c.remote, "user", info.UserName, "error", err)
 		return &exception{class: "java.lang.SecurityException", text: loginRefused, fatal: true}
 	}
-	c.mu.Lock() // a late answer to the previous login reads the id
+	c.mu.Lock() // a late response to the previous login reads c.id
 	c.id, c.clientID, c.digest = *info.ConnectionID, info.ClientID, loginDigest(info)
 	c.mu.Unlock()
 	c.failover, c.reconnected = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
 	if c.reconnected {
 		c.xaReplay.until = time.Now().Add(replayWindow)
 	}
-	// Clients remember the highest number that they were given, also from earlier
-	// connections. In nanoseconds, numbers of two connections do not meet if one node's clock is a
-	// little behind.
+	// Clients remember the highest broker sequence that they have received, even across
+	// connections. With a base in nanoseconds, the sequences of two connections do not overlap if
+	// one node's clock is slightly behind.
 	c.base = c.opt.Now().UnixNano()
 	bc, err := c.broker.Connect(broker.ConnInfo{
 		ID: c.id.Value, Protocol: "openwire+" + strconv.Itoa(int(c.agreed.Version)), ClientID: c.clientID, User: user, Password: info.Password, TLS: sslcontext.StateOf(c.conn),

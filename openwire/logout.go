@@ -70,7 +70,7 @@ func (c *connection) resetLogin() bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.Writes() { // the writer reads the fields of the login
+	for c.Writes() { // the writer reads the login fields
 		c.Room.Wait()
 	}
 	if c.Broken || c.Ending {

@@ -74,7 +74,7 @@ func TestSecondLogin(t *testing.T) {
 	boss := login(t, address, "d", credentials("boss", "boss", "first"))
 	boss.send("salaries", "last")
 	boss.consume("salaries", 1, 10)
-	boss.next() // "secret", whose redelivery count is not the subject
+	boss.next() // "secret"; its redelivery count does not matter here
 	boss.receive("last")
 }
 

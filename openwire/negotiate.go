@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// offer sends what this side would like. Nothing else may follow before the client
-// has done the same.
+// offer sends the broker's preferred wire format. Nothing else may be sent until the client's offer
+// has arrived.
 func (c *connection) offer() error {
 	info, err := c.offered().Info()
 	if err != nil {
@@ -27,7 +27,8 @@ func (c *connection) offered() wire.Options {
 	}
 }
 
-// negotiate takes the client's offer. From here on both sides use what both enable.
+// negotiate handles the client's WireFormatInfo. From then on, the connection uses the options that
+// both sides enable.
 func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	if c.agreed.Version != 0 {
 		return fmt.Errorf("a second WireFormatInfo")
@@ -48,10 +49,11 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	if n, ok := c.conn.(interface{ Negotiated() }); ok {
 		n.Negotiated() // the Java client logs in only when the application first uses the connection
 	}
-	c.Push(item{use: &c.agreed}) // from the next command on
+	c.Push(item{use: &c.agreed}) // applies from the next command
 	c.send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: c.opt.BrokerID}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())})
 	if idle := time.Duration(c.agreed.MaxInactivityDuration) * time.Millisecond; idle > 0 {
-		// ActiveMQ looks once in this time whether something came since the last look.
+		// ActiveMQ checks once per interval whether data has arrived since the previous check, so
+		// it tolerates up to two intervals of inactivity.
 		c.Silence = 2 * idle
 		e := wire.NewEncoder()
 		e.Use(c.agreed)

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestInactivity lets a client be silent. It gets a KeepAliveInfo each third of the time
-// that was agreed, and loses its connection after twice the time.
+// TestInactivity checks that an idle client receives a KeepAliveInfo after each third of the agreed
+// interval, and is disconnected after twice the interval.
 func TestInactivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, remote := net.Pipe()
@@ -33,7 +33,7 @@ func TestInactivity(t *testing.T) {
 				t.Errorf("KeepAliveInfo %d came after %v", n+1, after)
 			}
 		}
-		for _, err = p.read(); err == nil; _, err = p.read() { // another one, at the same moment
+		for _, err = p.read(); err == nil; _, err = p.read() { // a last KeepAliveInfo may coincide with the close
 		}
 		if after := time.Since(began); after != 18*time.Second {
 			t.Errorf("the connection ended after %v", after)

@@ -1,28 +1,28 @@
-// Package openwire holds the conversation with a client of ActiveMQ: it turns
-// commands into calls of the broker, what the broker delivers into commands, and
-// errors into exceptions of Java. openwire/wire reads and writes the bytes.
+// Package openwire serves OpenWire, the protocol of ActiveMQ's own clients. It translates commands
+// to broker calls, deliveries to commands, and errors to Java exceptions. Package openwire/wire
+// implements the encoding.
 //
-// # What a response means
+// # Responses
 //
-// The response to a persistent message, to a commit or to an acknowledgement is
-// written after the broker has said that the majority holds it. When the broker
-// does not know what became of a command, nothing is answered: the connection ends,
-// and the client sends the command again to the next master.
+// The response to a persistent message, a commit or an acknowledgement is written only after a
+// majority of the nodes has stored the operation. If the outcome of a command is unknown, no
+// response is sent. The connection is closed, and the client resends the command to the next
+// master.
 //
-// # What the client does by itself
+// # Client behaviour
 //
-// A Java client has its own copy of the messages that it was given. After a rollback
-// it delivers them again without the broker, and only says so; an acknowledgement
-// within a transaction is therefore kept here until the commit. After a failover it
-// replays its state: connection, sessions, consumers, producers, and every command
-// that had no answer. Messages that come twice are recognised by their producer and
-// number.
+// A Java client keeps its own copy of the messages that it has received. After a rollback it
+// redelivers them locally and only notifies the broker. An acknowledgement in a transaction is
+// therefore held until the commit.
+//
+// After a failover the client replays its state: the connection, sessions, consumers, producers and
+// all unanswered commands. Duplicate messages are detected by their producer and sequence number.
 //
 // # Goroutines
 //
-// An idle connection has one goroutine, which waits for the client's bytes. A second
-// one exists while there is something to write. A third takes the reading over while
-// a command is blocked by flow control (package duplex).
+// An idle connection has one goroutine, which reads from the client. A second goroutine runs while
+// there is data to write. A third takes over reading while a command is blocked by flow control
+// (see package duplex).
 package openwire
 
 import (
@@ -35,61 +35,64 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Broker is what a conversation needs of the broker: to be let in.
+// Broker is the part of the broker that a connection needs to log in.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
 }
 
-// Options say how to talk. The zero value is usable.
+// Options configure a connection. The zero value is usable.
 type Options struct {
-	// BrokerName and BrokerID are what clients are told. Transaction managers
-	// compare the id, so all nodes of a cluster have the same. "localhost" if empty.
+	// BrokerName and BrokerID identify the broker to clients. Transaction managers compare the ID,
+	// so it must be the same on all nodes of a cluster. BrokerName defaults to "localhost", and
+	// BrokerID to BrokerName.
 	BrokerName, BrokerID string
-	// URL is where clients reach this node; the address that they have connected to if
-	// empty.
+	// URL is the address at which clients reach this node. It defaults to the local address of the
+	// connection.
 	URL string
-	// Cluster tells clients of the other nodes; nil does not.
+	// Cluster, if not nil, sends clients the addresses of the cluster's nodes.
 	Cluster *Cluster
-	// Version is the product's.
+	// Version is the product version that is reported to clients.
 	Version string
-	// Login checks a user; nil lets everybody in under the name they give.
-	// Its error is not shown to the client.
+	// Login authenticates a user. Its error is not shown to the client. If Login is nil, every
+	// client is accepted under the user name that it supplies.
 	Login func(user, password, remote string) (string, error)
-	// UserIDs has consumers told who sent a message, in JMSXUserID.
+	// UserIDs sets JMSXUserID on each message to the user who sent it.
 	UserIDs bool
-	// Leased reports whether this node may deliver and confirm just now [M8];
-	// nil is always. It is asked right before messages and responses are written;
-	// while it says no, they wait.
+	// Leased reports whether this node currently holds the lease that allows it to deliver and
+	// confirm [M8]. It is called immediately before messages and responses are written, and the
+	// write waits while it returns false. nil means that the lease is always held.
 	Leased func() bool
-	// Steal lets a client take its client id from another connection, which is ended,
-	// instead of being refused.
+	// Steal lets a client take over a client ID that is in use. The other connection is closed.
+	// Without Steal, the new client is refused.
 	Steal bool
-	// Inactivity is how long a connection may be silent, if the client agrees; 30 s
-	// if zero, never if negative.
+	// Inactivity is the inactivity timeout that is offered to the client. Zero means 30 s, and a
+	// negative value disables the timeout.
 	Inactivity time.Duration
-	// InitialDelay is how long a client may wait before it looks for silence; 10 s if
-	// zero, as ActiveMQ allows for the negotiation.
+	// InitialDelay is how long a client may wait before it starts its inactivity checks. Zero means
+	// 10 s, the time that ActiveMQ allows for the negotiation.
 	InitialDelay time.Duration
-	// Loose and NoCache keep clients from using the shorter encodings, and Newest from
-	// higher versions of the protocol, if it is not zero. Those that know no version from
-	// Oldest on are refused.
+	// Loose disables the tight encoding, and NoCache disables the marshalling cache. Newest, if not
+	// zero, is the highest protocol version that is offered. Clients whose highest version is below
+	// Oldest are refused.
 	Loose, NoCache bool
 	Newest, Oldest int
-	// MaxFrame bounds a command, in bytes; 100 MiB if zero.
+	// MaxFrame is the maximum size of a command in bytes. Zero means 100 MiB.
 	MaxFrame int
-	// MaxConsumers and MaxProducers bound what a connection has at the same time; 0 is
-	// unlimited.
+	// MaxConsumers and MaxProducers limit the open consumers and producers of a connection. Zero
+	// means no limit.
 	MaxConsumers, MaxProducers int
-	// WriteTimeout ends a connection whose client takes nothing for so long; zero is
-	// never, because a slow reader costs only itself.
+	// WriteTimeout closes the connection if a write blocks for this long. Zero means no timeout,
+	// because a slow reader affects only itself.
 	WriteTimeout time.Duration
-	// WarnOnClose has the operator told of clients that go without a farewell.
+	// WarnOnClose reports clients that disconnect without a ShutdownInfo.
 	WarnOnClose bool
-	// Inner is for the connections of this node's own bridges, which the log tells of elsewhere.
+	// Inner marks a connection from one of this node's own bridges. The bridge logs such
+	// connections itself.
 	Inner bool
-	// Now is the clock that identifiers of deliveries begin at; [time.Now] if nil.
+	// Now is the clock for timestamps and for the base of broker sequences. It defaults to
+	// [time.Now].
 	Now func() time.Time
-	// Logger gets what is for operators and developers; see also Serve.
+	// Logger receives log messages. See also Serve.
 	Logger *slog.Logger
 }
 
@@ -124,11 +127,11 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Serve holds the conversation of one connection until it is over, then closes
-// the connection. It returns nil when the client or the broker ended it orderly,
-// else what was wrong. If conn has a method Established(), it is called once the
-// client has logged in; a method Fault(error) is told what the operator should know of
-// how the client behaved.
+// Serve serves one connection until it ends, and then closes it. It returns nil after a clean
+// disconnect by the client or the broker, and the cause otherwise.
+//
+// If conn has a method Established(), Serve calls it once the client has logged in. If conn has a
+// method Fault(error), Serve calls it with client errors that the operator should see.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	c := newConnection(conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { c.End(nil) })

@@ -10,13 +10,13 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// types are the kinds of messages, by the broker's formats.
+// messageTypes maps the broker's message formats to OpenWire types.
 var messageTypes = [...]wire.Type{
 	message.Plain: wire.TypeMessage, message.Text: wire.TypeTextMessage, message.Bytes: wire.TypeBytesMessage,
 	message.Map: wire.TypeMapMessage, message.Stream: wire.TypeStreamMessage, message.Object: wire.TypeObjectMessage,
 }
 
-// outgoing turns deliveries into commands, in memory that the next one uses again.
+// outgoing converts deliveries to commands. It reuses its memory for each delivery.
 type outgoing struct {
 	command       wire.MessageDispatch
 	message       wire.Message
@@ -24,11 +24,11 @@ type outgoing struct {
 	content       []byte
 	properties    []byte
 	list          []wire.Property
-	quorateClient bool // the client is a program of this project, which refuses nothing
+	quorateClient bool // the client is one of Quorate's own programs, which never reject a message
 	java          bool // the client is ActiveMQ's Java client
-	noTextView    bool // the client speaks a version of the protocol before textViewVersion
+	noTextView    bool // the client's protocol version is below textViewVersion
 
-	// Most messages have the producer and the destination of the one before.
+	// Cached values. Most messages have the same producer and destination as the previous message.
 	producer      *wire.ProducerID
 	destination   *wire.Destination
 	transaction   message.Transaction
@@ -37,11 +37,11 @@ type outgoing struct {
 	now int64 // the broker's out time, in milliseconds since 1970; the writer sets it for each batch
 }
 
-// dispatch returns the command that brings a delivery. It is valid until the next call.
+// dispatch returns the MessageDispatch for a delivery. The result is valid until the next call.
 func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.MessageDispatch {
 	o.command = wire.MessageDispatch{ConsumerID: &k.id, Destination: o.cachedDestination(d.Destination)}
 	if d.End {
-		return &o.command // a browser has seen everything
+		return &o.command // an empty dispatch marks the end of a browser
 	}
 	m := jms.Convert(d.Message)
 	o.command.RedeliveryCounter = int32(d.Count)
@@ -70,7 +70,7 @@ func (o *outgoing) cachedDestination(d message.Destination) *wire.Destination {
 	return o.destination
 }
 
-// toBlank is the opposite of fromBlank.
+// toBlank is the inverse of fromBlank.
 func toBlank(b message.Blank) (remote wire.Blank) {
 	for i := 0; b != 0 && i < len(blanks); i++ {
 		if b&blanks[i].own != 0 {
@@ -80,9 +80,12 @@ func toBlank(b message.Blank) (remote wire.Blank) {
 	return remote
 }
 
-// setProperties takes over those of the message. A Java client refuses a message that has come
-// too often for its own policy, unless it reads there that the broker's has brought it again. After a
-// failover it is told so of what is only marked: with maximumRedeliveries=0 it would refuse the whole queue.
+// setProperties encodes the properties of the message, and adds redeliveryDelay where it is needed.
+//
+// A Java client rejects a message whose redelivery count exceeds its own policy, unless that
+// property shows that the broker's policy caused the redelivery. The property is also added to
+// messages that are flagged as redelivered only because of a failover. Otherwise a client with
+// maximumRedeliveries=0 would reject the whole queue.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	delay := d.RedeliveryDelay()
 	markDelayed := delay > 0 || d.Inherited && !o.quorateClient
@@ -90,7 +93,7 @@ func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 		return
 	}
 	o.list = appendProperties(o.list[:0], m.Properties)
-	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath }) // it has a field of its own
+	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath }) // OpenWire has a separate field for the path
 	if len(o.list) == 0 && !markDelayed {
 		return
 	}
@@ -114,7 +117,7 @@ func appendProperties(to []wire.Property, all []message.Property) []wire.Propert
 	return to
 }
 
-// toValue is the opposite of fromValue. It leaves v alone: others read it, too.
+// toValue is the inverse of fromValue. It does not modify v, which other goroutines may be reading.
 func toValue(v any) any {
 	switch v := v.(type) {
 	case message.Char:

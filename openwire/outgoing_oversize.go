@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Other protocols allow longer texts than the fields of OpenWire. A consumer gets the message without
-// such a value. These functions run only after an encoding has failed.
+// Other protocols allow longer strings than OpenWire fields can hold. An OpenWire consumer receives
+// the message without such values. The functions in this file run only after encoding has failed.
 
 // omitLongFields removes the header fields that the encoding cannot hold, and reports whether there were any.
 func omitLongFields(m *wire.Message, tight bool) (omitted bool) {

@@ -6,8 +6,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestMarkedIsTaken has a message marked by a failover. A Java client whose policy allows no redelivery makes a dead letter of
-// it, unless it has this property.
+// TestRedeliveryDelayAfterFailover checks that a message flagged as redelivered by a failover has
+// the redeliveryDelay property. Without the property, a Java client whose policy allows no
+// redelivery dead-letters the message.
 func TestRedeliveryDelayAfterFailover(t *testing.T) {
 	_, p := sendAndReconnect(t, "1")
 	p.consume("q", 1, 1)

@@ -9,14 +9,15 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A lastWire lets the messages of one transaction share their message.Wire.
+// A wireCache holds the most recent message.Wire, so that the messages of one transaction can share
+// it.
 type wireCache struct {
 	atomic.Pointer[message.Wire]
 	quorateClient bool // the client is one of Quorate's own programs; set before the login
 }
 
-// setPayload stores the body and the properties of w in m, so that an OpenWire consumer gets the same
-// bytes. It does not inflate anything.
+// setPayload stores the body and the properties of w in m, so that an OpenWire consumer receives
+// the same bytes. It does not decompress the body.
 func (l *wireCache) setPayload(m *message.Message, w *wire.Message) error {
 	properties, verbatim, err := wire.DecodeProperties(w.Properties)
 	if err != nil {
@@ -43,8 +44,8 @@ func (l *wireCache) setPayload(m *message.Message, w *wire.Message) error {
 	return nil
 }
 
-// producerTransaction returns the transaction that the application sent w in. A bridge has moved it to
-// OriginalTransactionID. So has the source of a migration, whose own transactions do not count.
+// producerTransaction returns the transaction in which the application sent w. Bridges and
+// migrations pass it in OriginalTransactionID. The transactions of a migration itself are ignored.
 func (l *wireCache) producerTransaction(w *wire.Message) message.Transaction {
 	id := w.TransactionID
 	if l.quorateClient || id == nil && w.BrokerPath != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// arbitraryText returns pieces of several encodings: Java's UTF-8, the standard one, Latin-1, GBK and none.
+// arbitraryText returns a mix of Java's modified UTF-8, standard UTF-8, Latin-1, GBK and random
+// bytes.
 func arbitraryText(r *rand.Rand) (b []byte) {
 	pieces := []string{"plain", "é€", "😀", "M\xfcller", "\xc1\xaa", "\x00", "\xc0\x80", "\xed\xa0\xbd\xed\xb8\x80", "\xed\xa0\xbd", "\xef\xbf\xbd", "\xe2\x82"}
 	for range r.IntN(4) {
@@ -37,7 +38,7 @@ func appendShortText(b, text []byte) []byte {
 }
 
 func appendArbitraryValue(r *rand.Rand, b []byte, depth int) []byte {
-	sizes := [...]int{0, 1, 1, 2, 2, 4, 8, 8, 4} // of null, boolean and the numbers, by their type
+	sizes := [...]int{0, 1, 1, 2, 2, 4, 8, 8, 4} // sizes of null, boolean and the numeric types, by type code
 	kind := r.IntN(14)
 	if depth > 2 && (kind == 11 || kind == 12) {
 		kind = 9
@@ -74,7 +75,7 @@ func appendArbitraryMap(r *rand.Rand, b []byte, depth int) []byte {
 func setArbitraryPayload(t *testing.T, r *rand.Rand, m *wire.Message) {
 	m.Kind, m.Properties = messageTypes[1+r.IntN(len(messageTypes)-1)], appendArbitraryMap(r, nil, 0)
 	switch {
-	case r.IntN(10) == 0: // not even the layout is right
+	case r.IntN(10) == 0: // malformed content
 		m.Content = append(arbitraryText(r), 1)
 	case m.Kind == wire.TypeTextMessage:
 		m.Content = wire.AppendRawText(nil, arbitraryText(r))

@@ -17,35 +17,38 @@ const (
 	defaultTopicPrefetch     = math.MaxInt16
 )
 
-// pullWait is how long an idle consumer has to pull before a message is pushed to it.
+// pullWait is how long the broker waits for an idle consumer to pull before it pushes a message.
 const pullWait = 100 * time.Millisecond
 
-// A policyPrefetch is the limit of a destination policy that has replaced a client's default.
+// A policyPrefetch holds the state of a consumer whose default prefetch was replaced by a
+// destination policy.
 //
-// The Java client computes its acknowledgement batches from its own number, whatever a ConsumerControl
-// says. With a lower limit it would wait for messages while the broker waits for an acknowledgement.
-// It is therefore told 0, which makes receive send a MessagePull whenever its buffer is empty. The
-// broker keeps the policy's limit, and answers a pull at that limit with one more message.
+// The Java client computes its acknowledgement batches from its own prefetch, regardless of any
+// ConsumerControl. With a lower limit, the client would wait for messages while the broker waits
+// for an acknowledgement. The broker therefore sends it a prefetch of 0, which makes receive send a
+// MessagePull whenever the buffer is empty. The broker enforces the policy's limit, and answers a
+// pull at that limit with one more message.
 //
-// A pull can cross a delivery, and the consumer then holds one message too many. With a limit of 1 that
-// would defeat the setting, so such a consumer of a queue gets messages only by pulling as long as it does
-// pull. For the same reason every consumer of a queue starts with its first pull, or after pullWait.
+// A pull can cross a delivery, and the consumer then holds one message too many. That would defeat
+// a limit of 1, so such a queue consumer receives messages only by pulling, for as long as it keeps
+// pulling. For the same reason, delivery to every queue consumer starts with its first pull, or
+// after pullWait.
 //
 // consumer.calls guards the fields.
 type policyPrefetch struct {
-	active   bool // the client times its receive calls itself, and must not get an empty dispatch
-	eligible bool // not a bridge, whose prefetchSize is always explicit
+	active   bool // the policy applies; the client times out receive itself and must not get an empty dispatch
+	eligible bool // false for a bridge, whose prefetchSize is always explicit
 	policy   int
 	notified bool
-	pulls    bool        // the client was told 0
-	pullOnly bool        // the subscription's prefetch is 0 for the moment, although limit is higher
-	limit    int         // in effect
+	pulls    bool        // the client was sent a prefetch of 0
+	pullOnly bool        // the subscription's prefetch is temporarily 0, although limit is higher
+	limit    int         // the limit in effect
 	idle     *time.Timer // ends pullOnly
 	credited uint64      // deliveries up to this one no longer count against the limit
 }
 
-// isDefaultPrefetch reports whether n is what a client sends for a subscription by default.
-// A durable subscriber keeps the optimized number unless a policy sets a limit.
+// isDefaultPrefetch reports whether n is the client's default prefetch for this kind of
+// subscription. A durable subscriber keeps optimizedDurablePrefetch unless a policy sets a limit.
 func isDefaultPrefetch(spec *broker.Spec, n, policy int) bool {
 	switch {
 	case spec.Browser:
@@ -58,8 +61,8 @@ func isDefaultPrefetch(spec *broker.Spec, n, policy int) bool {
 	return n == defaultQueuePrefetch
 }
 
-// choosePrefetch returns the prefetch of the subscription for a client that asks for n, and sends the
-// client a ConsumerControl if the policy replaces n. calls is held.
+// choosePrefetch returns the subscription's prefetch for a client that requests n. If the policy
+// replaces n, it sends the client a ConsumerControl. The caller holds k.calls.
 func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	p := &k.prefetch
 	replaced := p.eligible && n != p.policy && isDefaultPrefetch(spec, n, p.policy)
@@ -68,7 +71,8 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	if p.pullOnly = false; !replaced {
 		return n
 	}
-	// A connection consumer has the session -1. It never pulls, and would repeat a 0 after a failover.
+	// A connection consumer has session ID -1. It never pulls, and it would replay a prefetch of 0
+	// after a failover.
 	canPull := k.c.out.outgoing.java && k.id.SessionID != -1
 	p.limit, p.pulls = p.policy, canPull && p.policy < n
 	if !canPull || k.browser {
@@ -86,7 +90,7 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	return p.limit
 }
 
-// tellPrefetch sends the client the number that it is to use. calls is held.
+// sendPrefetch sends the client the prefetch that it must use. The caller holds k.calls.
 func (k *consumer) sendPrefetch() {
 	control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: toDestination(k.from), Prefetch: int32(k.prefetch.limit)}
 	if k.prefetch.pulls {
@@ -95,7 +99,8 @@ func (k *consumer) sendPrefetch() {
 	k.c.send(control)
 }
 
-// pullAtLimit answers the pull of a consumer under a policy's limit. calls is held.
+// pullAtLimit answers a pull from a consumer whose prefetch is set by a policy. The caller holds
+// k.calls.
 func (k *consumer) pullAtLimit(wait time.Duration) error {
 	p := &k.prefetch
 	switch held := k.sub.Outstanding(); {
@@ -129,8 +134,8 @@ func (k *consumer) pullAtLimit(wait time.Duration) error {
 	})
 }
 
-// awaitPull restores the limit unless the consumer pulls soon: a message listener never does.
-// calls is held.
+// awaitPull restores the prefetch limit unless the consumer pulls within pullWait. A message
+// listener never pulls. The caller holds k.calls.
 func (k *consumer) awaitPull() {
 	p := &k.prefetch
 	if !p.pullOnly {

@@ -8,35 +8,37 @@ import (
 )
 
 const (
-	probePeriod = 500 * time.Millisecond // between two checks of a consumer that is at its limit
-	probeAfter  = 4                      // checks without an acknowledgement before a topic's consumer is probed
+	probePeriod = 500 * time.Millisecond // interval between checks of a consumer that is at its prefetch limit
+	probeAfter  = 4                      // checks without an acknowledgement before a topic consumer is probed
 )
 
-// A batchProbe finds message listeners that wait for a full batch before they acknowledge. The client
-// computes the batch from its own prefetch, so a lower limit of the policy would stop it forever.
-// A listener never pulls, and looks like a slow consumer. The broker therefore provokes an
-// acknowledgement, and restores the client's prefetch if that covers a batch.
+// A batchProbe detects message listeners that acknowledge only full batches. The client computes
+// the batch size from its own prefetch, so a lower limit from a policy would stall it forever. A
+// listener never pulls, and looks like a slow consumer. The broker therefore provokes an
+// acknowledgement, and restores the client's prefetch if the acknowledgement covers a batch. The
+// probe depends on the consumer:
 //
-//	optimizeAcknowledge    one more message: the client acknowledges with it, as its timeout has passed
-//	DUPS_OK, durable       as many more messages as complete the batch
+//	optimizeAcknowledge    one more message, which triggers the acknowledgement because its timeout has passed
+//	DUPS_OK, durable       enough messages to complete the batch
 //	DUPS_OK, non-durable   a ConsumerControl, which makes the client send its pending acknowledgement
 //
-// A ConsumerControl also makes an AUTO_ACKNOWLEDGE listener acknowledge the message that it is still
-// handling, so it is not used where messages are stored. DUPS_OK does not batch on queues.
+// A ConsumerControl also makes an AUTO_ACKNOWLEDGE listener acknowledge the message that it is
+// still processing, so it is not used for stored messages. DUPS_OK does not batch on queues.
 //
-// consumer.calls guards the fields other than waits.
+// consumer.calls guards all fields except armed.
 type batchProbe struct {
 	armed atomic.Bool // the next delivery starts the checks
 
 	active    bool // the consumer may acknowledge in batches
-	optimized bool // it has optimizeAcknowledge
+	optimized bool // the consumer uses optimizeAcknowledge
 	requested int  // the client's prefetch
-	checks    int  // since the last acknowledgement
-	extra     bool // it was granted messages beyond its limit
+	checks    int  // checks since the last acknowledgement
+	extra     bool // the consumer was granted credit beyond its limit
 	flushed   bool // a ConsumerControl was sent
 }
 
-// watchBatches begins or ends the checks for a consumer that has asked for a prefetch. calls is held.
+// watchBatches starts or stops the checks after a consumer has requested a prefetch. The caller
+// holds k.calls.
 func (k *consumer) watchBatches(requested int) {
 	b, p := &k.batches, &k.prefetch
 	b.requested, b.checks = requested, 0
@@ -45,7 +47,8 @@ func (k *consumer) watchBatches(requested int) {
 	b.armed.Store(b.active)
 }
 
-// scheduleProbe starts the timer of the next check, unless it runs or is not needed.
+// scheduleProbe starts the timer for the next check, unless the timer is already running or is not
+// needed.
 func (k *consumer) scheduleProbe() {
 	if w := &k.batches.armed; w.Load() && w.CompareAndSwap(true, false) {
 		time.AfterFunc(probePeriod, k.probe)
@@ -77,7 +80,7 @@ func (k *consumer) probe() {
 		if b.checks == probeAfter {
 			more = b.requested/2 - p.limit
 		}
-	case b.checks == probeAfter && p.limit == 1: // one message is no batch
+	case b.checks == probeAfter && p.limit == 1: // a single message does not show batching
 		more = 1
 	default:
 		b.flushed = true
@@ -90,7 +93,8 @@ func (k *consumer) probe() {
 	k.scheduleProbe()
 }
 
-// noteBatch decides from an acknowledgement whether the consumer needs its own prefetch. calls is held.
+// noteBatch restores the client's own prefetch if an acknowledgement shows that the consumer
+// acknowledges in batches. The caller holds k.calls.
 func (k *consumer) noteBatch(a *wire.MessageAck) {
 	b, p := &k.batches, &k.prefetch
 	if !b.active || k.pull != nil || a.AckType != wire.AckStandard && a.AckType != wire.AckDelivered && a.AckType != wire.AckIndividual {

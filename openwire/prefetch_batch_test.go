@@ -7,7 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A listener that acknowledges only full batches gets all messages under a lower limit of the policy.
+// A listener that acknowledges only full batches receives all messages, even if a policy lowers its
+// prefetch.
 func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 	queue, topic := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	for name, c := range map[string]struct {

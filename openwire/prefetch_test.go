@@ -17,7 +17,8 @@ func loginAs(t testing.TB, address, id, provider string) *peer {
 	return p
 }
 
-// controlled sends a command, and returns the prefetch of the ConsumerControl that precedes the response.
+// requestControl sends a command, and returns the prefetch of the ConsumerControl that precedes the
+// response.
 func (p *peer) requestControl(d wire.Command) int32 {
 	p.t.Helper()
 	control, ok := p.request(d).(*wire.ConsumerControl)

@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A producer is one of the client's.
+// A producer is the state of one client producer.
 type producer struct {
-	window bool // it waits for ProducerAcks
+	window bool // the producer has a window and waits for ProducerAcks
 }
 
 func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error {
@@ -18,7 +18,7 @@ func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error
 		return invalid("a ProducerInfo without a producer id")
 	}
 	if _, known := c.producer(info.ProducerID); known {
-		return nil // the failover transport may repeat it
+		return nil // the failover transport may resend the command
 	}
 	if err := l.conn.MayProduce(fromDestination(info.Destination)); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 	return all
 }
 
-// publish hands a message to the broker, which may hold the sender back.
+// publish passes a message to the broker. Flow control may block the call.
 func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	done := c.sendCallback(r, w)
 	m, err := c.incoming(w)
@@ -79,15 +79,15 @@ func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	switch {
 	case err == nil:
 	case tx != nil && !r.response && !mustNotAnswer(err):
-		tx.Fail(err) // nobody waits for an answer but the one who commits
+		tx.Fail(err) // an asynchronous send has no response, so the commit reports the error
 		done(nil)
 	default:
 		done(err)
 	}
 }
 
-// sendOn sends a message where its destination leads, or to what one consumer of this connection
-// reads from, if the message names that as its target.
+// sendToTarget sends a message to its destination. If TargetConsumerID names a consumer of this
+// connection, the message goes only to the queue or subscription of that consumer.
 func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.Message, tx *broker.Tx, done func(error)) error {
 	if w.TargetConsumerID == nil {
 		return l.conn.SendFrom(c.producerOf(w), m, tx, done)
@@ -103,8 +103,8 @@ func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.M
 	return invalid("message %s is for the consumer %s, which this connection does not have", m.ID, w.TargetConsumerID)
 }
 
-// acceptance returns what is called with the outcome of a message. Its producer may count how
-// much is under way, and wait to hear that less is.
+// sendCallback returns the callback for the outcome of a send. For an asynchronous send by a
+// producer with a window, the callback also sends the ProducerAck that reopens the window.
 func (c *connection) sendCallback(r request, w *wire.Message) func(error) {
 	done := c.callback(r)
 	if r.response {
@@ -120,17 +120,17 @@ func (c *connection) sendCallback(r request, w *wire.Message) func(error) {
 	}
 }
 
-// maxProducerName bounds the names that the broker remembers, in bytes.
+// maxProducerName limits the length in bytes of the producer names that the broker stores.
 const maxProducerName = 512
 
-// producerOf says which message this is, so that one that is sent again is found.
+// producerOf returns the identity that the broker uses to detect a resend of w.
 func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	id, returned := w.MessageID, ""
-	if n := c.returnCount(w); n > 0 { // it is not sent again: it has been here, gone on, and comes back
+	if n := c.returnCount(w); n > 0 { // not a resend: the message has left this broker and is returning
 		returned = fmt.Sprintf(" returned %d", n)
 	}
 	p := broker.Producer{Forwarded: c.bridge != ""}
-	if c.bridge != "" && id.ProducerSequenceID <= 0 && id.TextView != "" { // of a protocol that does not number messages
+	if c.bridge != "" && id.ProducerSequenceID <= 0 && id.TextView != "" { // the message comes from a protocol without sequence numbers
 		if key := unnumberedKey(id); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
 			p.ID = key + returned
 		}
@@ -141,7 +141,7 @@ func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	p.Name, p.Sequence = dedupKey(id)
 	if id.ProducerID.ConnectionID == c.id.Value && c.bridge == "" {
 		p.New = !c.reconnected
-	} else { // it is another one's message, which may come for several queues
+	} else { // a forwarded message may arrive once for each of several queues
 		p.Name += " " + fromDestination(w.Destination).String() + returned
 	}
 	if len(p.Name) > maxProducerName {
@@ -150,7 +150,7 @@ func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	return p
 }
 
-// returned counts how often another broker's message has left this one.
+// returnCount returns how many times a forwarded message has already left this broker.
 func (c *connection) returnCount(w *wire.Message) (times int) {
 	for _, b := range w.BrokerPath {
 		if b != nil && b.Value == c.opt.BrokerID {
@@ -160,7 +160,7 @@ func (c *connection) returnCount(w *wire.Message) (times int) {
 	return times
 }
 
-// windowSize returns by how much the client counted a message.
+// windowSize returns the number of bytes that the client charged to its producer window for w.
 func windowSize(w *wire.Message) int32 {
 	const overhead = 1024
 	return overhead + int32(max(len(w.Content)+len(w.Properties), w.Excess))

@@ -12,8 +12,9 @@ import (
 
 var errInactive = errors.New("the client was silent for longer than was agreed")
 
-// readFailed ends the connection. The operator hears of what cannot be read. That clients go
-// without a farewell is told only on request: many programs end like that.
+// readFailed closes the connection after a read error. Invalid input is reported to the operator. A
+// disconnect without a ShutdownInfo is reported only with WarnOnClose, because many programs exit
+// that way.
 func (c *connection) readFailed(err error) {
 	var timeout net.Error
 	halfClosed := err == io.EOF // the client may still read its responses
@@ -43,7 +44,8 @@ func (c *connection) readFailed(err error) {
 	c.End(err)
 }
 
-// gone tells the broker that the client has gone, if it was let in.
+// notifyDisconnect notifies the broker that the client has disconnected, if the client had logged
+// in.
 func (c *connection) notifyDisconnect() {
 	if c.bc != nil {
 		c.bc.Leave()

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A witness hears what the operator is told.
+// A faultRecorder is a connection that records the errors reported to the operator.
 type faultRecorder struct {
 	*net.TCPConn
 	faults chan<- string
@@ -24,8 +24,8 @@ type faultRecorder struct {
 
 func (w faultRecorder) Fault(err error) { w.faults <- err.Error() }
 
-// watched is serve with a witness of each connection. A connection that has ended without a
-// fault leaves an empty text.
+// serveWithFaults is like serve, but records the faults of each connection. It sends an empty
+// string when a connection ends.
 func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan string) {
 	reported := make(chan string, 100)
 	n := solo.Start(t, broker.Config{})
@@ -35,13 +35,13 @@ func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan str
 	}), reported
 }
 
-// unaware has a client send commands of any length, as ActiveMQ's did before 5.16.4.
+// ignoreFrameLimit lets the client send commands of any size, as ActiveMQ clients before 5.16.4 do.
 func (p *peer) ignoreFrameLimit() {
 	p.e.Use(wire.Options{Version: wire.Newest, Tight: true, Cache: true, CacheSize: 1024, StackTrace: true})
 }
 
-// TestFaults has clients misbehave. Each is let go, with one line for the operator where
-// something was wrong.
+// TestFaults checks that a misbehaving client is disconnected and causes exactly one report to the
+// operator. A clean disconnect causes none.
 func TestFaults(t *testing.T) {
 	address, faults := serveWithFaults(t, Options{Oldest: 3, MaxFrame: 1000, WarnOnClose: true})
 	raw := func(b ...byte) func(*peer) {
@@ -86,7 +86,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestOldVersion refuses a client that speaks none of the versions that are allowed.
+// TestOldVersion checks that a client with a protocol version below the minimum is refused.
 func TestOldVersion(t *testing.T) {
 	address, faults := serveWithFaults(t, Options{Oldest: 9})
 	conn, err := net.Dial("tcp", address)
@@ -110,7 +110,8 @@ func TestOldVersion(t *testing.T) {
 	}
 }
 
-// TestSlowReader ends a connection whose client reads nothing for longer than it may.
+// TestSlowReader checks that the connection is closed if the client does not read within the write
+// timeout.
 func TestSlowReader(t *testing.T) {
 	address, faults := serveWithFaults(t, Options{WriteTimeout: 50 * time.Millisecond})
 	p := login(t, address, "c")
@@ -132,8 +133,8 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// TestOversized sends more than the connector takes. The client hears of it and goes on: if its
-// connection ended it would send the same again.
+// TestOversized sends messages that exceed the connector's frame size. The client receives an error
+// and stays connected. If the connection were closed, the client would resend the message.
 func TestOversized(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{MaxFrame: 100 << 10})
 	p := login(t, address, "c")
@@ -146,7 +147,7 @@ func TestOversized(t *testing.T) {
 	tx := &wire.LocalTransactionID{Value: 1}
 	m := p.message("q", long)
 	m.TransactionID = tx
-	p.write(m) // nobody waits for an answer
+	p.write(m) // asynchronous send
 	if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" || !strings.Contains(e.Message, "maxFrameSize") {
 		t.Errorf("%+v", e)
 	}
@@ -159,8 +160,8 @@ func TestOversized(t *testing.T) {
 	p.receive("1", "2")
 }
 
-// TestAnswersBeforeTheLogin asks for answer after answer and reads none. A stranger is not owed
-// many: then nothing more is read.
+// TestAnswersBeforeTheLogin sends requests without logging in or reading the responses. The broker
+// must stop reading after a small number of requests.
 func TestAnswersBeforeTheLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()

@@ -10,51 +10,55 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Java client remembers the messages that its connection has had, and refuses one that comes
-// again after a failover. It does not say what became of it: the application may be done with it
-// and only the acknowledgement got lost, or another consumer still works on it. ActiveMQ makes a
-// dead letter of it. Here it stays with the client until that is known:
+// A Java client remembers the messages that it has received, and rejects a message that is
+// redelivered after a failover as a duplicate. It does not report whether the application finished
+// processing the message. Perhaps only the acknowledgement was lost, or perhaps another consumer is
+// still working on the message. ActiveMQ dead-letters such a message. Quorate keeps it assigned to
+// the client until one of these events:
 //
-//   - An acknowledgement names it, as it came on the earlier connection. That may also happen
-//     before the client refuses it.
-//   - All consumers of the connection that take from its queue have gone on: they have
-//     acknowledged a message that this connection brought. Where they do so one by one that says
-//     nothing about others.
+//   - The client acknowledges the copy from the earlier connection. The message is consumed. The
+//     acknowledgement may also arrive before the rejection.
+//   - Every consumer of the message's queue on this connection has made progress: it has
+//     acknowledged a message that was delivered on this connection. Individual acknowledgements do
+//     not count, because they say nothing about other messages. The message is dead-lettered,
+//     because the application may have failed to process it.
 //
-// If neither happens it comes again, marked, when the connection has ended. Where that will never be
-// known, a dead letter keeps it, as in ActiveMQ:
+// If neither happens, the message is redelivered with the redelivered flag after the connection
+// closes. The message is also dead-lettered, as in ActiveMQ, in these cases:
 //
-//   - A consumer of its queue has ended that had not gone on, and may have left it undone, or one of
-//     them works in transactions.
-//   - The consumer that refused it has ended, and the next one refuses it, too: all of them would.
-//   - It has come to its queue a second time: an operator has sent a dead letter back, for example.
+//   - A consumer of its queue closed without making progress and may have left the message
+//     unfinished, or a consumer of its queue uses transactions.
+//   - The consumer that rejected it has closed, and the next consumer rejects it too. Every further
+//     consumer would do the same.
+//   - The message has entered its queue a second time, for example because an operator moved it
+//     back from the dead letter queue.
 
 const (
-	maxTracked    = 10_000 // messages that were named and not refused yet
-	maxReturned   = 10_000 // messages that were refused and went back
-	maxUnfinished = 1000   // destinations where something may be undone
+	maxTracked    = 10_000 // limit on tracked messages, such as those in seenMessages.acked
+	maxReturned   = 10_000 // limit on seenMessages.returned
+	maxUnfinished = 1000   // limit on seenMessages.unfinished
 )
 
-// had are the messages that the client had before this connection.
+// seenMessages tracks the messages that the client received before this connection.
 type seenMessages struct {
-	numRejected atomic.Int32 // len(refused)
+	numRejected atomic.Int32 // len(rejected)
 
 	mu         sync.Mutex
 	rejected   map[copyKey]rejectedDuplicate
-	acked      map[copyKey]struct{}             // acknowledged as an earlier connection brought them, and not refused
-	returned   map[copyKey]struct{}             // refused by a consumer that has ended since
-	unfinished map[message.Destination]struct{} // from where consumers took that ended and had not gone on
+	acked      map[copyKey]struct{}             // the old copy was acknowledged, and the new copy is not yet rejected
+	returned   map[copyKey]struct{}             // rejected by a consumer that has since closed
+	unfinished map[message.Destination]struct{} // destinations of consumers that closed without making progress
 }
 
-// A copyKey is a message in one queue, or for one consumer of a topic. Virtual topics and composite
-// destinations make several copies with the same identifier.
+// A copyKey identifies a message in one queue, or for one consumer of a topic. Virtual topics and
+// composite destinations create several copies with the same message ID.
 type copyKey struct {
 	messageKey
 	from     message.Destination
-	consumer wire.ConsumerID // of a topic
+	consumer wire.ConsumerID // set only for a topic
 }
 
-// copyOf returns which copy an acknowledgement is about that names a message.
+// copyOf returns the key of the copy of message id that the acknowledgement refers to.
 func (k *consumer) copyOf(a *wire.MessageAck, id *wire.MessageID) copyKey {
 	key := copyKey{messageKey: keyOf(id), from: k.from}
 	if a.Destination != nil {
@@ -66,30 +70,33 @@ func (k *consumer) copyOf(a *wire.MessageAck, id *wire.MessageID) copyKey {
 	return key
 }
 
-// An undecided is a message that waits for a decision.
+// A rejectedDuplicate is a message that the client has rejected as a duplicate and whose outcome is
+// still open.
 type rejectedDuplicate struct {
 	consumer    *consumer
 	delivery    uint64
 	destination message.Destination
 }
 
-// A pace is how a consumer has acknowledged messages that this connection brought.
+// A progress describes how a consumer has acknowledged messages that were delivered on this
+// connection.
 type progress = int32
 
 const (
-	progressUnknown    progress = iota // not at all, or one by one
-	progressAcked                      // it goes on, and is done with what it had before
-	progressTransacted                 // so it does, but what it had may have been rolled back
+	progressUnknown    progress = iota // not at all, or only individually
+	progressAcked                      // outside a transaction, so the consumer has finished with its earlier messages
+	progressTransacted                 // in a transaction, so its earlier messages may have been rolled back
 )
 
-// duplicate reports whether a Java client refuses a message because it had it before.
+// rejectsDuplicate reports whether a is a Java client's rejection of a message that it has already
+// received.
 func rejectsDuplicate(a *wire.MessageAck) bool {
 	return a.AckType == wire.AckPoison && a.PoisonCause != nil &&
 		(strings.HasPrefix(a.PoisonCause.Message, "Suppressing duplicate delivery on connection") ||
 			strings.HasPrefix(a.PoisonCause.Message, "Duplicate non transacted delivery"))
 }
 
-// refuse returns what becomes of a message that the client had before.
+// handleDuplicate returns the outcome for a message that the client has rejected as a duplicate.
 func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Outcome {
 	delivery := c.delivery(a.LastMessageID.BrokerSequenceID)
 	switch {
@@ -132,8 +139,8 @@ func (k *consumer) fresh(delivery uint64) bool {
 	return k.sub != nil && k.sub.Fresh(delivery)
 }
 
-// decideLocked returns what becomes of a refused message, if the consumers of the connection let
-// that be known.
+// decideLocked returns the outcome for a rejected duplicate. known is false while a consumer that
+// may hold the message has not made progress.
 func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
 	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and may have failed at it"}
 	for d := range h.unfinished {
@@ -155,18 +162,18 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 	return outcome, true
 }
 
-// shares reports whether a consumer may have had a message of a queue. Of a topic each has its
-// own copies.
+// sharesQueue reports whether the consumer may have received a message of queue d. It returns false
+// for a topic, because each topic consumer has its own copies.
 func (k *consumer) sharesQueue(d message.Destination) bool {
 	return !k.browser && !d.Kind.IsTopic() && consumesFrom(k.from, d)
 }
 
-// takes reports whether a consumer of a destination, which may be several or a pattern, gets
-// messages of another one.
+// consumesFrom reports whether a consumer of from, which may be a composite destination or a
+// wildcard, receives messages of d.
 func consumesFrom(from, d message.Destination) bool {
 	all, err := from.Split()
 	if err != nil {
-		return false // it was refused
+		return false // the broker has refused this subscription
 	}
 	for _, part := range all {
 		if part.Kind == d.Kind && broker.Match(part.Name, d.Name) {
@@ -176,8 +183,9 @@ func consumesFrom(from, d message.Destination) bool {
 	return false
 }
 
-// goOn is told of each acknowledgement that consumes messages, before it takes effect, and
-// settles the refused ones that it decides.
+// noteProgress is called for each acknowledgement that consumes messages, before the
+// acknowledgement takes effect. It settles the rejected duplicates whose outcome the
+// acknowledgement decides.
 func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bool) {
 	next := progressAcked
 	if transacted {
@@ -196,11 +204,13 @@ func (c *connection) noteProgress(k *consumer, a *wire.MessageAck, transacted bo
 	c.settleDuplicates()
 }
 
-// pooled reports whether an application server gives the consumer's messages to several sessions at
-// the same time: one that goes on says nothing about the others.
+// pooled reports whether an application server distributes the consumer's messages to several
+// concurrent sessions. Progress in one of these sessions says nothing about the others.
 func (k *consumer) pooled() bool { return k.id.SessionID == -1 }
 
-// name settles a message that the client had before and has acknowledged now.
+// ackOldCopy handles the acknowledgement of a message that was delivered on an earlier connection.
+// If the client has already rejected the new copy, that copy is consumed. Otherwise the
+// acknowledgement is recorded.
 func (c *connection) ackOldCopy(k *consumer, a *wire.MessageAck, id *wire.MessageID) {
 	if !c.reconnected || id.ProducerID == nil {
 		return
@@ -227,7 +237,7 @@ func (h *seenMessages) dropLocked(key copyKey) {
 	h.numRejected.Store(int32(len(h.rejected)))
 }
 
-// decideRefused settles the refused messages of which it is known now what became of them.
+// settleDuplicates settles the rejected duplicates whose outcome is now known.
 func (c *connection) settleDuplicates() {
 	h := &c.seenMessages
 	if h.numRejected.Load() == 0 {
@@ -248,7 +258,8 @@ func (c *connection) settleDuplicates() {
 	}
 }
 
-// settle tells the broker, unless the consumer has ended: then the message has gone back.
+// settle reports the outcome to the broker. If the consumer has closed, the message is already back
+// in its queue.
 func (r *rejectedDuplicate) settle(outcome broker.Outcome) {
 	r.consumer.calls.Lock()
 	defer r.consumer.calls.Unlock()
@@ -257,8 +268,8 @@ func (r *rejectedDuplicate) settle(outcome broker.Outcome) {
 	}
 }
 
-// leave is told that a consumer ends, which has seen the messages up to a broker sequence. What
-// it had refused goes back.
+// consumerClosed records that a consumer is closing after it has seen the messages up to the broker
+// sequence last. The duplicates that it rejected go back to their queue.
 func (h *seenMessages) consumerClosed(k *consumer, last int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -273,23 +284,24 @@ func (h *seenMessages) consumerClosed(k *consumer, last int64) {
 	}
 }
 
-// returnLocked notes that a refused message goes back.
+// returnLocked records that a rejected duplicate goes back to its queue.
 func (h *seenMessages) returnLocked(key copyKey) {
 	if h.returned == nil {
 		h.returned = make(map[copyKey]struct{})
 	}
 	if len(h.returned) >= maxReturned {
-		clear(h.returned) // what comes again is refused once more, and noted again
+		clear(h.returned) // a forgotten message is rejected once more and recorded again
 	}
 	h.returned[key] = struct{}{}
 }
 
-// leaveUndoneLocked notes where a consumer may have left something undone.
+// markUnfinishedLocked records a destination in which a consumer may have left a message
+// unfinished.
 func (h *seenMessages) markUnfinishedLocked(from message.Destination) {
 	if h.unfinished == nil {
 		h.unfinished = make(map[message.Destination]struct{})
 	}
-	if len(h.unfinished) >= maxUnfinished { // anywhere, then
+	if len(h.unfinished) >= maxUnfinished { // too many to track: mark every destination
 		clear(h.unfinished)
 		h.unfinished[message.Destination{Kind: message.Queue, Name: ">"}] = struct{}{}
 		h.unfinished[message.Destination{Kind: message.Topic, Name: ">"}] = struct{}{}

@@ -7,12 +7,12 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// aliases are the messages that the client takes for duplicates, and that it gets again under another
-// identity. Their JMSMessageID stays the same.
+// aliases holds the messages that the client has rejected as duplicates and that will be
+// redelivered under a new identity. Their JMSMessageID does not change.
 //
-// This is for consumers that acknowledge one by one in transactions. Such a consumer never shows that it is
-// done with earlier messages, so a refused message would stay with it for ever. The second delivery is
-// safe: only one commit can consume the message.
+// Aliases are for consumers that acknowledge individually in transactions. Such a consumer never
+// shows that it has finished with earlier messages, so a rejected message would stay assigned to it
+// forever. The second delivery is safe, because only one commit can consume the message.
 type aliases struct {
 	count atomic.Int32 // len(keys)
 
@@ -20,18 +20,18 @@ type aliases struct {
 	keys map[messageKey]struct{}
 }
 
-// add has the next delivery of a message get another identity.
+// add gives the next delivery of a message a new identity.
 func (a *aliases) add(key messageKey) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.keys == nil || len(a.keys) >= maxTracked {
-		a.keys = make(map[messageKey]struct{}) // a message that is refused again is added again
+		a.keys = make(map[messageKey]struct{}) // a message that is rejected again is added again
 	}
 	a.keys[key] = struct{}{}
 	a.count.Store(int32(len(a.keys)))
 }
 
-// apply changes the identity of an outgoing message if the client has refused it.
+// apply changes the identity of an outgoing message if the client has rejected it as a duplicate.
 func (a *aliases) apply(m *wire.Message) {
 	if a.count.Load() == 0 || m == nil {
 		return
@@ -48,7 +48,8 @@ func (a *aliases) apply(m *wire.Message) {
 	}
 }
 
-// acksIndividuallyInTransactions reports whether the consumer has done so on this connection.
+// acksIndividuallyInTransactions reports whether the consumer has sent an individual
+// acknowledgement in a transaction on this connection.
 func (k *consumer) acksIndividuallyInTransactions() bool {
 	k.calls.Lock()
 	defer k.calls.Unlock()

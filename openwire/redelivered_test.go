@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// twice has consumer 1 of a client receive "1" before a failover. The client comes back, and
-// consumer 2 gets the message, and others. It refuses the first one.
+// deliveredTwice delivers "1" to consumer 1 before a failover. After the client reconnects,
+// consumer 2 receives "1", "2" and "3".
 func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, Options{})
@@ -25,7 +25,7 @@ func deliveredTwice(t *testing.T) (address string, p *peer, old, now []*wire.Mes
 	return address, p, old, now
 }
 
-// comesBack has a client send messages to "q", and log in again after a failover.
+// sendAndReconnect sends messages to "q", causes a failover and logs the client in again.
 func sendAndReconnect(t *testing.T, texts ...string) (address string, p *peer) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, Options{})
@@ -38,23 +38,24 @@ func sendAndReconnect(t *testing.T, texts ...string) (address string, p *peer) {
 	return address, p
 }
 
-// dies ends the client's process, and holds that these messages are left.
+// crashAndExpect simulates a client crash, and checks that exactly these messages remain in the
+// queue.
 func (p *peer) crashAndExpect(address string, texts ...string) {
 	p.t.Helper()
 	p.conn.Close()
-	p = login(p.t, address, "c") // takes over: the old connection is over then
+	p = login(p.t, address, "c") // the takeover ensures that the old connection has ended
 	p.send("q", "last")
 	p.consume("q", 1, 10)
 	p.receive(append(texts, "last")...)
 }
 
-// TestRefusedByAnother has consumer 1 still work on a message that consumer 2 refuses. It is there
-// if the client dies, however consumer 2 goes on.
+// TestRefusedByAnother has consumer 2 reject a message that consumer 1 is still processing. The
+// message must survive a client crash, whatever consumer 2 acknowledges.
 func TestRefusedByAnother(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kind wire.AckType
-		all  bool // that came, the refused one among them
+		all  bool // acknowledge all deliveries, including the rejected one
 		left []string
 	}{
 		{"one", wire.AckStandard, false, []string{"1+1", "3+1"}},
@@ -76,8 +77,8 @@ func TestRefusedByAnother(t *testing.T) {
 	}
 }
 
-// TestRefusedAndNamed has consumer 1 acknowledge the message as it came the first time, after or
-// before consumer 2 refuses it. It is consumed.
+// TestRefusedAndAcknowledged has consumer 1 acknowledge the old copy before or after consumer 2
+// rejects the new copy. The message is consumed.
 func TestRefusedAndAcknowledged(t *testing.T) {
 	for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual} {
 		for _, first := range []bool{false, true} {
@@ -94,8 +95,8 @@ func TestRefusedAndAcknowledged(t *testing.T) {
 	}
 }
 
-// TestRefusedAndGoneOn has both consumers acknowledge messages that came after the failover.
-// They are done with what they had before.
+// TestRefusedAfterProgress has both consumers acknowledge messages that were delivered after the
+// failover. The rejected duplicate then leaves the queue.
 func TestRefusedAfterProgress(t *testing.T) {
 	address, p, _, now := deliveredTwice(t)
 	p.mustSucceed(&wire.MessagePull{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}})
@@ -106,7 +107,8 @@ func TestRefusedAfterProgress(t *testing.T) {
 	p.crashAndExpect(address, "3+1")
 }
 
-// TestRefusedAndClosed closes consumer 1, which may have left its message undone. A dead letter keeps it.
+// TestRefusedAndClosed closes consumer 1, which may have left its message unfinished. The message
+// is dead-lettered.
 func TestRefusedAndClosed(t *testing.T) {
 	address, p, old, now := deliveredTwice(t)
 	p.mustSucceed(duplicateAck(now[0]))
@@ -117,8 +119,8 @@ func TestRefusedAndClosed(t *testing.T) {
 	p.crashAndExpect(address, "3+1")
 }
 
-// TestRefusedAndClosedElsewhere closes a consumer of another queue, which may have left something
-// undone there. That says nothing about this queue.
+// TestRefusedAndClosedElsewhere closes a consumer of another queue, which may have left a message
+// of that queue unfinished. This queue is not affected.
 func TestRefusedAndClosedElsewhere(t *testing.T) {
 	address, p, old, now := deliveredTwice(t)
 	p.mustSucceed(ack(wire.AckStandard, old...))
@@ -133,8 +135,8 @@ func TestRefusedAndClosedElsewhere(t *testing.T) {
 	p.crashAndExpect(address)
 }
 
-// TestRefusedTwice has a consumer for each message, none of which goes on. The second one that refuses
-// a message makes a dead letter of it: it would come to each of them.
+// TestRefusedTwice uses a new consumer for each message, so no consumer makes progress. The second
+// rejection dead-letters the message, which would otherwise go to every consumer.
 func TestRefusedTwice(t *testing.T) {
 	_, p := sendAndReconnect(t, "1")
 	for i := range int64(2) {
@@ -146,8 +148,9 @@ func TestRefusedTwice(t *testing.T) {
 	p.receive("1")
 }
 
-// TestRefusedCopies has the client refuse a message in both queues that it was sent to. Each copy is
-// consumed once its own queue has gone on, and an acknowledgement that names one says nothing of the other.
+// TestRefusedCopies has the client reject a message in both queues that it was sent to. Each copy
+// is settled when the consumers of its own queue make progress. An acknowledgement of one copy does
+// not affect the other.
 func TestRefusedCopies(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		n, address := serve(t, broker.Config{}, Options{})
@@ -176,8 +179,8 @@ func TestRefusedCopies(t *testing.T) {
 	}
 }
 
-// TestRefusedAfterRetry has a client give up a message, and refuse it when an operator sends it back. It is
-// a dead letter again, and not taken as consumed.
+// TestRefusedAfterRetry has a client dead-letter a message, and reject it as a duplicate after an
+// operator moves it back. The message must be dead-lettered again, not treated as consumed.
 func TestRefusedAfterRetry(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c", failover(false))
@@ -197,8 +200,9 @@ func TestRefusedAfterRetry(t *testing.T) {
 	p.receive("1")
 }
 
-// TestRefusedInServerSession: the sessions of an application server share a consumer. One that goes on
-// says nothing about another one, which may still work on the message.
+// TestRefusedInServerSession uses a consumer that the sessions of an application server share.
+// Progress in one session says nothing about another session, which may still be processing the
+// message.
 func TestRefusedInServerSession(t *testing.T) {
 	address, p := sendAndReconnect(t, "1")
 	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1},

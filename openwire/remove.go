@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// remove ends a connection, a session, a producer or a consumer.
+// remove closes a connection, a session, a producer or a consumer.
 func (c *connection) remove(l *sessionQueue, r request, info *wire.RemoveInfo) {
 	switch id := info.ObjectID.(type) {
 	case *wire.ConsumerID:
@@ -31,7 +31,7 @@ func (c *connection) remove(l *sessionQueue, r request, info *wire.RemoveInfo) {
 	c.answer(r, nil)
 }
 
-// ofSession returns the consumers of a session, or all of them for nil.
+// consumersOf returns the consumers of a session, or all consumers if id is nil.
 func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,9 +44,9 @@ func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 	return all
 }
 
-// bye ends the login with its client id, consumers, transactions and temporary destinations.
-// The response follows the last acknowledgements of the consumers, and the messages that wait
-// behind a blocked message. The client then closes the socket, or logs in again.
+// logout ends the login and releases its client ID, consumers, transactions and temporary
+// destinations. The response is sent after the consumers' last acknowledgements and any messages
+// queued behind a blocked send are complete. The client then closes the socket or logs in again.
 func (c *connection) logout(r request, last int64) {
 	all := c.consumersOf(nil)
 	bc, loggedOut, settled := c.bc, c.loggedOut, make(chan struct{})
@@ -64,7 +64,7 @@ func (c *connection) logout(r request, last int64) {
 	}
 	c.Work.Go(func() {
 		c.Turns.Idle()
-		for _, k := range c.consumersOf(nil) { // they waited behind a blocked command
+		for _, k := range c.consumersOf(nil) { // consumers whose creation was queued behind a blocked command
 			k.end(last, nil)
 		}
 		bc.After(done)
@@ -80,8 +80,8 @@ func (c *connection) logout(r request, last int64) {
 	})
 }
 
-// unsubscribe deletes a durable subscription of this client. The command names a client,
-// too, which does not count: nobody deletes the subscriptions of others.
+// unsubscribe deletes a durable subscription of this client. The client ID in the command is
+// ignored, so a client cannot delete another client's subscriptions.
 func (c *connection) unsubscribe(l *sessionQueue, r request, name string) {
 	done := func(err error) {
 		if err != nil && broker.KindOf(err) == broker.KindNotFound {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestUnsubscribe deletes the durable subscription of one client. Another one cannot do it
-// by naming the first.
+// TestUnsubscribe deletes a client's durable subscription. Another client cannot delete it by using
+// the owner's client ID.
 func TestUnsubscribe(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
@@ -34,8 +34,8 @@ func TestUnsubscribe(t *testing.T) {
 	}
 }
 
-// TestNamelessSubscription has a durable subscription whose name is empty, and not null. It gets what
-// is sent while its client is away.
+// TestNamelessSubscription creates a durable subscription whose name is empty but not null. The
+// subscription receives messages that are sent while its consumer is closed.
 func TestNamelessSubscription(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -53,7 +53,7 @@ func TestNamelessSubscription(t *testing.T) {
 	p.mustSucceed(&wire.RemoveSubscriptionInfo{ClientID: "c"})
 }
 
-// TestDeleteDestination deletes what nobody uses, with the messages that are in it.
+// TestDeleteDestination deletes an unused destination together with its messages.
 func TestDeleteDestination(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -61,7 +61,7 @@ func TestDeleteDestination(t *testing.T) {
 		return &wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Destination: &wire.Destination{Kind: kind, Name: name}, OperationType: wire.RemoveDestination}
 	}
 	p.send("d", "1")
-	p.mustSucceed(remove(wire.TypeTopic, "d")) // is not the queue of that name
+	p.mustSucceed(remove(wire.TypeTopic, "d")) // does not affect the queue of the same name
 	id := p.consume("d", 1, 10)
 	p.receive("1")
 	if e := p.mustFail(remove(wire.TypeQueue, "d")); e.Class != "javax.jms.JMSException" {
@@ -75,7 +75,7 @@ func TestDeleteDestination(t *testing.T) {
 	p.receive("2")
 }
 
-// TestBlankHeaders keeps "" and null apart.
+// TestBlankHeaders checks that empty headers stay distinct from null headers.
 func TestBlankHeaders(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -95,9 +95,9 @@ func TestBlankHeaders(t *testing.T) {
 	}
 }
 
-// TestGoneAfterMessages sends messages that want no response, and closes the socket while the first
-// of them waits for its queue to be made, with a farewell or without. None is lost, and what the client
-// had not acknowledged goes to others at once.
+// TestDisconnectAfterAsyncSends sends messages asynchronously, and closes the socket while the
+// first is blocked on the creation of its queue, with or without a ShutdownInfo. No message is
+// lost, and the client's unacknowledged messages go to other consumers immediately.
 func TestDisconnectAfterAsyncSends(t *testing.T) {
 	for _, shutdown := range []bool{false, true} {
 		n, address := serve(t, broker.Config{}, Options{})
@@ -114,7 +114,7 @@ func TestDisconnectAfterAsyncSends(t *testing.T) {
 			p.write(&wire.ShutdownInfo{})
 		}
 		p.conn.Close()
-		other.receive("mine+1")       // the broker has noticed
+		other.receive("mine+1")       // the broker has detected the disconnect
 		for n.Broker.HasClient("c") { // the client id is released after the consumers
 			runtime.Gosched()
 		}
@@ -125,8 +125,8 @@ func TestDisconnectAfterAsyncSends(t *testing.T) {
 	}
 }
 
-// TestGoodbyeAfterMessages sends messages that want no response, and ends the connection while
-// the first of them waits for its queue to be made. None is lost.
+// TestLogoutAfterAsyncSends sends messages asynchronously, and logs out while the first is blocked
+// on the creation of its queue. No message is lost.
 func TestLogoutAfterAsyncSends(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -139,7 +139,7 @@ func TestLogoutAfterAsyncSends(t *testing.T) {
 	p.command++
 	p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
 	p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-	p.expect(wire.TypeKeepAliveInfo) // and nothing before it
+	p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 	n.Hold(false, false)
 	p.expect(wire.TypeResponse)
 	p.write(&wire.ShutdownInfo{})
@@ -148,8 +148,8 @@ func TestLogoutAfterAsyncSends(t *testing.T) {
 	p.receive("1", "2")
 }
 
-// TestSlowConsumer has a consumer that takes nothing while messages wait. The client is told to close it, and what it had goes to
-// another one of the same connection.
+// TestSlowConsumer stalls a consumer while messages are pending. The broker asks the client to
+// close the consumer, and its messages go to another consumer of the same connection.
 func TestSlowConsumer(t *testing.T) {
 	policy := broker.DefaultPolicy()
 	policy.Slow = broker.Slow{Abort: true, MaxCount: 1}

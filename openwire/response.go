@@ -7,13 +7,13 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A request is a command that may want a response.
+// A request identifies a command and records whether the command needs a response.
 type request struct {
 	id       int32
 	response bool
 }
 
-// expect notes that a response is owed, if the client wants one.
+// expect counts a pending response if the command needs one.
 func (c *connection) expect(d wire.Command) request {
 	h := d.Header()
 	if h.ResponseRequired {
@@ -24,8 +24,8 @@ func (c *connection) expect(d wire.Command) request {
 	return request{h.CommandID, h.ResponseRequired}
 }
 
-// answer ends a request with its outcome. An error that nobody asked for is reported
-// all the same, but for those of transactions, which wait for the commit.
+// answer completes a request with its outcome. If the request needs no response, an error is sent
+// as a ConnectionError. Callers defer errors within a transaction to the commit instead.
 func (c *connection) answer(r request, err error) {
 	if err == nil {
 		if r.response {
@@ -41,7 +41,7 @@ func (c *connection) answer(r request, err error) {
 	c.opt.Logger.Debug("OpenWire command refused", "remote", c.remote, "class", t.Class, "error", err)
 	var e *exception
 	last := errors.As(err, &e) && e.fatal
-	if last && t.Class != exceptionClasses[broker.KindSecurity] { // refused logins have a line of their own
+	if last && t.Class != exceptionClasses[broker.KindSecurity] { // refused logins are logged separately
 		c.Blame(err)
 	}
 	it := item{command: &wire.ExceptionResponse{Response: wire.Response{CorrelationID: r.id}, Exception: t}, response: true}
@@ -60,13 +60,13 @@ func (c *connection) answer(r request, err error) {
 // respond queues a response.
 func (c *connection) respond(d wire.Data) { c.Push(item{command: d, response: true}) }
 
-// send queues a command that answers nothing.
+// send queues a command that is not a response.
 func (c *connection) send(d wire.Data) { c.Push(item{command: d}) }
 
-// settle returns what the broker calls with the outcome of a request.
+// callback returns the function that the broker calls with the outcome of a request.
 func (c *connection) callback(r request) func(error) {
 	if !r.response {
-		return c.doneNoResponse // most acknowledgements
+		return c.doneNoResponse // the usual case for acknowledgements
 	}
 	return func(err error) { c.answer(r, err) }
 }

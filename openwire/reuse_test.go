@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestReuse has the broker hold messages while the connection that brought them reads later
-// commands into the same structures and buffers.
+// TestReuse checks that stored messages stay intact while their connection reads later commands
+// into the same structures and buffers.
 func TestReuse(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A line handles the commands of one session in their order. What belongs to no session
-// has a line of its own.
+// A sessionQueue is the request queue of one session. It keeps the session's commands in order.
+// Commands without a session use a separate, main queue.
 type sessionQueue struct {
 	duplex.Line
 	conn *broker.Conn // nil before the login
@@ -19,12 +19,12 @@ func newSessionQueue(conn *broker.Conn) *sessionQueue {
 	return &sessionQueue{conn: conn, txs: make(map[wire.LocalTransactionID]*broker.Tx)}
 }
 
-// lines finds the line of a command. Only the reading goroutine uses it.
+// sessionQueues maps commands to their sessionQueue. Only the reading goroutine uses it.
 type sessionQueues struct {
 	main     *sessionQueue
-	sessions map[int64]*sessionQueue // by the session's number
-	txs      map[any]*sessionQueue   // where a transaction has work, by its id as a value
-	ended    []any                   // ids of branches among them whose next step may come elsewhere, the oldest first
+	sessions map[int64]*sessionQueue // by session number
+	txs      map[any]*sessionQueue   // the queue of each transaction, by txKey
+	ended    []any                   // keys in txs of ended XA branches, oldest first; another connection may finish them
 	exceeded bool                    // checkLimit has failed: commands are ignored until the error is written
 }
 
@@ -34,7 +34,7 @@ func (s *sessionQueues) init() {
 	s.txs = make(map[any]*sessionQueue)
 }
 
-// checkLimit returns an error if the client has named too many sessions or transactions.
+// checkLimit returns an error if the client has too many sessions or transactions.
 func (s *sessionQueues) checkLimit() error {
 	if max(len(s.sessions), len(s.txs)) > limits.OpenWireSessions {
 		return invalid("a connection may have %d sessions, and as many open transactions", limits.OpenWireSessions)
@@ -42,9 +42,9 @@ func (s *sessionQueues) checkLimit() error {
 	return nil
 }
 
-// of returns the line of a command. A transaction has that of the session which did the first
-// work in it: its commit does not say whose it is, and must not overtake what other sessions do
-// in it.
+// queueFor returns the queue for a command. A transaction uses the queue of the first session that
+// worked in it. A commit does not name a session, and it must not overtake the work of any session
+// in the transaction.
 func (s *sessionQueues) queueFor(d wire.Data) *sessionQueue {
 	switch d := d.(type) {
 	case *wire.Message:
@@ -104,8 +104,8 @@ func (s *sessionQueues) session(number int64) *sessionQueue {
 	return l
 }
 
-// within returns the line of a transaction, which is l if it has none yet, or l if there is
-// no transaction.
+// forTransaction returns the queue of a transaction, and assigns l to the transaction if it has no
+// queue yet. It returns l if tx is nil.
 func (s *sessionQueues) forTransaction(l *sessionQueue, tx wire.TransactionID) *sessionQueue {
 	id := txKey(tx)
 	if id == nil {
@@ -117,7 +117,7 @@ func (s *sessionQueues) forTransaction(l *sessionQueue, tx wire.TransactionID) *
 	return s.txs[id]
 }
 
-// valueOf returns the id of a transaction as something to compare, nil for none.
+// txKey returns a transaction ID as a comparable value, or nil if tx is nil.
 func txKey(tx wire.TransactionID) any {
 	switch id := tx.(type) {
 	case *wire.LocalTransactionID:
@@ -128,10 +128,10 @@ func txKey(tx wire.TransactionID) any {
 	return nil
 }
 
-// maxLeft is how many branches on which the work has ended keep their line.
+// maxEndedBranches is the number of ended or prepared XA branches that keep their queue.
 const maxEndedBranches = 64
 
-// step forgets the line of a transaction that ends.
+// step removes the queue assignment of a transaction that is ending.
 func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 	switch step {
 	case wire.Begin:
@@ -145,8 +145,8 @@ func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 	}
 }
 
-// route handles a command, or leaves it to its line, which it returns. Other sessions have nothing to do
-// with a command that is held back [S4].
+// route handles a command or adds it to its session's queue, and returns that queue. A blocked
+// command does not delay other sessions [S4].
 func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 	if c.queues.exceeded || c.handledAfterLogout(d) {
 		return c.queues.main, true
@@ -175,10 +175,10 @@ func (c *connection) enqueue(l *sessionQueue, d wire.Data) bool {
 	})
 }
 
-// overtakes reports whether a command may be handled before a blocked one. An
-// acknowledgement within a transaction keeps its place before the commit, and what a
-// consumer asks for its place behind the begin of that consumer: after a failover the client
-// does not wait for responses.
+// mayOvertake reports whether a command may be handled before a blocked command of its session. An
+// acknowledgement in a transaction must stay before the commit. A ConsumerControl or MessagePull
+// must stay after the ConsumerInfo that creates its consumer, because the client does not wait for
+// responses after a failover.
 func (c *connection) mayOvertake(d wire.Data) bool {
 	switch d := d.(type) {
 	case *wire.MessageAck:
@@ -198,5 +198,5 @@ func payloadSize(d wire.Data) int {
 	return 0
 }
 
-// blocking makes a call of the broker that may block.
+// blocking runs a broker call that may block.
 func (c *connection) blocking(l *sessionQueue, call func()) { c.Turns.Blocking(&l.Line, call) }

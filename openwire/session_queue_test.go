@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestBlockedSession has one session wait for room in a queue, which another session of
-// the same connection makes.
+// TestBlockedSession blocks one session on a full queue, which another session of the same
+// connection then drains.
 func TestBlockedSession(t *testing.T) {
 	full := broker.DefaultPolicy()
 	full.QueueMessages = 1
@@ -44,9 +44,9 @@ func TestBlockedSession(t *testing.T) {
 	}
 }
 
-// TestConsumerThatWaits does what the failover transport does: it begins consumers without a
-// prefetch, and asks for messages before they are answered. The first consumer waits for
-// its queue to be made, so the second one is not there yet.
+// TestConsumerThatWaits imitates the failover transport: it creates consumers with a prefetch of 0,
+// and requests messages without waiting for the responses. The first consumer is blocked while its
+// queue is created, so the second consumer does not exist yet.
 func TestConsumerThatWaits(t *testing.T) {
 	second := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}
 	for _, requested := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
@@ -60,14 +60,14 @@ func TestConsumerThatWaits(t *testing.T) {
 		}
 		p.write(requested)
 		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-		p.expect(wire.TypeKeepAliveInfo) // all of it was read
+		p.expect(wire.TypeKeepAliveInfo) // the broker has read all commands
 		n.Hold(false, false)
 		p.receive("1")
 	}
 }
 
-// TestBranchesThatEndElsewhere has a connection take part in branches that another one prepares
-// and commits. It must not remember all of them.
+// TestBranchesThatEndElsewhere has a connection join XA branches that another connection prepares
+// and commits. The connection must not keep state for all of them.
 func TestBranchesThatEndElsewhere(t *testing.T) {
 	var s sessionQueues
 	s.init()

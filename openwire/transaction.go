@@ -5,11 +5,10 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// maxTransactions bounds what a session may have open at the same time. Java clients have
-// one.
+// maxTransactions limits the open transactions of a session. A Java session has only one.
 const maxTransactions = 1000
 
-// transact takes a transaction one step further.
+// transact handles a TransactionInfo.
 func (c *connection) transact(l *sessionQueue, r request, info *wire.TransactionInfo) {
 	if info.Step == wire.Recover {
 		c.recoverBranches(r)
@@ -29,7 +28,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 	switch info.Step {
 	case wire.Begin:
-		c.answer(r, nil) // nobody knows yet which session's it is
+		c.answer(r, nil) // the session of the transaction is not known yet
 		return
 	case wire.CommitOnePhase, wire.Rollback:
 	default:
@@ -49,9 +48,9 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 }
 
-// transaction returns the transaction that a command belongs to, and begins it if it is
-// not open: a client that consumes only does not always say so. The error is errAgain if the
-// command has had its effect before.
+// transaction returns the transaction that a command belongs to. It begins the transaction if
+// necessary, because a client that only consumes does not always send Begin. It returns errIgnored
+// if the command must have no effect.
 func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (*broker.Tx, error) {
 	if x, ok := id.(*wire.XATransactionID); ok {
 		return c.branch(l, x)

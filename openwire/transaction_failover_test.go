@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// interrupted has a client receive "1" and "3" in a transaction, and another one "2", before a
-// failover. The client comes back and gets all of them. It expects the two that it had, says so,
-// and will acknowledge them as they came the first time.
+// txAcrossFailover delivers "1" and "3" to a transacted client and "2" to another client, and
+// causes a failover. The first client reconnects and receives all three messages. It confirms the
+// two resent messages, and will acknowledge their old copies.
 func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, o)
@@ -34,7 +34,7 @@ func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, ol
 	return p, id, old, now
 }
 
-// end acknowledges messages in a transaction, and commits it or rolls it back.
+// ackAndFinish acknowledges messages in a transaction, and then commits or rolls back.
 func (p *peer) ackAndFinish(number int64, step wire.TransactionStep, all ...*wire.MessageDispatch) {
 	p.t.Helper()
 	tx := &wire.LocalTransactionID{Value: number, ConnectionID: wire.ConnectionID{Value: p.id}}
@@ -44,7 +44,7 @@ func (p *peer) ackAndFinish(number int64, step wire.TransactionStep, all ...*wir
 	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: step})
 }
 
-// left holds that these messages are in the queue when the consumer has gone.
+// closeAndExpect closes a consumer, and checks that exactly these messages remain in the queue.
 func (p *peer) closeAndExpect(id *wire.ConsumerID, texts ...string) {
 	p.t.Helper()
 	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
@@ -53,24 +53,24 @@ func (p *peer) closeAndExpect(id *wire.ConsumerID, texts ...string) {
 	p.receive(append(texts, "last")...)
 }
 
-// TestReplayAmongOthers commits a transaction that was open during a failover. The message of
-// another consumer, which came between its own, stays.
+// TestReplayAmongOthers commits a transaction that was open during a failover. Another consumer's
+// message, which lies between the transaction's messages, stays in the queue.
 func TestReplayAmongOthers(t *testing.T) {
 	p, id, old, _ := txAcrossFailover(t, Options{})
 	p.ackAndFinish(1, wire.CommitOnePhase, old...)
 	p.closeAndExpect(id, "2+1")
 }
 
-// TestReplayGoesOn consumes one more message in such a transaction. It came before one that the
-// client had.
+// TestReplayWithNewMessage consumes an additional message in a transaction that was open during a
+// failover. The new message was delivered before one of the resent messages.
 func TestReplayWithNewMessage(t *testing.T) {
 	p, id, old, now := txAcrossFailover(t, Options{})
 	p.ackAndFinish(1, wire.CommitOnePhase, old[0], old[1], now[1])
 	p.closeAndExpect(id)
 }
 
-// TestReplayRolledBack rolls such a transaction back. The client has the messages, and commits
-// them in the next one.
+// TestReplayRolledBack rolls back a transaction that was open during a failover. The client keeps
+// the messages and commits them in the next transaction.
 func TestReplayRolledBack(t *testing.T) {
 	p, id, old, _ := txAcrossFailover(t, Options{})
 	p.ackAndFinish(1, wire.Rollback, old...)
@@ -78,8 +78,8 @@ func TestReplayRolledBack(t *testing.T) {
 	p.closeAndExpect(id, "2+1")
 }
 
-// TestReplayFromClockAhead commits such a transaction at a node whose clock is an hour behind
-// that of the one before.
+// TestReplayFromClockAhead commits a transaction after a failover to a node whose clock is an hour
+// behind the previous master's.
 func TestReplayFromClockAhead(t *testing.T) {
 	var logins atomic.Int64
 	behind := func() time.Time { return time.Unix(1e9-3600*logins.Add(1), 0) }
@@ -88,14 +88,14 @@ func TestReplayFromClockAhead(t *testing.T) {
 	p.closeAndExpect(id, "2+1")
 }
 
-// clock returns a clock for each login, and that of the second one is behind.
+// laggingClock returns a clock that moves back by the given duration on each call.
 func laggingClock(behind time.Duration) func() time.Time {
 	var logins atomic.Int64
 	return func() time.Time { return time.Unix(1e9, 0).Add(-behind * time.Duration(logins.Add(1))) }
 }
 
-// TestNumbersDoNotMeet acknowledges a message of an earlier connection, whose node had a clock that was
-// a little ahead. It is no message of this connection.
+// TestSequencesDoNotOverlap acknowledges a message from an earlier connection, whose node's clock
+// was slightly ahead. The acknowledgement must not match a delivery on this connection.
 func TestSequencesDoNotOverlap(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
 	p := login(t, address, "c", failover(false))
@@ -114,8 +114,8 @@ func TestSequencesDoNotOverlap(t *testing.T) {
 	p.receive("1+1", "2", "3")
 }
 
-// TestSeenAfterClockAhead closes a client that has seen a message and reports a higher number, which a
-// node gave it whose clock was ahead. The message comes again with its mark.
+// TestSeenAfterClockAhead closes a client that reports a broker sequence from a node whose clock
+// was ahead. The messages that the client may have seen are redelivered with the redelivered flag.
 func TestSeenAfterClockAhead(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(time.Hour)})
 	p := login(t, address, "c", failover(false))

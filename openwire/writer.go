@@ -7,17 +7,18 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// An item is one command in the queue of the writer.
+// An item is an entry in the write queue.
 type item struct {
 	delivery      *broker.Delivery
-	consumer      *consumer     // of the delivery
-	command       wire.Data     // nil: the Response that says nothing but "done"
-	correlationID int32         // the command that this Response is for
-	response      bool          // it was owed, and confirms something
-	use           *wire.Options // no command: what was agreed holds from here on
+	consumer      *consumer     // the recipient of delivery
+	command       wire.Data     // nil means a plain Response
+	correlationID int32         // ID of the command that the plain Response answers
+	response      bool          // the item is a pending response, and needs the lease
+	use           *wire.Options // if set, the item only switches the encoder to these options
 }
 
-// A writer encodes what the client is told. The order of encoding must be the order on the wire.
+// A writer encodes outgoing commands. Commands must be encoded in the order in which they are
+// written.
 type writer struct {
 	declined bool // a message was too large for the client; only the first is logged
 
@@ -49,8 +50,8 @@ func (w *writer) Encode(it *item) (err error) {
 	return err
 }
 
-// encodeDelivery encodes a message. One that this client cannot take, because it is
-// longer than the client allows for example, is left to other consumers.
+// encodeDelivery encodes a message. If the client cannot receive the message, for example because
+// it exceeds the client's frame size, the message is left to other consumers.
 func (w *writer) encodeDelivery(it *item) (err error) {
 	c, d := w.c, it.delivery
 	if it.consumer.closed.Load() {
@@ -86,7 +87,8 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	return err
 }
 
-// Sent lets go of what was written, so that what the client has and did not acknowledge holds no bodies.
+// Sent releases the messages that were written, so that unacknowledged deliveries do not keep their
+// bodies in memory.
 func (w *writer) Sent() {
 	for _, d := range w.sent {
 		d.Message = nil
@@ -96,7 +98,7 @@ func (w *writer) Sent() {
 	w.sent = w.sent[:0]
 }
 
-// HangUp ends the client's connection at the broker.
+// HangUp closes the broker's side of the connection.
 func (w *writer) HangUp() {
 	w.c.mu.Lock()
 	bc := w.c.bc

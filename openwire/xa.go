@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What a prepare answers [XA §3.8].
+// Results of a prepare [XA §3.8].
 const (
 	voteYes      = 0 // XA_OK
-	voteReadOnly = 3 // XA_RDONLY: nothing was done, and the branch has ended
+	voteReadOnly = 3 // XA_RDONLY: the branch did no work and is complete
 )
 
-// xaCodes is the one table of the codes that errors about branches become; a branch that was
-// rolled back, for whatever reason, has its own [XA §3.7].
+// xaCodes maps branch errors to XA error codes. A branch that was rolled back always reports
+// xaRolledBack, whatever the reason [XA §3.7].
 var xaCodes = []struct {
 	err  error
 	code int
@@ -32,11 +32,11 @@ var xaCodes = []struct {
 const (
 	xaRolledBack  = 100 // XA_RBROLLBACK
 	xaFailed      = -3  // XAER_RMERR
-	xaUnavailable = -7  // XAER_RMFAIL: the branch is as it was
+	xaUnavailable = -7  // XAER_RMFAIL: the branch is unchanged
 )
 
-// xaError turns an error about a branch into the exception that Java's clients look for: the
-// code is at the end of its text.
+// xaError converts a branch error to an XAException. Java clients parse the error code from the end
+// of the message.
 func xaError(err error) error {
 	if err == nil || mustNotAnswer(err) {
 		return err
@@ -61,8 +61,9 @@ func xid(id *wire.XATransactionID) store.Xid {
 	return store.Xid{Format: id.FormatID, Global: id.GlobalTransactionID, Branch: id.BranchQualifier}
 }
 
-// errAgain says that a command in a branch has no effect: the client repeats it after a failover,
-// and the branch is prepared or has ended; or the branch can only be rolled back.
+// errIgnored means that a command in an XA branch has no effect. Either the client is replaying the
+// command after a failover and the branch is already prepared or complete, or the branch is
+// rollback-only.
 var errIgnored = errors.New("the branch has it already, or will be rolled back")
 
 // branch returns the transaction of a branch that is still open.
@@ -74,7 +75,7 @@ func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.
 	return tx, xaError(err)
 }
 
-// beginBranch begins a branch, or the part that another session does in it.
+// beginBranch begins a branch, or joins a branch that another session has begun.
 func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) error {
 	if c.xaReplay.take(id) {
 		if err := l.conn.RepeatBranch(xid(id)); err != nil {
@@ -85,10 +86,10 @@ func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) erro
 	return err
 }
 
-// confirmsOutsideBranch reports whether an acknowledgement only confirms a resent message. A Java client
-// with individual acknowledgements confirms such a message under the id of its open branch. If the
-// application has ended the branch meanwhile, the id is missing. The branch is then rolled back, so the
-// acknowledgement must not consume the message.
+// confirmsOutsideBranch reports whether an acknowledgement only confirms a resent message. A Java
+// client with individual acknowledgements confirms such a message under the ID of its open branch.
+// If the application has ended the branch in the meantime, the ID is missing. The branch is then
+// rolled back, so the acknowledgement must not consume the message.
 func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
 	if !c.reconnected || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.xaReplay.hasReplayed() {
 		return false
@@ -97,7 +98,7 @@ func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
 	return k != nil && delivery != 0 && !k.fresh(delivery)
 }
 
-// unlessAgain returns err, or nil if the command is to have no effect.
+// unlessIgnored returns nil if err is errIgnored, and err otherwise.
 func unlessIgnored(err error) error {
 	if errors.Is(err, errIgnored) {
 		return nil
@@ -105,7 +106,7 @@ func unlessIgnored(err error) error {
 	return err
 }
 
-// distribute takes a branch one step further.
+// transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	x := xid(id)
 	done := func(err error) { c.answer(r, xaError(err)) }
@@ -135,7 +136,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 		c.blocking(l, func() {
 			l.conn.RollbackBranch(x, func(err error) {
 				if c.reconnected && errors.Is(err, broker.ErrNoBranch) {
-					err = nil // it is repeated
+					err = nil // the client has resent the rollback
 				}
 				done(err)
 			})
@@ -147,14 +148,14 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	}
 }
 
-// respondTo answers a prepare.
+// respondVote sends the result of a prepare.
 func (c *connection) respondVote(r request, vote int) {
 	if r.response {
 		c.respond(&wire.IntegerResponse{Response: wire.Response{CorrelationID: r.id}, Result: int32(vote)})
 	}
 }
 
-// recoverBranches lists what a transaction manager may have to end.
+// recoverBranches sends the list of branches that a transaction manager may have to complete.
 func (c *connection) recoverBranches(r request) {
 	all := []wire.Data{}
 	for _, b := range c.bc.Branches() {

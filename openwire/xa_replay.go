@@ -7,30 +7,29 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// replaying is for how long after its login a client may repeat branches, if nothing shows
-// earlier that it does not any more.
+// replayWindow is the maximum time after a login during which a new XA branch may be a replay.
 const replayWindow = 5 * time.Second
 
-// repeated finds the branches that a client had begun on an earlier connection. It repeats the
-// messages of those that are not prepared, and leaves out their acknowledgements; other
-// connections that took part repeat theirs, sooner or later. Nobody can know whether a branch is
-// whole then, so it may only be rolled back.
+// xaReplay detects XA branches that a client began on an earlier connection. The client replays the
+// messages of its unprepared branches, but not their acknowledgements. Other connections in the
+// same branch replay their part at some other time. The broker cannot determine whether such a
+// branch is complete, so the branch is rollback-only.
 //
-// Nothing in a command says that it is repeated. But the client has an order: sessions with their
-// producers and consumers, then open transactions, then requests that had no answer, and then it
-// goes on. What belongs to a later part shows that no branch is repeated any more. A branch that
-// begins before that may be a new one, and is rolled back without need.
+// A command has no flag that marks it as replayed, but the client replays in a fixed order:
+// sessions with their producers and consumers, then open transactions, then unanswered requests.
+// New work follows. A command from a later phase shows that the replay of branches is over. A new
+// branch that begins before such a command is mistaken for a replay and rolled back unnecessarily.
 type xaReplay struct {
-	// Only the reading goroutine uses these.
-	until          time.Time // zero: nothing is repeated any more
-	inTransactions bool      // it has come to these
+	// Only the reading goroutine uses these fields.
+	until          time.Time // end of the replay window; zero once the replay is over
+	inTransactions bool      // the replay has reached the transactions
 
 	mu            sync.Mutex
-	replayed      map[wire.XATransactionID]struct{} // that have begun, until their begin is handled
-	failedPrepare wire.XATransactionID              // the last one that was not prepared
+	replayed      map[wire.XATransactionID]struct{} // replayed branches whose Begin is not yet handled
+	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
 }
 
-// note is told of each command by the reading goroutine.
+// note inspects a command. The reading goroutine calls it for every command.
 func (s *xaReplay) note(d wire.Data) {
 	if s.until.IsZero() {
 		return
@@ -54,7 +53,7 @@ func (s *xaReplay) note(d wire.Data) {
 	}
 }
 
-// over reports whether a command shows that the client does not repeat transactions any more.
+// endsReplay reports whether a command shows that the client has finished replaying transactions.
 func (s *xaReplay) endsReplay(d wire.Data) bool {
 	switch d := d.(type) {
 	case *wire.WireFormatInfo, *wire.KeepAliveInfo, *wire.BrokerInfo, *wire.ConnectionInfo, *wire.ConnectionControl, *wire.ProducerInfo:
@@ -62,7 +61,7 @@ func (s *xaReplay) endsReplay(d wire.Data) bool {
 	case *wire.DestinationInfo, *wire.SessionInfo, *wire.ConsumerInfo:
 		return s.inTransactions
 	case *wire.RemoveInfo:
-		_, producer := d.ObjectID.(*wire.ProducerID) // of a transaction, which outlived it
+		_, producer := d.ObjectID.(*wire.ProducerID) // the replay recreates and removes the closed producers of a transaction
 		return !producer
 	case *wire.Message:
 		return d.TransactionID == nil
@@ -72,7 +71,8 @@ func (s *xaReplay) endsReplay(d wire.Data) bool {
 	return true
 }
 
-// refuse notes that a branch was not prepared: its client knows that if it rolls it back.
+// noteFailedPrepare records that a branch could not be prepared. A later rollback of that branch is
+// a reaction to the failure, so it is not part of the replay.
 func (s *xaReplay) noteFailedPrepare(id *wire.XATransactionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,14 +86,14 @@ func (s *xaReplay) prepareFailed(id wire.TransactionID) bool {
 	return ok && *x == s.failedPrepare
 }
 
-// any reports whether the client has repeated a branch on this connection.
+// hasReplayed reports whether the client has replayed a branch on this connection.
 func (s *xaReplay) hasReplayed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.replayed != nil
 }
 
-// take reports whether the begin of a branch is a repeated one.
+// take reports whether the Begin of a branch is a replay, and removes the branch from the set.
 func (s *xaReplay) take(id *wire.XATransactionID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

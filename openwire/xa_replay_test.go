@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestRepeated has a client log in again and begin a branch, after other commands. Some show that it
-// does not repeat branches any more.
+// TestXAReplayDetection begins a branch after a reconnect and various other commands. Some of those
+// commands show that the replay is over.
 func TestXAReplayDetection(t *testing.T) {
 	x, local, session := branchID("x"), &wire.LocalTransactionID{Value: 1}, &wire.SessionInfo{}
 	begin := &wire.TransactionInfo{TransactionID: branchID("other"), Step: wire.Begin}
@@ -51,15 +51,16 @@ func TestXAReplayDetection(t *testing.T) {
 	})
 }
 
-// TestManyRepeatedBranches: a client repeats each branch that another of its connections has ended, for
-// as long as it lives. They take no room from new ones.
+// TestManyRepeatedBranches checks that replayed branches do not count against the limit for new
+// branches. For its whole lifetime, a client replays every branch that another of its connections
+// has completed.
 func TestManyRepeatedBranches(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c", failover(true))
 	for i := range 10_001 {
 		p.write(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
 	}
-	p.consume("out", 1, 10) // it has come to an end with these
+	p.consume("out", 1, 10) // ends the replay
 	p.sendInBranch(branchID("new"), "1")
 	p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 	p.receive("1")

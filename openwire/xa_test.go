@@ -14,8 +14,8 @@ func branchID(name string) *wire.XATransactionID {
 	return &wire.XATransactionID{FormatID: 4711, GlobalTransactionID: name, BranchQualifier: "branch"}
 }
 
-// step takes a branch one step further and returns the answer in short: a vote, the number of
-// branches, "done" or the code of an error.
+// step sends a transaction step for a branch and summarizes the response: a vote, the number of
+// branches, "done" or an XA error code.
 func (p *peer) step(step wire.TransactionStep, id *wire.XATransactionID) string {
 	p.t.Helper()
 	info := &wire.TransactionInfo{Step: step}
@@ -68,7 +68,7 @@ func TestConfirmationOutsideBranch(t *testing.T) {
 	p.closeAndExpect(id, "2+1")
 }
 
-// TestBranchSteps goes through what a transaction manager may do, in order and out of it.
+// TestBranchSteps sends the operations of a transaction manager in valid and invalid orders.
 func TestBranchSteps(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -90,7 +90,7 @@ func TestBranchSteps(t *testing.T) {
 	x := branchID("x")
 	work(x, ack(wire.AckStandard, got...))
 	p.steps(x, wire.Prepare, "vote 0", wire.Recover, "1 branches", wire.Forget, "-6", wire.Rollback, "done", wire.Rollback, "-4")
-	p.mustSucceed(ack(wire.AckRedelivered, got...)) // the client handles it again by itself
+	p.mustSucceed(ack(wire.AckRedelivered, got...)) // the client redelivers the message locally
 	y := branchID("y")
 	work(y, ack(wire.AckStandard, got...))
 	p.steps(y, wire.CommitTwoPhase, "-6", wire.Prepare, "vote 0", wire.Prepare, "vote 0", wire.CommitTwoPhase, "done", wire.CommitTwoPhase, "done",
@@ -110,9 +110,9 @@ func TestBranchSteps(t *testing.T) {
 	p.receive("2")
 }
 
-// TestRepeatedBranch: after a failover a client repeats the commands of its branches, but not
-// the acknowledgements. What was prepared is, and answers as the first time. What was not, and
-// lacks something, is rolled back.
+// TestRepeatedBranch replays the commands of XA branches without their acknowledgements, as a
+// client does after a failover. A prepared branch stays prepared and returns the same vote. An
+// unprepared branch is incomplete and is rolled back.
 func TestRepeatedBranch(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -129,7 +129,7 @@ func TestRepeatedBranch(t *testing.T) {
 			a.TransactionID = id
 			p.mustSucceed(a)
 		} else {
-			p.command++ // the client leaves it out
+			p.command++ // the client does not replay the acknowledgement
 		}
 		m := p.message("out", name)
 		m.TransactionID = id
@@ -159,7 +159,7 @@ func TestRepeatedBranch(t *testing.T) {
 	p.receive("2+1")
 }
 
-// work sends a message in a branch, and ends that work.
+// sendInBranch begins a branch, sends a message in it and ends the branch.
 func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.t.Helper()
 	p.steps(x, wire.Begin, "done")
@@ -169,8 +169,9 @@ func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.steps(x, wire.End, "done")
 }
 
-// TestSharedBranch has two connections take part in a branch. One of them breaks, and repeats its
-// own part; or the master changes, and the other one is not back yet. The branch is not prepared.
+// TestSharedBranch has two connections join one branch. Either one connection fails and replays its
+// own part, or the master changes and only one connection has reconnected. The branch must not be
+// prepared.
 func TestSharedBranch(t *testing.T) {
 	for name, change := range map[string]func(n *solo.Node, c, d *peer){
 		"the first one breaks":  func(_ *solo.Node, c, _ *peer) { c.conn.Close() },
@@ -202,8 +203,9 @@ func TestSharedBranch(t *testing.T) {
 	}
 }
 
-// TestAbandonedBranch has the connection end that began a branch. The other one goes on, but cannot
-// prepare what is left, and still has the message that it acknowledged there.
+// TestAbandonedBranch closes the connection that began a branch. The other connection continues,
+// but it cannot prepare the incomplete branch. It still holds the message that it acknowledged in
+// the branch.
 func TestAbandonedBranch(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	c, d, x := login(t, address, "c"), login(t, address, "d"), branchID("x")
@@ -218,7 +220,7 @@ func TestAbandonedBranch(t *testing.T) {
 		d.mustSucceed(a)
 	}
 	take(x)
-	login(t, address, "c") // the first one is over
+	login(t, address, "c") // the takeover ends the first connection
 	d.sendInBranch(x, "out 2")
 	d.steps(x, wire.Prepare, "100")
 	d.mustSucceed(ack(wire.AckRedelivered, got...))

@@ -40,7 +40,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// benchmarkRead reads a command again and again, as a conversation does.
+// benchmarkRead reads the same command repeatedly and reuses its memory, as the server does.
 func benchmarkRead(b *testing.B, d Data, o Options) {
 	e := NewEncoder()
 	e.Use(o)

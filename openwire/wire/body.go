@@ -9,12 +9,12 @@ import (
 	"io"
 )
 
-// The bodies of messages. That of a bytes message is its bytes, that of an object
-// message a serialized object, into which nobody looks. For maps and streams see
-// DecodeMap and DecodeStream.
+// This file handles message bodies. The body of a bytes message is the raw bytes. The body of an
+// object message is a serialized Java object, which is never inspected. For map and stream
+// messages, see DecodeMap and DecodeStream.
 
-// DecodeText returns the body of a text message as UTF-8. It is nil for a null
-// text, and may be a part of b.
+// DecodeText returns the body of a text message as UTF-8, or nil if the text is null. The result
+// may share memory with b.
 func DecodeText(b []byte) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, nil
@@ -42,13 +42,13 @@ func AppendText(b, text []byte) []byte {
 	return b
 }
 
-// Inflate returns the content of a compressed message as it would be without the
-// compression. More than limit bytes are refused.
+// Inflate decompresses the content of a message. It returns an error if the result exceeds limit
+// bytes.
 func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
 	return inflate(kind, content, limit, false)
 }
 
-// InflatePrefix is Inflate that returns the first n bytes of a longer body.
+// InflatePrefix is like Inflate, but truncates a longer body to n bytes.
 func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
 	return inflate(kind, content, n, true)
 }
@@ -56,7 +56,7 @@ func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
 func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
 	want := -1
 	if kind == TypeBytesMessage {
-		// ActiveMQ compresses its whole buffer. Only so many bytes belong to the body.
+		// ActiveMQ compresses its whole buffer. A length prefix gives the size of the actual body.
 		if len(content) < 4 {
 			return nil, malformed("compressed bytes without their length")
 		}
@@ -90,7 +90,7 @@ func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) 
 	return out.Bytes(), nil
 }
 
-// Deflate returns the content of a message as a client that compresses sends it.
+// Deflate compresses the content of a message in the format that clients use.
 func Deflate(kind Type, content []byte) ([]byte, error) {
 	var out bytes.Buffer
 	if kind == TypeBytesMessage {

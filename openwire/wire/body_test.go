@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// sent returns the messages of ActiveMQ's client in all recordings.
+// recordedMessages returns the messages that ActiveMQ's client sent in all recordings.
 func recordedMessages(t *testing.T) []*Message {
 	var all []*Message
 	for _, rec := range recordings(t) {
@@ -21,8 +21,8 @@ func recordedMessages(t *testing.T) []*Message {
 	return all
 }
 
-// TestBodies reads the bodies and properties that ActiveMQ's client wrote. Written
-// again, they have the same bytes.
+// TestBodies decodes the bodies and properties that ActiveMQ's client wrote, and checks that
+// re-encoding yields the same bytes.
 func TestBodies(t *testing.T) {
 	texts := make(map[string]int)
 	for _, m := range recordedMessages(t) {
@@ -131,8 +131,8 @@ func TestNull(t *testing.T) {
 	}
 }
 
-// TestUTF compares with what Java writes [Java SE DataInput, Modified UTF-8], and
-// with what it makes of halves of characters.
+// TestUTF checks the encoding against Java's [Java SE DataInput, Modified UTF-8], and the decoding
+// of unpaired surrogates.
 func TestUTF(t *testing.T) {
 	for _, tt := range []struct{ text, java string }{
 		{"a\x00b", "a\xc0\x80b"}, {"é", "\xc3\xa9"}, {"€", "\xe2\x82\xac"}, {"𝄞!", "\xed\xa0\xb4\xed\xb4\x9e!"}, {"12345678\x00", "12345678\xc0\x80"},

@@ -1,6 +1,6 @@
 package wire
 
-// BrokerInfo introduces a broker.
+// BrokerInfo identifies a broker to its peer.
 type BrokerInfo struct {
 	Head
 	BrokerID                   *BrokerID
@@ -40,8 +40,8 @@ func (x *BrokerInfo) fields(c *coder) {
 	}
 }
 
-// BrokerSubscriptionInfo tells the other end of a network bridge which durable
-// subscriptions a broker has.
+// BrokerSubscriptionInfo lists a broker's durable subscriptions for the other end of a network
+// bridge.
 type BrokerSubscriptionInfo struct {
 	Head
 	BrokerID          *BrokerID
@@ -85,11 +85,11 @@ func (x *SubscriptionInfo) fields(c *coder) {
 	}
 }
 
-// NetworkBridgeFilter keeps messages from going round in a network of brokers.
+// NetworkBridgeFilter prevents message loops in a network of brokers.
 type NetworkBridgeFilter struct {
 	NetworkBrokerID *BrokerID
-	MessageTTL      int32 // brokers that a message may pass
-	ConsumerTTL     int32 // brokers that a subscription may pass
+	MessageTTL      int32 // hop limit for messages
+	ConsumerTTL     int32 // hop limit for subscriptions
 }
 
 // Type returns TypeNetworkBridgeFilter.
@@ -102,14 +102,14 @@ func (x *NetworkBridgeFilter) fields(c *coder) {
 		c.int(&x.ConsumerTTL)
 		return
 	}
-	c.int(&x.MessageTTL) // for both
+	c.int(&x.MessageTTL) // older versions have one limit for both
 	cached(c, &x.NetworkBrokerID)
 	if !c.writing {
 		x.ConsumerTTL = x.MessageTTL
 	}
 }
 
-// DiscoveryEvent announces a broker that was found.
+// DiscoveryEvent announces a discovered broker.
 type DiscoveryEvent struct {
 	ServiceName string
 	BrokerName  string

@@ -1,17 +1,17 @@
 package wire
 
-// Identifiers and destinations come again in every command. With the cache, the
-// writer sends such a structure once, with the slot where the reader keeps it,
-// and from then on only the slot. Each direction has a cache of its own.
+// The same IDs and destinations recur in most commands. With the marshalling cache, the writer
+// sends such a structure once, together with the slot in which the reader must store it. After that
+// it sends only the slot number. Each direction has its own cache.
 
-// notKept is the slot of a structure that the reader does not keep.
+// noSlot is the slot number of a structure that the reader must not cache.
 const noSlot = 0xffff
 
-// mostSlots is the size of ActiveMQ's cache if none was agreed.
+// maxSlots is the size of ActiveMQ's cache if no size was negotiated.
 const maxSlots = 0x3fff
 
-// cached goes over a field that holds a structure or nil, through the cache if
-// there is one.
+// cached encodes or decodes a field that holds a structure or nil, using the cache if it is
+// enabled.
 func cached[D field](c *coder, p *D) {
 	switch {
 	case !c.Cache:
@@ -38,7 +38,7 @@ func cached[D field](c *coder, p *D) {
 	}
 }
 
-// keep stores what the peer told us to keep, which may be nil.
+// cacheStore stores d, which may be nil, in the slot that the peer chose.
 func (c *coder) cacheStore(slot uint16, d Data) {
 	if slot == noSlot || c.err != nil {
 		return
@@ -48,7 +48,7 @@ func (c *coder) cacheStore(slot uint16, d Data) {
 		return
 	}
 	if grow := int(slot) + 1 - len(c.readCache); grow > 0 {
-		if c.charge(grow / 16); c.err != nil { // a peer fills one after the other
+		if c.charge(grow / 16); c.err != nil { // a normal peer fills the slots in sequence
 			return
 		}
 		c.readCache = append(c.readCache, make([]Data, grow)...)
@@ -56,7 +56,7 @@ func (c *coder) cacheStore(slot uint16, d Data) {
 	c.readCache[slot] = d
 }
 
-// slots returns the agreed size of the cache.
+// slots returns the negotiated cache size.
 func (c *coder) slots() int {
 	if c.CacheSize <= 0 || c.CacheSize > maxSlots {
 		return maxSlots
@@ -64,7 +64,7 @@ func (c *coder) slots() int {
 	return int(c.CacheSize)
 }
 
-// remember writes d, or only its slot if the peer has it.
+// writeCached writes d, or only its slot number if the peer has cached it.
 func (c *coder) writeCached(d Data) {
 	slot, known := c.writeCache.find(d, c.slots())
 	c.flag(!known)
@@ -73,20 +73,19 @@ func (c *coder) writeCached(d Data) {
 		return
 	}
 	c.object(d)
-	c.writeCache.put(slot, d) // in the reader's order: after what d itself consists of
+	c.writeCache.put(slot, d) // same order as the reader: after the structures nested in d
 }
 
-// A repeated structure is one that the cache takes. It is not changed once it
-// was written.
+// A cacheable is a structure that can be cached. It must not be modified after it has been written.
 type cacheable interface {
 	Data
 	hash() uint32
 	equal(Data) bool
 }
 
-// given is what the peer keeps for this side, in a table much smaller than the
-// peer allows: a connection sends few structures again and again. A structure
-// has one of neighbours slots, which begin at its hash.
+// A writeCache tracks the structures that the peer has cached for this side. The table is much
+// smaller than the peer allows, because a connection repeats only a few structures. A structure
+// occupies one of probeSlots consecutive slots, starting at its hash.
 type writeCache struct {
 	slots     []cacheable
 	evictions uint32
@@ -97,7 +96,7 @@ const (
 	probeSlots      = 4
 )
 
-// find returns the slot of d and whether the peer has d there.
+// find returns the slot for d, and reports whether the peer already has d in that slot.
 func (g *writeCache) find(d Data, size int) (slot uint16, known bool) {
 	r, ok := d.(cacheable)
 	if !ok || size < writeCacheSlots {
@@ -135,7 +134,7 @@ func same[T comparable](a *T, d Data) bool {
 	return ok && *a == *b
 }
 
-// hash mixes the end of a text, where identifiers differ, with two numbers.
+// hash combines two numbers with the last bytes of s, which is where IDs differ.
 func hash(s string, a, b int64) uint32 {
 	h := uint64(len(s))
 	if s = s[max(0, len(s)-8):]; len(s) == 8 {

@@ -5,38 +5,38 @@ import (
 	"slices"
 )
 
-// A coder goes over the fields of a frame. When it reads, the methods below set
-// the fields that they are given; when it writes, they only look at them. After
-// the first error they do nothing.
+// A coder encodes or decodes the fields of a frame. When it is reading, its methods set the fields
+// that are passed to them. When it is writing, they leave the fields unchanged. The first error is
+// recorded in err, and further reads return no data.
 type coder struct {
 	Options
 	writing bool
 	err     error
 
-	// The booleans of the tight encoding stand before all other fields.
+	// In the tight encoding, the booleans precede all other fields.
 	bits []byte
-	bit  int // the next one to read
+	bit  int // index of the next boolean
 
-	out        []byte     // written so far
-	writeCache writeCache // what the peer keeps
+	out        []byte     // output so far
+	writeCache writeCache // structures that the peer has cached
 
-	in        []byte           // what is read
-	pos       int              // how much of it was
-	ownsInput bool             // in belongs to the command that is read
-	readMore  func(int) []byte // reads on where a frame comes in pieces
-	drop      func(int)        // passes over bodies and properties, where a frame is too long
-	inString  string           // in, of which texts may be parts; or empty
-	objects   int              // that the frame may still have
-	depth     int              // of nested structures
-	readCache []Data           // what the peer told us to keep
-	free      freeList         // what is read into again
+	in        []byte           // input
+	pos       int              // read position in the input
+	ownsInput bool             // the decoded command may keep references to the input
+	readMore  func(int) []byte // supplies more input if the frame is read in pieces
+	drop      func(int)        // skips the body and properties of an oversized frame
+	inString  string           // if not empty, a copy of the input that decoded strings may share
+	objects   int              // number of objects that the frame may still contain
+	depth     int              // nesting depth
+	readCache []Data           // structures cached for the peer, by slot
+	free      freeList         // structures available for reuse
 
-	lenient      bool // text may be in any encoding: it is an application's
-	verbatim     bool // out collects properties, see DecodeProperties
-	nonCanonical bool // the last property may encode to other bytes
+	lenient      bool // accept application text in any encoding
+	verbatim     bool // collect non-canonical properties in out; see DecodeProperties
+	nonCanonical bool // the last property may encode to different bytes
 }
 
-// since reports whether the agreed version has the fields that follow.
+// since reports whether the negotiated version is at least version.
 func (c *coder) since(version int32) bool { return c.Version >= version }
 
 func (c *coder) fail(err error) {
@@ -45,11 +45,11 @@ func (c *coder) fail(err error) {
 	}
 }
 
-// left returns how many bytes are left to read.
+// remaining returns the number of unread bytes.
 func (c *coder) remaining() int { return len(c.in) - c.pos }
 
-// take returns the next n bytes, or nil after an error. Unless c.mine they are
-// valid until the next call only.
+// take returns the next n bytes, or nil after an error. Unless c.ownsInput is set, the bytes are
+// valid only until the next call.
 func (c *coder) take(n int) []byte {
 	if n > c.remaining() && c.readMore != nil && c.err == nil {
 		c.in, c.pos = c.readMore(n), 0
@@ -65,8 +65,8 @@ func (c *coder) take(n int) []byte {
 	return c.in[c.pos-n : c.pos : c.pos]
 }
 
-// flag goes over a boolean that is no field of its own. It returns v when
-// writing, and what the peer wrote when reading.
+// flag encodes or decodes a boolean that is not stored in a field. It returns v when writing, and
+// the decoded value when reading.
 func (c *coder) flag(v bool) bool {
 	switch {
 	case c.writing && c.Tight:
@@ -118,7 +118,7 @@ func (c *coder) signed(p *int8) {
 	}
 }
 
-// short goes over a length or an index.
+// short encodes or decodes a 16-bit length or index.
 func (c *coder) short(v uint16) uint16 {
 	if c.writing {
 		c.out = binary.BigEndian.AppendUint16(c.out, v)
@@ -138,8 +138,8 @@ func (c *coder) int(p *int32) {
 	}
 }
 
-// long goes over a number that the tight encoding writes with 0, 2, 4 or 8
-// bytes, as two booleans tell.
+// long encodes or decodes a 64-bit integer. The tight encoding uses 0, 2, 4 or 8 bytes, and two
+// booleans give the size.
 func (c *coder) long(p *int64) {
 	v, size := uint64(*p), 8
 	if c.Tight {
@@ -169,14 +169,14 @@ func (c *coder) number(size int) uint64 {
 	return v
 }
 
-// bytes goes over bytes that may be absent, which is nil.
+// bytes encodes or decodes an optional byte array. nil means absent.
 func (c *coder) bytes(p *[]byte) {
 	if c.flag(*p != nil) {
 		c.data(p)
 	}
 }
 
-// data goes over bytes that are always there.
+// data encodes or decodes a byte array that is always present.
 func (c *coder) data(p *[]byte) {
 	n := int32(len(*p))
 	c.int(&n)
@@ -200,7 +200,8 @@ func (c *coder) data(p *[]byte) {
 	}
 }
 
-// binary goes over bytes that a comparable structure holds as a string.
+// binary encodes or decodes a byte array that is stored as a string to keep its structure
+// comparable.
 func (c *coder) binary(p *string) {
 	if !c.flag(true) {
 		return

@@ -1,18 +1,18 @@
 package wire
 
-// A Command is what a peer sends by itself, and what may be answered.
+// A Command is a top-level structure that a peer sends and that may require a response.
 type Command interface {
 	Data
 	Header() *Head
 }
 
-// Head begins every command but WireFormatInfo.
+// Head is the common header of all commands except WireFormatInfo.
 type Head struct {
-	CommandID        int32 // to which a Response refers
+	CommandID        int32 // a Response refers to this ID
 	ResponseRequired bool
 }
 
-// Header returns h. It is there for all that embed a Head.
+// Header returns h. It lets every type that embeds a Head implement Command.
 func (h *Head) Header() *Head { return h }
 
 func (h *Head) fields(c *coder) {

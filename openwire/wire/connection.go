@@ -40,16 +40,16 @@ func (x *ConnectionInfo) fields(c *coder) {
 	}
 }
 
-// ConnectionControl tells a client about the brokers that it can use.
+// ConnectionControl sends a client the addresses of the brokers that it can use.
 type ConnectionControl struct {
 	Head
 	Close               bool
 	Exit                bool
-	FaultTolerant       bool // switches the client's optimized acknowledgement off
+	FaultTolerant       bool // disables the client's optimized acknowledgement
 	Resume              bool
 	Suspend             bool
-	ConnectedBrokers    string // addresses with commas between
-	ReconnectTo         string // the address to go to now
+	ConnectedBrokers    string // comma-separated addresses
+	ReconnectTo         string // address to which the client should reconnect now
 	RebalanceConnection bool
 	Token               []byte
 }
@@ -74,7 +74,7 @@ func (x *ConnectionControl) fields(c *coder) {
 	}
 }
 
-// ConnectionError reports an error that belongs to no request.
+// ConnectionError reports an error that is not the response to a request.
 type ConnectionError struct {
 	Head
 	Exception    *Throwable
@@ -90,17 +90,17 @@ func (x *ConnectionError) fields(c *coder) {
 	nested(c, &x.ConnectionID)
 }
 
-// KeepAliveInfo is sent where nothing else is to be said. One that wants a
-// response is answered by a KeepAliveInfo.
+// KeepAliveInfo is the heartbeat of an idle connection. If it requires a response, the peer answers
+// with another KeepAliveInfo.
 type KeepAliveInfo struct{ Head }
 
 // ShutdownInfo is the last command of a peer that closes the connection.
 type ShutdownInfo struct{ Head }
 
-// FlushCommand asks a peer to write what it holds back.
+// FlushCommand asks a peer to flush its buffered output.
 type FlushCommand struct{ Head }
 
-// ControlCommand carries an order such as "shutdown". Brokers ignore it.
+// ControlCommand carries an instruction such as "shutdown". Brokers ignore it.
 type ControlCommand struct {
 	Head
 	Command string

@@ -1,6 +1,6 @@
 package wire
 
-// ConsumerInfo begins a subscription.
+// ConsumerInfo creates a consumer.
 type ConsumerInfo struct {
 	Head
 	ConsumerID                 *ConsumerID
@@ -10,21 +10,21 @@ type ConsumerInfo struct {
 	MaximumPendingMessageLimit int32
 	DispatchAsync              bool
 	Selector                   string
-	ClientID                   string // of a durable subscription that a network bridge stands for
-	SubscriptionName           string // of a durable subscription
+	ClientID                   string // owner of the durable subscription that a network bridge represents
+	SubscriptionName           string // name of a durable subscription
 	NoLocal                    bool
 	Exclusive                  bool
 	Retroactive                bool
 	Priority                   int8
-	BrokerPath                 []*BrokerID // the brokers that a network's subscription came through
+	BrokerPath                 []*BrokerID // brokers that a network subscription has passed through
 	AdditionalPredicate        Data        // *NetworkBridgeFilter or nil
 	NetworkSubscription        bool
 	OptimizedAcknowledge       bool
 	NoRangeAcks                bool
 	NetworkConsumerPath        []*ConsumerID
 
-	// BlankSubscription says that the SubscriptionName is empty and not null: the subscription is
-	// durable all the same.
+	// BlankSubscription is true if SubscriptionName is empty rather than null. Such a subscription
+	// is still durable.
 	BlankSubscription bool
 }
 
@@ -62,8 +62,8 @@ func (x *ConsumerInfo) fields(c *coder) {
 	}
 }
 
-// ConsumerControl changes a subscription. A client sends the new prefetch, a
-// broker tells a slow consumer to close.
+// ConsumerControl modifies a consumer. A client uses it to change the prefetch. A broker uses it to
+// change the prefetch or to close a slow consumer.
 type ConsumerControl struct {
 	Head
 	Destination *Destination

@@ -1,6 +1,6 @@
 package wire
 
-// ActiveMQ's UDP transport splits commands and asks for lost ones again.
+// ActiveMQ's UDP transport uses these commands to split long commands and to request lost ones.
 
 // PartialCommand is a part of a command that was too long for a datagram.
 type PartialCommand struct {
@@ -9,7 +9,7 @@ type PartialCommand struct {
 	Last      bool
 }
 
-// ReplayCommand asks for commands again.
+// ReplayCommand requests the retransmission of commands.
 type ReplayCommand struct {
 	Head
 	FirstNakNumber, LastNakNumber int32

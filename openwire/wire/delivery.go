@@ -1,13 +1,13 @@
 package wire
 
-// MessageDispatch brings a message to a consumer. Without a message it says that
-// there is none: to a MessagePull, or at the end of a queue browser.
+// MessageDispatch delivers a message to a consumer. A MessageDispatch without a message answers a
+// MessagePull that found none, or marks the end of a queue browser.
 type MessageDispatch struct {
 	Head
 	ConsumerID        *ConsumerID
 	Destination       *Destination
 	Message           *Message
-	RedeliveryCounter int32 // a message was delivered before if this is not 0
+	RedeliveryCounter int32 // nonzero if the message is redelivered
 }
 
 // Type returns TypeMessageDispatch.
@@ -21,17 +21,17 @@ func (x *MessageDispatch) fields(c *coder) {
 	c.int(&x.RedeliveryCounter)
 }
 
-// AckType is what a MessageAck says about its messages.
+// AckType is the type of a MessageAck.
 type AckType uint8
 
-// The kinds of acknowledgement.
+// Acknowledgement types.
 const (
-	AckDelivered   AckType = 0 // the client has them: send more, remove nothing
-	AckPoison      AckType = 1 // they go to the dead letter queue
-	AckStandard    AckType = 2 // they are consumed
-	AckRedelivered AckType = 3 // the client will deliver them again by itself
-	AckIndividual  AckType = 4 // the last one is consumed
-	AckUnmatched   AckType = 5 // a topic's message that the selector does not want
+	AckDelivered   AckType = 0 // the client has received the messages: restore credit, remove nothing
+	AckPoison      AckType = 1 // the messages go to the dead letter queue
+	AckStandard    AckType = 2 // the messages are consumed
+	AckRedelivered AckType = 3 // the client will redeliver the messages locally
+	AckIndividual  AckType = 4 // only the last message is consumed
+	AckUnmatched   AckType = 5 // a topic message does not match the selector
 	AckExpired     AckType = 6
 )
 
@@ -42,7 +42,7 @@ type MessageAck struct {
 	TransactionID  TransactionID
 	ConsumerID     *ConsumerID
 	AckType        AckType
-	FirstMessageID *MessageID // nil is the oldest that is not acknowledged
+	FirstMessageID *MessageID // nil means the oldest unacknowledged message
 	LastMessageID  *MessageID
 	MessageCount   int32
 	PoisonCause    *Throwable
@@ -65,12 +65,12 @@ func (x *MessageAck) fields(c *coder) {
 	}
 }
 
-// MessagePull asks for one message. It is for consumers without prefetch.
+// MessagePull requests one message. Consumers with a prefetch of 0 use it.
 type MessagePull struct {
 	Head
 	ConsumerID    *ConsumerID
 	Destination   *Destination
-	Timeout       int64 // milliseconds until the answer is "none"; 0 is never, -1 at once
+	Timeout       int64 // milliseconds to wait for a message; 0 waits forever, -1 does not wait
 	CorrelationID string
 	MessageID     *MessageID
 }
@@ -89,7 +89,7 @@ func (x *MessagePull) fields(c *coder) {
 	}
 }
 
-// MessageDispatchNotification tells a slave what its master has dispatched.
+// MessageDispatchNotification notifies a slave that its master has dispatched a message.
 type MessageDispatchNotification struct {
 	Head
 	ConsumerID         *ConsumerID

@@ -1,7 +1,7 @@
 package wire
 
-// A Destination is a queue or a topic. Its name may hold several names with
-// commas between, and options behind a question mark.
+// A Destination is a queue or a topic. Name may be a comma-separated list of names, and may have
+// options after a question mark.
 type Destination struct {
 	Kind Type // TypeQueue, TypeTopic, TypeTempQueue or TypeTempTopic
 	Name string

@@ -7,34 +7,34 @@ import (
 	"slices"
 )
 
-// An Encoder encodes the commands of one direction. The peer has to get them in
-// the order in which they were encoded, without a gap. An Encoder is not for use
-// by several goroutines at once.
+// An Encoder encodes the commands for one direction of a connection. The peer must receive all
+// encoded commands, in the order of encoding. An Encoder is not safe for concurrent use.
 type Encoder struct {
 	c         coder
-	prefixLen int // bytes before the fields of the last command
+	prefixLen int // number of bytes before the fields of the last command
 }
 
-// NewEncoder returns an encoder for WireFormatInfo. Use follows.
+// NewEncoder returns an Encoder that is ready for the initial WireFormatInfo. Call Use after the
+// negotiation.
 func NewEncoder() *Encoder {
 	e := new(Encoder)
 	e.Use(Options{Version: 1})
 	return e
 }
 
-// Use says what was agreed. It holds from the next command on.
+// Use sets the negotiated options. They apply from the next command.
 func (e *Encoder) Use(o Options) { e.c = coder{Options: o, writing: true} }
 
-// Append appends a command to b. After an error it returns b as it was, and other
-// commands may follow: ErrTooBig and ErrVersion mean that the peer cannot take this
-// one. Identifiers and destinations of the command must not change any more.
+// Append appends an encoded command to b. On error it returns b unchanged, and the Encoder remains
+// usable. ErrTooBig and ErrVersion mean that the peer cannot receive this command. The IDs and
+// destinations in the command must not be modified afterwards.
 func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	c, start, t := &e.c, len(b), d.Type()
 	if since := kinds[t].since; !c.since(since) {
 		return b, fmt.Errorf("%w: %v came with version %d, the peer speaks %d", ErrVersion, t, since, c.Version)
 	}
-	// The size and the booleans stand in front and are known last. Most commands
-	// need as much room for them as the one before.
+	// The size and the booleans precede the fields, but are known only at the end. Most commands
+	// need the same prefix length as the previous command.
 	c.out = slices.Grow(b, e.prefixLen)[:start+e.prefixLen]
 	c.bits, c.bit, c.depth = c.bits[:0], 0, 0
 	d.fields(c)
@@ -43,13 +43,13 @@ func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	out, err := c.out, c.err
 	c.out, c.err = nil, nil
 	if err != nil {
-		c.writeCache = writeCache{} // the peer does not get what the command had
+		c.writeCache = writeCache{} // the peer never receives the structures of this command
 		return b, fmt.Errorf("write %v: %w", t, err)
 	}
 	return out, nil
 }
 
-// makeRoom moves the fields to where the front of the frame ends.
+// resizePrefix moves the fields so that the frame prefix fits exactly before them.
 func (e *Encoder) resizePrefix(start int) {
 	c := &e.c
 	prefixLen := 1
@@ -77,7 +77,7 @@ func (e *Encoder) resizePrefix(start int) {
 	e.prefixLen = prefixLen
 }
 
-// fillFront writes what stands before the fields.
+// writePrefix writes the size, the type and the booleans of a frame.
 func (e *Encoder) writePrefix(frame []byte, t Type) {
 	c := &e.c
 	size := len(frame)

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestRefusedCommand has a command fail that names structures for the first time.
-// The peer never gets them, so the next command has to bring them again.
+// TestRefusedCommand fails to encode a command that introduces new cacheable structures. The peer
+// never receives them, so the next command must include them again.
 func TestRefusedCommand(t *testing.T) {
 	for _, o := range formats() {
 		o.MaxFrameSize = 100 << 10
@@ -44,7 +44,7 @@ func TestRefusedCommand(t *testing.T) {
 	}
 }
 
-// tails returns n commands with 65,535 nulls each, which take a boolean each.
+// nullArrays returns n commands with 65,535 nulls each. Each null takes one boolean.
 func nullArrays(n int) []Data {
 	all := make([]Data, n)
 	for i := range all {
@@ -53,7 +53,7 @@ func nullArrays(n int) []Data {
 	return all
 }
 
-// TestCache sends more structures than the cache has room for, in turns.
+// TestCache alternates between more structures than the cache can hold.
 func TestCache(t *testing.T) {
 	for _, size := range []int32{0, 10, 64, 1024} {
 		o := Options{Version: Newest, Tight: true, Cache: true, CacheSize: size}

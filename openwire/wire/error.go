@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// ErrMalformed is returned for bytes that are no frame of the agreed version.
-// Nothing can be read after it.
+// ErrMalformed is returned for input that is not a valid frame in the negotiated version. The
+// stream cannot be read any further.
 var ErrMalformed = errors.New("malformed OpenWire command")
 
-// ErrTooBig is returned for a frame that exceeds one of the limits: ours when
-// reading, the peer's when writing.
+// ErrTooBig is returned for a frame that exceeds a limit: a local limit when reading, or the peer's
+// limit when writing.
 var ErrTooBig = errors.New("OpenWire command too big")
 
-// ErrVersion is returned for a command that the agreed version does not know.
+// ErrVersion is returned for a command that does not exist in the negotiated version.
 var ErrVersion = errors.New("OpenWire command of a later version")
 
 func malformed(format string, args ...any) error {

@@ -8,13 +8,12 @@ import (
 	"testing"
 )
 
-// fuzzOptions makes options from a byte, so that a fuzzer reaches all versions and
-// encodings.
+// fuzzOptions derives options from a byte, so that a fuzzer reaches all versions and encodings.
 func fuzzOptions(b uint8) Options {
 	return Options{Version: int32(b%Newest) + 1, Tight: b&0x10 != 0, Cache: b&0x20 != 0, StackTrace: b&0x40 != 0, SizePrefixDisabled: b&0x80 != 0}
 }
 
-// FuzzRead reads whatever comes, writes what was read and reads it again.
+// FuzzRead decodes arbitrary input, and checks that each command survives a round trip.
 func FuzzRead(f *testing.F) {
 	for _, rec := range recordings(f) {
 		for side := range byte(2) {
@@ -27,7 +26,7 @@ func FuzzRead(f *testing.F) {
 		var stream []byte
 		for t := range kinds {
 			if kinds[t].empty != nil {
-				stream, _ = e.Append(stream, sample(Type(t), b%rounds)) // some are unknown to old versions
+				stream, _ = e.Append(stream, sample(Type(t), b%rounds)) // some types do not exist in old versions
 			}
 		}
 		f.Add(stream, uint8(b))
@@ -46,11 +45,11 @@ func FuzzRead(f *testing.F) {
 				return
 			}
 			if m, ok := d.(*Message); ok {
-				m.Excess = 0 // which is not written
+				m.Excess = 0 // Excess is not encoded
 			}
 			b, err := e.Append(nil, d)
 			if errors.Is(err, ErrTooBig) {
-				continue // a text that the tight encoding can read but not write
+				continue // the tight encoding can read longer strings than it can write
 			}
 			if err != nil {
 				t.Fatalf("%+v cannot be written: %v", d, err)
@@ -65,7 +64,8 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// FuzzBody reads bytes as every kind of body, writes what was read and reads it again.
+// FuzzBody decodes arbitrary input as each body type, and checks that the result survives a round
+// trip.
 func FuzzBody(f *testing.F) {
 	for _, rec := range recordings(f) {
 		r := NewReader(bytes.NewReader(rec.stream(0)))
@@ -115,7 +115,7 @@ func FuzzBody(f *testing.F) {
 	})
 }
 
-// hasNaN reports whether v has a number that differs from itself.
+// hasNaN reports whether v contains a NaN.
 func hasNaN(v any) bool {
 	switch v := v.(type) {
 	case float64:

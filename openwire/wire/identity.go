@@ -18,7 +18,7 @@ const tagPrefix = "ID:via-"
 // OriginalIDProperty names the property that holds the JMSMessageID which ShowIdentity replaced.
 const OriginalIDProperty = "originalMessageId"
 
-// Identity returns connection:session:producer:sequence, whatever TextView is.
+// Identity returns connection:session:producer:sequence, ignoring TextView.
 func (x *MessageID) Identity() string {
 	id := *x
 	id.TextView = ""

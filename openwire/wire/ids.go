@@ -5,38 +5,38 @@ import (
 	"strings"
 )
 
-// A ConnectionID names a connection. The client chooses it.
+// A ConnectionID identifies a connection. The client chooses it.
 type ConnectionID struct{ Value string }
 
-// A BrokerID names a broker.
+// A BrokerID identifies a broker.
 type BrokerID struct{ Value string }
 
-// A SessionID names a session within its connection.
+// A SessionID identifies a session within its connection.
 type SessionID struct {
 	ConnectionID string
 	Value        int64
 }
 
-// A ConsumerID names a consumer within its session.
+// A ConsumerID identifies a consumer within its session.
 type ConsumerID struct {
 	ConnectionID string
 	SessionID    int64
 	Value        int64
 }
 
-// A ProducerID names a producer within its session.
+// A ProducerID identifies a producer within its session.
 type ProducerID struct {
 	ConnectionID string
 	SessionID    int64
 	Value        int64
 }
 
-// A MessageID is a producer and the number that it gave to the message.
+// A MessageID identifies a message by its producer and the producer's sequence number.
 type MessageID struct {
-	TextView           string // the whole identifier as text, for a message of another protocol
+	TextView           string // the JMSMessageID as text, for example for a message from another protocol
 	ProducerID         *ProducerID
 	ProducerSequenceID int64
-	BrokerSequenceID   int64 // where the broker dispatched it; RemoveInfo refers to it
+	BrokerSequenceID   int64 // position in the broker's dispatch order; RemoveInfo refers to it
 }
 
 // Type returns TypeConnectionID.
@@ -114,8 +114,8 @@ func (x *ConsumerID) String() string { return join(x.ConnectionID, x.SessionID, 
 // String returns the identifier as ActiveMQ prints it: connection:session:producer.
 func (x *ProducerID) String() string { return join(x.ConnectionID, x.SessionID, x.Value) }
 
-// String returns the JMSMessageID: TextView, if there is one, else
-// connection:session:producer:sequence.
+// String returns the JMSMessageID: TextView if it is set, and connection:session:producer:sequence
+// otherwise.
 func (x *MessageID) String() string {
 	switch {
 	case strings.HasPrefix(x.TextView, "ID:"):
@@ -129,7 +129,7 @@ func (x *MessageID) String() string {
 }
 
 func join(s string, numbers ...int64) string {
-	var buf [128]byte // enough for most, and not on the heap
+	var buf [128]byte // avoids a heap allocation for most IDs
 	b := append(buf[:0], s...)
 	for _, n := range numbers {
 		b = strconv.AppendInt(append(b, ':'), n, 10)
@@ -137,8 +137,8 @@ func join(s string, numbers ...int64) string {
 	return string(b)
 }
 
-// ParseMessageID reads what String returned for an identifier without a TextView. It
-// reports false for any other text.
+// ParseMessageID parses the result of String for an ID without a TextView. It returns false for any
+// other string.
 func ParseMessageID(s string) (producer ProducerID, sequence int64, ok bool) {
 	for _, n := range []*int64{&sequence, &producer.Value, &producer.SessionID} {
 		colon := strings.LastIndexByte(s, ':')

@@ -2,7 +2,7 @@ package wire
 
 // ActiveMQ's stores write the following structures to disk. No client sends them.
 
-// JournalTopicAck is an acknowledgement of a durable subscription.
+// JournalTopicAck records an acknowledgement for a durable subscription.
 type JournalTopicAck struct {
 	Destination       *Destination
 	MessageID         *MessageID
@@ -12,20 +12,20 @@ type JournalTopicAck struct {
 	TransactionID     TransactionID
 }
 
-// JournalQueueAck is an acknowledgement of a queue.
+// JournalQueueAck records an acknowledgement for a queue.
 type JournalQueueAck struct {
 	Destination *Destination
 	MessageAck  *MessageAck
 }
 
-// JournalTransaction is the end of a transaction.
+// JournalTransaction records the end of a transaction.
 type JournalTransaction struct {
 	TransactionID TransactionID
 	Kind          uint8
 	WasPrepared   bool
 }
 
-// JournalTrace is a remark.
+// JournalTrace records a diagnostic message.
 type JournalTrace struct{ Message string }
 
 // Type returns TypeJournalTopicAck.

@@ -1,22 +1,22 @@
 package wire
 
-// Limits bound what a Reader accepts.
+// Limits restrict the input that a Reader accepts.
 type Limits struct {
-	Frame   int // bytes of a frame
-	Objects int // structures and elements of lists in a frame, at all depths
+	Frame   int // maximum frame size in bytes
+	Objects int // maximum number of structures and list elements in a frame, at all depths
 
-	// Excess has a longer frame read all the same if it holds a message, without its body and
-	// properties: see Message.Excess.
+	// Excess accepts an oversized frame if it holds a message. The body and the properties are
+	// discarded. See Message.Excess.
 	Excess bool
 }
 
-// Default returns the limits for a peer that has logged in: the frame size of
-// ActiveMQ's own configuration.
+// Default returns the limits for a peer that has logged in. The frame size is that of ActiveMQ's
+// default configuration.
 func Default() Limits { return Limits{Frame: 100 << 20, Objects: 256 << 10} }
 
-// Login returns the limits for a peer that has not said who it is. A password
-// may be a token of 16 KiB.
+// Login returns the limits for a peer that has not logged in. They allow a token of 16 KiB as the
+// password.
 func Login() Limits { return Limits{Frame: 32 << 10, Objects: 64} }
 
-// maxDepth bounds how deep structures, lists and maps may nest.
+// maxDepth limits the nesting depth of structures, lists and maps.
 const maxDepth = 16

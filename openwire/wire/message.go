@@ -1,6 +1,6 @@
 package wire
 
-// A Message is a message of any kind, as it stands in the protocol.
+// A Message is the wire representation of a message of any type.
 type Message struct {
 	Head
 	Kind                  Type // TypeMessage to TypeBlobMessage
@@ -19,7 +19,7 @@ type Message struct {
 	ReplyTo               *Destination
 	Timestamp             int64 // milliseconds since 1970
 	JMSType               string
-	Content               []byte // the body; see AppendText and its neighbours
+	Content               []byte // the body; see body.go
 	Properties            []byte // see DecodeMap
 	DataStructure         Data   // the body of an advisory
 	TargetConsumerID      *ConsumerID
@@ -33,25 +33,25 @@ type Message struct {
 	Cluster               []*BrokerID
 	BrokerInTime          int64 // milliseconds since 1970
 	BrokerOutTime         int64 // milliseconds since 1970
-	FirstForConsumer      bool  // the first of its group
+	FirstForConsumer      bool  // first message of its group for this consumer
 
-	// Of a blob message, whose body lies elsewhere.
+	// Fields of a blob message, whose body is stored externally.
 	RemoteBlobURL   string
 	MimeType        string
 	DeletedByBroker bool
 
-	// Blank tells which texts are empty and not null.
+	// Blank marks the string headers that are empty rather than null.
 	Blank Blank
 
-	// Excess is the size of the frame if that was beyond the limit of the Reader, in bytes.
-	// Content and Properties are missing then. It is not written.
+	// Excess is the frame size in bytes if the frame exceeded the Reader's limit, and 0 otherwise.
+	// Such a message has no Content or Properties. Excess is never encoded.
 	Excess int
 }
 
-// Blank is a set of texts of a message.
+// Blank is a set of string headers that are empty rather than null.
 type Blank uint8
 
-// The texts that an application can set.
+// String headers that an application can set.
 const (
 	BlankGroupID Blank = 1 << iota
 	BlankCorrelationID
@@ -107,7 +107,7 @@ func (x *Message) fields(c *coder) {
 	}
 }
 
-// string goes over a text that the application may have set to the empty one.
+// string encodes or decodes a header for which the empty string differs from null.
 func (x *Message) string(c *coder, p *string, blank Blank) {
 	if !c.flag(*p != "" || x.Blank&blank != 0) {
 		return

@@ -2,23 +2,23 @@ package wire
 
 import "io"
 
-// A message longer than the limit must not end the connection: a client with the failover
-// transport would send it again on the next one, for ever. So its frame is read in pieces, of
-// which body and properties are dropped as they come. What is left says whose
-// message it was, and keeps the cache of structures as the peer has it.
+// An oversizedFrame is the state of a frame that exceeds the size limit. An oversized message must
+// not close the connection, because a client with the failover transport would resend it forever.
+// The frame is therefore read in pieces, and the body and properties are discarded. The remaining
+// fields identify the message and keep the marshalling cache in sync with the peer.
 type oversizedFrame struct {
-	size      int // of the frame; 0: it is within the limit
-	remaining int // of it that was not read yet
+	size      int // frame size; 0 if the frame is within the limit
+	remaining int // unread bytes of the frame
 }
 
-// readExcess has the command that follows read in pieces.
+// beginOversized makes the Reader read the next command in pieces.
 func (r *Reader) beginOversized(size int) {
 	r.oversized = oversizedFrame{size, size}
 	r.c.readMore, r.c.drop = r.readPiece, r.dropPiece
 }
 
-// endExcess ends that. Other commands than messages have nothing to drop that they could do
-// without.
+// endOversized finishes an oversized frame. Only a message is usable without the discarded bytes,
+// so any other command is an error.
 func (r *Reader) endOversized(d Data, err error) (Data, error) {
 	e := r.oversized
 	r.oversized, r.c.readMore, r.c.drop = oversizedFrame{}, nil, nil
@@ -36,7 +36,7 @@ func (r *Reader) endOversized(d Data, err error) (Data, error) {
 	return m, nil
 }
 
-// within reports whether the frame has n bytes more, and counts them as read.
+// consume reports whether the frame has n more bytes, and counts them as read.
 func (r *Reader) consume(n int) bool {
 	if n < 0 || n > r.oversized.remaining {
 		r.c.fail(malformed("%d bytes wanted, %d left", n, r.oversized.remaining))
@@ -54,7 +54,7 @@ func (r *Reader) readPiece(n int) []byte {
 	return r.readMore(n)
 }
 
-// dropPiece reads n bytes and forgets them.
+// dropPiece reads and discards n bytes.
 func (r *Reader) dropPiece(n int) {
 	if !r.consume(n) {
 		return

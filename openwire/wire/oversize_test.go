@@ -9,8 +9,8 @@ import (
 	"testing/iotest"
 )
 
-// TestExcess reads messages that are too long between others. What they bring into the cache is
-// kept, and the commands behind them can be read.
+// TestExcess reads oversized messages between normal ones. The oversized messages must still update
+// the cache, and the commands after them must be readable.
 func TestExcess(t *testing.T) {
 	producer := &ProducerID{ConnectionID: "c", SessionID: 1, Value: 2}
 	long := func(content, properties int) *Message {
@@ -22,7 +22,7 @@ func TestExcess(t *testing.T) {
 	for b := range 256 {
 		o := fuzzOptions(uint8(b))
 		if o.SizePrefixDisabled {
-			continue // such frames have no size to be known by
+			continue // the size of such a frame is not known in advance
 		}
 		e := NewEncoder()
 		e.Use(o)
@@ -59,7 +59,7 @@ func TestExcess(t *testing.T) {
 	}
 }
 
-// What is no message, or does not fill its frame, ends the stream as before.
+// An oversized frame is an error if it is not a message or if its fields do not match its size.
 func TestExcessErrors(t *testing.T) {
 	limits := Limits{Frame: 100, Objects: 100, Excess: true}
 	part := append([]byte{byte(TypePartialCommand), 0, 0, 0, 0, 1, 0, 2, 0, 0}, make([]byte, 2<<16)...)

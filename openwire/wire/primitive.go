@@ -17,7 +17,7 @@ type Property struct {
 // Char is a Java char, one UTF-16 code unit.
 type Char uint16
 
-// The types of values. Their numbers are part of the protocol.
+// Type codes of property values, as defined by the protocol.
 const (
 	valueNull byte = iota
 	valueBool
@@ -35,17 +35,17 @@ const (
 	valueBigString
 )
 
-// bigString is the length from which ActiveMQ writes a text with a longer length,
-// in UTF-16 code units.
+// bigString is the string length, in UTF-16 code units, from which ActiveMQ uses a 32-bit length
+// prefix.
 const bigString = 0x7fff / 4
 
-// oneText is how long a map may be for its texts to be parts of one string, which takes one
-// allocation instead of two a property. Each of them keeps all of it in memory.
+// maxSharedString is the maximum size of an encoded map whose decoded strings share one allocation,
+// instead of needing two per property. Each of those strings keeps the whole map in memory.
 const maxSharedString = 1 << 10
 
-// DecodeMap reads the properties of a message, or the body of a map message. The
-// result is nil for null and for no bytes at all. Nothing in it refers to b. Text may be in Java's
-// UTF-8 or in the standard one; other bytes become U+FFFD.
+// DecodeMap decodes the properties of a message, or the body of a map message. It returns nil for a
+// null map or empty input. The result does not share memory with b. Strings may be in Java's
+// modified UTF-8 or in standard UTF-8. Invalid bytes become U+FFFD.
 func DecodeMap(b []byte) ([]Property, error) { return decodeMap(b, Default().Objects) }
 
 func decodeMap(b []byte, objects int) ([]Property, error) {
@@ -65,7 +65,7 @@ func decodeEntries(b []byte, objects int, verbatim bool) ([]Property, string, er
 	return m, string(c.out), c.finish("a map")
 }
 
-// AppendMap appends properties as DecodeMap reads them.
+// AppendMap appends the encoding of m to b. It is the inverse of DecodeMap.
 func AppendMap(b []byte, m []Property) ([]byte, error) {
 	c := coder{writing: true, out: b}
 	c.writeMap(m)
@@ -106,7 +106,7 @@ func (c *coder) written(b []byte) ([]byte, error) {
 	return c.out, nil
 }
 
-// enter begins a map or a list with n elements of at least min bytes each.
+// enter checks the limits for a nested map or list with n elements of at least min bytes each.
 func (c *coder) enter(n, min int) bool {
 	if c.depth++; c.depth > maxDepth {
 		c.fail(malformed("maps and lists nest deeper than %d", maxDepth))

@@ -7,35 +7,34 @@ import (
 )
 
 const (
-	minBuffer        = 512      // what an idle connection pays
-	maxBuffer        = 64 << 10 // what a busy one reads at once
-	shrinkAfterReads = 64       // reads of a quarter of the buffer before it is halved
+	minBuffer        = 512      // buffer size of an idle connection
+	maxBuffer        = 64 << 10 // buffer size of a busy connection
+	shrinkAfterReads = 64       // consecutive small reads before the buffer is halved
 )
 
-// A Reader reads the commands of a connection. It is not for use by several
-// goroutines at once.
+// A Reader decodes the commands of a connection. It is not safe for concurrent use.
 type Reader struct {
 	src    io.Reader
 	limits Limits
 	c      coder
 
-	buf        []byte // buf[pos:end] was read from src and not yet looked at
+	buf        []byte // buf[pos:end] holds input that is not yet decoded
 	pos, end   int
 	full       bool // the last read filled buf
-	smallReads int  // reads in a row that left most of buf unused
-	total      int  // bytes of a frame that is read in pieces
+	smallReads int  // consecutive reads that filled at most a quarter of buf
+	total      int  // bytes read so far of a frame that is read in pieces
 	oversized  oversizedFrame
 }
 
-// NewReader returns a reader for WireFormatInfo, with the Default limits. It
-// allocates its buffer when bytes are there to be read.
+// NewReader returns a Reader with the Default limits that is ready for the initial WireFormatInfo.
+// The buffer is allocated on the first read.
 func NewReader(src io.Reader) *Reader {
 	r := &Reader{src: src, limits: Default()}
 	r.Use(Options{Version: 1})
 	return r
 }
 
-// Use says what was agreed. It holds from the next command on.
+// Use sets the negotiated options. They apply from the next command.
 func (r *Reader) Use(o Options) {
 	r.c = coder{Options: o}
 	if o.SizePrefixDisabled {
@@ -46,15 +45,15 @@ func (r *Reader) Use(o Options) {
 // SetLimits replaces the limits, from the next command on.
 func (r *Reader) SetLimits(l Limits) { r.limits = l }
 
-// Buffered is how many bytes were received and not yet read as commands.
+// Buffered returns the number of bytes that were received but not yet decoded.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
-// Read returns the next command. It belongs to the caller, but for identifiers and
-// destinations, which later commands may refer to and which must not be changed.
+// Read returns the next command. The caller owns the command, except for its IDs and destinations.
+// Later commands may share those, so they must not be modified.
 //
-// The error is io.EOF where the stream ended between commands and
-// io.ErrUnexpectedEOF within one, ErrMalformed or ErrTooBig for a frame after which
-// nothing can be read any more, else the error of the source.
+// Read returns io.EOF if the stream ends between commands, and io.ErrUnexpectedEOF if it ends
+// within a command. After ErrMalformed or ErrTooBig, the stream cannot be read any further. Other
+// errors come from the source.
 func (r *Reader) Read() (Data, error) {
 	c := &r.c
 	c.in, c.pos, c.ownsInput, c.err = nil, 0, false, nil
@@ -74,14 +73,14 @@ func (r *Reader) Read() (Data, error) {
 	return d, err
 }
 
-// Decode reads one command without its size, as a Reader with the given limits
-// does that has just agreed on o.
+// Decode decodes one command without a size prefix, using the options o, the limits l and an empty
+// cache.
 func Decode(frame []byte, o Options, l Limits) (Data, error) {
 	c := coder{Options: o, in: frame, objects: l.Objects}
 	return c.command()
 }
 
-// command reads what c.in holds, or all of it that c.more brings.
+// command decodes one command from c.in, or from the input that c.readMore supplies.
 func (c *coder) command() (Data, error) {
 	t := TypeNull
 	c.byte((*uint8)(&t))
@@ -101,7 +100,7 @@ func (c *coder) command() (Data, error) {
 	return d, nil
 }
 
-// readFrame makes the next frame what c reads from.
+// readFrame reads the next frame and makes it the coder's input.
 func (r *Reader) readFrame() error {
 	if err := r.fill(4); err != nil {
 		return err
@@ -123,7 +122,7 @@ func (r *Reader) readFrame() error {
 	return unexpectedEOF(err)
 }
 
-// readMore brings n bytes of a frame that is read in pieces.
+// readMore returns the next n bytes of a frame that is read in pieces.
 func (r *Reader) readMore(n int) []byte {
 	if r.total += n; r.total > r.limits.Frame {
 		r.c.fail(tooBig("bytes", r.total, r.limits.Frame))
@@ -137,7 +136,7 @@ func (r *Reader) readMore(n int) []byte {
 	return b
 }
 
-// unended turns the end of the stream in the middle of a frame into an error.
+// unexpectedEOF converts io.EOF within a frame to io.ErrUnexpectedEOF.
 func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
@@ -145,8 +144,8 @@ func unexpectedEOF(err error) error {
 	return err
 }
 
-// take returns the next n bytes. Few of them lie in the buffer until the next call,
-// many have memory of their own, which grows as they arrive.
+// take returns the next n bytes. Up to maxBuffer bytes are returned from the buffer, and are valid
+// until the next call. A larger result has its own memory, which grows as the bytes arrive.
 func (r *Reader) take(n int) (b []byte, own bool, err error) {
 	if n <= maxBuffer {
 		if err := r.fill(n); err != nil {
@@ -172,7 +171,7 @@ func (r *Reader) take(n int) (b []byte, own bool, err error) {
 	return b, true, nil
 }
 
-// fill makes sure that n bytes are buffered, of which there are at most mostBuffer.
+// fill ensures that n bytes are buffered. n must not exceed maxBuffer.
 func (r *Reader) fill(n int) error {
 	for r.end-r.pos < n {
 		r.end = copy(r.buf, r.buf[r.pos:r.end])
@@ -194,8 +193,8 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// resize lets the buffer follow the traffic: it doubles after a read that filled
-// it, and halves after calm ones.
+// resize adapts the buffer to the traffic. The buffer doubles after a read that filled it, and
+// halves after a series of small reads.
 func (r *Reader) resize() {
 	size := len(r.buf)
 	switch {

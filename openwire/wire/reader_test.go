@@ -62,7 +62,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestMemoryFollowsTheBytes announces much and sends little.
+// TestAnnouncedLengthIsNotAllocated checks that a large announced length with little data causes no
+// large allocation.
 func TestAnnouncedLengthIsNotAllocated(t *testing.T) {
 	list := []byte{byte(TypeDataArrayResponse), 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff}
 	for name, in := range map[string][]byte{
@@ -80,7 +81,7 @@ func TestAnnouncedLengthIsNotAllocated(t *testing.T) {
 	}
 }
 
-// TestPieces reads recordings byte by byte, with big frames between them.
+// TestPieces reads each recording, followed by a large frame, one byte at a time.
 func TestPieces(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 300<<10)
 	for _, rec := range recordings(t) {

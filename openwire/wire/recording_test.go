@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// A recording is one connection between ActiveMQ's client and broker. See
-// testdata/record/Sessions.java for the file, whose chunks are these.
+// A recording is the traffic of one connection between ActiveMQ's client and broker.
+// testdata/record/Sessions.java describes the file format.
 type recording struct {
 	name   string
 	chunks []chunk
@@ -71,7 +71,7 @@ func recordings(t testing.TB) []*recording {
 	return all
 }
 
-// agreed reads what both sides offer.
+// agreed returns the options that the two sides negotiated.
 func (r *recording) agreed(t testing.TB) Options {
 	t.Helper()
 	var offers [2]Options
@@ -87,8 +87,8 @@ func (r *recording) agreed(t testing.TB) Options {
 	return Agree(offers[0], offers[1])
 }
 
-// TestSessions reads what ActiveMQ's client and broker said to each other and
-// writes it again. Without a cache the bytes are the same.
+// TestSessions decodes and re-encodes the recorded traffic between ActiveMQ's client and broker.
+// Without a cache, the bytes must be identical.
 func TestSessions(t *testing.T) {
 	seen := make(map[Type]int)
 	for _, rec := range recordings(t) {
@@ -139,8 +139,8 @@ func rewrite(t *testing.T, rec *recording, side byte, visit func(Data)) {
 	}
 }
 
-// hidesPassword reports whether d is an advisory with an empty password, which we
-// write as null.
+// hidesPassword reports whether d is an advisory with an empty password, which this package writes
+// as null.
 func hidesPassword(d Data) bool {
 	m, ok := d.(*MessageDispatch)
 	if !ok || m.Message == nil {

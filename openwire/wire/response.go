@@ -1,6 +1,6 @@
 package wire
 
-// Response says that a command succeeded.
+// Response reports that a command succeeded.
 type Response struct {
 	Head
 	CorrelationID int32 // the CommandID of the command
@@ -14,7 +14,7 @@ func (x *Response) fields(c *coder) {
 	c.int(&x.CorrelationID)
 }
 
-// ExceptionResponse says that a command failed.
+// ExceptionResponse reports that a command failed.
 type ExceptionResponse struct {
 	Response
 	Exception *Throwable
@@ -28,7 +28,7 @@ func (x *ExceptionResponse) fields(c *coder) {
 	c.throwable(&x.Exception)
 }
 
-// DataResponse answers with a structure.
+// DataResponse is a response that carries a structure.
 type DataResponse struct {
 	Response
 	Data Data
@@ -42,7 +42,7 @@ func (x *DataResponse) fields(c *coder) {
 	nested(c, &x.Data)
 }
 
-// DataArrayResponse answers with a list, such as the prepared transactions.
+// DataArrayResponse is a response that carries a list, such as the prepared transactions.
 type DataArrayResponse struct {
 	Response
 	Data []Data
@@ -56,7 +56,7 @@ func (x *DataArrayResponse) fields(c *coder) {
 	list(c, &x.Data)
 }
 
-// IntegerResponse answers with a number, such as the vote of a prepare.
+// IntegerResponse is a response that carries a number, such as the vote of a prepare.
 type IntegerResponse struct {
 	Response
 	Result int32

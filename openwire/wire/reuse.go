@@ -1,16 +1,16 @@
 package wire
 
-// spare holds structures that nobody uses any more, to be read into again. They are those of
-// which nearly all commands of a client consist.
+// A freeList holds unused structures for the Reader to reuse. It covers the types that make up
+// nearly all client traffic.
 type freeList struct {
 	message *Message
 	ack     *MessageAck
 	ids     [2]*MessageID
 }
 
-// Reuse gives a command back that nobody refers to any more: the memory of its structures is
-// used for later ones. Texts, bodies, and the structures that the cache may keep stay as they
-// are.
+// Reuse hands a command back to the Reader, which reuses its structures for later commands. The
+// caller must not keep a reference to the command. Strings, bodies and cacheable structures are not
+// overwritten.
 func (r *Reader) Reuse(d Data) {
 	s := &r.c.free
 	switch d := d.(type) {
@@ -34,7 +34,7 @@ func (s *freeList) put(id *MessageID) {
 	s.ids[0], s.ids[1] = id, s.ids[0]
 }
 
-// take returns an empty structure, nil if none is to spare.
+// take returns a zeroed structure of type t, or nil if none is available.
 func (s *freeList) take(t Type) Data {
 	switch {
 	case t == TypeMessageID && s.ids[0] != nil:

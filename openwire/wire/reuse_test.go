@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestReuse gives each command back, and overwrites the reader's buffer, before the next one is
-// read. What was taken out of the commands has to stay as it was.
+// TestReuse passes each command to Reuse and overwrites the reader's buffer before the next read.
+// Values taken from earlier commands must not change.
 func TestReuse(t *testing.T) {
 	for _, rec := range recordings(t) {
 		for side := range byte(2) {
@@ -44,7 +44,7 @@ func TestReuse(t *testing.T) {
 	}
 }
 
-// taken returns a command of which only the structures that are used again are copies.
+// shallowCopy copies only the structures of a command that the Reader reuses.
 func shallowCopy(d Data) Data {
 	id := func(id *MessageID) *MessageID {
 		if id == nil {

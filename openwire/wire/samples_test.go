@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// The samples are filled with values that follow from the names of their fields.
-// testdata/record/Vectors.java makes the same from ActiveMQ's classes.
+// The samples are filled with values derived from their field names. testdata/record/Vectors.java
+// builds the same samples from ActiveMQ's classes.
 
-// rounds are the ways to fill a structure: small numbers, big ones, huge ones, and
-// nothing at all.
+// rounds is the number of ways to fill a structure: with small, large and very large numbers, and
+// with zero values.
 const rounds = 4
 
-// javaNames has the properties of ActiveMQ whose names differ from our fields.
+// javaNames maps Go field names to ActiveMQ's property names where they differ.
 var javaNames = map[string]string{
 	"Destination.Name":                 "physicalname",
 	"JournalTopicAck.SubscriptionName": "subscritionname",
@@ -30,7 +30,7 @@ func sample(t Type, round int) Data {
 	d := kinds[t].empty()
 	fill(reflect.ValueOf(d).Elem(), round, 0)
 	if t == TypeBlobMessage && round == 3 {
-		d.(*Message).MimeType = "application/octet-stream" // ActiveMQ writes no null
+		d.(*Message).MimeType = "application/octet-stream" // ActiveMQ never writes null here
 	}
 	return d
 }

@@ -1,6 +1,6 @@
 package wire
 
-// SessionInfo begins a session. Session -1 of a connection needs none.
+// SessionInfo creates a session. Session -1 of a connection exists implicitly.
 type SessionInfo struct {
 	Head
 	SessionID *SessionID
@@ -14,14 +14,14 @@ func (x *SessionInfo) fields(c *coder) {
 	cached(c, &x.SessionID)
 }
 
-// ProducerInfo begins a producer.
+// ProducerInfo creates a producer.
 type ProducerInfo struct {
 	Head
 	ProducerID    *ProducerID
-	Destination   *Destination // nil if each message names its own
+	Destination   *Destination // nil if each message names its own destination
 	BrokerPath    []*BrokerID
 	DispatchAsync bool
-	WindowSize    int32 // bytes that may be on their way without a ProducerAck; 0 is no limit
+	WindowSize    int32 // bytes that may be in flight without a ProducerAck; 0 means no limit
 }
 
 // Type returns TypeProducerInfo.
@@ -40,7 +40,7 @@ func (x *ProducerInfo) fields(c *coder) {
 	}
 }
 
-// ProducerAck opens the window of a producer by the size of a message.
+// ProducerAck returns the size of a message to the producer's window.
 type ProducerAck struct {
 	Head
 	ProducerID *ProducerID
@@ -56,13 +56,13 @@ func (x *ProducerAck) fields(c *coder) {
 	c.int(&x.Size)
 }
 
-// What RemoveInfo says where it names no message.
+// Special values of RemoveInfo.LastDeliveredSequenceID.
 const (
 	NothingDelivered = -1
 	DeliveredUnknown = -2
 )
 
-// RemoveInfo ends a connection, a session, a producer or a consumer.
+// RemoveInfo closes a connection, a session, a producer or a consumer.
 type RemoveInfo struct {
 	Head
 	ObjectID Data // *ConnectionID, *SessionID, *ProducerID or *ConsumerID
@@ -84,14 +84,13 @@ func (x *RemoveInfo) fields(c *coder) {
 	}
 }
 
-// What a DestinationInfo does.
+// Values of DestinationInfo.OperationType.
 const (
 	AddDestination    = 0
 	RemoveDestination = 1
 )
 
-// DestinationInfo creates or deletes a destination. It is also the body of
-// advisories about that.
+// DestinationInfo creates or deletes a destination. It is also the body of destination advisories.
 type DestinationInfo struct {
 	Head
 	ConnectionID  *ConnectionID

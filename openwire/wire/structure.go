@@ -2,15 +2,14 @@ package wire
 
 import "fmt"
 
-// Data is a structure of the protocol: a command, or a part of one. Its fields
-// method is the description of the structure. It names each field once, in the
-// order of the protocol, with its kind and the version that brought it.
+// Data is a structure of the protocol: a command or a part of a command. Its fields method lists
+// each field once, in protocol order, with its type and the version that introduced it.
 type Data interface {
 	Type() Type
 	fields(*coder)
 }
 
-// object goes over a structure of any type, or none.
+// object encodes or decodes an optional structure of any type.
 func (c *coder) object(d Data) Data {
 	if !c.flag(d != nil) || c.err != nil {
 		return nil
@@ -40,22 +39,22 @@ func (c *coder) object(d Data) Data {
 	return d
 }
 
-// aware reports whether a boolean before a nested structure tells if it is a
-// whole frame with booleans of its own. ActiveMQ never writes one.
+// marshallAware reports whether a nested structure of this type is preceded by a boolean that marks
+// it as a complete frame with its own booleans. ActiveMQ never writes such a frame.
 func (t Type) marshallAware() bool {
 	return t == TypeWireFormatInfo || t >= TypeMessage && t <= TypeBlobMessage
 }
 
 func (c *coder) nestedFrame(d Data) {
 	bits, bit := c.bits, c.bit
-	c.take(5) // its size and its type
+	c.take(5) // skip the size and the type
 	c.bits = nil
 	c.readBits()
 	d.fields(c)
 	c.bits, c.bit = bits, bit
 }
 
-// empty returns a new structure to read into.
+// newData returns a zeroed structure of type t to decode into.
 func (c *coder) newData(t Type) Data {
 	k := &kinds[t]
 	if k.empty == nil || !c.since(k.since) {
@@ -69,21 +68,21 @@ func (c *coder) newData(t Type) Data {
 	return k.empty()
 }
 
-// charge counts what takes memory in a frame.
+// charge counts n objects against the frame's limit.
 func (c *coder) charge(n int) {
 	if c.objects -= n; c.objects < 0 {
 		c.fail(fmt.Errorf("%w: too many structures in one command", ErrTooBig))
 	}
 }
 
-// A field of a structure is a pointer to another one, or an interface where
-// several types can stand.
+// field is the constraint for a field that holds a structure: a pointer, or an interface if several
+// types are allowed.
 type field interface {
 	comparable
 	Data
 }
 
-// nested goes over a field that holds a structure or nil.
+// nested encodes or decodes a field that holds a structure or nil.
 func nested[D field](c *coder, p *D) {
 	var none D
 	if c.writing {
@@ -108,7 +107,8 @@ func assign[D field](c *coder, p *D, d Data) {
 	*p = v
 }
 
-// list goes over a list of structures. A nil list is absent, an empty one is not.
+// list encodes or decodes a list of structures. A nil list is encoded as absent, which differs from
+// an empty list.
 func list[D field](c *coder, p *[]D) {
 	if !c.flag(*p != nil) {
 		return
@@ -131,7 +131,8 @@ func list[D field](c *coder, p *[]D) {
 	}
 }
 
-// announced checks the length of a list, whose elements have a boolean at least.
+// checkListLength checks that the frame can hold n list elements. Each element needs at least one
+// boolean.
 func (c *coder) checkListLength(n int) {
 	left := c.remaining()
 	if c.Tight {

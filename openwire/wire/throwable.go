@@ -1,7 +1,7 @@
 package wire
 
-// A Throwable describes an exception of Java. One that a client sent is data:
-// its class is never looked up.
+// A Throwable describes a Java exception. An exception from a client is only data: its class is
+// never loaded.
 type Throwable struct {
 	Class   string // for example "javax.jms.JMSException"
 	Message string
@@ -9,14 +9,14 @@ type Throwable struct {
 	Cause   *Throwable
 }
 
-// A Call is one line of a stack trace.
+// A Call is one frame of a stack trace.
 type Call struct {
 	Class, Method, File string
 	Line                int32
 }
 
-// throwable goes over an exception and its causes. Traces and causes travel only
-// if both sides want them.
+// throwable encodes or decodes an exception. The stack trace and the causes are included only if
+// both sides enable StackTrace.
 func (c *coder) throwable(p **Throwable) {
 	for c.flag(*p != nil) && c.err == nil {
 		if !c.writing {

@@ -1,9 +1,9 @@
 package wire
 
-// TransactionStep is what a TransactionInfo does.
+// TransactionStep is the operation of a TransactionInfo.
 type TransactionStep uint8
 
-// The steps of a transaction. CommitOnePhase is also the commit of a local one.
+// Transaction operations. CommitOnePhase also commits a local transaction.
 const (
 	Begin TransactionStep = iota
 	Prepare
@@ -15,7 +15,7 @@ const (
 	End
 )
 
-// TransactionInfo takes a transaction one step further.
+// TransactionInfo requests an operation on a transaction, such as begin, prepare or commit.
 type TransactionInfo struct {
 	Head
 	ConnectionID  *ConnectionID

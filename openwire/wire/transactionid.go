@@ -6,14 +6,14 @@ type TransactionID interface {
 	transaction()
 }
 
-// A LocalTransactionID names a transaction of one connection.
+// A LocalTransactionID identifies a local transaction of one connection.
 type LocalTransactionID struct {
 	Value        int64
 	ConnectionID ConnectionID
 }
 
-// An XATransactionID names a branch of a distributed transaction. Its two names
-// are bytes, of which there are at most 64 each.
+// An XATransactionID identifies a branch of a distributed transaction. GlobalTransactionID and
+// BranchQualifier each hold up to 64 arbitrary bytes.
 type XATransactionID struct {
 	FormatID            int32
 	GlobalTransactionID string

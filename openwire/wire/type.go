@@ -2,10 +2,10 @@ package wire
 
 import "strconv"
 
-// Type is the number of a structure in the protocol.
+// Type is the type code of a structure in the protocol.
 type Type uint8
 
-// The types of commands and of what they consist of.
+// Type codes of commands and their parts.
 const (
 	TypeNull                        Type = 0
 	TypeWireFormatInfo              Type = 1
@@ -67,8 +67,8 @@ const (
 	TypeBrokerID                    Type = 124
 )
 
-// kinds has an entry for each type: its name in ActiveMQ, the version that
-// brought it, and an empty structure to read into.
+// kinds holds, for each type, its name in ActiveMQ, the version that introduced it, and a
+// constructor.
 var kinds = [256]struct {
 	name  string
 	since int32

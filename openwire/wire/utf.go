@@ -7,24 +7,24 @@ import (
 	"unicode/utf8"
 )
 
-// Java writes text in "modified UTF-8": NUL takes two bytes, and a character
-// above U+FFFF stands as two surrogates of three bytes each.
+// Java encodes strings in "modified UTF-8": NUL takes two bytes, and a character above U+FFFF is
+// written as two surrogates of three bytes each.
 
-// The longest text of a field, in bytes. ActiveMQ takes the length for a signed
-// number in the tight encoding.
+// Maximum length of a string field, in bytes. In the tight encoding, ActiveMQ reads the length as a
+// signed number.
 const (
 	maxLooseString = 0xffff
 	maxTightString = 0x7ffe
 )
 
-// string goes over text that may be null. The empty string is written as null.
+// string encodes or decodes a nullable string. The empty string is written as null.
 func (c *coder) string(p *string) {
 	if c.flag(*p != "") {
 		c.utf(p)
 	}
 }
 
-// text goes over text that is never written as null.
+// text encodes or decodes a string that is never written as null.
 func (c *coder) text(p *string) {
 	if c.flag(true) {
 		c.utf(p)
@@ -34,7 +34,7 @@ func (c *coder) text(p *string) {
 func (c *coder) utf(p *string) {
 	if !c.writing {
 		if c.Tight {
-			c.flag(false) // whether it is plain, which the bytes tell as well
+			c.flag(false) // skip the "ASCII only" flag, which the bytes make redundant
 		}
 		*p = c.readUTF(int(c.short(0)))
 		return
@@ -72,11 +72,11 @@ func (c *coder) readUTF(n int) string {
 
 const lows, highs = 0x0101010101010101, 0x8080808080808080
 
-// suspicious has a bit for a byte of x above 0x7f, or for a zero that borrowed.
+// nonPlainBits returns a nonzero value if any byte of x is zero or above 0x7f.
 func nonPlainBits(x uint64) uint64 { return (x | (x - lows)) & highs }
 
-// isPlain reports whether s is ASCII without NUL, which has the same bytes in both kinds
-// of UTF-8.
+// isPlain reports whether s is ASCII without NUL. Such a string is identical in standard and
+// modified UTF-8.
 func isPlain(s string) bool {
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
@@ -94,14 +94,14 @@ func isPlain(s string) bool {
 	return true
 }
 
-// isPlainBytes is isPlain for bodies, which are long: NUL is looked for separately, with the
-// instructions that bytes.IndexByte has for it.
+// isPlainBytes is like isPlain, but faster for long bodies. It searches for NUL separately, with
+// the optimized bytes.IndexByte.
 func isPlainBytes(b []byte) bool { return bytes.IndexByte(b, 0) < 0 && isASCII(b) }
 
-// isASCII reports whether b is the same text in both kinds of UTF-8 when it is read. NUL is
-// never written as one byte, and read as what it is.
+// isASCII reports whether b is ASCII, and so decodes to the same text in standard and modified
+// UTF-8. Modified UTF-8 never writes NUL as one byte, but such a byte is read as NUL.
 func isASCII(b []byte) bool {
-	le := binary.LittleEndian // not le.Uint64, which would be called and not inlined: seven times slower
+	le := binary.LittleEndian // a method value for Uint64 would not be inlined and is seven times slower
 	for ; len(b) >= 64; b = b[64:] {
 		p := b[:64]
 		if (le.Uint64(p)|le.Uint64(p[8:])|le.Uint64(p[16:])|le.Uint64(p[24:])|le.Uint64(p[32:])|le.Uint64(p[40:])|le.Uint64(p[48:])|le.Uint64(p[56:]))&highs != 0 {
@@ -121,8 +121,7 @@ func isASCII(b []byte) bool {
 	return true
 }
 
-// utfLen returns how many bytes appendUTF appends, and how many UTF-16 code units
-// they are.
+// utfLen returns the length of s in modified UTF-8 bytes and in UTF-16 code units.
 func utfLen(s string) (n, units int) {
 	if isPlain(s) {
 		return len(s), len(s)
@@ -144,13 +143,13 @@ func utfLen(s string) (n, units int) {
 	return n, units
 }
 
-// FitsField reports whether a text fits into a field of a command, in the tight or the loose encoding.
+// FitsField reports whether s fits into a string field in the tight or the loose encoding.
 func FitsField(s string, tight bool) bool {
 	n, _ := utfLen(s)
 	return n <= maxTightString || !tight && n <= maxLooseString
 }
 
-// appendUTF appends s in Java's UTF-8. Bytes that are no UTF-8 become U+FFFD.
+// appendUTF appends s in modified UTF-8. Invalid UTF-8 becomes U+FFFD.
 func appendUTF(b []byte, s string) []byte {
 	if isPlain(s) {
 		return append(b, s...)
@@ -173,15 +172,15 @@ func appendUnit(b []byte, r rune) []byte {
 	return append(b, 0xe0|byte(r>>12), 0x80|byte(r>>6&0x3f), 0x80|byte(r&0x3f))
 }
 
-// decodeUTF returns the text that b holds, in b itself if it is the same there. A
-// surrogate without its other half becomes U+FFFD. If lenient is set, a sequence of four
-// bytes is read as UTF-8, and any other invalid byte becomes U+FFFD.
+// decodeUTF converts modified UTF-8 to UTF-8. It returns b itself if b is ASCII. An unpaired
+// surrogate becomes U+FFFD. If lenient is set, a four-byte sequence is read as standard UTF-8, and
+// any other invalid byte becomes U+FFFD.
 func decodeUTF(b []byte, lenient bool) ([]byte, error) {
 	if isASCII(b) {
 		return b, nil
 	}
 	out, rest := make([]byte, 0, len(b)), b
-	high := rune(0) // a first half that waits for the second
+	high := rune(0) // pending high surrogate
 	for len(rest) > 0 {
 		r, n := decodeUnit(rest)
 		if n == 0 && lenient {
@@ -202,7 +201,7 @@ func decodeUTF(b []byte, lenient bool) ([]byte, error) {
 			high = r
 			continue
 		}
-		out = utf8.AppendRune(out, r) // a second half alone becomes U+FFFD
+		out = utf8.AppendRune(out, r) // an unpaired low surrogate becomes U+FFFD
 	}
 	if high != 0 {
 		out = utf8.AppendRune(out, utf8.RuneError)
@@ -210,7 +209,7 @@ func decodeUTF(b []byte, lenient bool) ([]byte, error) {
 	return out, nil
 }
 
-// decodeUnit reads one UTF-16 code unit. Its length is 0 if there is none.
+// decodeUnit decodes one UTF-16 code unit. n is 0 if b does not start with a valid encoding.
 func decodeUnit(b []byte) (r rune, n int) {
 	switch {
 	case b[0] < 0x80:

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestVectors compares the bytes of every structure, in every version and both
-// encodings, with those of ActiveMQ's own client, and reads them again.
+// TestVectors compares the encoding of every structure with that of ActiveMQ's client, in every
+// version and both encodings, and then decodes it.
 func TestVectors(t *testing.T) {
 	file, err := os.ReadFile("testdata/vectors.txt")
 	if err != nil {

@@ -7,11 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// ActiveMQ passes bodies and properties on without decoding them, and its C++ client writes the bytes of
-// a string as they are. The functions of this file find the bytes that decoding and encoding would change.
+// ActiveMQ forwards bodies and properties without decoding them, and its C++ client writes the
+// bytes of a string unconverted. The functions in this file preserve the bytes that decoding and
+// re-encoding would change.
 
-// DecodeProperties is DecodeMap that also returns the encoding of each property for which AppendMap
-// would write other bytes. Most messages have none.
+// DecodeProperties is like DecodeMap, but also returns the original encoding of each property that
+// AppendMap would encode differently. Most messages have no such property.
 func DecodeProperties(b []byte) (all []Property, verbatim string, err error) {
 	return decodeEntries(b, Default().Objects, true)
 }
@@ -30,13 +31,13 @@ func encodeProperty(p Property) []byte {
 	return c.out
 }
 
-// AppendProperties is AppendMap for properties from DecodeProperties. A property that still has its
-// name and value gets its original bytes.
+// AppendProperties is like AppendMap, for properties from DecodeProperties. A property whose name
+// and value are unchanged is written with its original bytes.
 func AppendProperties(b []byte, all []Property, verbatim string) ([]byte, error) {
 	if verbatim == "" {
 		return AppendMap(b, all)
 	}
-	originals := map[string][]string{} // by the encoding of their decoded form
+	originals := map[string][]string{} // keyed by the canonical encoding
 	for r := (coder{in: []byte(verbatim), objects: Default().Objects, lenient: true}); r.remaining() > 0; {
 		from := r.pos
 		p := r.readProperty()
@@ -59,7 +60,8 @@ func AppendProperties(b []byte, all []Property, verbatim string) ([]byte, error)
 	return c.written(b)
 }
 
-// TextBytes returns the bytes behind the length of a text body. It reports false if the length is not theirs.
+// TextBytes returns the bytes after the length prefix of a text body. It returns false if the
+// prefix does not match their length.
 func TextBytes(content []byte) ([]byte, bool) {
 	if len(content) < 4 {
 		return nil, false
@@ -67,8 +69,8 @@ func TextBytes(content []byte) ([]byte, bool) {
 	return content[4:], int(binary.BigEndian.Uint32(content)) == len(content)-4
 }
 
-// DecodeJavaText returns the result of TextBytes as UTF-8, and whether AppendText would restore the
-// bytes. If they are not in Java's UTF-8, it returns them unchanged.
+// DecodeJavaText converts the result of TextBytes to UTF-8, and reports whether AppendText would
+// restore the original bytes. If b is not modified UTF-8, it is returned unchanged.
 func DecodeJavaText(b []byte) (text []byte, exact bool) {
 	if isPlainBytes(b) || utf8.Valid(b) && !slices.ContainsFunc(b, func(c byte) bool { return c == 0 || c >= 0xf0 }) {
 		return b, true

@@ -5,12 +5,11 @@ import (
 	"math"
 )
 
-// Newest is the highest version of the protocol that this package speaks, and
-// that exists.
+// Newest is the latest version of the protocol. This package supports all versions up to Newest.
 const Newest = 12
 
-// WireFormatInfo is the first command of both sides. It says what its sender
-// would like, and has no Head.
+// WireFormatInfo is the first command that each side sends. It carries the sender's preferred
+// options, and has no Head.
 type WireFormatInfo struct {
 	Version    int32
 	Properties []byte // see Options
@@ -31,38 +30,39 @@ func (x *WireFormatInfo) fields(c *coder) {
 	c.bytes(&x.Properties)
 }
 
-// Options are what one side of a connection offers, and what both have agreed on.
-// The zero value is how a connection begins.
+// Options are the wire format options that one side offers, or that both sides have negotiated. A
+// connection starts with the zero value.
 type Options struct {
 	Version            int32
-	Tight              bool  // booleans in front, short numbers
-	Cache              bool  // structures that come again are sent once
-	CacheSize          int32 // slots; ActiveMQ's client hangs with 1 to 99
-	StackTrace         bool  // exceptions with their stack traces
-	SizePrefixDisabled bool  // frames without their size
+	Tight              bool  // tight encoding: packed booleans and variable-length numbers
+	Cache              bool  // recurring structures are sent only once
+	CacheSize          int32 // number of slots; ActiveMQ's client hangs with 1 to 99
+	StackTrace         bool  // exceptions include stack traces
+	SizePrefixDisabled bool  // frames have no size prefix
 	TCPNoDelay         bool
 
 	MaxFrameSize int64 // bytes; 0 is no limit
 
-	// Milliseconds. After the first one without a byte the peer is taken for dead,
-	// and never if it is 0; the second one is for the negotiation.
+	// MaxInactivityDuration is the time without input after which the peer is considered dead; 0
+	// disables the check. MaxInactivityDurationInitialDelay applies during the negotiation. Both
+	// are in milliseconds.
 	MaxInactivityDuration             int64
 	MaxInactivityDurationInitialDelay int64
 
-	// For people. Host is the name by which the client knows the broker.
+	// Informational fields. Host is the host name that the client used to reach the broker.
 	Host            string
 	ProviderName    string
 	ProviderVersion string
 	PlatformDetails string
 }
 
-// option is a property of WireFormatInfo and the field that it stands for.
+// An option links a WireFormatInfo property to its field in Options.
 type option struct {
 	name  string
 	field any
 }
 
-// table holds the properties with the spelling that all clients use.
+// table lists the properties, spelled as all clients spell them.
 func (o *Options) table() []option {
 	return []option{
 		{"TightEncodingEnabled", &o.Tight},
@@ -81,7 +81,7 @@ func (o *Options) table() []option {
 	}
 }
 
-// Info returns the command that offers o.
+// Info returns the WireFormatInfo that offers o.
 func (o Options) Info() (*WireFormatInfo, error) {
 	var m []Property
 	for _, p := range o.table() {
@@ -102,7 +102,7 @@ func (o Options) Info() (*WireFormatInfo, error) {
 	return &WireFormatInfo{Version: o.Version, Properties: b}, err
 }
 
-// Options returns what x offers. Unknown properties are ignored.
+// Options returns the options that x offers. Unknown properties are ignored.
 func (x *WireFormatInfo) Options() (Options, error) {
 	o := Options{Version: x.Version}
 	if o.Version < 1 {
@@ -123,8 +123,8 @@ func (x *WireFormatInfo) Options() (Options, error) {
 	return o, nil
 }
 
-// set sets the field and reports whether v has its type. Clients in other
-// languages do not agree on the length of numbers.
+// set sets the field and reports whether v has a suitable type. It accepts both integer sizes,
+// because clients in other languages differ in which they send.
 func (t option) set(v any) bool {
 	number, isNumber := int64(0), true
 	switch n := v.(type) {
@@ -149,8 +149,8 @@ func (t option) set(v any) bool {
 	return ok || v == nil
 }
 
-// Agree returns what holds between the two sides: the lower version and sizes, and
-// what both enable. Both come to the same result, so nothing is sent for it.
+// Agree returns the negotiated options: the lower version and sizes, and the features that both
+// sides enable. Both sides compute the same result, so it is never sent.
 func Agree(a, b Options) Options {
 	return Options{
 		Version:            min(a.Version, b.Version),
@@ -167,7 +167,7 @@ func Agree(a, b Options) Options {
 	}
 }
 
-// lowerLimit returns the lower of two limits, of which 0 is none.
+// lowerLimit returns the lower of two limits, where 0 means no limit.
 func lowerLimit(a, b int64) int64 {
 	if a <= 0 || b > 0 && b < a {
 		return max(b, 0)

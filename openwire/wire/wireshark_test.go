@@ -12,14 +12,14 @@ import (
 	"testing"
 )
 
-// TestWireshark lets another implementation read what we write: Wireshark's
-// dissector, which knows the loose encoding, and the fields of versions 3 to 9.
+// TestWireshark checks the encoder against an independent implementation. Wireshark's dissector
+// supports the loose encoding and the fields of versions 3 to 9.
 func TestWireshark(t *testing.T) {
 	if _, err := exec.LookPath("tshark"); err != nil {
 		t.Skip("no tshark: make deps installs it")
 	}
 	var file bytes.Buffer
-	// The header of a file of raw IP packets.
+	// Write the pcap file header for raw IP packets.
 	for _, v := range []uint32{0xa1b2c3d4, 2<<16 | 4, 0, 0, 1 << 18, 101} {
 		binary.Write(&file, binary.BigEndian, v)
 	}
