@@ -34,14 +34,14 @@ var bodyPool = sync.OnceValue(func() []byte {
 	}
 	p := make([]byte, 0, size+1024)
 	for rnd := rand.New(rand.NewPCG(1, 2)); len(p) < size; {
-		p = record(p, rnd)
+		p = appendRecord(p, rnd)
 	}
 	return p
 })
 
 // record appends one record as applications exchange them, as JSON: names that
 // repeat, numbers and identifiers that do not.
-func record(p []byte, rnd *rand.Rand) []byte {
+func appendRecord(p []byte, rnd *rand.Rand) []byte {
 	states := []string{"NEW", "PAID", "PACKED", "SHIPPED", "RETURNED"}
 	return fmt.Appendf(p, `{"orderId":"%016x%016x","customer":%d,"state":%q,"placedAt":"2026-%02d-%02dT%02d:%02d:%02d.%03dZ","item":"%010x","count":%d,"price":%d.%02d,"currency":"EUR"},`,
 		rnd.Uint64(), rnd.Uint64(), rnd.IntN(1e8), states[rnd.IntN(len(states))], 1+rnd.IntN(12), 1+rnd.IntN(28), rnd.IntN(24),

@@ -16,7 +16,7 @@ const activemqJar = "/usr/share/activemq/bin/activemq.jar"
 // flushed (its default), over STOMP or, see own.go, over OpenWire. It has no replicas to compare with: the
 // one that it had was removed in this line.
 type activemq struct {
-	children
+	processes
 	addr, openwire string
 }
 
@@ -24,11 +24,11 @@ func (a *activemq) Name() string { return "ActiveMQ, one node" }
 
 func (a *activemq) Start(dir string) error {
 	if _, err := os.Stat(activemqJar); err != nil {
-		return absent("not installed; apt-get install --no-install-recommends activemq")
+		return notInstalledError("not installed; apt-get install --no-install-recommends activemq")
 	}
 	java, err := exec.LookPath("java")
 	if err != nil {
-		return absent("no java; apt-get install --no-install-recommends default-jre-headless")
+		return notInstalledError("no java; apt-get install --no-install-recommends default-jre-headless")
 	}
 	ports, err := proc.Ports(2)
 	if err != nil {
@@ -85,5 +85,5 @@ func (a *activemq) Subscriber(topic, name string, prefetch int) (consumer, error
 	if err != nil {
 		return nil, err
 	}
-	return c, c.durable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
+	return c, c.subscribeDurable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
 }

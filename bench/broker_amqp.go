@@ -14,7 +14,7 @@ type overAMQP struct {
 func (o *overAMQP) Name() string { return o.name() + ", AMQP" }
 
 func quorateAMQP() system {
-	q := &quorate{all: true}
+	q := &quorate{allProtocols: true}
 	return &overAMQP{server: q, name: q.Name, brokers: func() []string { return q.amqp }, address: func(queue string) string { return "queue://" + queue }}
 }
 

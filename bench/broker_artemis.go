@@ -12,7 +12,7 @@ import (
 // artemis is one Artemis with its journal, each write flushed (its default). The pace of its flushes
 // follows the disk, which it measures when its directory is made.
 type artemis struct {
-	children
+	processes
 	addr    string
 	version string
 }
@@ -22,11 +22,11 @@ func (a *artemis) Name() string { return "Artemis " + a.version + ", one node" }
 func (a *artemis) Start(dir string) error {
 	home, err := filepath.Glob("../.cache/artemis/apache-artemis-*")
 	if err != nil || len(home) == 0 {
-		return absent("not installed; scripts/brokers.sh fetches it")
+		return notInstalledError("not installed; scripts/brokers.sh fetches it")
 	}
 	a.version = strings.TrimPrefix(filepath.Base(home[0]), "apache-artemis-")
 	if _, err := exec.LookPath("java"); err != nil {
-		return absent("no java; apt-get install --no-install-recommends default-jre-headless")
+		return notInstalledError("no java; apt-get install --no-install-recommends default-jre-headless")
 	}
 	ports, err := proc.Ports(1)
 	if err != nil {
@@ -34,7 +34,7 @@ func (a *artemis) Start(dir string) error {
 	}
 	a.addr = fmt.Sprintf("127.0.0.1:%d", ports[0])
 	instance := filepath.Join(dir, "broker")
-	err = output(filepath.Join(home[0], "bin", "artemis"), "create", instance, "--silent", "--user", "guest", "--password", "guest", "--allow-anonymous",
+	err = runCommand(filepath.Join(home[0], "bin", "artemis"), "create", instance, "--silent", "--user", "guest", "--password", "guest", "--allow-anonymous",
 		"--host", "127.0.0.1", "--default-port", fmt.Sprint(ports[0]), "--no-web",
 		"--no-amqp-acceptor", "--no-hornetq-acceptor", "--no-mqtt-acceptor", "--no-stomp-acceptor")
 	if err != nil {
@@ -43,5 +43,5 @@ func (a *artemis) Start(dir string) error {
 	if err := a.start(filepath.Join(dir, "out.log"), nil, filepath.Join(instance, "bin", "artemis"), "run"); err != nil {
 		return err
 	}
-	return waitPort(a.addr, startTime)
+	return waitPort(a.addr, startTimeout)
 }

@@ -20,17 +20,17 @@ import (
 // nats is three nats-servers with JetStream and streams of three replicas, each
 // write flushed (sync_interval: always), or with its default: every two minutes.
 type nats struct {
-	children
-	always bool
-	urls   []string
-	mu     sync.Mutex
-	made   map[string]bool
+	processes
+	syncAlways bool
+	urls       []string
+	mu         sync.Mutex
+	created    map[string]bool
 }
 
-func newNats(always bool) *nats { return &nats{always: always, made: map[string]bool{}} }
+func newNats(always bool) *nats { return &nats{syncAlways: always, created: map[string]bool{}} }
 
 func (n *nats) Name() string {
-	if n.always {
+	if n.syncAlways {
 		return "NATS R3, always synced"
 	}
 	return "NATS R3, default sync"
@@ -42,8 +42,8 @@ func (n *nats) Start(dir string) error {
 		return err
 	}
 	bin := filepath.Join(dir, "nats-server")
-	if err := output("go", "build", "-C", filepath.Join(root, "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
-		return absent(fmt.Sprintf("not built, its module is needed: %v", err))
+	if err := runCommand("go", "build", "-C", filepath.Join(root, "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
+		return notInstalledError(fmt.Sprintf("not built, its module is needed: %v", err))
 	}
 	ports, err := proc.Ports(6)
 	if err != nil {
@@ -51,7 +51,7 @@ func (n *nats) Start(dir string) error {
 	}
 	routes := fmt.Sprintf("nats://127.0.0.1:%d, nats://127.0.0.1:%d, nats://127.0.0.1:%d", ports[0], ports[1], ports[2])
 	sync := ""
-	if n.always {
+	if n.syncAlways {
 		sync = ", sync_interval: always"
 	}
 	for i := range 3 {
@@ -111,7 +111,7 @@ func (n *nats) create(js jetstream.JetStream, d destination) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	name := d.stream()
-	if n.made[name] {
+	if n.created[name] {
 		return nil
 	}
 	conf := jetstream.StreamConfig{Name: name, Subjects: []string{d.name}, Retention: jetstream.WorkQueuePolicy, Replicas: 3, Storage: jetstream.FileStorage}
@@ -127,7 +127,7 @@ func (n *nats) create(js jetstream.JetStream, d destination) error {
 		_, err = js.CreateOrUpdateStream(ctx, conf)
 		cancel()
 		if err == nil {
-			n.made[name] = true
+			n.created[name] = true
 			return nil
 		}
 	}
@@ -261,21 +261,21 @@ func (c *natsConn) Receive(t *tally, lat *latencies) error {
 		it.Stop()
 	}()
 	var ds []time.Duration
-	for !t.over() {
+	for !t.finished() {
 		m, err := it.Next()
 		if err == nil {
 			ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(m.Data()))))
-			if t.every > 0 {
-				<-time.After(t.every)
+			if t.delay > 0 {
+				<-time.After(t.delay)
 			}
-			if t.refuse {
+			if t.reject {
 				err = m.Nak()
 			} else {
 				err = m.Ack()
 			}
 		}
 		if err != nil {
-			if t.over() {
+			if t.finished() {
 				break
 			}
 			t.end()

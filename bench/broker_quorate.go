@@ -18,16 +18,16 @@ import (
 
 // quorateTemp limits the disk for non-persistent messages, which only the
 // isolation of a producer at its limit uses.
-const quorateTemp = 64 << 20
+const tempLimit = 64 << 20
 
 // quorate is three nodes that elect among themselves.
 type quorate struct {
-	children
-	other bool // the build that QUORATE_BENCH_BINARY names
-	tls   bool // links between the nodes are over TLS
-	all   bool // the nodes speak MQTT and AMQP, too
-	dir   string
-	stomp []string
+	processes
+	otherBuild   bool // the build that QUORATE_BENCH_BINARY names
+	tls          bool // links between the nodes are over TLS
+	allProtocols bool // the nodes speak MQTT and AMQP, too
+	dir          string
+	stomp        []string
 
 	openwire []string
 	console  []string
@@ -36,7 +36,7 @@ type quorate struct {
 }
 
 func (q *quorate) Name() string {
-	if q.other {
+	if q.otherBuild {
 		return "Quorate, other build"
 	}
 	if q.tls {
@@ -53,9 +53,9 @@ func (q *quorate) Start(dir string) error {
 	if err != nil {
 		return err
 	}
-	if q.other {
+	if q.otherBuild {
 		if bin = os.Getenv("QUORATE_BENCH_BINARY"); bin == "" {
-			return absent("QUORATE_BENCH_BINARY names no other build")
+			return notInstalledError("QUORATE_BENCH_BINARY names no other build")
 		}
 	}
 	q.dir = dir
@@ -66,7 +66,7 @@ func (q *quorate) Start(dir string) error {
 	links, stores := "tcp", ""
 	if q.tls {
 		links = "ssl"
-		if stores, err = certify(dir); err != nil {
+		if stores, err = writeCertificate(dir); err != nil {
 			return err
 		}
 	}
@@ -80,7 +80,7 @@ func (q *quorate) Start(dir string) error {
 		q.console = append(q.console, fmt.Sprintf("127.0.0.1:%d", ports[9+i]))
 		q.openwire = append(q.openwire, fmt.Sprintf("127.0.0.1:%d", ports[6+i]))
 		connectors := "" // which an older build may not know
-		if q.all {
+		if q.allProtocols {
 			q.mqtt = append(q.mqtt, fmt.Sprintf("127.0.0.1:%d", ports[12+i]))
 			q.amqp = append(q.amqp, fmt.Sprintf("127.0.0.1:%d", ports[15+i]))
 			connectors = fmt.Sprintf(`<transportConnector name="mqtt" uri="mqtt://%s"/><transportConnector name="amqp" uri="amqp://%s?wireFormat.idleTimeout=600000"/>`, q.mqtt[i], q.amqp[i])
@@ -89,19 +89,19 @@ func (q *quorate) Start(dir string) error {
   <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="%s://127.0.0.1:%d" hostname="127.0.0.1" sync="quorum_disk" peers="%s"/></persistenceAdapter>
   <systemUsage><systemUsage><tempUsage><tempUsage limit="%d"/></tempUsage></systemUsage></systemUsage>
   <transportConnectors><transportConnector name="stomp" uri="stomp://%s"/><transportConnector name="openwire" uri="tcp://%s?wireFormat.maxInactivityDuration=600000"/>%s</transportConnectors>
-</broker>`, d, stores, d, links, ports[i], peers, quorateTemp, q.stomp[i], q.openwire[i], connectors)
+</broker>`, d, stores, d, links, ports[i], peers, tempLimit, q.stomp[i], q.openwire[i], connectors)
 		if err := os.WriteFile(d+".xml", []byte(xml), 0o644); err != nil {
 			return err
 		}
 		argv := []string{bin, "console", "--config", d + ".xml"}
-		if !q.other { // which may be older than the flag
+		if !q.otherBuild { // which may be older than the flag
 			argv = append(argv, "--console", q.console[i])
 		}
 		if err := q.start(d+".log", nil, argv...); err != nil {
 			return err
 		}
 	}
-	c, err := q.master("")
+	c, err := q.dialMaster("")
 	if err == nil {
 		c.Close()
 	}
@@ -109,7 +109,7 @@ func (q *quorate) Start(dir string) error {
 }
 
 // certify writes a certificate for all nodes, and returns the element that names it.
-func certify(dir string) (element string, err error) {
+func writeCertificate(dir string) (element string, err error) {
 	err = rig.Run(context.Background(), dir, io.Discard, func(t testing.TB) {
 		root := ca.New(t, "root")
 		element = fmt.Sprintf(`<sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext>`,
@@ -119,7 +119,7 @@ func certify(dir string) (element string, err error) {
 }
 
 // master connects to the node that accepts clients.
-func (q *quorate) master(login string) (*stompConn, error) {
+func (q *quorate) dialMaster(login string) (*stompConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
 	for time.Now().Before(deadline) {
 		for _, a := range q.stomp {
@@ -133,7 +133,7 @@ func (q *quorate) master(login string) (*stompConn, error) {
 }
 
 func (q *quorate) Producer(to []destination, window, size int) (producer, error) {
-	c, err := q.master("")
+	c, err := q.dialMaster("")
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (q *quorate) Producer(to []destination, window, size int) (producer, error)
 }
 
 func (q *quorate) Consumer(queues []string, prefetch int) (consumer, error) {
-	c, err := q.master("")
+	c, err := q.dialMaster("")
 	if err != nil {
 		return nil, err
 	}
@@ -149,21 +149,21 @@ func (q *quorate) Consumer(queues []string, prefetch int) (consumer, error) {
 }
 
 func (q *quorate) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	c, err := q.master("client-id:" + name + "\n")
+	c, err := q.dialMaster("client-id:" + name + "\n")
 	if err != nil {
 		return nil, err
 	}
-	return c, c.durable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
+	return c, c.subscribeDurable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
 }
 
 // Limited is a producer of non-persistent messages, which nobody consumes: it
 // soon fills what there is for them.
 func (q *quorate) Limited(name string, size int) (producer, error) {
-	c, err := q.master("")
+	c, err := q.dialMaster("")
 	if err != nil {
 		return nil, err
 	}
 	c.producer([]destination{queue(name)}, "", 100, size)
-	c.heads[0] = bytes.Replace(c.heads[0], []byte("persistent:true\n"), nil, 1)
+	c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), nil, 1)
 	return c, nil
 }

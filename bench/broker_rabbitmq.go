@@ -16,14 +16,14 @@ import (
 // rabbit is three RabbitMQ nodes with quorum queues, those that scripts/brokers.sh installs, else Debian's, over
 // STOMP, receipts being its publisher confirmations, or over AMQP.
 type rabbit struct {
-	children
+	processes
 	sbin, dir string
 	version   string
 	path      string // where erl is found
 	ports     []int
 	stomp     []string
 	amqp      []string
-	beams     []int
+	vmPids    []int
 	declared  sync.Map // queues
 }
 
@@ -31,18 +31,18 @@ func (r *rabbit) Name() string { return "RabbitMQ " + r.version + " quorum queue
 
 // find looks for an installation.
 func (r *rabbit) find() error {
-	own, err := filepath.Abs("../.cache/rabbitmq")
+	cached, err := filepath.Abs("../.cache/rabbitmq")
 	if err != nil {
 		return err
 	}
-	for _, at := range []struct{ lib, bin string }{{own + "/lib/rabbitmq", own + "/bin"}, {"/usr/lib/rabbitmq/lib/rabbitmq_server-*", "/usr/bin"}} {
+	for _, at := range []struct{ lib, bin string }{{cached + "/lib/rabbitmq", cached + "/bin"}, {"/usr/lib/rabbitmq/lib/rabbitmq_server-*", "/usr/bin"}} {
 		if found, err := filepath.Glob(at.lib + "/plugins/rabbit-[0-9]*"); err == nil && len(found) > 0 {
 			r.version = strings.TrimPrefix(filepath.Base(found[0]), "rabbit-")
 			r.sbin, r.path = filepath.Join(found[0], "../../sbin"), at.bin
 			return nil
 		}
 	}
-	return absent("not installed; scripts/brokers.sh fetches it")
+	return notInstalledError("not installed; scripts/brokers.sh fetches it")
 }
 
 func (r *rabbit) Start(dir string) error {
@@ -69,7 +69,7 @@ func (r *rabbit) Start(dir string) error {
 			return err
 		}
 		if i == 0 { // its cookie is made before the others need it
-			if err := waitPort(r.stomp[0], startTime); err != nil {
+			if err := waitPort(r.stomp[0], startTimeout); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func (r *rabbit) Start(dir string) error {
 			return err
 		}
 	}
-	return waitPort(r.stomp[2], startTime)
+	return waitPort(r.stomp[2], startTimeout)
 }
 
 func (r *rabbit) node(i int) string { return filepath.Join(r.dir, fmt.Sprintf("n%d", i)) }
@@ -112,7 +112,7 @@ func (r *rabbit) startNode(i int) error {
 
 // join makes a node that is up a member of the first one's cluster.
 func (r *rabbit) join(i int) error {
-	if err := waitPort(r.stomp[i], startTime); err != nil {
+	if err := waitPort(r.stomp[i], startTimeout); err != nil {
 		return err
 	}
 	b, err := os.ReadFile(filepath.Join(r.node(i), "pid"))
@@ -123,7 +123,7 @@ func (r *rabbit) join(i int) error {
 	if _, err := fmt.Sscan(string(b), &pid); err != nil {
 		return fmt.Errorf("pid of node %d: %w", i, err)
 	}
-	r.beams = append(r.beams, pid)
+	r.vmPids = append(r.vmPids, pid)
 	if i == 0 {
 		return nil
 	}
@@ -138,15 +138,15 @@ func (r *rabbit) join(i int) error {
 }
 
 // Pids gives the Erlang machines, not the shells that started them.
-func (r *rabbit) Pids() []int { return r.beams }
+func (r *rabbit) Pids() []int { return r.vmPids }
 
 // Stop ends the Erlang machines, which do not die with the shells.
 func (r *rabbit) Stop() {
-	for _, pid := range r.beams {
+	for _, pid := range r.vmPids {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
-	r.beams = nil
-	r.children.Stop()
+	r.vmPids = nil
+	r.processes.Stop()
 }
 
 const rabbitLogin = "login:guest\npasscode:guest\n"
@@ -184,7 +184,7 @@ func (r *rabbit) address(queue string) string {
 
 // declare makes a quorum queue over STOMP, since a client of AMQP 1.0 cannot say in an address what kind it wants.
 func (r *rabbit) declare(queue string) error {
-	if _, there := r.declared.LoadOrStore(queue, true); there {
+	if _, declared := r.declared.LoadOrStore(queue, true); declared {
 		return nil
 	}
 	c, err := dialStomp(r.stomp[0], rabbitLogin)
@@ -203,5 +203,5 @@ func (r *rabbit) Subscriber(topic, name string, prefetch int) (consumer, error) 
 	if err != nil {
 		return nil, err
 	}
-	return c, c.durable(topic, fmt.Sprintf("x-queue-name:%s\nprefetch-count:%d\n%s", name, prefetch, rabbitQueue))
+	return c, c.subscribeDurable(topic, fmt.Sprintf("x-queue-name:%s\nprefetch-count:%d\n%s", name, prefetch, rabbitQueue))
 }

@@ -14,39 +14,39 @@ import (
 )
 
 // amqpRoom is a window that no workload reaches.
-const amqpRoom = 1 << 30
+const amqpUnlimited = 1 << 30
 
 // An amqpConn is one connection of a lean client of AMQP 1.0, the same for every broker. It has one session, and a
 // link for each address.
 type amqpConn struct {
 	net.Conn
-	r      *wire.Reader
-	w      *bufio.Writer
-	window int    // messages without an outcome
-	frame  uint32 // bytes that the broker reads at once
-	bodies *bodies
-	tags   []byte
-	links  []*amqpLink
+	r        *wire.Reader
+	w        *bufio.Writer
+	window   int    // messages without an outcome
+	maxFrame uint32 // bytes that the broker reads at once
+	bodies   *bodies
+	tags     []byte
+	links    []*amqpLink
 
 	// mu guards what the broker grants and what it has not confirmed.
-	mu      sync.Mutex
-	changed sync.Cond
-	next    uint32 // id of the next delivery
-	until   uint32 // the first delivery that the session does not take yet
-	open    map[uint32]time.Time
-	lat     []time.Duration
-	failed  error
+	mu          sync.Mutex
+	changed     sync.Cond
+	nextID      uint32 // id of the next delivery
+	windowEnd   uint32 // the first delivery that the session does not take yet
+	unconfirmed map[uint32]time.Time
+	lat         []time.Duration
+	failed      error
 }
 
 // An amqpLink is one end of a link. Its handle is its place in the connection.
 type amqpLink struct {
-	their uint32 // handle
-	count uint32 // messages that went over it
-	until uint32 // the count up to which the receiver has given credit
+	remoteHandle uint32 // handle
+	count        uint32 // messages that went over it
+	creditEnd    uint32 // the count up to which the receiver has given credit
 }
 
 func newAMQPConn(nc net.Conn) *amqpConn {
-	c := &amqpConn{Conn: nc, r: wire.NewReader(nc), w: bufio.NewWriterSize(nc, 64<<10), open: map[uint32]time.Time{}}
+	c := &amqpConn{Conn: nc, r: wire.NewReader(nc), w: bufio.NewWriterSize(nc, 64<<10), unconfirmed: map[uint32]time.Time{}}
 	c.changed.L = &c.mu
 	c.r.SetLimit(1 << 20)
 	return c
@@ -76,7 +76,7 @@ func (c *amqpConn) login() error {
 	if _, err := c.w.Write(wire.AppendSASL([]byte(wire.ProtocolSASL), plain)); err != nil {
 		return err
 	}
-	if err := c.begins(wire.ProtocolSASL); err != nil {
+	if err := c.expectHeader(wire.ProtocolSASL); err != nil {
 		return err
 	}
 	if _, err := expect[*wire.Mechanisms](c); err != nil {
@@ -86,38 +86,38 @@ func (c *amqpConn) login() error {
 		return errors.Join(errors.New("the login is refused"), err)
 	}
 	b := wire.AppendFrame([]byte(wire.ProtocolAMQP), 0, &wire.Open{ContainerID: fmt.Sprintf("bench-%s", c.LocalAddr()), MaxFrameSize: wire.Some[uint32](1 << 20)}, nil)
-	b = wire.AppendFrame(b, 0, &wire.Begin{IncomingWindow: amqpRoom, OutgoingWindow: amqpRoom}, nil)
+	b = wire.AppendFrame(b, 0, &wire.Begin{IncomingWindow: amqpUnlimited, OutgoingWindow: amqpUnlimited}, nil)
 	if _, err := c.w.Write(b); err != nil {
 		return err
 	}
-	if err := c.begins(wire.ProtocolAMQP); err != nil {
+	if err := c.expectHeader(wire.ProtocolAMQP); err != nil {
 		return err
 	}
 	o, err := expect[*wire.Open](c)
 	if err != nil {
 		return err
 	}
-	c.frame = o.MaxFrameSize.Or(amqpRoom)
+	c.maxFrame = o.MaxFrameSize.Or(amqpUnlimited)
 	s, err := expect[*wire.Begin](c)
 	if err == nil {
-		c.until = s.IncomingWindow
+		c.windowEnd = s.IncomingWindow
 	}
 	return err
 }
 
 // begins sends what is written, and reads the broker's protocol header.
-func (c *amqpConn) begins(with string) error {
+func (c *amqpConn) expectHeader(want string) error {
 	if err := c.w.Flush(); err != nil {
 		return err
 	}
 	h, err := c.r.Protocol()
-	if err == nil && h != with {
+	if err == nil && h != want {
 		err = fmt.Errorf("the broker begins with %q", h)
 	}
 	return err
 }
 
-func (c *amqpConn) say(p wire.Composite) error {
+func (c *amqpConn) writeFrame(p wire.Composite) error {
 	_, err := c.w.Write(wire.AppendFrame(c.w.AvailableBuffer(), 0, p, nil))
 	return err
 }
@@ -135,27 +135,27 @@ func expect[P wire.Composite](c *amqpConn) (answer P, err error) {
 		if p, ok := f.Body.(P); ok {
 			return p, nil
 		}
-		if err := c.heed(f.Body); err != nil {
+		if err := c.handleFrame(f.Body); err != nil {
 			return answer, err
 		}
 	}
 }
 
 // heed takes what a broker says of its own accord: credit, outcomes and the end.
-func (c *amqpConn) heed(p wire.Composite) error {
+func (c *amqpConn) handleFrame(p wire.Composite) error {
 	switch p := p.(type) {
 	case *wire.Flow:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.until = p.NextIncomingID.Value + p.IncomingWindow
+		c.windowEnd = p.NextIncomingID.Value + p.IncomingWindow
 		for _, l := range c.links {
-			if p.Handle.Set && l.their == p.Handle.Value {
-				l.until = p.DeliveryCount.Value + p.LinkCredit.Value
+			if p.Handle.Set && l.remoteHandle == p.Handle.Value {
+				l.creditEnd = p.DeliveryCount.Value + p.LinkCredit.Value
 			}
 		}
 		c.changed.Signal()
 	case *wire.Disposition:
-		return c.outcome(p)
+		return c.handleDisposition(p)
 	case *wire.Detach:
 		return fmt.Errorf("a link ends: %v", p.Error)
 	case *wire.End:
@@ -166,7 +166,7 @@ func (c *amqpConn) heed(p wire.Composite) error {
 	return nil
 }
 
-func (c *amqpConn) outcome(d *wire.Disposition) error {
+func (c *amqpConn) handleDisposition(d *wire.Disposition) error {
 	if _, ok := d.State.(*wire.Accepted); !ok {
 		return fmt.Errorf("a message is not accepted: %+v", d.State)
 	}
@@ -177,9 +177,9 @@ func (c *amqpConn) outcome(d *wire.Disposition) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id := d.First; id <= last; id++ {
-		if at, ok := c.open[id]; ok {
+		if at, ok := c.unconfirmed[id]; ok {
 			c.lat = append(c.lat, now.Sub(at))
-			delete(c.open, id)
+			delete(c.unconfirmed, id)
 		}
 	}
 	c.changed.Signal()
@@ -187,27 +187,27 @@ func (c *amqpConn) outcome(d *wire.Disposition) error {
 }
 
 // isQueue is what JMS clients say of a node, too: without it Artemis makes topics.
-var isQueue = []wire.Symbol{"queue"}
+var queueCapability = []wire.Symbol{"queue"}
 
 // attach makes a link to or from each address.
 func (c *amqpConn) attach(addresses []string, role bool) error {
 	for i, address := range addresses {
-		l := &amqpLink{their: math.MaxUint32} // until the answer tells
+		l := &amqpLink{remoteHandle: math.MaxUint32} // until the answer tells
 		c.links = append(c.links, l)
 		a := &wire.Attach{Name: fmt.Sprintf("%d %s", i, address), Handle: uint32(i), Role: role, Source: &wire.Source{}, Target: &wire.Target{}}
 		if role == wire.RoleSender {
-			a.Target.Address, a.Target.Capabilities, a.InitialDeliveryCount = wire.Some(address), isQueue, wire.Some[uint32](0)
+			a.Target.Address, a.Target.Capabilities, a.InitialDeliveryCount = wire.Some(address), queueCapability, wire.Some[uint32](0)
 		} else {
-			a.Source.Address, a.Source.Capabilities = wire.Some(address), isQueue
+			a.Source.Address, a.Source.Capabilities = wire.Some(address), queueCapability
 		}
-		if err := c.say(a); err != nil {
+		if err := c.writeFrame(a); err != nil {
 			return err
 		}
 		answer, err := expect[*wire.Attach](c)
 		if err != nil {
 			return fmt.Errorf("a link to %s: %w", address, err)
 		}
-		l.their = answer.Handle
+		l.remoteHandle = answer.Handle
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func amqpProducer(brokers, to []string, window, size int) (producer, error) {
 		return nil, err
 	}
 	c.window, c.bodies = window, newBodies(size)
-	if size+100 > int(c.frame) {
+	if size+100 > int(c.maxFrame) {
 		c.Close()
 		return nil, fmt.Errorf("a message of %d bytes needs more than one frame, which this client does not send", size)
 	}
@@ -234,11 +234,11 @@ func (c *amqpConn) Close() { c.Conn.Close() }
 
 // Send pipelines messages, at most window without an outcome.
 func (c *amqpConn) Send(q *quota, lat *latencies) error {
-	go c.listen()
+	go c.readLoop()
 	message := wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}})
 	for i := 0; ; i++ {
 		l := c.links[i%len(c.links)]
-		if err := c.await(func() bool { return len(c.open) < c.window && c.next != c.until && l.count != l.until }); err != nil {
+		if err := c.await(func() bool { return len(c.unconfirmed) < c.window && c.nextID != c.windowEnd && l.count != l.creditEnd }); err != nil {
 			return err
 		}
 		if !q.take() {
@@ -246,9 +246,9 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 		}
 		now := time.Now()
 		c.mu.Lock()
-		id := c.next
-		c.open[id] = now
-		c.next++
+		id := c.nextID
+		c.unconfirmed[id] = now
+		c.nextID++
 		l.count++
 		c.mu.Unlock()
 		c.tags = binary.BigEndian.AppendUint32(c.tags[:0], id)
@@ -258,13 +258,13 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 		if _, err := c.w.Write(wire.AppendFrame(c.w.AvailableBuffer(), 0, t, payload)); err != nil {
 			return err
 		}
-		if q.every > 0 {
+		if q.interval > 0 {
 			if err := c.w.Flush(); err != nil {
 				return err
 			}
 		}
 	}
-	err := c.await(func() bool { return len(c.open) == 0 })
+	err := c.await(func() bool { return len(c.unconfirmed) == 0 })
 	lat.add(c.lat)
 	return err
 }
@@ -288,11 +288,11 @@ func (c *amqpConn) await(ready func() bool) error {
 }
 
 // listen heeds the broker until the connection ends.
-func (c *amqpConn) listen() {
+func (c *amqpConn) readLoop() {
 	for {
 		f, err := c.r.Read()
 		if err == nil {
-			err = c.heed(f.Body)
+			err = c.handleFrame(f.Body)
 		}
 		if err != nil {
 			c.mu.Lock()
@@ -319,13 +319,13 @@ func amqpConsumer(brokers, from []string, prefetch int) (consumer, error) {
 }
 
 // grant gives a link credit when half of it is used.
-func (c *amqpConn) grant(handle int) error {
+func (c *amqpConn) grantCredit(handle int) error {
 	l := c.links[handle]
-	if l.until-l.count > uint32(c.window/2) {
+	if l.creditEnd-l.count > uint32(c.window/2) {
 		return nil
 	}
-	l.until = l.count + uint32(c.window)
-	return c.say(&wire.Flow{NextIncomingID: wire.Some(c.next), IncomingWindow: amqpRoom, OutgoingWindow: amqpRoom,
+	l.creditEnd = l.count + uint32(c.window)
+	return c.writeFrame(&wire.Flow{NextIncomingID: wire.Some(c.nextID), IncomingWindow: amqpUnlimited, OutgoingWindow: amqpUnlimited,
 		Handle: wire.Some(uint32(handle)), DeliveryCount: wire.Some(l.count), LinkCredit: wire.Some(uint32(c.window))})
 }
 
@@ -338,15 +338,15 @@ func (c *amqpConn) Receive(t *tally, lat *latencies) error {
 		<-t.done
 		_ = c.SetReadDeadline(time.Now())
 	}()
-	ds, err := c.take(t)
+	ds, err := c.receiveAll(t)
 	lat.add(ds)
-	if !t.over() {
+	if !t.finished() {
 		t.end()
 		<-woken
 		return err
 	}
 	<-woken
-	if err := errors.Join(c.SetReadDeadline(time.Now().Add(10*time.Second)), c.say(&wire.Close{})); err != nil {
+	if err := errors.Join(c.SetReadDeadline(time.Now().Add(10*time.Second)), c.writeFrame(&wire.Close{})); err != nil {
 		return err
 	}
 	if _, err = expect[*wire.Close](c); err != nil {
@@ -355,16 +355,16 @@ func (c *amqpConn) Receive(t *tally, lat *latencies) error {
 	return nil
 }
 
-func (c *amqpConn) take(t *tally) (ds []time.Duration, err error) {
+func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 	handles := map[uint32]int{}
 	for i, l := range c.links {
-		handles[l.their] = i
-		if err := c.grant(i); err != nil {
+		handles[l.remoteHandle] = i
+		if err := c.grantCredit(i); err != nil {
 			return nil, err
 		}
 	}
 	var message []byte
-	for !t.over() {
+	for !t.finished() {
 		if c.r.Buffered() == 0 {
 			if err := c.w.Flush(); err != nil {
 				return ds, err
@@ -376,12 +376,12 @@ func (c *amqpConn) take(t *tally) (ds []time.Duration, err error) {
 		}
 		m, ok := f.Body.(*wire.Transfer)
 		if !ok {
-			if _, ours := f.Body.(*wire.Flow); ours || f.Body == nil {
+			if _, q := f.Body.(*wire.Flow); q || f.Body == nil {
 				continue
 			}
-			return ds, c.heed(f.Body)
+			return ds, c.handleFrame(f.Body)
 		}
-		c.next++
+		c.nextID++
 		if message = append(message, f.Payload...); m.More {
 			continue
 		}
@@ -393,7 +393,7 @@ func (c *amqpConn) take(t *tally) (ds []time.Duration, err error) {
 		ds = append(ds, time.Duration(time.Now().UnixNano()-sent))
 		i := handles[m.Handle]
 		c.links[i].count++
-		if err := errors.Join(c.say(&wire.Disposition{Role: wire.RoleReceiver, First: m.DeliveryID.Value, Settled: true, State: &wire.Accepted{}}), c.grant(i)); err != nil {
+		if err := errors.Join(c.writeFrame(&wire.Disposition{Role: wire.RoleReceiver, First: m.DeliveryID.Value, Settled: true, State: &wire.Accepted{}}), c.grantCredit(i)); err != nil {
 			return ds, err
 		}
 		t.add()

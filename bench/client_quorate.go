@@ -14,12 +14,12 @@ import (
 
 // own is Quorate with its own client, which speaks either protocol: the difference between
 // two of them is what the protocols cost.
-type own struct {
+type quorateClient struct {
 	quorate
 	openWire bool
 }
 
-func (o *own) Name() string {
+func (o *quorateClient) Name() string {
 	if o.openWire {
 		return "Quorate, OpenWire"
 	}
@@ -27,23 +27,23 @@ func (o *own) Name() string {
 }
 
 // dial connects to whichever node is the master.
-func (o *own) dial(opt client.Options) (*client.Client, error) {
+func (o *quorateClient) dial(opt client.Options) (*client.Client, error) {
 	if o.openWire {
-		return dialOwn("tcp", o.openwire, opt)
+		return dialClient("tcp", o.openwire, opt)
 	}
-	return dialOwn("stomp", o.stomp, opt)
+	return dialClient("stomp", o.stomp, opt)
 }
 
-func (o *own) Producer(to []destination, window, size int) (producer, error) {
-	return ownClients(o.dial).producer(to, window, size)
+func (o *quorateClient) Producer(to []destination, window, size int) (producer, error) {
+	return clientDialer(o.dial).producer(to, window, size)
 }
 
-func (o *own) Consumer(queues []string, prefetch int) (consumer, error) {
-	return ownClients(o.dial).consumer(queues, prefetch)
+func (o *quorateClient) Consumer(queues []string, prefetch int) (consumer, error) {
+	return clientDialer(o.dial).consumer(queues, prefetch)
 }
 
-func (o *own) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	return ownClients(o.dial).subscriber(topic, name, prefetch)
+func (o *quorateClient) Subscriber(topic, name string, prefetch int) (consumer, error) {
+	return clientDialer(o.dial).subscriber(topic, name, prefetch)
 }
 
 // activemqOpenWire is ActiveMQ with Quorate's own client.
@@ -52,23 +52,23 @@ type activemqOpenWire struct{ activemq }
 func (a *activemqOpenWire) Name() string { return "ActiveMQ, one node, OpenWire" }
 
 func (a *activemqOpenWire) dial(opt client.Options) (*client.Client, error) {
-	return dialOwn("tcp", []string{a.openwire}, opt)
+	return dialClient("tcp", []string{a.openwire}, opt)
 }
 
 func (a *activemqOpenWire) Producer(to []destination, window, size int) (producer, error) {
-	return ownClients(a.dial).producer(to, window, size)
+	return clientDialer(a.dial).producer(to, window, size)
 }
 
 func (a *activemqOpenWire) Consumer(queues []string, prefetch int) (consumer, error) {
-	return ownClients(a.dial).consumer(queues, prefetch)
+	return clientDialer(a.dial).consumer(queues, prefetch)
 }
 
 func (a *activemqOpenWire) Subscriber(topic, name string, prefetch int) (consumer, error) {
-	return ownClients(a.dial).subscriber(topic, name, prefetch)
+	return clientDialer(a.dial).subscriber(topic, name, prefetch)
 }
 
 // dialOwn connects to the first address that accepts.
-func dialOwn(scheme string, addrs []string, opt client.Options) (*client.Client, error) {
+func dialClient(scheme string, addrs []string, opt client.Options) (*client.Client, error) {
 	urls := make([]string, len(addrs))
 	for i, a := range addrs {
 		urls[i] = scheme + "://" + a
@@ -79,14 +79,14 @@ func dialOwn(scheme string, addrs []string, opt client.Options) (*client.Client,
 }
 
 // ownClients makes producers and consumers of connections of Quorate's client.
-type ownClients func(client.Options) (*client.Client, error)
+type clientDialer func(client.Options) (*client.Client, error)
 
-func (dial ownClients) producer(to []destination, window, size int) (producer, error) {
+func (dial clientDialer) producer(to []destination, window, size int) (producer, error) {
 	c, err := dial(client.Options{Window: window})
-	return &ownProducer{c, to, newBodies(size)}, err
+	return &clientProducer{c, to, newBodies(size)}, err
 }
 
-func (dial ownClients) consumer(queues []string, prefetch int) (consumer, error) {
+func (dial clientDialer) consumer(queues []string, prefetch int) (consumer, error) {
 	to := make([]string, len(queues))
 	for i, q := range queues {
 		to[i] = queue(q).stomp()
@@ -94,16 +94,16 @@ func (dial ownClients) consumer(queues []string, prefetch int) (consumer, error)
 	return dial.subscribe(client.Options{}, to, client.Spec{Prefetch: prefetch})
 }
 
-func (dial ownClients) subscriber(topic, name string, prefetch int) (consumer, error) {
+func (dial clientDialer) subscriber(topic, name string, prefetch int) (consumer, error) {
 	return dial.subscribe(client.Options{ClientID: name}, []string{"/topic/" + topic}, client.Spec{Prefetch: prefetch, Durable: name})
 }
 
-func (dial ownClients) subscribe(opt client.Options, to []string, spec client.Spec) (consumer, error) {
+func (dial clientDialer) subscribe(opt client.Options, to []string, spec client.Spec) (consumer, error) {
 	c, err := dial(opt)
 	if err != nil {
 		return nil, err
 	}
-	k := &ownConsumer{Client: c}
+	k := &clientConsumer{Client: c}
 	for _, spec.Destination = range to {
 		s, err := c.Subscribe(context.Background(), spec)
 		if err != nil {
@@ -115,15 +115,15 @@ func (dial ownClients) subscribe(opt client.Options, to []string, spec client.Sp
 	return k, nil
 }
 
-type ownProducer struct {
+type clientProducer struct {
 	c      *client.Client
 	to     []destination
 	bodies *bodies
 }
 
-func (p *ownProducer) Close() { p.c.Close() }
+func (p *clientProducer) Close() { p.c.Close() }
 
-func (p *ownProducer) Send(q *quota, lat *latencies) error {
+func (p *clientProducer) Send(q *quota, lat *latencies) error {
 	var open sync.WaitGroup
 	var mu sync.Mutex
 	var ds []time.Duration
@@ -147,16 +147,16 @@ func (p *ownProducer) Send(q *quota, lat *latencies) error {
 	return failed
 }
 
-type ownConsumer struct {
+type clientConsumer struct {
 	*client.Client
 	subs []*client.Subscription
 }
 
-func (k *ownConsumer) Close() { k.Client.Close() }
+func (k *clientConsumer) Close() { k.Client.Close() }
 
 // Receive takes messages from all subscriptions. Its end waits for the broker's goodbye,
 // which comes when the broker has done what was said before.
-func (k *ownConsumer) Receive(t *tally, lat *latencies) error {
+func (k *clientConsumer) Receive(t *tally, lat *latencies) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -164,7 +164,7 @@ func (k *ownConsumer) Receive(t *tally, lat *latencies) error {
 		cancel()
 	}()
 	err := parallel(len(k.subs), func(i int) error {
-		err := take(ctx, k.subs[i], t, lat)
+		err := receiveAll(ctx, k.subs[i], t, lat)
 		if err != nil {
 			t.end()
 		}
@@ -173,7 +173,7 @@ func (k *ownConsumer) Receive(t *tally, lat *latencies) error {
 	return errors.Join(err, k.Client.Close())
 }
 
-func take(ctx context.Context, s *client.Subscription, t *tally, lat *latencies) error {
+func receiveAll(ctx context.Context, s *client.Subscription, t *tally, lat *latencies) error {
 	var ds []time.Duration
 	defer func() { lat.add(ds) }()
 	for {

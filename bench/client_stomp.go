@@ -16,15 +16,15 @@ import (
 // A stompConn is a lean STOMP 1.2 client for brokers that speak it: receipts
 // come in the order of the sends, and bodies begin with the time they were sent.
 type stompConn struct {
-	c    net.Conn
-	r    *bufio.Reader
-	w    *bufio.Writer
-	head []byte // the frame read last
+	c         net.Conn
+	r         *bufio.Reader
+	w         *bufio.Writer
+	lastFrame []byte // the frame read last
 
-	heads  [][]byte // of SEND, one for each destination in turn, up to the receipt's number
-	window int
-	size   int
-	bodies *bodies
+	sendHeaders [][]byte // of SEND, one for each destination in turn, up to the receipt's number
+	window      int
+	size        int
+	bodies      *bodies
 }
 
 func dialStomp(addr, login string) (*stompConn, error) {
@@ -37,7 +37,7 @@ func dialStomp(addr, login string) (*stompConn, error) {
 	if err := s.w.Flush(); err != nil {
 		return nil, err
 	}
-	f, err := s.frame()
+	f, err := s.readFrame()
 	if err != nil {
 		c.Close()
 		return nil, err
@@ -52,7 +52,7 @@ func dialStomp(addr, login string) (*stompConn, error) {
 // producer makes the connection send to the destinations, with further headers.
 func (s *stompConn) producer(to []destination, headers string, window, size int) *stompConn {
 	for _, d := range to {
-		s.heads = append(s.heads, fmt.Appendf(nil, "SEND\ndestination:%s\npersistent:true\ncontent-length:%d\n%sreceipt:", d.stomp(), size, headers))
+		s.sendHeaders = append(s.sendHeaders, fmt.Appendf(nil, "SEND\ndestination:%s\npersistent:true\ncontent-length:%d\n%sreceipt:", d.stomp(), size, headers))
 	}
 	s.window, s.size, s.bodies = window, size, newBodies(size)
 	return s
@@ -68,7 +68,7 @@ func (d destination) stomp() string {
 
 // frame reads one frame, headers and body, without its NUL. It is valid until
 // the next call.
-func (s *stompConn) frame() ([]byte, error) {
+func (s *stompConn) readFrame() ([]byte, error) {
 	for {
 		b, err := s.r.ReadByte()
 		if err != nil {
@@ -82,7 +82,7 @@ func (s *stompConn) frame() ([]byte, error) {
 		}
 	}
 	// Bodies here may hold NUL bytes, so content-length counts.
-	head := s.head[:0]
+	head := s.lastFrame[:0]
 	length := -1
 	for {
 		line, err := s.r.ReadSlice('\n')
@@ -105,13 +105,13 @@ func (s *stompConn) frame() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.head = append(head, body...)
-		return s.head[:len(s.head)-1], nil
+		s.lastFrame = append(head, body...)
+		return s.lastFrame[:len(s.lastFrame)-1], nil
 	}
 	n := len(head)
-	s.head = slices.Grow(head, length+1)[:n+length+1]
-	_, err := io.ReadFull(s.r, s.head[n:])
-	return s.head[:n+length], err
+	s.lastFrame = slices.Grow(head, length+1)[:n+length+1]
+	_, err := io.ReadFull(s.r, s.lastFrame[n:])
+	return s.lastFrame[:n+length], err
 }
 
 // Send pipelines messages, at most window unconfirmed.
@@ -119,7 +119,7 @@ func (s *stompConn) Send(q *quota, lat *latencies) error {
 	slots := make(chan struct{}, s.window)
 	sent := make(chan time.Time, s.window)
 	done := make(chan error, 1)
-	go func() { done <- s.receipts(sent, slots, lat) }()
+	go func() { done <- s.readReceipts(sent, slots, lat) }()
 	err := s.sendAll(q, sent, slots, done)
 	close(sent)
 	if err != nil {
@@ -130,10 +130,10 @@ func (s *stompConn) Send(q *quota, lat *latencies) error {
 }
 
 // receipts takes one for each message sent; it ends with the channel.
-func (s *stompConn) receipts(sent <-chan time.Time, slots <-chan struct{}, lat *latencies) error {
+func (s *stompConn) readReceipts(sent <-chan time.Time, slots <-chan struct{}, lat *latencies) error {
 	var ds []time.Duration
 	for at := range sent {
-		f, err := s.frame()
+		f, err := s.readFrame()
 		if err == nil && !bytes.HasPrefix(f, []byte("RECEIPT")) {
 			err = fmt.Errorf("%.300s", f)
 		}
@@ -168,8 +168,8 @@ func (s *stompConn) sendAll(q *quota, sent chan<- time.Time, slots chan<- struct
 		}
 		now := time.Now() // a message that waits for its turn is not under way yet
 		sent <- now
-		s.message(i, now)
-		if s.window == 1 || q.every > 0 {
+		s.writeSend(i, now)
+		if s.window == 1 || q.interval > 0 {
 			if err := s.w.Flush(); err != nil {
 				return err
 			}
@@ -178,8 +178,8 @@ func (s *stompConn) sendAll(q *quota, sent chan<- time.Time, slots chan<- struct
 }
 
 // message writes one SEND; the writer keeps an error for the flush.
-func (s *stompConn) message(i int, now time.Time) {
-	b := append(s.w.AvailableBuffer(), s.heads[i%len(s.heads)]...)
+func (s *stompConn) writeSend(i int, now time.Time) {
+	b := append(s.w.AvailableBuffer(), s.sendHeaders[i%len(s.sendHeaders)]...)
 	b = strconv.AppendInt(b, int64(i), 10)
 	_, _ = s.w.Write(append(b, "\n\n"...))
 	_, _ = s.w.Write(s.bodies.next(now))
@@ -195,12 +195,12 @@ func (s *stompConn) subscribe(queues []string, headers string) error {
 }
 
 // durable subscribes to a topic and waits until the subscription exists.
-func (s *stompConn) durable(topic, headers string) error {
+func (s *stompConn) subscribeDurable(topic, headers string) error {
 	fmt.Fprintf(s.w, "SUBSCRIBE\nid:0\ndestination:/topic/%s\nack:client-individual\nreceipt:there\n%s\n\x00", topic, headers)
 	if err := s.w.Flush(); err != nil {
 		return err
 	}
-	f, err := s.frame()
+	f, err := s.readFrame()
 	if err == nil && !bytes.HasPrefix(f, []byte("RECEIPT")) {
 		err = fmt.Errorf("%.300s", f)
 	}
@@ -230,9 +230,9 @@ func (s *stompConn) Receive(t *tally, lat *latencies) error {
 		<-t.done
 		_ = s.c.SetReadDeadline(time.Now())
 	}()
-	ds, err := s.take(t)
+	ds, err := s.receiveAll(t)
 	lat.add(ds)
-	if !t.over() {
+	if !t.finished() {
 		t.end()
 		<-woken
 		return err
@@ -241,10 +241,10 @@ func (s *stompConn) Receive(t *tally, lat *latencies) error {
 	return s.disconnect()
 }
 
-func (s *stompConn) take(t *tally) ([]time.Duration, error) {
+func (s *stompConn) receiveAll(t *tally) ([]time.Duration, error) {
 	var ds []time.Duration
-	for !t.over() {
-		f, err := s.frame()
+	for !t.finished() {
+		f, err := s.readFrame()
 		if err != nil {
 			return ds, err
 		}
@@ -254,10 +254,10 @@ func (s *stompConn) take(t *tally) ([]time.Duration, error) {
 		at := bytes.Index(f, []byte("\n\n"))
 		sent := int64(binary.BigEndian.Uint64(f[at+2:]))
 		ds = append(ds, time.Duration(time.Now().UnixNano()-sent))
-		if t.every > 0 {
-			<-time.After(t.every)
+		if t.delay > 0 {
+			<-time.After(t.delay)
 		}
-		s.answer(f[:at+1], t.refuse)
+		s.acknowledge(f[:at+1], t.reject)
 		if s.drained() {
 			if err := s.w.Flush(); err != nil {
 				return ds, err
@@ -269,7 +269,7 @@ func (s *stompConn) take(t *tally) ([]time.Duration, error) {
 }
 
 // answer acknowledges the message with these headers, or refuses it.
-func (s *stompConn) answer(head []byte, refuse bool) {
+func (s *stompConn) acknowledge(head []byte, refuse bool) {
 	word := "ACK\nid:"
 	if refuse {
 		word = "NACK\nid:"
@@ -290,7 +290,7 @@ func (s *stompConn) disconnect() error {
 		return err
 	}
 	for {
-		f, err := s.frame()
+		f, err := s.readFrame()
 		if err != nil {
 			return fmt.Errorf("end of a consumer: %w", err)
 		}

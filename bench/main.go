@@ -52,7 +52,7 @@ func main() {
 	flag.IntVar(&o.load.depth, "depth", 100_000, "messages that workload d drains")
 	flag.DurationVar(&o.load.limit, "limit", 15*time.Second, "how long workload d fills and drains at most, each")
 	flag.IntVar(&o.load.queues, "queues", 1000, "queues of workload f")
-	flag.IntVar(&o.load.topics, "subscribers", 100, "durable subscribers of workload e")
+	flag.IntVar(&o.load.subscribers, "subscribers", 100, "durable subscribers of workload e")
 	flag.IntVar(&o.load.clients, "clients", 10_000, "connections in mode idle")
 	flag.Parse()
 	if *work == "" {

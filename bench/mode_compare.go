@@ -14,23 +14,23 @@ import (
 func compare(dir string, o options, w io.Writer) error {
 	p := newProgress(o.rounds * len(o.systems) * len(o.workloads))
 	var all []result
-	gone := map[string]bool{}
+	missing := map[string]bool{}
 	for round := range o.rounds {
 		rate, lat, err := fsyncRate(dir)
 		if err != nil {
 			return err
 		}
-		log.Printf("round %d of %d: three writers at once flush %.0f times a second each, median %v", round+1, o.rounds, rate, short(lat))
+		log.Printf("round %d of %d: three writers at once flush %.0f times a second each, median %v", round+1, o.rounds, rate, formatDuration(lat))
 		all = append(all, result{system: "the disk alone", work: "flush", rate: rate, p50: lat})
 		for _, name := range o.systems {
-			if gone[name] {
+			if missing[name] {
 				continue
 			}
 			rs, err := measureAll(p, name, filepath.Join(dir, fmt.Sprintf("%s-%d", name, round)), o)
 			all = append(all, rs...)
-			var not absent
-			if errors.As(err, &not) {
-				gone[name] = true
+			var notInstalled notInstalledError
+			if errors.As(err, &notInstalled) {
+				missing[name] = true
 				p.steps -= (o.rounds - round) * len(o.workloads)
 			}
 			if err != nil {
@@ -46,7 +46,7 @@ func compare(dir string, o options, w io.Writer) error {
 // told and left out.
 func measureAll(p *progress, name, dir string, o options) ([]result, error) {
 	var all []result
-	err := running(name, dir, func(s system) error {
+	err := withSystem(name, dir, func(s system) error {
 		for _, work := range o.workloads {
 			rs, err := runWorkload(s, work, o.load)
 			all = append(all, rs...)
@@ -75,7 +75,7 @@ func runWorkload(s system, name string, l load) ([]result, error) {
 }
 
 // running starts a system, calls f and stops it. Its directory goes.
-func running(name, dir string, f func(s system) error) error {
+func withSystem(name, dir string, f func(s system) error) error {
 	s, err := newSystem(name)
 	if err != nil {
 		return err

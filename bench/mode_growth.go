@@ -23,14 +23,14 @@ func growth(dir string, o options, w io.Writer) error {
 	p := newProgress(total * len(o.systems))
 	for _, name := range names {
 		var all []result
-		for _, system_ := range o.systems {
-			err := running(system_, filepath.Join(dir, system_), func(s system) error {
+		for _, systemName := range o.systems {
+			err := withSystem(systemName, filepath.Join(dir, systemName), func(s system) error {
 				rs, err := series[name](s, o, p)
 				all = append(all, rs...)
 				return err
 			})
 			if err != nil {
-				p.step("%s: %v", system_, err)
+				p.step("%s: %v", systemName, err)
 			}
 		}
 		fmt.Fprintf(w, "By %s:\n\n", name)
@@ -60,11 +60,11 @@ func bySize(s system, o options, p *progress) ([]result, error) {
 	for i, size := range sizes {
 		l := o.load
 		l.size = size
-		queues := named(fmt.Sprintf("size%d", i), 4)
+		queues := queueNames(fmt.Sprintf("size%d", i), 4)
 		if err := prepare(s, queues, size); err != nil {
 			return all, err
 		}
-		rs, err := pass(s, fmt.Sprintf("%d bytes", size), l, 4, 4, queues, window(size))
+		rs, err := runEndToEnd(s, fmt.Sprintf("%d bytes", size), l, 4, 4, queues, window(size))
 		if err != nil {
 			return all, err
 		}
@@ -77,7 +77,7 @@ func bySize(s system, o options, p *progress) ([]result, error) {
 // byConnections lets each connection send one message at a time.
 func byConnections(s system, o options, p *progress) ([]result, error) {
 	var all []result
-	queues := named("conn", 4)
+	queues := queueNames("conn", 4)
 	if err := prepare(s, queues, o.load.size); err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func byConnections(s system, o options, p *progress) ([]result, error) {
 			}
 			open = append(open, c)
 		}
-		m := begin(s, fmt.Sprintf("%d connections", n), o.load)
+		m := beginMeasurement(s, fmt.Sprintf("%d connections", n), o.load)
 		q := newQuota(o.load.time, 0)
 		err := parallel(n, func(i int) error { defer open[i].Close(); return open[i].Send(q, &m.lat) })
 		rs, err := m.end(q.sent.Load(), q.sent.Load(), err)
@@ -106,23 +106,23 @@ func byConnections(s system, o options, p *progress) ([]result, error) {
 // byDepth lets traffic through other queues while one queue gets ever deeper.
 func byDepth(s system, o options, p *progress) ([]result, error) {
 	var all []result
-	queues := named("depth", 4)
+	queues := queueNames("depth", 4)
 	if err := prepare(s, append(queues, "deep"), o.load.size); err != nil {
 		return nil, err
 	}
-	have := 0
+	filled := 0
 	for i, depth := range depths(o.deep) {
-		q := newQuota(time.Hour, max(depth-have, 1))
+		q := newQuota(time.Hour, max(depth-filled, 1))
 		err := produce(s, 8, 200, o.load.size, q, nil, func(int) []destination { return []destination{queue("deep")} })
 		if err != nil {
 			return all, err
 		}
-		have = depth
-		mine := named(fmt.Sprintf("depth%d", i), 4)
-		if err := prepare(s, mine, o.load.size); err != nil {
+		filled = depth
+		stepQueues := queueNames(fmt.Sprintf("depth%d", i), 4)
+		if err := prepare(s, stepQueues, o.load.size); err != nil {
 			return all, err
 		}
-		rs, err := pass(s, fmt.Sprintf("%d waiting", depth), o.load, 4, 4, mine, 200)
+		rs, err := runEndToEnd(s, fmt.Sprintf("%d waiting", depth), o.load, 4, 4, stepQueues, 200)
 		if err != nil {
 			return all, err
 		}

@@ -17,8 +17,8 @@ var logins = []struct {
 	addrs func(q *quorate) []string
 	login func(c net.Conn, i int) error
 }{
-	{"MQTT", func(q *quorate) []string { return q.mqtt }, idleDevice},
-	{"MQTT, each with a subscription", func(q *quorate) []string { return q.mqtt }, listeningDevice},
+	{"MQTT", func(q *quorate) []string { return q.mqtt }, idleMQTT},
+	{"MQTT, each with a subscription", func(q *quorate) []string { return q.mqtt }, idleMQTTSubscriber},
 	{"STOMP", func(q *quorate) []string { return q.stomp }, idleStomp},
 	{"OpenWire", func(q *quorate) []string { return q.openwire }, idleOpenWire},
 	{"AMQP", func(q *quorate) []string { return q.amqp }, idleAMQP},
@@ -29,15 +29,15 @@ func idle(dir string, o options, w io.Writer) error {
 	rows := [][]string{{"idle connections", "number", "memory of the master before, MB", "with them", "kB each"}}
 	p := newProgress(len(logins))
 	for i, l := range logins {
-		q := &quorate{all: true}
+		q := &quorate{allProtocols: true}
 		err := runSystem(q, filepath.Join(dir, fmt.Sprint("idle", i)), func(system) error {
-			before, after, err := q.crowd(o.load.clients, l.addrs(q), l.login)
+			before, after, err := q.measureIdle(o.load.clients, l.addrs(q), l.login)
 			if err != nil {
 				return err
 			}
-			each := float64(after-before) / float64(o.load.clients) / 1000
-			rows = append(rows, []string{l.name, number(float64(o.load.clients)), fmt.Sprint(before >> 20), fmt.Sprint(after >> 20), fmt.Sprintf("%.1f", each)})
-			p.step("%s: %.1f kB each", l.name, each)
+			perConn := float64(after-before) / float64(o.load.clients) / 1000
+			rows = append(rows, []string{l.name, formatNumber(float64(o.load.clients)), fmt.Sprint(before >> 20), fmt.Sprint(after >> 20), fmt.Sprintf("%.1f", perConn)})
+			p.step("%s: %.1f kB each", l.name, perConn)
 			return nil
 		})
 		if err != nil {
@@ -49,14 +49,14 @@ func idle(dir string, o options, w io.Writer) error {
 }
 
 // crowd has n clients log in to the master, and returns how much memory is resident there before and with them.
-func (q *quorate) crowd(n int, addrs []string, login func(net.Conn, int) error) (before, after int64, err error) {
-	i, err := q.leader()
+func (q *quorate) measureIdle(n int, addrs []string, login func(net.Conn, int) error) (before, after int64, err error) {
+	i, err := q.masterIndex()
 	if err != nil {
 		return 0, 0, err
 	}
-	settle(q.Pids())
+	waitIdle(q.Pids())
 	before = usageOf(q.Pids()[i : i+1]).rss
-	const hands = 16
+	const workers = 16
 	conns := make([]net.Conn, n)
 	defer func() {
 		for _, c := range conns {
@@ -65,8 +65,8 @@ func (q *quorate) crowd(n int, addrs []string, login func(net.Conn, int) error) 
 			}
 		}
 	}()
-	err = parallel(hands, func(hand int) (err error) {
-		for k := hand; k < n && err == nil; k += hands {
+	err = parallel(workers, func(worker int) (err error) {
+		for k := worker; k < n && err == nil; k += workers {
 			if conns[k], err = net.Dial("tcp", addrs[i]); err == nil {
 				err = login(conns[k], k)
 			}
@@ -76,13 +76,13 @@ func (q *quorate) crowd(n int, addrs []string, login func(net.Conn, int) error) 
 	if err != nil {
 		return 0, 0, err
 	}
-	settle(q.Pids())
+	waitIdle(q.Pids())
 	return before, usageOf(q.Pids()[i : i+1]).rss, nil
 }
 
 // leader returns the number of the node that accepts clients.
-func (q *quorate) leader() (int, error) {
-	c, err := q.master("")
+func (q *quorate) masterIndex() (int, error) {
+	c, err := q.dialMaster("")
 	if err != nil {
 		return 0, err
 	}
@@ -96,7 +96,7 @@ func (q *quorate) leader() (int, error) {
 }
 
 // exchange says a packet of MQTT, and reads an answer of so many bytes.
-func exchange(c net.Conn, p mqtt.Packet, answer int) error {
+func mqttRoundTrip(c net.Conn, p mqtt.Packet, answer int) error {
 	if _, err := c.Write(p.Append(nil, mqtt.V311)); err != nil {
 		return err
 	}
@@ -110,15 +110,15 @@ func exchange(c net.Conn, p mqtt.Packet, answer int) error {
 	return nil
 }
 
-func idleDevice(c net.Conn, i int) error {
-	return exchange(c, &mqtt.Connect{Version: mqtt.V311, ClientID: fmt.Sprintf("device-%d", i), Clean: true, KeepAlive: 600}, 4)
+func idleMQTT(c net.Conn, i int) error {
+	return mqttRoundTrip(c, &mqtt.Connect{Version: mqtt.V311, ClientID: fmt.Sprintf("device-%d", i), Clean: true, KeepAlive: 600}, 4)
 }
 
-func listeningDevice(c net.Conn, i int) error {
-	if err := idleDevice(c, i); err != nil {
+func idleMQTTSubscriber(c net.Conn, i int) error {
+	if err := idleMQTT(c, i); err != nil {
 		return err
 	}
-	return exchange(c, &mqtt.Subscribe{ID: 1, Filters: []mqtt.Filter{{Topic: fmt.Sprintf("devices/%d/orders", i), QoS: 1}}}, 5)
+	return mqttRoundTrip(c, &mqtt.Subscribe{ID: 1, Filters: []mqtt.Filter{{Topic: fmt.Sprintf("devices/%d/orders", i), QoS: 1}}}, 5)
 }
 
 func idleStomp(c net.Conn, _ int) error {

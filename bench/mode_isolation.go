@@ -18,29 +18,29 @@ type fault struct {
 
 // faults are those of one misbehaving client.
 var faults = []fault{
-	{"a consumer that reads nothing", stopped},
-	{"a consumer that takes 100 ms for a message", slow},
-	{"a consumer that refuses every message", refusing},
-	{"a producer at its limit", limited},
+	{"a consumer that reads nothing", stalledConsumer},
+	{"a consumer that takes 100 ms for a message", slowConsumer},
+	{"a consumer that refuses every message", rejectingConsumer},
+	{"a producer at its limit", blockedProducer},
 }
 
 // isolation measures what other clients achieve beside each fault, relative
 // to the rounds before and after it in which the same client behaves.
-func isolation(dir string, o options, w io.Writer) error { return disturbed(dir, o, w, faults) }
+func isolation(dir string, o options, w io.Writer) error { return measureFaults(dir, o, w, faults) }
 
 // monitors measures the same beside open consoles and all who scrape.
 func monitors(dir string, o options, w io.Writer) error {
-	return disturbed(dir, o, w, []fault{{"ten consoles and all scrapers", monitored}})
+	return measureFaults(dir, o, w, []fault{{"ten consoles and all scrapers", startPollers}})
 }
 
-func disturbed(dir string, o options, w io.Writer, faults []fault) error {
-	o.load.hasty = true
+func measureFaults(dir string, o options, w io.Writer, faults []fault) error {
+	o.load.rateOnly = true
 	rows := [][]string{{"beside", "broker", "messages/s without", "with", "ratio", "p99 without", "p99 with"}}
 	p := newProgress(len(o.systems) * len(faults) * (2*o.rounds + 1))
 	for _, name := range o.systems {
-		err := running(name, filepath.Join(dir, name), func(s system) error {
+		err := withSystem(name, filepath.Join(dir, name), func(s system) error {
 			for i, f := range faults {
-				row, err := beside(s, o, i, f, p)
+				row, err := measureFault(s, o, i, f, p)
 				if err != nil {
 					p.step("%s beside %s: %v", s.Name(), f.name, err)
 					continue
@@ -58,10 +58,10 @@ func disturbed(dir string, o options, w io.Writer, faults []fault) error {
 }
 
 // beside alternates rounds without and with the fault, and begins and ends without.
-func beside(s system, o options, fault int, f fault, p *progress) ([]string, error) {
+func measureFault(s system, o options, fault int, f fault, p *progress) ([]string, error) {
 	var without, with []result
 	for round := range 2*o.rounds + 1 {
-		queues := named(fmt.Sprintf("good%d-%d", fault, round), 4)
+		queues := queueNames(fmt.Sprintf("good%d-%d", fault, round), 4)
 		if err := prepare(s, queues, o.load.size); err != nil {
 			return nil, err
 		}
@@ -69,7 +69,7 @@ func beside(s system, o options, fault int, f fault, p *progress) ([]string, err
 		if err != nil {
 			return nil, err
 		}
-		rs, err := pass(s, f.name, o.load, 4, 4, queues, 200)
+		rs, err := runEndToEnd(s, f.name, o.load, 4, 4, queues, 200)
 		stop()
 		if err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func beside(s system, o options, fault int, f fault, p *progress) ([]string, err
 		p.step("%s %s", s.Name(), rs[0])
 	}
 	a, b := median(without), median(with)
-	return []string{f.name, s.Name(), number(a.rate), number(b.rate), ratio(without, with), short(a.p99), short(b.p99)}, nil
+	return []string{f.name, s.Name(), formatNumber(a.rate), formatNumber(b.rate), ratio(without, with), formatDuration(a.p99), formatDuration(b.p99)}, nil
 }
 
 // ratio compares each round with the fault to the two around it, so that a drift of the machine's speed does not
@@ -102,7 +102,7 @@ const faultRate = 500
 
 // consuming has a queue filled at faultRate and gives it a consumer that
 // follows the tally.
-func consuming(s system, o options, name string, prefetch int, t *tally) (stop func(), err error) {
+func startConsumer(s system, o options, name string, prefetch int, t *tally) (stop func(), err error) {
 	if err := prepare(s, []string{name}, o.load.size); err != nil {
 		return nil, err
 	}
@@ -124,30 +124,30 @@ func consuming(s system, o options, name string, prefetch int, t *tally) (stop f
 	return func() { p.Close(); c.Close(); wg.Wait() }, nil
 }
 
-func slow(s system, o options, name string, bad bool) (func(), error) {
+func slowConsumer(s system, o options, name string, bad bool) (func(), error) {
 	t := newTally()
 	if bad {
-		t.every = 100 * time.Millisecond
+		t.delay = 100 * time.Millisecond
 	}
-	return consuming(s, o, name, 100, t)
+	return startConsumer(s, o, name, 100, t)
 }
 
-func refusing(s system, o options, name string, bad bool) (func(), error) {
+func rejectingConsumer(s system, o options, name string, bad bool) (func(), error) {
 	t := newTally()
-	t.refuse = bad
-	return consuming(s, o, name, 100, t)
+	t.reject = bad
+	return startConsumer(s, o, name, 100, t)
 }
 
 // stopped subscribes and never reads, so what is sent to it fills its connection.
-func stopped(s system, o options, name string, bad bool) (func(), error) {
+func stalledConsumer(s system, o options, name string, bad bool) (func(), error) {
 	if bad {
-		return consuming(s, o, name, 10_000, nil)
+		return startConsumer(s, o, name, 10_000, nil)
 	}
-	return consuming(s, o, name, 10_000, newTally())
+	return startConsumer(s, o, name, 10_000, newTally())
 }
 
 // limited fills what there is for non-persistent messages and is then held up.
-func limited(s system, o options, _ string, bad bool) (func(), error) {
+func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 	if !bad {
 		return func() {}, nil
 	}
@@ -180,10 +180,10 @@ func limited(s system, o options, _ string, bad bool) (func(), error) {
 			_ = p.Send(full, nil)
 		}
 	})
-	if err := reached(full); err != nil {
+	if err := waitBlocked(full); err != nil {
 		return nil, err
 	}
-	settle(s.Pids()) // what was taken in is on disk; from now on the producer is only held up
+	waitIdle(s.Pids()) // what was taken in is on disk; from now on the producer is only held up
 	return func() {
 		mu.Lock()
 		ended = true
@@ -196,7 +196,7 @@ func limited(s system, o options, _ string, bad bool) (func(), error) {
 }
 
 // reached waits until the producers of a quota stand still.
-func reached(q *quota) error {
+func waitBlocked(q *quota) error {
 	before := int64(-1)
 	for range 120 {
 		<-time.After(250 * time.Millisecond)

@@ -12,7 +12,7 @@ import (
 
 // watchers are ten open consoles and everybody who scrapes, as often as they do. A console asks for all of its
 // paths every two seconds, and those who are alone ask every node.
-var watchers = []struct {
+var pollers = []struct {
 	n     int
 	every time.Duration
 	paths []string
@@ -30,7 +30,7 @@ var watchers = []struct {
 }
 
 // monitored starts all watchers at each node, or nobody.
-func monitored(s system, _ options, name string, on bool) (func(), error) {
+func startPollers(s system, _ options, name string, on bool) (func(), error) {
 	q := nodes(s)
 	if q == nil {
 		return nil, errors.New("only Quorate is watched")
@@ -41,14 +41,14 @@ func monitored(s system, _ options, name string, on bool) (func(), error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, node := range q.console {
-		master := leads(node)
-		for _, w := range watchers {
+		master := isMaster(node)
+		for _, w := range pollers {
 			if w.n > 1 && !master { // people look at the master
 				continue
 			}
 			for i := range w.n {
 				wg.Go(func() {
-					watch(ctx, "http://"+node, name, w.paths, w.every, time.Duration(i)*w.every/time.Duration(w.n))
+					poll(ctx, "http://"+node, name, w.paths, w.every, time.Duration(i)*w.every/time.Duration(w.n))
 				})
 			}
 		}
@@ -57,7 +57,7 @@ func monitored(s system, _ options, name string, on bool) (func(), error) {
 }
 
 // leads reports whether a node is the master.
-func leads(node string) bool {
+func isMaster(node string) bool {
 	resp, err := http.Get("http://" + node + "/leaderz")
 	if err != nil {
 		return false
@@ -67,7 +67,7 @@ func leads(node string) bool {
 }
 
 // watch asks for paths at a pace, the first time after a delay, until ctx ends.
-func watch(ctx context.Context, node, queue string, paths []string, every, delay time.Duration) {
+func poll(ctx context.Context, node, queue string, paths []string, every, delay time.Duration) {
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
 	next := time.NewTimer(delay)

@@ -16,30 +16,30 @@ import (
 )
 
 // devices is Quorate over MQTT with QoS 1.
-type devices struct {
+type quorateMQTT struct {
 	quorate
 	topicsOnly
 }
 
-func newDevices() *devices { return &devices{quorate: quorate{all: true}} }
+func newQuorateMQTT() *quorateMQTT { return &quorateMQTT{quorate: quorate{allProtocols: true}} }
 
-func (d *devices) Name() string { return "Quorate, MQTT" }
+func (d *quorateMQTT) Name() string { return "Quorate, MQTT" }
 
-func (d *devices) Producer(to []destination, window, size int) (producer, error) {
-	return publisher(d.mqtt, to, window, size)
+func (d *quorateMQTT) Producer(to []destination, window, size int) (producer, error) {
+	return mqttProducer(d.mqtt, to, window, size)
 }
 
-func (d *devices) Subscriber(topic, name string, _ int) (consumer, error) {
+func (d *quorateMQTT) Subscriber(topic, name string, _ int) (consumer, error) {
 	return subscribeMQTT(d.mqtt, topic, name)
 }
 
-func (d *devices) Consumer(queues []string, n int) (consumer, error) {
+func (d *quorateMQTT) Consumer(queues []string, n int) (consumer, error) {
 	return d.topicsOnly.Consumer(queues, n)
 }
 
 // mosquitto is one Mosquitto. It confirms what it has in memory, and writes that to disk every 30 minutes.
 type mosquitto struct {
-	children
+	processes
 	topicsOnly
 	addr string
 }
@@ -52,7 +52,7 @@ func (m *mosquitto) Start(dir string) error {
 		bin = "/usr/sbin/mosquitto"
 	}
 	if _, err := os.Stat(bin); err != nil {
-		return absent("not installed; apt-get install --no-install-recommends mosquitto")
+		return notInstalledError("not installed; apt-get install --no-install-recommends mosquitto")
 	}
 	ports, err := proc.Ports(1)
 	if err != nil {
@@ -71,7 +71,7 @@ func (m *mosquitto) Start(dir string) error {
 }
 
 func (m *mosquitto) Producer(to []destination, window, size int) (producer, error) {
-	return publisher([]string{m.addr}, to, window, size)
+	return mqttProducer([]string{m.addr}, to, window, size)
 }
 
 func (m *mosquitto) Subscriber(topic, name string, _ int) (consumer, error) {
@@ -105,7 +105,7 @@ func dialMQTT(addrs []string, name string) (*mqttConn, error) {
 				continue
 			}
 			c := &mqttConn{Conn: nc, r: wire.NewReader(nc, 1<<28), w: bufio.NewWriterSize(nc, 64<<10)}
-			if ack, err := ask[*wire.Connack](c, &wire.Connect{Version: wire.V311, ClientID: name, Clean: name == ""}); err == nil && ack.Code == wire.Accepted {
+			if ack, err := mqttRequest[*wire.Connack](c, &wire.Connect{Version: wire.V311, ClientID: name, Clean: name == ""}); err == nil && ack.Code == wire.Accepted {
 				return c, nil
 			}
 			c.Close()
@@ -117,14 +117,14 @@ func dialMQTT(addrs []string, name string) (*mqttConn, error) {
 
 func (c *mqttConn) Close() { c.Conn.Close() }
 
-func (c *mqttConn) say(p wire.Packet) error {
+func (c *mqttConn) writeFrame(p wire.Packet) error {
 	_, err := c.w.Write(p.Append(c.w.AvailableBuffer(), wire.V311))
 	return err
 }
 
 // ask says a packet, and returns the answer, which has to be the next that comes.
-func ask[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error) {
-	if err := errors.Join(c.say(p), c.w.Flush()); err != nil {
+func mqttRequest[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error) {
+	if err := errors.Join(c.writeFrame(p), c.w.Flush()); err != nil {
 		return answer, err
 	}
 	got, err := c.r.Read()
@@ -138,7 +138,7 @@ func ask[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error) {
 	return answer, nil
 }
 
-func publisher(addrs []string, to []destination, window, size int) (producer, error) {
+func mqttProducer(addrs []string, to []destination, window, size int) (producer, error) {
 	c, err := dialMQTT(addrs, "")
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func publisher(addrs []string, to []destination, window, size int) (producer, er
 // Send publishes with QoS 1. The answers come in order [MQTT-4.6.0-2].
 func (c *mqttConn) Send(q *quota, lat *latencies) error {
 	slots, sent, done := make(chan struct{}, c.window), make(chan time.Time, c.window), make(chan error, 1)
-	go func() { done <- c.answers(sent, slots, lat) }()
+	go func() { done <- c.readAcks(sent, slots, lat) }()
 	for i := 0; ; i++ {
 		select {
 		case slots <- struct{}{}:
@@ -171,13 +171,13 @@ func (c *mqttConn) Send(q *quota, lat *latencies) error {
 		}
 		now := time.Now()
 		sent <- now
-		if err := c.say(&wire.Publish{Topic: c.to[i%len(c.to)].name, QoS: 1, ID: uint16(i%65535 + 1), Payload: c.bodies.next(now)}); err != nil {
+		if err := c.writeFrame(&wire.Publish{Topic: c.to[i%len(c.to)].name, QoS: 1, ID: uint16(i%65535 + 1), Payload: c.bodies.next(now)}); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *mqttConn) answers(sent <-chan time.Time, slots <-chan struct{}, lat *latencies) error {
+func (c *mqttConn) readAcks(sent <-chan time.Time, slots <-chan struct{}, lat *latencies) error {
 	var ds []time.Duration
 	for at := range sent {
 		if _, err := c.r.Read(); err != nil {
@@ -196,7 +196,7 @@ func subscribeMQTT(addrs []string, topic, name string) (consumer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ask[*wire.Suback](c, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: topic, QoS: 1}}}); err != nil {
+	if _, err := mqttRequest[*wire.Suback](c, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: topic, QoS: 1}}}); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 		}
 	}()
 	var ds []time.Duration
-	for !t.over() {
+	for !t.finished() {
 		if c.r.Buffered() == 0 {
 			if err := c.w.Flush(); err != nil {
 				t.end()
@@ -223,7 +223,7 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 			}
 		}
 		p, err := c.r.Read()
-		if t.over() && err != nil {
+		if t.finished() && err != nil {
 			break
 		} else if err != nil {
 			t.end()
@@ -234,7 +234,7 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 			continue
 		}
 		ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(m.Payload))))
-		if err := c.say(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
+		if err := c.writeFrame(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
 			t.end()
 			return err
 		}

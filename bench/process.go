@@ -13,18 +13,18 @@ import (
 )
 
 // startTime is how long another broker may take to begin, on a machine with other work.
-const startTime = 3 * time.Minute
+const startTimeout = 3 * time.Minute
 
 // An absent broker is not installed; the text says how to get it.
-type absent string
+type notInstalledError string
 
-func (a absent) Error() string { return string(a) }
+func (a notInstalledError) Error() string { return string(a) }
 
 // children are server processes that end with the bench.
-type children struct{ cmds []*exec.Cmd }
+type processes struct{ cmds []*exec.Cmd }
 
 // start runs a command in a process group of its own; its output goes to log.
-func (c *children) start(log string, env []string, argv ...string) error {
+func (c *processes) start(log string, env []string, argv ...string) error {
 	f, err := os.Create(log)
 	if err != nil {
 		return err
@@ -53,17 +53,17 @@ func (c *children) start(log string, env []string, argv ...string) error {
 }
 
 // Stop kills the process groups that were started, and nothing else.
-func (c *children) Stop() {
+func (c *processes) Stop() {
 	for _, cmd := range c.cmds {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	}
 	for _, cmd := range c.cmds {
-		waitGone(cmd.Process.Pid, 10*time.Second)
+		waitExit(cmd.Process.Pid, 10*time.Second)
 	}
 	c.cmds = nil
 }
 
-func (c *children) Pids() []int {
+func (c *processes) Pids() []int {
 	var p []int
 	for _, cmd := range c.cmds {
 		p = append(p, cmd.Process.Pid)
@@ -72,7 +72,7 @@ func (c *children) Pids() []int {
 }
 
 // waitGone waits until a killed process has given back what it held.
-func waitGone(pid int, d time.Duration) {
+func waitExit(pid int, d time.Duration) {
 	for deadline := time.Now().Add(d); time.Now().Before(deadline); {
 		if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 			return
@@ -93,7 +93,7 @@ func waitPort(addr string, d time.Duration) error {
 	return fmt.Errorf("nobody listens on %s after %v", addr, d)
 }
 
-func output(argv ...string) error {
+func runCommand(argv ...string) error {
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, out)

@@ -24,7 +24,7 @@ func profile(s system, work string, l load) (end func()) {
 	if q == nil || profiles == "" {
 		return func() {}
 	}
-	if o, ok := s.(*own); ok && o.openWire {
+	if o, ok := s.(*quorateClient); ok && o.openWire {
 		work += "-openwire"
 	}
 	var wg sync.WaitGroup
@@ -44,8 +44,8 @@ func nodes(s system) *quorate {
 	if o, ok := s.(*overAMQP); ok {
 		of = o.server
 	}
-	if ours, ok := of.(interface{ nodes() *quorate }); ok {
-		return ours.nodes()
+	if q, ok := of.(interface{ nodes() *quorate }); ok {
+		return q.nodes()
 	}
 	return nil
 }

@@ -23,41 +23,41 @@ type result struct {
 
 func (r result) String() string {
 	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB",
-		r.work, r.rate, short(r.p50), short(r.p99), r.cpu, r.written, r.rss>>20)
+		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), r.cpu, r.written, r.rss>>20)
 }
 
 // A measure is under way from begin to end.
-type measure struct {
-	s        system
-	r        result
-	load     load
-	lat      latencies
-	before   usage
-	self     float64
-	began    time.Time
-	profiled func() // of the profiles
+type measurement struct {
+	s            system
+	r            result
+	load         load
+	lat          latencies
+	before       usage
+	selfCPU      float64
+	began        time.Time
+	waitProfiles func() // of the profiles
 }
 
-func begin(s system, work string, l load) *measure {
-	m := &measure{s: s, r: result{work: work, system: s.Name()}, load: l}
-	m.settle()
-	m.profiled = profile(s, work, l)
-	m.before, m.self, m.began = usageOf(s.Pids()), cpuSelf(), time.Now()
+func beginMeasurement(s system, work string, l load) *measurement {
+	m := &measurement{s: s, r: result{work: work, system: s.Name()}, load: l}
+	m.waitIdle()
+	m.waitProfiles = profile(s, work, l)
+	m.before, m.selfCPU, m.began = usageOf(s.Pids()), cpuSelf(), time.Now()
 	return m
 }
 
-func (m *measure) settle() {
-	if !m.load.hasty {
-		settle(m.s.Pids())
+func (m *measurement) waitIdle() {
+	if !m.load.rateOnly {
+		waitIdle(m.s.Pids())
 	}
 }
 
 // end counts n messages, of which bodies were sent by producers, unless the
 // workload failed.
-func (m *measure) end(n, bodies int64, err error) ([]result, error) {
+func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
-	self := cpuSelf() - m.self
-	m.profiled()
+	self := cpuSelf() - m.selfCPU
+	m.waitProfiles()
 	if err != nil {
 		return nil, err
 	}
@@ -65,14 +65,14 @@ func (m *measure) end(n, bodies int64, err error) ([]result, error) {
 		return nil, fmt.Errorf("%s: no message in %v", m.r.work, took)
 	}
 	m.r.rss = usageOf(m.s.Pids()).rss
-	m.settle()
+	m.waitIdle()
 	after := usageOf(m.s.Pids())
 	r, replicas := m.r, float64(len(m.s.Pids()))
 	r.rate = float64(n) / took.Seconds()
 	r.p50, r.p99 = m.lat.quantiles()
 	r.cpu = (after.cpu - m.before.cpu) / replicas * 1e5 / float64(n)
-	for i := range after.each {
-		r.busiest = max(r.busiest, (after.each[i]-m.before.each[i])*1e5/float64(n))
+	for i := range after.perProcess {
+		r.busiest = max(r.busiest, (after.perProcess[i]-m.before.perProcess[i])*1e5/float64(n))
 	}
 	r.clientCPU = self * 1e5 / float64(n)
 	if used := after.cpu - m.before.cpu; used > 0 {
@@ -85,19 +85,19 @@ func (m *measure) end(n, bodies int64, err error) ([]result, error) {
 // median takes the median of each figure.
 func median(g []result) result {
 	m := g[0]
-	m.rate = middle(g, func(r result) float64 { return r.rate })
-	m.p50 = time.Duration(middle(g, func(r result) float64 { return float64(r.p50) }))
-	m.p99 = time.Duration(middle(g, func(r result) float64 { return float64(r.p99) }))
-	m.cpu = middle(g, func(r result) float64 { return r.cpu })
-	m.busiest = middle(g, func(r result) float64 { return r.busiest })
-	m.clientCPU = middle(g, func(r result) float64 { return r.clientCPU })
-	m.perCore = middle(g, func(r result) float64 { return r.perCore })
-	m.written = middle(g, func(r result) float64 { return r.written })
-	m.rss = int64(middle(g, func(r result) float64 { return float64(r.rss) }))
+	m.rate = medianOf(g, func(r result) float64 { return r.rate })
+	m.p50 = time.Duration(medianOf(g, func(r result) float64 { return float64(r.p50) }))
+	m.p99 = time.Duration(medianOf(g, func(r result) float64 { return float64(r.p99) }))
+	m.cpu = medianOf(g, func(r result) float64 { return r.cpu })
+	m.busiest = medianOf(g, func(r result) float64 { return r.busiest })
+	m.clientCPU = medianOf(g, func(r result) float64 { return r.clientCPU })
+	m.perCore = medianOf(g, func(r result) float64 { return r.perCore })
+	m.written = medianOf(g, func(r result) float64 { return r.written })
+	m.rss = int64(medianOf(g, func(r result) float64 { return float64(r.rss) }))
 	return m
 }
 
-func middle(g []result, f func(result) float64) float64 {
+func medianOf(g []result, f func(result) float64) float64 {
 	v := make([]float64, 0, len(g))
 	for _, r := range g {
 		v = append(v, f(r))
@@ -132,8 +132,8 @@ func row(g []result) []string {
 	for _, r := range g {
 		lo, hi = min(lo, r.rate), max(hi, r.rate)
 	}
-	return []string{m.work, m.system, number(m.rate), number(lo) + "–" + number(hi), short(m.p50), short(m.p99),
-		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), number(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20)}
+	return []string{m.work, m.system, formatNumber(m.rate), formatNumber(lo) + "–" + formatNumber(hi), formatDuration(m.p50), formatDuration(m.p99),
+		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), formatNumber(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20)}
 }
 
 // markdown writes a table whose columns stand in line.
@@ -156,7 +156,7 @@ func markdown(w io.Writer, rows [][]string) {
 }
 
 // number writes a figure with thousands apart.
-func number(f float64) string {
+func formatNumber(f float64) string {
 	s := fmt.Sprintf("%.0f", f)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]
@@ -165,7 +165,7 @@ func number(f float64) string {
 }
 
 // short writes a duration with three digits.
-func short(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch {
 	case d == 0:
 		return "—"

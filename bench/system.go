@@ -55,35 +55,35 @@ type consumer interface {
 // A quota says how many messages producers send together: until the time is
 // over or the number is reached, and not faster than rate.
 type quota struct {
-	until time.Time
-	most  int64 // 0: no limit but the time
-	every time.Duration
-	next  atomic.Int64 // nanoseconds since the epoch of the next send, where every is set
-	sent  atomic.Int64
+	until    time.Time
+	limit    int64 // 0: no limit but the time
+	interval time.Duration
+	next     atomic.Int64 // nanoseconds since the epoch of the next send, where every is set
+	sent     atomic.Int64
 }
 
 // newQuota lasts for d, or until n messages are sent where n is not 0.
 func newQuota(d time.Duration, n int) *quota {
-	return &quota{until: time.Now().Add(d), most: int64(n)}
+	return &quota{until: time.Now().Add(d), limit: int64(n)}
 }
 
 // paced makes the quota grant n messages a second.
 func (q *quota) paced(n int) *quota {
-	q.every = time.Second / time.Duration(n)
+	q.interval = time.Second / time.Duration(n)
 	q.next.Store(time.Now().UnixNano())
 	return q
 }
 
 // take grants one message.
 func (q *quota) take() bool {
-	if q.every > 0 {
-		at := time.Unix(0, q.next.Add(int64(q.every)))
+	if q.interval > 0 {
+		at := time.Unix(0, q.next.Add(int64(q.interval)))
 		if at.After(q.until) {
 			return false
 		}
 		<-time.After(time.Until(at))
 	}
-	if n := q.sent.Add(1); (q.most > 0 && n > q.most) || !time.Now().Before(q.until) {
+	if n := q.sent.Add(1); (q.limit > 0 && n > q.limit) || !time.Now().Before(q.until) {
 		q.sent.Add(-1)
 		return false
 	}
@@ -92,13 +92,13 @@ func (q *quota) take() bool {
 
 // A tally counts what consumers receive together, and ends them.
 type tally struct {
-	refuse bool          // every message is refused instead of acknowledged
-	every  time.Duration // what a consumer takes for a message
+	reject bool          // every message is refused instead of acknowledged
+	delay  time.Duration // what a consumer takes for a message
 
-	got  atomic.Int64
-	goal atomic.Int64
-	once sync.Once
-	done chan struct{}
+	received atomic.Int64
+	goal     atomic.Int64
+	once     sync.Once
+	done     chan struct{}
 }
 
 func newTally() *tally {
@@ -109,7 +109,7 @@ func newTally() *tally {
 
 // add counts one message.
 func (t *tally) add() {
-	if t.got.Add(1) >= t.goal.Load() {
+	if t.received.Add(1) >= t.goal.Load() {
 		t.end()
 	}
 }
@@ -117,14 +117,14 @@ func (t *tally) add() {
 // expect says how many messages there are.
 func (t *tally) expect(n int64) {
 	t.goal.Store(n)
-	if t.got.Load() >= n {
+	if t.received.Load() >= n {
 		t.end()
 	}
 }
 
 func (t *tally) end() { t.once.Do(func() { close(t.done) }) }
 
-func (t *tally) over() bool {
+func (t *tally) finished() bool {
 	select {
 	case <-t.done:
 		return true
@@ -139,16 +139,16 @@ var systems = []struct {
 	make func() system
 }{
 	{"quorate", func() system { return &quorate{} }},
-	{"other", func() system { return &quorate{other: true} }},
+	{"other", func() system { return &quorate{otherBuild: true} }},
 	{"tls", func() system { return &quorate{tls: true} }},
-	{"stomp", func() system { return &own{} }},
-	{"openwire", func() system { return &own{openWire: true} }},
+	{"stomp", func() system { return &quorateClient{} }},
+	{"openwire", func() system { return &quorateClient{openWire: true} }},
 	{"nats", func() system { return newNats(true) }},
 	{"nats-default", func() system { return newNats(false) }},
 	{"rabbitmq", func() system { return &rabbit{} }},
 	{"activemq", func() system { return &activemq{} }},
 	{"activemq-openwire", func() system { return &activemqOpenWire{} }},
-	{"mqtt", func() system { return newDevices() }},
+	{"mqtt", func() system { return newQuorateMQTT() }},
 	{"mosquitto", func() system { return &mosquitto{} }},
 	{"amqp", quorateAMQP},
 	{"rabbitmq-amqp", rabbitAMQP},

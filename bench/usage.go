@@ -38,24 +38,24 @@ func (l *latencies) quantiles() (p50, p99 time.Duration) {
 
 // usage is what processes have used since they started.
 type usage struct {
-	cpu     float64   // seconds, user and system
-	each    []float64 // the same of each process
-	written int64     // bytes that they made the disk write
-	rss     int64     // of the largest, now
+	cpu        float64   // seconds, user and system
+	perProcess []float64 // the same of each process
+	written    int64     // bytes that they made the disk write
+	rss        int64     // of the largest, now
 }
 
 // usageOf adds up what the processes have used so far.
 func usageOf(pids []int) usage {
 	var u usage
-	u.each = make([]float64, len(pids))
+	u.perProcess = make([]float64, len(pids))
 	for i, pid := range pids {
 		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil {
 			f := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+2:]))
 			var user, sys float64
 			fmt.Sscan(f[11], &user)
 			fmt.Sscan(f[12], &sys)
-			u.each[i] = (user + sys) / 100
-			u.cpu += u.each[i]
+			u.perProcess[i] = (user + sys) / 100
+			u.cpu += u.perProcess[i]
 		}
 		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)); err == nil {
 			for line := range strings.SplitSeq(string(b), "\n") {
@@ -77,13 +77,13 @@ func usageOf(pids []int) usage {
 
 // settle waits until the processes are quiet, so that work which a broker puts
 // off is counted where it was caused; at most four seconds.
-func settle(pids []int) {
-	const beat = 250 * time.Millisecond
+func waitIdle(pids []int) {
+	const interval = 250 * time.Millisecond
 	quiet, before := 0, usageOf(pids)
 	for range 16 {
-		<-time.After(beat)
+		<-time.After(interval)
 		now := usageOf(pids)
-		if now.cpu-before.cpu < 0.1*beat.Seconds()*float64(len(pids)) {
+		if now.cpu-before.cpu < 0.1*interval.Seconds()*float64(len(pids)) {
 			quiet++
 		} else {
 			quiet = 0

@@ -7,14 +7,14 @@ import (
 
 // A load says how much is done in a workload.
 type load struct {
-	size    int           // bytes of a body
-	time    time.Duration // how long messages are sent
-	depth   int           // messages that are drained
-	limit   time.Duration // how long filling and draining may take, each
-	queues  int           // of workload f
-	topics  int           // durable subscribers of workload e
-	clients int           // that are idle
-	hasty   bool          // only rates are wanted: nobody waits for a broker to be quiet
+	size        int           // bytes of a body
+	time        time.Duration // how long messages are sent
+	depth       int           // messages that are drained
+	limit       time.Duration // how long filling and draining may take, each
+	queues      int           // of workload f
+	subscribers int           // durable subscribers of workload e
+	clients     int           // that are idle
+	rateOnly    bool          // only rates are wanted: nobody waits for a broker to be quiet
 }
 
 // workloads in the order of the tables. Each runs against a system that is up
@@ -25,7 +25,7 @@ var workloads = []struct {
 }{
 	{"a", "16 producers, 100 outstanding each", manyProducers},
 	{"b", "one synchronous producer", oneProducer},
-	{"c", "4 producers and 4 consumers, end to end", together},
+	{"c", "4 producers and 4 consumers, end to end", endToEnd},
 	{"d", "drain of one queue", drains},
 	{"e", "topic with durable subscribers, deliveries", fanOut},
 	{"f", "many queues, 16 producers and 16 consumers", manyQueues},
@@ -33,45 +33,45 @@ var workloads = []struct {
 }
 
 func manyProducers(s system, l load) ([]result, error) {
-	queues := named("a", 4)
+	queues := queueNames("a", 4)
 	if err := prepare(s, queues, l.size); err != nil {
 		return nil, err
 	}
-	m := begin(s, "a", l)
+	m := beginMeasurement(s, "a", l)
 	q := newQuota(l.time, 0)
 	err := produce(s, 16, 100, l.size, q, &m.lat, func(i int) []destination { return []destination{queue(queues[i%4])} })
 	return m.end(q.sent.Load(), q.sent.Load(), err)
 }
 
 func oneProducer(s system, l load) ([]result, error) {
-	queues := named("b", 1)
+	queues := queueNames("b", 1)
 	if err := prepare(s, queues, l.size); err != nil {
 		return nil, err
 	}
-	m := begin(s, "b", l)
+	m := beginMeasurement(s, "b", l)
 	q := newQuota(l.time, 0)
 	err := produce(s, 1, 1, l.size, q, &m.lat, func(int) []destination { return []destination{queue(queues[0])} })
 	return m.end(q.sent.Load(), q.sent.Load(), err)
 }
 
-func together(s system, l load) ([]result, error) {
-	queues := named("c", 4)
+func endToEnd(s system, l load) ([]result, error) {
+	queues := queueNames("c", 4)
 	if err := prepare(s, queues, l.size); err != nil {
 		return nil, err
 	}
-	return pass(s, "c", l, 4, 4, queues, 200)
+	return runEndToEnd(s, "c", l, 4, 4, queues, 200)
 }
 
 // pass sends through queues with consumers on them; latencies are end to end.
 // Producers and consumers share the queues out evenly.
-func pass(s system, work string, l load, producers, consumers int, queues []string, prefetch int) ([]result, error) {
+func runEndToEnd(s system, work string, l load, producers, consumers int, queues []string, prefetch int) ([]result, error) {
 	share := func(i, of int) (part []string) {
 		for k := i; k < max(len(queues), of); k += of {
 			part = append(part, queues[k%len(queues)])
 		}
 		return part
 	}
-	m := begin(s, work, l)
+	m := beginMeasurement(s, work, l)
 	t := newTally()
 	received := make(chan error, 1)
 	go func() {
@@ -89,7 +89,7 @@ func pass(s system, work string, l load, producers, consumers int, queues []stri
 	if err != nil {
 		t.end()
 	}
-	if e := within(l.limit, received, t); err == nil {
+	if e := awaitConsumers(l.limit, received, t); err == nil {
 		err = e
 	}
 	return m.end(n, n, err)
@@ -122,15 +122,15 @@ func drains(s system, l load) ([]result, error) {
 // drain consumes what a queue holds; where that takes too long, the rate is
 // that of the part that was consumed.
 func drain(s system, name string, consumers int, n int64, l load) ([]result, error) {
-	m := begin(s, fmt.Sprintf("d, %d consumer(s)", consumers), l)
+	m := beginMeasurement(s, fmt.Sprintf("d, %d consumer(s)", consumers), l)
 	t := newTally()
 	t.expect(n)
 	received := make(chan error, 1)
 	go func() {
 		received <- consume(s, consumers, 1000, t, nil, func(int) []string { return []string{name} })
 	}()
-	err := within(l.limit, received, t)
-	return m.end(t.got.Load(), t.got.Load(), err)
+	err := awaitConsumers(l.limit, received, t)
+	return m.end(t.received.Load(), t.received.Load(), err)
 }
 
 func fanOut(s system, l load) ([]result, error) {
@@ -141,14 +141,14 @@ func fanOut(s system, l load) ([]result, error) {
 			c.Close()
 		}
 	}()
-	for i := range l.topics {
+	for i := range l.subscribers {
 		c, err := s.Subscriber("e", fmt.Sprintf("sub%d", i), 100)
 		if err != nil {
 			return nil, fmt.Errorf("durable subscriber %d: %w", i, err)
 		}
 		subs = append(subs, c)
 	}
-	m := begin(s, "e", l)
+	m := beginMeasurement(s, "e", l)
 	received := make(chan error, 1)
 	go func() {
 		received <- parallel(len(subs), func(i int) error { return subs[i].Receive(t, &m.lat) })
@@ -160,7 +160,7 @@ func fanOut(s system, l load) ([]result, error) {
 	if err != nil {
 		t.end()
 	}
-	if e := within(l.limit, received, t); err == nil {
+	if e := awaitConsumers(l.limit, received, t); err == nil {
 		err = e
 	}
 	return m.end(n*int64(len(subs)), n, err)
@@ -168,7 +168,7 @@ func fanOut(s system, l load) ([]result, error) {
 
 // pairs has for each topic a producer and a subscriber of its own.
 func pairs(s system, l load) ([]result, error) {
-	topics, t := named("g", 4), newTally()
+	topics, t := queueNames("g", 4), newTally()
 	var subs []consumer
 	defer func() {
 		for _, c := range subs {
@@ -182,7 +182,7 @@ func pairs(s system, l load) ([]result, error) {
 		}
 		subs = append(subs, c)
 	}
-	m := begin(s, "g", l)
+	m := beginMeasurement(s, "g", l)
 	received := make(chan error, 1)
 	go func() {
 		received <- parallel(len(subs), func(i int) error { return subs[i].Receive(t, &m.lat) })
@@ -194,14 +194,14 @@ func pairs(s system, l load) ([]result, error) {
 	if err != nil {
 		t.end()
 	}
-	if e := within(l.limit, received, t); err == nil {
+	if e := awaitConsumers(l.limit, received, t); err == nil {
 		err = e
 	}
 	return m.end(n, n, err)
 }
 
 func manyQueues(s system, l load) ([]result, error) {
-	queues := named("many", l.queues)
+	queues := queueNames("many", l.queues)
 	err := parallel(8, func(i int) error {
 		var part []string
 		for k := i; k < len(queues); k += 8 {
@@ -212,10 +212,10 @@ func manyQueues(s system, l load) ([]result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pass(s, "f", l, 16, 16, queues, 20)
+	return runEndToEnd(s, "f", l, 16, 16, queues, 20)
 }
 
-func named(work string, n int) []string {
+func queueNames(work string, n int) []string {
 	var names []string
 	for i := range n {
 		names = append(names, fmt.Sprintf("%s.%d", work, i))
@@ -274,7 +274,7 @@ func consume(s system, consumers, prefetch int, t *tally, lat *latencies, queues
 }
 
 // within waits for consumers, and ends them when they take too long.
-func within(d time.Duration, received chan error, t *tally) error {
+func awaitConsumers(d time.Duration, received chan error, t *tally) error {
 	select {
 	case err := <-received:
 		return err

@@ -59,7 +59,7 @@ func (p *Pair) For(t testing.TB, key crypto.Signer, name string, change ...func(
 	for _, f := range change {
 		f(template)
 	}
-	made := &Pair{Key: key, Issuer: p}
+	pair := &Pair{Key: key, Issuer: p}
 	signer, parent := key, template
 	if p != nil {
 		signer, parent = p.Key, p.Cert
@@ -68,10 +68,10 @@ func (p *Pair) For(t testing.TB, key crypto.Signer, name string, change ...func(
 	if err != nil {
 		t.Fatal(err)
 	}
-	if made.Cert, err = x509.ParseCertificate(der); err != nil {
+	if pair.Cert, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
-	return made
+	return pair
 }
 
 // Expired makes a certificate one that ended a minute ago.

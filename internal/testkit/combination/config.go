@@ -10,7 +10,7 @@ const (
 	pluginDelay = 1100 * time.Millisecond // ActiveMQ ignores a shorter delay after its scheduler's next run
 	archive     = "local.archive"         // the source of copy
 	parked      = "local.parked"          // the destination of move
-	deadPrefix  = "ActiveMQ.DLQ"
+	dlqPrefix   = "ActiveMQ.DLQ"
 )
 
 // brokerElements returns the part of activemq.xml that Quorate and ActiveMQ share.
@@ -32,7 +32,7 @@ func brokerElements(s Settings, connectors []string) string {
 		fmt.Fprintf(&x, `<policyEntry %s=">" expireMessagesPeriod="200" prioritizedMessages="%t"%s><deadLetterStrategy>%s</deadLetterStrategy></policyEntry>`,
 			kind, s.on("prioritizedMessages"), prefetch, strategy)
 	}
-	x.WriteString(`<policyEntry queue="` + deadPrefix + `.>" enableAudit="false"/></policyEntries></policyMap></destinationPolicy>`)
+	x.WriteString(`<policyEntry queue="` + dlqPrefix + `.>" enableAudit="false"/></policyEntries></policyMap></destinationPolicy>`)
 	x.WriteString(virtualDestinations(s))
 	x.WriteString(plugins(s))
 	if len(connectors) > 0 {
@@ -87,7 +87,7 @@ func networkConnector(s Settings, name, addr string, duplex bool) string {
 	}
 	return fmt.Sprintf(`<networkConnector name="%s" duplex="%t" networkTTL="3" uri="static:(tcp://%s)?useExponentialBackOff=false&amp;initialReconnectDelay=100">`+
 		`%s<excludedDestinations><queue physicalName="%s"/><queue physicalName="%[5]s.>"/><queue physicalName="local.>"/></excludedDestinations></networkConnector>`,
-		name, duplex, addr, included, deadPrefix)
+		name, duplex, addr, included, dlqPrefix)
 }
 
 // brokerFile returns a whole activemq.xml. One port serves all protocols.

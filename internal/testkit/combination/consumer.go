@@ -13,7 +13,7 @@ type consumer struct {
 	index  int
 	broker int
 	target string // the name of its queue or subscription in the ledger
-	gate   *proxy
+	proxy  *proxy
 	conn   receiver
 
 	held   []*copies // received and not yet settled
@@ -63,12 +63,12 @@ func onConsumer(f func(*run, *consumer) error) func(*run, Step) error {
 
 // connect ends a cut of the consumer's connection, and subscribes if necessary.
 func (r *run) connect(c *consumer) error {
-	c.gate.reopen()
+	c.proxy.reopen()
 	if c.conn != nil {
 		return nil
 	}
-	return r.insist(fmt.Sprint("connect ", c), func(ctx context.Context) (err error) {
-		c.conn, err = r.runner.dialReceiver(ctx, c.gate.addr(), c.subscription)
+	return r.mustSucceed(fmt.Sprint("connect ", c), func(ctx context.Context) (err error) {
+		c.conn, err = r.runner.dialReceiver(ctx, c.proxy.addr(), c.subscription)
 		return err
 	})
 }
@@ -78,9 +78,9 @@ func (r *run) disconnect(c *consumer) {
 	if c.conn == nil {
 		return
 	}
-	ctx, cancel := r.limit()
+	ctx, cancel := r.callContext()
 	defer cancel()
-	c.gate.reopen()
+	c.proxy.reopen()
 	c.conn.close(ctx)
 	c.conn = nil
 	if c.orphaned = c.branch != ""; !c.orphaned {
@@ -172,7 +172,7 @@ func (r *run) prepare(c *consumer) error {
 	if !c.options.is("ack=xa") || len(c.held) == 0 || c.branch != "" {
 		return nil
 	}
-	c.gate.reopen()
+	c.proxy.reopen()
 	var err error
 	if c.branch, err = r.prepareBranch(c.conn.(*jmsClient)); err != nil {
 		r.settle(c, refused)
@@ -186,7 +186,7 @@ func (r *run) ack(c *consumer) error {
 	if err := r.prepare(c); err != nil || len(c.held) == 0 {
 		return err
 	}
-	c.gate.reopen()
+	c.proxy.reopen()
 	err := errConnectionLost
 	if c.conn != nil && !c.orphaned {
 		err = r.try(fmt.Sprint(c, " acknowledge"), c.conn.commit)
@@ -215,7 +215,7 @@ func (r *run) rollback(c *consumer) error {
 	if len(c.held) == 0 {
 		return nil
 	}
-	c.gate.reopen()
+	c.proxy.reopen()
 	r.settle(c, refused)
 	if c.conn != nil && r.try(fmt.Sprint(c, " rollback"), c.conn.rollback) != nil {
 		r.disconnect(c)

@@ -45,9 +45,9 @@ func (r *run) drain() error {
 		return err
 	}
 	undelivered := d.awaitedByAll()
-	sightings := map[*entry]int{}
+	timesSeen := map[*entry]int{}
 	for _, e := range undelivered {
-		sightings[e] = e.sightings()
+		timesSeen[e] = e.timesSeen()
 	}
 
 	r.logf("-- drain with plain consumers")
@@ -59,7 +59,7 @@ func (r *run) drain() error {
 		if emptyPolls++; len(d.pending) > 0 {
 			emptyPolls = 0
 		}
-		return emptyPolls >= 2 && (r.ledger.complete() || len(undelivered) > 0 && time.Since(d.lastDelivery) > r.patience/4)
+		return emptyPolls >= 2 && (r.ledger.complete() || len(undelivered) > 0 && time.Since(d.lastDelivery) > r.drainTimeout/4)
 	})
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (r *run) drain() error {
 	for _, e := range undelivered {
 		switch {
 		case len(r.ledger.missing(e)) > 0: // the ledger reports it
-		case e.sightings() > sightings[e]:
+		case e.timesSeen() > timesSeen[e]:
 			r.findings = append(r.findings, Finding{stranded, e.String()})
 		default: // closing an at-most-once consumer has made the copy optional
 			r.findings = append(r.findings, Finding{lost, e.String()})
@@ -136,7 +136,7 @@ func (r *run) awaited(c *consumer) (entries []*entry) {
 	binned := len(r.operator.discarded) > 0
 	for _, e := range r.ledger.entries {
 		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
-		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.detour && !((refuses || (hidesExpiry || binned) && e.expiring) && e.at(c.target).delivered > 0) {
+		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.maybeAtOldBroker && !((refuses || (hidesExpiry || binned) && e.expiring) && e.at(c.target).delivered > 0) {
 			entries = append(entries, e)
 		}
 	}
@@ -182,9 +182,9 @@ func (d *drainer) replaceConsumers() error {
 }
 
 func (d *drainer) addPlainConsumer(broker int, from destination, target string) error {
-	gate, err := d.newProxy(broker)
+	p, err := d.newProxy(broker)
 	if err == nil {
-		d.consumers = append(d.consumers, &consumer{subscription: subscription{from: from}, index: len(d.consumers), broker: broker, target: target, gate: gate})
+		d.consumers = append(d.consumers, &consumer{subscription: subscription{from: from}, index: len(d.consumers), broker: broker, target: target, proxy: p})
 	}
 	return err
 }
@@ -194,8 +194,8 @@ func (d *drainer) until(done func() bool) error {
 	// On an overloaded machine the polls slow down with the brokers, so counting them extends the wait.
 	const minPolls = 25
 	began := time.Now()
-	for d.delivered(); time.Since(d.lastDelivery) < d.patience || d.idlePolls < minPolls; d.idlePolls++ {
-		if d.lastDelivery.Sub(began) > 10*d.patience {
+	for d.delivered(); time.Since(d.lastDelivery) < d.drainTimeout || d.idlePolls < minPolls; d.idlePolls++ {
+		if d.lastDelivery.Sub(began) > 10*d.drainTimeout {
 			return errors.New("the deliveries do not end")
 		}
 		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/8, 250*time.Millisecond)
@@ -233,7 +233,7 @@ func (d *drainer) pollConsumers(wait time.Duration) error {
 }
 
 func (r *run) pendingAt(b broker) (pending map[string]int, err error) {
-	err = r.insist("list pending messages", func(ctx context.Context) (err error) {
+	err = r.mustSucceed("list pending messages", func(ctx context.Context) (err error) {
 		pending, err = b.pending(ctx)
 		return err
 	})
@@ -269,7 +269,7 @@ func (d *drainer) readDeadLetters(key readerKey) {
 	err := d.try("read "+key.queue, func(ctx context.Context) error {
 		if d.readers[key] == nil {
 			options := Settings{"consumer": protocol, "url": "failover", "ack": "transacted"}
-			conn, err := d.runner.dialReceiver(ctx, d.gates[key.broker].addr(), subscription{from: destination{name: key.queue}, options: options})
+			conn, err := d.runner.dialReceiver(ctx, d.stableProxies[key.broker].addr(), subscription{from: destination{name: key.queue}, options: options})
 			if err != nil {
 				return err
 			}
@@ -298,7 +298,7 @@ func (d *drainer) readDeadLetters(key readerKey) {
 
 func (d *drainer) closeReader(key readerKey) {
 	if reader := d.readers[key]; reader != nil {
-		ctx, cancel := d.limit()
+		ctx, cancel := d.callContext()
 		defer cancel()
 		reader.close(ctx)
 		delete(d.readers, key)

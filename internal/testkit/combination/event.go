@@ -22,14 +22,14 @@ func (r *run) producerBroken() {
 
 // cut keeps a consumer disconnected until its next step or a wait.
 func (r *run) cut(c *consumer) error {
-	c.gate.cut()
+	c.proxy.cut()
 	r.broken(c)
 	return nil
 }
 
 func (r *run) cutProducer(Step) error {
-	r.producer.gate.cut()
-	r.producer.gate.reopen()
+	r.producer.proxy.cut()
+	r.producer.proxy.reopen()
 	r.producerBroken()
 	return nil
 }
@@ -43,19 +43,19 @@ func (r *run) armLostReply(Step) error {
 func withLostReply(do func(*run, Step) error) func(*run, Step) error {
 	return func(r *run, step Step) error {
 		r.loseReply = false
-		gates := []*proxy{r.producer.gate}
+		proxies := []*proxy{r.producer.proxy}
 		for _, c := range r.consumers {
-			gates = append(gates, c.gate)
+			proxies = append(proxies, c.proxy)
 		}
-		for _, gate := range gates {
-			gate.muted.Store(true)
+		for _, p := range proxies {
+			p.muted.Store(true)
 		}
 		done := make(chan struct{})
 		time.AfterFunc(200*time.Millisecond, func() {
 			defer close(done)
-			for _, gate := range gates {
-				gate.cut()
-				gate.reopen()
+			for _, p := range proxies {
+				p.cut()
+				p.reopen()
 			}
 		})
 		err := do(r, step)
@@ -101,7 +101,7 @@ func (r *run) restoreLinks(step Step) error {
 func (r *run) restart(step Step) error {
 	i := step.Index % r.Settings.brokers()
 	r.checkBalances(r.brokers[i])
-	ctx, cancel := context.WithTimeout(r.ctx, longLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, longTimeout)
 	defer cancel()
 	if err := r.brokers[i].restart(ctx, step.Verb); err != nil {
 		return err

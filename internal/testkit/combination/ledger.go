@@ -47,20 +47,20 @@ type ledger struct {
 	// minDeliveries is the number of deliveries that must precede a dead letter caused by failures.
 	minDeliveries int
 
-	entries []*entry
-	instant []Finding // violations that were evident at the time of a delivery
+	entries   []*entry
+	immediate []Finding // violations that were evident at the time of a delivery
 }
 
 // An entry is the record of one message.
 type entry struct {
-	body     string // the name of the message, with which its body begins
-	padding  string // follows the name in the body
-	extra    int    // copies for each target beyond the first, such as repeats
-	sent     outcome
-	began    time.Time // when the send began
-	blue     bool      // no selector accepts it
-	detour   bool      // it may be at the old broker of a migration
-	expiring bool
+	body             string // the name of the message, with which its body begins
+	padding          string // follows the name in the body
+	extra            int    // copies for each target beyond the first, such as repeats
+	sent             outcome
+	began            time.Time // when the send began
+	blue             bool      // no selector accepts it
+	maybeAtOldBroker bool      // it may be at the old broker of a migration
+	expiring         bool
 	// expiresOnce is true if the message can expire before it is copied for its targets.
 	expiresOnce bool
 	copies      map[string]*copies // by target: a queue or a subscription
@@ -100,7 +100,7 @@ func (e *entry) expect(target string, n int, required bool) {
 }
 
 // sightings returns how often the message was delivered or read as a dead letter.
-func (e *entry) sightings() int {
+func (e *entry) timesSeen() int {
 	n := e.dead
 	for _, c := range e.copies {
 		n += c.delivered
@@ -113,7 +113,7 @@ func (l *ledger) find(body string) *entry {
 	if i := slices.IndexFunc(l.entries, func(e *entry) bool { return e.body+e.padding == body }); i >= 0 {
 		return l.entries[i]
 	}
-	l.instant = append(l.instant, Finding{unexpected, fmt.Sprintf("%.40q (%d bytes) was never sent", body, len(body))})
+	l.immediate = append(l.immediate, Finding{unexpected, fmt.Sprintf("%.40q (%d bytes) was never sent", body, len(body))})
 	return &entry{body: messageName(body), copies: map[string]*copies{}}
 }
 
@@ -123,7 +123,7 @@ func (l *ledger) deliver(body, target string, now time.Time) *entry {
 	c := e.at(target)
 	c.delivered++
 	if c.max == 1 && now.Before(c.notBefore) {
-		l.instant = append(l.instant, Finding{early, fmt.Sprintf("%s reached %s %v before the end of its delay", e.body, target, c.notBefore.Sub(now))})
+		l.immediate = append(l.immediate, Finding{early, fmt.Sprintf("%s reached %s %v before the end of its delay", e.body, target, c.notBefore.Sub(now))})
 	}
 	return e
 }
@@ -179,7 +179,7 @@ func (l *ledger) complete() bool {
 
 // check returns all violations. It is called after the final drain.
 func (l *ledger) check() []Finding {
-	findings := slices.Clone(l.instant)
+	findings := slices.Clone(l.immediate)
 	for _, e := range l.entries {
 		if kind := l.violation(e); kind != "" {
 			findings = append(findings, Finding{kind, e.String()})

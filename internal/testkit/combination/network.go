@@ -8,7 +8,7 @@ import (
 )
 
 // longLimit allows for the start of a broker or a migration on a busy machine.
-const longLimit = 5 * time.Minute
+const longTimeout = 5 * time.Minute
 
 func brokerName(i int) string { return string(rune('A' + i)) }
 
@@ -56,11 +56,11 @@ func (r *run) startBrokers() error {
 			return err
 		}
 		r.brokers = append(r.brokers, b)
-		gate, err := r.newProxy(i)
+		p, err := r.newProxy(i)
 		if err != nil {
 			return err
 		}
-		r.gates = append(r.gates, gate)
+		r.stableProxies = append(r.stableProxies, p)
 	}
 	connectors := make([][]string, len(r.brokers))
 	for _, bridge := range r.bridges() {
@@ -72,7 +72,7 @@ func (r *run) startBrokers() error {
 		r.links = append(r.links, link)
 		connectors[from] = append(connectors[from], networkConnector(r.Settings, "to"+brokerName(to), link.addr(), to < from))
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, longLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, longTimeout)
 	defer cancel()
 	for i, b := range slices.Backward(r.brokers) {
 		if err := b.start(ctx, brokerElements(r.Settings, connectors[i])); err != nil {
@@ -84,7 +84,7 @@ func (r *run) startBrokers() error {
 
 // withSTOMP calls f with a new STOMP connection that no event cuts.
 func (r *run) withSTOMP(ctx context.Context, broker int, clientID string, f func(*stompClient) error) error {
-	c, err := dialSTOMP(ctx, r.gates[broker].addr(), clientID, false)
+	c, err := dialSTOMP(ctx, r.stableProxies[broker].addr(), clientID, false)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (r *run) withSTOMP(ctx context.Context, broker int, clientID string, f func
 func (r *run) barrier(broker int) error {
 	r.barriers++
 	queue := destination{name: fmt.Sprint("barrier.", r.barriers)}
-	return r.insist("pass a message through the bridges", func(ctx context.Context) error {
+	return r.mustSucceed("pass a message through the bridges", func(ctx context.Context) error {
 		return r.withSTOMP(ctx, broker, "", func(far *stompClient) error {
 			err := far.subscribe(ctx, subscription{from: queue, options: Settings{"ack": "auto"}})
 			if err == nil {

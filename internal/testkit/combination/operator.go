@@ -53,7 +53,7 @@ func (r *run) command(ctx context.Context, q *quorate, queue, operation, to stri
 
 // repeatable performs a command that has the same result if it is repeated.
 func (r *run) repeatable(q *quorate, queue, operation, to string) error {
-	return r.insist(operation+" "+queue, func(ctx context.Context) error { return r.command(ctx, q, queue, operation, to) })
+	return r.mustSucceed(operation+" "+queue, func(ctx context.Context) error { return r.command(ctx, q, queue, operation, to) })
 }
 
 func (r *run) discard(q *quorate, step Step) error {
@@ -61,7 +61,7 @@ func (r *run) discard(q *quorate, step Step) error {
 	if r.is(networked) || slices.ContainsFunc(r.consumers, func(c *consumer) bool { return c.conn != nil || c.branch != "" }) {
 		r.ledger.allow(r.consumers[0].target) // a message in flight can be both restored and consumed
 	}
-	if err := r.insist("wait for the bin", q.binAvailable); err != nil {
+	if err := r.mustSucceed("wait for the bin", q.binAvailable); err != nil {
 		return err
 	}
 	return r.repeatable(q, operatedQueue(r.Settings), step.Verb, "")
@@ -80,7 +80,7 @@ func (q *quorate) binAvailable(ctx context.Context) error {
 // A message that a consumer holds stays in the bin, so the drain restores again.
 func (r *run) restore(*quorate, Step) error {
 	for q := range r.operator.discarded {
-		err := r.insist("restore from the bin", func(ctx context.Context) error {
+		err := r.mustSucceed("restore from the bin", func(ctx context.Context) error {
 			var bin struct {
 				Items []struct{ ID, Destination, User string }
 			}
@@ -168,7 +168,7 @@ func (r *run) retryDeadLetters(Step) error {
 
 func deadLetterQueues(pending map[string]int) (queues []string) {
 	for _, key := range slices.Sorted(maps.Keys(pending)) {
-		if name, _ := strings.CutPrefix(key, "queue://"); strings.HasPrefix(name, deadPrefix) {
+		if name, _ := strings.CutPrefix(key, "queue://"); strings.HasPrefix(name, dlqPrefix) {
 			queues = append(queues, name)
 		}
 	}
@@ -178,7 +178,7 @@ func deadLetterQueues(pending map[string]int) (queues []string) {
 func (r *run) sendOld(*quorate, Step) error {
 	e := r.ledger.add()
 	e.expect(r.consumers[0].target, 1, true)
-	e.detour = r.is(networked)
+	e.maybeAtOldBroker = r.is(networked)
 	r.sendPlain(r.oldBroker(), e, outgoing{to: destination{name: operatedQueue(r.Settings)}, body: e.body})
 	r.operator.unmigrated = true
 	return nil
@@ -188,10 +188,10 @@ func (r *run) sendOld(*quorate, Step) error {
 func (r *run) migrate(*quorate, Step) error {
 	r.operator.unmigrated = false
 	err := r.try("migrate", func(context.Context) error {
-		ctx, cancel := context.WithTimeout(r.ctx, longLimit) // the command makes many calls
+		ctx, cancel := context.WithTimeout(r.ctx, longTimeout) // the command makes many calls
 		defer cancel()
-		out, err := exec.CommandContext(ctx, r.runner.Binary, "migrate", "tcp://"+r.gates[r.oldBroker()].addr(),
-			"--to", "tcp://"+r.gates[0].addr(), "--queue", operatedQueue(r.Settings)).CombinedOutput()
+		out, err := exec.CommandContext(ctx, r.runner.Binary, "migrate", "tcp://"+r.stableProxies[r.oldBroker()].addr(),
+			"--to", "tcp://"+r.stableProxies[0].addr(), "--queue", operatedQueue(r.Settings)).CombinedOutput()
 		r.logf("migrate: %s", strings.Join(strings.Fields(string(out)), " "))
 		if err != nil && ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
@@ -199,7 +199,7 @@ func (r *run) migrate(*quorate, Step) error {
 		return err
 	})
 	for _, e := range r.ledger.entries {
-		e.detour = e.detour || err != nil || r.is(networked)
+		e.maybeAtOldBroker = e.maybeAtOldBroker || err != nil || r.is(networked)
 	}
 	return nil
 }

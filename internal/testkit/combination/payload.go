@@ -21,7 +21,7 @@ func padding(s Settings) string {
 
 // repairText undoes a fault of ActiveMQ, whose STOMP connector delivers an emoji as two encoded surrogates.
 func (r *run) repairText(broker int, body string) string {
-	if _, ours := r.brokers[broker].(*quorate); ours {
+	if _, isQuorate := r.brokers[broker].(*quorate); isQuorate {
 		return body
 	}
 	return strings.ReplaceAll(body, "\xed\xa0\xbd\xed\xb8\x80", "\U0001F600")

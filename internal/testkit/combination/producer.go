@@ -15,7 +15,7 @@ const (
 
 // A producer is the sending application. It connects when it has something to send.
 type producer struct {
-	gate   *proxy
+	proxy  *proxy
 	conn   sender
 	count  int
 	batch  []*entry // the messages of the open or prepared transaction
@@ -125,8 +125,8 @@ func (r *run) openProducer() error {
 	if p.conn != nil {
 		return nil
 	}
-	return r.insist("connect the producer", func(ctx context.Context) error {
-		conn, err := r.runner.dialSender(ctx, p.gate.addr(), r.Settings)
+	return r.mustSucceed("connect the producer", func(ctx context.Context) error {
+		conn, err := r.runner.dialSender(ctx, p.proxy.addr(), r.Settings)
 		if err == nil {
 			p.conn = conn
 		}
@@ -138,7 +138,7 @@ func (r *run) openProducer() error {
 func (r *run) closeProducer() {
 	p := &r.producer
 	if p.conn != nil {
-		ctx, cancel := r.limit()
+		ctx, cancel := r.callContext()
 		defer cancel()
 		p.conn.close(ctx)
 		p.conn = nil
@@ -230,8 +230,8 @@ func (r *run) prepareBranch(c *jmsClient) (branch string, err error) {
 // recoverBranches acts as a transaction manager after a failure. It commits the named branch, or
 // rolls back all prepared branches if the name is empty.
 func (r *run) recoverBranches(broker int, commit string) error {
-	return r.insist("recover XA branches", func(ctx context.Context) error {
-		c, err := dialJMS(ctx, r.runner.clients, r.gates[broker].addr(), "xa", "", nil)
+	return r.mustSucceed("recover XA branches", func(ctx context.Context) error {
+		c, err := dialJMS(ctx, r.runner.clients, r.stableProxies[broker].addr(), "xa", "", nil)
 		if err != nil {
 			return err
 		}
@@ -283,7 +283,7 @@ func (r *run) cancel(Step) error {
 // wait lets expiring messages expire, delayed messages become due, and clients reconnect.
 func (r *run) wait(Step) error {
 	for _, c := range r.consumers {
-		c.gate.reopen()
+		c.proxy.reopen()
 	}
 	sleep(r.ctx, timeToLive+shortDelay)
 	return nil

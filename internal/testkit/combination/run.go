@@ -12,16 +12,16 @@ import (
 // A run is one execution of a scenario. One goroutine performs all of its steps.
 type run struct {
 	Scenario
-	ctx      context.Context
-	runner   *Runner
-	patience time.Duration
-	began    time.Time
-	dir      string
+	ctx          context.Context
+	runner       *Runner
+	drainTimeout time.Duration
+	began        time.Time
+	dir          string
 
-	brokers []broker // the network, followed by the old broker of a migration
-	gates   []*proxy // one for each broker, for connections that no event cuts
-	links   []*proxy // one for each bridge
-	proxies []*proxy // all of them
+	brokers       []broker // the network, followed by the old broker of a migration
+	stableProxies []*proxy // one for each broker, for connections that no event cuts
+	links         []*proxy // one for each bridge
+	proxies       []*proxy // all of them
 
 	producer  producer
 	consumers []*consumer
@@ -81,7 +81,7 @@ var verbs = map[string]func(*run, Step) error{
 }
 
 func newRun(ctx context.Context, runner *Runner, s Scenario, patience time.Duration) *run {
-	r := &run{Scenario: s, ctx: ctx, runner: runner, patience: patience, began: time.Now(), linksDown: map[int]bool{}}
+	r := &run{Scenario: s, ctx: ctx, runner: runner, drainTimeout: patience, began: time.Now(), linksDown: map[int]bool{}}
 	r.disruptive = s.uses("cut", "lost-reply", "restart", "crash", "failover", "purge", "remove")
 	r.ledger.discards = r.is("deadLetters=discard")
 	// ActiveMQ forwards a message again after an interruption, and once for each overlapping subscription.
@@ -103,30 +103,30 @@ func (r *run) logf(format string, args ...any) {
 }
 
 // limit returns the context for one call of a client or a broker.
-func (r *run) limit() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(r.ctx, max(2*r.patience, time.Minute))
+func (r *run) callContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(r.ctx, max(2*r.drainTimeout, time.Minute))
 }
 
 // try performs a call that an event may cause to fail. A call that never returns is a finding.
-func (r *run) try(what string, f func(context.Context) error) error {
-	ctx, cancel := r.limit()
+func (r *run) try(action string, f func(context.Context) error) error {
+	ctx, cancel := r.callContext()
 	defer cancel()
 	err := f(ctx)
 	if err != nil {
-		r.logf("%s: %v", what, err)
+		r.logf("%s: %v", action, err)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		r.findings = append(r.findings, Finding{interrupted, what + " did not return"})
+		r.findings = append(r.findings, Finding{interrupted, action + " did not return"})
 	}
 	return err
 }
 
 // insist repeats a call until it succeeds. Its error ends the run.
-func (r *run) insist(what string, f func(context.Context) error) error {
-	ctx, cancel := r.limit()
+func (r *run) mustSucceed(action string, f func(context.Context) error) error {
+	ctx, cancel := r.callContext()
 	defer cancel()
 	if err := retry(ctx, func() error { return f(ctx) }); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", action, err)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (r *run) start() (err error) {
 	if err := r.startBrokers(); err != nil {
 		return err
 	}
-	if r.producer.gate, err = r.newProxy(0); err != nil {
+	if r.producer.proxy, err = r.newProxy(0); err != nil {
 		return err
 	}
 	for i := range r.Settings.consumers() {

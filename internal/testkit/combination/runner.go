@@ -41,7 +41,7 @@ func (r *Runner) Start(ctx context.Context) (err error) {
 	}
 	// The first connection loads the client's classes. On a busy machine that takes longer than a scenario allows for a call.
 	warmUp := Scenario{Settings{"producer": "openwire", "consumer": "openwire", "ack": "xa", "url": "failover"}, []Step{{Verb: "send"}}}
-	if result := r.Run(ctx, warmUp, longLimit); len(result.Findings) > 0 {
+	if result := r.Run(ctx, warmUp, longTimeout); len(result.Findings) > 0 {
 		return errors.Join(fmt.Errorf("the simplest scenario fails: %v", result.Findings), r.Close())
 	}
 	return nil

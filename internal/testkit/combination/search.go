@@ -43,8 +43,8 @@ type Failure struct {
 
 const (
 	// shrinkPatience is short, because most of the time for shrinking is spent on waiting for missing messages.
-	shrinkPatience = 4 * time.Second
-	shrinkLimit    = 5 * time.Minute
+	shrinkDrainTimeout = 4 * time.Second
+	shrinkLimit        = 5 * time.Minute
 )
 
 // Run returns when all started scenarios have ended.
@@ -110,7 +110,7 @@ func (r Result) has(kind string) bool {
 func (r *Runner) Shrink(ctx context.Context, f Failure, patience time.Duration) *Failure {
 	kind, began := f.Result.Findings[0].Kind, time.Now()
 	small := Shrink(f.Scenario, func(s Scenario) bool {
-		return time.Since(began) < shrinkLimit && r.Run(ctx, s, min(patience, shrinkPatience)).has(kind)
+		return time.Since(began) < shrinkLimit && r.Run(ctx, s, min(patience, shrinkDrainTimeout)).has(kind)
 	})
 	for range 3 {
 		if result := r.Run(ctx, small, patience); result.has(kind) {

@@ -28,7 +28,7 @@ func (r *run) addConsumer(index, broker int) (*consumer, error) {
 	// A queue receives what is sent to it before any consumer asks for it.
 	c.established = !r.is("destination=durable|wildcard|topic|virtual|selector-aware")
 	var err error
-	if c.gate, err = r.newProxy(broker); err == nil {
+	if c.proxy, err = r.newProxy(broker); err == nil {
 		r.consumers = append(r.consumers, c)
 	}
 	return c, err
@@ -90,7 +90,7 @@ func (r *run) open(c *consumer) error {
 func (r *run) probe(c *consumer) error {
 	const minProbes = 8
 	var probes []*entry
-	deadline := time.Now().Add(r.patience)
+	deadline := time.Now().Add(r.drainTimeout)
 	for wait := 50 * time.Millisecond; (time.Now().Before(deadline) || len(probes) < minProbes) && r.ctx.Err() == nil; wait = min(2*wait, time.Second) {
 		step := Step{}
 		if c.from.name == "t.>" {
@@ -163,9 +163,9 @@ func (r *run) unsubscribe(c *consumer) error {
 	}
 	c.deleted = true
 	r.ledger.release(c.target)
-	return r.insist(fmt.Sprint("unsubscribe ", c), func(ctx context.Context) error {
+	return r.mustSucceed(fmt.Sprint("unsubscribe ", c), func(ctx context.Context) error {
 		if r.is("consumer=mqtt") {
-			conn, err := dialMQTTSession(ctx, r.gates[c.broker].addr(), c.clientID, true, nil)
+			conn, err := dialMQTTSession(ctx, r.stableProxies[c.broker].addr(), c.clientID, true, nil)
 			if err == nil {
 				conn.close(ctx)
 			}

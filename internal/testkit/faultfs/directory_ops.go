@@ -13,7 +13,7 @@ import (
 // change admits an operation on names and does it while nothing else changes a
 // name. do gets what the paths lead to.
 func (f *FS) change(op operation, path string, do func() error) error {
-	if err := f.admit(op, path); err != nil {
+	if err := f.injectFault(op, path); err != nil {
 		return err
 	}
 	f.gate.RLock()
@@ -30,19 +30,19 @@ func (f *FS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	err := f.change(create, name, func() error {
 		dir, base, old, ok := f.find(name)
 		if old != nil {
-			if err := f.keep(name, old); err != nil {
+			if err := f.stashIfNeeded(name, old); err != nil {
 				return err
 			}
 		}
-		made, err := f.FS.Create(name, c)
+		created, err := f.FS.Create(name, c)
 		if err != nil {
 			return err
 		}
-		file = made
+		file = created
 		if ok {
 			n := &inode{}
 			dir.set(base, n)
-			file = &handle{File: made, fs: f, n: n}
+			file = &handle{File: created, fs: f, n: n}
 		}
 		return nil
 	})
@@ -85,7 +85,7 @@ func (f *FS) Remove(name string) error {
 func (f *FS) remove(name string) error {
 	dir, base, n, _ := f.find(name)
 	if n != nil {
-		if err := f.keep(name, n); err != nil {
+		if err := f.stashIfNeeded(name, n); err != nil {
 			return err
 		}
 	}
@@ -94,15 +94,15 @@ func (f *FS) remove(name string) error {
 	}
 	if n != nil {
 		dir.set(base, nil)
-		f.forget(n)
+		f.releaseIfUnreferenced(n)
 	}
 	return nil
 }
 
 // forget lets go what the disk knows only by a directory that it does not know.
-func (f *FS) forget(n *inode) {
-	if n.names == 0 && n.held == 0 {
-		n.held++
+func (f *FS) releaseIfUnreferenced(n *inode) {
+	if n.links == 0 && n.durableRefs == 0 {
+		n.durableRefs++
 		f.release(n)
 	}
 }
@@ -120,7 +120,7 @@ func (f *FS) RemoveAll(name string) error {
 }
 
 func (f *FS) removeAll(name string, n *inode) error {
-	for c, child := range n.now {
+	for c, child := range n.entries {
 		if err := f.removeAll(filepath.Join(name, c), child); err != nil {
 			return err
 		}
@@ -136,22 +136,22 @@ func (f *FS) removeAll(name string, n *inode) error {
 func (f *FS) Rename(from, to string) error {
 	return f.change(rename, to, func() error {
 		source, old, n, _ := f.find(from)
-		dir, base, there, ok := f.find(to)
-		if there != nil && there != n {
-			if err := f.keep(to, there); err != nil {
+		dir, base, replaced, ok := f.find(to)
+		if replaced != nil && replaced != n {
+			if err := f.stashIfNeeded(to, replaced); err != nil {
 				return err
 			}
 		}
 		if err := f.FS.Rename(from, to); err != nil {
 			return err
 		}
-		if n == nil || !ok || there == n { // two names of one file both stay [rename(2)]
+		if n == nil || !ok || replaced == n { // two names of one file both stay [rename(2)]
 			return nil
 		}
 		dir.set(base, n)
 		source.set(old, nil)
-		if there != nil {
-			f.forget(there)
+		if replaced != nil {
+			f.releaseIfUnreferenced(replaced)
 		}
 		return nil
 	})
@@ -174,20 +174,20 @@ func (f *FS) MkdirAll(name string, perm os.FileMode) error {
 		if err := f.FS.MkdirAll(name, perm); err != nil {
 			return err
 		}
-		f.adopt(name)
+		f.trackDirs(name)
 		return nil
 	})
 }
 
 // adopt takes up directories that were made.
-func (f *FS) adopt(name string) {
+func (f *FS) trackDirs(name string) {
 	dir, base, n, ok := f.find(name)
 	if !ok {
 		up := filepath.Dir(name)
 		if up == name || up == f.root {
 			return // outside
 		}
-		f.adopt(up)
+		f.trackDirs(up)
 		if dir, base, n, ok = f.find(name); !ok {
 			return
 		}

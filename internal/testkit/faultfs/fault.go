@@ -22,14 +22,14 @@ const (
 )
 
 // slowness is by how much a slow disk delays a flush when nothing is said.
-const slowness = 100 * time.Millisecond
+const defaultDelay = 100 * time.Millisecond
 
 // fault is what is wrong with the disk just now.
 type fault struct {
-	mu    sync.RWMutex
-	mode  string
-	delay time.Duration
-	over  chan struct{} // closed when another mode is set; nil while all is well
+	mu      sync.RWMutex
+	mode    string
+	delay   time.Duration
+	changed chan struct{} // closed when another mode is set; nil while all is well
 }
 
 // Set changes what is wrong with the disk:
@@ -42,7 +42,7 @@ type fault struct {
 //	slow      each flush takes 100 ms more; slow:2s says how long
 func (f *FS) Set(mode string) error {
 	word, rest, _ := strings.Cut(mode, ":")
-	delay := slowness
+	delay := defaultDelay
 	switch word {
 	case "ok", "eio", "eio-sync", "full", "hang", "slow":
 	default:
@@ -57,29 +57,29 @@ func (f *FS) Set(mode string) error {
 	}
 	f.fault.mu.Lock()
 	defer f.fault.mu.Unlock()
-	if f.fault.over != nil {
-		close(f.fault.over)
-		f.fault.over = nil
+	if f.fault.changed != nil {
+		close(f.fault.changed)
+		f.fault.changed = nil
 	}
 	f.fault.mode, f.fault.delay = word, delay
 	if word != "ok" {
-		f.fault.over = make(chan struct{})
+		f.fault.changed = make(chan struct{})
 	}
 	return nil
 }
 
 // admit lets an operation through, holds it up, or gives its error.
-func (f *FS) admit(op operation, path string) error {
+func (f *FS) injectFault(op operation, path string) error {
 	for {
 		f.fault.mu.RLock()
-		mode, delay, over := f.fault.mode, f.fault.delay, f.fault.over
+		mode, delay, changed := f.fault.mode, f.fault.delay, f.fault.changed
 		f.fault.mu.RUnlock()
 		failed := func(err syscall.Errno) error { return &os.PathError{Op: string(op), Path: path, Err: err} }
 		switch {
-		case over == nil:
+		case changed == nil:
 			return nil
 		case mode == "hang":
-			<-over
+			<-changed
 			continue
 		case mode == "eio", mode == "eio-sync" && op == flush:
 			return failed(syscall.EIO)
@@ -87,7 +87,7 @@ func (f *FS) admit(op operation, path string) error {
 			return failed(syscall.ENOSPC)
 		case mode == "slow" && op == flush:
 			select {
-			case <-over:
+			case <-changed:
 			case <-time.After(delay):
 			}
 		}

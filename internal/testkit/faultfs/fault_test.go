@@ -25,7 +25,7 @@ func TestModes(t *testing.T) {
 	make := func() error { _, err := f.Create(filepath.Join(root, "b"), vfs.WriteCategoryUnspecified); return err }
 	for _, c := range []struct {
 		mode                       string
-		within, behind, sync, make error
+		within, beyond, sync, make error
 	}{
 		{"eio", syscall.EIO, syscall.EIO, syscall.EIO, syscall.EIO},
 		{"full", nil, syscall.ENOSPC, nil, syscall.ENOSPC},
@@ -35,12 +35,12 @@ func TestModes(t *testing.T) {
 		if err := f.Set(c.mode); err != nil {
 			t.Fatal(err)
 		}
-		for what, x := range map[string][2]error{
-			"a write within the file": {write(0), c.within}, "a write behind it": {write(1000), c.behind},
+		for action, x := range map[string][2]error{
+			"a write within the file": {write(0), c.within}, "a write behind it": {write(1000), c.beyond},
 			"a flush": {file.Sync(), c.sync}, "a new file": {make(), c.make},
 		} {
 			if !errors.Is(x[0], x[1]) {
-				t.Errorf("%s: %s gives %v, want %v", c.mode, what, x[0], x[1])
+				t.Errorf("%s: %s gives %v, want %v", c.mode, action, x[0], x[1])
 			}
 		}
 		if _, err := file.ReadAt([]byte{0}, 0); err != nil {
@@ -78,7 +78,7 @@ func TestHangEnds(t *testing.T) {
 }
 
 // What a flush that failed was for is lost, though the next flush succeeds.
-func TestFailedFlushIsNotMadeUpFor(t *testing.T) {
+func TestFailedFlushLosesData(t *testing.T) {
 	f, root := newFS(t)
 	name := filepath.Join(root, "a")
 	file, err := f.Create(name, vfs.WriteCategoryUnspecified)

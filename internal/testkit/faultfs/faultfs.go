@@ -34,16 +34,16 @@ import (
 // An FS is the real file system with faults. Outside of its root it has none.
 type FS struct {
 	vfs.FS
-	root  string
-	attic string
-	fault fault
-	gate  sync.RWMutex // held by every operation; by Cut for good
+	root     string
+	stashDir string
+	fault    fault
+	gate     sync.RWMutex // held by every operation; by Cut for good
 
 	mu struct {
 		sync.Mutex
-		top   *inode
-		kept  int       // files that were put into the attic ever
-		aired time.Time // when writeBack looked last
+		top           *inode
+		stashed       int       // files that were put into the attic ever
+		lastWriteBack time.Time // when writeBack looked last
 	}
 }
 
@@ -57,14 +57,14 @@ func New(root string) (*FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &FS{FS: vfs.Default, root: root, attic: root + ".attic"}
-	if err := os.RemoveAll(f.attic); err != nil {
+	f := &FS{FS: vfs.Default, root: root, stashDir: root + ".attic"}
+	if err := os.RemoveAll(f.stashDir); err != nil {
 		return nil, fmt.Errorf("empty the attic: %w", err)
 	}
-	if err := os.Mkdir(f.attic, 0o755); err != nil {
+	if err := os.Mkdir(f.stashDir, 0o755); err != nil {
 		return nil, fmt.Errorf("make the attic: %w", err)
 	}
-	f.mu.top, f.mu.aired = newDir(), time.Now()
+	f.mu.top, f.mu.lastWriteBack = newDir(), time.Now()
 	if err := scan(root, f.mu.top, map[uint64]*inode{}); err != nil {
 		return nil, fmt.Errorf("look at what is there: %w", err)
 	}
@@ -89,30 +89,30 @@ func (f *FS) find(path string) (dir *inode, name string, n *inode, ok bool) {
 	words := strings.Split(rel, string(filepath.Separator))
 	dir = f.mu.top
 	for _, w := range words[:len(words)-1] {
-		if dir = dir.now[w]; dir == nil || !dir.dir {
+		if dir = dir.entries[w]; dir == nil || !dir.dir {
 			return nil, "", nil, false
 		}
 	}
 	name = words[len(words)-1]
-	return dir, name, dir.now[name], true
+	return dir, name, dir.entries[name], true
 }
 
 // keep saves a file whose name at path is about to go, if it is its last one
 // and the disk still knows the file.
-func (f *FS) keep(path string, n *inode) error {
-	if n.dir || n.names > 1 || n.held == 0 || n.attic != "" {
+func (f *FS) stashIfNeeded(path string, n *inode) error {
+	if n.dir || n.links > 1 || n.durableRefs == 0 || n.stashPath != "" {
 		return nil
 	}
-	return f.store(path, n)
+	return f.stash(path, n)
 }
 
-func (f *FS) store(path string, n *inode) error {
-	f.mu.kept++
-	to := filepath.Join(f.attic, strconv.Itoa(f.mu.kept))
+func (f *FS) stash(path string, n *inode) error {
+	f.mu.stashed++
+	to := filepath.Join(f.stashDir, strconv.Itoa(f.mu.stashed))
 	if err := os.Link(path, to); err != nil {
 		return err
 	}
-	n.attic = to
+	n.stashPath = to
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (f *FS) wrap(name string, file vfs.File) vfs.File {
 // GetDiskUsage tells how much room there is: none while the disk is full.
 func (f *FS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := f.FS.GetDiskUsage(path)
-	if f.admit(extend, path) != nil {
+	if f.injectFault(extend, path) != nil {
 		u.AvailBytes = 0
 	}
 	return u, err
@@ -166,7 +166,7 @@ func (f *FS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 
 // Lock locks a file, which is made if need be.
 func (f *FS) Lock(name string) (io.Closer, error) {
-	if err := f.admit(create, name); err != nil {
+	if err := f.injectFault(create, name); err != nil {
 		return nil, err
 	}
 	f.gate.RLock()

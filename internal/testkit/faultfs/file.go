@@ -43,12 +43,12 @@ func (h *handle) write(p []byte, at int64, do func() (int, error)) (int, error) 
 	if at+int64(len(p)) > h.n.length() {
 		op = extend
 	}
-	if err := h.fs.admit(op, "file"); err != nil {
+	if err := h.fs.injectFault(op, "file"); err != nil {
 		return 0, err
 	}
 	h.fs.gate.RLock()
 	defer h.fs.gate.RUnlock()
-	if err := h.n.save(h.File, at, int64(len(p))); err != nil {
+	if err := h.n.saveOverwritten(h.File, at, int64(len(p))); err != nil {
 		return 0, err
 	}
 	n, err := do()
@@ -58,7 +58,7 @@ func (h *handle) write(p []byte, at int64, do func() (int, error)) (int, error) 
 
 // Preallocate takes room on the disk.
 func (h *handle) Preallocate(at, length int64) error {
-	if err := h.fs.admit(extend, "file"); err != nil {
+	if err := h.fs.injectFault(extend, "file"); err != nil {
 		return err
 	}
 	return h.File.Preallocate(at, length)
@@ -73,7 +73,7 @@ func (h *handle) SyncData() error { return h.flush(h.File.SyncData) }
 // SyncTo has the kernel begin to write. It is a flush where the real file system
 // makes it one.
 func (h *handle) SyncTo(length int64) (full bool, err error) {
-	if err := h.fs.admit(flush, "file"); err != nil {
+	if err := h.fs.injectFault(flush, "file"); err != nil {
 		return false, err
 	}
 	pieces, size := h.n.pending()
@@ -81,7 +81,7 @@ func (h *handle) SyncTo(length int64) (full bool, err error) {
 	h.fs.gate.RLock()
 	defer h.fs.gate.RUnlock()
 	if full && err == nil {
-		h.n.settle(pieces, size, nil)
+		h.n.endFlush(pieces, size, nil)
 	}
 	return full, err
 }
@@ -90,13 +90,13 @@ func (h *handle) SyncTo(length int64) (full bool, err error) {
 // in between.
 func (h *handle) flush(do func() error) error {
 	pieces, size := h.n.pending()
-	err := h.fs.admit(flush, "file")
+	err := h.fs.injectFault(flush, "file")
 	if err == nil {
 		err = do()
 	}
 	h.fs.gate.RLock()
 	defer h.fs.gate.RUnlock()
-	h.n.settle(pieces, size, err)
+	h.n.endFlush(pieces, size, err)
 	return err
 }
 
@@ -111,10 +111,10 @@ type directory struct {
 func (d *directory) Sync() error {
 	d.fs.gate.RLock()
 	d.fs.mu.Lock()
-	entries, turn := d.n.beginFlush()
+	entries, seq := d.n.beginFlush()
 	d.fs.mu.Unlock()
 	d.fs.gate.RUnlock()
-	err := d.fs.admit(flush, "directory")
+	err := d.fs.injectFault(flush, "directory")
 	if err == nil {
 		err = d.File.Sync()
 	}
@@ -122,7 +122,7 @@ func (d *directory) Sync() error {
 	defer d.fs.gate.RUnlock()
 	d.fs.mu.Lock()
 	defer d.fs.mu.Unlock()
-	d.fs.endFlush(d.n, entries, turn, err)
+	d.fs.endFlush(d.n, entries, seq, err)
 	return err
 }
 

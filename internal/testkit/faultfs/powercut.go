@@ -21,13 +21,13 @@ func (f *FS) Cut(seed uint64) error {
 	f.gate.Lock() // for good
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := cut{fs: f, result: map[*inode]map[string]*inode{}, placed: map[*inode]int{}}
+	c := powerCut{fs: f, result: map[*inode]map[string]*inode{}, placed: map[*inode]int{}}
 	if seed%2 != 0 {
 		c.rng = rand.New(rand.NewPCG(seed, 1))
 	}
-	c.decide(f.mu.top)
-	c.lose(f.mu.top, map[*inode]bool{})
-	if err := c.keepAll(f.root, f.mu.top); err != nil {
+	c.chooseEntries(f.mu.top)
+	c.applyRemovals(f.mu.top, map[*inode]bool{})
+	if err := c.stashAll(f.root, f.mu.top); err != nil {
 		return fmt.Errorf("power cut: keep files: %w", err)
 	}
 	if err := c.clear(f.root, f.mu.top); err != nil {
@@ -40,38 +40,38 @@ func (f *FS) Cut(seed uint64) error {
 }
 
 // A cut decides what is left, and makes it so.
-type cut struct {
+type powerCut struct {
 	fs     *FS
 	rng    *rand.Rand // nil: nothing that was not flushed
 	result map[*inode]map[string]*inode
 	placed map[*inode]int // names in the result
 }
 
-func (c *cut) lucky() bool { return c.rng != nil && c.rng.IntN(2) == 0 }
+func (c *powerCut) survives() bool { return c.rng != nil && c.rng.IntN(2) == 0 }
 
 // decide gives a directory the names that were flushed, and some of the new ones.
-func (c *cut) decide(d *inode) {
+func (c *powerCut) chooseEntries(d *inode) {
 	if c.result[d] != nil {
 		return
 	}
 	names := maps.Clone(d.flushed)
-	for _, name := range sorted(d.now) {
-		if d.now[name] != d.flushed[name] && c.lucky() {
-			names[name] = d.now[name]
+	for _, name := range sorted(d.entries) {
+		if d.entries[name] != d.flushed[name] && c.survives() {
+			names[name] = d.entries[name]
 		}
 	}
 	c.result[d] = names
 	for _, name := range sorted(names) {
 		n := names[name]
 		if c.placed[n]++; n.dir {
-			c.decide(n)
+			c.chooseEntries(n)
 		}
 	}
 }
 
 // lose takes away some names that were removed. A file that got another name
 // has the one or the other or both; a directory has one.
-func (c *cut) lose(d *inode, seen map[*inode]bool) {
+func (c *powerCut) applyRemovals(d *inode, seen map[*inode]bool) {
 	if seen[d] {
 		return
 	}
@@ -79,16 +79,16 @@ func (c *cut) lose(d *inode, seen map[*inode]bool) {
 	names := c.result[d]
 	for _, name := range sorted(names) {
 		n := names[name]
-		if d.now[name] != n {
+		if d.entries[name] != n {
 			moved := c.placed[n] > 1
-			if moved && n.dir || (moved || n.names == 0) && c.lucky() {
+			if moved && n.dir || (moved || n.links == 0) && c.survives() {
 				delete(names, name)
 				c.placed[n]--
 				continue
 			}
 		}
 		if n.dir {
-			c.lose(n, seen)
+			c.applyRemovals(n, seen)
 		}
 	}
 }
@@ -96,14 +96,14 @@ func (c *cut) lose(d *inode, seen map[*inode]bool) {
 func sorted(names map[string]*inode) []string { return slices.Sorted(maps.Keys(names)) }
 
 // keepAll gives every file a name in the attic.
-func (c *cut) keepAll(path string, d *inode) error {
-	for name, n := range d.now {
+func (c *powerCut) stashAll(path string, d *inode) error {
+	for name, n := range d.entries {
 		var err error
 		switch at := filepath.Join(path, name); {
 		case n.dir:
-			err = c.keepAll(at, n)
-		case n.attic == "" && c.placed[n] > 0:
-			err = c.fs.store(at, n)
+			err = c.stashAll(at, n)
+		case n.stashPath == "" && c.placed[n] > 0:
+			err = c.fs.stash(at, n)
 		}
 		if err != nil {
 			return err
@@ -113,8 +113,8 @@ func (c *cut) keepAll(path string, d *inode) error {
 }
 
 // clear removes all names that the FS knows of.
-func (c *cut) clear(path string, d *inode) error {
-	for name, n := range d.now {
+func (c *powerCut) clear(path string, d *inode) error {
+	for name, n := range d.entries {
 		at := filepath.Join(path, name)
 		if n.dir {
 			if err := c.clear(at, n); err != nil {
@@ -129,7 +129,7 @@ func (c *cut) clear(path string, d *inode) error {
 }
 
 // build makes the names of the result.
-func (c *cut) build(path string, d *inode, reverted map[*inode]bool) error {
+func (c *powerCut) build(path string, d *inode, reverted map[*inode]bool) error {
 	for _, name := range sorted(c.result[d]) {
 		n, at := c.result[d][name], filepath.Join(path, name)
 		if n.dir {
@@ -141,7 +141,7 @@ func (c *cut) build(path string, d *inode, reverted map[*inode]bool) error {
 			}
 			continue
 		}
-		if err := os.Link(n.attic, at); errors.Is(err, fs.ErrExist) {
+		if err := os.Link(n.stashPath, at); errors.Is(err, fs.ErrExist) {
 			continue // made behind our back, as pid files are
 		} else if err != nil {
 			return err

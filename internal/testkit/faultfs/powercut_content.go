@@ -12,43 +12,43 @@ const sector = 512
 // revert takes from the file in the attic what was not flushed, or with rng a
 // part of it: each sector has reached the disk or has not.
 func (n *inode) revert(rng *rand.Rand) error {
-	d := &n.data
-	if len(d.old) == 0 && d.size == d.flushed {
+	d := &n.content
+	if len(d.overwritten) == 0 && d.size == d.flushed {
 		return nil
 	}
-	file, err := os.OpenFile(n.attic, os.O_RDWR, 0)
+	file, err := os.OpenFile(n.stashPath, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	s := sectors{file: file, rng: rng, there: map[int64]bool{}}
+	s := sectors{file: file, rng: rng, written: map[int64]bool{}}
 	err = file.Truncate(s.length(d))
-	for i := len(d.old) - 1; i >= 0 && err == nil; i-- {
-		err = s.put(d.old[i].at, d.old[i].bytes)
+	for i := len(d.overwritten) - 1; i >= 0 && err == nil; i-- {
+		err = s.put(d.overwritten[i].at, d.overwritten[i].bytes)
 	}
 	return errors.Join(err, file.Close())
 }
 
 // sectors decides once for each sector whether it has reached the disk.
 type sectors struct {
-	file  *os.File
-	rng   *rand.Rand
-	there map[int64]bool
+	file    *os.File
+	rng     *rand.Rand
+	written map[int64]bool
 }
 
 func (s *sectors) reached(at int64) bool {
 	if s.rng == nil {
 		return false
 	}
-	there, known := s.there[at/sector]
+	written, known := s.written[at/sector]
 	if !known {
-		there = s.rng.IntN(2) == 0
-		s.there[at/sector] = there
+		written = s.rng.IntN(2) == 0
+		s.written[at/sector] = written
 	}
-	return there
+	return written
 }
 
 // length draws how long the file is, and makes holes in what is new of it.
-func (s *sectors) length(d *data) int64 {
+func (s *sectors) length(d *content) int64 {
 	if s.rng == nil || d.size == d.flushed {
 		return d.flushed
 	}

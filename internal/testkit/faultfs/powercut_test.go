@@ -56,20 +56,20 @@ func (p *program) bytes(n int) []byte {
 // is renamed over.
 func (p *program) step() error {
 	k, name := pick(p.rng, p.files)
-	said, err := "", error(nil)
+	action, err := "", error(nil)
 	switch op := p.rng.IntN(16); {
 	case op == 0 || name == "":
 		name = p.fresh("f")
-		said = "create " + name
+		action = "create " + name
 		p.files = append(p.files, name)
 		p.open[name], err = p.fs.Create(p.path(name), vfs.WriteCategoryUnspecified)
 	case op == 1:
 		name = p.fresh("d")
-		said = "mkdir " + name
+		action = "mkdir " + name
 		p.dirs = append(p.dirs, name)
 		err = p.fs.MkdirAll(p.path(name), 0o755)
 	case op == 2:
-		said = "remove " + name
+		action = "remove " + name
 		delete(p.open, name)
 		p.files = append(p.files[:k], p.files[k+1:]...)
 		err = p.fs.Remove(p.path(name))
@@ -80,23 +80,23 @@ func (p *program) step() error {
 		} else {
 			p.files = append(p.files, to)
 		}
-		said = "rename " + name + " " + to
+		action = "rename " + name + " " + to
 		p.open[to] = p.open[name]
 		delete(p.open, name)
 		p.files = append(p.files[:k:k], p.files[k+1:]...)
 		err = p.fs.Rename(p.path(name), p.path(to))
 	case op == 5:
 		to := p.fresh("l")
-		said = "link " + name + " " + to
+		action = "link " + name + " " + to
 		p.files = append(p.files, to)
 		p.open[to] = p.open[name]
 		err = p.fs.Link(p.path(name), p.path(to))
 	case op <= 8:
 		_, dir := pick(p.rng, p.dirs)
-		said = "sync directory " + dir
+		action = "sync directory " + dir
 		err = flushDir(p.fs, p.path(dir))
 	case op <= 11:
-		said = "sync " + name
+		action = "sync " + name
 		err = p.open[name].Sync()
 	default:
 		b := p.bytes(5000)
@@ -105,12 +105,12 @@ func (p *program) step() error {
 			return serr
 		}
 		at := p.rng.Int64N(info.Size() + 1)
-		said = fmt.Sprintf("write %s at %d, %d bytes", name, at, len(b))
+		action = fmt.Sprintf("write %s at %d, %d bytes", name, at, len(b))
 		_, err = p.open[name].WriteAt(b, at)
 	}
-	p.log = append(p.log, said)
+	p.log = append(p.log, action)
 	if err != nil {
-		return fmt.Errorf("%s: %w", said, err)
+		return fmt.Errorf("%s: %w", action, err)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func newFS(t *testing.T) (*FS, string) {
 
 // A power cut leaves what the strict file system of Pebble leaves, and so does one
 // of the disk in memory.
-func TestCutAsInMemory(t *testing.T) {
+func TestCutMatchesMemoryFileSystems(t *testing.T) {
 	for seed := range uint64(60) {
 		f, root := newFS(t)
 		mem := vfs.NewCrashableMem()
@@ -226,7 +226,7 @@ func compare(t *testing.T, seed uint64, got, want map[string]string, log []strin
 }
 
 // What was flushed and not touched since is there whatever else a kernel wrote.
-func TestCutKeepsWhatWasFlushed(t *testing.T) {
+func TestCutKeepsFlushedData(t *testing.T) {
 	partly := 0
 	for seed := uint64(1); seed <= 25; seed++ {
 		f, root := newFS(t)

@@ -6,37 +6,37 @@ import (
 )
 
 // most is how many complaints of one sort are told in full.
-const most = 20
+const maxViolations = 20
 
 // complaints are what was found so far.
-type complaints struct {
+type violationList struct {
 	lines []string
 	more  int
 }
 
-func (c *complaints) add(line func() string) {
-	if len(c.lines) == most {
+func (c *violationList) add(line func() string) {
+	if len(c.lines) == maxViolations {
 		c.more++
 		return
 	}
 	c.lines = append(c.lines, line())
 }
 
-func (c *complaints) list() []string {
+func (c *violationList) list() []string {
 	if c.more == 0 {
 		return slices.Clone(c.lines)
 	}
 	return append(slices.Clone(c.lines), fmt.Sprintf("… and %d more", c.more))
 }
 
-func (h *History) complain(what string, k Key, a *attempt, format string, args ...any) {
-	h.wrong.add(func() string { return h.line(what, k, a, format, args...) })
+func (h *History) report(kind string, k Key, a *attempt, format string, args ...any) {
+	h.violations.add(func() string { return h.formatViolation(kind, k, a, format, args...) })
 }
 
 // line makes a complaint: the kind of traffic, the broken promise, the message,
 // what happened, and the message's life.
-func (h *History) line(what string, k Key, a *attempt, format string, args ...any) string {
-	s := what + ": " + k.String() + " " + fmt.Sprintf(format, args...)
+func (h *History) formatViolation(kind string, k Key, a *attempt, format string, args ...any) string {
+	s := kind + ": " + k.String() + " " + fmt.Sprintf(format, args...)
 	if h.rules.Kind != "" {
 		s = h.rules.Kind + ": " + s
 	}
@@ -52,73 +52,73 @@ func (h *History) line(what string, k Key, a *attempt, format string, args ...an
 func (h *History) Check(singleConsumer bool) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	bad := h.lost()
-	return append(append(bad.list(), h.torn()...), h.delivered(singleConsumer)...)
+	found := h.lost()
+	return append(append(found.list(), h.partialTransactions()...), h.deliveryViolations(singleConsumer)...)
 }
 
 // Verdict is Check, and forgets what it tells, so that the traffic can go on.
 // What it tells to be lost and comes later is told, too.
 func (h *History) Verdict(singleConsumer bool) []string {
-	bad := h.Check(singleConsumer)
+	found := h.Check(singleConsumer)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.wrong, h.disorder, h.inDoubt, h.unsure = complaints{}, complaints{}, nil, 0
+	h.violations, h.orderViolations, h.inDoubt, h.uncertain = violationList{}, violationList{}, nil, 0
 	h.each(func(_ Key, a *attempt) {
-		if h.owes(a) {
-			h.owed--
-			a.missed = true
+		if h.isOutstanding(a) {
+			h.outstanding--
+			a.reportedLost = true
 		}
 	})
-	return bad
+	return found
 }
 
-func (h *History) delivered(singleConsumer bool) []string {
-	bad := h.wrong.list()
+func (h *History) deliveryViolations(singleConsumer bool) []string {
+	found := h.violations.list()
 	if singleConsumer {
-		bad = append(bad, h.disorder.list()...)
+		found = append(found, h.orderViolations.list()...)
 	}
-	return bad
+	return found
 }
 
 // lost finds what must be there and did not come.
-func (h *History) lost() complaints {
-	var bad complaints
-	if h.owed == 0 {
-		return bad
+func (h *History) lost() violationList {
+	var found violationList
+	if h.outstanding == 0 {
+		return found
 	}
 	h.each(func(k Key, a *attempt) {
-		if !h.owes(a) {
+		if !h.isOutstanding(a) {
 			return
 		}
-		bad.add(func() string {
-			if a.live.seen || a.tomb.seen {
-				return h.line("lost", k, a, "was not acknowledged and never came again")
+		found.add(func() string {
+			if a.origin.seen || a.dlq.seen {
+				return h.formatViolation("lost", k, a, "was not acknowledged and never came again")
 			}
-			return h.line("lost", k, a, "was confirmed and never delivered")
+			return h.formatViolation("lost", k, a, "was confirmed and never delivered")
 		})
 	})
-	return bad
+	return found
 }
 
 // torn finds transactions with an unknown outcome of which a part came.
-func (h *History) torn() []string {
-	var bad complaints
+func (h *History) partialTransactions() []string {
+	var found violationList
 	for _, keys := range h.inDoubt {
-		came := 0
-		var without Key
+		delivered := 0
+		var missing Key
 		for _, k := range keys {
-			if a := h.find(k); a != nil && (a.live.seen || a.tomb.seen) {
-				came++
+			if a := h.find(k); a != nil && (a.origin.seen || a.dlq.seen) {
+				delivered++
 			} else {
-				without = k
+				missing = k
 			}
 		}
-		if came > 0 && came < len(keys) && !h.rules.Lossy {
-			bad.add(func() string {
-				return h.line("torn", without, h.find(without), "did not come, and %d of the %d messages of its transaction (%v to %v) did",
-					came, len(keys), keys[0], keys[len(keys)-1])
+		if delivered > 0 && delivered < len(keys) && !h.rules.Lossy {
+			found.add(func() string {
+				return h.formatViolation("torn", missing, h.find(missing), "did not come, and %d of the %d messages of its transaction (%v to %v) did",
+					delivered, len(keys), keys[0], keys[len(keys)-1])
 			})
 		}
 	}
-	return bad.list()
+	return found.list()
 }

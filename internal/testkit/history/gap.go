@@ -7,7 +7,7 @@ import (
 )
 
 // shortest is the shortest time without a confirmation that is remembered.
-const shortest = 20 * time.Millisecond
+const minGap = 20 * time.Millisecond
 
 // Pulse knows when confirmations came, and how long none did. Histories may
 // share one. It is safe for concurrent use.
@@ -34,7 +34,7 @@ func (p *Pulse) Beat(now time.Time) {
 	if p.first.IsZero() {
 		p.first, p.last = now, now
 	}
-	if now.Sub(p.last) >= shortest {
+	if now.Sub(p.last) >= minGap {
 		p.silences = append(p.silences, silence{p.last, now})
 	}
 	if now.After(p.last) {
@@ -80,7 +80,7 @@ func (p *Pulse) Gap(from, to time.Time) time.Duration {
 		gap = max(gap, overlap(p.silences[i], from, to))
 	}
 	gap = max(gap, overlap(silence{p.last, to}, from, to))
-	if gap < shortest {
+	if gap < minGap {
 		return 0
 	}
 	return gap

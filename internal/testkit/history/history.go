@@ -37,19 +37,19 @@ type Rules struct {
 type History struct {
 	rules Rules
 
-	mu        sync.Mutex
-	producers map[string]*producer
-	sent      int
-	confirmed int
-	received  int
-	dead      int
-	owed      int // messages that exist and have not been taken yet
-	unsure    int // messages that may be there or not, since the last Verdict
-	events    int // since the last folding
-	inDoubt   [][]Key
-	wrong     complaints // whatever consumers there are
-	disorder  complaints // counts where there is one consumer
-	changed   chan struct{}
+	mu              sync.Mutex
+	producers       map[string]*producer
+	sent            int
+	confirmed       int
+	received        int
+	dead            int
+	outstanding     int // messages that exist and have not been taken yet
+	uncertain       int // messages that may be there or not, since the last Verdict
+	events          int // since the last folding
+	inDoubt         [][]Key
+	violations      violationList // whatever consumers there are
+	orderViolations violationList // counts where there is one consumer
+	changed         chan struct{}
 }
 
 // New returns an empty history of messages that may not be lost.
@@ -73,7 +73,7 @@ func (h *History) signal() {
 			open += len(p.open)
 		}
 		if h.events > open {
-			h.fold(time.Now().Add(-keep))
+			h.compact(time.Now().Add(-retention))
 			h.events = 0
 		}
 	}
@@ -105,7 +105,7 @@ func (h *History) Dead() int {
 func (h *History) Drained() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.owed == 0
+	return h.outstanding == 0
 }
 
 // Depth gives how many messages are there at least and at most, while nobody
@@ -113,7 +113,7 @@ func (h *History) Drained() bool {
 func (h *History) Depth() (least, most int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.owed, h.owed + h.unsure
+	return h.outstanding, h.outstanding + h.uncertain
 }
 
 // Missing gives the messages that nobody has taken yet.
@@ -122,7 +122,7 @@ func (h *History) Missing() []Key {
 	defer h.mu.Unlock()
 	var missing []Key
 	h.each(func(k Key, a *attempt) {
-		if h.owes(a) {
+		if h.isOutstanding(a) {
 			missing = append(missing, k)
 		}
 	})

@@ -20,7 +20,7 @@ func sent(h *History, keys ...Key) {
 func consume(h *History, d Delivery) { h.Acked(h.Received(d)) }
 
 // Each violation must be seen: a judge that never convicts proves nothing.
-func TestCheckConvicts(t *testing.T) {
+func TestCheckReportsViolations(t *testing.T) {
 	old := Conn{Name: "old", Opened: time.Now().Add(-time.Hour)}
 	for _, c := range []struct {
 		name  string
@@ -149,14 +149,14 @@ func TestCheckConvicts(t *testing.T) {
 	} {
 		h := Under(c.rules)
 		c.run(h)
-		if bad := h.Check(true); len(bad) != 1 || !strings.HasPrefix(bad[0], c.name) {
-			t.Errorf("%s: %q", c.name, bad)
+		if found := h.Check(true); len(found) != 1 || !strings.HasPrefix(found[0], c.name) {
+			t.Errorf("%s: %q", c.name, found)
 		}
 	}
 }
 
 // What the promises allow is no violation, unknown outcomes above all.
-func TestCheckAcquits(t *testing.T) {
+func TestCheckAcceptsValidHistories(t *testing.T) {
 	old := Conn{Name: "old", Opened: time.Now().Add(-time.Hour)}
 	for _, c := range []struct {
 		name  string
@@ -256,8 +256,8 @@ func TestCheckAcquits(t *testing.T) {
 	} {
 		h := Under(c.rules)
 		c.run(h)
-		if bad := h.Check(true); len(bad) != 0 || !h.Drained() {
-			t.Errorf("%s: %q", c.name, bad)
+		if found := h.Check(true); len(found) != 0 || !h.Drained() {
+			t.Errorf("%s: %q", c.name, found)
 		}
 	}
 }
@@ -278,7 +278,7 @@ func TestDepth(t *testing.T) {
 }
 
 // What is over is folded away, and still known.
-func TestFold(t *testing.T) {
+func TestCompact(t *testing.T) {
 	h := New()
 	const n = 100_000
 	for i := 1; i <= n; i++ {
@@ -289,21 +289,21 @@ func TestFold(t *testing.T) {
 	h.Unknown("node", k(n+1))
 	h.Sent(k(n + 2))
 	h.Never(k(n+2), "rolled back")
-	h.fold(time.Now())
+	h.compact(time.Now())
 	p := h.producers["p"]
 	if len(p.open) != 0 || len(p.acked.ranges) != 1 {
 		t.Fatalf("%d messages are kept in full, %d ranges", len(p.open), len(p.acked.ranges))
 	}
 	consume(h, Delivery{Key: k(n + 1)})
-	if bad := h.Verdict(false); len(bad) != 0 {
-		t.Fatalf("%q", bad)
+	if found := h.Verdict(false); len(found) != 0 {
+		t.Fatalf("%q", found)
 	}
 	h.Received(Delivery{Key: k(7), Redelivered: true})
 	h.Received(Delivery{Key: k(n + 2)})
 	h.Received(Delivery{Key: k(n + 3)})
-	bad := h.Verdict(false)
-	if len(bad) != 3 || !strings.HasPrefix(bad[0], "resurrected: p:7 ") || !strings.HasPrefix(bad[1], "invented") || !strings.HasPrefix(bad[2], "invented") {
-		t.Fatalf("%q", bad)
+	found := h.Verdict(false)
+	if len(found) != 3 || !strings.HasPrefix(found[0], "resurrected: p:7 ") || !strings.HasPrefix(found[1], "invented") || !strings.HasPrefix(found[2], "invented") {
+		t.Fatalf("%q", found)
 	}
 }
 
@@ -315,8 +315,8 @@ func TestLate(t *testing.T) {
 		if i == 2 {
 			consume(h, Delivery{Key: k(1)})
 		}
-		if bad := fmt.Sprint(h.Verdict(true)); !strings.HasPrefix(bad, "["+want) || want == "" && bad != "[]" {
-			t.Errorf("verdict %d: %s", i, bad)
+		if found := fmt.Sprint(h.Verdict(true)); !strings.HasPrefix(found, "["+want) || want == "" && found != "[]" {
+			t.Errorf("verdict %d: %s", i, found)
 		}
 	}
 }

@@ -4,7 +4,7 @@ package history
 // broke before the later one was sent. What a producer has written may still be on
 // its way then, in the kernel of either side, while the next connection is faster. Or the
 // broker refused it, and took what was sent behind it.
-func (h *History) overtaken(a *attempt, producer string, by int) bool {
+func (h *History) mayBeOvertaken(a *attempt, producer string, by int) bool {
 	if a.declined || a.outcome != unknown {
 		return a.declined
 	}

@@ -34,7 +34,7 @@ type Delivery struct {
 	// What is wrong if the connection was good. A master that was cut off may
 	// have left frames on their way, which come late; nothing is ever confirmed
 	// on such a connection.
-	doubt func()
+	deferredReport func()
 }
 
 // Received records a delivery and returns it, for what follows.
@@ -45,22 +45,22 @@ func (h *History) Received(d Delivery) *Delivery {
 	h.received++
 	a := h.find(d.Key)
 	if a == nil {
-		h.complain("invented", d.Key, nil, "was never sent, and came from %s to %v", d.Queue, d.Conn)
+		h.report("invented", d.Key, nil, "was never sent, and came from %s to %v", d.Queue, d.Conn)
 		h.signal()
 		return &d
 	}
-	s, other := &a.live, &a.tomb
+	s, other := &a.origin, &a.dlq
 	if d.Cause != "" {
 		s, other = other, s
 		h.dead++
 	}
-	h.compare(&d, a, s, other)
+	h.checkDelivery(&d, a, s, other)
 	h.change(a, d.At, func() {
 		if !s.seen {
 			s.seen, s.first, s.id = true, d.At, d.ID
 		}
-		if !s.acked && d.fresh(s.at) { // it is there: the acknowledgement was in vain
-			s.taken, s.rejected = false, false
+		if !s.acked && d.connectedAfter(s.at) { // it is there: the acknowledgement was in vain
+			s.ackSent, s.rejected = false, false
 		}
 		s.conn = d.Conn
 	})
@@ -68,7 +68,7 @@ func (h *History) Received(d Delivery) *Delivery {
 }
 
 // compare complains about a delivery that should not be.
-func (h *History) compare(d *Delivery, a *attempt, s, other *stay) {
+func (h *History) checkDelivery(d *Delivery, a *attempt, s, other *deliveryState) {
 	slack := 50 * time.Millisecond // clocks are read in turns, and count milliseconds
 	if h.rules.Jumped != nil {
 		slack += h.rules.Jumped()
@@ -76,91 +76,91 @@ func (h *History) compare(d *Delivery, a *attempt, s, other *stay) {
 	at := d.At.Round(0) // by the clock on the wall, as the broker has it: some machines' run fast
 	early := !a.due.IsZero() && at.Before(a.due.Add(-slack))
 	switch {
-	case a.outcome == never:
-		h.complain("invented", d.Key, a, "came from %s to %v although it was %s", d.Queue, d.Conn, a.by)
+	case a.outcome == aborted:
+		h.report("invented", d.Key, a, "came from %s to %v although it was %s", d.Queue, d.Conn, a.by)
 	case s.acked:
-		h.suspect(d, a, s.at, "resurrected", "was delivered again by %s to %v although its acknowledgement was confirmed", d.Queue, d.Conn)
+		h.reportOrDefer(d, a, s.at, "resurrected", "was delivered again by %s to %v although its acknowledgement was confirmed", d.Queue, d.Conn)
 	case other.acked:
-		h.suspect(d, a, other.at, "both", "was acknowledged and came from %s to %v as well", d.Queue, d.Conn)
+		h.reportOrDefer(d, a, other.at, "both", "was acknowledged and came from %s to %v as well", d.Queue, d.Conn)
 	case s.seen && s.id != "" && d.ID != "" && s.id != d.ID:
-		h.complain("doubled", d.Key, a, "came as %s and again as %s from %s to %v", s.id, d.ID, d.Queue, d.Conn)
+		h.report("doubled", d.Key, a, "came as %s and again as %s from %s to %v", s.id, d.ID, d.Queue, d.Conn)
 	case s.seen && !d.Redelivered:
-		h.suspect(d, a, s.first, "doubled", "was delivered again by %s to %v without the redelivered mark", d.Queue, d.Conn)
+		h.reportOrDefer(d, a, s.first, "doubled", "was delivered again by %s to %v without the redelivered mark", d.Queue, d.Conn)
 	case early && h.rules.Delayed == (d.Cause == ""):
-		h.complain("early", d.Key, a, "came from %s to %v before its time", d.Queue, d.Conn)
-	case d.Cause != "" && !s.seen && !h.mayDie(a, d.Cause):
-		h.complain("died", d.Key, a, "came as a dead letter to %v for no reason: %s", d.Conn, d.Cause)
-	case a.missed:
-		h.complain("late", d.Key, a, "was missed, and came from %s to %v after all", d.Queue, d.Conn)
+		h.report("early", d.Key, a, "came from %s to %v before its time", d.Queue, d.Conn)
+	case d.Cause != "" && !s.seen && !h.mayBeDeadLettered(a, d.Cause):
+		h.report("died", d.Key, a, "came as a dead letter to %v for no reason: %s", d.Conn, d.Cause)
+	case a.reportedLost:
+		h.report("late", d.Key, a, "was missed, and came from %s to %v after all", d.Queue, d.Conn)
 	}
 	if d.Cause == "" {
-		h.follow(d, a)
+		h.checkOrder(d, a)
 	}
 }
 
 // mayDie reports whether a message has a reason to become a dead letter.
-func (h *History) mayDie(a *attempt, cause string) bool {
+func (h *History) mayBeDeadLettered(a *attempt, cause string) bool {
 	switch {
 	case a.sent.IsZero(): // long ago: it is not known any more
 		return true
 	case cause == Expired:
 		return !a.due.IsZero() && !h.rules.Delayed
 	case cause == Rejected:
-		return a.refused
+		return a.nacked
 	}
 	return false // no client gives a message back so often, and a lost connection does not count
 }
 
 // fresh reports whether the connection was opened after a moment, so that its
 // node was master later.
-func (d *Delivery) fresh(than time.Time) bool {
-	return d.Conn.Opened.IsZero() || d.Conn.Opened.After(than)
+func (d *Delivery) connectedAfter(t time.Time) bool {
+	return d.Conn.Opened.IsZero() || d.Conn.Opened.After(t)
 }
 
 // suspect complains at once where the connection is younger than what the
 // delivery contradicts, else when something is confirmed on it.
-func (h *History) suspect(d *Delivery, a *attempt, since time.Time, what, format string, args ...any) {
-	text := h.line(what, d.Key, a, format+" at "+d.At.Format(clock), args...)
-	tell := func() { h.wrong.add(func() string { return text }) }
-	if d.fresh(since) {
-		tell()
+func (h *History) reportOrDefer(d *Delivery, a *attempt, since time.Time, kind, format string, args ...any) {
+	text := h.formatViolation(kind, d.Key, a, format+" at "+d.At.Format(timeFormat), args...)
+	report := func() { h.violations.add(func() string { return text }) }
+	if d.connectedAfter(since) {
+		report()
 	} else {
-		d.doubt = tell
+		d.deferredReport = report
 	}
 }
 
 // Taking records that an acknowledgement is about to be sent. Until it is confirmed the message
 // may be there still, or again.
 func (h *History) Taking(d *Delivery) {
-	h.settle(d, func(_ *attempt, s *stay) {
-		if !s.over() {
-			h.unsure++
+	h.settle(d, func(_ *attempt, s *deliveryState) {
+		if !s.consumed() {
+			h.uncertain++
 		}
-		s.taken = true
+		s.ackSent = true
 	})
 }
 
 // Rejecting records that a NACK is about to be sent: the message must come as
 // a dead letter, or again.
 func (h *History) Rejecting(d *Delivery) {
-	h.settle(d, func(a *attempt, s *stay) { a.refused, s.rejected = true, true })
+	h.settle(d, func(a *attempt, s *deliveryState) { a.nacked, s.rejected = true, true })
 }
 
 // Acked records that the acknowledgement of a delivery was confirmed.
 func (h *History) Acked(d *Delivery) {
-	h.settle(d, func(_ *attempt, s *stay) {
-		if d.doubt != nil {
-			d.doubt()
-			d.doubt = nil
+	h.settle(d, func(_ *attempt, s *deliveryState) {
+		if d.deferredReport != nil {
+			d.deferredReport()
+			d.deferredReport = nil
 		}
-		if s.taken && !s.acked {
-			h.unsure = max(h.unsure-1, 0)
+		if s.ackSent && !s.acked {
+			h.uncertain = max(h.uncertain-1, 0)
 		}
-		s.taken, s.acked = true, true
+		s.ackSent, s.acked = true, true
 	})
 }
 
-func (h *History) settle(d *Delivery, fn func(*attempt, *stay)) {
+func (h *History) settle(d *Delivery, fn func(*attempt, *deliveryState)) {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -168,13 +168,13 @@ func (h *History) settle(d *Delivery, fn func(*attempt, *stay)) {
 	if a == nil {
 		return
 	}
-	s := &a.live
+	s := &a.origin
 	if d.Cause != "" {
-		s = &a.tomb
+		s = &a.dlq
 	}
 	h.change(a, now, func() {
 		if s.acked {
-			fn(a, new(stay)) // what is confirmed stays as it is
+			fn(a, new(deliveryState)) // what is confirmed stays as it is
 			return
 		}
 		fn(a, s)

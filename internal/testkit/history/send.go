@@ -40,7 +40,7 @@ func (h *History) ConfirmedBy(k Key, addr string) {
 	h.confirmed++
 	h.change(a, now, func() { a.outcome, a.settled, a.by = confirmed, now, addr })
 	if a.skipped != "" {
-		h.skipped(k, a)
+		h.reportSkipped(k, a)
 	}
 }
 
@@ -55,7 +55,7 @@ func (h *History) Unknown(addr string, keys ...Key) {
 	}
 	for _, k := range keys {
 		if a := h.find(k); a != nil && a.outcome == invoked {
-			h.unsure++
+			h.uncertain++
 			h.change(a, now, func() { a.outcome, a.settled, a.by = unknown, now, addr })
 		}
 	}
@@ -73,7 +73,7 @@ func (h *History) Declined(k Key) {
 
 // Never records that the attempt may not have an effect, and why: it was
 // refused, or is being rolled back.
-func (h *History) Never(k Key, why string) {
+func (h *History) Never(k Key, reason string) {
 	now := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,8 +81,8 @@ func (h *History) Never(k Key, why string) {
 	if a == nil {
 		return
 	}
-	if a.live.seen {
-		h.complain("invented", k, a, "came although it was %s", why)
+	if a.origin.seen {
+		h.report("invented", k, a, "came although it was %s", reason)
 	}
-	h.change(a, now, func() { a.outcome, a.settled, a.by = never, now, why })
+	h.change(a, now, func() { a.outcome, a.settled, a.by = aborted, now, reason })
 }

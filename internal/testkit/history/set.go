@@ -28,14 +28,14 @@ func (s *set) add(n int) {
 		return
 	}
 	before := i > 0 && s.ranges[i-1].hi == n-1
-	behind := i < len(s.ranges) && s.ranges[i].lo == n+1
+	after := i < len(s.ranges) && s.ranges[i].lo == n+1
 	switch {
-	case before && behind:
+	case before && after:
 		s.ranges[i-1].hi = s.ranges[i].hi
 		s.ranges = append(s.ranges[:i], s.ranges[i+1:]...)
 	case before:
 		s.ranges[i-1].hi = n
-	case behind:
+	case after:
 		s.ranges[i].lo = n
 	default:
 		s.ranges = append(s.ranges, span{})

@@ -25,7 +25,7 @@ type Line struct {
 }
 
 // buffer is how long a packet may wait for its turn on a line with a rate.
-const buffer = 500 * time.Millisecond
+const maxQueueDelay = 500 * time.Millisecond
 
 func (l Line) String() string {
 	s := fmt.Sprintf("delay %v+%v, loss %.0f %%, rate %d B/s", l.Delay, l.Jitter, l.Loss*100, l.Rate)
@@ -42,10 +42,10 @@ func (l Line) String() string {
 //
 // A tap has no offloading, so the kernel hands over whole packets of the wire's
 // size with correct checksums.
-type wire struct {
+type shaper struct {
 	near, far *os.File
-	line      atomic.Pointer[rule]
-	carriers  sync.WaitGroup
+	rule      atomic.Pointer[rule]
+	workers   sync.WaitGroup
 	closed    chan struct{}
 }
 
@@ -57,15 +57,15 @@ type rule struct {
 
 // wireLocked makes the wires that are needed, changes those that are there and
 // removes the others.
-func (h *Net) wireLocked(lines map[int]Line) error {
+func (h *Net) updateShapersLocked(lines map[int]Line) error {
 	var errs []error
-	for i, w := range h.mu.wires {
+	for i, w := range h.mu.shapers {
 		if _, wanted := lines[i]; !wanted {
-			if err := h.unwireLocked(i, w); err != nil {
+			if err := h.removeShaperLocked(i, w); err != nil {
 				errs = append(errs, fmt.Errorf("mend the line of host %d: %w", i, err))
 				continue
 			}
-			delete(h.mu.wires, i)
+			delete(h.mu.shapers, i)
 		}
 	}
 	for i, l := range lines {
@@ -73,21 +73,21 @@ func (h *Net) wireLocked(lines map[int]Line) error {
 		for _, o := range l.With {
 			r.with[netip.MustParseAddr(h.addr(o)).As4()] = true
 		}
-		if w := h.mu.wires[i]; w != nil {
-			w.line.Store(r)
+		if w := h.mu.shapers[i]; w != nil {
+			w.rule.Store(r)
 			continue
 		}
-		w, err := h.rewireLocked(i, r)
+		w, err := h.addShaperLocked(i, r)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("wire of host %d: %w", i, err))
 			continue
 		}
-		h.mu.wires[i] = w
+		h.mu.shapers[i] = w
 	}
 	return errors.Join(errs...)
 }
 
-func (h *Net) rewireLocked(i int, r *rule) (*wire, error) {
+func (h *Net) addShaperLocked(i int, r *rule) (*shaper, error) {
 	port := h.subnet.host(i)
 	near, err := tap(port + "n")
 	if err != nil {
@@ -98,8 +98,8 @@ func (h *Net) rewireLocked(i int, r *rule) (*wire, error) {
 		near.Close()
 		return nil, err
 	}
-	w := &wire{near: near, far: far, closed: make(chan struct{})}
-	w.line.Store(r)
+	w := &shaper{near: near, far: far, closed: make(chan struct{})}
+	w.rule.Store(r)
 	for _, args := range [][]string{
 		{"link", "add", port + "w", "type", "bridge", "mcast_snooping", "0"},
 		{"link", "set", port + "w", "addrgenmode", "none", "up"},
@@ -108,17 +108,17 @@ func (h *Net) rewireLocked(i int, r *rule) (*wire, error) {
 		{"link", "set", port, "master", port + "w"},
 	} {
 		if err := ip(args...); err != nil {
-			return nil, errors.Join(err, h.unwireLocked(i, w))
+			return nil, errors.Join(err, h.removeShaperLocked(i, w))
 		}
 	}
-	w.carriers.Add(2)
-	go func() { defer w.carriers.Done(); w.carry(near, far) }()
-	go func() { defer w.carriers.Done(); w.carry(far, near) }()
+	w.workers.Add(2)
+	go func() { defer w.workers.Done(); w.forward(near, far) }()
+	go func() { defer w.workers.Done(); w.forward(far, near) }()
 	return w, nil
 }
 
 // unwireLocked puts a port back to where it belongs. What is on the wire is lost.
-func (h *Net) unwireLocked(i int, w *wire) error {
+func (h *Net) removeShaperLocked(i int, w *shaper) error {
 	port := h.subnet.host(i)
 	if h.mu.alive[i] {
 		if err := ip("link", "set", port, "master", h.subnet.name()); err != nil {
@@ -132,7 +132,7 @@ func (h *Net) unwireLocked(i int, w *wire) error {
 	}
 	w.near.Close()
 	w.far.Close()
-	w.carriers.Wait()
+	w.workers.Wait()
 	if _, err := os.Stat("/sys/class/net/" + port + "w"); err != nil {
 		return nil
 	}
@@ -168,10 +168,10 @@ type packet struct {
 }
 
 // carry takes packets from one end to the other until the wire is closed.
-func (w *wire) carry(from, to *os.File) {
+func (w *shaper) forward(from, to *os.File) {
 	queue := make(chan packet, 4096)
-	w.carriers.Add(1)
-	go func() { defer w.carriers.Done(); w.deliver(queue, to) }()
+	w.workers.Add(1)
+	go func() { defer w.workers.Done(); w.deliver(queue, to) }()
 	defer close(queue)
 	var free, last time.Time // when the line is free, when the last packet leaves
 	buf := make([]byte, 1<<16)
@@ -180,8 +180,8 @@ func (w *wire) carry(from, to *os.File) {
 		if err != nil {
 			return
 		}
-		r := w.line.Load()
-		if !r.concerns(buf[:n]) {
+		r := w.rule.Load()
+		if !r.matches(buf[:n]) {
 			_, _ = to.Write(buf[:n]) // a port that is not up yet takes nothing
 			continue
 		}
@@ -191,7 +191,7 @@ func (w *wire) carry(from, to *os.File) {
 		now := time.Now()
 		at := now
 		if r.Rate > 0 {
-			if free.Sub(now) > buffer {
+			if free.Sub(now) > maxQueueDelay {
 				continue
 			}
 			if free.Before(now) {
@@ -215,7 +215,7 @@ func (w *wire) carry(from, to *os.File) {
 	}
 }
 
-func (w *wire) deliver(queue <-chan packet, to *os.File) {
+func (w *shaper) deliver(queue <-chan packet, to *os.File) {
 	wait := time.NewTimer(0)
 	defer wait.Stop()
 	for p := range queue {
@@ -230,7 +230,7 @@ func (w *wire) deliver(queue <-chan packet, to *os.File) {
 }
 
 // concerns tells whether an Ethernet frame is of the hosts whose traffic suffers.
-func (r *rule) concerns(frame []byte) bool {
+func (r *rule) matches(frame []byte) bool {
 	if len(r.with) == 0 {
 		return true
 	}

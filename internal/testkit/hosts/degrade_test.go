@@ -70,7 +70,7 @@ func TestLines(t *testing.T) {
 
 	g, err = h.Degrade(1, Line{Loss: 0.2})
 	must(t, g, err)
-	if got := survivors(t, h, 50*time.Millisecond); got < 500 || got > 950 {
+	if got := countDelivered(t, h, 50*time.Millisecond); got < 500 || got > 950 {
 		t.Errorf("of 1000 packets %d survived a loss of 20 %%", got)
 	}
 	transfer(t, before, answer, 100_000)
@@ -78,7 +78,7 @@ func TestLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	transfer(t, before, answer, 1<<20)
-	if got := survivors(t, h, 10*time.Second); got != 1000 {
+	if got := countDelivered(t, h, 10*time.Second); got != 1000 {
 		t.Errorf("of 1000 packets %d survived on a good line", got)
 	}
 }
@@ -86,9 +86,9 @@ func TestLines(t *testing.T) {
 // survivors sends 1000 datagrams from host 0 to host 1 and counts those that
 // come. 50 of them are under way at a time, so no buffer overflows; the rest is
 // given up after a while.
-func survivors(t *testing.T, h *Net, patience time.Duration) int {
+func countDelivered(t *testing.T, h *Net, timeout time.Duration) int {
 	t.Helper()
-	p := newPosts(t, h, 0, 1)
+	p := newUDPSockets(t, h, 0, 1)
 	got := 0
 	buf := make([]byte, 10)
 	for range 20 {
@@ -97,8 +97,8 @@ func survivors(t *testing.T, h *Net, patience time.Duration) int {
 				t.Fatal(err)
 			}
 		}
-		for came := 0; came < 50; came++ {
-			if err := p[1].SetReadDeadline(time.Now().Add(patience)); err != nil {
+		for n := 0; n < 50; n++ {
+			if err := p[1].SetReadDeadline(time.Now().Add(timeout)); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := p[1].Read(buf); err != nil {

@@ -9,18 +9,18 @@ import (
 
 // A Fault is one thing that is wrong with a net until it is healed.
 type Fault struct {
-	net   *Net
-	what  string
-	cut   []way        // nothing goes this way
-	dumb  []int        // hosts whose connections end without a word
-	lines map[int]Line // what became of hosts' lines
+	net         *Net
+	description string
+	cut         []direction  // nothing goes this way
+	halfOpen    []int        // hosts whose connections end without a word
+	lines       map[int]Line // what became of hosts' lines
 }
 
 // A way is a direction between two hosts.
-type way struct{ from, to int }
+type direction struct{ from, to int }
 
 // String says what is wrong, in a few words.
-func (f *Fault) String() string { return f.what }
+func (f *Fault) String() string { return f.description }
 
 // Heal mends this fault and no other. It may be called twice.
 func (f *Fault) Heal() error {
@@ -43,10 +43,10 @@ func (h *Net) HealAll() error {
 // Hosts that are in no group reach everybody, so Partition([]int{0}, []int{2})
 // makes host 1 the only one that sees all.
 func (h *Net) Partition(groups ...[]int) (*Fault, error) {
-	f := &Fault{what: "partition " + join(groups, " | ")}
+	f := &Fault{description: "partition " + join(groups, " | ")}
 	for i, group := range groups {
 		for _, other := range groups[i+1:] {
-			f.cut = append(append(f.cut, ways(group, other)...), ways(other, group)...)
+			f.cut = append(append(f.cut, directions(group, other)...), directions(other, group)...)
 		}
 	}
 	return h.add(f)
@@ -78,14 +78,14 @@ func (h *Net) Isolate(host int) (*Fault, error) {
 
 // OneWay drops what some hosts send to others. The way back is whole.
 func (h *Net) OneWay(from, to []int) (*Fault, error) {
-	return h.add(&Fault{what: "one way " + join([][]int{from, to}, " -/-> "), cut: ways(from, to)})
+	return h.add(&Fault{description: "one way " + join([][]int{from, to}, " -/-> "), cut: directions(from, to)})
 }
 
 // HalfOpen drops the packets with which a host ends or refuses connections
 // (FIN and RST). When its process dies, whoever was connected goes on believing
 // in the connection, even after the next process has started.
 func (h *Net) HalfOpen(host int) (*Fault, error) {
-	return h.add(&Fault{what: fmt.Sprintf("half open %d", host), dumb: []int{host}})
+	return h.add(&Fault{description: fmt.Sprintf("half open %d", host), halfOpen: []int{host}})
 }
 
 // Degrade makes the line of a host slow, unsteady or lossy; see Line. Of several
@@ -94,7 +94,7 @@ func (h *Net) Degrade(host int, l Line) (*Fault, error) {
 	if host == Machine {
 		return nil, errors.New("the machine itself has no line of its own")
 	}
-	return h.add(&Fault{what: fmt.Sprintf("line of %d: %v", host, l), lines: map[int]Line{host: l}})
+	return h.add(&Fault{description: fmt.Sprintf("line of %d: %v", host, l), lines: map[int]Line{host: l}})
 }
 
 // Reset resets every TCP connection between two hosts, on both ends, as a
@@ -129,7 +129,7 @@ func (h *Net) add(f *Fault) (*Fault, error) {
 			return nil, fmt.Errorf("%v: %w", f, err)
 		}
 	}
-	if err := h.knownLocked(f.dumb...); err != nil {
+	if err := h.knownLocked(f.halfOpen...); err != nil {
 		return nil, fmt.Errorf("%v: %w", f, err)
 	}
 	h.mu.faults = append(h.mu.faults, f)
@@ -151,20 +151,20 @@ func (h *Net) applyLocked() error {
 			}
 		}
 	}
-	return errors.Join(h.filterLocked(), h.wireLocked(lines))
+	return errors.Join(h.filterLocked(), h.updateShapersLocked(lines))
 }
 
 // filterLocked replaces the rules of the bridge in one step. Every packet
 // between two hosts passes them, and ARP does not: a host that is cut off
 // is not unknown, it only does not answer.
 func (h *Net) filterLocked() error {
-	var cut, dumb []string
+	var cut, halfOpen []string
 	for _, f := range h.mu.faults {
 		for _, w := range f.cut {
 			cut = append(cut, h.addr(w.from)+" . "+h.addr(w.to))
 		}
-		for _, i := range f.dumb {
-			dumb = append(dumb, h.addr(i))
+		for _, i := range f.halfOpen {
+			halfOpen = append(halfOpen, h.addr(i))
 		}
 	}
 	var b strings.Builder
@@ -180,8 +180,8 @@ func (h *Net) filterLocked() error {
 	if len(cut) > 0 {
 		fmt.Fprintf(&b, "add rule bridge %s faults ip saddr . ip daddr { %s } drop\n", name, unique(cut))
 	}
-	if len(dumb) > 0 {
-		fmt.Fprintf(&b, "add rule bridge %s faults ip saddr { %s } tcp flags & (fin|rst) != 0 drop\n", name, unique(dumb))
+	if len(halfOpen) > 0 {
+		fmt.Fprintf(&b, "add rule bridge %s faults ip saddr { %s } tcp flags & (fin|rst) != 0 drop\n", name, unique(halfOpen))
 	}
 	return run(b.String(), "nft", "-f", "-")
 }
@@ -199,11 +199,11 @@ func unique(list []string) string {
 }
 
 // ways gives every way from one group to another.
-func ways(from, to []int) []way {
-	var all []way
+func directions(from, to []int) []direction {
+	var all []direction
 	for _, a := range from {
 		for _, b := range to {
-			all = append(all, way{a, b})
+			all = append(all, direction{a, b})
 		}
 	}
 	return all

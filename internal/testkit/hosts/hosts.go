@@ -38,9 +38,9 @@ type Net struct {
 	subnet *subnet
 	mu     struct {
 		sync.Mutex
-		alive  []bool // by number of host
-		faults []*Fault
-		wires  map[int]*wire
+		alive   []bool // by number of host
+		faults  []*Fault
+		shapers map[int]*shaper
 	}
 }
 
@@ -48,13 +48,13 @@ type Net struct {
 // machine does not allow it.
 func New(t testing.TB, n int) *Net {
 	t.Helper()
-	if err := possible(); err != nil {
+	if err := checkSupport(); err != nil {
 		t.Skipf("this test needs network namespaces, which this machine does not allow: %v", err)
 	}
 	h, err := open(n)
 	if h != nil {
 		t.Cleanup(func() {
-			if err := h.end(); err != nil {
+			if err := h.destroy(); err != nil {
 				t.Errorf("remove the hosts: %v", err)
 			}
 		})
@@ -67,13 +67,13 @@ func New(t testing.TB, n int) *Net {
 
 // open makes n hosts. With an error it may return a net of which a part is there.
 func open(n int) (*Net, error) {
-	sweep()
+	removeStale()
 	s, err := claim()
 	if err != nil {
 		return nil, err
 	}
 	h := &Net{Bridge: s.machine(), subnet: s}
-	h.mu.wires = map[int]*wire{}
+	h.mu.shapers = map[int]*shaper{}
 	if err := s.bridge(); err != nil {
 		return h, err
 	}
@@ -89,7 +89,7 @@ func open(n int) (*Net, error) {
 
 // possible tries once a process whether there can be hosts, which are more than root may
 // have in a container.
-var possible = sync.OnceValue(func() error {
+var checkSupport = sync.OnceValue(func() error {
 	if os.Getuid() != 0 {
 		return errors.New("they need root")
 	}
@@ -103,7 +103,7 @@ var possible = sync.OnceValue(func() error {
 		err = errors.Join(h.HealAll(), h.On(0, func() error { return nil }))
 	}
 	if h != nil {
-		err = errors.Join(err, h.end())
+		err = errors.Join(err, h.destroy())
 	}
 	return err
 })
@@ -114,8 +114,8 @@ func (h *Net) Add() (int, proc.Host, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := len(h.mu.alive)
-	if i >= mostHosts {
-		return 0, proc.Host{}, fmt.Errorf("a net has room for %d hosts", mostHosts)
+	if i >= maxHosts {
+		return 0, proc.Host{}, fmt.Errorf("a net has room for %d hosts", maxHosts)
 	}
 	h.mu.alive = append(h.mu.alive, true)
 	ns, port := h.subnet.host(i), h.subnet.host(i)
@@ -125,7 +125,7 @@ func (h *Net) Add() (int, proc.Host, error) {
 		{"link", "set", port, "addrgenmode", "none", "master", h.subnet.name(), "up"},
 		// The hardware address follows from the IP address: whoever remembers
 		// one from an earlier net is still right.
-		{"-n", ns, "link", "set", "eth0", "address", h.subnet.hardware(i), "addrgenmode", "none", "up"},
+		{"-n", ns, "link", "set", "eth0", "address", h.subnet.macAddr(i), "addrgenmode", "none", "up"},
 		{"-n", ns, "addr", "add", h.subnet.addr(i) + prefix, "dev", "eth0"},
 		{"-n", ns, "link", "set", "lo", "up"},
 	} {
@@ -159,7 +159,7 @@ func (h *Net) knownLocked(hosts ...int) error {
 }
 
 // end heals and removes everything.
-func (h *Net) end() error {
+func (h *Net) destroy() error {
 	healed := h.HealAll()
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -22,38 +22,38 @@ func must(t *testing.T, f *Fault, err error) *Fault {
 	return f
 }
 
-func both(a, b int) []way { return []way{{a, b}, {b, a}} }
+func both(a, b int) []direction { return []direction{{a, b}, {b, a}} }
 
 func TestPartitions(t *testing.T) {
 	h := New(t, 3)
-	p := newPosts(t, h, Machine, 0, 1, 2)
-	p.only(t)
+	p := newUDPSockets(t, h, Machine, 0, 1, 2)
+	p.checkCut(t)
 	do := func(f *Fault, err error) *Fault { t.Helper(); return must(t, f, err) }
 
 	halves := do(h.Partition([]int{0}, []int{1, 2}))
-	p.only(t, append(both(0, 1), both(0, 2)...)...)
+	p.checkCut(t, append(both(0, 1), both(0, 2)...)...)
 	clients := do(h.Partition([]int{0}, []int{Machine}))
-	p.only(t, append(append(both(0, 1), both(0, 2)...), both(0, Machine)...)...)
+	p.checkCut(t, append(append(both(0, 1), both(0, 2)...), both(0, Machine)...)...)
 	if err := halves.Heal(); err != nil {
 		t.Fatal(err)
 	}
-	p.only(t, both(0, Machine)...)
+	p.checkCut(t, both(0, Machine)...)
 	if err := errors.Join(clients.Heal(), clients.Heal()); err != nil {
 		t.Fatal(err)
 	}
-	p.only(t)
+	p.checkCut(t)
 
 	do(h.Middle(1, 0, 1, 2))
-	p.only(t, both(0, 2)...)
+	p.checkCut(t, both(0, 2)...)
 	do(h.OneWay([]int{1}, []int{0, Machine}))
-	p.only(t, append(both(0, 2), way{1, 0}, way{1, Machine})...)
+	p.checkCut(t, append(both(0, 2), direction{1, 0}, direction{1, Machine})...)
 	do(h.Isolate(0))
 	if err := errors.Join(h.HealAll(), h.HealAll()); err != nil {
 		t.Fatal(err)
 	}
-	p.only(t)
+	p.checkCut(t)
 	do(h.Isolate(2))
-	p.only(t, append(append(both(2, 0), both(2, 1)...), both(2, Machine)...)...)
+	p.checkCut(t, append(append(both(2, 0), both(2, 1)...), both(2, Machine)...)...)
 
 	if f, err := h.Partition([]int{0}, []int{7}); err == nil {
 		t.Errorf("a host that is not there: %v", f)
@@ -77,7 +77,7 @@ func TestReplace(t *testing.T) {
 	if i != 2 || host.IP == h.Hosts[1].IP {
 		t.Errorf("the new host is number %d with the address %s", i, host.IP)
 	}
-	newPosts(t, h, Machine, 0, 2).only(t)
+	newUDPSockets(t, h, Machine, 0, 2).checkCut(t)
 	if err := h.HealAll(); err != nil {
 		t.Fatal(err)
 	}

@@ -18,10 +18,10 @@ func on[T any](t *testing.T, h *Net, host int, f func() (T, error)) T {
 }
 
 // posts are a socket on each host that takes datagrams.
-type posts map[int]*net.UDPConn
+type udpSockets map[int]*net.UDPConn
 
-func newPosts(t *testing.T, h *Net, hosts ...int) posts {
-	p := posts{}
+func newUDPSockets(t *testing.T, h *Net, hosts ...int) udpSockets {
+	p := udpSockets{}
 	for _, i := range hosts {
 		p[i] = on(t, h, i, func() (*net.UDPConn, error) {
 			return net.ListenUDP("udp4", &net.UDPAddr{IP: net.ParseIP(h.addr(i))})
@@ -33,17 +33,17 @@ func newPosts(t *testing.T, h *Net, hosts ...int) posts {
 
 // passes tells whether a datagram gets from one host to another. What is
 // expected says only how long to wait.
-func (p posts) passes(t *testing.T, from, to int, expected bool) bool {
+func (p udpSockets) passes(t *testing.T, from, to int, expected bool) bool {
 	t.Helper()
-	patience := 100 * time.Millisecond
+	timeout := 100 * time.Millisecond
 	if expected {
-		patience = 10 * time.Second
+		timeout = 10 * time.Second
 	}
-	word := time.Now().String()
-	if _, err := p[from].WriteTo([]byte(word), p[to].LocalAddr()); err != nil {
+	payload := time.Now().String()
+	if _, err := p[from].WriteTo([]byte(payload), p[to].LocalAddr()); err != nil {
 		t.Fatalf("host %d is told that its packet did not go out: %v", from, err)
 	}
-	if err := p[to].SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := p[to].SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		t.Fatal(err)
 	}
 	buf := make([]byte, 200)
@@ -52,7 +52,7 @@ func (p posts) passes(t *testing.T, from, to int, expected bool) bool {
 		if err != nil {
 			return false
 		}
-		if string(buf[:n]) == word {
+		if string(buf[:n]) == payload {
 			return true
 		}
 	}
@@ -60,15 +60,15 @@ func (p posts) passes(t *testing.T, from, to int, expected bool) bool {
 
 // only checks every direction between all hosts: just those that are given as
 // cut let nothing through.
-func (p posts) only(t *testing.T, cut ...way) {
+func (p udpSockets) checkCut(t *testing.T, cut ...direction) {
 	t.Helper()
-	is := map[way]bool{}
+	is := map[direction]bool{}
 	for _, w := range cut {
 		is[w] = true
 	}
 	for from := range p {
 		for to := range p {
-			if w := (way{from, to}); from != to && p.passes(t, from, to, !is[w]) == is[w] {
+			if w := (direction{from, to}); from != to && p.passes(t, from, to, !is[w]) == is[w] {
 				t.Errorf("from %d to %d: passes is %v", from, to, is[w])
 			}
 		}

@@ -14,10 +14,10 @@ import (
 // addresses. Net 7 is 198.18.28.0/22; its bridge and its rules are called qn7,
 // its host 3 qn7-3, namespace and port alike.
 const (
-	nets      = 128
-	mostHosts = 1000
-	prefix    = "/22"
-	locks     = "/run/lock/quorate"
+	nets     = 128
+	maxHosts = 1000
+	prefix   = "/22"
+	locks    = "/run/lock/quorate"
 )
 
 // A subnet belongs to whoever holds the lock of its file. The kernel lets go of
@@ -33,7 +33,7 @@ var errTaken = errors.New("taken")
 // else, so that they seldom meet.
 func claim() (*subnet, error) {
 	for i := range nets {
-		s, err := take((os.Getpid() + i) % nets)
+		s, err := lockSubnet((os.Getpid() + i) % nets)
 		if errors.Is(err, errTaken) {
 			continue
 		}
@@ -45,7 +45,7 @@ func claim() (*subnet, error) {
 	return nil, fmt.Errorf("all %d subnets are taken: see %s", nets, locks)
 }
 
-func take(number int) (*subnet, error) {
+func lockSubnet(number int) (*subnet, error) {
 	if err := os.MkdirAll(locks, 0o755); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *subnet) release() error { return s.lock.Close() }
 
 // sweep removes what processes left behind that were killed. It is no harm if
 // that fails: the subnet is cleaned again by who claims it.
-func sweep() {
+func removeStale() {
 	left, _ := filepath.Glob("/sys/class/net/qn*")
 	spaces, _ := filepath.Glob("/run/netns/qn*")
 	for _, path := range append(left, spaces...) {
@@ -75,7 +75,7 @@ func sweep() {
 		if _, err := fmt.Sscanf(filepath.Base(path), "qn%d", &number); err != nil {
 			continue
 		}
-		if s, err := take(number); err == nil {
+		if s, err := lockSubnet(number); err == nil {
 			_ = s.remove()
 			_ = s.release()
 		}
@@ -95,7 +95,7 @@ func (s *subnet) addr(i int) string { return s.at(i + 1) }
 func (s *subnet) machine() string   { return s.at(1022) }
 
 // hardware gives the hardware address that belongs to host i.
-func (s *subnet) hardware(i int) string {
+func (s *subnet) macAddr(i int) string {
 	return fmt.Sprintf("02:71:6e:%02x:%02x:%02x", s.number, (i+1)>>8&0xff, (i+1)&0xff)
 }
 
@@ -103,7 +103,7 @@ func (s *subnet) hardware(i int) string {
 // one of its ports, and another one when ports come and go.
 func (s *subnet) bridge() error {
 	return errors.Join(
-		ip("link", "add", s.name(), "address", s.hardware(Machine), "type", "bridge", "mcast_snooping", "0"),
+		ip("link", "add", s.name(), "address", s.macAddr(Machine), "type", "bridge", "mcast_snooping", "0"),
 		ip("link", "set", s.name(), "addrgenmode", "none", "up"),
 		ip("addr", "add", s.machine()+prefix, "dev", s.name()))
 }

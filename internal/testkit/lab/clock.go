@@ -14,12 +14,12 @@ func (c *Clock) Set(offset time.Duration) { c.offset.Store(int64(offset)) }
 
 // Now gives the time. As on a machine whose clock was set, the monotonic part has
 // not moved: what is measured across a jump is right.
-func (c *Clock) Now() time.Time { return jump(time.Now(), time.Duration(c.offset.Load())) }
+func (c *Clock) Now() time.Time { return shiftWall(time.Now(), time.Duration(c.offset.Load())) }
 
 // jump moves the time on the wall alone. Package time has no way to make such a
 // value, so the bits are written [time.Time]: from the left a 1 for "has a
 // monotonic part", 33 of seconds, 30 of nanoseconds.
-func jump(t time.Time, by time.Duration) time.Time {
+func shiftWall(t time.Time, by time.Duration) time.Time {
 	wall := (*uint64)(unsafe.Pointer(&t))
 	const nanoseconds = 1<<30 - 1
 	ns := int64(*wall&nanoseconds) + int64(by%time.Second)

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-func TestJumpMovesTheWallAlone(t *testing.T) {
+func TestShiftWallKeepsMonotonicClock(t *testing.T) {
 	for _, by := range []time.Duration{0, time.Hour, -time.Hour, 999_999_999, -999_999_999, 1500 * time.Millisecond, -1, 24 * 365 * time.Hour} {
 		for range 100 {
 			now := time.Now()
-			then := jump(now, by)
+			then := shiftWall(now, by)
 			if moved := then.UnixNano() - now.UnixNano(); moved != int64(by) {
 				t.Fatalf("jump by %v moves the wall clock by %v", by, time.Duration(moved))
 			}

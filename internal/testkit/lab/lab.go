@@ -39,19 +39,19 @@ func Open() (*World, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the socket for orders: %w", err)
 	}
-	w.socket = socket // stays open for the process that this one may become, see cli
-	go w.obey(conn)   // as long as the process lives
+	w.socket = socket        // stays open for the process that this one may become, see cli
+	go w.serveCommands(conn) // as long as the process lives
 	return w, nil
 }
 
 // Node gives the world as the product takes it.
 func (w *World) Node() node.World { return node.World{FS: w.disk, Now: w.clock.Now} }
 
-func (w *World) obey(conn net.Conn) {
+func (w *World) serveCommands(conn net.Conn) {
 	defer conn.Close()
 	for lines := bufio.NewScanner(conn); lines.Scan(); {
 		answer := "ok"
-		if err := w.do(lines.Text()); err != nil {
+		if err := w.execute(lines.Text()); err != nil {
 			answer = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 		if _, err := fmt.Fprintln(conn, answer); err != nil {
@@ -60,8 +60,8 @@ func (w *World) obey(conn net.Conn) {
 	}
 }
 
-func (w *World) do(order string) error {
-	verb, arg, _ := strings.Cut(order, " ")
+func (w *World) execute(command string) error {
+	verb, arg, _ := strings.Cut(command, " ")
 	switch verb {
 	case "disk":
 		return w.disk.Set(arg)
@@ -78,5 +78,5 @@ func (w *World) do(order string) error {
 		}
 		return w.disk.Cut(seed)
 	}
-	return fmt.Errorf("order %q is not known", order)
+	return fmt.Errorf("order %q is not known", command)
 }

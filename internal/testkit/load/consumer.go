@@ -13,7 +13,7 @@ import (
 )
 
 // gathered is how many messages a consumer in client mode acknowledges at once.
-const gathered = 10
+const ackBatchSize = 10
 
 // consume has the i-th consumer there, with one connection after the other.
 func (r *Run) consume(ctx context.Context, i int) {
@@ -25,28 +25,28 @@ func (r *Run) consume(ctx context.Context, i int) {
 				return
 			}
 		}
-		c, addr := connect(ctx, r.plan.door(fmt.Sprint(r.plan.Name, i), n), i, r.plan.Connect...)
+		c, addr := connect(ctx, r.plan.endpoint(fmt.Sprint(r.plan.Name, i), n), i, r.plan.Connect...)
 		if c == nil {
 			return
 		}
-		v := &visit{r: r, c: c, number: i, waiting: map[string][]*history.Delivery{},
+		v := &consumerConn{r: r, c: c, number: i, waiting: map[string][]*history.Delivery{},
 			conn: history.Conn{Name: fmt.Sprintf("%s c%d/%d", r.plan.Name, i, n), Addr: addr, Opened: time.Now()}}
-		stay, leave := r.shift(ctx)
-		stop := context.AfterFunc(stay, func() {
+		online, cancel := r.onlineContext(ctx)
+		stop := context.AfterFunc(online, func() {
 			if r.plan.Leaver != nil && ctx.Err() == nil {
 				r.plan.Leaver.unsubscribe(c)
 			} else {
 				c.Close()
 			}
 		})
-		welcome := v.run()
+		accepted := v.run()
 		stop()
 		c.Close()
-		if stay.Err() != nil && ctx.Err() == nil {
-			r.away(ctx)
+		if online.Err() != nil && ctx.Err() == nil {
+			r.waitOffline(ctx)
 		}
-		leave()
-		if !welcome {
+		cancel()
+		if !accepted {
 			pause(ctx, 20*time.Millisecond)
 		}
 	}
@@ -54,38 +54,38 @@ func (r *Run) consume(ctx context.Context, i int) {
 
 // shift gives a context that ends when a consumer is to go: after its time, or
 // that long after all had to stay.
-func (r *Run) shift(ctx context.Context) (context.Context, context.CancelFunc) {
-	stay, leave := context.WithCancel(ctx)
-	home := r.plan.Home
+func (r *Run) onlineContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	online, cancel := context.WithCancel(ctx)
+	onlineTime := r.plan.Home
 	if r.plan.Idle {
-		home = quiet / 10
+		onlineTime = quietPeriod / 10
 	}
-	if home == 0 {
-		return stay, leave
+	if onlineTime == 0 {
+		return online, cancel
 	}
-	t := time.NewTimer(home)
+	t := time.NewTimer(onlineTime)
 	var over sync.WaitGroup
 	over.Go(func() {
 		defer t.Stop()
 		for {
 			select {
 			case <-t.C:
-			case <-stay.Done():
+			case <-online.Done():
 				return
 			}
 			select {
 			case <-r.resting():
-				t.Reset(home)
+				t.Reset(onlineTime)
 			default:
-				leave()
+				cancel()
 			}
 		}
 	})
-	return stay, func() { leave(); over.Wait() }
+	return online, func() { cancel(); over.Wait() }
 }
 
 // away waits until a consumer is to come back.
-func (r *Run) away(ctx context.Context) {
+func (r *Run) waitOffline(ctx context.Context) {
 	t := time.NewTimer(r.plan.Away)
 	defer t.Stop()
 	select {
@@ -96,21 +96,21 @@ func (r *Run) away(ctx context.Context) {
 }
 
 // A visit is one connection of a consumer.
-type visit struct {
-	r       *Run
-	c       *wire.Conn
-	conn    history.Conn
-	number  int
-	queue   string
-	waiting map[string][]*history.Delivery // for the receipts of their acknowledgements
-	batch   []*history.Delivery            // to be acknowledged with the last of them
-	last    string                         // how that names it
-	count   int
+type consumerConn struct {
+	r         *Run
+	c         *wire.Conn
+	conn      history.Conn
+	number    int
+	queue     string
+	waiting   map[string][]*history.Delivery // for the receipts of their acknowledgements
+	batch     []*history.Delivery            // to be acknowledged with the last of them
+	lastAckID string                         // how that names it
+	count     int
 }
 
 // run receives and acknowledges until the connection ends. It reports whether
 // the broker let it.
-func (v *visit) run() bool {
+func (v *consumerConn) run() bool {
 	plan := &v.r.plan
 	from := plan.From
 	if from == nil {
@@ -126,7 +126,7 @@ func (v *visit) run() bool {
 		headers = append(headers, plan.Subscribe(v.number)...)
 	}
 	if plan.Leaver != nil {
-		plan.Leaver.comes()
+		plan.Leaver.subscribing()
 	}
 	if v.c.Write("SUBSCRIBE", nil, headers...) != nil {
 		return true
@@ -146,13 +146,13 @@ func (v *visit) run() bool {
 			if id := f.Headers["receipt-id"]; id != "gone" {
 				v.receipt(id)
 			} else {
-				plan.Leaver.gone()
+				plan.Leaver.unsubscribed()
 				return true
 			}
 		default:
 			return false
 		}
-		if !v.gather() {
+		if !v.flushBatch() {
 			return true
 		}
 	}
@@ -160,16 +160,16 @@ func (v *visit) run() bool {
 }
 
 // gather acknowledges the batch when it is complete, or nothing more has come.
-func (v *visit) gather() bool {
-	if len(v.batch) == 0 || len(v.batch) < gathered && v.c.More() {
+func (v *consumerConn) flushBatch() bool {
+	if len(v.batch) == 0 || len(v.batch) < ackBatchSize && v.c.More() {
 		return true
 	}
-	v.take(v.last, v.batch...)
+	v.recordAcks(v.lastAckID, v.batch...)
 	v.batch = nil
-	return v.c.Write("ACK", nil, "id", v.last, "receipt", v.last) == nil
+	return v.c.Write("ACK", nil, "id", v.lastAckID, "receipt", v.lastAckID) == nil
 }
 
-func (v *visit) receipt(id string) {
+func (v *consumerConn) receipt(id string) {
 	if id == "subscribed" {
 		v.r.once.Do(func() { close(v.r.subscribed) })
 	}
@@ -181,7 +181,7 @@ func (v *visit) receipt(id string) {
 
 // message does with a message what the plan says; false when the connection is
 // to end.
-func (v *visit) message(f *wire.Frame) bool {
+func (v *consumerConn) message(f *wire.Frame) bool {
 	plan, h, id := &v.r.plan, v.r.History, f.Headers["ack"]
 	d := h.Received(v.delivery(f))
 	manner := Accept
@@ -208,34 +208,34 @@ func (v *visit) message(f *wire.Frame) bool {
 	}
 	switch {
 	case plan.Forward != "":
-		v.take(id, d)
+		v.recordAcks(id, d)
 		b := wire.Append(nil, "BEGIN", nil, tx...)
 		b = wire.Append(b, "ACK", nil, append(tx, "id", id)...)
 		b = wire.Append(b, "SEND", f.Body, append(tx, "destination", plan.Forward, "persistent", "true")...)
 		return v.write(wire.Append(b, "COMMIT", nil, append(tx, "receipt", id)...))
 	case plan.Ack == "client":
-		v.batch, v.last = append(v.batch, d), id
+		v.batch, v.lastAckID = append(v.batch, d), id
 		return true
 	default:
-		v.take(id, d)
+		v.recordAcks(id, d)
 	}
 	return v.c.Write("ACK", nil, "id", id, "receipt", id) == nil
 }
 
-func (v *visit) write(b []byte) bool {
+func (v *consumerConn) write(b []byte) bool {
 	_, err := v.c.Conn.Write(b)
 	return err == nil
 }
 
 // take notes what is about to be acknowledged under a receipt.
-func (v *visit) take(receipt string, deliveries ...*history.Delivery) {
+func (v *consumerConn) recordAcks(receipt string, deliveries ...*history.Delivery) {
 	for _, d := range deliveries {
 		v.r.History.Taking(d)
 	}
 	v.waiting[receipt] = deliveries
 }
 
-func (v *visit) delivery(f *wire.Frame) history.Delivery {
+func (v *consumerConn) delivery(f *wire.Frame) history.Delivery {
 	k, id := parseKey(f.Body), f.Headers["message-id"]
 	if n := v.r.plan.Copies; n > 0 {
 		k = v.r.copies.key(k, id, n)

@@ -13,7 +13,7 @@ import (
 const period = 300 * time.Millisecond
 
 // remembered is how many messages of a producer are remembered.
-const remembered = 10_000
+const maxTracked = 10_000
 
 // copies tell the copies of a message apart, by the names that the broker gives
 // them. A message takes as many numbers as it has copies, its body says the first.
@@ -34,7 +34,7 @@ func (c *copies) key(k history.Key, id string, most int) history.Key {
 		n++
 	}
 	if len(c.ids[k]) == 0 {
-		delete(c.ids, history.Key{Producer: k.Producer, Seq: k.Seq - remembered*most})
+		delete(c.ids, history.Key{Producer: k.Producer, Seq: k.Seq - maxTracked*most})
 	}
 	if n == len(c.ids[k]) {
 		c.ids[k] = append(c.ids[k], id)
@@ -48,6 +48,6 @@ func (c *copies) key(k history.Key, id string, most int) history.Key {
 }
 
 // repetition gives the headers that ask for copies.
-func repetition(n int) []string {
+func repeatHeaders(n int) []string {
 	return []string{"AMQ_SCHEDULED_PERIOD", strconv.FormatInt(period.Milliseconds(), 10), "AMQ_SCHEDULED_REPEAT", strconv.Itoa(n - 1)}
 }

@@ -16,10 +16,10 @@ func TestCopies(t *testing.T) {
 			t.Errorf("%s is %s, want %s", x.id, got, x.want)
 		}
 	}
-	for i := range 3 * remembered {
+	for i := range 3 * maxTracked {
 		c.key(history.Key{Producer: "p", Seq: 7 + 3*i}, "a", 3)
 	}
-	if n := len(c.ids); n > remembered+1 {
+	if n := len(c.ids); n > maxTracked+1 {
 		t.Errorf("%d messages are remembered", n)
 	}
 }

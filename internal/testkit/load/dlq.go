@@ -12,31 +12,31 @@ import (
 
 // graveyard is where dead letters go by default.
 const (
-	graveyard   = "ActiveMQ.DLQ"
-	deadLetters = "/queue/" + graveyard
+	dlqName        = "ActiveMQ.DLQ"
+	dlqDestination = "/queue/" + dlqName
 )
 
 // An undertaker takes all dead letters and tells the histories of the places
 // where they died.
-type undertaker struct {
+type dlqConsumer struct {
 	s      *Streams
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
 // bury starts an undertaker.
-func bury(ctx context.Context, s *Streams) *undertaker {
+func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 	ctx, cancel := context.WithCancel(ctx)
-	u := &undertaker{s: s, cancel: cancel}
+	u := &dlqConsumer{s: s, cancel: cancel}
 	u.wg.Go(func() {
 		p := Plan{Addrs: s.traffic.Addrs, OpenWire: s.traffic.OpenWire}
 		for n := 0; ctx.Err() == nil; n++ {
-			c, addr := connect(ctx, p.door("undertaker", n), 0)
+			c, addr := connect(ctx, p.endpoint("undertaker", n), 0)
 			if c == nil {
 				return
 			}
 			stop := context.AfterFunc(ctx, func() { c.Close() })
-			u.work(c, history.Conn{Name: "undertaker", Addr: addr, Opened: time.Now()})
+			u.consume(c, history.Conn{Name: "undertaker", Addr: addr, Opened: time.Now()})
 			stop()
 			c.Close()
 			pause(ctx, 20*time.Millisecond)
@@ -45,20 +45,20 @@ func bury(ctx context.Context, s *Streams) *undertaker {
 	return u
 }
 
-func (u *undertaker) stop() { u.cancel(); u.wg.Wait() }
+func (u *dlqConsumer) stop() { u.cancel(); u.wg.Wait() }
 
 // An entry is a dead letter in one of the histories it belongs to.
-type entry struct {
-	book *book
-	d    *history.Delivery
+type dlqDelivery struct {
+	history *flowHistory
+	d       *history.Delivery
 }
 
 // work takes dead letters until the connection ends.
-func (u *undertaker) work(c *wire.Conn, conn history.Conn) {
-	if c.Write("SUBSCRIBE", nil, "id", "1", "destination", deadLetters, "ack", "client-individual", "activemq.prefetchSize", "100") != nil {
+func (u *dlqConsumer) consume(c *wire.Conn, conn history.Conn) {
+	if c.Write("SUBSCRIBE", nil, "id", "1", "destination", dlqDestination, "ack", "client-individual", "activemq.prefetchSize", "100") != nil {
 		return
 	}
-	waiting := map[string][]entry{}
+	waiting := map[string][]dlqDelivery{}
 	for {
 		f, err := c.Read()
 		if err != nil {
@@ -67,14 +67,14 @@ func (u *undertaker) work(c *wire.Conn, conn history.Conn) {
 		switch f.Command {
 		case "MESSAGE":
 			id := f.Headers["ack"]
-			waiting[id] = u.enter(f, conn)
+			waiting[id] = u.record(f, conn)
 			if c.Write("ACK", nil, "id", id, "receipt", id) != nil {
 				return
 			}
 		case "RECEIPT":
 			id := f.Headers["receipt-id"]
 			for _, e := range waiting[id] {
-				e.book.Acked(e.d)
+				e.history.Acked(e.d)
 			}
 			delete(waiting, id)
 		default:
@@ -85,17 +85,17 @@ func (u *undertaker) work(c *wire.Conn, conn history.Conn) {
 
 // enter tells the histories of a dead letter that is about to be acknowledged.
 // One from somewhere else is nobody's.
-func (u *undertaker) enter(f *wire.Frame, conn history.Conn) []entry {
-	place := f.Headers["original-destination"]
+func (u *dlqConsumer) record(f *wire.Frame, conn history.Conn) []dlqDelivery {
+	source := f.Headers["original-destination"]
 	if durable := f.Headers["originalSubscription"]; durable != "" {
-		place = durable
+		source = durable
 	}
-	var list []entry
-	for _, b := range u.s.booksOf(place) {
-		d := b.Received(history.Delivery{Key: parseKey(f.Body), Queue: deadLetters, Conn: conn, ID: f.Headers["message-id"],
+	var list []dlqDelivery
+	for _, b := range u.s.historiesOf(source) {
+		d := b.Received(history.Delivery{Key: parseKey(f.Body), Queue: dlqDestination, Conn: conn, ID: f.Headers["message-id"],
 			Redelivered: f.Headers["redelivered"] == "true", Cause: cause(f.Headers["dlqDeliveryFailureCause"])})
 		b.Taking(d)
-		list = append(list, entry{b, d})
+		list = append(list, dlqDelivery{b, d})
 	}
 	return list
 }

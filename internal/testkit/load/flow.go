@@ -11,35 +11,35 @@ import (
 
 // A flow is one kind of traffic under way.
 type flow struct {
-	s     *Streams
-	name  string
-	rate  float64
-	runs  []*Run
-	books []*book
+	s         *Streams
+	name      string
+	rate      float64
+	runs      []*Run
+	histories []*flowHistory
 }
 
 // A book is a history, and whose dead letters belong to it.
-type book struct {
+type flowHistory struct {
 	*history.History
 	ordered bool
-	places  []string // destinations or durable subscriptions
+	sources []string // destinations or durable subscriptions
 }
 
 // quiet is how long nothing has to move before a flow is at rest.
-const quiet = time.Second
+const quietPeriod = time.Second
 
 // queue gives a destination of the flow.
 func (f *flow) queue(name string) string { return "/queue/lab." + f.name + "." + name }
 
 // book opens a history for what is taken from the places.
-func (f *flow) book(ordered bool, r history.Rules, places ...string) *book {
+func (f *flow) newHistory(ordered bool, r history.Rules, sources ...string) *flowHistory {
 	r.Kind = f.name
-	if r.Pulse == nil && strings.HasPrefix(places[0], "/queue/") { // a topic without subscribers confirms what is not logged
+	if r.Pulse == nil && strings.HasPrefix(sources[0], "/queue/") { // a topic without subscribers confirms what is not logged
 		r.Pulse = &f.s.pulse
 	}
 	r.Jumped = func() time.Duration { return time.Duration(f.s.jumped.Load()) }
-	b := &book{History: history.Under(r), ordered: ordered, places: places}
-	f.books = append(f.books, b)
+	b := &flowHistory{History: history.Under(r), ordered: ordered, sources: sources}
+	f.histories = append(f.histories, b)
 	return b
 }
 
@@ -51,19 +51,19 @@ func (f *flow) plan() Plan {
 
 // run drives a plan, with a history of its own.
 func (f *flow) run(ordered bool, p Plan) *Run {
-	places := p.From
-	if places == nil {
-		places = p.Queues
+	sources := p.From
+	if sources == nil {
+		sources = p.Queues
 	}
 	p.Rules.Lossy = p.Rules.Lossy || p.Volatile
 	if p.Volatile {
 		p.Rules.Pulse = new(history.Pulse) // its confirmations do not show that the log works
 	}
 	p.Rules.Delayed = p.Delay != nil
-	return f.begin(f.book(ordered, p.Rules, places...), p)
+	return f.begin(f.newHistory(ordered, p.Rules, sources...), p)
 }
 
-func (f *flow) begin(b *book, p Plan) *Run {
+func (f *flow) begin(b *flowHistory, p Plan) *Run {
 	r := start(f.s.ctx, b.History, p)
 	r.StartProducers()
 	f.runs = append(f.runs, r)
@@ -85,14 +85,14 @@ func (f *flow) between(from, to time.Duration) func(history.Key) time.Duration {
 }
 
 // halt stops the producers.
-func (f *flow) halt() {
+func (f *flow) stopProducers() {
 	for _, r := range f.runs {
 		r.StopProducers()
 	}
 }
 
 // rest has all consumers there.
-func (f *flow) rest() {
+func (f *flow) holdConsumers() {
 	for _, r := range f.runs {
 		r.Rest()
 	}
@@ -113,14 +113,14 @@ func (f *flow) stop() {
 
 // settle waits until nothing is owed and nothing moves, or until nothing has
 // moved for too long.
-func (f *flow) settle(ctx context.Context) {
-	for _, b := range f.books {
+func (f *flow) waitDrained(ctx context.Context) {
+	for _, b := range f.histories {
 		for wait := true; wait; {
-			changed, patience := b.Changed(), quiet
+			changed, timeout := b.Changed(), quietPeriod
 			if !b.Drained() {
-				patience = f.s.traffic.Patience
+				timeout = f.s.traffic.Patience
 			}
-			t := time.NewTimer(patience)
+			t := time.NewTimer(timeout)
 			select {
 			case <-changed:
 			case <-t.C:
@@ -135,23 +135,23 @@ func (f *flow) settle(ctx context.Context) {
 
 func (f *flow) verdict() []string {
 	var bad []string
-	for _, b := range f.books {
+	for _, b := range f.histories {
 		bad = append(bad, b.Verdict(b.ordered)...)
 	}
 	return bad
 }
 
 // booksOf gives the histories that a dead letter from a place belongs to.
-func (s *Streams) booksOf(place string) []*book {
-	var books []*book
+func (s *Streams) historiesOf(source string) []*flowHistory {
+	var histories []*flowHistory
 	for _, f := range s.flows {
-		for _, b := range f.books {
-			for _, p := range b.places {
-				if p == place || strings.HasPrefix(p, place+"?") {
-					books = append(books, b)
+		for _, b := range f.histories {
+			for _, p := range b.sources {
+				if p == source || strings.HasPrefix(p, source+"?") {
+					histories = append(histories, b)
 				}
 			}
 		}
 	}
-	return books
+	return histories
 }

@@ -35,17 +35,17 @@ var kinds = []kind{
 	{"groups", 2, groups},
 	{"selectors", 1, selectors},
 	{"repeated", 2, repeated},
-	{"client", 2, ours},
-	{"copies", 1, severalTimes},
+	{"client", 2, productClient},
+	{"copies", 1, scheduledCopies},
 	{"durable", 2, durable},
 	{"unsubscribed", 1, unsubscribed},
 	{"kept", 1, kept},
 }
 
 // ofDevices are those of clients that speak MQTT, with the QoS that are confirmed.
-var ofDevices = []kind{
-	{"qos1", 4, devices(1)},
-	{"qos2", 4, devices(2)},
+var mqttKinds = []kind{
+	{"qos1", 4, mqttFlow(1)},
+	{"qos2", 4, mqttFlow(2)},
 }
 
 // exclusive has one consumer of several at a time.
@@ -87,7 +87,7 @@ func transactions(f *flow) {
 // exactly one. Some of the transactions are rolled back.
 func relay(f *flow) {
 	in, out := f.queue("in"), f.queue("out")
-	taken, made := f.book(false, history.Rules{}, in), f.book(false, history.Rules{}, in, out)
+	taken, made := f.newHistory(false, history.Rules{}, in), f.newHistory(false, history.Rules{}, in, out)
 	p := f.plan()
 	p.Queues, p.Consumers = []string{out}, 1
 	p.Producers = 0
@@ -193,7 +193,7 @@ func repeated(f *flow) {
 
 // ours are messages of the product's own client, which sends again by itself until it knows
 // the outcome: they come once and in order, over either protocol.
-func ours(f *flow) {
+func productClient(f *flow) {
 	for _, protocol := range []struct {
 		scheme string
 		addrs  []string
@@ -222,18 +222,18 @@ func durable(f *flow) {
 		if away > 0 {
 			c.Home, c.Away = 5*time.Second, away
 		}
-		b := f.book(true, history.Rules{}, name)
+		b := f.newHistory(true, history.Rules{}, name)
 		p.After = append(p.After, f.begin(b, c))
 		if i > 0 {
 			p.Watch = append(p.Watch, b.History)
 		}
 	}
 	p.Consumers = 0
-	f.begin(f.books[0], p)
+	f.begin(f.histories[0], p)
 }
 
 // severalTimes has each message come three times, now and later.
-func severalTimes(f *flow) {
+func scheduledCopies(f *flow) {
 	p := f.plan()
 	p.AMQP.Share = 0 // its clients see the identifier that the sender gave all of them
 	p.Copies, p.Rate = 3, f.rate/3
@@ -245,13 +245,13 @@ func severalTimes(f *flow) {
 // one.
 func unsubscribed(f *flow) {
 	name := "lab-" + f.name
-	b := f.book(true, history.Rules{Lossy: true}, name)
+	b := f.newHistory(true, history.Rules{Lossy: true}, name)
 	p := f.plan()
 	p.Queues = []string{"/topic/lab." + f.name}
 	p.Connect = []string{"client-id", name}
 	p.Subscribe = func(int) []string { return []string{"activemq.subscriptionName", name} }
 	p.Home, p.Away = 3*time.Second, 3*time.Second
-	p.Leaver = &leaver{history: b.History, subscription: name}
+	p.Leaver = &unsubscriber{history: b.History, subscription: name}
 	f.begin(b, p)
 }
 
@@ -263,7 +263,7 @@ func kept(f *flow) {
 }
 
 // devices publish to one that is away now and then.
-func devices(qos byte) func(*flow) {
+func mqttFlow(qos byte) func(*flow) {
 	return func(f *flow) {
 		p := f.plan()
 		p.QoS, p.Queues, p.Producers = qos, []string{"lab/" + f.name + "/1", "lab/" + f.name + "/2"}, 2

@@ -17,11 +17,11 @@ import (
 
 // A Run is a plan under way.
 type Run struct {
-	plan    Plan
-	History *history.History
-	pace    *pace
-	ctx     context.Context
-	lines   []*line // one a producer
+	plan         Plan
+	History      *history.History
+	pacer        *pacer
+	ctx          context.Context
+	producerList []*producer // one a producer
 
 	producers     sync.WaitGroup
 	consumers     sync.WaitGroup
@@ -50,17 +50,17 @@ func Consume(ctx context.Context, h *history.History, p Plan) *Run {
 }
 
 func start(ctx context.Context, h *history.History, p Plan) *Run {
-	r := &Run{plan: p, History: h, ctx: ctx, pace: newPace(p.Rate), stopProducers: func() {},
+	r := &Run{plan: p, History: h, ctx: ctx, pacer: newPacer(p.Rate), stopProducers: func() {},
 		rest: make(chan struct{}), subscribed: make(chan struct{})}
 	for i := range p.Producers {
-		r.lines = append(r.lines, newLine(r, i))
+		r.producerList = append(r.producerList, newProducer(r, i))
 	}
 	cctx, cancel := context.WithCancel(ctx)
 	r.stopConsumers = cancel
 	for i := range p.Consumers {
 		r.consumers.Go(func() {
 			if p.QoS > 0 {
-				r.attend(cctx, i)
+				r.consumeMQTT(cctx, i)
 			} else {
 				r.consume(cctx, i)
 			}
@@ -73,7 +73,7 @@ func start(ctx context.Context, h *history.History, p Plan) *Run {
 func (r *Run) StartProducers() {
 	ctx, cancel := context.WithCancel(r.ctx)
 	r.stopProducers = cancel
-	for _, l := range r.lines {
+	for _, l := range r.producerList {
 		r.producers.Go(func() { l.run(ctx) })
 	}
 }

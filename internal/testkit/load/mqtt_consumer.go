@@ -11,7 +11,7 @@ import (
 )
 
 // A session is what a device that subscribes knows beyond the end of a connection.
-type session struct {
+type mqttSession struct {
 	r          *Run
 	conn       history.Conn
 	subscribed bool
@@ -19,39 +19,39 @@ type session struct {
 }
 
 // attend has the i-th consumer there as a device with a lasting session, with one connection after the other.
-func (r *Run) attend(ctx context.Context, i int) {
+func (r *Run) consumeMQTT(ctx context.Context, i int) {
 	plan := &r.plan
-	s := &session{r: r, held: map[uint16]*history.Delivery{}}
+	s := &mqttSession{r: r, held: map[uint16]*history.Delivery{}}
 	name := fmt.Sprint(plan.Name, "c", i)
 	for n := 0; ctx.Err() == nil; n++ {
-		d := dialDevice(ctx, plan.MQTT, i+n, name, false)
+		d := dialMQTT(ctx, plan.MQTT, i+n, name, false)
 		if d == nil {
 			return
 		}
 		s.conn = history.Conn{Name: fmt.Sprintf("%s/%d", name, n), Addr: d.addr, Opened: time.Now()}
-		stay, leave := r.shift(ctx)
-		s.listen(stay, d)
-		d.leave()
-		if stay.Err() != nil && ctx.Err() == nil {
-			r.away(ctx)
+		online, cancel := r.onlineContext(ctx)
+		s.listen(online, d)
+		d.disconnect()
+		if online.Err() != nil && ctx.Err() == nil {
+			r.waitOffline(ctx)
 		}
-		leave()
+		cancel()
 	}
 }
 
 // listen takes messages until the connection or ctx ends.
-func (s *session) listen(ctx context.Context, d *device) {
-	if !d.present {
+func (s *mqttSession) listen(ctx context.Context, d *mqttConn) {
+	if !d.sessionPresent {
 		clear(s.held)
 	}
-	if !d.present || !s.subscribed {
+	if !d.sessionPresent || !s.subscribed {
 		all := &codec.Subscribe{ID: 1}
 		for _, topic := range s.r.plan.Queues {
 			all.Filters = append(all.Filters, codec.Filter{Topic: topic, QoS: s.r.plan.QoS})
 		}
-		d.say(all)
+		d.send(all)
 	}
-	alive := time.NewTicker(ping)
+	alive := time.NewTicker(pingInterval)
 	defer alive.Stop()
 	for {
 		select {
@@ -59,9 +59,9 @@ func (s *session) listen(ctx context.Context, d *device) {
 			if !ok {
 				return
 			}
-			s.take(d, p)
+			s.handlePacket(d, p)
 		case <-alive.C:
-			d.say(&codec.Ping{Kind: codec.TypePingreq})
+			d.send(&codec.Ping{Kind: codec.TypePingreq})
 		case <-ctx.Done():
 			return
 		}
@@ -69,7 +69,7 @@ func (s *session) listen(ctx context.Context, d *device) {
 }
 
 // take does with a packet what a client has to.
-func (s *session) take(d *device, p codec.Packet) {
+func (s *mqttSession) handlePacket(d *mqttConn, p codec.Packet) {
 	switch p := p.(type) {
 	case *codec.Suback:
 		if slices.ContainsFunc(p.Codes, func(c codec.Code) bool { return c != codec.Code(s.r.plan.QoS) }) {
@@ -81,25 +81,25 @@ func (s *session) take(d *device, p codec.Packet) {
 	case *codec.Publish:
 		if p.QoS < 2 {
 			s.receive(p, p.Dup)
-			d.say(&codec.Ack{Kind: codec.TypePuback, ID: p.ID})
+			d.send(&codec.Ack{Kind: codec.TypePuback, ID: p.ID})
 			return
 		}
 		if s.held[p.ID] == nil {
 			s.held[p.ID] = s.receive(p, false) // there is no excuse for another one
 		}
-		d.say(&codec.Ack{Kind: codec.TypePubrec, ID: p.ID})
+		d.send(&codec.Ack{Kind: codec.TypePubrec, ID: p.ID})
 	case *codec.Ack: // a PUBREL: the broker has forgotten the message
 		if held := s.held[p.ID]; held != nil {
 			s.r.History.Acked(held)
 			delete(s.held, p.ID)
 		}
-		d.say(&codec.Ack{Kind: codec.TypePubcomp, ID: p.ID})
+		d.send(&codec.Ack{Kind: codec.TypePubcomp, ID: p.ID})
 	}
 }
 
 // receive gives a message to the program, which is the judge.
-func (s *session) receive(p *codec.Publish, again bool) *history.Delivery {
-	d := s.r.History.Received(history.Delivery{Key: parseKey(p.Payload), Queue: p.Topic, Conn: s.conn, Redelivered: again})
+func (s *mqttSession) receive(p *codec.Publish, dup bool) *history.Delivery {
+	d := s.r.History.Received(history.Delivery{Key: parseKey(p.Payload), Queue: p.Topic, Conn: s.conn, Redelivered: dup})
 	s.r.History.Taking(d)
 	return d
 }

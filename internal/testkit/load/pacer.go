@@ -7,22 +7,22 @@ import (
 
 // A pace keeps producers to a rate. What could not be sent in time is not made
 // up for, so that no burst follows an outage.
-type pace struct {
-	mu    sync.Mutex
-	every time.Duration // between two messages; 0: at once
-	next  time.Time
+type pacer struct {
+	mu       sync.Mutex
+	interval time.Duration // between two messages; 0: at once
+	next     time.Time
 }
 
-func newPace(rate float64) *pace {
+func newPacer(rate float64) *pacer {
 	if rate <= 0 {
-		return &pace{}
+		return &pacer{}
 	}
-	return &pace{every: time.Duration(float64(time.Second) / rate)}
+	return &pacer{interval: time.Duration(float64(time.Second) / rate)}
 }
 
 // wait gives how long to wait before n messages are sent.
-func (p *pace) wait(n int) time.Duration {
-	if p.every == 0 {
+func (p *pacer) wait(n int) time.Duration {
+	if p.interval == 0 {
 		return 0
 	}
 	p.mu.Lock()
@@ -32,6 +32,6 @@ func (p *pace) wait(n int) time.Duration {
 		p.next = late
 	}
 	at := p.next
-	p.next = p.next.Add(time.Duration(n) * p.every)
+	p.next = p.next.Add(time.Duration(n) * p.interval)
 	return at.Sub(now)
 }

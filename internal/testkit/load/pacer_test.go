@@ -9,7 +9,7 @@ import (
 // The rate is kept on average, and a pause is not made up for.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // where no time passes
-		p := newPace(1000)
+		p := newPacer(1000)
 		var last time.Duration
 		for range 2000 {
 			last = p.wait(1)
@@ -24,7 +24,7 @@ func TestPace(t *testing.T) {
 		if last < 500*time.Millisecond {
 			t.Errorf("1000 messages after a pause are sent within %v", last)
 		}
-		if d := newPace(0).wait(1); d != 0 {
+		if d := newPacer(0).wait(1); d != 0 {
 			t.Errorf("without a rate one waits for %v", d)
 		}
 	})

@@ -48,7 +48,7 @@ type Plan struct {
 	Hasty     int                          // a consumer breaks its connection after so many messages; 0: never
 	Home      time.Duration                // a consumer goes after so long; 0: it stays
 	Away      time.Duration                // … and comes back after so long
-	Leaver    *leaver                      // a durable subscriber that unsubscribes when it goes
+	Leaver    *unsubscriber                // a durable subscriber that unsubscribes when it goes
 	Idle      bool                         // consumers are there only while all are to stay: see Rest
 }
 

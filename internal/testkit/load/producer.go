@@ -13,32 +13,32 @@ import (
 )
 
 // patience is how long a producer that is stopped waits for its last receipts.
-const patience = 5 * time.Second
+const receiptTimeout = 5 * time.Second
 
 // A line is one producer with all its connections, one after the other.
-type line struct {
-	r      *Run
-	number int
-	name   string
-	seq    int        // the last number used
-	txs    int        // transactions begun
-	visits int        // connections made
-	again  []*parcel  // to be sent again: see Plan.Repeat
-	flight []exchange // of a device
+type producer struct {
+	r           *Run
+	number      int
+	name        string
+	seq         int           // the last number used
+	txs         int           // transactions begun
+	connections int           // connections made
+	resend      []*request    // to be sent again: see Plan.Repeat
+	inFlight    []publication // of a device
 }
 
 // A parcel is what one receipt is for: a message, or the messages of a
 // transaction.
-type parcel struct {
+type request struct {
 	keys []history.Key
 	sent time.Time
 }
 
-func newLine(r *Run, i int) *line {
-	return &line{r: r, number: i, name: r.plan.Name + "p" + strconv.Itoa(i)}
+func newProducer(r *Run, i int) *producer {
+	return &producer{r: r, number: i, name: r.plan.Name + "p" + strconv.Itoa(i)}
 }
 
-func (l *line) run(ctx context.Context) {
+func (l *producer) run(ctx context.Context) {
 	for _, r := range l.r.plan.After {
 		select {
 		case <-r.subscribed:
@@ -53,37 +53,37 @@ func (l *line) run(ctx context.Context) {
 		l.publish(ctx)
 		return
 	}
-	for ; ctx.Err() == nil; l.visits++ {
-		c, addr := connect(ctx, l.door(), l.number)
+	for ; ctx.Err() == nil; l.connections++ {
+		c, addr := connect(ctx, l.endpoint(), l.number)
 		if c == nil {
 			return
 		}
-		p := &producer{line: l, c: c, addr: addr, slots: make(chan struct{}, max(l.r.plan.Window, 1)),
-			gone: make(chan struct{}), pending: map[string]*parcel{}}
+		p := &producerConn{producer: l, c: c, addr: addr, slots: make(chan struct{}, max(l.r.plan.Window, 1)),
+			closed: make(chan struct{}), pending: map[string]*request{}}
 		p.run(ctx)
 	}
 }
 
 // A producer is one connection of a line.
-type producer struct {
-	*line
-	c     *wire.Conn
-	addr  string
-	slots chan struct{} // one for each request in flight
-	gone  chan struct{} // closed when the connection broke
+type producerConn struct {
+	*producer
+	c      *wire.Conn
+	addr   string
+	slots  chan struct{} // one for each request in flight
+	closed chan struct{} // closed when the connection broke
 
 	mu      sync.Mutex
-	pending map[string]*parcel // by receipt
+	pending map[string]*request // by receipt
 }
 
 // run sends until ctx ends or the connection does.
-func (p *producer) run(ctx context.Context) {
+func (p *producerConn) run(ctx context.Context) {
 	var reader sync.WaitGroup
-	reader.Go(func() { defer close(p.gone); p.receipts() })
+	reader.Go(func() { defer close(p.closed); p.receipts() })
 	for p.slot(ctx) && p.due(ctx) && p.next() == nil {
 	}
 	if ctx.Err() != nil { // stopped: let the receipts come in
-		last, cancel := context.WithTimeout(context.Background(), patience)
+		last, cancel := context.WithTimeout(context.Background(), receiptTimeout)
 		for range cap(p.slots) {
 			if !p.slot(last) {
 				break
@@ -97,24 +97,24 @@ func (p *producer) run(ctx context.Context) {
 }
 
 // slot waits for room in the window; false if there is nothing more to do.
-func (p *producer) slot(ctx context.Context) bool {
+func (p *producerConn) slot(ctx context.Context) bool {
 	select {
 	case p.slots <- struct{}{}:
 		return true
-	case <-p.gone:
+	case <-p.closed:
 	case <-ctx.Done():
 	}
 	return false
 }
 
 // due waits until the rate allows the next request.
-func (p *producer) due(ctx context.Context) bool {
-	t := time.NewTimer(p.r.pace.wait(max(p.r.plan.Tx, 1)))
+func (p *producerConn) due(ctx context.Context) bool {
+	t := time.NewTimer(p.r.pacer.wait(max(p.r.plan.Tx, 1)))
 	defer t.Stop()
 	select {
 	case <-t.C:
 		return true
-	case <-p.gone:
+	case <-p.closed:
 	case <-ctx.Done():
 		<-p.slots
 	}
@@ -122,23 +122,23 @@ func (p *producer) due(ctx context.Context) bool {
 }
 
 // next sends what comes next.
-func (p *producer) next() error {
+func (p *producerConn) next() error {
 	switch {
-	case len(p.again) > 0:
-		old := p.again[0]
-		p.again = p.again[1:]
+	case len(p.resend) > 0:
+		old := p.resend[0]
+		p.resend = p.resend[1:]
 		return p.message(old)
 	case p.r.plan.Tx > 0:
 		return p.transaction()
 	}
-	a := &parcel{keys: []history.Key{p.key()}}
+	a := &request{keys: []history.Key{p.key()}}
 	for range p.r.plan.Copies - 1 {
 		a.keys = append(a.keys, p.key())
 	}
 	return p.message(a)
 }
 
-func (l *line) key() history.Key {
+func (l *producer) key() history.Key {
 	l.seq++
 	return history.Key{Producer: l.name, Seq: l.seq}
 }
@@ -153,7 +153,7 @@ func (r *Run) histories(fn func(*history.History)) {
 
 // message sends one message, now and then twice where the broker is asked to
 // notice.
-func (p *producer) message(a *parcel) error {
+func (p *producerConn) message(a *request) error {
 	var b []byte
 	seq := a.keys[0].Seq
 	if p.r.plan.Repeat && seq%10 == 0 {
@@ -166,9 +166,9 @@ func (p *producer) message(a *parcel) error {
 var errAbandoned = errors.New("abandoned")
 
 // transaction sends one transaction, and commits it or not.
-func (p *producer) transaction() error {
+func (p *producerConn) transaction() error {
 	plan := &p.r.plan
-	a := new(parcel)
+	a := new(request)
 	for range plan.Tx {
 		a.keys = append(a.keys, p.key())
 	}
@@ -182,27 +182,27 @@ func (p *producer) transaction() error {
 	if plan.Undo == 0 || p.txs%plan.Undo != 0 {
 		return p.write(wire.Append(b, "COMMIT", nil, append(tx, "receipt", p.await(seq, a))...))
 	}
-	why, leave := "rolled back", p.txs/plan.Undo%4 == 0
-	if leave {
-		why = "not committed before its connection ended"
+	reason, cancel := "rolled back", p.txs/plan.Undo%4 == 0
+	if cancel {
+		reason = "not committed before its connection ended"
 	}
 	for _, k := range a.keys {
-		p.r.histories(func(h *history.History) { h.Never(k, why) })
+		p.r.histories(func(h *history.History) { h.Never(k, reason) })
 	}
-	if leave {
+	if cancel {
 		_ = p.write(b)
 		return errAbandoned
 	}
-	return p.write(wire.Append(b, "ABORT", nil, append(tx, "receipt", p.await(seq, new(parcel)))...))
+	return p.write(wire.Append(b, "ABORT", nil, append(tx, "receipt", p.await(seq, new(request)))...))
 }
 
-func (p *producer) write(b []byte) error {
+func (p *producerConn) write(b []byte) error {
 	_, err := p.c.Conn.Write(b)
 	return err
 }
 
 // await notes that a receipt will come, and gives its name.
-func (p *producer) await(seq int, a *parcel) string {
+func (p *producerConn) await(seq int, a *request) string {
 	receipt := "r" + strconv.Itoa(seq)
 	a.sent = time.Now()
 	p.mu.Lock()
@@ -212,7 +212,7 @@ func (p *producer) await(seq int, a *parcel) string {
 }
 
 // frame appends the SEND of the i-th message of a parcel.
-func (p *producer) frame(b []byte, a *parcel, i int, headers ...string) []byte {
+func (p *producerConn) frame(b []byte, a *request, i int, headers ...string) []byte {
 	plan, k := &p.r.plan, a.keys[i]
 	queue := plan.Queues[p.number%len(plan.Queues)]
 	if plan.Spread {
@@ -237,16 +237,16 @@ func (p *producer) frame(b []byte, a *parcel, i int, headers ...string) []byte {
 	}
 	p.r.histories(func(h *history.History) { h.SentDue(k, due) })
 	if plan.Copies > 0 {
-		headers = append(headers, repetition(plan.Copies)...)
+		headers = append(headers, repeatHeaders(plan.Copies)...)
 		for n := 1; n < plan.Copies; n++ {
 			p.r.histories(func(h *history.History) { h.SentDue(a.keys[n], due.Add(time.Duration(n)*period)) })
 		}
 	}
-	return wire.Append(b, "SEND", keyed(k, p.r.plan.Size), headers...)
+	return wire.Append(b, "SEND", bodyFor(k, p.r.plan.Size), headers...)
 }
 
 // keyed gives a body that names its message.
-func keyed(k history.Key, size int) []byte {
+func bodyFor(k history.Key, size int) []byte {
 	b := []byte(k.String() + " ")
 	for len(b) < size {
 		b = append(b, '.')
@@ -255,7 +255,7 @@ func keyed(k history.Key, size int) []byte {
 }
 
 // receipts reads until the connection ends.
-func (p *producer) receipts() {
+func (p *producerConn) receipts() {
 	for {
 		f, err := p.c.Read()
 		if err != nil {
@@ -281,7 +281,7 @@ func (p *producer) receipts() {
 				p.r.histories(func(h *history.History) { answer(h, k) })
 			}
 			if l := p.r.plan.Leaver; l != nil {
-				l.missed(a.sent, a.keys)
+				l.recordMissed(a.sent, a.keys)
 			}
 		}
 		if f.Command != "RECEIPT" {
@@ -292,7 +292,7 @@ func (p *producer) receipts() {
 }
 
 // declined notes that a request was refused, which is made again.
-func (p *producer) declined(receipt string) {
+func (p *producerConn) declined(receipt string) {
 	p.mu.Lock()
 	a := p.pending[receipt]
 	p.mu.Unlock()
@@ -302,12 +302,12 @@ func (p *producer) declined(receipt string) {
 }
 
 // abandon gives up what was not answered, or keeps it to be sent again, in order.
-func (p *producer) abandon() {
+func (p *producerConn) abandon() {
 	for _, a := range p.pending {
 		p.r.histories(func(h *history.History) { h.Unknown(p.addr, a.keys...) })
 		if p.r.plan.Repeat {
-			p.again = append(p.again, a)
+			p.resend = append(p.resend, a)
 		}
 	}
-	slices.SortFunc(p.again, func(a, b *parcel) int { return a.keys[0].Seq - b.keys[0].Seq })
+	slices.SortFunc(p.resend, func(a, b *request) int { return a.keys[0].Seq - b.keys[0].Seq })
 }

@@ -13,7 +13,7 @@ import (
 
 // sendWithClient has the product's own client send until ctx ends. Only what has no outcome
 // when the client is closed is unknown.
-func (l *line) sendWithClient(ctx context.Context) {
+func (l *producer) sendWithClient(ctx context.Context) {
 	plan := &l.r.plan
 	c, err := client.Dial(ctx, plan.Client, client.Options{Window: max(plan.Window, 1)})
 	if err != nil {
@@ -22,11 +22,11 @@ func (l *line) sendWithClient(ctx context.Context) {
 	defer c.Close()
 	var open sync.WaitGroup
 	for ctx.Err() == nil {
-		pause(ctx, l.r.pace.wait(1))
+		pause(ctx, l.r.pacer.wait(1))
 		k := l.key()
 		l.r.histories(func(h *history.History) { h.SentDue(k, time.Time{}) })
 		open.Add(1)
-		m := &client.Message{Destination: plan.Queues[l.number%len(plan.Queues)], Persistent: true, Body: keyed(k, plan.Size),
+		m := &client.Message{Destination: plan.Queues[l.number%len(plan.Queues)], Persistent: true, Body: bodyFor(k, plan.Size),
 			Headers: []frame.Header{{Name: "number", Value: strconv.Itoa(k.Seq)}}}
 		done := func(err error) {
 			defer open.Done()
@@ -42,7 +42,7 @@ func (l *line) sendWithClient(ctx context.Context) {
 			done(err)
 		}
 	}
-	last := time.AfterFunc(patience, func() { c.Close() }) // which ends what is left
+	last := time.AfterFunc(receiptTimeout, func() { c.Close() }) // which ends what is left
 	open.Wait()
 	last.Stop()
 }

@@ -37,7 +37,7 @@ type Streams struct {
 	traffic Traffic
 	ctx     context.Context
 	flows   []*flow
-	grave   *undertaker
+	dlq     *dlqConsumer
 	pulse   history.Pulse
 	jumped  atomic.Int64
 	judging sync.Mutex
@@ -57,7 +57,7 @@ func StartAll(ctx context.Context, t Traffic) *Streams {
 	var chosen []kind
 	all := kinds
 	if t.MQTT != nil {
-		all = slices.Concat(kinds, ofDevices)
+		all = slices.Concat(kinds, mqttKinds)
 	}
 	for _, k := range all {
 		if t.Kinds == nil || slices.Contains(t.Kinds, k.name) {
@@ -66,16 +66,16 @@ func StartAll(ctx context.Context, t Traffic) *Streams {
 		}
 	}
 	for _, k := range chosen {
-		f := &flow{s: s, name: k.name, rate: max(t.Rate*k.weight/sum, slowest)}
+		f := &flow{s: s, name: k.name, rate: max(t.Rate*k.weight/sum, minRate)}
 		k.begin(f)
 		s.flows = append(s.flows, f)
 	}
-	s.grave = bury(ctx, s)
+	s.dlq = startDLQConsumer(ctx, s)
 	return s
 }
 
 // slowest is the least rate of a kind, in messages a second.
-const slowest = 0.2
+const minRate = 0.2
 
 // Progress is what became of one kind so far.
 type Progress struct {
@@ -91,8 +91,8 @@ func (s *Streams) Kinds() []Progress {
 	var all []Progress
 	for _, f := range s.flows {
 		p := Progress{Kind: f.name}
-		p.Sent, p.Confirmed, _ = f.books[0].Counts()
-		for _, b := range f.books {
+		p.Sent, p.Confirmed, _ = f.histories[0].Counts()
+		for _, b := range f.histories {
 			_, _, received := b.Counts()
 			p.Received += received
 			p.Dead += b.Dead()
@@ -137,11 +137,11 @@ func (s *Streams) Judge(ctx context.Context) []string { return s.JudgeAnd(ctx, f
 func (s *Streams) JudgeAnd(ctx context.Context, do func()) []string {
 	s.judging.Lock()
 	defer s.judging.Unlock()
-	s.each((*flow).halt)
-	bad := s.waiting(ctx)
-	s.each((*flow).rest)
-	s.each(func(f *flow) { f.settle(ctx) })
-	bad = append(bad, s.depths(ctx)...)
+	s.each((*flow).stopProducers)
+	bad := s.checkIdleDepths(ctx)
+	s.each((*flow).holdConsumers)
+	s.each(func(f *flow) { f.waitDrained(ctx) })
+	bad = append(bad, s.checkEmpty(ctx)...)
 	for _, f := range s.flows {
 		bad = append(bad, f.verdict()...)
 	}
@@ -157,7 +157,7 @@ func (s *Streams) Stop() {
 	s.judging.Lock()
 	defer s.judging.Unlock()
 	s.each((*flow).stop)
-	s.grave.stop()
+	s.dlq.stop()
 }
 
 func (s *Streams) each(do func(*flow)) {

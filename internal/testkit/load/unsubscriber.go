@@ -10,7 +10,7 @@ import (
 
 // A leaver is a durable subscriber that unsubscribes when it goes. What is sent
 // while it is not subscribed may never come to it.
-type leaver struct {
+type unsubscriber struct {
 	history      *history.History
 	subscription string
 
@@ -19,14 +19,14 @@ type leaver struct {
 }
 
 // comes notes that it is about to subscribe.
-func (l *leaver) comes() {
+func (l *unsubscriber) subscribing() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Time{}
 }
 
 // gone notes that the broker has confirmed its end.
-func (l *leaver) gone() {
+func (l *unsubscriber) unsubscribed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Now()
@@ -34,7 +34,7 @@ func (l *leaver) gone() {
 
 // missed tells the history of messages that were sent at a time and confirmed by
 // now, if it was not subscribed all the while.
-func (l *leaver) missed(sent time.Time, keys []history.Key) {
+func (l *unsubscriber) recordMissed(sent time.Time, keys []history.Key) {
 	l.mu.Lock()
 	away := !l.since.IsZero() && l.since.Before(sent)
 	l.mu.Unlock()
@@ -47,7 +47,7 @@ func (l *leaver) missed(sent time.Time, keys []history.Key) {
 }
 
 // unsubscribe asks for the end of the subscription.
-func (l *leaver) unsubscribe(c *wire.Conn) {
+func (l *unsubscriber) unsubscribe(c *wire.Conn) {
 	if c.Write("UNSUBSCRIBE", nil, "id", "1", "activemq.subscriptionName", l.subscription, "receipt", "gone") != nil {
 		c.Close()
 	}

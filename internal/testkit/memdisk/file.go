@@ -18,9 +18,9 @@ type inode struct {
 	names   map[string]*inode // of a directory, as programs see them; nil for a file
 	durable map[string]*inode // as the last flush of the directory left them
 
-	data  []byte           // of a file, as programs see it
-	kept  []byte           // as the disk has it
-	dirty map[int]struct{} // pages that the next flush writes
+	data    []byte           // of a file, as programs see it
+	flushed []byte           // as the disk has it
+	dirty   map[int]struct{} // pages that the next flush writes
 }
 
 func newDir() *inode { return &inode{names: map[string]*inode{}} }
@@ -55,7 +55,7 @@ func (n *inode) touch(from, to int) {
 func (n *inode) flush(failed bool) {
 	if !failed {
 		for p := range n.dirty {
-			n.kept = put(n.kept, n.data, p*page, (p+1)*page)
+			n.flushed = put(n.flushed, n.data, p*page, (p+1)*page)
 		}
 	}
 	clear(n.dirty)
@@ -82,7 +82,7 @@ type file struct {
 }
 
 func (f *file) admit(k errorfs.OpKind, at int64) error {
-	if err := f.fs.ask(k, f.name, at); err != nil {
+	if err := f.fs.injectFault(k, f.name, at); err != nil {
 		return err
 	}
 	f.fs.mu.Lock()
@@ -90,7 +90,7 @@ func (f *file) admit(k errorfs.OpKind, at int64) error {
 }
 
 // Close does nothing: what was opened stays readable.
-func (f *file) Close() error { return f.fs.ask(errorfs.OpFileClose, f.name, 0) }
+func (f *file) Close() error { return f.fs.injectFault(errorfs.OpFileClose, f.name, 0) }
 
 // Read reads on.
 func (f *file) Read(b []byte) (int, error) {
@@ -157,7 +157,7 @@ func (f *file) Sync() error { return f.flush(errorfs.OpFileSync) }
 func (f *file) SyncData() error { return f.flush(errorfs.OpFileSyncData) }
 
 func (f *file) flush(k errorfs.OpKind) error {
-	err := f.fs.ask(k, f.name, 0)
+	err := f.fs.injectFault(k, f.name, 0)
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	switch {
@@ -181,11 +181,13 @@ func (f *file) Lose() {
 }
 
 // SyncTo promises nothing, and does nothing.
-func (f *file) SyncTo(int64) (bool, error) { return false, f.fs.ask(errorfs.OpFileSyncTo, f.name, 0) }
+func (f *file) SyncTo(int64) (bool, error) {
+	return false, f.fs.injectFault(errorfs.OpFileSyncTo, f.name, 0)
+}
 
 // Preallocate does nothing.
 func (f *file) Preallocate(int64, int64) error {
-	return f.fs.ask(errorfs.OpFilePreallocate, f.name, 0)
+	return f.fs.injectFault(errorfs.OpFilePreallocate, f.name, 0)
 }
 
 // Prefetch does nothing.

@@ -48,11 +48,11 @@ type disk struct {
 
 // A change is what became of one name in a directory.
 type change struct {
-	dir   *inode
-	name  string
-	to    *inode  // nil: the name was removed
-	moved *change // where the removed name went to, when it was renamed
-	there bool    // on the disk: by a flush, or by the luck of a power cut
+	dir     *inode
+	name    string
+	to      *inode  // nil: the name was removed
+	moved   *change // where the removed name went to, when it was renamed
+	durable bool    // on the disk: by a flush, or by the luck of a power cut
 }
 
 // New returns an empty disk.
@@ -69,7 +69,7 @@ var ErrKilled = errors.New("the process was killed")
 // ErrKilled.
 func (f *FS) WithFaults(i errorfs.Injector) *FS { return &FS{f.disk, i} }
 
-func (f *FS) ask(k errorfs.OpKind, name string, at int64) error {
+func (f *FS) injectFault(k errorfs.OpKind, name string, at int64) error {
 	if f.faults == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (f *FS) ask(k errorfs.OpKind, name string, at int64) error {
 
 // admit asks for an error and takes the lock, which the caller releases.
 func (f *FS) admit(k errorfs.OpKind, name string) error {
-	if err := f.ask(k, name, 0); err != nil {
+	if err := f.injectFault(k, name, 0); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -132,7 +132,7 @@ func (d *disk) flushed(dir *inode) {
 	if dir != nil {
 		dir.durable = maps.Clone(dir.names)
 		d.changes = slices.DeleteFunc(d.changes, func(c *change) bool {
-			c.there = c.there || c.dir == dir
+			c.durable = c.durable || c.dir == dir
 			return c.dir == dir
 		})
 	}
@@ -209,8 +209,8 @@ func (f *FS) Link(from, to string) error {
 	if err != nil {
 		return err
 	}
-	dir, base, there, err := f.find(to)
-	if err == nil && there != nil {
+	dir, base, existing, err := f.find(to)
+	if err == nil && existing != nil {
 		err = &os.LinkError{Op: "link", Old: from, New: to, Err: syscall.EEXIST}
 	}
 	if err != nil {
@@ -234,17 +234,17 @@ func (f *FS) rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	dir, base, there, err := f.find(to)
+	dir, base, existing, err := f.find(to)
 	switch {
 	case err != nil:
 		return err
-	case there == n: // two names of one file both stay [rename(2)]
+	case existing == n: // two names of one file both stay [rename(2)]
 		return nil
-	case there != nil && len(there.names) > 0:
+	case existing != nil && len(existing.names) > 0:
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: syscall.ENOTEMPTY}
 	}
-	made := f.set(dir, base, n)
-	f.set(source, old, nil).moved = made
+	added := f.set(dir, base, n)
+	f.set(source, old, nil).moved = added
 	return nil
 }
 

@@ -22,14 +22,14 @@ func Any(rng *rand.Rand) Loss {
 	return Loss{Journal: rng.IntN(2) == 0, Kept: []int{0, 0, 20, 50, 90, 100}[rng.IntN(6)], RNG: rng}
 }
 
-func (l *Loss) lucky() bool { return l.Kept >= 100 || l.Kept > 0 && l.RNG.IntN(100) < l.Kept }
+func (l *Loss) survives() bool { return l.Kept >= 100 || l.Kept > 0 && l.RNG.IntN(100) < l.Kept }
 
 // Cut returns a disk as this one would be after a power cut now. This one goes on.
 func (f *FS) Cut(l Loss) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := cut{loss: l, names: map[*inode]map[string]*inode{}, made: map[*inode]*inode{}}
-	c.decide(f.disk)
+	c := powerCut{loss: l, names: map[*inode]map[string]*inode{}, copies: map[*inode]*inode{}}
+	c.chooseEntries(f.disk)
 	after := New()
 	after.root = c.copy(f.root)
 	return after
@@ -59,7 +59,7 @@ func (c *clone) inode(n *inode) *inode {
 	if n == nil || c.inodes[n] != nil {
 		return c.inodes[n]
 	}
-	m := &inode{data: slices.Clone(n.data), kept: slices.Clone(n.kept), dirty: maps.Clone(n.dirty)}
+	m := &inode{data: slices.Clone(n.data), flushed: slices.Clone(n.flushed), dirty: maps.Clone(n.dirty)}
 	c.inodes[n] = m
 	m.names, m.durable = c.names(n.names), c.names(n.durable)
 	return m
@@ -80,38 +80,38 @@ func (c *clone) change(ch *change) *change {
 	if ch == nil || c.changes[ch] != nil {
 		return c.changes[ch]
 	}
-	m := &change{dir: c.inode(ch.dir), name: ch.name, to: c.inode(ch.to), moved: c.change(ch.moved), there: ch.there}
+	m := &change{dir: c.inode(ch.dir), name: ch.name, to: c.inode(ch.to), moved: c.change(ch.moved), durable: ch.durable}
 	c.changes[ch] = m
 	return m
 }
 
-type cut struct {
-	loss  Loss
-	names map[*inode]map[string]*inode // of directories in which something changed
-	made  map[*inode]*inode            // the copies
+type powerCut struct {
+	loss   Loss
+	names  map[*inode]map[string]*inode // of directories in which something changed
+	copies map[*inode]*inode            // the copies
 }
 
 // decide finds out which changes of names are on the disk.
-func (c *cut) decide(d *disk) {
+func (c *powerCut) chooseEntries(d *disk) {
 	written := 0
 	if c.loss.Journal {
-		for written = d.ordered; written < len(d.changes) && c.loss.lucky(); written++ {
+		for written = d.ordered; written < len(d.changes) && c.loss.survives(); written++ {
 		}
 	}
-	lucky := map[*change]bool{}
+	survived := map[*change]bool{}
 	for i, ch := range d.changes {
 		switch {
 		case c.loss.Journal:
 			if i >= written {
 				return
 			}
-		case ch.moved != nil && !ch.moved.there && !lucky[ch.moved]:
+		case ch.moved != nil && !ch.moved.durable && !survived[ch.moved]:
 			continue // a file that is renamed has one of the two names at least
 		case ch.moved != nil && ch.moved.to.isDir(): // and a directory has one
-		case !c.loss.lucky():
+		case !c.loss.survives():
 			continue
 		}
-		lucky[ch] = true
+		survived[ch] = true
 		names := c.names[ch.dir]
 		if names == nil {
 			names = maps.Clone(ch.dir.durable)
@@ -129,15 +129,15 @@ func (c *cut) decide(d *disk) {
 }
 
 // copy returns what is left of a file or a directory.
-func (c *cut) copy(n *inode) *inode {
-	if m := c.made[n]; m != nil {
+func (c *powerCut) copy(n *inode) *inode {
+	if m := c.copies[n]; m != nil {
 		return m
 	}
 	m := &inode{}
-	c.made[n] = m
+	c.copies[n] = m
 	if !n.isDir() {
-		m.kept = c.content(n)
-		m.data = slices.Clone(m.kept)
+		m.flushed = c.content(n)
+		m.data = slices.Clone(m.flushed)
 		return m
 	}
 	names, changed := c.names[n]
@@ -154,18 +154,18 @@ func (c *cut) copy(n *inode) *inode {
 
 // content returns what the disk has of a file, with some of the dirty pages or
 // parts of them.
-func (c *cut) content(n *inode) []byte {
-	b := slices.Clone(n.kept)
+func (c *powerCut) content(n *inode) []byte {
+	b := slices.Clone(n.flushed)
 	if c.loss.Kept == 0 {
 		return b
 	}
 	for _, p := range slices.Sorted(maps.Keys(n.dirty)) {
-		if !c.loss.lucky() {
+		if !c.loss.survives() {
 			continue
 		}
 		torn := c.loss.Kept < 100 && c.loss.RNG.IntN(4) == 0
 		for at := p * page; at < (p+1)*page; at += sector {
-			if !torn || c.loss.lucky() {
+			if !torn || c.loss.survives() {
 				b = put(b, n.data, at, at+sector)
 			}
 		}

@@ -17,14 +17,14 @@ type pipe struct {
 	route route
 	mu    struct {
 		sync.Mutex
-		chunks        []chunk
-		size          int
-		last          time.Time // when the youngest chunk arrives
-		eof           bool      // the writer has closed
-		err           error     // for both ends: reset
-		closed        bool      // by the reader
-		changed       chan struct{}
-		readBy, wrtBy time.Time // deadlines
+		chunks                      []chunk
+		size                        int
+		last                        time.Time // when the youngest chunk arrives
+		eof                         bool      // the writer has closed
+		err                         error     // for both ends: reset
+		closed                      bool      // by the reader
+		changed                     chan struct{}
+		readDeadline, writeDeadline time.Time // deadlines
 	}
 }
 
@@ -56,27 +56,27 @@ func (p *pipe) update(f func()) {
 func (p *pipe) write(b []byte) (int, error) {
 	done := 0
 	for {
-		delay, rate := p.net.travel(p.route)
+		delay, rate := p.net.delayAndRate(p.route)
 		at := time.Now().Add(delay)
 		p.mu.Lock()
 		if err := p.writableLocked(); err != nil {
 			p.mu.Unlock()
 			return done, err
 		}
-		if room := min(Window-p.mu.size, len(b)-done); room > 0 {
+		if n := min(Window-p.mu.size, len(b)-done); n > 0 {
 			if at.Before(p.mu.last) {
 				at = p.mu.last
 			}
 			if rate > 0 {
-				at = at.Add(time.Duration(room) * time.Second / time.Duration(rate))
+				at = at.Add(time.Duration(n) * time.Second / time.Duration(rate))
 			}
 			p.mu.last = at
-			p.mu.chunks = append(p.mu.chunks, chunk{append([]byte(nil), b[done:done+room]...), at})
-			p.mu.size += room
-			done += room
+			p.mu.chunks = append(p.mu.chunks, chunk{append([]byte(nil), b[done:done+n]...), at})
+			p.mu.size += n
+			done += n
 			p.changedLocked()
 		}
-		changed, deadline := p.mu.changed, p.mu.wrtBy
+		changed, deadline := p.mu.changed, p.mu.writeDeadline
 		p.mu.Unlock()
 		if done == len(b) {
 			return done, nil
@@ -94,14 +94,14 @@ func (p *pipe) writableLocked() error {
 	case p.mu.closed:
 		return errReset
 	}
-	return passed(p.mu.wrtBy)
+	return checkDeadline(p.mu.writeDeadline)
 }
 
 func (p *pipe) read(b []byte) (int, error) {
 	for {
-		held, routes := p.net.look(p.route)
+		held, routes := p.net.isHeld(p.route)
 		p.mu.Lock()
-		until := p.mu.readBy
+		until := p.mu.readDeadline
 		n, err := p.takeLocked(b, held, &until)
 		changed := p.mu.changed
 		p.mu.Unlock()
@@ -121,7 +121,7 @@ func (p *pipe) takeLocked(b []byte, held bool, until *time.Time) (int, error) {
 	case p.mu.closed:
 		return 0, net.ErrClosed
 	}
-	if err := passed(p.mu.readBy); err != nil {
+	if err := checkDeadline(p.mu.readDeadline); err != nil {
 		return 0, err
 	}
 	if held {
@@ -150,7 +150,7 @@ func (p *pipe) takeLocked(b []byte, held bool, until *time.Time) (int, error) {
 }
 
 // passed is the error of a deadline that is over; zero is none.
-func passed(deadline time.Time) error {
+func checkDeadline(deadline time.Time) error {
 	if !deadline.IsZero() && !time.Now().Before(deadline) {
 		return os.ErrDeadlineExceeded
 	}
@@ -222,11 +222,11 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.in.update(func() { c.in.mu.readBy = t })
+	c.in.update(func() { c.in.mu.readDeadline = t })
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.out.update(func() { c.out.mu.wrtBy = t })
+	c.out.update(func() { c.out.mu.writeDeadline = t })
 	return nil
 }

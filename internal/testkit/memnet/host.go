@@ -40,14 +40,14 @@ func (h Host) Listen(address string) (net.Listener, error) {
 
 // Dial connects to another host. While the way there or back is held it waits.
 func (h Host) Dial(ctx context.Context, address string) (net.Conn, error) {
-	there, back := route{h.name, hostOf(address)}, route{hostOf(address), h.name}
+	forward, back := route{h.name, hostOf(address)}, route{hostOf(address), h.name}
 	for {
-		held, changed := h.net.look(there)
+		held, changed := h.net.isHeld(forward)
 		if !held {
-			held, changed = h.net.look(back)
+			held, changed = h.net.isHeld(back)
 		}
 		if !held {
-			return h.connect(ctx, address, there, back)
+			return h.connect(ctx, address, forward, back)
 		}
 		select {
 		case <-changed:
@@ -57,7 +57,7 @@ func (h Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-func (h Host) connect(ctx context.Context, address string, there, back route) (net.Conn, error) {
+func (h Host) connect(ctx context.Context, address string, forward, back route) (net.Conn, error) {
 	n := h.net
 	n.mu.Lock()
 	l := n.mu.listeners[address]
@@ -65,23 +65,23 @@ func (h Host) connect(ctx context.Context, address string, there, back route) (n
 	if l == nil {
 		return nil, fmt.Errorf("dial %s: %w", address, errRefused)
 	}
-	to, from := newPipe(n, there), newPipe(n, back)
-	ours := &conn{net: n, route: there, remote: addr(address), in: from, out: to}
-	theirs := &conn{net: n, route: back, remote: addr(h.name + ":0"), in: to, out: from}
+	to, from := newPipe(n, forward), newPipe(n, back)
+	local := &conn{net: n, route: forward, remote: addr(address), in: from, out: to}
+	remote := &conn{net: n, route: back, remote: addr(h.name + ":0"), in: to, out: from}
 	n.mu.Lock()
-	n.mu.conns[ours], n.mu.conns[theirs] = struct{}{}, struct{}{}
+	n.mu.conns[local], n.mu.conns[remote] = struct{}{}, struct{}{}
 	n.mu.Unlock()
 	var err error
 	select {
-	case l.backlog <- theirs:
-		return ours, nil
+	case l.backlog <- remote:
+		return local, nil
 	case <-l.done:
 		err = fmt.Errorf("dial %s: %w", address, errRefused)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	ours.abort()
-	theirs.abort()
+	local.abort()
+	remote.abort()
 	return nil, err
 }
 

@@ -33,15 +33,15 @@ var errRefused = errors.New("connection refused")
 type Net struct {
 	mu struct {
 		sync.Mutex
-		rng       *rand.Rand
-		listeners map[string]*listener
-		conns     map[*conn]struct{}
-		held      map[route]bool
-		delays    map[route]span
-		rates     map[route]int // bytes a second; 0: no bound
-		usual     span
-		port      int
-		changed   chan struct{} // closed when a hold begins or ends
+		rng          *rand.Rand
+		listeners    map[string]*listener
+		conns        map[*conn]struct{}
+		held         map[route]bool
+		delays       map[route]span
+		rates        map[route]int // bytes a second; 0: no bound
+		defaultDelay span
+		port         int
+		changed      chan struct{} // closed when a hold begins or ends
 	}
 }
 
@@ -60,7 +60,7 @@ func New(seed uint64) *Net {
 	n.mu.held = make(map[route]bool)
 	n.mu.delays = make(map[route]span)
 	n.mu.rates = make(map[route]int)
-	n.mu.usual = span{50 * time.Microsecond, 2 * time.Millisecond}
+	n.mu.defaultDelay = span{50 * time.Microsecond, 2 * time.Millisecond}
 	n.mu.port = 40000
 	n.mu.changed = make(chan struct{})
 	return n
@@ -144,19 +144,19 @@ func (n *Net) breakAll(which func(*conn) bool) {
 }
 
 // look tells whether a route is held, and gives what is closed when that changes.
-func (n *Net) look(r route) (held bool, changed <-chan struct{}) {
+func (n *Net) isHeld(r route) (held bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.held[r], n.mu.changed
 }
 
 // travel chooses a time of travel, and gives the rate.
-func (n *Net) travel(r route) (time.Duration, int) {
+func (n *Net) delayAndRate(r route) (time.Duration, int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s, ok := n.mu.delays[r]
 	if !ok {
-		s = n.mu.usual
+		s = n.mu.defaultDelay
 	}
 	return s.least + time.Duration(n.mu.rng.Int64N(int64(s.most-s.least)+1)), n.mu.rates[r]
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // joined gives both ends of a connection from a to b.
-func joined(t *testing.T, n *Net) (a, b net.Conn) {
+func connPair(t *testing.T, n *Net) (a, b net.Conn) {
 	t.Helper()
 	l, err := n.Host("b").Listen("b:0")
 	if err != nil {
@@ -41,7 +41,7 @@ func TestDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)
 		n.Delay("a", "b", 30*time.Millisecond, 30*time.Millisecond)
-		a, b := joined(t, n)
+		a, b := connPair(t, n)
 		began := time.Now()
 		if _, err := a.Write([]byte("hello")); err != nil {
 			t.Fatal(err)
@@ -62,7 +62,7 @@ func TestDelay(t *testing.T) {
 func TestHoldIsOneWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)
-		a, b := joined(t, n)
+		a, b := connPair(t, n)
 		n.Hold("a", "b", true)
 		_, _ = a.Write([]byte("late"))
 		_, _ = b.Write([]byte("now"))
@@ -83,7 +83,7 @@ func TestHoldIsOneWay(t *testing.T) {
 
 func TestWindowBlocksTheWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _ := joined(t, New(1))
+		a, _ := connPair(t, New(1))
 		_ = a.SetWriteDeadline(time.Now().Add(time.Second))
 		n, err := a.Write(make([]byte, Window+1))
 		if n != Window || !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -95,7 +95,7 @@ func TestWindowBlocksTheWriter(t *testing.T) {
 func TestResetAndKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)
-		a, b := joined(t, n)
+		a, b := connPair(t, n)
 		if n.Conns("a", "b") != 1 {
 			t.Error("one connection")
 		}

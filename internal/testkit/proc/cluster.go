@@ -94,7 +94,7 @@ func New(t testing.TB, s Setup) *Cluster {
 		c.Nodes = append(c.Nodes, n)
 	}
 	if s.Secure {
-		c.certify()
+		c.writeCertificates()
 	}
 	c.Configure(c.Nodes[:min(s.Replicas, s.Nodes)]...)
 	Cleanup(t, c.Nodes)
@@ -102,15 +102,15 @@ func New(t testing.TB, s Setup) *Cluster {
 }
 
 // certify gives each node a certificate beside its configuration.
-func (c *Cluster) certify() {
+func (c *Cluster) writeCertificates() {
 	c.T.Helper()
 	root := ca.New(c.T, "root")
 	for _, n := range c.Nodes {
 		host, _, _ := net.SplitHostPort(n.Link)
-		own := root.Issue(c.T, n.Name, func(c *x509.Certificate) {
+		cert := root.Issue(c.T, n.Name, func(c *x509.Certificate) {
 			c.IPAddresses, c.NotAfter = []net.IP{net.ParseIP(host)}, c.NotAfter.AddDate(1, 0, 0)
 		})
-		ca.File(c.T, filepath.Dir(n.Dir), n.Name+".pem", own.PEM(c.T))
+		ca.File(c.T, filepath.Dir(n.Dir), n.Name+".pem", cert.PEM(c.T))
 		ca.File(c.T, filepath.Dir(n.Dir), "trust.pem", ca.Certificates(root.Cert))
 	}
 }

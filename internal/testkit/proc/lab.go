@@ -15,16 +15,16 @@ import (
 )
 
 // orderTime is how long a node may take to carry out an order.
-const orderTime = 30 * time.Second
+const commandTimeout = 30 * time.Second
 
 // Disk changes what is wrong with the disk of a node of the laboratory: "ok",
 // "eio", "eio-sync", "full", "hang" or "slow", see faultfs.FS.Set. A node that is
 // started has a sound disk.
-func (n *Node) Disk(mode string) error { return n.order("disk " + mode) }
+func (n *Node) Disk(mode string) error { return n.sendCommand("disk " + mode) }
 
 // Clock sets the clock on the wall of a node of the laboratory that much ahead of
 // the true time, or behind it. A node that is started has the true time.
-func (n *Node) Clock(offset time.Duration) error { return n.order("clock " + offset.String()) }
+func (n *Node) Clock(offset time.Duration) error { return n.sendCommand("clock " + offset.String()) }
 
 // PowerCut ends a node of the laboratory as a power cut does: what was not flushed
 // is gone, or with an odd seed a part of it. It waits for the end.
@@ -33,29 +33,29 @@ func (n *Node) PowerCut(seed uint64) error {
 		return nil
 	}
 	_ = n.Resume() // a process that is stopped cannot undo anything
-	err := n.order(fmt.Sprintf("cut %d", seed))
+	err := n.sendCommand(fmt.Sprintf("cut %d", seed))
 	return errors.Join(err, n.Kill())
 }
 
 // A line is the way to a process that can be told what it suffers.
-type line struct {
+type controlConn struct {
 	mu      sync.Mutex
 	conn    net.Conn
-	answers *bufio.Scanner
+	replies *bufio.Scanner
 }
 
 // connect prepares the command for orders. The caller closes theirs when the
 // process runs.
-func (l *line) connect(cmd *exec.Cmd, root string) (theirs *os.File, err error) {
+func (l *controlConn) connect(cmd *exec.Cmd, root string) (childEnd *os.File, err error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("socket for orders: %w", err)
 	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "orders"), os.NewFile(uintptr(fds[1]), "orders")
-	defer ours.Close()
-	conn, err := net.FileConn(ours)
+	parentEnd, childEnd := os.NewFile(uintptr(fds[0]), "orders"), os.NewFile(uintptr(fds[1]), "orders")
+	defer parentEnd.Close()
+	conn, err := net.FileConn(parentEnd)
 	if err != nil {
-		theirs.Close()
+		childEnd.Close()
 		return nil, fmt.Errorf("socket for orders: %w", err)
 	}
 	l.mu.Lock()
@@ -63,28 +63,28 @@ func (l *line) connect(cmd *exec.Cmd, root string) (theirs *os.File, err error) 
 	if l.conn != nil {
 		l.conn.Close()
 	}
-	l.conn, l.answers = conn, bufio.NewScanner(conn)
-	cmd.ExtraFiles = []*os.File{theirs} // the first one is orders.Socket
+	l.conn, l.replies = conn, bufio.NewScanner(conn)
+	cmd.ExtraFiles = []*os.File{childEnd} // the first one is orders.Socket
 	cmd.Env = append(os.Environ(), orders.Root+"="+root)
-	return theirs, nil
+	return childEnd, nil
 }
 
-func (n *Node) order(text string) error {
-	n.line.mu.Lock()
-	defer n.line.mu.Unlock()
-	if n.line.conn == nil {
+func (n *Node) sendCommand(text string) error {
+	n.control.mu.Lock()
+	defer n.control.mu.Unlock()
+	if n.control.conn == nil {
 		return fmt.Errorf("%s: %s: it is no node of the laboratory, or was not started", n.Name, text)
 	}
-	if err := n.line.conn.SetDeadline(time.Now().Add(orderTime)); err != nil {
+	if err := n.control.conn.SetDeadline(time.Now().Add(commandTimeout)); err != nil {
 		return fmt.Errorf("%s: %s: %w", n.Name, text, err)
 	}
-	if _, err := fmt.Fprintln(n.line.conn, text); err != nil {
+	if _, err := fmt.Fprintln(n.control.conn, text); err != nil {
 		return fmt.Errorf("%s: %s: %w", n.Name, text, err)
 	}
-	if !n.line.answers.Scan() {
-		return fmt.Errorf("%s: %s: no answer: %w", n.Name, text, errors.Join(n.line.answers.Err(), os.ErrProcessDone))
+	if !n.control.replies.Scan() {
+		return fmt.Errorf("%s: %s: no answer: %w", n.Name, text, errors.Join(n.control.replies.Err(), os.ErrProcessDone))
 	}
-	if a := n.line.answers.Text(); a != "ok" {
+	if a := n.control.replies.Text(); a != "ok" {
 		return fmt.Errorf("%s: %s: %s", n.Name, text, a)
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 // Lines is the output of a process that a test can wait on. It is kept whole,
 // or, for runs of hours, only its end.
 type Lines struct {
-	keep  int          // lines that are kept at least; 0: all
-	heard func(string) // is given every line, in order; may be nil
+	keep   int          // lines that are kept at least; 0: all
+	onLine func(string) // is given every line, in order; may be nil
 
 	mu      sync.Mutex
 	lines   []string
@@ -25,9 +25,9 @@ func newLines() *Lines { return &Lines{changed: make(chan struct{})} }
 
 // KeepLast gives Lines for Node.Log that hold the last n lines at least, and hand
 // each line to heard as it comes: to write it to a file, or to judge it.
-func KeepLast(n int, heard func(line string)) *Lines {
+func KeepLast(n int, onLine func(line string)) *Lines {
 	l := newLines()
-	l.keep, l.heard = n, heard
+	l.keep, l.onLine = n, onLine
 	return l
 }
 
@@ -38,8 +38,8 @@ func (l *Lines) read(r io.Reader, copyTo io.Writer) {
 		if copyTo != nil {
 			fmt.Fprintln(copyTo, s.Text())
 		}
-		if l.heard != nil {
-			l.heard(s.Text())
+		if l.onLine != nil {
+			l.onLine(s.Text())
 		}
 		l.mu.Lock()
 		l.lines = append(l.lines, s.Text())

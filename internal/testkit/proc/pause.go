@@ -10,7 +10,7 @@ import (
 
 // stopped waits until every thread of a process has stopped. The kernel takes its
 // time on a busy machine, and a thread that still runs can do a lot.
-func stopped(pid int) error {
+func waitStopped(pid int) error {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 		if err != nil {

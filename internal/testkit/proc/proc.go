@@ -35,13 +35,13 @@ type Node struct {
 	Lab  bool        // started in the laboratory, where its disk and clock can be set
 	Fell func(error) // called when the process ends though nobody asked it to; may be nil
 
-	line line // for orders
+	control controlConn // for orders
 
-	mu    sync.Mutex
-	cmd   *exec.Cmd
-	done  chan struct{}
-	err   error
-	asked bool // to end
+	mu            sync.Mutex
+	cmd           *exec.Cmd
+	done          chan struct{}
+	err           error
+	exitRequested bool // to end
 
 	unbalanced error // the wrong balances that were found so far
 }
@@ -69,11 +69,11 @@ func (n *Node) Start() error {
 	// A node outlives no test process, however that ends.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	if n.Lab {
-		theirs, err := n.line.connect(cmd, n.Dir)
+		childEnd, err := n.control.connect(cmd, n.Dir)
 		if err != nil {
 			return err
 		}
-		defer theirs.Close()
+		defer childEnd.Close()
 	}
 	r, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
@@ -96,13 +96,13 @@ func (n *Node) Start() error {
 		w.Close()
 		n.mu.Lock()
 		n.err = err
-		fell := n.Fell
-		if n.asked {
-			fell = nil
+		onExit := n.Fell
+		if n.exitRequested {
+			onExit = nil
 		}
 		n.mu.Unlock()
-		if fell != nil {
-			fell(err)
+		if onExit != nil {
+			onExit(err)
 		}
 		close(done)
 	}()
@@ -111,7 +111,7 @@ func (n *Node) Start() error {
 		w.Close()
 		return err
 	}
-	n.cmd, n.done, n.asked = cmd, done, false
+	n.cmd, n.done, n.exitRequested = cmd, done, false
 	return nil
 }
 
@@ -153,7 +153,7 @@ func (n *Node) signal(s syscall.Signal) error {
 		return fmt.Errorf("%s does not run", n.Name)
 	}
 	if s == syscall.SIGKILL || s == syscall.SIGTERM {
-		n.asked = true
+		n.exitRequested = true
 	}
 	return n.cmd.Process.Signal(s)
 }
@@ -173,7 +173,7 @@ func (n *Node) Pause() error {
 	if err := n.signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return stopped(n.Pid())
+	return waitStopped(n.Pid())
 }
 
 // Resume lets a paused process go on.

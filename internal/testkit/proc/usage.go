@@ -36,7 +36,7 @@ func PeakRSS(pid int) (int64, error) {
 func (n *Node) DiskUsage() (int64, error) { return DiskUsage(n.Dir) }
 
 // ballast is the file that a node holds only to have room when its disk is full.
-const ballast = "BALLAST"
+const reserveFile = "BALLAST"
 
 // DiskUsage gives the bytes that a directory takes on its disk, a file with several
 // names counted once, and a node's ballast not at all. Files may come and go meanwhile.
@@ -44,12 +44,12 @@ func DiskUsage(dir string) (int64, error) {
 	var sum int64
 	seen := map[uint64]bool{}
 	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() == ballast {
-			return ignoreGone(err)
+		if err != nil || d.IsDir() || d.Name() == reserveFile {
+			return ignoreNotExist(err)
 		}
 		info, err := d.Info()
 		if err != nil {
-			return ignoreGone(err)
+			return ignoreNotExist(err)
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
 		if ok && !seen[st.Ino] {
@@ -61,7 +61,7 @@ func DiskUsage(dir string) (int64, error) {
 	return sum, err
 }
 
-func ignoreGone(err error) error {
+func ignoreNotExist(err error) error {
 	if os.IsNotExist(err) {
 		return nil
 	}

@@ -8,8 +8,8 @@ import "strings"
 //	cn=read,cn=orders.$,ou=queue: cn=staff,ou=groups,dc=x
 func Permissions(lines string) string {
 	var b strings.Builder
-	unit := func(name, below string) {
-		b.WriteString("dn: ou=" + name + "," + below + "\nobjectClass: organizationalUnit\nou: " + name + "\n\n")
+	unit := func(name, parent string) {
+		b.WriteString("dn: ou=" + name + "," + parent + "\nobjectClass: organizationalUnit\nou: " + name + "\n\n")
 	}
 	b.WriteString("dn: dc=x\nobjectClass: domain\ndc: x\n\n")
 	unit("groups", "dc=x")
@@ -22,18 +22,18 @@ func Permissions(lines string) string {
 	for _, name := range []string{"staff", "admins"} {
 		b.WriteString("dn: cn=" + name + ",ou=groups,dc=x\nobjectClass: groupOfNames\ncn: " + name + "\nmember: uid=bob,ou=people,dc=x\n\n")
 	}
-	made := map[string]bool{}
+	created := map[string]bool{}
 	for line := range strings.Lines(lines) {
-		place, members, ok := strings.Cut(strings.TrimSpace(line), ": ")
+		dn, members, ok := strings.Cut(strings.TrimSpace(line), ": ")
 		if !ok {
 			continue
 		}
-		right, above, _ := strings.Cut(place, ",")
-		if name, _, nested := strings.Cut(above, ","); nested && !made[above] {
-			made[above] = true
-			b.WriteString("dn: " + above + ",ou=mq,dc=x\nobjectClass: applicationProcess\ncn: " + strings.TrimPrefix(name, "cn=") + "\n\n")
+		permission, parent, _ := strings.Cut(dn, ",")
+		if name, _, nested := strings.Cut(parent, ","); nested && !created[parent] {
+			created[parent] = true
+			b.WriteString("dn: " + parent + ",ou=mq,dc=x\nobjectClass: applicationProcess\ncn: " + strings.TrimPrefix(name, "cn=") + "\n\n")
 		}
-		b.WriteString("dn: " + place + ",ou=mq,dc=x\nobjectClass: groupOfNames\ncn: " + strings.TrimPrefix(right, "cn=") + "\n")
+		b.WriteString("dn: " + dn + ",ou=mq,dc=x\nobjectClass: groupOfNames\ncn: " + strings.TrimPrefix(permission, "cn=") + "\n")
 		for member := range strings.SplitSeq(members, ";") {
 			b.WriteString("member: " + strings.TrimSpace(member) + "\n")
 		}

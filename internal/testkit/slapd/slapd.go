@@ -26,8 +26,8 @@ type Server struct {
 
 // own is the key and the certificate of all servers: a process reads once which certificates it trusts.
 var (
-	once sync.Once
-	own  []byte
+	once      sync.Once
+	serverPEM []byte
 )
 
 // New starts a server with entries, as LDIF. This process trusts its certificate. The test is skipped where
@@ -41,9 +41,9 @@ func New(t *testing.T, entries string) *Server {
 	}
 	s := &Server{dir: t.TempDir()}
 	once.Do(func() {
-		own = (*ca.Pair)(nil).Issue(t, "slapd", func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true }).PEM(t)
+		serverPEM = (*ca.Pair)(nil).Issue(t, "slapd", func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true }).PEM(t)
 	})
-	ca.File(t, s.dir, "own.pem", own)
+	ca.File(t, s.dir, "own.pem", serverPEM)
 	t.Setenv("SSL_CERT_FILE", filepath.Join(s.dir, "own.pem"))
 	ca.File(t, s.dir, "slapd.conf", fmt.Appendf(nil, `include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema

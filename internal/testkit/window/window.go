@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 // A Window is a page of a browser. What it looks for may take its time to appear.
 type Window struct {
@@ -28,11 +28,11 @@ func Open(ctx context.Context, t *testing.T) *Window {
 	if err != nil {
 		t.Skip("there is no browser: make deps installs chromium")
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WSURLReadTimeout(timeout))
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
 	t.Cleanup(stop)
-	ctx, leave := chromedp.NewContext(ctx, chromedp.WithErrorf(func(string, ...any) {}))
-	t.Cleanup(leave)
+	ctx, closeTab := chromedp.NewContext(ctx, chromedp.WithErrorf(func(string, ...any) {}))
+	t.Cleanup(closeTab)
 	if err := chromedp.Run(ctx); err != nil {
 		t.Skipf("the browser does not start on this machine: %v", err)
 	}
@@ -43,9 +43,9 @@ func Open(ctx context.Context, t *testing.T) *Window {
 func (w *Window) Do(actions ...chromedp.Action) {
 	w.t.Helper()
 	if err := chromedp.Run(w.ctx, actions...); err != nil {
-		var seen string
-		_ = chromedp.Run(w.ctx, chromedp.Evaluate(`document.body.innerText`, &seen))
-		w.t.Fatalf("%v; the page says:\n%s", err, seen)
+		var pageText string
+		_ = chromedp.Run(w.ctx, chromedp.Evaluate(`document.body.innerText`, &pageText))
+		w.t.Fatalf("%v; the page says:\n%s", err, pageText)
 	}
 }
 
@@ -62,25 +62,25 @@ func (w *Window) Until(condition string, args ...any) {
 	for i, a := range args {
 		quoted[i] = fmt.Sprintf("%q", a)
 	}
-	w.Do(chromedp.Poll(fmt.Sprintf(condition, quoted...), nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(patience)))
+	w.Do(chromedp.Poll(fmt.Sprintf(condition, quoted...), nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(timeout)))
 }
 
 // See waits until an element has a text in it, in whatever capitals.
-func (w *Window) See(where, text string) {
+func (w *Window) See(selector, text string) {
 	w.t.Helper()
-	w.Until(`[...document.querySelectorAll(%s)].some(e => e.textContent.toLowerCase().includes(%s))`, where, strings.ToLower(text))
+	w.Until(`[...document.querySelectorAll(%s)].some(e => e.textContent.toLowerCase().includes(%s))`, selector, strings.ToLower(text))
 }
 
 // Absent waits until there is no such element.
-func (w *Window) Absent(what string) {
+func (w *Window) Absent(selector string) {
 	w.t.Helper()
-	w.Until(`!document.querySelector(%s)`, what)
+	w.Until(`!document.querySelector(%s)`, selector)
 }
 
 // Click clicks the first element of a kind when it is there.
-func (w *Window) Click(what string) {
+func (w *Window) Click(selector string) {
 	w.t.Helper()
-	w.Until(`(e => e && (e.click(), true))(document.querySelector(%s))`, what)
+	w.Until(`(e => e && (e.click(), true))(document.querySelector(%s))`, selector)
 }
 
 // Press presses the button with a text.

@@ -25,15 +25,15 @@ func DialAMQP(addr string, timeout time.Duration, headers ...string) (*Conn, err
 	if err != nil {
 		return nil, err
 	}
-	t := &linked{Conn: nc, r: codec.NewReader(nc), name: "ID:test-" + rand.Text(), receipts: map[uint32]string{}, acks: map[uint32]string{}, txs: map[string][]byte{},
-		subs: map[uint32]*subscriber{}, came: make(chan struct{}, 1), declared: make(chan []byte, 1), gone: make(chan struct{})}
+	t := &amqpAdapter{Conn: nc, r: codec.NewReader(nc), name: "ID:test-" + rand.Text(), receipts: map[uint32]string{}, acks: map[uint32]string{}, txs: map[string][]byte{},
+		subs: map[uint32]*subscriber{}, readable: make(chan struct{}, 1), declared: make(chan []byte, 1), closed: make(chan struct{})}
 	if err := errors.Join(nc.SetDeadline(time.Now().Add(timeout)), t.login(pairs(headers)), nc.SetDeadline(time.Time{})); err != nil {
 		nc.Close()
 		return nil, err
 	}
-	t.work.Go(t.read)
-	t.work.Go(t.live)
-	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: silence}, nil
+	t.workers.Go(t.read)
+	t.workers.Go(t.keepAlive)
+	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeout}, nil
 }
 
 // The handles of the links that every connection has.
@@ -44,15 +44,15 @@ const (
 )
 
 // linked is a connection on which one side speaks STOMP and the other AMQP. Write takes whole frames.
-type linked struct {
+type amqpAdapter struct {
 	net.Conn
 	r        *codec.Reader
 	name     string        // what the ids of its messages begin with
-	came     chan struct{} // something was added to inbox, or failed was set
+	readable chan struct{} // something was added to inbox, or failed was set
 	declared chan []byte   // the id of a transaction that Write waits for
 	once     sync.Once
-	gone     chan struct{}
-	work     sync.WaitGroup
+	closed   chan struct{}
+	workers  sync.WaitGroup
 
 	mu       sync.Mutex
 	inbox    []byte // frames that were not read yet
@@ -71,13 +71,13 @@ type subscriber struct {
 	handle, prefetch uint32
 	id, mode, from   string
 	opened, closed   string   // receipts for its begin and its end
-	got              uint32   // messages
-	has              []uint32 // deliveries that are not acknowledged
-	part             []byte   // of a message whose end has not come
+	deliveryCount    uint32   // messages
+	unacked          []uint32 // deliveries that are not acknowledged
+	partial          []byte   // of a message whose end has not come
 	current          uint32   // its delivery
 }
 
-func (t *linked) login(headers map[string]string) error {
+func (t *amqpAdapter) login(headers map[string]string) error {
 	b := []byte(codec.ProtocolSASL)
 	b = codec.AppendSASL(b, &codec.Init{Mechanism: "PLAIN", InitialResponse: []byte("\x00" + headers["login"] + "\x00" + headers["passcode"])})
 	if _, err := t.Conn.Write(b); err != nil {
@@ -101,7 +101,7 @@ func (t *linked) login(headers map[string]string) error {
 	if client == "" {
 		client = "test-" + rand.Text()
 	}
-	b = codec.AppendFrame([]byte(codec.ProtocolAMQP), 0, &codec.Open{ContainerID: client, IdleTimeout: codec.Some(uint32(silence.Milliseconds() * 2 / 3))}, nil)
+	b = codec.AppendFrame([]byte(codec.ProtocolAMQP), 0, &codec.Open{ContainerID: client, IdleTimeout: codec.Some(uint32(idleTimeout.Milliseconds() * 2 / 3))}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Begin{IncomingWindow: window, OutgoingWindow: window}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Attach{Name: "relay", Handle: relayLink, Source: &codec.Source{}, Target: &codec.Target{}, InitialDeliveryCount: codec.Some[uint32](0)}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Attach{Name: "transactions", Handle: coordinatorLink, Source: &codec.Source{}, Coordinator: &codec.Coordinator{}, InitialDeliveryCount: codec.Some[uint32](0)}, nil)
@@ -130,7 +130,7 @@ func (t *linked) login(headers map[string]string) error {
 const window = 1<<31 - 1 // transfers
 
 // live shows the broker that this side is there.
-func (t *linked) live() {
+func (t *amqpAdapter) keepAlive() {
 	tick := time.NewTicker(5 * time.Second)
 	defer tick.Stop()
 	for {
@@ -142,22 +142,22 @@ func (t *linked) live() {
 			if err != nil {
 				return
 			}
-		case <-t.gone:
+		case <-t.closed:
 			return
 		}
 	}
 }
 
 // Close breaks the connection.
-func (t *linked) Close() error {
+func (t *amqpAdapter) Close() error {
 	err := t.Conn.Close()
-	t.once.Do(func() { close(t.gone) })
-	t.work.Wait()
+	t.once.Do(func() { close(t.closed) })
+	t.workers.Wait()
 	return err
 }
 
 // SetReadDeadline is about what Read waits for.
-func (t *linked) SetReadDeadline(at time.Time) error {
+func (t *amqpAdapter) SetReadDeadline(at time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.deadline = at
@@ -165,7 +165,7 @@ func (t *linked) SetReadDeadline(at time.Time) error {
 }
 
 // Read returns the bytes of what the broker says.
-func (t *linked) Read(b []byte) (int, error) {
+func (t *amqpAdapter) Read(b []byte) (int, error) {
 	for {
 		t.mu.Lock()
 		n := copy(b, t.inbox)
@@ -182,7 +182,7 @@ func (t *linked) Read(b []byte) (int, error) {
 			late = time.After(time.Until(deadline))
 		}
 		select {
-		case <-t.came:
+		case <-t.readable:
 		case <-late:
 			return 0, os.ErrDeadlineExceeded
 		}
@@ -190,22 +190,22 @@ func (t *linked) Read(b []byte) (int, error) {
 }
 
 // read translates what comes until the connection ends.
-func (t *linked) read() {
+func (t *amqpAdapter) read() {
 	for {
 		f, err := t.r.Read()
-		var said []byte
+		var frames []byte
 		if err == nil {
-			said, err = t.frame(&f)
+			frames, err = t.frame(&f)
 		}
 		t.mu.Lock()
-		t.inbox = append(t.inbox, said...)
+		t.inbox = append(t.inbox, frames...)
 		if err != nil {
 			t.failed = err
 			close(t.declared)
 		}
 		t.mu.Unlock()
 		select {
-		case t.came <- struct{}{}:
+		case t.readable <- struct{}{}:
 		default:
 		}
 		if err != nil {
@@ -215,7 +215,7 @@ func (t *linked) read() {
 }
 
 // frame returns what STOMP has for a frame of the broker.
-func (t *linked) frame(f *codec.Frame) ([]byte, error) {
+func (t *amqpAdapter) frame(f *codec.Frame) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch b := f.Body.(type) {
@@ -246,14 +246,14 @@ func (t *linked) frame(f *codec.Frame) ([]byte, error) {
 }
 
 // outcome tells what became of messages and acknowledgements. mu is held.
-func (t *linked) outcome(d *codec.Disposition) []byte {
+func (t *amqpAdapter) outcome(d *codec.Disposition) []byte {
 	waiting := t.receipts
 	if d.Role == codec.RoleSender {
 		waiting = t.acks
 	}
-	said := []byte{'\n'}
+	frames := []byte{'\n'}
 	if _, open := d.State.(*codec.TransactionalState); open && d.Role == codec.RoleSender {
-		return said // what a transaction has may be acknowledged again after its end, and only that has a receipt
+		return frames // what a transaction has may be acknowledged again after its end, and only that has a receipt
 	}
 	for id := d.First; id != d.Last.Or(d.First)+1; id++ {
 		receipt, wanted := waiting[id]
@@ -262,38 +262,38 @@ func (t *linked) outcome(d *codec.Disposition) []byte {
 		case *codec.Declared:
 			t.declared <- state.TxnID
 		case *codec.Rejected:
-			said = Append(said, "ERROR", nil, "receipt-id", receipt, "message", fmt.Sprint(state.Error))
+			frames = Append(frames, "ERROR", nil, "receipt-id", receipt, "message", fmt.Sprint(state.Error))
 		default:
 			if wanted {
-				said = Append(said, "RECEIPT", nil, "receipt-id", receipt)
+				frames = Append(frames, "RECEIPT", nil, "receipt-id", receipt)
 			}
 		}
 	}
-	return said
+	return frames
 }
 
 // transfer collects the parts of a message. mu is held.
-func (t *linked) transfer(b *codec.Transfer, payload []byte) ([]byte, error) {
+func (t *amqpAdapter) transfer(b *codec.Transfer, payload []byte) ([]byte, error) {
 	t.received++
 	s := t.subs[b.Handle]
 	if s == nil {
 		return nil, fmt.Errorf("a message on link %d, which does not exist", b.Handle)
 	}
-	if s.part == nil {
+	if s.partial == nil {
 		s.current = b.DeliveryID.Value
 	}
-	if s.part = append(s.part, payload...); b.More {
+	if s.partial = append(s.partial, payload...); b.More {
 		return []byte{'\n'}, nil
 	}
-	m, err := codec.DecodeMessage(s.part)
-	s.part = nil
+	m, err := codec.DecodeMessage(s.partial)
+	s.partial = nil
 	if err != nil {
 		return nil, err
 	}
-	s.got++
-	s.has = append(s.has, s.current)
+	s.deliveryCount++
+	s.unacked = append(s.unacked, s.current)
 	if s.mode == "auto" {
-		if err := t.settle(s, len(s.has), &codec.Disposition{Settled: true, State: &codec.Accepted{}}); err != nil {
+		if err := t.settle(s, len(s.unacked), &codec.Disposition{Settled: true, State: &codec.Accepted{}}); err != nil {
 			return nil, err
 		}
 	}
@@ -326,26 +326,26 @@ func bodyOf(m *codec.Message) []byte {
 }
 
 // settle says the same of the first n deliveries that a subscriber has, and lets as many more come. mu is held.
-func (t *linked) settle(s *subscriber, n int, d *codec.Disposition) error {
+func (t *amqpAdapter) settle(s *subscriber, n int, d *codec.Disposition) error {
 	var b []byte
-	for _, id := range s.has[:n] {
+	for _, id := range s.unacked[:n] {
 		one := *d
 		one.Role, one.First = codec.RoleReceiver, id
 		b = codec.AppendFrame(b, 0, &one, nil)
 	}
-	s.has = slices.Delete(s.has, 0, n)
+	s.unacked = slices.Delete(s.unacked, 0, n)
 	_, err := t.Conn.Write(codec.AppendFrame(b, 0, t.credit(s), nil))
 	return err
 }
 
 // credit lets a subscriber have its prefetch. mu is held.
-func (t *linked) credit(s *subscriber) *codec.Flow {
+func (t *amqpAdapter) credit(s *subscriber) *codec.Flow {
 	return &codec.Flow{NextIncomingID: codec.Some(t.received + 1), IncomingWindow: window, OutgoingWindow: window, NextOutgoingID: t.sent, Handle: codec.Some(s.handle),
-		DeliveryCount: codec.Some(s.got), LinkCredit: codec.Some(s.prefetch - min(uint32(len(s.has)), s.prefetch))}
+		DeliveryCount: codec.Some(s.deliveryCount), LinkCredit: codec.Some(s.prefetch - min(uint32(len(s.unacked)), s.prefetch))}
 }
 
 // Write takes the frames of a client.
-func (t *linked) Write(b []byte) (int, error) {
+func (t *amqpAdapter) Write(b []byte) (int, error) {
 	frames := &Conn{r: bufio.NewReader(bytes.NewReader(b))}
 	for {
 		f, err := frames.Read()
@@ -353,7 +353,7 @@ func (t *linked) Write(b []byte) (int, error) {
 			return len(b), nil
 		}
 		if err == nil {
-			err = t.say(f)
+			err = t.sendFrame(f)
 		}
 		if err != nil {
 			return 0, err
@@ -361,7 +361,7 @@ func (t *linked) Write(b []byte) (int, error) {
 	}
 }
 
-func (t *linked) say(f *Frame) error {
+func (t *amqpAdapter) sendFrame(f *Frame) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := f.Headers
@@ -372,13 +372,13 @@ func (t *linked) say(f *Frame) error {
 			return err
 		}
 		m.Properties.MessageID = t.name + "-" + strconv.FormatUint(uint64(t.sent), 10)
-		return t.send(relayLink, codec.AppendMessage(nil, m), h["receipt"], t.within(h["transaction"], nil))
+		return t.send(relayLink, codec.AppendMessage(nil, m), h["receipt"], t.withTransaction(h["transaction"], nil))
 	case "BEGIN":
 		return t.begin(h)
 	case "COMMIT", "ABORT":
 		id := t.txs[h["transaction"]]
 		delete(t.txs, h["transaction"])
-		return t.order(&codec.Discharge{TxnID: id, Fail: f.Command == "ABORT"}, h["receipt"])
+		return t.sendToCoordinator(&codec.Discharge{TxnID: id, Fail: f.Command == "ABORT"}, h["receipt"])
 	case "SUBSCRIBE":
 		return t.subscribe(h)
 	case "UNSUBSCRIBE":
@@ -396,7 +396,7 @@ func (t *linked) say(f *Frame) error {
 }
 
 // send transfers a message. mu is held.
-func (t *linked) send(link uint32, message []byte, receipt string, state codec.State) error {
+func (t *amqpAdapter) send(link uint32, message []byte, receipt string, state codec.State) error {
 	id := t.sent
 	t.sent++
 	if receipt != "" {
@@ -408,13 +408,13 @@ func (t *linked) send(link uint32, message []byte, receipt string, state codec.S
 }
 
 // order sends a message to the coordinator. mu is held.
-func (t *linked) order(v codec.Composite, receipt string) error {
+func (t *amqpAdapter) sendToCoordinator(v codec.Composite, receipt string) error {
 	return t.send(coordinatorLink, codec.AppendMessage(nil, &codec.Message{Body: codec.Value{Value: v}}), receipt, nil)
 }
 
 // begin waits for the id of a transaction. mu is held, but while it waits.
-func (t *linked) begin(h map[string]string) error {
-	if err := t.order(&codec.Declare{}, ""); err != nil {
+func (t *amqpAdapter) begin(h map[string]string) error {
+	if err := t.sendToCoordinator(&codec.Declare{}, ""); err != nil {
 		return err
 	}
 	t.mu.Unlock()
@@ -428,7 +428,7 @@ func (t *linked) begin(h map[string]string) error {
 }
 
 // within returns a state, within a transaction if there is one of that name. mu is held.
-func (t *linked) within(transaction string, state codec.State) codec.State {
+func (t *amqpAdapter) withTransaction(transaction string, state codec.State) codec.State {
 	if id, ok := t.txs[transaction]; ok {
 		return &codec.TransactionalState{TxnID: id, Outcome: state}
 	}
@@ -480,7 +480,7 @@ func messageOf(f *Frame) (*codec.Message, error) {
 	return m, nil
 }
 
-func (t *linked) subscriber(id string) *subscriber {
+func (t *amqpAdapter) subscriber(id string) *subscriber {
 	for _, s := range t.subs {
 		if s.id == id {
 			return s
@@ -490,7 +490,7 @@ func (t *linked) subscriber(id string) *subscriber {
 }
 
 // subscribe attaches a link. mu is held.
-func (t *linked) subscribe(h map[string]string) error {
+func (t *amqpAdapter) subscribe(h map[string]string) error {
 	from, err := address(h["destination"])
 	if err != nil {
 		return err
@@ -519,7 +519,7 @@ func (t *linked) subscribe(h map[string]string) error {
 
 // acknowledge translates ACK and NACK. In mode "client" an ACK is for all before it, too. What is acknowledged in a
 // transaction stays with this side until that ends. mu is held.
-func (t *linked) acknowledge(f *Frame) error {
+func (t *amqpAdapter) acknowledge(f *Frame) error {
 	n, err := strconv.ParseUint(f.Headers["id"], 10, 32)
 	if err != nil {
 		return fmt.Errorf("%s of %q: %w", f.Command, f.Headers["id"], err)
@@ -529,22 +529,22 @@ func (t *linked) acknowledge(f *Frame) error {
 	if f.Command == "NACK" {
 		state = &codec.Rejected{}
 	}
-	state = t.within(f.Headers["transaction"], state)
+	state = t.withTransaction(f.Headers["transaction"], state)
 	_, open := state.(*codec.TransactionalState)
 	if f.Headers["receipt"] != "" {
 		t.acks[id], open = f.Headers["receipt"], true
 	}
 	d := &codec.Disposition{State: state, Settled: !open}
 	for _, s := range t.subs {
-		i := slices.Index(s.has, id)
+		i := slices.Index(s.unacked, id)
 		switch {
 		case i < 0:
 		case s.mode == "client":
 			return t.settle(s, i+1, d)
 		default:
-			s.has[0], s.has[i] = s.has[i], s.has[0]
+			s.unacked[0], s.unacked[i] = s.unacked[i], s.unacked[0]
 			err := t.settle(s, 1, d)
-			slices.Sort(s.has)
+			slices.Sort(s.unacked)
 			return err
 		}
 	}

@@ -31,17 +31,17 @@ type Client struct {
 }
 
 const (
-	clientSilence  = time.Minute      // how long a Client waits for a heart-beat
-	clientPatience = 30 * time.Second // and for its login
+	clientIdleTimeout = time.Minute      // how long a Client waits for a heart-beat
+	loginTimeout      = 30 * time.Second // and for its login
 )
 
 // DialClient connects and logs in, with further headers of CONNECT.
 func DialClient(addr string, headers ...string) (*Client, error) {
-	conn, err := Dial(addr, clientPatience, headers...)
+	conn, err := Dial(addr, loginTimeout, headers...)
 	if err != nil {
 		return nil, err
 	}
-	conn.idle = clientSilence
+	conn.idle = clientIdleTimeout
 	c := &Client{conn: conn, messages: map[string][]*Frame{}, receipts: map[string]bool{}, changed: make(chan struct{})}
 	go c.read()
 	return c, nil

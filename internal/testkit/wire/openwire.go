@@ -28,26 +28,26 @@ func DialOpenWire(addr string, timeout time.Duration, headers ...string) (*Conn,
 	if err != nil {
 		return nil, err
 	}
-	t := &translation{Conn: nc, r: codec.NewReader(nc), e: codec.NewEncoder(), id: "ID:test-" + rand.Text(),
-		receipts: map[int32]string{}, txs: map[string]int64{}, consumers: map[string]*consumer{}, acks: map[string]*ack{}, gone: make(chan struct{})}
+	t := &openWireAdapter{Conn: nc, r: codec.NewReader(nc), e: codec.NewEncoder(), id: "ID:test-" + rand.Text(),
+		receipts: map[int32]string{}, txs: map[string]int64{}, consumers: map[string]*consumer{}, acks: map[string]*ack{}, closed: make(chan struct{})}
 	if err := errors.Join(nc.SetDeadline(time.Now().Add(timeout)), t.login(pairs(headers)), nc.SetDeadline(time.Time{})); err != nil {
 		nc.Close()
 		return nil, err
 	}
-	t.work.Go(t.live)
-	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: silence}, nil
+	t.workers.Go(t.keepAlive)
+	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeout}, nil
 }
 
 // A translation is a connection on which one side speaks STOMP and the other OpenWire. Write
 // takes whole frames.
-type translation struct {
+type openWireAdapter struct {
 	net.Conn
-	r    *codec.Reader
-	id   string // of the connection
-	left []byte // of the last frame, not read yet
-	once sync.Once
-	gone chan struct{}
-	work sync.WaitGroup
+	r       *codec.Reader
+	id      string // of the connection
+	unread  []byte // of the last frame, not read yet
+	once    sync.Once
+	closed  chan struct{}
+	workers sync.WaitGroup
 
 	mu        sync.Mutex
 	e         *codec.Encoder
@@ -75,7 +75,7 @@ type ack struct {
 }
 
 // remembered is how many deliveries an ACK may refer to.
-const remembered = 10_000
+const maxAcks = 10_000
 
 func pairs(headers []string) map[string]string {
 	m := map[string]string{}
@@ -88,14 +88,14 @@ func pairs(headers []string) map[string]string {
 }
 
 // login agrees on the format and begins a session with a producer.
-func (t *translation) login(headers map[string]string) error {
-	mine := codec.Options{Version: codec.Newest, Tight: true, Cache: true, CacheSize: 1024, MaxFrameSize: math.MaxInt64,
-		MaxInactivityDuration: silence.Milliseconds(), MaxInactivityDurationInitialDelay: 10_000}
-	info, err := mine.Info()
+func (t *openWireAdapter) login(headers map[string]string) error {
+	local := codec.Options{Version: codec.Newest, Tight: true, Cache: true, CacheSize: 1024, MaxFrameSize: math.MaxInt64,
+		MaxInactivityDuration: idleTimeout.Milliseconds(), MaxInactivityDurationInitialDelay: 10_000}
+	info, err := local.Info()
 	if err != nil {
 		return err
 	}
-	if err := t.say(info); err != nil {
+	if err := t.send(info); err != nil {
 		return err
 	}
 	d, err := t.r.Read()
@@ -106,17 +106,17 @@ func (t *translation) login(headers map[string]string) error {
 	if !ok {
 		return fmt.Errorf("%v instead of WireFormatInfo", d.Type())
 	}
-	theirs, err := answer.Options()
+	remote, err := answer.Options()
 	if err != nil {
 		return err
 	}
-	agreed := codec.Agree(mine, theirs)
+	agreed := codec.Agree(local, remote)
 	t.r.Use(agreed)
 	t.e.Use(agreed)
 	if t.client = headers["client-id"]; t.client == "" {
 		t.client = t.id
 	}
-	if err := t.say(&codec.ConnectionInfo{Head: t.head("login"), ConnectionID: &codec.ConnectionID{Value: t.id}, ClientID: t.client,
+	if err := t.send(&codec.ConnectionInfo{Head: t.head("login"), ConnectionID: &codec.ConnectionID{Value: t.id}, ClientID: t.client,
 		UserName: headers["login"], Password: headers["passcode"], FaultTolerant: true}); err != nil {
 		return err
 	}
@@ -128,24 +128,24 @@ func (t *translation) login(headers map[string]string) error {
 		case strings.HasPrefix(string(f), "ERROR"):
 			return fmt.Errorf("%s", f)
 		case strings.HasPrefix(string(f), "RECEIPT"):
-			return t.say(&codec.SessionInfo{SessionID: &codec.SessionID{ConnectionID: t.id, Value: 1}}, &codec.ProducerInfo{ProducerID: t.producer()})
+			return t.send(&codec.SessionInfo{SessionID: &codec.SessionID{ConnectionID: t.id, Value: 1}}, &codec.ProducerInfo{ProducerID: t.producer()})
 		}
 	}
 }
 
-func (t *translation) producer() *codec.ProducerID {
+func (t *openWireAdapter) producer() *codec.ProducerID {
 	return &codec.ProducerID{ConnectionID: t.id, SessionID: 1, Value: 1}
 }
 
 // say encodes and writes commands at once.
-func (t *translation) say(all ...codec.Data) error {
+func (t *openWireAdapter) send(all ...codec.Data) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.write(all)
 }
 
 // write is say for who holds mu.
-func (t *translation) write(all []codec.Data) (err error) {
+func (t *openWireAdapter) write(all []codec.Data) (err error) {
 	var b []byte
 	for _, d := range all {
 		if b, err = t.e.Append(b, d); err != nil {
@@ -157,31 +157,31 @@ func (t *translation) write(all []codec.Data) (err error) {
 }
 
 // live shows the broker that this side is there.
-func (t *translation) live() {
-	tick := time.NewTicker(silence / 3)
+func (t *openWireAdapter) keepAlive() {
+	tick := time.NewTicker(idleTimeout / 3)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if t.say(&codec.KeepAliveInfo{}) != nil {
+			if t.send(&codec.KeepAliveInfo{}) != nil {
 				return
 			}
-		case <-t.gone:
+		case <-t.closed:
 			return
 		}
 	}
 }
 
 // Close breaks the connection.
-func (t *translation) Close() error {
+func (t *openWireAdapter) Close() error {
 	err := t.Conn.Close()
-	t.once.Do(func() { close(t.gone) })
-	t.work.Wait()
+	t.once.Do(func() { close(t.closed) })
+	t.workers.Wait()
 	return err
 }
 
 // head names a command. An answer is wanted where there is a receipt for it. mu is held.
-func (t *translation) head(receipt string) codec.Head {
+func (t *openWireAdapter) head(receipt string) codec.Head {
 	t.commands++
 	if receipt != "" {
 		t.receipts[t.commands] = receipt
@@ -190,7 +190,7 @@ func (t *translation) head(receipt string) codec.Head {
 }
 
 // Write takes the frames of a client.
-func (t *translation) Write(b []byte) (int, error) {
+func (t *openWireAdapter) Write(b []byte) (int, error) {
 	frames := &Conn{r: bufio.NewReader(bytes.NewReader(b))}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,7 +212,7 @@ func (t *translation) Write(b []byte) (int, error) {
 }
 
 // commandsOf translates a frame. mu is held.
-func (t *translation) commandsOf(f *Frame) ([]codec.Data, error) {
+func (t *openWireAdapter) commandsOf(f *Frame) ([]codec.Data, error) {
 	h := f.Headers
 	switch f.Command {
 	case "SEND":
@@ -241,7 +241,7 @@ func (t *translation) commandsOf(f *Frame) ([]codec.Data, error) {
 	return nil, fmt.Errorf("%s has no translation", f.Command)
 }
 
-func (t *translation) transact(f *Frame) codec.Data {
+func (t *openWireAdapter) transact(f *Frame) codec.Data {
 	name := f.Headers["transaction"]
 	info := &codec.TransactionInfo{Head: t.head(f.Headers["receipt"]), ConnectionID: &codec.ConnectionID{Value: t.id}}
 	switch f.Command {
@@ -259,7 +259,7 @@ func (t *translation) transact(f *Frame) codec.Data {
 }
 
 // transaction returns the identifier of a transaction, nil for none.
-func (t *translation) transaction(name string) codec.TransactionID {
+func (t *openWireAdapter) transaction(name string) codec.TransactionID {
 	n, ok := t.txs[name]
 	if !ok {
 		return nil
@@ -276,7 +276,7 @@ func destination(name string) (*codec.Destination, error) {
 	return nil, fmt.Errorf("destination %q has no translation", name)
 }
 
-func (t *translation) message(f *Frame) (*codec.Message, error) {
+func (t *openWireAdapter) message(f *Frame) (*codec.Message, error) {
 	t.messages++
 	p := t.producer()
 	m := &codec.Message{Head: t.head(f.Headers["receipt"]), Kind: codec.TypeBytesMessage, ProducerID: p, Priority: 4, Timestamp: time.Now().UnixMilli(),
@@ -312,7 +312,7 @@ func (t *translation) message(f *Frame) (*codec.Message, error) {
 	return m, err
 }
 
-func (t *translation) subscribe(h map[string]string) (*codec.ConsumerInfo, error) {
+func (t *openWireAdapter) subscribe(h map[string]string) (*codec.ConsumerInfo, error) {
 	to, err := destination(h["destination"])
 	if err != nil {
 		return nil, err
@@ -332,7 +332,7 @@ func (t *translation) subscribe(h map[string]string) (*codec.ConsumerInfo, error
 }
 
 // acknowledge translates ACK and NACK. In mode "client" an ACK is for all before it, too.
-func (t *translation) acknowledge(f *Frame) (*codec.MessageAck, error) {
+func (t *openWireAdapter) acknowledge(f *Frame) (*codec.MessageAck, error) {
 	a := t.acks[f.Headers["id"]]
 	if a == nil {
 		return nil, fmt.Errorf("%s of %q, which was not delivered", f.Command, f.Headers["id"])
@@ -349,20 +349,20 @@ func (t *translation) acknowledge(f *Frame) (*codec.MessageAck, error) {
 }
 
 // Read returns the bytes of what the broker says.
-func (t *translation) Read(b []byte) (int, error) {
-	for len(t.left) == 0 {
+func (t *openWireAdapter) Read(b []byte) (int, error) {
+	for len(t.unread) == 0 {
 		var err error
-		if t.left, err = t.next(); err != nil {
+		if t.unread, err = t.next(); err != nil {
 			return 0, err
 		}
 	}
-	n := copy(b, t.left)
-	t.left = t.left[n:]
+	n := copy(b, t.unread)
+	t.unread = t.unread[n:]
 	return n, nil
 }
 
 // next waits for a command and returns its frame.
-func (t *translation) next() ([]byte, error) {
+func (t *openWireAdapter) next() ([]byte, error) {
 	d, err := t.r.Read()
 	if err != nil {
 		return nil, err
@@ -380,14 +380,14 @@ func (t *translation) next() ([]byte, error) {
 	return []byte{'\n'}, nil // a sign of life
 }
 
-func (t *translation) receipt(command int32) string {
+func (t *openWireAdapter) receipt(command int32) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	defer delete(t.receipts, command)
 	return t.receipts[command]
 }
 
-func (t *translation) deliver(d *codec.MessageDispatch) ([]byte, error) {
+func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
 	if d.Message == nil || d.ConsumerID == nil {
 		return nil, errors.New("a dispatch without a message")
 	}
@@ -406,7 +406,7 @@ func (t *translation) deliver(d *codec.MessageDispatch) ([]byte, error) {
 	t.delivered++
 	id := strconv.Itoa(t.delivered)
 	t.acks[id] = &ack{consumer: from, to: d.Destination, message: m.MessageID}
-	delete(t.acks, strconv.Itoa(t.delivered-remembered))
+	delete(t.acks, strconv.Itoa(t.delivered-maxAcks))
 	headers := []string{"subscription", subscription, "ack", id, "message-id", m.MessageID.String(), "destination", "/queue/" + d.Destination.Name}
 	if d.RedeliveryCounter > 0 {
 		headers = append(headers, "redelivered", "true")

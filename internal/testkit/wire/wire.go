@@ -32,13 +32,13 @@ type Conn struct {
 // The broker is asked for a heart-beat so often, and given up when nothing
 // came for silence: what a careful client does to notice a host that hangs.
 const (
-	heartBeat = "0,400"
-	silence   = 1200 * time.Millisecond
+	heartBeat   = "0,400"
+	idleTimeout = 1200 * time.Millisecond
 )
 
 // Dial connects and logs in. The deadline covers both.
 func Dial(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
-	return dial(addr, timeout, 64<<10, silence, append([]string{"heart-beat", heartBeat}, headers...))
+	return dial(addr, timeout, 64<<10, idleTimeout, append([]string{"heart-beat", heartBeat}, headers...))
 }
 
 // DialIdle is Dial for one of thousands of connections on which little happens: it

@@ -17,14 +17,14 @@ import (
 //	/198.18.0.1:41234[1](queued=0,recved=12,sent=12,sid=0x100001234,lop=PING,…)
 var session = regexp.MustCompile(`(?m)^\s*/([0-9.]+):\d+\[\d+\]\(.*\bsid=0x([0-9a-f]+)`)
 
-var errOver = errors.New("the session is over")
+var errSessionEnded = errors.New("the session is over")
 
 // Expire ends every session whose client connects from an address, while the
 // client goes on: it hears at its next word that its session has expired, as
 // after a long pause. It gives the number of sessions ended. Servers that cannot
 // be reached are passed over, unless there is no other.
 func (e *Ensemble) Expire(ip string) (int, error) {
-	ended, heard := 0, 0
+	ended, answered := 0, 0
 	var errs []error
 	for _, s := range e.servers {
 		list, err := e.ask(s, "cons")
@@ -32,14 +32,14 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 			errs = append(errs, err)
 			continue
 		}
-		heard++
+		answered++
 		for _, m := range session.FindAllStringSubmatch(list, -1) {
 			id, err := strconv.ParseUint(m[2], 16, 64)
 			if err != nil || m[1] != ip || id == 0 {
 				continue
 			}
 			switch err := e.close(s, int64(id)); {
-			case errors.Is(err, errOver): // only its connection was left
+			case errors.Is(err, errSessionEnded): // only its connection was left
 			case err != nil:
 				return ended, fmt.Errorf("end session %#x: %w", id, err)
 			default:
@@ -47,7 +47,7 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 			}
 		}
 	}
-	if heard == 0 {
+	if answered == 0 {
 		return 0, fmt.Errorf("no server tells its sessions: %w", errors.Join(errs...))
 	}
 	return ended, nil
@@ -73,13 +73,13 @@ func (e *Ensemble) close(s *server, id int64) error {
 	hello = append(hello, password(id)...)
 	answer, err := exchange(c, hello)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return errOver // or it is another server's by now
+		return errSessionEnded // or it is another server's by now
 	}
 	if err != nil {
 		return err
 	}
 	if len(answer) < 16 || binary.BigEndian.Uint64(answer[8:]) != uint64(id) {
-		return errOver
+		return errSessionEnded
 	}
 	// RequestHeader: number of the request, closeSession.
 	_, err = exchange(c, []byte{0, 0, 0, 1, 0xff, 0xff, 0xff, 0xf5})

@@ -19,11 +19,11 @@ import (
 
 // server is one member. Its process is replaced by a start after a kill.
 type server struct {
-	id                   int
-	host                 proc.Host
-	dir                  string
-	client, peer, ballot int // ports
-	secure               int // the client's over TLS
+	id                     int
+	host                   proc.Host
+	dir                    string
+	client, peer, election int // ports
+	secure                 int // the client's over TLS
 
 	mu     sync.Mutex
 	cmd    *exec.Cmd

@@ -81,7 +81,7 @@ func New(t testing.TB, o Options) *Ensemble {
 			p = []int{2181, 2888, 3888, 2281}
 		}
 		e.servers = append(e.servers, &server{
-			id: i + 1, host: host, dir: filepath.Join(e.dir, fmt.Sprintf("zk%d", i+1)), client: p[0], peer: p[1], ballot: p[2], secure: p[3],
+			id: i + 1, host: host, dir: filepath.Join(e.dir, fmt.Sprintf("zk%d", i+1)), client: p[0], peer: p[1], election: p[2], secure: p[3],
 		})
 	}
 	t.Cleanup(e.end)
@@ -119,7 +119,7 @@ func (e *Ensemble) configure(s *server) error {
 		if e.o.Config != "" && other == s {
 			ip = "0.0.0.0" // as the article wants it
 		}
-		fmt.Fprintf(&cfg, "server.%d=%s:%d:%d\n", other.id, ip, other.peer, other.ballot)
+		fmt.Fprintf(&cfg, "server.%d=%s:%d:%d\n", other.id, ip, other.peer, other.election)
 	}
 	if e.o.Root != nil {
 		cfg.WriteString(e.secure(s))

@@ -72,11 +72,11 @@ func wait(t *testing.T, events <-chan zk.Event, state zk.State) {
 }
 
 // until asks a server again and again: nothing outside it tells its state.
-func until(t *testing.T, not string, is func() bool) {
+func until(t *testing.T, failure string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !is(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(3 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("after three minutes %s", not)
+			t.Fatalf("after three minutes %s", failure)
 		}
 	}
 }
