@@ -14,23 +14,23 @@ const (
 	topicPrefix = "topic://"
 )
 
-// destination reads an address as ActiveMQ does: one without a prefix is a queue, whatever the
-// capabilities of its terminus say. Options stand after a "?".
-func destination(address string) (message.Destination, url.Values, error) {
+// parseAddress parses an address as ActiveMQ does. An address without a prefix is a queue,
+// regardless of the capabilities of its terminus. Options follow a "?".
+func parseAddress(address string) (message.Destination, url.Values, error) {
 	base, query, _ := strings.Cut(address, "?")
 	options, err := url.ParseQuery(query)
 	if err != nil {
-		return message.Destination{}, nil, problem(wire.InvalidField, "the options of address %.200q cannot be read", address)
+		return message.Destination{}, nil, newError(wire.InvalidField, "cannot parse the options of address %.200q", address)
 	}
 	d := mapping.ParseAddress(strings.TrimSpace(base))
 	if d.Name == "" {
-		return d, nil, problem(wire.InvalidField, "the address %.200q has no name", address)
+		return d, nil, newError(wire.InvalidField, "address %.200q has no destination name", address)
 	}
 	return d, options, nil
 }
 
-// kindOf returns the capability that tells the kind of a node.
-func kindOf(d message.Destination) wire.Symbol {
+// kindCapability returns the terminus capability for the kind of destination d.
+func kindCapability(d message.Destination) wire.Symbol {
 	switch d.Kind {
 	case message.Topic:
 		return "topic"

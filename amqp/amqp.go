@@ -1,24 +1,25 @@
-// Package amqp holds the conversation with a client that speaks AMQP 1.0: it turns
-// performatives into calls of the broker, what the broker delivers into transfers, and errors
-// into conditions. amqp/wire reads and writes the bytes. Marks such as [AMQP 2.6.7] are part
-// and section of the specification.
+// Package amqp serves AMQP 1.0 client connections. It translates performatives into broker calls,
+// deliveries into transfers, and errors into error conditions. Package amqp/wire encodes and
+// decodes the frames. References such as [AMQP 2.6.7] give the part and section of the
+// specification.
 //
-// # What a disposition means
+// # Dispositions
 //
-// A message is accepted after the broker has said that the majority holds it. When the broker
-// does not know what became of it, nothing is answered: the connection ends, and the client's
-// own failover resolves it.
+// A message is settled as accepted after the broker has confirmed that a majority of the nodes has
+// stored it. If the outcome is unknown, no disposition is sent. The connection is closed instead,
+// and the client's failover logic resolves the outcome.
 //
-// # Who is who
+// # Terminology
 //
-// A link has a sender and a receiver, and the client may be either. Here its ends are called after
-// what the client does: a producer sends to the broker, a consumer gets from it.
+// A link has a sender and a receiver, and the client may be either. This package names a link after
+// the client's role: a producer sends messages to the broker, and a consumer receives messages from
+// the broker.
 //
 // # Goroutines
 //
-// An idle connection has one goroutine, which waits for the client's bytes. A second one exists
-// while there is something to write. A third takes the reading over while a message is held back by
-// flow control (package duplex).
+// An idle connection has one goroutine, which reads from the client. A second goroutine runs while
+// there is data to write. A third takes over reading while a message is blocked by flow control
+// (see package duplex).
 package amqp
 
 import (
@@ -30,53 +31,54 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// Broker is what a conversation needs of the broker: to be let in.
+// Broker has the broker methods that authenticate and register a connection.
 type Broker interface {
 	LogIn(broker.ConnInfo) (*broker.Login, error)
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
 }
 
-// Options say how to talk. The zero value is usable.
+// Options configure a connection. The zero value is usable.
 type Options struct {
-	// BrokerName is the container id that clients are told; "localhost" if empty.
+	// BrokerName is the container id sent to clients. The default is "localhost".
 	BrokerName string
-	// Version is the product's.
+	// Version is the product version sent to clients.
 	Version string
-	// UserIDs has consumers told who sent a message, in JMSXUserID.
+	// UserIDs enables JMSXUserID, which shows consumers the authenticated sender of each message.
 	UserIDs bool
-	// Leased reports whether this node may deliver and confirm just now [M8]; nil is always. It is
-	// asked right before anything of that is written; while it says no, that waits.
+	// Leased reports whether this node currently holds the lease to deliver and confirm messages
+	// [M8]. It is called just before a delivery or confirmation is written, and the write waits
+	// while it returns false. If Leased is nil, the lease is always held.
 	Leased func() bool
-	// Steal lets a client take its client id from another connection, which is ended,
-	// instead of being refused.
+	// Steal lets a new connection take over a client id that is in use. The old connection is
+	// closed. Without Steal, the new connection is refused.
 	Steal bool
-	// WithoutSASL lets clients in that begin without a SASL exchange, as anonymous ones.
+	// WithoutSASL accepts clients that skip the SASL exchange, and treats them as anonymous.
 	WithoutSASL bool
-	// Inactivity is how long a client may be silent; 30 s if zero, for ever if negative.
+	// Inactivity is the idle timeout. Zero means 30 s, and a negative value disables the timeout.
 	Inactivity time.Duration
-	// MaxFrame bounds a frame, in bytes; 1 MiB if zero.
+	// MaxFrame is the maximum frame size in bytes. The default is 1 MiB.
 	MaxFrame int
-	// MaxMessage bounds a message, in bytes; 100 MiB if zero.
+	// MaxMessage is the maximum message size in bytes. The default is 100 MiB.
 	MaxMessage int
-	// Credit is how many messages a producer may send ahead of their confirmations; 1000 if zero.
+	// Credit is the maximum number of unconfirmed messages per producer. The default is 1000.
 	Credit int
-	// Unsettled is how many messages a client may have in a session before it gets no more until it settles
-	// some; 250,000 if zero.
+	// Unsettled is the number of unsettled deliveries in a session at which delivery pauses until
+	// the client settles some. The default is 250,000.
 	Unsettled int
 	// UnsettledBytes is how many bytes of non-persistent messages a connection may have unsettled before
 	// delivery pauses; 64 MiB if zero.
 	UnsettledBytes int
-	// Transformer says how messages are kept: "jms", "native" or "raw"; "jms" if empty.
+	// Transformer selects how messages are stored: "jms" (the default), "native" or "raw".
 	Transformer string
-	// MaxConsumers and MaxProducers bound what a connection has at the same time; 0 is
-	// unlimited.
+	// MaxConsumers and MaxProducers limit the number of open consumers and producers per
+	// connection. Zero means no limit.
 	MaxConsumers, MaxProducers int
-	// WriteTimeout ends a connection whose client takes nothing for so long; zero is
-	// never, because a slow reader costs only itself.
+	// WriteTimeout closes a connection whose client reads nothing for this long. Zero means no
+	// timeout, because a slow reader does not affect other clients.
 	WriteTimeout time.Duration
-	// WarnOnClose has the operator told of clients that go without a farewell.
+	// WarnOnClose logs a warning when a client disconnects without sending a Close.
 	WarnOnClose bool
-	// Logger gets what is for operators and developers; see also Serve.
+	// Logger receives warnings and debug messages. See also Serve.
 	Logger *slog.Logger
 }
 
@@ -114,16 +116,17 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Serve holds the conversation of one connection until it is over, then closes
-// the connection. It returns nil when the client or the broker ended it orderly,
-// else what was wrong. If conn has a method Established(), it is called once the
-// client has logged in; a method Fault(error) is told what the operator should know of
-// how the client behaved.
+// Serve handles one connection until it ends, and then closes conn. It returns nil if the client or
+// the broker closed the connection cleanly, and the cause otherwise.
+//
+// If conn has a method Established(), Serve calls it once the client has logged in. If conn has a
+// method Fault(error), Serve calls it with client misbehavior that should be reported to the
+// operator.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
-	c := newConversation(conn, b, o.withDefaults())
+	c := newConnection(conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { c.End(nil) })
 	defer stop()
-	if c.greet() {
+	if c.handshake() {
 		c.read()
 	}
 	<-c.Over

@@ -15,13 +15,13 @@ import (
 
 // The tests in this file check the rules of testdata/conformance.txt that no other test checks.
 
-// openWith is open for a client with its own Open.
+// openWith is like open, but sends the given Open.
 func openWith(t *testing.T, address string, o *wire.Open) *peer {
 	t.Helper()
 	p := dial(t, address)
 	p.raw([]byte(wire.ProtocolAMQP))
-	p.say(o)
-	p.say(&wire.Begin{IncomingWindow: 100})
+	p.write(o)
+	p.write(&wire.Begin{IncomingWindow: 100})
 	must[string](t)(p.r.Protocol())
 	want[*wire.Begin](p)
 	return p
@@ -43,7 +43,7 @@ func (p *peer) wantCondition(e *wire.Error, want wire.Symbol) {
 
 func (p *peer) close() {
 	p.t.Helper()
-	p.say(&wire.Close{})
+	p.write(&wire.Close{})
 	want[*wire.Close](p)
 }
 
@@ -52,7 +52,7 @@ func TestCloseIsTheLastFrame(t *testing.T) {
 	fill(t, address, "q", repeated(50, text("x"))...)
 	p := openWith(t, address, &wire.Open{ContainerID: "a", IdleTimeout: wire.Some[uint32](20)})
 	p.consume(0, "q", 50)
-	p.sayOn(5, &wire.Close{})
+	p.writeOn(5, &wire.Close{})
 	f := p.next()
 	for f.Body.Type() != wire.TypeClose {
 		f = p.next()
@@ -98,7 +98,8 @@ func TestFramingErrors(t *testing.T) {
 	}
 }
 
-// The reader of the client refuses a frame that is too large, and a description that is cut within a character.
+// The test's frame reader fails on an oversized frame, and on a description that is truncated in
+// the middle of a character.
 func TestErrorFitsTheClientsFrame(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	for i, size := range []uint32{wire.MinMaxFrameSize, wire.MinMaxFrameSize + 1, 1 << 20} {
@@ -112,7 +113,8 @@ func TestErrorFitsTheClientsFrame(t *testing.T) {
 	}
 }
 
-// Unsettled messages are kept from other links until their link ends. Then they return, whatever the default outcome is.
+// Unsettled messages are not delivered to other links until their link ends. They then return to
+// the queue, regardless of the default outcome.
 func TestUnsettledMessagesReturn(t *testing.T) {
 	for name, ending := range map[string]wire.Composite{"suspend": &wire.Detach{}, "detach": &wire.Detach{Closed: true}, "end": &wire.End{}, "close": &wire.Close{}} {
 		t.Run(name, func(t *testing.T) {
@@ -121,14 +123,14 @@ func TestUnsettledMessagesReturn(t *testing.T) {
 			p, other := open(t, address, "a"), open(t, address, "b")
 			link := receiver(0, wire.Source{Address: wire.Some("q"), DefaultOutcome: accepted})
 			link.Unsettled, link.IncompleteUnsettled = wire.Map{{Key: []byte{9}, Value: accepted}}, true
-			p.say(link)
+			p.write(link)
 			p.credit(0, 0, 1, false)
 			id := p.expect("x")
 			other.consume(0, "q", 0)
 			if other.drain(0, 0, 1) != 0 {
 				t.Fatal("another link gets the acquired message")
 			}
-			p.say(ending)
+			p.write(ending)
 			if ending.Type() == wire.TypeDetach {
 				p.settle(id, id, accepted)
 			}
@@ -148,10 +150,10 @@ func TestLinksWithOneName(t *testing.T) {
 		p.wantAccepted(p.id - 1)
 	}
 	link := receiver(2, wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled})
-	p.say(link)
+	p.write(link)
 	want[*wire.Attach](p)
 	link.Handle = 3
-	p.say(link)
+	p.write(link)
 	if d := want[*wire.Detach](p); d.Handle != 3 || d.Error == nil {
 		t.Errorf("got %+v, want the refusal of the second link", d)
 	}
@@ -160,7 +162,7 @@ func TestLinksWithOneName(t *testing.T) {
 func TestFramesForDetachedLinkAreIgnored(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.say(&wire.Attach{Name: "refused", Role: wire.RoleSender})
+	p.write(&wire.Attach{Name: "refused", Role: wire.RoleSender})
 	for handle := range uint32(2) { // 1 was never attached
 		p.send(handle, text("ignored"), 512, nil)
 		p.credit(handle, 0, 1, false)
@@ -177,7 +179,7 @@ func TestSettleModes(t *testing.T) {
 			n, address := serve(t, broker.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			second := wire.Some(wire.ReceiveSecond)
-			p.say(&wire.Attach{Name: "s", Handle: 1, Role: wire.RoleSender, RcvSettleMode: second, Target: &wire.Target{Address: wire.Some("q")}})
+			p.write(&wire.Attach{Name: "s", Handle: 1, Role: wire.RoleSender, RcvSettleMode: second, Target: &wire.Target{Address: wire.Some("q")}})
 			if a := want[*wire.Attach](p); a.RcvSettleMode.Or(wire.ReceiveFirst) != wire.ReceiveFirst {
 				t.Errorf("the broker receives with mode %v", a.RcvSettleMode)
 			}
@@ -190,7 +192,7 @@ func TestSettleModes(t *testing.T) {
 			}
 			link := receiver(0, wire.Source{Address: wire.Some("q")})
 			link.SndSettleMode, link.RcvSettleMode = wire.Some(mode), second
-			p.say(link)
+			p.write(link)
 			p.credit(0, 0, 2, false)
 			a, b := want[*wire.Transfer](p), want[*wire.Transfer](p)
 			if a.Settled.Value != (mode == wire.SendSettled) || b.Settled.Value != a.Settled.Value || bytes.Equal(a.DeliveryTag, b.DeliveryTag) {
@@ -199,8 +201,8 @@ func TestSettleModes(t *testing.T) {
 			left := 0
 			if mode == wire.SendUnsettled {
 				left = 1
-				p.say(&wire.Disposition{Role: wire.RoleSender, First: b.DeliveryID.Value, Settled: true, State: accepted}) // concerns the other direction
-				p.say(&wire.Disposition{Role: wire.RoleReceiver, First: a.DeliveryID.Value, State: accepted})
+				p.write(&wire.Disposition{Role: wire.RoleSender, First: b.DeliveryID.Value, Settled: true, State: accepted}) // applies to the opposite direction, so it is ignored
+				p.write(&wire.Disposition{Role: wire.RoleReceiver, First: a.DeliveryID.Value, State: accepted})
 				if d := want[*wire.Disposition](p); d.Role != wire.RoleSender || d.First != a.DeliveryID.Value || !d.Settled {
 					t.Errorf("got %+v, want a settlement", d)
 				}
@@ -262,7 +264,7 @@ func TestControlLink(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	attach := func(t *testing.T, outcomes ...wire.Symbol) *peer {
 		p := open(t, address, t.Name())
-		p.say(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{Outcomes: outcomes}, Coordinator: &wire.Coordinator{}})
+		p.write(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{Outcomes: outcomes}, Coordinator: &wire.Coordinator{}})
 		if c := want[*wire.Attach](p).Coordinator; c == nil || !slices.Contains(c.Capabilities, "amqp:local-transactions") {
 			t.Errorf("the coordinator is %+v", c)
 		}
@@ -295,7 +297,7 @@ func TestControlLink(t *testing.T) {
 	for condition, order := range map[wire.Symbol]wire.Composite{wire.NotImplemented: &wire.Declare{GlobalID: "x"}, wire.UnknownTransaction: &wire.Discharge{TxnID: []byte{1}}} {
 		t.Run("without rejected/"+string(condition), func(t *testing.T) {
 			p := attach(t, "amqp:accepted:list")
-			p.order(order)
+			p.control(order)
 			for f := p.next(); ; f = p.next() {
 				if d, ok := f.Body.(*wire.Detach); ok {
 					p.wantCondition(d.Error, condition)
@@ -311,8 +313,8 @@ func TestControlLink(t *testing.T) {
 // The outcome of the posted message precedes that of the commit, although the client does not wait for it.
 func TestTransactionSpansSessions(t *testing.T) {
 	n, p, tx, _ := inTransaction(t)
-	p.sayOn(1, &wire.Begin{IncomingWindow: 100})
-	p.sayOn(1, &wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("result")}})
+	p.writeOn(1, &wire.Begin{IncomingWindow: 100})
+	p.writeOn(1, &wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("result")}})
 	for f := p.next(); f.Channel != 1 || f.Body.Type() != wire.TypeFlow; {
 		f = p.next()
 	}
@@ -330,7 +332,7 @@ func TestTransactionEndsWithItsControlLink(t *testing.T) {
 	p.produce(1, "result")
 	p.send(1, text("x"), 512, &wire.TransactionalState{TxnID: tx})
 	p.retire(id, tx, accepted, true)
-	p.say(&wire.Detach{Handle: 9, Closed: true})
+	p.write(&wire.Detach{Handle: 9, Closed: true})
 	want[*wire.Detach](p)
 	p.expect("work")
 	p.send(1, text("late"), 512, &wire.TransactionalState{TxnID: tx})
@@ -340,11 +342,11 @@ func TestTransactionEndsWithItsControlLink(t *testing.T) {
 	wantMessages(t, n, "result", 0)
 }
 
-// A presettled message that is refused prevents the commit, and not the rollback.
+// A refused presettled message makes a commit fail, but not a rollback.
 func TestRollbackAfterRefusedMessage(t *testing.T) {
 	for _, fail := range []bool{false, true} {
 		_, p, tx, _ := inTransaction(t)
-		p.produce(1, "") // the message lacks its address
+		p.produce(1, "") // anonymous relay; the message has no address
 		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 1, DeliveryID: wire.Some(p.id), Settled: wire.Some(true), State: &wire.TransactionalState{TxnID: tx}}, text("x")))
 		p.id++
 		if fail {
@@ -357,6 +359,6 @@ func TestRollbackAfterRefusedMessage(t *testing.T) {
 
 func TestTransactionalAcquisitionIsRefused(t *testing.T) {
 	_, p, tx, _ := inTransaction(t)
-	p.say(&wire.Flow{IncomingWindow: 100, Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10), Properties: wire.Map{{Key: wire.Symbol("txn-id"), Value: tx}}})
+	p.write(&wire.Flow{IncomingWindow: 100, Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10), Properties: wire.Map{{Key: wire.Symbol("txn-id"), Value: tx}}})
 	p.wantCondition(want[*wire.Detach](p).Error, wire.NotImplemented)
 }

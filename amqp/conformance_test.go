@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestConformanceTable: the table names only tests that exist, and the manual explains each deviation.
+// TestConformanceTable checks that testdata/conformance.txt names only existing tests, and that the
+// manual explains each deviation.
 func TestConformanceTable(t *testing.T) {
 	contents := func(file string) string { return string(must[[]byte](t)(os.ReadFile(file))) }
 	var source string

@@ -10,13 +10,13 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-const maxOwed = 8192 // frames that wait to be written before no more are read
+const maxQueuedFrames = 8192 // reading pauses while this many frames wait to be written
 
-// A conversation is one connection. It is the broker's Outlet.
+// A connection is one AMQP client connection. It implements broker.Outlet.
 //
-// What only the reading goroutine touches needs no lock: Turns sees to it that one goroutine
-// at a time reads.
-type conversation struct {
+// Fields that only the reading goroutine uses need no lock, because Turns lets only one goroutine
+// read at a time.
+type connection struct {
 	duplex.Conn[item]
 	opt    Options
 	conn   net.Conn
@@ -24,47 +24,46 @@ type conversation struct {
 	broker Broker
 	reader *wire.Reader
 
-	// Set by the login, constant afterwards.
-	login    *broker.Login // of the SASL exchange; nil: there was none
-	user     string        // as the client calls itself
+	// Set during login and constant afterwards.
+	login    *broker.Login // result of the SASL exchange, or nil without SASL
+	user     string        // user name sent by the client
 	password string
 	bc       *broker.Conn // nil before the Open
 	clientID string
-	userID   string // JMSXUserID of its messages
-	frame    uint32 // the largest that the client reads, in bytes
+	userID   string // JMSXUserID of the client's messages
+	maxFrame uint32 // the client's max-frame-size, in bytes
 
 	mu struct {
 		sync.Mutex
-		sessions  map[uint16]*session // by the client's channel
-		channels  numbers             // ours
-		txs       map[string]*transaction
-		lastTx    uint64
-		producers int  // that there were, for their names
-		parts     int  // bytes of messages whose end has not come
-		parted    bool // the client has said Close
+		sessions      map[uint16]*session // by the client's channel
+		channels      numberSet           // the broker's channel numbers in use
+		txs           map[string]*transaction
+		lastTx        uint64
+		producers     int  // producers created so far; used for their ids
+		partialBytes  int  // total size of partly received messages
+		closeReceived bool // the client has sent Close
 
-		retained int                   // bytes of unsettled deliveries, see Options.UnsettledBytes
-		waiting  []*consumer           // paused until the client settles deliveries
-		dropped  []message.Destination // temporary destinations that are still to be deleted
+		retained      int                   // bytes of unsettled deliveries, see Options.UnsettledBytes
+		paused        []*consumer           // paused until the client settles deliveries
+		tempsToDelete []message.Destination // temporary destinations that await deletion
 	}
 	closing *barrier // sends the Close
 	out     writer
 }
 
-func newConversation(conn net.Conn, b Broker, o Options) *conversation {
-	c := &conversation{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
+func newConnection(conn net.Conn, b Broker, o Options) *connection {
+	c := &connection{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	c.out.c = c
 	c.closing = newBarrier(func() { c.PushLast(item{body: &wire.Close{}}) })
 	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})
 	c.reader = wire.NewReader(&c.Conn)
-	c.mu.sessions, c.mu.channels = make(map[uint16]*session), numbers{}
+	c.mu.sessions, c.mu.channels = make(map[uint16]*session), numberSet{}
 	c.mu.txs = make(map[string]*transaction)
 	return c
 }
 
-// read reads and handles frames until the connection is over, or until another goroutine has
-// taken the reading over.
-func (c *conversation) read() {
+// read reads and handles frames until the connection ends or another goroutine takes over reading.
+func (c *connection) read() {
 	me := c.Turns.Reader()
 	for {
 		f, err := c.reader.Read()
@@ -75,26 +74,26 @@ func (c *conversation) read() {
 		if err := c.handle(&f); err != nil {
 			c.fail(err)
 		}
-		if c.Turns.Reader() != me || !c.WaitForRoom(maxOwed) {
+		if c.Turns.Reader() != me || !c.WaitForRoom(maxQueuedFrames) {
 			return
 		}
 	}
 }
 
-// handle does what a frame says. An error ends the connection.
-func (c *conversation) handle(f *wire.Frame) error {
+// handle processes one frame. An error closes the connection.
+func (c *connection) handle(f *wire.Frame) error {
 	c.mu.Lock()
-	ending := c.Ending || c.mu.parted
+	ending := c.Ending || c.mu.closeReceived
 	s := c.mu.sessions[f.Channel]
 	if _, end := f.Body.(*wire.End); end {
-		delete(c.mu.sessions, f.Channel) // the next one may begin there at once
+		delete(c.mu.sessions, f.Channel) // the client may reuse the channel immediately
 	}
 	c.mu.Unlock()
 	switch body := f.Body.(type) {
 	case nil:
-		return nil // only a sign of life
+		return nil // heartbeat
 	case *wire.Close:
-		c.farewell()
+		c.handleClose()
 		return nil
 	case *wire.Begin:
 		if ending {
@@ -106,17 +105,17 @@ func (c *conversation) handle(f *wire.Frame) error {
 		case ending:
 			return nil
 		case f.SASL || s == nil:
-			return problem(wire.NotAllowed, "a frame of type %v on channel %d, which has no session", body.Type(), f.Channel)
+			return newError(wire.NotAllowed, "unexpected %v frame on channel %d: the channel has no session", body.Type(), f.Channel)
 		}
 		return s.handle(f)
 	}
 }
 
-// Close ends the connection on the broker's behalf. It does not block. When this node does not serve
-// any more, or does not know what became of something, nothing is said: a client that loses its
-// connection goes to the next master.
-func (c *conversation) Close(err error) {
-	if err == nil || silent(err) {
+// Close closes the connection on behalf of the broker. It does not block. If this node has stopped
+// being the master, or an outcome is unknown, the socket is closed without a Close frame, so that
+// the client fails over to the next master.
+func (c *connection) Close(err error) {
+	if err == nil || mustNotReply(err) {
 		c.End(err)
 		return
 	}
@@ -125,9 +124,9 @@ func (c *conversation) Close(err error) {
 	c.PushLast(item{body: &wire.Close{Error: e}})
 }
 
-// fail ends the connection because of what the client did.
-func (c *conversation) fail(err error) {
-	if silent(err) {
+// fail closes the connection because of a client error.
+func (c *connection) fail(err error) {
+	if mustNotReply(err) {
 		c.End(err)
 		return
 	}
@@ -135,8 +134,9 @@ func (c *conversation) fail(err error) {
 	c.PushLast(item{body: &wire.Close{Error: conditionOf(err)}})
 }
 
-// isOver reports whether the connection has ended. Who has gone may be outlived by what he had sent.
-func (c *conversation) isOver() bool {
+// isClosed reports whether the connection has ended. Requests from the client may still be in
+// progress afterwards.
+func (c *connection) isClosed() bool {
 	select {
 	case <-c.Over:
 		return true

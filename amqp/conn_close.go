@@ -11,81 +11,87 @@ import (
 // of its link, the End follows the links of its session, and the Close follows all of them. Work with an
 // unknown outcome never completes: the broker ends the connection without an answer.
 
-// A barrier calls a function when all the work that was added has completed.
+// A barrier calls a function when all work added to the barrier has completed.
 type barrier struct {
-	left atomic.Int64
-	then func()
+	pending atomic.Int64
+	onDone  func()
 }
 
 // newBarrier returns a barrier with one piece of work, which its owner completes after adding the others.
-func newBarrier(then func()) *barrier {
-	b := &barrier{then: then}
+func newBarrier(onDone func()) *barrier {
+	b := &barrier{onDone: onDone}
 	b.add()
 	return b
 }
 
-func (b *barrier) add() { b.left.Add(1) }
+func (b *barrier) add() { b.pending.Add(1) }
 
-// done completes one piece of work. The caller does not hold conversation.mu.
+// done completes one piece of work. The caller must not hold connection.mu.
 func (b *barrier) done() {
-	if b.left.Add(-1) == 0 {
-		b.then()
+	if b.pending.Add(-1) == 0 {
+		b.onDone()
 	}
 }
 
-// completed is done for the callback of a request to the broker.
+// completed is the variant of done for use as the callback of a broker request. It does nothing if
+// the outcome is unknown or this node is not the master.
 func (b *barrier) completed(err error) {
-	if err == nil || !silent(err) {
+	if err == nil || !mustNotReply(err) {
 		b.done()
 	}
 }
 
-// spawn calls f on a goroutine of the connection, unless the connection is over. mu is held.
-func (c *conversation) spawn(f func()) {
-	if !c.isOver() {
+// spawn calls f on a new goroutine owned by the connection, unless the connection is closed. mu is
+// held.
+func (c *connection) spawn(f func()) {
+	if !c.isClosed() {
 		c.Work.Go(f)
 	}
 }
 
-// A follower waits for the outcomes of the messages that a link had received at some moment.
-type follower struct {
-	last    uint64 // the sequence number of the last of these messages
-	left    int    // how many of them have no outcome yet
+// An outcomeWaiter waits for the outcomes of all messages that a link had received when the waiter
+// was created.
+type outcomeWaiter struct {
+	last    uint64 // sequence number of the last of these messages
+	pending int    // number of these messages that have no outcome yet
 	barrier *barrier
 }
 
-// precede makes b wait for the outcomes of all messages that the link has received so far. mu is held.
-func (p *producer) precede(b *barrier) {
-	if p.open > 0 {
+// awaitOutcomes makes b wait for the outcomes of all messages that the link has received so far. mu
+// is held.
+func (p *producer) awaitOutcomes(b *barrier) {
+	if p.pending > 0 {
 		b.add()
-		p.followers = append(p.followers, &follower{last: p.received, left: p.open, barrier: b})
+		p.waiters = append(p.waiters, &outcomeWaiter{last: p.received, pending: p.pending, barrier: b})
 	}
 }
 
-// answered records that the outcome of a message is queued for the client. mu is held.
-func (p *producer) answered(in *incoming) {
-	p.taken++
+// outcomeQueued records that the outcome of a message is queued for the client. mu is held.
+func (p *producer) outcomeQueued(in *incoming) {
+	p.finished++
 	p.completed(in.sequence)
 }
 
-// completed releases the followers that wait for the message with a sequence number. 0 stands for the Attach. mu is held.
+// completed notifies the waiters that the message with the given sequence number has an outcome.
+// Sequence number 0 denotes the Attach. mu is held.
 func (p *producer) completed(sequence uint64) {
-	p.open--
-	p.followers = slices.DeleteFunc(p.followers, func(f *follower) bool {
+	p.pending--
+	p.waiters = slices.DeleteFunc(p.waiters, func(f *outcomeWaiter) bool {
 		if sequence <= f.last {
-			f.left--
+			f.pending--
 		}
-		if f.left == 0 {
+		if f.pending == 0 {
 			p.s.c.spawn(f.barrier.done) // the caller may be a goroutine of the broker
 		}
-		return f.left == 0
+		return f.pending == 0
 	})
 	p.replenish()
 }
 
-// retire removes a link from its session, and returns the function that ends the link. The caller calls
-// that function after releasing mu. answer is sent when the link has ended, unless it is nil. mu is held.
-func (s *session) retire(handle uint32, closed bool, answer *wire.Detach) func() {
+// removeLink removes a link from its session and returns a function that ends the link. The caller
+// must call that function after releasing mu. If answer is not nil, it is sent when the link has
+// ended. mu is held.
+func (s *session) removeLink(handle uint32, closed bool, answer *wire.Detach) func() {
 	c, l := s.c, s.links[handle]
 	delete(s.links, handle)
 	s.ending.add()
@@ -93,9 +99,9 @@ func (s *session) retire(handle uint32, closed bool, answer *wire.Detach) func()
 	return func() {
 		l.detach(closed, func() {
 			if answer != nil {
-				answer.Handle = l.number()
+				answer.Handle = l.localHandle()
 				c.mu.Lock()
-				s.detached(answer)
+				s.sendDetach(answer)
 				c.mu.Unlock()
 			}
 			s.ending.done()
@@ -104,47 +110,47 @@ func (s *session) retire(handle uint32, closed bool, answer *wire.Detach) func()
 	}
 }
 
-// detach answers the client's Detach when the link has ended.
-func (s *session) detach(d *wire.Detach) {
+// handleDetach ends a link at the client's request, and replies when the link has ended.
+func (s *session) handleDetach(d *wire.Detach) {
 	c := s.c
 	c.mu.Lock()
 	if s.links[d.Handle] == nil {
 		c.mu.Unlock()
 		return // the broker has detached first
 	}
-	end := s.retire(d.Handle, d.Closed, &wire.Detach{Closed: d.Closed})
+	end := s.removeLink(d.Handle, d.Closed, &wire.Detach{Closed: d.Closed})
 	c.mu.Unlock()
 	end()
 }
 
-// dismiss ends a link from the broker's side. handle is the client's.
-func (s *session) dismiss(handle uint32, l link, err error) {
+// forceDetach closes a link from the broker's side with an error. handle is the client's handle.
+func (s *session) forceDetach(handle uint32, l link, err error) {
 	c := s.c
 	c.mu.Lock()
 	if s.links[handle] != l {
 		c.mu.Unlock()
 		return
 	}
-	end := s.retire(handle, false, &wire.Detach{Closed: true, Error: conditionOf(err)})
+	end := s.removeLink(handle, false, &wire.Detach{Closed: true, Error: conditionOf(err)})
 	c.mu.Unlock()
 	end()
 }
 
-// detached sends a Detach. Its handle is free from then on. mu is held.
-func (s *session) detached(d *wire.Detach) {
+// sendDetach queues a Detach and frees its handle. mu is held.
+func (s *session) sendDetach(d *wire.Detach) {
 	s.c.out.add(item{session: s, body: d, confirms: d.Error == nil})
 	delete(s.handles, d.Handle)
 }
 
-// end ends the session with its links. A durable subscription survives that.
-func (s *session) end(why *wire.Error) {
+// end ends the session and its links. Durable subscriptions are kept.
+func (s *session) end(endError *wire.Error) {
 	c := s.c
 	var links []func()
 	c.mu.Lock()
 	for handle := range s.links {
-		links = append(links, s.retire(handle, false, nil))
+		links = append(links, s.removeLink(handle, false, nil))
 	}
-	s.links, s.why = nil, why
+	s.links, s.endError = nil, endError
 	c.mu.Unlock()
 	for _, end := range links {
 		end()
@@ -152,31 +158,32 @@ func (s *session) end(why *wire.Error) {
 	s.ending.done()
 }
 
-// sayEnd sends the End, after the last link has ended.
-func (s *session) sayEnd() {
+// sendEnd queues the End. It is called after the last link has ended.
+func (s *session) sendEnd() {
 	c := s.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.out.add(item{session: s, body: &wire.End{Error: s.why}, confirms: s.why == nil})
+	c.out.add(item{session: s, body: &wire.End{Error: s.endError}, confirms: s.endError == nil})
 	s.closed = true
 	delete(c.mu.channels, uint32(s.channel))
 }
 
-// farewell answers the client's Close when every earlier message has its outcome, and the log has every settlement.
-func (c *conversation) farewell() {
+// handleClose answers the client's Close once every earlier message has an outcome and every
+// settlement is in the log.
+func (c *connection) handleClose() {
 	c.mu.Lock()
-	if c.mu.parted || c.Ending {
+	if c.mu.closeReceived || c.Ending {
 		c.mu.Unlock()
 		return
 	}
-	c.mu.parted = true
-	c.Owed++ // the Close
+	c.mu.closeReceived = true
+	c.Owed++ // for the reply to the Close
 	var links []link
 	for _, s := range c.mu.sessions {
 		for _, l := range s.links {
 			links = append(links, l)
 			if p, ok := l.(*producer); ok {
-				p.precede(c.closing)
+				p.awaitOutcomes(c.closing)
 			}
 		}
 	}
@@ -190,7 +197,7 @@ func (c *conversation) farewell() {
 	answer := func() {
 		for _, l := range links {
 			c.closing.add()
-			l.requests().After(c.closing.completed)
+			l.brokerConn().After(c.closing.completed)
 		}
 		c.bc.After(c.closing.completed)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
-// endings are the ways to end the link with handle 0.
+// endings lists the frame sequences that end the link with handle 0.
 var endings = map[string][]wire.Composite{
 	"detach":           {&wire.Detach{Closed: true}},
 	"end":              {&wire.End{}},
@@ -22,31 +22,32 @@ var endings = map[string][]wire.Composite{
 	"detach end close": {&wire.Detach{Closed: true}, &wire.End{}, &wire.Close{}},
 }
 
-// endWhileLogIsHeld sends the frames, and waits until the broker has read them.
-func endWhileLogIsHeld(t *testing.T, n *solo.Node, p *peer, frames []wire.Composite) {
+// endWhileLogPaused sends the frames while log writes are paused, and waits until the broker has
+// read them.
+func endWhileLogPaused(t *testing.T, n *solo.Node, p *peer, frames []wire.Composite) {
 	t.Helper()
 	for _, f := range frames {
-		p.say(f)
+		p.write(f)
 	}
 	if frames[len(frames)-1].Type() == wire.TypeClose {
-		for ctx := bounded(t); n.Broker.HasClient("a"); runtime.Gosched() {
+		for ctx := testContext(t); n.Broker.HasClient("a"); runtime.Gosched() {
 			check(t, ctx.Err())
 		}
 		return
 	}
-	p.sayOn(7, &wire.Begin{})
+	p.writeOn(7, &wire.Begin{})
 	for f := p.next(); f.Body.Type() != wire.TypeBegin; f = p.next() {
 		if kind := f.Body.Type(); kind == wire.TypeDetach || kind == wire.TypeEnd {
-			t.Fatalf("the %v is answered before the log has the earlier work", kind)
+			t.Fatalf("the %v was answered before the earlier work was in the log", kind)
 		}
 	}
 }
 
 // Each answer follows the outcomes of the earlier work, and the answers keep the order of the requests.
-func TestEndingsFollowEarlierOutcomes(t *testing.T) {
+func TestCloseRepliesFollowEarlierOutcomes(t *testing.T) {
 	for work, start := range map[string]func(p *peer, id uint32) (role bool, last uint32){
 		"send": func(p *peer, _ uint32) (bool, uint32) {
-			p.say(&wire.Detach{})
+			p.write(&wire.Detach{})
 			want[*wire.Detach](p)
 			p.produce(0, "q")
 			for range 20 {
@@ -55,7 +56,7 @@ func TestEndingsFollowEarlierOutcomes(t *testing.T) {
 			return wire.RoleReceiver, p.id - 1
 		},
 		"accept": func(p *peer, id uint32) (bool, uint32) {
-			p.say(&wire.Disposition{Role: wire.RoleReceiver, First: id, State: accepted})
+			p.write(&wire.Disposition{Role: wire.RoleReceiver, First: id, State: accepted})
 			return wire.RoleSender, id
 		},
 		"commit": func(p *peer, id uint32) (bool, uint32) {
@@ -73,16 +74,16 @@ func TestEndingsFollowEarlierOutcomes(t *testing.T) {
 				id := p.expect("x")
 				n.Hold(true, false)
 				role, last := start(p, id)
-				endWhileLogIsHeld(t, n, p, frames)
+				endWhileLogPaused(t, n, p, frames)
 				n.Hold(false, false)
-				told := false
+				gotOutcome := false
 				for left := frames; len(left) > 0; {
 					switch f := p.next().Body.(type) {
 					case *wire.Disposition:
-						told = told || f.Role == role && f.Last.Or(f.First) == last && f.State.Type() == wire.TypeAccepted
+						gotOutcome = gotOutcome || f.Role == role && f.Last.Or(f.First) == last && f.State.Type() == wire.TypeAccepted
 					case *wire.Detach, *wire.End, *wire.Close:
-						if !told || f.Type() != left[0].Type() {
-							t.Fatalf("got a %v while waiting for the %v; the outcome has arrived: %t", f.Type(), left[0].Type(), told)
+						if !gotOutcome || f.Type() != left[0].Type() {
+							t.Fatalf("got a %v while waiting for the %v; the outcome has arrived: %t", f.Type(), left[0].Type(), gotOutcome)
 						}
 						left = left[1:]
 					}
@@ -92,8 +93,8 @@ func TestEndingsFollowEarlierOutcomes(t *testing.T) {
 	}
 }
 
-// No ending is answered if the log loses an acknowledgement that came before it.
-func TestEndingsConfirmNothingUnknown(t *testing.T) {
+// Detach, End and Close get no reply if the log loses an earlier acknowledgement.
+func TestNoCloseReplyAfterUnknownOutcome(t *testing.T) {
 	for _, transaction := range []bool{false, true} {
 		for name, frames := range endings {
 			t.Run(name+map[bool]string{true: " beside a transaction"}[transaction], func(t *testing.T) {
@@ -107,11 +108,11 @@ func TestEndingsConfirmNothingUnknown(t *testing.T) {
 				}
 				n.Hold(true, false)
 				p.settle(id, id, accepted)
-				endWhileLogIsHeld(t, n, p, frames)
+				endWhileLogPaused(t, n, p, frames)
 				n.Hold(false, true)
 				for f, err := p.r.Read(); err == nil; f, err = p.r.Read() {
 					if f.Body != nil && slices.Contains([]wire.Type{wire.TypeDetach, wire.TypeEnd, wire.TypeClose}, f.Body.Type()) {
-						t.Fatalf("the %v is answered", f.Body.Type())
+						t.Fatalf("got a %v, want no reply", f.Body.Type())
 					}
 				}
 			})
@@ -127,7 +128,7 @@ func TestDetachWithErrorFollowsEarlierOutcomes(t *testing.T) {
 	n.Hold(true, false)
 	p.send(0, text("x"), 512, nil)
 	p.send(0, text(strings.Repeat("x", 2000)), 512, nil)
-	endWhileLogIsHeld(t, n, p, []wire.Composite{&wire.Flow{}})
+	endWhileLogPaused(t, n, p, []wire.Composite{&wire.Flow{}})
 	n.Hold(false, false)
 	p.wantAccepted(0)
 	if d := want[*wire.Detach](p); !d.Closed || d.Error.Condition != wire.MessageSizeExceeded {
@@ -140,7 +141,7 @@ func TestDetachIsAnsweredInKind(t *testing.T) {
 	p := open(t, address, "a")
 	for _, closed := range []bool{false, true} {
 		p.consume(0, "q", 0)
-		p.say(&wire.Detach{Closed: closed})
+		p.write(&wire.Detach{Closed: closed})
 		if d := want[*wire.Detach](p); d.Closed != closed || d.Error != nil {
 			t.Errorf("a Detach with closed=%t is answered by %+v", closed, d)
 		}
@@ -153,10 +154,10 @@ func TestTemporaryDestinationEndsWithItsLink(t *testing.T) {
 			t.Run(string(kind)+"/"+ending, func(t *testing.T) {
 				_, address := serve(t, broker.Config{}, withoutSASL)
 				p := open(t, address, "a")
-				p.say(&wire.Attach{Name: "creator", Role: wire.RoleSender, Target: &wire.Target{Dynamic: true, Capabilities: []wire.Symbol{kind}}})
+				p.write(&wire.Attach{Name: "creator", Role: wire.RoleSender, Target: &wire.Target{Dynamic: true, Capabilities: []wire.Symbol{kind}}})
 				temp := want[*wire.Attach](p).Target.Address.Value
 				p.consume(1, temp, 1)
-				p.say(endings[ending][0])
+				p.write(endings[ending][0])
 				if ending == "end" {
 					want[*wire.End](p)
 				} else {
@@ -167,9 +168,9 @@ func TestTemporaryDestinationEndsWithItsLink(t *testing.T) {
 					want[*wire.Detach](p)
 				}
 				q := open(t, address, "b")
-				q.say(&wire.Attach{Name: "late", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some(temp)}})
+				q.write(&wire.Attach{Name: "late", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some(temp)}})
 				if a := want[*wire.Attach](q); a.Target != nil {
-					t.Fatal("a sender attaches to the deleted destination")
+					t.Fatal("a sender could attach to the deleted destination")
 				}
 				if d := want[*wire.Detach](q); d.Error.Condition != wire.NotFound {
 					t.Errorf("the sender is refused with %v", d.Error)
@@ -188,13 +189,13 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 			n, address := serve(t, broker.Config{}, withoutSASL)
 			fill(t, address, "q", text("x"))
 			p := open(t, address, "a")
-			p.say(receiver(0, wire.Source{Address: wire.Some("q"), DefaultOutcome: c.outcome}))
+			p.write(receiver(0, wire.Source{Address: wire.Some("q"), DefaultOutcome: c.outcome}))
 			p.credit(0, 0, 1, false)
 			id := p.expect("x")
-			p.say(&wire.Disposition{Role: wire.RoleReceiver, First: id, State: &wire.Received{}}) // not an outcome
+			p.write(&wire.Disposition{Role: wire.RoleReceiver, First: id, State: &wire.Received{}}) // not an outcome
 			p.settle(id, id, nil)
 			p.settle(id, id, accepted) // too late
-			p.say(&wire.Close{})
+			p.write(&wire.Close{})
 			want[*wire.Close](p)
 			wantMessages(t, n, "q", c.left)
 		})
@@ -208,8 +209,8 @@ func TestPresettledAndAbortedTransfers(t *testing.T) {
 	p.produce(0, "q")
 	p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{1}, Settled: wire.Some(true)}, text("x")))
 	p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](1), DeliveryTag: []byte{2}, More: true}, text("y")))
-	p.say(&wire.Transfer{Aborted: true})
-	p.say(&wire.Close{})
+	p.write(&wire.Transfer{Aborted: true})
+	p.write(&wire.Close{})
 	for f := p.next(); f.Body.Type() != wire.TypeClose; f = p.next() {
 		if f.Body.Type() == wire.TypeDisposition {
 			t.Errorf("got %+v", f.Body)

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	loginFrame = 32 << 10 // bytes of a frame before the login; the password may be a token of 16 KiB
-	channelMax = 32767    // as ActiveMQ has it
+	maxLoginFrame = 32 << 10 // frame size limit before login; the password may be a 16 KiB token
+	channelMax    = 32767    // same as ActiveMQ
 )
 
-// greet holds the conversation up to the Open. It reports whether the client is in; if not, the
-// connection is ending.
-func (c *conversation) greet() bool {
-	err := c.introduce()
+// handshake runs the protocol up to and including the Open. It reports whether the client was
+// accepted. If not, the connection is closing.
+func (c *connection) handshake() bool {
+	err := c.negotiate()
 	switch {
 	case err == nil:
 		return true
 	case errors.Is(err, io.EOF):
 		c.End(nil)
-	case silent(err):
+	case mustNotReply(err):
 		c.End(err)
 	case errors.Is(err, errRefused):
 		c.Discard()
@@ -39,12 +39,12 @@ func (c *conversation) greet() bool {
 	return false
 }
 
-// errRefused ends a conversation whose client was told why.
+// errRefused means that the handshake failed and the client has been sent the reason.
 var errRefused = errors.New("the login was refused")
 
-// introduce reads the protocol headers, the SASL exchange and the Open [AMQP 2.2, 5.3].
-func (c *conversation) introduce() error {
-	c.reader.SetLimit(loginFrame)
+// negotiate handles the protocol headers, the SASL exchange and the Open [AMQP 2.2, 5.3].
+func (c *connection) negotiate() error {
+	c.reader.SetLimit(maxLoginFrame)
 	header, err := c.reader.Protocol()
 	if err != nil {
 		return err
@@ -58,10 +58,10 @@ func (c *conversation) introduce() error {
 			return err
 		}
 	} else if header == wire.ProtocolAMQP && !c.opt.WithoutSASL {
-		return c.offer(wire.ProtocolSASL, header)
+		return c.rejectHeader(wire.ProtocolSASL, header)
 	}
 	if header != wire.ProtocolAMQP {
-		return c.offer(wire.ProtocolAMQP, header)
+		return c.rejectHeader(wire.ProtocolAMQP, header)
 	}
 	c.out.push(item{header: header})
 	f, err := c.reader.Read()
@@ -70,20 +70,20 @@ func (c *conversation) introduce() error {
 	}
 	open, ok := f.Body.(*wire.Open)
 	if !ok {
-		return fmt.Errorf("a frame of type %T where an open is expected", f.Body)
+		return fmt.Errorf("expected an open frame, got %T", f.Body)
 	}
 	return c.open(open)
 }
 
-// offer answers a header that is not served by one that is [AMQP 2.2].
-func (c *conversation) offer(served, got string) error {
-	c.PushLast(item{header: served})
-	c.Blame(fmt.Errorf("the client begins with the protocol header %q, %q is served here", got, served))
+// rejectHeader answers an unsupported protocol header with a supported one [AMQP 2.2].
+func (c *connection) rejectHeader(supported, got string) error {
+	c.PushLast(item{header: supported})
+	c.Blame(fmt.Errorf("unsupported protocol header %q: expected %q", got, supported))
 	return errRefused
 }
 
-// sasl finds out who the client is.
-func (c *conversation) sasl() error {
+// sasl runs the SASL exchange and authenticates the client.
+func (c *connection) sasl() error {
 	state := sslcontext.StateOf(c.conn)
 	mechanisms := []wire.Symbol{"PLAIN", "ANONYMOUS"}
 	if state != nil && len(state.PeerCertificates) > 0 {
@@ -96,36 +96,36 @@ func (c *conversation) sasl() error {
 	}
 	init, ok := f.Body.(*wire.Init)
 	if !ok {
-		return fmt.Errorf("a frame of type %T where a SASL init is expected", f.Body)
+		return fmt.Errorf("expected a sasl-init frame, got %T", f.Body)
 	}
 	switch mechanism := strings.ToUpper(string(init.Mechanism)); {
 	case mechanism == "PLAIN":
-		if c.user, c.password, ok = plain(init.InitialResponse); !ok {
-			return c.refuse(wire.SASLAuth)
+		if c.user, c.password, ok = parsePlain(init.InitialResponse); !ok {
+			return c.rejectSASL(wire.SASLAuth)
 		}
 	case mechanism == "ANONYMOUS", mechanism == "EXTERNAL" && len(mechanisms) > 2:
 	default:
-		return c.refuse(wire.SASLSystemPerm)
+		return c.rejectSASL(wire.SASLSystemPerm)
 	}
-	c.login, err = c.broker.LogIn(c.info())
+	c.login, err = c.broker.LogIn(c.connInfo())
 	switch {
 	case err == nil:
 		c.out.push(item{sasl: true, body: &wire.Outcome{Code: wire.SASLOK}})
 		return nil
-	case silent(err):
+	case mustNotReply(err):
 		return err
 	}
-	return c.refuse(wire.SASLAuth)
+	return c.rejectSASL(wire.SASLAuth)
 }
 
-func (c *conversation) refuse(code uint8) error {
+func (c *connection) rejectSASL(code uint8) error {
 	c.PushLast(item{sasl: true, body: &wire.Outcome{Code: code}})
 	return errRefused
 }
 
-// plain reads the response of the mechanism PLAIN: who he acts as, who he is and his password, a zero byte
-// between them [RFC 4616]. ActiveMQ takes it without the first, too.
-func plain(response []byte) (user, password string, ok bool) {
+// parsePlain parses a SASL PLAIN response: authorization identity, user name and password,
+// separated by zero bytes [RFC 4616]. As in ActiveMQ, the first field may be missing.
+func parsePlain(response []byte) (user, password string, ok bool) {
 	parts := strings.Split(string(response), "\x00")
 	if len(parts) < 2 || len(parts) > 3 {
 		return "", "", false
@@ -133,29 +133,29 @@ func plain(response []byte) (user, password string, ok bool) {
 	return parts[len(parts)-2], parts[len(parts)-1], true
 }
 
-// info says who connects.
-func (c *conversation) info() broker.ConnInfo {
+// connInfo describes the client to the broker.
+func (c *connection) connInfo() broker.ConnInfo {
 	return broker.ConnInfo{
 		Protocol: "amqp", ClientID: c.clientID, User: c.user, Password: c.password, TLS: sslcontext.StateOf(c.conn), Login: c.login,
 		Remote: c.remote, Steal: c.opt.Steal, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers, MaxProducers: c.opt.MaxProducers,
 	}
 }
 
-// open lets the client in, by its container id as the client id, and answers its Open. One that is refused gets
-// an Open all the same, and a Close behind it [AMQP 2.4.1].
-func (c *conversation) open(o *wire.Open) error {
+// open registers the client with the broker and answers its Open. The container id becomes the
+// client id. A refused client also receives an Open, followed by a Close [AMQP 2.4.1].
+func (c *connection) open(o *wire.Open) error {
 	c.clientID = o.ContainerID
-	c.frame = o.MaxFrameSize.Or(math.MaxUint32)
-	if c.frame < wire.MinMaxFrameSize {
-		return c.deny(problem(wire.InvalidField, "a max-frame-size of %d, %d is the least", c.frame, wire.MinMaxFrameSize))
+	c.maxFrame = o.MaxFrameSize.Or(math.MaxUint32)
+	if c.maxFrame < wire.MinMaxFrameSize {
+		return c.rejectOpen(newError(wire.InvalidField, "max-frame-size %d is too small: the minimum is %d", c.maxFrame, wire.MinMaxFrameSize))
 	}
-	bc, err := c.broker.Connect(c.info(), c)
+	bc, err := c.broker.Connect(c.connInfo(), c)
 	c.password = ""
 	if err != nil {
-		if silent(err) {
+		if mustNotReply(err) {
 			return err
 		}
-		return c.deny(err)
+		return c.rejectOpen(err)
 	}
 	c.mu.Lock()
 	c.bc = bc
@@ -177,7 +177,7 @@ func (c *conversation) open(o *wire.Open) error {
 	}
 	if c.opt.Inactivity > 0 {
 		c.Silence = c.opt.Inactivity
-		answer.IdleTimeout = wire.Some(uint32(max(c.opt.Inactivity/2, time.Millisecond).Milliseconds())) // a client is told half of it [AMQP 2.4.5]
+		answer.IdleTimeout = wire.Some(uint32(max(c.opt.Inactivity/2, time.Millisecond).Milliseconds())) // advertise half the actual timeout [AMQP 2.4.5]
 	}
 	c.out.push(item{body: answer})
 	if idle := o.IdleTimeout.Or(0); idle > 0 {
@@ -186,8 +186,8 @@ func (c *conversation) open(o *wire.Open) error {
 	return nil
 }
 
-// deny refuses a client that has sent its Open.
-func (c *conversation) deny(err error) error {
+// rejectOpen refuses a client that has sent its Open.
+func (c *connection) rejectOpen(err error) error {
 	failed := wire.Map{{Key: wire.Symbol("amqp:connection-establishment-failed"), Value: true}}
 	c.out.push(item{body: &wire.Open{ContainerID: c.opt.BrokerName, Properties: failed}})
 	c.PushLast(item{body: &wire.Close{Error: conditionOf(err)}})

@@ -14,26 +14,26 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
-// A certified connection has TLS, and a client with a certificate.
-type certified struct {
+// A connWithCert simulates a TLS connection with a client certificate.
+type connWithCert struct {
 	net.Conn
 	cert *x509.Certificate
 }
 
-func (c certified) TLS() *tls.ConnectionState {
+func (c connWithCert) TLS() *tls.ConnectionState {
 	return &tls.ConnectionState{PeerCertificates: []*x509.Certificate{c.cert}}
 }
 
-// TestExternal: a client may log in with EXTERNAL if it has a certificate.
+// TestExternal checks that SASL EXTERNAL is accepted only from a client with a certificate.
 func TestExternal(t *testing.T) {
 	n, cert := solo.Start(t, broker.Config{}), ca.New(t, "ann").Cert
 	for name, wrap := range map[string]func(net.Conn) net.Conn{
-		"with a certificate":    func(c net.Conn) net.Conn { return certified{c, cert} },
+		"with a certificate":    func(c net.Conn) net.Conn { return connWithCert{c, cert} },
 		"without a certificate": func(c net.Conn) net.Conn { return c },
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, wrap(conn), n.Broker, Options{}) })
-			conn, err := client.Dial(bounded(t), "amqp://"+address, &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
+			conn, err := client.Dial(testContext(t), "amqp://"+address, &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
 			if err == nil {
 				conn.Close()
 			}

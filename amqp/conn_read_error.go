@@ -10,18 +10,19 @@ import (
 	"github.com/quorate/quorate/duplex"
 )
 
-var errSilent = errors.New("the client was silent for longer than the idle timeout")
+var errIdleTimeout = errors.New("idle timeout expired: no data received from the client")
 
-// readFailed ends the connection. The operator hears of what cannot be read. That clients go
-// without a farewell is told only on request: many programs end like that.
-func (c *conversation) readFailed(err error) {
+// readFailed closes the connection after a read error. Malformed input is reported to the operator.
+// A disconnect without a Close is reported only with WarnOnClose, because many programs exit that
+// way.
+func (c *connection) readFailed(err error) {
 	var timeout net.Error
 	c.mu.Lock()
-	parted, ending := c.mu.parted, c.Ending
+	closeReceived, ending := c.mu.closeReceived, c.Ending
 	c.mu.Unlock()
 	switch {
-	case parted || ending: // Proton closes its half behind its Close, and waits for ours
-		if parted {
+	case closeReceived || ending: // Proton half-closes the socket after its Close and waits for the reply
+		if closeReceived {
 			c.OutliveHalf(c.bc.Leave)
 		}
 		c.Answer(c.bc.Leave)
@@ -37,14 +38,14 @@ func (c *conversation) readFailed(err error) {
 			c.Blame(duplex.ErrGone)
 		}
 	case errors.As(err, &timeout) && timeout.Timeout():
-		err = errSilent
+		err = errIdleTimeout
 		c.Blame(err)
-		if !c.Turns.Blocked() { // otherwise the Close would precede the outcomes of held messages
+		if !c.Turns.Blocked() { // otherwise the Close would precede the outcomes of blocked messages
 			c.PushLast(item{body: &wire.Close{Error: &wire.Error{Condition: wire.ResourceLimitExceeded, Description: err.Error()}}}) // [AMQP 2.4.5]
 			c.Answer(c.bc.Leave)
 		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		c.Blame(fmt.Errorf("the client has gone in the middle of a frame: %w", err))
+		c.Blame(fmt.Errorf("the client disconnected in the middle of a frame: %w", err))
 	case c.opt.WarnOnClose && !errors.Is(err, net.ErrClosed):
 		c.Blame(err)
 	}

@@ -17,14 +17,16 @@ import (
 
 var withoutSASL = Options{WithoutSASL: true}
 
-// limited is a policy by which a queue holds so many messages, and whoever sends more has to wait.
+// limited returns policies under which the queue "narrow" holds n messages and then blocks
+// producers.
 func limited(n int64) broker.Policies {
 	p := broker.DefaultPolicy()
 	p.QueueMessages = n
 	return broker.Policies{Entries: []broker.Entry{{Pattern: "narrow", Policy: p}}}
 }
 
-// TestCredit: a consumer gets as many messages as it has credit for, and no more [AMQP 2.6.7].
+// TestCredit checks that a consumer receives exactly as many messages as it has credit for [AMQP
+// 2.6.7].
 func TestCredit(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -40,7 +42,7 @@ func TestCredit(t *testing.T) {
 			t.Fatalf("got %q, want %d", got, i)
 		}
 	}
-	// go-amqp drains with no credit, and counts what it has got.
+	// go-amqp drains with zero credit and counts the messages that it has received.
 	p.credit(1, 0, 0, true)
 	if f := want[*wire.Flow](p); f.DeliveryCount.Value != 2 || f.LinkCredit.Value != 0 || !f.Drain {
 		t.Errorf("got %+v", f)
@@ -52,11 +54,12 @@ func TestCredit(t *testing.T) {
 		}
 	}
 	if f := want[*wire.Flow](p); f.DeliveryCount.Value != 12 || f.LinkCredit.Value != 0 || !f.Drain {
-		t.Errorf("the credit that is left does not come back: %+v", f)
+		t.Errorf("the drain did not use up the remaining credit: %+v", f)
 	}
 }
 
-// TestDrainWithinMessage: the answer to a drain follows a message whose first frames have gone.
+// TestDrainWithinMessage checks that the reply to a drain follows the last frame of a partly sent
+// message.
 func TestDrainWithinMessage(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -64,7 +67,7 @@ func TestDrainWithinMessage(t *testing.T) {
 	p.send(0, text(strings.Repeat("x", 3<<20)), 1<<20, nil)
 	p.consume(1, "q", 0)
 	flow := func(window uint32, drain bool) {
-		p.say(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: window, Handle: wire.Some[uint32](1), LinkCredit: wire.Some[uint32](1), Drain: drain})
+		p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: window, Handle: wire.Some[uint32](1), LinkCredit: wire.Some[uint32](1), Drain: drain})
 	}
 	flow(1, false)
 	want[*wire.Transfer](p)
@@ -76,7 +79,7 @@ func TestDrainWithinMessage(t *testing.T) {
 			more = b.More
 		case *wire.Flow:
 			if b.Drain {
-				t.Fatal("the answer stands within the message")
+				t.Fatal("the drain was answered before the last frame of the message")
 			}
 		}
 	}
@@ -84,23 +87,25 @@ func TestDrainWithinMessage(t *testing.T) {
 	}
 }
 
-// TestFirstCount: a client may begin to count its messages at any number [AMQP 2.6.7].
-func TestFirstCount(t *testing.T) {
+// TestInitialDeliveryCount checks that a client may start its delivery-count at any value [AMQP
+// 2.6.7].
+func TestInitialDeliveryCount(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Credit: 5})
 	p := open(t, address, "a")
 	const first = math.MaxUint32 - 2
-	p.say(&wire.Attach{Name: "q", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some("q")}, InitialDeliveryCount: wire.Some[uint32](first)})
+	p.write(&wire.Attach{Name: "q", Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some("q")}, InitialDeliveryCount: wire.Some[uint32](first)})
 	if f := want[*wire.Flow](p); f.DeliveryCount.Value != first || f.LinkCredit.Value != 5 {
 		t.Fatalf("got %+v", f)
 	}
-	p.raw(many(p, 5))
+	p.raw(transferBatch(p, 5))
 	p.consume(1, "q", 5)
 	for range 5 {
 		p.transfer()
 	}
 }
 
-// TestRanges: one disposition settles a range of deliveries, those of several links among them [AMQP 2.7.6].
+// TestRanges checks that one disposition can settle a range of deliveries across several links
+// [AMQP 2.7.6].
 func TestRanges(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -117,14 +122,14 @@ func TestRanges(t *testing.T) {
 	for range 6 {
 		last, _ = p.transfer()
 	}
-	p.settle(last, last-5, &wire.Accepted{}) // whose end comes first: nothing
+	p.settle(last, last-5, &wire.Accepted{}) // a reversed range settles nothing
 	p.settle(last-5, last-1, &wire.Accepted{})
 	p.settle(last, last, &wire.Released{})
 	if id, _ := p.transfer(); id != last+1 {
-		t.Errorf("the released message comes as delivery %d, want %d", id, last+1)
+		t.Errorf("the released message was redelivered with id %d, want %d", id, last+1)
 	}
-	p.settle(last+1, last+100, &wire.Accepted{}) // beyond what there is
-	p.say(&wire.End{})
+	p.settle(last+1, last+100, &wire.Accepted{}) // the range extends past the last delivery
+	p.write(&wire.End{})
 	want[*wire.End](p)
 	for _, q := range []string{"a", "b"} {
 		if left, _, err := n.Broker.Count(t.Context(), q, broker.Question{}); err != nil || left != 0 {
@@ -133,12 +138,12 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-// TestTransactions: what is sent and accepted in a transaction happens with its discharge, or not at all. Of what is
-// rolled back, the client keeps the messages that it has not settled [AMQP 4.4].
+// TestTransactions checks that sends and acknowledgements in a transaction take effect on commit
+// and not on rollback. After a rollback, the client keeps its unsettled messages [AMQP 4.4].
 func TestTransactions(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.say(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}, InitialDeliveryCount: wire.Some[uint32](0)})
+	p.write(&wire.Attach{Name: "tx", Handle: 9, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}, InitialDeliveryCount: wire.Some[uint32](0)})
 	order := func(v wire.Composite) wire.State {
 		t.Helper()
 		id := p.id
@@ -169,10 +174,10 @@ func TestTransactions(t *testing.T) {
 
 	tx = declare()
 	p.settle(first, first, &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}})
-	p.say(&wire.Disposition{Role: wire.RoleReceiver, First: first + 1, State: &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}}})
+	p.write(&wire.Disposition{Role: wire.RoleReceiver, First: first + 1, State: &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}}})
 	order(&wire.Discharge{TxnID: tx, Fail: true})
 	if _, got := p.transfer(); got != "1" {
-		t.Errorf("%q comes again, want what was settled", got)
+		t.Errorf("%q was redelivered, want the settled message", got)
 	}
 	tx = declare()
 	p.settle(first+1, first+2, &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}})
@@ -184,8 +189,9 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// TestDischargeWithin: a transaction ends also if the order for that names it in its state.
-func TestDischargeWithin(t *testing.T) {
+// TestDischargeWithTransactionalState checks that a discharge completes even if its own delivery state
+// names the transaction.
+func TestDischargeWithTransactionalState(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	tx := p.declare(9)
@@ -196,8 +202,9 @@ func TestDischargeWithin(t *testing.T) {
 	}
 }
 
-// TestTornTransaction: a transaction is not committed without a message that was refused.
-func TestTornTransaction(t *testing.T) {
+// TestRefusedMessageFailsCommit checks that a commit fails if a message of the transaction was
+// refused.
+func TestRefusedMessageFailsCommit(t *testing.T) {
 	for name, refused := range map[string][]byte{"without a destination": text("x"), "too long": text(strings.Repeat("x", 2000))} {
 		t.Run(name, func(t *testing.T) {
 			n, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
@@ -219,13 +226,14 @@ func TestTornTransaction(t *testing.T) {
 				t.Errorf("the commit is answered by %+v", d.State)
 			}
 			if got, _, err := n.Broker.Count(t.Context(), "q", broker.Question{}); err != nil || got != 1 {
-				t.Errorf("%d messages are there, want the one that came before: %v", got, err)
+				t.Errorf("the queue has %d messages, want only the one sent before the transaction: %v", got, err)
 			}
 		})
 	}
 }
 
-// TestAbandonedTransaction: a transaction ends with the link that controls it, and what was accepted in it comes again.
+// TestAbandonedTransaction checks that closing the control link rolls back its transaction, and
+// that messages accepted in the transaction are redelivered.
 func TestAbandonedTransaction(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -235,18 +243,19 @@ func TestAbandonedTransaction(t *testing.T) {
 	p.send(0, text("x"), 512, nil)
 	id, _ := p.transfer()
 	p.settle(id, id, &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}})
-	p.say(&wire.Detach{Handle: 9, Closed: true})
+	p.write(&wire.Detach{Handle: 9, Closed: true})
 	if again, _ := p.transfer(); again != id+1 {
-		t.Errorf("delivery %d comes, want %d", again, id+1)
+		t.Errorf("got delivery %d, want %d", again, id+1)
 	}
 }
 
-// TestUnsubscribeWithinTransaction: a durable subscription whose link is closed ends with the transaction that has its messages.
+// TestUnsubscribeWithinTransaction checks that closing the link deletes a durable subscription even
+// if a transaction holds its messages.
 func TestUnsubscribeWithinTransaction(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	tx := p.declare(9)
-	p.say(&wire.Attach{
+	p.write(&wire.Attach{
 		Name: "sub", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled}, Target: &wire.Target{},
 	})
 	want[*wire.Attach](p)
@@ -255,34 +264,35 @@ func TestUnsubscribeWithinTransaction(t *testing.T) {
 	p.send(0, text("x"), 512, nil)
 	id, _ := p.transfer()
 	p.settle(id, id, &wire.TransactionalState{TxnID: tx, Outcome: &wire.Accepted{}})
-	p.say(&wire.Detach{Handle: 1, Closed: true})
+	p.write(&wire.Detach{Handle: 1, Closed: true})
 	want[*wire.Detach](p)
 	p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: &wire.Discharge{TxnID: tx}}}), 512, nil)
-	for ctx := bounded(t); ; {
+	for ctx := testContext(t); ; {
 		_, err := n.Broker.BrowseDurable(ctx, "a", "sub", broker.Question{})
 		if broker.KindOf(err) == broker.KindNotFound {
 			return
 		} else if ctx.Err() != nil {
-			t.Fatalf("the subscription goes on: %v", err)
+			t.Fatalf("the subscription still exists: %v", err)
 		}
 	}
 }
 
-// TestSentAgain: after a failover Qpid JMS sends again what had no answer, over a link of the same name. Whoever else uses an
-// identifier twice means two messages.
-func TestSentAgain(t *testing.T) {
+// TestResendDeduplication checks that a message that Qpid JMS resends on a link of the same name, as
+// it does after a failover, is stored once. For other clients, a repeated message id yields two
+// messages.
+func TestResendDeduplication(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	const producer = "ID:0b5f3c:1:1:2"
 	for name, all := range map[string]int{"qpid-jms:sender:" + producer + ":queue://": 1, "router": 2} {
 		for range 2 {
 			p := open(t, address, "a")
-			p.say(&wire.Attach{Name: name, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(name)}, InitialDeliveryCount: wire.Some[uint32](0)})
+			p.write(&wire.Attach{Name: name, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(name)}, InitialDeliveryCount: wire.Some[uint32](0)})
 			m := &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}, Properties: &wire.Properties{MessageID: producer + "-7"}, Body: wire.Value{Value: "x"}}
 			p.send(0, wire.AppendMessage(nil, m), 512, nil)
 			if d := want[*wire.Disposition](p); d.State.Type() != wire.TypeAccepted {
 				t.Errorf("%s: got %+v", name, d.State)
 			}
-			p.say(&wire.Close{})
+			p.write(&wire.Close{})
 			want[*wire.Close](p)
 		}
 		if got, _, err := n.Broker.Count(t.Context(), name, broker.Question{}); err != nil || got != all {
@@ -291,17 +301,17 @@ func TestSentAgain(t *testing.T) {
 	}
 }
 
-// TestBlockedProducer: a message that is held back by flow control, with all behind it that its link has credit for, holds up
-// neither what other links do nor the acknowledgement that makes room.
+// TestBlockedProducer blocks a producer by flow control and lets it use all its remaining credit.
+// Other links must keep working, and the acknowledgement that frees space must still be processed.
 func TestBlockedProducer(t *testing.T) {
 	const credit = 50
-	_, address := serve(t, broker.Config{Policies: limited(2), Limits: broker.Limits{SendTimeout: patient}}, Options{WithoutSASL: true, Credit: credit})
+	_, address := serve(t, broker.Config{Policies: limited(2), Limits: broker.Limits{SendTimeout: testTimeout}}, Options{WithoutSASL: true, Credit: credit})
 	p := open(t, address, "a")
 	p.produce(0, "narrow")
 	big := text(strings.Repeat("x", 200<<10))
 	for range 2 {
 		p.send(0, big, 1<<20, nil)
-		want[*wire.Disposition](p) // a queue counts what the log has
+		want[*wire.Disposition](p) // the queue limit counts only messages that are in the log
 	}
 	for range credit - 2 {
 		p.send(0, big, 1<<20, nil)
@@ -315,20 +325,20 @@ func TestBlockedProducer(t *testing.T) {
 		p.settle(id, id, &wire.Accepted{})
 	}
 	for got := uint32(0); got == 0; {
-		p.say(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 1000, Handle: wire.Some[uint32](0), Echo: true})
+		p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 1000, Handle: wire.Some[uint32](0), Echo: true})
 		if f := want[*wire.Flow](p); f.Handle.Value == 0 {
 			got = f.LinkCredit.Value
 		}
 		if got > credit/4 {
-			t.Errorf("a credit of %d messages with 200 kB", got)
+			t.Errorf("got a credit of %d, which is too high for messages of 200 kB", got)
 		}
 	}
 }
 
-// TestCommitOfTheDeparted: a client that goes right after its commit has all of the transaction committed, what waits
-// behind a message that is held back among it, and not only the rest.
-func TestCommitOfTheDeparted(t *testing.T) {
-	_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: patient}}, withoutSASL)
+// TestCommitBeforeDisconnect checks that the whole transaction is committed if the client disconnects
+// right after the commit. This includes messages that are queued after a blocked message.
+func TestCommitBeforeDisconnect(t *testing.T) {
+	_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: testTimeout}}, withoutSASL)
 	p := open(t, address, "a")
 	tx := &wire.TransactionalState{TxnID: p.declare(9)}
 	p.produce(0, "")
@@ -344,8 +354,8 @@ func TestCommitOfTheDeparted(t *testing.T) {
 		})
 	}
 	p.send(0, to("narrow"), 512, nil)
-	want[*wire.Disposition](p)        // a queue counts what the log has
-	p.send(0, to("narrow"), 512, nil) // is held back
+	want[*wire.Disposition](p)        // the queue limit counts only messages that are in the log
+	p.send(0, to("narrow"), 512, nil) // blocked by flow control
 	p.send(0, to("first"), 512, tx)
 	p.send(1, text("x"), 512, tx)
 	p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: &wire.Discharge{TxnID: tx.TxnID}}}), 512, nil)
@@ -353,7 +363,7 @@ func TestCommitOfTheDeparted(t *testing.T) {
 
 	q := open(t, address, "b")
 	q.consume(0, "token", 1)
-	q.transfer() // what p had: the broker has noticed
+	q.transfer() // redelivery of p's message shows that the broker has seen the disconnect
 	q.consume(1, "narrow", 1)
 	id, _ := q.transfer()
 	q.settle(id, id, &wire.Accepted{})
@@ -363,15 +373,15 @@ func TestCommitOfTheDeparted(t *testing.T) {
 	q.transfer()
 }
 
-// TestImpatientConsumer: a link that the client ends before its queue is there is answered in order: a client that knows nothing of
-// a link gives the connection up when it hears of its end.
-func TestImpatientConsumer(t *testing.T) {
+// TestConsumerDetachBeforeAttachReply detaches a link before its queue has been created. The Attach
+// reply must come first, because clients close the connection on a Detach for an unknown link.
+func TestConsumerDetachBeforeAttachReply(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	n.Hold(true, false)
-	p.say(&wire.Attach{Name: "new", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("new")}, Target: &wire.Target{}})
-	p.say(&wire.Detach{Handle: 1, Closed: true})
-	p.say(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 100, Echo: true})
+	p.write(&wire.Attach{Name: "new", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("new")}, Target: &wire.Target{}})
+	p.write(&wire.Detach{Handle: 1, Closed: true})
+	p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 100, Echo: true})
 	for attached := false; ; {
 		switch p.next().Body.(type) {
 		case *wire.Flow:
@@ -380,26 +390,27 @@ func TestImpatientConsumer(t *testing.T) {
 			attached = true
 		case *wire.Detach:
 			if !attached {
-				t.Error("the end of the link is answered before its begin")
+				t.Error("the Detach was answered before the Attach")
 			}
 			return
 		}
 	}
 }
 
-// TestCloseByHalf: a client that closes its half of the connection behind its Close, as Proton does, gets the answer.
-func TestCloseByHalf(t *testing.T) {
+// TestHalfClose checks that a client that half-closes the socket after its Close, as Proton does,
+// still receives the reply.
+func TestHalfClose(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.say(&wire.Close{})
+	p.write(&wire.Close{})
 	check(t, p.conn.(*net.TCPConn).CloseWrite())
 	want[*wire.Close](p)
 }
 
-// TestCloseByHalfBehindMessage: a client that closes its half behind its Close gets the answer also if a message is held back, once that
-// has arrived.
-func TestCloseByHalfBehindMessage(t *testing.T) {
-	_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: patient}}, withoutSASL)
+// TestHalfCloseAfterBlockedMessage is like TestHalfClose with a message that is blocked by flow
+// control. The reply is sent once that message has been stored.
+func TestHalfCloseAfterBlockedMessage(t *testing.T) {
+	_, address := serve(t, broker.Config{Policies: limited(1), Limits: broker.Limits{SendTimeout: testTimeout}}, withoutSASL)
 	p := open(t, address, "a")
 	p.produce(0, "narrow")
 	p.produce(1, "token")
@@ -408,14 +419,14 @@ func TestCloseByHalfBehindMessage(t *testing.T) {
 	p.consume(2, "token", 1)
 	p.transfer()
 	p.send(0, text("1"), 512, nil)
-	want[*wire.Disposition](p) // a queue counts what the log has
+	want[*wire.Disposition](p) // the queue limit counts only messages that are in the log
 	p.send(0, text("2"), 512, nil)
-	p.say(&wire.Close{})
+	p.write(&wire.Close{})
 	check(t, p.conn.(*net.TCPConn).CloseWrite())
 
 	q := open(t, address, "b")
 	q.consume(0, "token", 1)
-	q.transfer() // what p had: the broker has read its Close
+	q.transfer() // redelivery of p's message shows that the broker has read the Close
 	q.consume(1, "narrow", 2)
 	for _, s := range []string{"1", "2"} {
 		id, got := q.transfer()
@@ -427,8 +438,9 @@ func TestCloseByHalfBehindMessage(t *testing.T) {
 	want[*wire.Close](p)
 }
 
-// TestCloseInVain: a client that has settled messages is not told that all is well if nobody knows that.
-func TestCloseInVain(t *testing.T) {
+// TestCloseWithUnknownOutcome checks that a Close is not answered if the outcome of an earlier
+// settlement is unknown.
+func TestCloseWithUnknownOutcome(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	p.produce(0, "q")
@@ -437,8 +449,8 @@ func TestCloseInVain(t *testing.T) {
 	id, _ := p.transfer()
 	n.Hold(true, false)
 	p.settle(id, id, accepted)
-	p.say(&wire.Close{})
-	for ctx := bounded(t); n.Broker.HasClient("a"); runtime.Gosched() { // it has read the Close
+	p.write(&wire.Close{})
+	for ctx := testContext(t); n.Broker.HasClient("a"); runtime.Gosched() { // wait until the broker has read the Close
 		check(t, ctx.Err())
 	}
 	n.Hold(false, true)
@@ -450,22 +462,23 @@ func TestCloseInVain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := f.Body.(*wire.Close); ok {
-			t.Fatal("the Close is answered")
+			t.Fatal("got a Close, want no reply")
 		}
 	}
 }
 
-// TestFaults: what a client must not do ends the link, the session or the connection, with the condition that says so.
-func TestFaults(t *testing.T) {
+// TestProtocolViolations checks that each violation ends the link, session or connection with the
+// matching error condition.
+func TestProtocolViolations(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Credit: 2, MaxMessage: 1000})
 	for name, c := range map[string]struct {
 		do   func(p *peer)
 		want wire.Symbol
 	}{
 		"a message that is too long": {func(p *peer) { p.produce(0, "q"); p.send(0, text(strings.Repeat("x", 2000)), 600, nil) }, wire.MessageSizeExceeded},
-		"a handle in use":            {func(p *peer) { p.produce(0, "q"); p.say(&wire.Attach{Name: "other", Role: wire.RoleSender}) }, wire.HandleInUse},
-		"no target":                  {func(p *peer) { p.say(&wire.Attach{Name: "x", Role: wire.RoleSender}) }, wire.InvalidField},
-		"a second session":           {func(p *peer) { p.say(&wire.Begin{}) }, wire.NotAllowed},
+		"a handle in use":            {func(p *peer) { p.produce(0, "q"); p.write(&wire.Attach{Name: "other", Role: wire.RoleSender}) }, wire.HandleInUse},
+		"no target":                  {func(p *peer) { p.write(&wire.Attach{Name: "x", Role: wire.RoleSender}) }, wire.InvalidField},
+		"a second session":           {func(p *peer) { p.write(&wire.Begin{}) }, wire.NotAllowed},
 		"no session":                 {func(p *peer) { p.raw(wire.AppendFrame(nil, 7, &wire.Flow{}, nil)) }, wire.NotAllowed},
 		"no AMQP":                    {func(p *peer) { p.raw([]byte("GET / HTTP/1.1\r\n\r\n")) }, wire.FramingError},
 		"nonsense":                   {func(p *peer) { p.raw([]byte{0, 0, 0, 12, 2, 0, 0, 0, 1, 2, 3, 4}) }, wire.DecodeError},
@@ -502,8 +515,9 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestManyHalves: whoever begins one message too many at the same time loses that link, and the others go on.
-func TestManyHalves(t *testing.T) {
+// TestTooManyPartialMessages checks that only the link that exceeds the limit on partly received
+// messages is detached.
+func TestTooManyPartialMessages(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
 	p := open(t, address, "a")
 	var all [3]wire.Transfer
@@ -524,7 +538,7 @@ func TestManyHalves(t *testing.T) {
 		for accepted := false; !accepted; {
 			switch b := p.next().Body.(type) {
 			case *wire.Detach:
-				t.Fatalf("link %d has to suffer: %v", i, b.Error)
+				t.Fatalf("link %d was detached too: %v", i, b.Error)
 			case *wire.Disposition:
 				accepted = true
 			}
@@ -532,16 +546,16 @@ func TestManyHalves(t *testing.T) {
 	}
 }
 
-// TestSessionAfterFault: a fault ends its session alone. What the client had on its way is dropped, and another session
-// may take the channel.
-func TestSessionAfterFault(t *testing.T) {
+// TestSessionAfterViolation checks that a protocol violation ends only its session. Frames still in
+// transit are dropped, and a new session may reuse the channel.
+func TestSessionAfterViolation(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	p.produce(0, "q")
-	p.say(&wire.Attach{Name: "other", Role: wire.RoleSender})
+	p.write(&wire.Attach{Name: "other", Role: wire.RoleSender})
 	p.send(0, text("dropped"), 512, nil)
-	p.say(&wire.End{})
-	p.say(&wire.Begin{IncomingWindow: 100})
+	p.write(&wire.End{})
+	p.write(&wire.Begin{IncomingWindow: 100})
 	if e := want[*wire.End](p); e.Error == nil || e.Error.Condition != wire.HandleInUse {
 		t.Errorf("got %+v", e)
 	}
@@ -554,8 +568,9 @@ func TestSessionAfterFault(t *testing.T) {
 	}
 }
 
-// many are messages that go at once, so that no credit can come between them.
-func many(p *peer, n int) (b []byte) {
+// transferBatch encodes n messages for a single write, so that no new credit can arrive between
+// them.
+func transferBatch(p *peer, n int) (b []byte) {
 	for range n {
 		b, _ = wire.AppendTransfer(b, 0, &wire.Transfer{DeliveryID: wire.Some(p.id), DeliveryTag: []byte{1}}, text("x"), 512)
 		p.id++
@@ -563,8 +578,9 @@ func many(p *peer, n int) (b []byte) {
 	return b
 }
 
-// TestStrangers: before the Open a client may send little, and one that does not speak as it should is told what is served.
-func TestStrangers(t *testing.T) {
+// TestUnsupportedHandshake checks that an unsupported protocol header is answered with a supported
+// one, and that large frames are refused before the Open.
+func TestUnsupportedHandshake(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	for name, c := range map[string]struct{ say, want string }{
 		"no SASL exchange":   {wire.ProtocolAMQP, wire.ProtocolSASL},
@@ -581,9 +597,9 @@ func TestStrangers(t *testing.T) {
 	t.Run("a large frame", func(t *testing.T) {
 		p := dial(t, address)
 		p.raw([]byte(wire.ProtocolSASL + "\x00\x10\x00\x00\x02\x01\x00\x00"))
-		said, err := io.ReadAll(p.conn)
-		if len(said) > 200 || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("the broker goes on with %q: %v", said, err)
+		data, err := io.ReadAll(p.conn)
+		if len(data) > 200 || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("the broker did not close the connection; it sent %q: %v", data, err)
 		}
 	})
 }

@@ -12,116 +12,117 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A consumer is a link on which the client gets messages. What the broker delivers waits in its queue
-// until the link has credit and the session a window.
+// A consumer is a link on which the client receives messages. Deliveries from the broker wait in
+// the consumer's queue until the link has credit and the session window is open.
 type consumer struct {
-	s       *session
-	handle  uint32
-	peer    uint32 // the client's handle
-	from    message.Destination
-	name    string
-	conn    *broker.Conn        // its line of requests
-	temp    message.Destination // that ends with the link; zero: none
-	durable bool
-	group   string // that the subscription belongs to if it is shared, see broker.Spec
-	browser bool
-	settled bool // what is written is settled
-	largest uint64
-	outcome wire.State // of what the client settles without one; nil: released
-	line    duplex.Line
+	s              *session
+	handle         uint32
+	remoteHandle   uint32 // the client's handle
+	dest           message.Destination
+	name           string
+	conn           *broker.Conn        // the link's own request queue in the broker
+	temp           message.Destination // temporary destination that is deleted with the link, or zero
+	durable        bool
+	group          string // group of a shared subscription; see broker.Spec
+	browser        bool
+	presettled     bool // deliveries are sent settled
+	maxMessageSize uint64
+	defaultOutcome wire.State // applies if the client settles without an outcome; nil means released
+	line           duplex.Line
 
-	// calls is held during calls of sub that settle or close, of which the broker takes one at a time.
-	calls sync.Mutex
-	last  int64 // the last delivery that the client has settled
-	over  bool  // sub is closed
+	// subMu serializes the calls that settle deliveries or close sub, because the broker allows
+	// only one such call at a time.
+	subMu       sync.Mutex
+	lastSettled int64 // highest delivery number that the client has settled
+	subClosed   bool  // sub is closed
 
-	asking sync.Mutex // held while the broker is asked, so that the last question is that of the last credit
+	demandMu sync.Mutex // held during a request for messages, so the latest request reflects the latest credit
 
-	// Guarded by conversation.mu.
-	sub      *broker.Subscription // nil until Subscribe has returned
-	failed   bool                 // it has, with an error
-	leaving  func(error)          // what follows the end of sub, for a link that has ended before
-	closed   bool
-	queue    []*broker.Delivery
-	listed   bool                      // it is in session.ready
-	count    uint32                    // messages sent [AMQP 2.6.7]
-	sending  bool                      // the last of them has not gone whole
-	limit    uint32                    // up to which one the client has given credit
-	draining bool                      // the client wants what is there, and its credit back
-	dry      bool                      // there was no more
-	asked    uint64                    // counts the questions to the broker
-	due      int                       // messages of the last question that have not come
-	lasting  bool                      // that question has no end: all of due comes some day
-	thirsty  bool                      // the client has credit for more than that
-	late     bool                      // the broker is about to be asked: too much has come, or all that was due
-	waits    bool                      // it is in conversation.mu.waiting
-	stalled  bool                      // it is in session.stalled
-	declined bool                      // a message above its max-message-size was logged
-	used     usage                     // its unsettled deliveries outside transactions
-	taking   int                       // goroutines that return unsent deliveries to their queue
-	txs      map[*transaction]struct{} // that have outcomes of its deliveries, until their discharge is answered
-	spared   map[place]struct{}
+	// Guarded by connection.mu.
+	sub             *broker.Subscription // nil until Subscribe has returned
+	failed          bool                 // Subscribe returned an error
+	onSubClosed     func(error)          // set if the link ended before Subscribe returned; called when sub has ended
+	closed          bool
+	queue           []*broker.Delivery
+	scheduled       bool                      // the consumer is in session.ready
+	count           uint32                    // delivery-count: messages sent [AMQP 2.6.7]
+	sending         bool                      // the last message is only partly sent
+	limit           uint32                    // delivery-count at which the credit runs out
+	draining        bool                      // the client has set the drain flag
+	exhausted       bool                      // the broker had no more messages
+	requestSeq      uint64                    // number of requests for messages so far
+	outstanding     int                       // messages of the latest request that have not arrived
+	openEnded       bool                      // the latest request has no timeout
+	extraCredit     bool                      // the client has credit beyond the latest request
+	demandScheduled bool                      // demand is about to run, after too many or all requested messages arrived
+	paused          bool                      // the consumer is in connection.mu.paused
+	stalled         bool                      // the consumer is in session.stalled
+	oversizeLogged  bool                      // a message above max-message-size has been logged
+	used            usage                     // unsettled deliveries outside transactions
+	returning       int                       // goroutines that are returning unsent deliveries to their queue
+	txs             map[*transaction]struct{} // transactions with outcomes for this link's deliveries, until the discharge is answered
+	unflagged       map[messageRef]struct{}
 }
 
-// consume makes a link on which the client gets messages.
-func (s *session) consume(a *wire.Attach) {
-	c, b := s.c, s.answer(a)
+// attachConsumer creates a link on which the client receives messages.
+func (s *session) attachConsumer(a *wire.Attach) {
+	c, b := s.c, s.attachReply(a)
 	k := &consumer{
-		s: s, handle: b.Handle, peer: a.Handle, name: a.Name, conn: c.bc.Session(), last: broker.NothingDelivered,
-		settled: a.SndSettleMode.Or(wire.SendMixed) == wire.SendSettled, largest: a.MaxMessageSize.Or(0),
+		s: s, handle: b.Handle, remoteHandle: a.Handle, name: a.Name, conn: c.bc.Session(), lastSettled: broker.NothingDelivered,
+		presettled: a.SndSettleMode.Or(wire.SendMixed) == wire.SendSettled, maxMessageSize: a.MaxMessageSize.Or(0),
 	}
-	spec, source, err := k.specify(a)
+	spec, source, err := k.subscriptionSpec(a)
 	if err != nil {
 		c.dropTemp(k.temp)
-		s.refuse(a, b, err)
+		s.refuseLink(a, b, err)
 		return
 	}
-	k.from = spec.Destination
-	s.add(a.Handle, k)
+	k.dest = spec.Destination
+	s.addLink(a.Handle, k)
 	c.Turns.Do(&k.line, 0, func() { k.subscribe(a, b, spec, source) })
 }
 
-// subscribe begins the subscription, and answers the Attach by b.
+// subscribe creates the subscription and sends b as the reply to the Attach a.
 func (k *consumer) subscribe(a, b *wire.Attach, spec broker.Spec, source *wire.Source) {
 	sub, err := k.conn.Subscribe(spec)
 	if err != nil {
 		source = nil
 	}
 	b.Source = source
-	b.OfferedCapabilities = offered(a.DesiredCapabilities, sharedSubscriptions)
+	b.OfferedCapabilities = supportedCapabilities(a.DesiredCapabilities, sharedSubscriptions)
 	c := k.s.c
 	c.mu.Lock()
 	k.sub, k.failed = sub, err != nil
-	leaving := k.leaving
-	if err != nil && (leaving == nil || silent(err)) {
+	onSubClosed := k.onSubClosed
+	if err != nil && (onSubClosed == nil || mustNotReply(err)) {
 		c.mu.Unlock()
-		k.s.refuse(a, b, err)
+		k.s.refuseLink(a, b, err)
 		c.dropTemp(k.temp)
 		return
 	}
 	c.out.add(item{session: k.s, body: b})
-	k.awake()
+	k.schedule()
 	c.mu.Unlock()
 	switch {
-	case leaving == nil:
+	case onSubClosed == nil:
 		k.demand()
 	case err != nil:
 		c.dropTemp(k.temp)
-		leaving(nil)
+		onSubClosed(nil)
 	default:
-		k.end(leaving)
+		k.end(onSubClosed)
 	}
 }
 
-// Deliver takes a message from the broker. It does not block.
-func (c *conversation) Deliver(d *broker.Delivery) {
+// Deliver queues a message from the broker for its consumer. It does not block.
+func (c *connection) Deliver(d *broker.Delivery) {
 	k := d.Sub.Value().(*consumer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case d.End:
-		k.dry = true
-		k.drained()
+		k.exhausted = true
+		k.finishDrain()
 	case k.closed || c.Broken:
 		d.Written()
 	default:
@@ -129,34 +130,35 @@ func (c *conversation) Deliver(d *broker.Delivery) {
 		if k.s.window == 0 || len(k.queue) > k.credit() {
 			d.Suspend()
 		}
-		k.due = max(k.due-1, 0)
-		k.awake()
-		if !k.browser && !k.late && (len(k.queue) > k.credit() || k.thirsty && k.due == 0) {
-			k.late = true
+		k.outstanding = max(k.outstanding-1, 0)
+		k.schedule()
+		if !k.browser && !k.demandScheduled && (len(k.queue) > k.credit() || k.extraCredit && k.outstanding == 0) {
+			k.demandScheduled = true
 			c.Work.Go(k.demand)
 		}
 	}
 }
 
-// credit is how many messages the client takes now. mu is held.
+// credit returns the remaining link credit. mu is held.
 func (k *consumer) credit() int { return int(max(int32(k.limit-k.count), 0)) }
 
-// awake has the writer look at the consumer, if it has something to send and may. mu is held.
-func (k *consumer) awake() {
+// schedule hands the consumer to the writer if the consumer has both queued deliveries and credit.
+// mu is held.
+func (k *consumer) schedule() {
 	if len(k.queue) == 0 || k.credit() == 0 || k.sub == nil || k.closed {
 		return
 	}
-	if !k.listed {
-		k.listed = true
+	if !k.scheduled {
+		k.scheduled = true
 		k.s.ready = append(k.s.ready, k)
 	}
-	k.s.awake()
+	k.s.schedule()
 }
 
-// flow takes the client's credit.
+// flow updates the link credit from the client's Flow.
 func (k *consumer) flow(f *wire.Flow) {
 	if tx, _ := f.Properties.Get("txn-id"); tx != nil { // [AMQP 4.4.3]
-		k.s.dismiss(k.peer, k, problem(wire.NotImplemented, "a flow cannot name a transaction; give the outcome of each message in the transaction instead"))
+		k.s.forceDetach(k.remoteHandle, k, newError(wire.NotImplemented, "transactional acquisition is not supported: remove txn-id from the flow, and settle each message with a transactional state instead"))
 		return
 	}
 	c := k.s.c
@@ -164,24 +166,24 @@ func (k *consumer) flow(f *wire.Flow) {
 	k.limit = f.DeliveryCount.Or(0) + min(f.LinkCredit.Or(0), math.MaxInt32)
 	k.draining = f.Drain
 	if !k.browser {
-		k.dry = false
+		k.exhausted = false
 	} else {
 		k.suspendFrom(k.credit())
 	}
-	k.awake()
+	k.schedule()
 	if f.Echo && !f.Drain {
-		k.tell()
+		k.sendFlow()
 	}
 	c.mu.Unlock()
 	k.demand()
 }
 
-// demand asks the broker for as many messages as the client has credit for. What was delivered for a credit that
-// the client has taken back returns to its place.
+// demand requests as many messages from the broker as the client has credit for. If the client has
+// reduced its credit, the excess deliveries return to their positions in the queue.
 func (k *consumer) demand() {
-	k.asking.Lock() // until all is on its way back: what the client has credit for next must not overtake it
-	defer k.asking.Unlock()
-	extra := k.ask()
+	k.demandMu.Lock() // held until the excess is returned, so that later deliveries cannot overtake it
+	defer k.demandMu.Unlock()
+	extra := k.requestMessages()
 	if len(extra) == 0 {
 		return
 	}
@@ -189,29 +191,32 @@ func (k *consumer) demand() {
 		d.Written()
 		k.settle(d.ID, d.ID, broker.Outcome{Result: broker.Unread}, nil, nil)
 	}
-	k.taken()
+	k.finishReturn()
 }
 
-// taken notes that something has returned. Until then the client settles no ranges: it might be within.
-func (k *consumer) taken() {
+// finishReturn records that a goroutine has finished returning unsent deliveries. While a return is
+// in progress, deliveries are settled one by one, because a range could include the deliveries
+// being returned.
+func (k *consumer) finishReturn() {
 	k.s.c.mu.Lock()
 	defer k.s.c.mu.Unlock()
-	k.taking--
+	k.returning--
 }
 
-// ask asks the broker, and returns what the client has no credit for. asking is held.
-func (k *consumer) ask() (extra []*broker.Delivery) {
+// requestMessages requests messages from the broker. It returns the queued deliveries that exceed
+// the client's credit. demandMu is held.
+func (k *consumer) requestMessages() (extra []*broker.Delivery) {
 	c := k.s.c
 	c.mu.Lock()
-	k.late = false
+	k.demandScheduled = false
 	sub := k.sub
 	if sub == nil || k.closed {
 		c.mu.Unlock()
 		return nil
 	}
 	if k.browser {
-		k.drained()
-		prefetch := min(k.credit(), max(k.s.frames(), 1), atOnce)
+		k.finishDrain()
+		prefetch := min(k.credit(), max(k.s.windowSize(), 1), maxBatch)
 		c.mu.Unlock()
 		sub.SetPrefetch(prefetch)
 		return nil
@@ -220,70 +225,72 @@ func (k *consumer) ask() (extra []*broker.Delivery) {
 	if more < 0 {
 		at := len(k.queue) + more
 		extra, k.queue = k.queue[at:], k.queue[:at:at]
-		k.taking++
+		k.returning++
 		more = 0
 	}
-	if k.lasting && k.due > 0 && more >= k.due && !k.draining && !k.overBytes() {
-		k.thirsty = more > k.due // a question now would add to what is on its way
+	if k.openEnded && k.outstanding > 0 && more >= k.outstanding && !k.draining && !k.overBytes() {
+		k.extraCredit = more > k.outstanding // a new request would add to the deliveries already in transit
 		c.mu.Unlock()
 		return nil
 	}
 	wanted, full := more, false
-	if more = min(more, k.room()); more == 0 && wanted > 0 {
-		full = k.await()
+	if more = min(more, k.allowance()); more == 0 && wanted > 0 {
+		full = k.pause()
 	}
 	allowed := more
 	more = k.withinWindow(more)
-	k.asked++
-	asked, drain := k.asked, k.draining
-	k.due, k.lasting, k.thirsty = more, !drain, wanted > more && more > 0
+	k.requestSeq++
+	seq, drain := k.requestSeq, k.draining
+	k.outstanding, k.openEnded, k.extraCredit = more, !drain, wanted > more && more > 0
 	if allowed == 0 {
-		k.dry = k.draining
-		k.drained()
+		k.exhausted = k.draining
+		k.finishDrain()
 	}
 	c.mu.Unlock()
 	if full {
-		c.opt.Logger.Warn("An AMQP client gets no more messages until it settles some", "client", c.clientID, "remote", c.remote,
+		c.opt.Logger.Warn("Pausing delivery to an AMQP client until it settles some of its messages", "client", c.clientID, "remote", c.remote,
 			"unsettled", c.opt.Unsettled, "bytes", c.opt.UnsettledBytes)
 	}
 	empty := func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		switch {
-		case k.asked != asked:
+		case k.requestSeq != seq:
 			return
 		case drain:
-			k.dry = true
-			k.drained()
-		default: // the queue was deleted at this moment, and is made anew
-			time.AfterFunc(again, k.demand)
+			k.exhausted = true
+			k.finishDrain()
+		default: // the queue was just deleted and is being recreated
+			time.AfterFunc(retryDelay, k.demand)
 		}
-		k.due = 0
+		k.outstanding = 0
 	}
-	wait := forever
+	wait := noTimeout
 	if drain {
 		wait = 0
 	}
-	_ = sub.Flow(more, wait, empty) // an error says that the subscription has ended
+	_ = sub.Flow(more, wait, empty) // an error means that the subscription has ended
 	return extra
 }
 
 const (
-	forever time.Duration = -1
-	again                 = 100 * time.Millisecond // between two questions to a queue that is being made
+	noTimeout  time.Duration = -1
+	retryDelay               = 100 * time.Millisecond // between requests to a queue that is being recreated
 )
 
-// drained gives the client its credit back if it has got all that there was [AMQP 2.6.7]. mu is held.
-func (k *consumer) drained() {
-	if !k.draining || k.closed || k.sending || k.credit() > 0 && (len(k.queue) > 0 || !k.dry) {
+// finishDrain answers a drain request once the credit is used up or all available messages are sent
+// [AMQP 2.6.7]. mu is held.
+func (k *consumer) finishDrain() {
+	if !k.draining || k.closed || k.sending || k.credit() > 0 && (len(k.queue) > 0 || !k.exhausted) {
 		return
 	}
-	k.tell()
+	k.sendFlow()
 	k.draining = false
 }
 
-// tell sends the client the state of the link. One that is drained has no credit left. mu is held.
-func (k *consumer) tell() {
+// sendFlow sends the link state to the client. During a drain, it first consumes the remaining
+// credit. mu is held.
+func (k *consumer) sendFlow() {
 	if k.draining && k.credit() > 0 {
 		k.count = k.limit
 	}
@@ -293,8 +300,8 @@ func (k *consumer) tell() {
 	}})
 }
 
-func (k *consumer) number() uint32         { return k.handle }
-func (k *consumer) requests() *broker.Conn { return k.conn }
+func (k *consumer) localHandle() uint32      { return k.handle }
+func (k *consumer) brokerConn() *broker.Conn { return k.conn }
 
 // detach ends the subscription at once, so that its unsettled messages return to their queue. A transaction
 // keeps the messages that have an outcome in it.
@@ -321,20 +328,20 @@ func (k *consumer) detach(closed bool, done func()) {
 		d.Written()
 	}
 	k.queue = nil
-	if rest := k.s.rest; rest != nil && rest.consumer == k {
+	if rest := k.s.partial; rest != nil && rest.consumer == k {
 		rest.delivery.Written()
-		k.s.rest = nil
+		k.s.partial = nil
 	}
 	if k.stalled {
 		k.s.stalled = slices.DeleteFunc(k.s.stalled, func(other *consumer) bool { return other == k })
 	}
 	k.forgetAll(false)
 	for t := range k.txs {
-		t.by.precede(ended) // its discharge may be under way
+		t.controlLink.awaitOutcomes(ended) // the discharge may be in progress
 	}
 	sub, failed := k.sub, k.failed
-	if sub == nil && !failed { // the answer to the Attach goes before that to the Detach
-		k.leaving = ended.completed
+	if sub == nil && !failed { // the reply to the Attach must precede the reply to the Detach
+		k.onSubClosed = ended.completed
 	}
 	c.mu.Unlock()
 	switch {
@@ -355,31 +362,33 @@ func (k *consumer) forgetAll(staged bool) {
 			}
 		}
 	}
-	k.s.c.relieve()
+	k.s.c.resumeConsumers()
 }
 
-// unsubscribe deletes the durable subscription of the link. A shared one stays while it has other links.
+// unsubscribe deletes the durable subscription of the link. A shared subscription is kept while it
+// has other links.
 func (k *consumer) unsubscribe(done func()) {
 	client, name := k.s.c.clientID, k.name
 	if k.group != "" {
 		client, name = k.group, subscriptionOf(name)
 	}
 	k.conn.RemoveDurable(client, name, func(err error) {
-		if err == nil || !silent(err) {
+		if err == nil || !mustNotReply(err) {
 			done()
 		}
 	})
 }
 
-// end ends the subscription. What the client had returns as if nothing had happened, but for what came before the last
-// message that it has settled: that it has seen.
+// end closes the subscription. Unsettled deliveries return to the queue. Those before the last
+// settled delivery count as seen by the client, and later ones return as if they had never been
+// delivered.
 func (k *consumer) end(done func(error)) {
 	ended := newBarrier(func() { done(nil) })
 	ended.add()
-	k.calls.Lock()
-	k.over = true
-	k.sub.CloseAfter(k.last, ended.completed)
-	k.calls.Unlock()
+	k.subMu.Lock()
+	k.subClosed = true
+	k.sub.CloseAfter(k.lastSettled, ended.completed)
+	k.subMu.Unlock()
 	k.s.c.dropTemp(k.temp)
 	k.s.c.deleteDropped()
 	ended.done()

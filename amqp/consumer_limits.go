@@ -14,13 +14,13 @@ import (
 // client may need more messages before it commits.
 
 const (
-	atOnce       = 10_000 // messages that a consumer may receive before the limits are checked again
-	reserveShare = 250    // the reserve of a link is this fraction of each limit
+	maxBatch     = 10_000 // messages that a consumer may receive before the limits are checked again
+	reserveShare = 250    // a link's reserve is each limit divided by this number
 	// transactionShare is the multiple of Options.UnsettledBytes that one transaction may retain.
 	transactionShare = 4
 )
 
-// A usage sums unsettled deliveries.
+// A usage is the number and total size of a set of unsettled deliveries.
 type usage struct {
 	count int
 	bytes int // see broker.Delivery.Retained
@@ -31,7 +31,7 @@ func (u *unsettled) count(sign int) {
 	k := u.consumer
 	k.used.count += sign
 	k.used.bytes += sign * u.bytes
-	k.s.used += sign
+	k.s.unsettledCount += sign
 	k.s.c.mu.retained += sign * u.bytes
 }
 
@@ -46,52 +46,54 @@ func (s *session) forget(u *unsettled) {
 	}
 }
 
-// reserve returns the unsettled bytes that a link may hold regardless of the other links.
+// reserve returns the number and size of unsettled deliveries that a link may hold regardless of
+// the other links.
 func (o *Options) reserve() usage {
 	return usage{max(o.Unsettled/reserveShare, 1), max(o.UnsettledBytes/reserveShare, 1)}
 }
 
-// overBytes reports whether the limit in bytes stops the consumer. mu is held.
+// overBytes reports whether the consumer must pause because of Options.UnsettledBytes. mu is held.
 func (k *consumer) overBytes() bool {
 	c := k.s.c
 	return c.mu.retained >= c.opt.UnsettledBytes && k.used.bytes >= c.opt.reserve().bytes
 }
 
-// room returns how many more messages the limits allow the consumer. mu is held.
-func (k *consumer) room() int {
+// allowance returns how many more messages the consumer may receive under the limits on unsettled
+// deliveries. mu is held.
+func (k *consumer) allowance() int {
 	o := &k.s.c.opt
 	switch {
-	case k.settled:
+	case k.presettled:
 		return math.MaxInt32
 	case k.overBytes():
 		return 0
 	}
-	free := max(o.Unsettled-k.s.used, o.reserve().count-k.used.count)
-	return min(max(free-len(k.queue), 0), atOnce)
+	free := max(o.Unsettled-k.s.unsettledCount, o.reserve().count-k.used.count)
+	return min(max(free-len(k.queue), 0), maxBatch)
 }
 
-// await makes the consumer ask the broker again when the limits allow it. It reports true the first time
-// in a session, when the pause is logged. mu is held.
-func (k *consumer) await() (first bool) {
+// pause registers the consumer to be resumed when the limits allow it. It returns true for the
+// first pause in a session, which the caller logs. mu is held.
+func (k *consumer) pause() (first bool) {
 	s := k.s
-	if !k.waits {
-		k.waits = true
-		s.c.mu.waiting = append(s.c.mu.waiting, k)
+	if !k.paused {
+		k.paused = true
+		s.c.mu.paused = append(s.c.mu.paused, k)
 	}
 	first = !s.warned
 	s.warned = true
 	return first
 }
 
-// relieve resumes the consumers that are well below the limits again. mu is held.
-func (c *conversation) relieve() {
+// resumeConsumers resumes the paused consumers that are well below the limits again. mu is held.
+func (c *connection) resumeConsumers() {
 	reserve := c.opt.reserve()
-	c.mu.waiting = slices.DeleteFunc(c.mu.waiting, func(k *consumer) bool {
-		few := k.s.used <= c.opt.Unsettled*3/4 || k.used.count <= reserve.count/2
+	c.mu.paused = slices.DeleteFunc(c.mu.paused, func(k *consumer) bool {
+		few := k.s.unsettledCount <= c.opt.Unsettled*3/4 || k.used.count <= reserve.count/2
 		small := c.mu.retained <= c.opt.UnsettledBytes*3/4 || k.used.bytes <= reserve.bytes/2
-		if k.waits = !k.closed && !(few && small); !k.waits {
+		if k.paused = !k.closed && !(few && small); !k.paused {
 			c.spawn(k.demand)
 		}
-		return !k.waits
+		return !k.paused
 	})
 }

@@ -17,7 +17,7 @@ func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
 			var backlog [][]byte
 			for i := range messages {
-				backlog = append(backlog, volatile(strconv.Itoa(i)+strings.Repeat(" ", 20<<10)))
+				backlog = append(backlog, nonPersistent(strconv.Itoa(i)+strings.Repeat(" ", 20<<10)))
 			}
 			fill(t, address, "q", backlog...)
 			ending, seen := endings[name][0], map[string]bool{}
@@ -25,14 +25,14 @@ func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 				p := open(t, address, strconv.Itoa(round))
 				a := receiver(0, wire.Source{Address: wire.Some("q")})
 				a.SndSettleMode = wire.Some(wire.SendSettled)
-				p.say(a)
+				p.write(a)
 				p.credit(0, 0, 20, false)
 				for f, ended := p.next(), false; f.Body.Type() != ending.Type(); f = p.next() {
 					if f.Body.Type() != wire.TypeTransfer {
 						continue
 					}
 					if !ended {
-						p.say(ending)
+						p.write(ending)
 						ended = true
 					}
 					got := strings.TrimSpace(read(t, f.Payload))

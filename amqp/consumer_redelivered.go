@@ -5,41 +5,48 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// AMQP has no mark for what may have come before but a delivery-count. After a failover that is 1 for the whole queue, and Qpid JMS with
-// maxRedeliveries=0 refuses all of it. What it refuses comes again without the mark.
+// AMQP has no redelivered flag, so a possible redelivery is signalled by a non-zero delivery-count.
+// After a failover, every message in a queue has a count of at least 1, and Qpid JMS with
+// maxRedeliveries=0 refuses them all. A message that is flagged only because of a failover is
+// therefore redelivered without the flag if the client refuses it.
 
-// maxSpared is how many messages a consumer has at most that are to come without the mark. Others are refused once more.
-const maxSpared = 10_000
+// maxUnflagged limits how many messages per consumer can await redelivery without the flag.
+// Messages beyond the limit are flagged and refused once more.
+const maxUnflagged = 10_000
 
-// A place is a queue and the number of a message there.
-type place struct{ queue, seq uint64 }
+// A messageRef identifies a message by its queue and its sequence number in that queue.
+type messageRef struct{ queue, seq uint64 }
 
-// spurns reports whether a client refuses a message as one that has come too often.
-func spurns(state wire.State) bool {
+// refusesRedelivery reports whether state is the outcome with which a client refuses a message that
+// was redelivered too often.
+func refusesRedelivery(state wire.State) bool {
 	m, ok := state.(*wire.Modified)
 	return ok && m.DeliveryFailed && m.UndeliverableHere
 }
 
-// spare has a message come without the mark. conversation.mu is held.
-func (k *consumer) spare(p place) {
-	if k.spared == nil || len(k.spared) >= maxSpared {
-		k.spared = make(map[place]struct{})
+// clearFlag arranges for the next delivery of a message to omit the redelivered flag. connection.mu
+// is held.
+func (k *consumer) clearFlag(p messageRef) {
+	if k.unflagged == nil || len(k.unflagged) >= maxUnflagged {
+		k.unflagged = make(map[messageRef]struct{})
 	}
-	k.spared[p] = struct{}{}
+	k.unflagged[p] = struct{}{}
 }
 
-// mark returns a delivery as the client is to see it, and its place if a failover is all that it is marked for. conversation.mu is held.
-func (k *consumer) mark(d *broker.Delivery) (place, *broker.Delivery) {
+// applyFlag returns the delivery as the client should see it. If the delivery is flagged as
+// redelivered only because of a failover, applyFlag also returns a reference to the message.
+// connection.mu is held.
+func (k *consumer) applyFlag(d *broker.Delivery) (messageRef, *broker.Delivery) {
 	if !d.Inherited {
-		return place{}, d
+		return messageRef{}, d
 	}
-	var p place
+	var p messageRef
 	p.queue, p.seq = d.Number()
-	if _, ok := k.spared[p]; !ok {
+	if _, ok := k.unflagged[p]; !ok {
 		return p, d
 	}
-	delete(k.spared, p)
+	delete(k.unflagged, p)
 	plain := *d
 	plain.Redelivered = false
-	return place{}, &plain
+	return messageRef{}, &plain
 }

@@ -16,18 +16,18 @@ func TestPresettledMessageThatWasNotSentWhole(t *testing.T) {
 	p.send(0, text(body), 512, nil)
 	want[*wire.Disposition](p)
 
-	narrow := dial(t, address) // its session takes one frame of 512 bytes
+	narrow := dial(t, address) // its session window allows one frame of 512 bytes
 	narrow.raw([]byte(wire.ProtocolAMQP))
-	narrow.say(&wire.Open{ContainerID: "b", MaxFrameSize: wire.Some[uint32](512)})
-	narrow.say(&wire.Begin{IncomingWindow: 1, OutgoingWindow: 1})
+	narrow.write(&wire.Open{ContainerID: "b", MaxFrameSize: wire.Some[uint32](512)})
+	narrow.write(&wire.Begin{IncomingWindow: 1, OutgoingWindow: 1})
 	if _, err := narrow.r.Protocol(); err != nil {
 		t.Fatal(err)
 	}
-	narrow.say(&wire.Attach{Name: "q", Role: wire.RoleReceiver, SndSettleMode: wire.Some(wire.SendSettled), Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}})
-	narrow.say(&wire.Flow{IncomingWindow: 1, OutgoingWindow: 1, Handle: wire.Some[uint32](0), DeliveryCount: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](1)})
+	narrow.write(&wire.Attach{Name: "q", Role: wire.RoleReceiver, SndSettleMode: wire.Some(wire.SendSettled), Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}})
+	narrow.write(&wire.Flow{IncomingWindow: 1, OutgoingWindow: 1, Handle: wire.Some[uint32](0), DeliveryCount: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](1)})
 	for narrow.next().Body.Type() != wire.TypeTransfer {
 	}
-	narrow.say(&wire.Detach{Closed: true})
+	narrow.write(&wire.Detach{Closed: true})
 
 	p.consume(1, "q", 1)
 	if _, got := p.transfer(); got != body {
@@ -45,9 +45,9 @@ func TestTransactionalStateWithoutOutcome(t *testing.T) {
 			p.consume(1, "q", 1)
 			p.send(0, text("x"), 512, nil)
 			id, _ := p.transfer()
-			p.say(&wire.Disposition{Role: wire.RoleReceiver, First: id, Settled: settled, State: &wire.TransactionalState{TxnID: tx}})
+			p.write(&wire.Disposition{Role: wire.RoleReceiver, First: id, Settled: settled, State: &wire.TransactionalState{TxnID: tx}})
 			p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: &wire.Discharge{TxnID: tx}}}), 512, nil)
-			p.say(&wire.Detach{Handle: 1, Closed: true})
+			p.write(&wire.Detach{Handle: 1, Closed: true})
 			other := open(t, address, "b")
 			other.consume(0, "q", 1)
 			if _, got := other.transfer(); got != "x" {

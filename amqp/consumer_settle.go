@@ -9,50 +9,50 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// unsettled is a message that the client has.
+// An unsettled is a delivery that the client has not settled yet.
 type unsettled struct {
 	consumer *consumer
-	id       uint32 // of the delivery in its session
-	delivery uint64 // the broker's number of it
-	bytes    int    // see broker.Delivery.Retained
-	alone    bool   // it is settled without its neighbours, see consumer.taken
-	marked   place  // where it waits, if a failover is all that it is marked for
-	spurned  bool   // for that mark: it comes again without it
+	id       uint32     // AMQP delivery id within the session
+	delivery uint64     // the broker's delivery number
+	bytes    int        // see broker.Delivery.Retained
+	separate bool       // must not be settled as part of a range; see consumer.finishReturn
+	flagged  messageRef // set if the message is flagged as redelivered only because of a failover
+	refused  bool       // refused because of that flag; the next delivery omits the flag
 
-	tx      *transaction // the open transaction that has its outcome, or nil
-	txID    string       // the last transaction that had its outcome
-	outcome wire.State   // in tx
-	gone    bool         // the client has settled it while tx is open
+	tx          *transaction // the open transaction that holds the outcome, or nil
+	txID        string       // the last transaction that held the outcome
+	outcome     wire.State   // the outcome in tx
+	settledInTx bool         // the client settled the delivery while tx was open
 }
 
-// settled does what the client says of the messages that it has [AMQP 2.6.12].
-func (s *session) settled(d *wire.Disposition) {
+// handleDisposition applies a client's disposition to the deliveries that it covers [AMQP 2.6.12].
+func (s *session) handleDisposition(d *wire.Disposition) {
 	if state, ok := d.State.(*wire.TransactionalState); ok {
-		s.settleWithin(d, state)
+		s.handleTxDisposition(d, state)
 		return
 	}
-	if !final(d) {
+	if !isFinal(d) {
 		return
 	}
 	c := s.c
 	c.mu.Lock()
-	all, spurned := slices.DeleteFunc(s.between(d.First, d.Last.Or(d.First)), func(u *unsettled) bool { return u.restated(d) }), spurns(d.State)
+	all, refused := slices.DeleteFunc(s.unsettledRange(d.First, d.Last.Or(d.First)), func(u *unsettled) bool { return u.updateStaged(d) }), refusesRedelivery(d.State)
 	for _, u := range all {
-		u.alone = u.consumer.taking > 0 || spurned
+		u.separate = u.consumer.returning > 0 || refused
 		s.forget(u)
-		if u.spurned = spurned && u.marked != (place{}); u.spurned {
-			u.consumer.spare(u.marked)
+		if u.refused = refused && u.flagged != (messageRef{}); u.refused {
+			u.consumer.clearFlag(u.flagged)
 		}
 	}
-	c.relieve()
+	c.resumeConsumers()
 	c.mu.Unlock()
-	for _, run := range runs(all) {
+	for _, run := range groupByConsumer(all) {
 		s.settleRun(d, run)
 	}
 }
 
-// final reports whether the client is done with messages: it has settled them, or reached an outcome.
-func final(d *wire.Disposition) bool {
+// isFinal reports whether a disposition settles its deliveries or gives them a terminal outcome.
+func isFinal(d *wire.Disposition) bool {
 	state := d.State
 	if within, ok := state.(*wire.TransactionalState); ok {
 		state = within.Outcome
@@ -61,10 +61,11 @@ func final(d *wire.Disposition) bool {
 	return d.Settled || state != nil && !received
 }
 
-// between returns what the client has of a range of deliveries, in their order. mu is held.
-func (s *session) between(first, last uint32) []*unsettled {
+// unsettledRange returns the unsettled deliveries with ids from first to last, in order. mu is
+// held.
+func (s *session) unsettledRange(first, last uint32) []*unsettled {
 	if int32(last-first) < 0 {
-		return nil // its end comes before its beginning: such a range has nothing in it
+		return nil // a reversed range is empty
 	}
 	var all []*unsettled
 	if n := last - first; int(n) < len(s.unsettled) {
@@ -83,12 +84,13 @@ func (s *session) between(first, last uint32) []*unsettled {
 	return all
 }
 
-// runs splits deliveries by their consumers. Those of one are all that it has in the range.
-func runs(all []*unsettled) [][]*unsettled {
+// groupByConsumer splits deliveries into runs, one per consumer, so that the broker can settle each
+// run as a range. A delivery marked as separate starts a new run.
+func groupByConsumer(all []*unsettled) [][]*unsettled {
 	var split [][]*unsettled
 	for _, u := range all {
 		i := slices.IndexFunc(split, func(run []*unsettled) bool { return run[0].consumer == u.consumer })
-		if i < 0 || u.alone {
+		if i < 0 || u.separate {
 			i = len(split)
 			split = append(split, nil)
 		}
@@ -97,44 +99,44 @@ func runs(all []*unsettled) [][]*unsettled {
 	return split
 }
 
-// settleRun tells the broker what became of messages of one consumer.
+// settleRun passes the outcome for a run of one consumer's deliveries to the broker.
 func (s *session) settleRun(d *wire.Disposition, run []*unsettled) {
 	state := d.State
 	if state == nil {
-		state = run[0].consumer.outcome
+		state = run[0].consumer.defaultOutcome
 	}
 	var done func(error)
-	if !d.Settled { // the client waits to hear that it is done [AMQP 2.6.12]
+	if !d.Settled { // the client waits for the broker to settle [AMQP 2.6.12]
 		done = func(err error) {
-			if err != nil && silent(err) {
+			if err != nil && mustNotReply(err) {
 				return
 			}
 			c := s.c
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			for _, u := range run {
-				s.outcome(wire.RoleSender, u.id, state)
+				s.sendOutcome(wire.RoleSender, u.id, state)
 			}
 		}
 	}
-	how := outcome(state)
-	if run[0].spurned {
-		how = broker.Outcome{Result: broker.Unread}
+	result := brokerOutcome(state)
+	if run[0].refused {
+		result = broker.Outcome{Result: broker.Unread}
 	}
-	run[0].consumer.settle(run[0].delivery, run[len(run)-1].delivery, how, nil, done)
+	run[0].consumer.settle(run[0].delivery, run[len(run)-1].delivery, result, nil, done)
 }
 
-// outcome returns what the state of a message means, as in ActiveMQ.
-func outcome(state wire.State) broker.Outcome {
+// brokerOutcome maps an AMQP delivery state to a broker outcome, as ActiveMQ does.
+func brokerOutcome(state wire.State) broker.Outcome {
 	switch state := state.(type) {
 	case *wire.Accepted:
 		return broker.Outcome{Result: broker.Consumed}
 	case *wire.Rejected:
-		return broker.Outcome{Result: broker.Rejected, Cause: cause(state.Error)}
+		return broker.Outcome{Result: broker.Rejected, Cause: dlqCause(state.Error)}
 	case *wire.Modified:
 		switch {
 		case state.UndeliverableHere:
-			return broker.Outcome{Result: broker.Rejected, Cause: "a consumer cannot take it (undeliverable-here)"}
+			return broker.Outcome{Result: broker.Rejected, Cause: "a consumer refused the message (undeliverable-here)"}
 		case state.DeliveryFailed:
 			return broker.Outcome{Result: broker.Tried}
 		}
@@ -142,33 +144,33 @@ func outcome(state wire.State) broker.Outcome {
 	return broker.Outcome{Result: broker.Unread}
 }
 
-// cause returns the text that is noted in a dead letter.
-func cause(e *wire.Error) string {
+// dlqCause returns the failure cause to record in a dead-lettered message.
+func dlqCause(e *wire.Error) string {
 	if e == nil {
 		return ""
 	}
-	return shortened(e.Error(), longestText)
+	return truncate(e.Error(), maxErrorText)
 }
 
-// settle tells the broker what became of deliveries from first to last. It reports false if the
-// subscription has ended, which returns the deliveries to their queue.
-func (k *consumer) settle(first, last uint64, how broker.Outcome, tx *broker.Tx, done func(error)) bool {
-	k.calls.Lock()
-	defer k.calls.Unlock()
-	if k.over {
+// settle passes the outcome of the deliveries from first to last to the broker. It returns false if
+// the subscription has ended, in which case the deliveries return to their queue.
+func (k *consumer) settle(first, last uint64, result broker.Outcome, tx *broker.Tx, done func(error)) bool {
+	k.subMu.Lock()
+	defer k.subMu.Unlock()
+	if k.subClosed {
 		return false
 	}
-	if how.Result != broker.Unread {
-		k.last = max(k.last, int64(last)) // several may settle in any order
+	if result.Result != broker.Unread {
+		k.lastSettled = max(k.lastSettled, int64(last)) // deliveries may be settled in any order
 	}
-	k.sub.Settle(first, last, how, tx, done)
+	k.sub.Settle(first, last, result, tx, done)
 	return true
 }
 
-// stopPresettling makes the writer withdraw the presettled delivery that it is encoding. It precedes an
-// end of the subscription that does not go through consumer.end.
+// stopPresettling makes the writer withdraw the presettled delivery that it is encoding. It must be
+// called before the subscription is ended by any path other than consumer.end.
 func (k *consumer) stopPresettling() {
-	k.calls.Lock()
-	defer k.calls.Unlock()
-	k.over = k.over || k.settled
+	k.subMu.Lock()
+	defer k.subMu.Unlock()
+	k.subClosed = k.subClosed || k.presettled
 }

@@ -7,28 +7,30 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// A shared subscription has several links, of which each message goes to one. Their sources have the capability "shared", and
-// "global" if the subscription belongs to no client id. The names of the links begin with that of the subscription; what Qpid JMS puts
-// behind it tells them apart:
+// A shared subscription has several links, and each message goes to one of them. The source of each
+// link has the capability "shared", and also "global" if the subscription is not tied to a client
+// id. A link name starts with the subscription name. Qpid JMS appends a suffix to make the link
+// names unique:
 //
-//	audit, audit|2                                    durable, of a client id
+//	audit, audit|2                                    durable, tied to a client id
 //	audit|global, audit|global2                       durable
 //	audit|volatile1, audit|global-volatile1           ends with its last link
 const (
 	sharedLink wire.Symbol = "shared"
 	globalLink wire.Symbol = "global"
 
-	// sharedSubscriptions is what connections and links offer that have them.
+	// sharedSubscriptions is the connection and link capability that announces support for shared
+	// subscriptions.
 	sharedSubscriptions wire.Symbol = "SHARED-SUBS"
 )
 
-// subscriptionOf returns the name of the subscription that a link takes part in.
+// subscriptionOf extracts the subscription name from a link name.
 func subscriptionOf(link string) string {
 	name, _, _ := strings.Cut(link, "|")
 	return name
 }
 
-// share makes a subscription to a topic one that others take part in.
+// share changes spec to describe a shared topic subscription.
 func (k *consumer) share(global bool, spec *broker.Spec) {
 	owner := k.s.c.clientID
 	if global {

@@ -7,10 +7,11 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// join attaches a link that takes part in a shared subscription to the topic "prices", and returns the answer.
+// join attaches a link to a shared subscription to the topic "prices", and returns the Attach
+// reply.
 func (p *peer) join(handle uint32, name string, durable uint32, capabilities ...wire.Symbol) *wire.Attach {
 	p.t.Helper()
-	p.say(&wire.Attach{Name: name, Handle: handle, Role: wire.RoleReceiver, Target: &wire.Target{}, DesiredCapabilities: []wire.Symbol{"SHARED-SUBS"}, Source: &wire.Source{
+	p.write(&wire.Attach{Name: name, Handle: handle, Role: wire.RoleReceiver, Target: &wire.Target{}, DesiredCapabilities: []wire.Symbol{"SHARED-SUBS"}, Source: &wire.Source{
 		Address: wire.Some("topic://prices"), Durable: durable, Capabilities: append(capabilities, "topic", "shared"),
 	}})
 	a := want[*wire.Attach](p)
@@ -20,7 +21,8 @@ func (p *peer) join(handle uint32, name string, durable uint32, capabilities ...
 	return a
 }
 
-// TestSharedLinks: links whose names begin alike get each message once among them, and the subscription stays while one is left.
+// TestSharedLinks checks that each message goes to only one link of a shared subscription, and that
+// the subscription is kept while it has a link.
 func TestSharedLinks(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true})
 	a, b := open(t, address, "a"), open(t, address, "b")
@@ -39,21 +41,21 @@ func TestSharedLinks(t *testing.T) {
 	if _, got := b.transfer(); got != "2" {
 		t.Errorf("the second consumer got %q", got)
 	}
-	a.say(&wire.Detach{Handle: 0, Closed: true})
+	a.write(&wire.Detach{Handle: 0, Closed: true})
 	want[*wire.Detach](a)
 	unsubscribe := func(found bool) {
 		t.Helper()
-		a.say(&wire.Attach{Name: "audit|global", Handle: 2, Role: wire.RoleReceiver, Target: &wire.Target{}, DesiredCapabilities: []wire.Symbol{"shared", "global"}})
+		a.write(&wire.Attach{Name: "audit|global", Handle: 2, Role: wire.RoleReceiver, Target: &wire.Target{}, DesiredCapabilities: []wire.Symbol{"shared", "global"}})
 		if got := want[*wire.Attach](a).Source != nil; got != found {
 			t.Errorf("the subscription can be ended: %v, want %v", got, found)
 		}
 		if found {
-			a.say(&wire.Detach{Handle: 2, Closed: true})
+			a.write(&wire.Detach{Handle: 2, Closed: true})
 		}
 		want[*wire.Detach](a)
 	}
-	unsubscribe(false) // the other one uses it
-	b.say(&wire.Detach{Handle: 0})
+	unsubscribe(false) // b still uses the subscription
+	b.write(&wire.Detach{Handle: 0})
 	want[*wire.Detach](b)
 	unsubscribe(true)
 	unsubscribe(false)

@@ -11,14 +11,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// The filters that are served, by the names and the numbers that stand for them.
+// filters maps the symbolic and numeric descriptors of the supported filters to their kinds.
 var filters = map[any]string{
 	wire.Symbol("apache.org:selector-filter:string"): "selector", uint64(0x0000468C00000004): "selector",
 	wire.Symbol("apache.org:no-local-filter:list"): "no-local", uint64(0x0000468C00000003): "no-local",
 }
 
-// specify finds out what a consumer wants, and returns the source that it is told.
-func (k *consumer) specify(a *wire.Attach) (broker.Spec, *wire.Source, error) {
+// subscriptionSpec builds the subscription that an Attach requests. It also returns the source for
+// the Attach reply.
+func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, error) {
 	spec := broker.Spec{Pull: true, Redelivers: true, Value: k}
 	if a.Source == nil {
 		return k.resume(a, spec)
@@ -35,20 +36,20 @@ func (k *consumer) specify(a *wire.Attach) (broker.Spec, *wire.Source, error) {
 		case "selector":
 			text, ok := d.Value.(string)
 			if !ok {
-				return spec, nil, problem(wire.InvalidField, "a selector that is no text but a %T", d.Value)
+				return spec, nil, newError(wire.InvalidField, "the selector must be a string, not %T", d.Value)
 			}
 			spec.Selector = text
 		case "no-local":
 			if shared {
-				continue // its messages belong to others, too
+				continue // no-local does not apply, because other connections share the messages
 			}
 			spec.NoLocal = true
 		default:
-			continue // what is not told to the client does not hold
+			continue // omitting a filter from the reply shows that it is not applied
 		}
 		source.Filter = append(source.Filter, f)
 	}
-	k.outcome = source.DefaultOutcome
+	k.defaultOutcome = source.DefaultOutcome
 	var options url.Values
 	var err error
 	if source.Dynamic {
@@ -57,9 +58,9 @@ func (k *consumer) specify(a *wire.Attach) (broker.Spec, *wire.Source, error) {
 		}
 		spec.Destination = k.temp
 		source = wire.Source{
-			Address: wire.Some(k.temp.String()), Dynamic: true, DynamicNodeProperties: deleteOnClose(), Capabilities: []wire.Symbol{kindOf(k.temp)}, Filter: source.Filter,
+			Address: wire.Some(k.temp.String()), Dynamic: true, DynamicNodeProperties: deleteOnClose(), Capabilities: []wire.Symbol{kindCapability(k.temp)}, Filter: source.Filter,
 		}
-	} else if spec.Destination, options, err = destination(source.Address.Or("")); err != nil {
+	} else if spec.Destination, options, err = parseAddress(source.Address.Or("")); err != nil {
 		return spec, nil, err
 	}
 	readOptions(options, &spec)
@@ -74,20 +75,21 @@ func (k *consumer) specify(a *wire.Attach) (broker.Spec, *wire.Source, error) {
 	return spec, &source, nil
 }
 
-// resume finds a durable subscription by the name of its link, for a client that does not say what it was. Qpid JMS does so to end
-// the subscription. Therefore a shared one is refused while it has consumers.
+// resume looks up a durable subscription by link name, for an Attach without a source. Qpid JMS
+// sends such an Attach to unsubscribe. The link to a shared subscription is therefore refused while
+// the subscription has consumers.
 func (k *consumer) resume(a *wire.Attach, spec broker.Spec) (broker.Spec, *wire.Source, error) {
 	global := slices.Contains(a.DesiredCapabilities, globalLink)
-	d := k.known(global)
+	d := k.findDurable(global)
 	if d == nil {
-		return spec, nil, problem(wire.NotFound, "Unknown subscription link: %s", k.name) // as ActiveMQ says it
+		return spec, nil, newError(wire.NotFound, "Unknown subscription link: %s", k.name) // ActiveMQ's wording
 	}
 	k.durable = true
 	spec.DurableName, spec.Durable, spec.Selector, spec.NoLocal = d.Name, true, d.Selector, d.NoLocal
 	spec.Destination = message.Destination{Kind: message.Topic, Name: d.Topic}
 	source := &wire.Source{
 		Address: wire.Some(spec.Destination.String()), Durable: wire.DurableUnsettled, ExpiryPolicy: wire.ExpireNever, DistributionMode: wire.DistributionCopy,
-		Capabilities: []wire.Symbol{kindOf(spec.Destination)},
+		Capabilities: []wire.Symbol{kindCapability(spec.Destination)},
 	}
 	if broker.IsShared(d) {
 		k.share(global, &spec)
@@ -103,8 +105,8 @@ func (k *consumer) resume(a *wire.Attach, spec broker.Spec) (broker.Spec, *wire.
 	return spec, source, nil
 }
 
-// known returns the durable subscription that a link was made for; nil if there is none.
-func (k *consumer) known(global bool) *store.Subscription {
+// findDurable returns the durable subscription that matches the link name, or nil.
+func (k *consumer) findDurable(global bool) *store.Subscription {
 	client, name := k.s.c.clientID, subscriptionOf(k.name)
 	for _, d := range k.conn.Durables() {
 		switch {
@@ -121,7 +123,7 @@ func filter(name, descriptor wire.Symbol, value any) wire.Pair {
 	return wire.Pair{Key: name, Value: wire.Described{Descriptor: descriptor, Value: value}}
 }
 
-// readOptions reads ?consumer.NAME=… of an address.
+// readOptions applies the ?consumer.NAME=… options of an address to spec.
 func readOptions(options url.Values, spec *broker.Spec) {
 	spec.Exclusive = options.Get("consumer.exclusive") == "true"
 	spec.Retroactive = options.Get("consumer.retroactive") == "true"

@@ -17,29 +17,30 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestLateMessage: what the broker delivers while the client takes its credit back goes to somebody else.
+// TestLateMessage checks that a message delivered while the client revokes its credit goes to
+// another consumer.
 func TestLateMessage(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
-	all := make(chan *conversation, 2)
+	all := make(chan *connection, 2)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
-		c := newConversation(conn, n.Broker, withoutSASL.withDefaults())
+		c := newConnection(conn, n.Broker, withoutSASL.withDefaults())
 		defer context.AfterFunc(ctx, func() { c.End(nil) })()
 		all <- c
-		if c.greet() {
+		if c.handshake() {
 			c.read()
 		}
 		<-c.Over
 		c.CleanUp()
 	})
 	p := open(t, address, "without credit")
-	p.say(&wire.Attach{Name: "q", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}})
+	p.write(&wire.Attach{Name: "q", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}})
 	want[*wire.Attach](p)
-	p.produce(0, "q") // the broker was asked for nothing before it answers this
+	p.produce(0, "q") // the reply shows that the consumer's request for zero messages has been made
 	c := <-all
 	c.mu.Lock()
 	sub := c.mu.sessions[0].links[1].(*consumer).sub
 	c.mu.Unlock()
-	check(t, sub.Flow(1, forever, func() {})) // as if the client had had a credit
+	check(t, sub.Flow(1, noTimeout, func() {})) // simulate credit that the client has since revoked
 	p.send(0, text("x"), 512, nil)
 	want[*wire.Disposition](p)
 
@@ -48,18 +49,20 @@ func TestLateMessage(t *testing.T) {
 	q.transfer()
 }
 
-// TestBoundless: a client may set no bounds to its window and its credit.
-func TestBoundless(t *testing.T) {
+// TestUnlimitedWindowAndCredit checks that a client may use the maximum values for its window and
+// credit.
+func TestUnlimitedWindowAndCredit(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	p.produce(0, "q")
 	p.send(0, text("x"), 512, nil)
 	p.consume(1, "q", 0)
-	p.say(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: math.MaxUint32, Handle: wire.Some[uint32](1), LinkCredit: wire.Some[uint32](math.MaxUint32)})
+	p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: math.MaxUint32, Handle: wire.Some[uint32](1), LinkCredit: wire.Some[uint32](math.MaxUint32)})
 	p.transfer()
 }
 
-// TestSettledInAnyOrder: what a client had before a message that it has settled is marked when it comes again.
+// TestSettledInAnyOrder checks that an unsettled message that precedes a settled one is flagged as
+// redelivered.
 func TestSettledInAnyOrder(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -73,40 +76,42 @@ func TestSettledInAnyOrder(t *testing.T) {
 	last, _ := p.transfer()
 	p.settle(last, last, accepted)
 	p.settle(first, first, accepted)
-	p.say(&wire.Detach{Handle: 1})
+	p.write(&wire.Detach{Handle: 1})
 	want[*wire.Detach](p)
 	p.consume(1, "q", 1)
 	f := p.next()
 	m := must[*wire.Message](t)(wire.DecodeMessage(f.Payload))
 	if got := read(t, f.Payload); got != "2" || m.Header.DeliveryCount != 1 {
-		t.Errorf("%s comes with delivery-count %d", got, m.Header.DeliveryCount)
+		t.Errorf("got message %s with delivery-count %d, want message 2 with 1", got, m.Header.DeliveryCount)
 	}
 }
 
-// TestUnsubscribeInVain: a client is not told that its subscription has ended if nobody knows that.
-func TestUnsubscribeInVain(t *testing.T) {
+// TestUnsubscribeWithUnknownOutcome checks that an unsubscribe is not confirmed if its outcome is
+// unknown.
+func TestUnsubscribeWithUnknownOutcome(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.say(&wire.Attach{
+	p.write(&wire.Attach{
 		Name: "sub", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled}, Target: &wire.Target{},
 	})
 	want[*wire.Attach](p)
 	n.Hold(false, true)
-	p.say(&wire.Detach{Handle: 1, Closed: true})
+	p.write(&wire.Detach{Handle: 1, Closed: true})
 	if f, err := p.r.Read(); !errors.Is(err, io.EOF) {
 		t.Errorf("got %+v, %v", f.Body, err)
 	}
 }
 
-// An idler is a client of the broker itself that only sends.
-type idler struct{}
+// A sendOnlyClient is a broker.Outlet for a direct broker connection that only sends.
+type sendOnlyClient struct{}
 
-func (idler) Deliver(*broker.Delivery) {}
-func (idler) Close(error)              {}
+func (sendOnlyClient) Deliver(*broker.Delivery) {}
+func (sendOnlyClient) Close(error)              {}
 
-// trickle sends numbers to the queue q, which is never far from empty: at most ahead more than were taken from the channel.
+// trickle sends the numbers 0 to all-1 to queue q and keeps the queue nearly empty. It stays at
+// most ahead messages ahead of the reader of the returned channel.
 func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
-	bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, idler{}))
+	bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, sendOnlyClient{}))
 	sent := make(chan int, ahead)
 	var sending sync.WaitGroup
 	sending.Go(func() {
@@ -130,8 +135,8 @@ func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
 	return sent
 }
 
-// TestOrderWithSmallCredit: a consumer that renews its credit with each message, as Proton does, gets all in order. What comes for a credit
-// that was renewed meanwhile is not too much.
+// TestOrderWithSmallCredit checks message order for a consumer that renews its credit after each
+// message, as Proton does. Deliveries that arrive after a renewal must not be treated as excess.
 func TestOrderWithSmallCredit(t *testing.T) {
 	const window, all = 10, 3000
 	n, address := serve(t, broker.Config{}, withoutSASL)
@@ -151,8 +156,8 @@ func TestOrderWithSmallCredit(t *testing.T) {
 	}
 }
 
-// TestOrderWithDrains: a consumer that asks for one message, and takes that back soon after, as Qpid JMS does for receive(timeout) without a
-// prefetch, gets all in order.
+// TestOrderWithDrains checks message order for a consumer that grants one credit and then drains
+// it. Qpid JMS does this for receive(timeout) without prefetch.
 func TestOrderWithDrains(t *testing.T) {
 	const all = 1000
 	n, address := serve(t, broker.Config{}, withoutSASL)
@@ -162,7 +167,7 @@ func TestOrderWithDrains(t *testing.T) {
 	next, count := uint32(1), uint32(0)
 	for i := 0; i < all; {
 		for _, drain := range []bool{false, true} {
-			p.say(&wire.Flow{NextIncomingID: wire.Some(next), IncomingWindow: 100, Handle: wire.Some[uint32](1), DeliveryCount: wire.Some(count), LinkCredit: wire.Some[uint32](1), Drain: drain})
+			p.write(&wire.Flow{NextIncomingID: wire.Some(next), IncomingWindow: 100, Handle: wire.Some[uint32](1), DeliveryCount: wire.Some(count), LinkCredit: wire.Some[uint32](1), Drain: drain})
 		}
 		for drained := false; !drained; {
 			f := p.next()
@@ -182,7 +187,8 @@ func TestOrderWithDrains(t *testing.T) {
 	}
 }
 
-// TestUnsettled: a client that settles nothing gets no more than some messages, and the others go to somebody else.
+// TestUnsettled checks that delivery to a client that never settles stops at the limit, and that
+// another consumer receives the remaining messages.
 func TestUnsettled(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4})
 	p := open(t, address, "hoarder")
@@ -208,19 +214,20 @@ func TestUnsettled(t *testing.T) {
 	}
 }
 
-// TestQueueMadeAnew: a consumer that comes while its queue is being deleted gets what is sent to the next one of that name.
-func TestQueueMadeAnew(t *testing.T) {
+// TestQueueRecreated checks that a consumer that attaches while its queue is being deleted receives
+// messages from the recreated queue.
+func TestQueueRecreated(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.consume(1, "q", 0) // which makes the queue
-	p.say(&wire.Detach{Handle: 1, Closed: true})
+	p.consume(1, "q", 0) // creates the queue
+	p.write(&wire.Detach{Handle: 1, Closed: true})
 	want[*wire.Detach](p)
 	n.Hold(true, false)
 	deleted := make(chan error, 2)
 	for range 2 {
 		go func() { deleted <- n.Broker.Delete(t.Context(), "q") }()
 	}
-	if err := <-deleted; broker.KindOf(err) != broker.KindInUse { // the other one waits for the log
+	if err := <-deleted; broker.KindOf(err) != broker.KindInUse { // the other Delete waits for the log
 		t.Fatal(err)
 	}
 	p.consume(1, "q", 10)

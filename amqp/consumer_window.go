@@ -2,22 +2,22 @@ package amqp
 
 import "math"
 
-// A consumer that waits for the window of its session must not stop the other sessions. It therefore asks
-// the broker for no more messages than the window has frames. Deliveries that have to wait all the same
-// are suspended, which takes them out of the budget of the connection.
+// A consumer that waits for its session window must not block other sessions. It therefore requests
+// no more messages from the broker than the window has frames. Deliveries that still have to wait
+// are suspended, which removes them from the connection's budget.
 
-// frames returns the size of the client's incoming window. mu is held.
-func (s *session) frames() int { return int(min(s.window, math.MaxInt32)) }
+// windowSize returns the size of the client's incoming window, in frames. mu is held.
+func (s *session) windowSize() int { return int(min(s.window, math.MaxInt32)) }
 
-// withinWindow limits the number of messages that the consumer asks for. If that leaves none, the consumer
-// asks again when the window opens. mu is held.
+// withinWindow limits a request for n messages to the free part of the session window. If the
+// window is full, the consumer repeats the request when the window opens. mu is held.
 func (k *consumer) withinWindow(n int) int {
-	free := k.s.frames() - len(k.queue)
+	free := k.s.windowSize() - len(k.queue)
 	switch {
 	case n == 0 || free > 0:
 		return min(n, max(free, 0))
 	case k.draining && len(k.queue) == 0:
-		return 1 // the answer to a drain of an empty queue needs no window
+		return 1 // a drain of an empty queue must be answered even with a closed window
 	case !k.stalled:
 		k.stalled = true
 		k.s.stalled = append(k.s.stalled, k)
@@ -25,7 +25,8 @@ func (k *consumer) withinWindow(n int) int {
 	return 0
 }
 
-// windowChanged returns the consumers that have to ask the broker again after a Flow. mu is held.
+// windowChanged returns the stalled consumers that must request messages again after a Flow. mu is
+// held.
 func (s *session) windowChanged() (resumed []*consumer) {
 	if s.suspendIfClosed(); s.window == 0 {
 		return nil
@@ -42,8 +43,8 @@ func (s *session) suspendIfClosed() {
 	if s.window > 0 {
 		return
 	}
-	if s.rest != nil {
-		s.rest.delivery.Suspend()
+	if s.partial != nil {
+		s.partial.delivery.Suspend()
 	}
 	for _, k := range s.ready {
 		k.suspendFrom(0)

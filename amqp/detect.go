@@ -1,8 +1,8 @@
 package amqp
 
-// Begins reports whether a client that sends these bytes first speaks AMQP. sure is false
-// while they are too few to tell.
-func Begins(first []byte) (speaks, sure bool) {
+// Begins reports whether first, the first bytes from a client, start an AMQP protocol header.
+// certain is false if more bytes are needed to decide.
+func Begins(first []byte) (isAMQP, certain bool) {
 	const begin = "AMQP"
 	b := string(first[:min(len(first), len(begin))])
 	return b == begin, len(b) == len(begin) || b != begin[:len(b)]

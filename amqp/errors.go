@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// conditions is the one table of what errors of the broker become. Qpid JMS makes exceptions of them.
+// conditions maps broker error kinds to AMQP error conditions. Qpid JMS converts the conditions to
+// exceptions.
 var conditions = map[broker.Kind]wire.Symbol{
 	broker.KindInternal:           wire.InternalError,
 	broker.KindInvalidDestination: wire.NotFound,
@@ -24,24 +25,25 @@ var conditions = map[broker.Kind]wire.Symbol{
 }
 
 const (
-	longestText = 4096 // bytes of the text of an error, which may quote a client
-	aroundText  = 192  // bytes of a frame with an error, without that text
+	maxErrorText       = 4096 // maximum bytes of an error description, which may quote client input
+	errorFrameOverhead = 192  // bytes of an error frame, excluding the description
 )
 
-// problem returns an error of this package.
-func problem(condition wire.Symbol, format string, args ...any) error {
+// newError returns an AMQP error with the given condition and description.
+func newError(condition wire.Symbol, format string, args ...any) error {
 	return &wire.Error{Condition: condition, Description: fmt.Sprintf(format, args...)}
 }
 
-// silent reports whether nothing may be answered: the outcome is unknown, or this
-// node does not serve any more, and the client will ask the next one.
-func silent(err error) bool {
+// mustNotReply reports whether err must not be sent to the client. That is the case if the outcome
+// is unknown, or if this node has stopped being the master and the client should retry with the
+// next master.
+func mustNotReply(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
 
-// shortened returns a text as valid UTF-8 of at most n bytes.
-func shortened(text string, n int) string {
+// truncate returns text as valid UTF-8 of at most n bytes.
+func truncate(text string, n int) string {
 	const ellipsis = "…"
 	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) <= n {
 		return text
@@ -59,14 +61,14 @@ func errorOf(body wire.Composite) *wire.Error {
 	case *wire.Detach:
 		return b.Error
 	case *wire.Disposition:
-		if r, ok := b.State.(*wire.Rejected); ok && b.Role == wire.RoleReceiver { // the other role repeats the client's error
+		if r, ok := b.State.(*wire.Rejected); ok && b.Role == wire.RoleReceiver { // a disposition with the sender role only echoes the client's error
 			return r.Error
 		}
 	}
 	return nil
 }
 
-// conditionOf returns what a client is told of an error.
+// conditionOf converts err to the AMQP error that is sent to the client.
 func conditionOf(err error) *wire.Error {
 	var own *wire.Error
 	if errors.As(err, &own) {
@@ -76,7 +78,7 @@ func conditionOf(err error) *wire.Error {
 	kind := broker.KindOf(err)
 	e := &wire.Error{Condition: conditions[kind], Description: err.Error()}
 	switch {
-	case kind == broker.KindInvalidClientID: // as clients expect it of ActiveMQ
+	case kind == broker.KindInvalidClientID: // clients expect this info map from ActiveMQ
 		e.Info = wire.Map{{Key: wire.Symbol("invalid-field"), Value: wire.Symbol("container-id")}}
 	case errors.Is(err, wire.ErrMalformed):
 		e.Condition = wire.DecodeError

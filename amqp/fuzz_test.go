@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// FuzzConversation: whatever a client says after its login, the conversation ends when the client has gone.
-func FuzzConversation(f *testing.F) {
+// FuzzConnection sends arbitrary bytes after login, and checks that the broker closes the connection
+// when the client disconnects.
+func FuzzConnection(f *testing.F) {
 	_, address := serve(f, broker.Config{}, withoutSASL)
 	frames := func(all ...wire.Composite) (b []byte) {
 		for _, x := range all {
@@ -29,15 +30,15 @@ func FuzzConversation(f *testing.F) {
 	f.Add(frames(consume, credit, &wire.Disposition{Role: wire.RoleReceiver, Last: wire.Some[uint32](1<<32 - 1), Settled: true, State: &wire.Released{}}, &wire.Detach{Handle: 1, Closed: true}))
 	f.Add(frames(&wire.Attach{Name: "t", Role: wire.RoleSender, Coordinator: &wire.Coordinator{}}, &wire.End{}, &wire.Begin{}, &wire.Close{}))
 	f.Add(frames(&wire.Attach{Name: "d", Role: wire.RoleReceiver, Source: &wire.Source{Dynamic: true}}, &wire.Attach{Name: "n", Handle: 2, Role: wire.RoleReceiver}))
-	f.Fuzz(func(t *testing.T, said []byte) {
+	f.Fuzz(func(t *testing.T, data []byte) {
 		p := dial(t, address)
 		p.raw([]byte(wire.ProtocolAMQP))
-		p.say(&wire.Open{ContainerID: t.Name()})
-		p.say(&wire.Begin{IncomingWindow: 10})
-		_, _ = p.conn.Write(said)
+		p.write(&wire.Open{ContainerID: t.Name()})
+		p.write(&wire.Begin{IncomingWindow: 10})
+		_, _ = p.conn.Write(data)
 		_ = p.conn.(*net.TCPConn).CloseWrite()
 		if _, err := io.Copy(io.Discard, p.conn); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Error("the conversation goes on without the client")
+			t.Error("the broker kept the connection open after the client disconnected")
 		}
 	})
 }

@@ -28,7 +28,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// goSession connects with go-amqp, as programs in Go do.
+// goSession opens a session with the go-amqp client library.
 func goSession(ctx context.Context, t testing.TB, address string) *client.Session {
 	t.Helper()
 	conn := must[*client.Conn](t)(client.Dial(ctx, "amqp://"+address, &client.ConnOptions{SASLType: client.SASLTypePlain("user", "secret")}))
@@ -36,16 +36,17 @@ func goSession(ctx context.Context, t testing.TB, address string) *client.Sessio
 	return must[*client.Session](t)(conn.NewSession(ctx, nil))
 }
 
-func bounded(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patient)
+func testContext(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// TestGoClient has go-amqp send and receive: in order, in many frames, and with each outcome.
+// TestGoClient sends and receives with go-amqp. It covers ordering, multi-frame messages and every
+// outcome.
 func TestGoClient(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{MaxFrame: 600})
-	ctx := bounded(t)
+	ctx := testContext(t)
 	s := goSession(ctx, t, address)
 	to := must[*client.Sender](t)(s.NewSender(ctx, "orders", nil))
 	bodies := []string{"rejected", "released", "failed", fmt.Sprintf("%01000d", 1), "last"}
@@ -70,7 +71,7 @@ func TestGoClient(t *testing.T) {
 	check(t, from.RejectMessage(ctx, next("rejected", 0), nil))
 	check(t, from.ReleaseMessage(ctx, next("released", 0)))
 	check(t, from.AcceptMessage(ctx, next("released", 0)))
-	for n := range uint32(10) { // for ever, as in ActiveMQ: the client decides when that is enough
+	for n := range uint32(10) { // as in ActiveMQ, there is no redelivery limit; the client decides when to stop
 		check(t, from.ModifyMessage(ctx, next("failed", n), &client.ModifyMessageOptions{DeliveryFailed: true}))
 	}
 	check(t, from.AcceptMessage(ctx, next("failed", 10)))
@@ -81,10 +82,11 @@ func TestGoClient(t *testing.T) {
 	next("rejected", 0)
 }
 
-// TestRefusedLinks: a link that cannot be is refused with a condition, and the session goes on.
+// TestRefusedLinks checks that an invalid link is refused with an error condition and that the
+// session stays open.
 func TestRefusedLinks(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	ctx := bounded(t)
+	ctx := testContext(t)
 	s := goSession(ctx, t, address)
 	for name, c := range map[string]struct {
 		address string

@@ -12,26 +12,26 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
-// patient is how long a test waits for what has to come.
-const patient = 2 * time.Minute
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = 2 * time.Minute
 
-// serve starts a node that speaks AMQP, and returns its address.
+// serve starts a node with an AMQP listener, and returns the node and its address.
 func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, o) // a test sees what the client sees
+		_ = Serve(ctx, conn, n.Broker, o) // tests check errors from the client's side
 	})
 }
 
-// A peer is a client that says what a test tells it to.
+// A peer is a scripted AMQP client that works at the frame level.
 type peer struct {
 	t    testing.TB
 	conn net.Conn
 	r    *wire.Reader
-	id   uint32 // of the next delivery
+	id   uint32 // next delivery id
 
-	early []wire.Frame // messages that came while the test waited for something else
+	early []wire.Frame // transfers received while waiting for another frame
 }
 
 // dial connects without a SASL exchange.
@@ -42,7 +42,7 @@ func dial(t testing.TB, address string) *peer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patient))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	p := &peer{t: t, conn: conn, r: wire.NewReader(conn)}
 	p.r.SetLimit(64 << 20)
 	return p
@@ -53,10 +53,10 @@ func open(t testing.TB, address, container string) *peer {
 	t.Helper()
 	p := dial(t, address)
 	p.raw([]byte(wire.ProtocolAMQP))
-	p.say(&wire.Open{ContainerID: container})
-	p.say(&wire.Begin{IncomingWindow: 100, OutgoingWindow: 100})
+	p.write(&wire.Open{ContainerID: container})
+	p.write(&wire.Begin{IncomingWindow: 100, OutgoingWindow: 100})
 	if h, err := p.r.Protocol(); err != nil || h != wire.ProtocolAMQP {
-		t.Fatalf("the broker begins with %q: %v", h, err)
+		t.Fatalf("got protocol header %q: %v", h, err)
 	}
 	want[*wire.Open](p)
 	want[*wire.Begin](p)
@@ -70,7 +70,7 @@ func (p *peer) raw(b []byte) {
 	}
 }
 
-func (p *peer) say(body wire.Composite) {
+func (p *peer) write(body wire.Composite) {
 	p.t.Helper()
 	p.raw(wire.AppendFrame(nil, 0, body, nil))
 }
@@ -87,7 +87,7 @@ func (p *peer) send(handle uint32, message []byte, limit uint32, state wire.Stat
 	}
 }
 
-// next returns the next frame that is not a sign of life.
+// next returns the next frame that is not a heartbeat.
 func (p *peer) next() wire.Frame {
 	p.t.Helper()
 	for {
@@ -101,7 +101,8 @@ func (p *peer) next() wire.Frame {
 	}
 }
 
-// want reads on to the next frame of a type. Messages that come before it are for transfer.
+// want reads until the next frame of type T. Transfers that arrive earlier are saved for
+// peer.transfer.
 func want[T wire.Composite](p *peer) T {
 	p.t.Helper()
 	for {
@@ -119,28 +120,28 @@ func want[T wire.Composite](p *peer) T {
 // produce attaches a link that sends to an address, and waits for its credit.
 func (p *peer) produce(handle uint32, address string) *wire.Flow {
 	p.t.Helper()
-	p.say(&wire.Attach{Name: address, Handle: handle, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(address)}, InitialDeliveryCount: wire.Some[uint32](0)})
+	p.write(&wire.Attach{Name: address, Handle: handle, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(address)}, InitialDeliveryCount: wire.Some[uint32](0)})
 	want[*wire.Attach](p)
 	return want[*wire.Flow](p)
 }
 
-// consume attaches a link that gets from an address, with a credit.
+// consume attaches a link that receives from an address, and grants credit.
 func (p *peer) consume(handle uint32, address string, credit uint32) {
 	p.t.Helper()
-	p.say(&wire.Attach{Name: "from " + address, Handle: handle, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some(address)}, Target: &wire.Target{}})
+	p.write(&wire.Attach{Name: "from " + address, Handle: handle, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some(address)}, Target: &wire.Target{}})
 	want[*wire.Attach](p)
 	p.credit(handle, 0, credit, false)
 }
 
 func (p *peer) credit(handle, count, credit uint32, drain bool) {
 	p.t.Helper()
-	p.say(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 100, Handle: wire.Some(handle), DeliveryCount: wire.Some(count), LinkCredit: wire.Some(credit), Drain: drain})
+	p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 100, Handle: wire.Some(handle), DeliveryCount: wire.Some(count), LinkCredit: wire.Some(credit), Drain: drain})
 }
 
-// declare attaches a link that controls transactions, and begins one.
+// declare attaches a control link and declares a transaction.
 func (p *peer) declare(handle uint32) (id []byte) {
 	p.t.Helper()
-	p.say(&wire.Attach{Name: "tx", Handle: handle, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}, InitialDeliveryCount: wire.Some[uint32](0)})
+	p.write(&wire.Attach{Name: "tx", Handle: handle, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}, InitialDeliveryCount: wire.Some[uint32](0)})
 	p.send(handle, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: &wire.Declare{}}}), 512, nil)
 	for {
 		if d, ok := want[*wire.Disposition](p).State.(*wire.Declared); ok {
@@ -149,12 +150,12 @@ func (p *peer) declare(handle uint32) (id []byte) {
 	}
 }
 
-// text is a message of AMQP.
+// text returns an encoded durable AMQP message with the body s.
 func text(s string) []byte {
 	return wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}, Body: wire.Value{Value: s}})
 }
 
-// read returns the text of a message that came whole.
+// read returns the text body of a complete encoded message.
 func read(t testing.TB, payload []byte) string {
 	t.Helper()
 	m, err := wire.DecodeMessage(payload)
@@ -166,7 +167,7 @@ func read(t testing.TB, payload []byte) string {
 	return s
 }
 
-// transfer waits for a message and returns its delivery and its text.
+// transfer waits for a message and returns its delivery id and text.
 func (p *peer) transfer() (uint32, string) {
 	p.t.Helper()
 	if len(p.early) == 0 {
@@ -184,5 +185,5 @@ func (p *peer) transfer() (uint32, string) {
 
 func (p *peer) settle(first, last uint32, state wire.State) {
 	p.t.Helper()
-	p.say(&wire.Disposition{Role: wire.RoleReceiver, First: first, Last: wire.Some(last), Settled: true, State: state})
+	p.write(&wire.Disposition{Role: wire.RoleReceiver, First: first, Last: wire.Some(last), Settled: true, State: state})
 }

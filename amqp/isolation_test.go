@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// volatile returns a non-persistent text message.
-func volatile(s string) []byte {
+// nonPersistent returns a non-persistent text message.
+func nonPersistent(s string) []byte {
 	return wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: s}})
 }
 
@@ -25,7 +25,7 @@ func fill(t *testing.T, address, to string, messages ...[]byte) {
 			t.Fatalf("the message is answered by %+v", d.State)
 		}
 	}
-	p.say(&wire.Close{})
+	p.write(&wire.Close{})
 	want[*wire.Close](p)
 }
 
@@ -40,12 +40,12 @@ func receiver(handle uint32, source wire.Source) *wire.Attach {
 	return &wire.Attach{Name: "link " + strconv.Itoa(int(handle)), Handle: handle, Role: wire.RoleReceiver, Source: &source, Target: &wire.Target{}}
 }
 
-func (p *peer) sayOn(channel uint16, body wire.Composite) {
+func (p *peer) writeOn(channel uint16, body wire.Composite) {
 	p.t.Helper()
 	p.raw(wire.AppendFrame(nil, channel, body, nil))
 }
 
-// expect waits for messages with these texts, and returns the last delivery.
+// expect waits for messages with the given texts, and returns the last delivery id.
 func (p *peer) expect(texts ...string) (id uint32) {
 	p.t.Helper()
 	for _, text := range texts {
@@ -60,7 +60,7 @@ func (p *peer) expect(texts ...string) (id uint32) {
 // drain asks for messages, and returns how many arrive before the broker reports that there are no more.
 func (p *peer) drain(handle, count, credit uint32) (n int) {
 	p.t.Helper()
-	p.say(&wire.Flow{IncomingWindow: 1 << 20, Handle: wire.Some(handle), DeliveryCount: wire.Some(count), LinkCredit: wire.Some(credit), Drain: true})
+	p.write(&wire.Flow{IncomingWindow: 1 << 20, Handle: wire.Some(handle), DeliveryCount: wire.Some(count), LinkCredit: wire.Some(credit), Drain: true})
 	for f := want[*wire.Flow](p); !f.Drain || f.Handle.Value != handle; {
 		f = want[*wire.Flow](p)
 	}
@@ -74,7 +74,7 @@ func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
 	fill(t, address, "backlog", repeated(30, text(large))...)
 	fill(t, address, "other", text("order"))
 	p := open(t, address, "a")
-	p.say(receiver(0, wire.Source{Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy}))
+	p.write(receiver(0, wire.Source{Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy}))
 	p.credit(0, 0, 1, false)
 	p.expect(large)
 	p.consume(1, "other", 1)
@@ -106,16 +106,16 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 			}
 			p := dial(t, address)
 			p.raw([]byte(wire.ProtocolAMQP))
-			p.say(&wire.Open{ContainerID: "a", MaxFrameSize: wire.Some[uint32](16 << 10)})
-			p.say(&wire.Begin{IncomingWindow: 100})
-			p.sayOn(1, &wire.Begin{IncomingWindow: window})
-			p.sayOn(1, receiver(0, source))
+			p.write(&wire.Open{ContainerID: "a", MaxFrameSize: wire.Some[uint32](16 << 10)})
+			p.write(&wire.Begin{IncomingWindow: 100})
+			p.writeOn(1, &wire.Begin{IncomingWindow: window})
+			p.writeOn(1, receiver(0, source))
 			must[string](t)(p.r.Protocol())
 			want[*wire.Attach](p)
 			if topic {
 				fill(t, address, "topic://backlog", backlog...)
 			}
-			p.sayOn(1, &wire.Flow{IncomingWindow: window, Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](1000)})
+			p.writeOn(1, &wire.Flow{IncomingWindow: window, Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](1000)})
 			var payload []byte
 			for range window {
 				payload = append(payload, p.next().Payload...)
@@ -124,7 +124,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 			p.consume(0, "other", 1)
 			p.expect("order")
 
-			p.sayOn(1, &wire.Flow{IncomingWindow: 10_000})
+			p.writeOn(1, &wire.Flow{IncomingWindow: 10_000})
 			for i := 0; i < messages; {
 				f := p.next()
 				if payload = append(payload, f.Payload...); f.Body.(*wire.Transfer).More {
@@ -144,17 +144,18 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 func TestClosedWindowLeavesMessagesToOthers(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.sayOn(1, &wire.Begin{})
-	p.sayOn(1, receiver(0, wire.Source{Address: wire.Some("q")}))
+	p.writeOn(1, &wire.Begin{})
+	p.writeOn(1, receiver(0, wire.Source{Address: wire.Some("q")}))
 	want[*wire.Attach](p)
-	p.sayOn(1, &wire.Flow{Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10)})
+	p.writeOn(1, &wire.Flow{Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10)})
 	p.consume(0, "q", 10)
 	fill(t, address, "q", text("1"), text("2"), text("3"))
 	p.expect("1", "2", "3")
 }
 
-// A message above a link's max-message-size stays for other consumers. The deliveries are numbered without a gap, on which Proton insists.
-func TestLargestMessage(t *testing.T) {
+// A message above a link's max-message-size stays in the queue for other consumers. Delivery ids
+// stay consecutive, as Proton requires.
+func TestMaxMessageSize(t *testing.T) {
 	large := strings.Repeat("x", 2000)
 	for name, c := range map[string]struct {
 		to     string
@@ -163,7 +164,7 @@ func TestLargestMessage(t *testing.T) {
 		stays  bool
 	}{
 		"queue":          {"q", wire.Source{Address: wire.Some("q")}, text, true},
-		"non-persistent": {"q", wire.Source{Address: wire.Some("q")}, volatile, true},
+		"non-persistent": {"q", wire.Source{Address: wire.Some("q")}, nonPersistent, true},
 		"wildcard":       {"q.a", wire.Source{Address: wire.Some("q.*")}, text, true},
 		"durable":        {"topic://t", wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled}, text, true},
 		"topic":          {"topic://t", wire.Source{Address: wire.Some("topic://t")}, text, false},
@@ -173,7 +174,7 @@ func TestLargestMessage(t *testing.T) {
 			p := open(t, address, "a")
 			small := receiver(0, c.source)
 			small.MaxMessageSize = wire.Some[uint64](1000)
-			p.say(small)
+			p.write(small)
 			want[*wire.Attach](p)
 			fill(t, address, c.to, c.make("1"), c.make(large), c.make("2"), c.make(large), c.make("3"))
 			p.credit(0, 0, 10, false)
@@ -187,17 +188,17 @@ func TestLargestMessage(t *testing.T) {
 			}
 			p.consume(1, "ActiveMQ.DLQ", 0)
 			if n := p.drain(1, 0, 10); n != 0 {
-				t.Errorf("there are %d dead letters", n)
+				t.Errorf("the dead letter queue has %d messages", n)
 			}
 			if !c.stays {
 				return
 			}
 			other := receiver(2, c.source)
-			if c.source.Durable != wire.DurableNone { // it has one link at a time
-				p.say(&wire.Detach{})
+			if c.source.Durable != wire.DurableNone { // a durable subscription allows one link at a time
+				p.write(&wire.Detach{})
 				other.Name = small.Name
 			}
-			p.say(other)
+			p.write(other)
 			p.credit(2, 0, 10, false)
 			p.expect(large, large)
 		})
@@ -209,8 +210,8 @@ func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o.WithoutSASL = true
 			_, address := serve(t, broker.Config{}, o)
-			fill(t, address, "hoarded", repeated(4, volatile("x"))...)
-			fill(t, address, "other", volatile("1"), volatile("2"), volatile("3"))
+			fill(t, address, "hoarded", repeated(4, nonPersistent("x"))...)
+			fill(t, address, "other", nonPersistent("1"), nonPersistent("2"), nonPersistent("3"))
 			p := open(t, address, "a")
 			p.consume(0, "hoarded", 100)
 			p.expect("x", "x", "x", "x")
@@ -229,7 +230,7 @@ func TestUnsettledBytes(t *testing.T) {
 	large := strings.Repeat("x", 256<<10)
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
 	fill(t, address, "stored", repeated(messages, text(large))...)
-	fill(t, address, "q", repeated(messages, volatile(large))...)
+	fill(t, address, "q", repeated(messages, nonPersistent(large))...)
 	p := open(t, address, "a")
 	p.consume(0, "stored", 0)
 	if n := p.drain(0, 0, 100); n != messages {
@@ -253,7 +254,7 @@ func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
 	const messages = 12
 	body := strings.Repeat("x", 10_000)
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
-	fill(t, address, "q", repeated(messages, volatile(body))...)
+	fill(t, address, "q", repeated(messages, nonPersistent(body))...)
 	p := open(t, address, "a")
 	tx := p.declare(9)
 	p.consume(0, "q", 100)
@@ -270,7 +271,7 @@ func TestTransactionRetainsBoundedBytes(t *testing.T) {
 	const messages = 8
 	body := strings.Repeat("x", 10_000)
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
-	fill(t, address, "q", repeated(messages, volatile(body))...)
+	fill(t, address, "q", repeated(messages, nonPersistent(body))...)
 	p := open(t, address, "a")
 	tx := p.declare(9)
 	p.consume(0, "q", 100)

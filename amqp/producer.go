@@ -12,78 +12,79 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A producer is a link on which the client sends to the broker. Its fields are guarded by
-// conversation.mu.
+// A producer is a link on which the client sends messages to the broker. Its fields are guarded by
+// connection.mu.
 type producer struct {
-	s      *session
-	handle uint32
-	peer   uint32              // the client's handle
-	id     string              // of the producer, for the broker
-	name   string              // of the link
-	to     message.Destination // zero: each message says it
-	temp   message.Destination // that ends with the link; zero: none
-	conn   *broker.Conn        // its line of requests
-	line   duplex.Line
-	work   func(*incoming) // what is done with each message
+	s            *session
+	handle       uint32
+	remoteHandle uint32              // the client's handle
+	id           string              // producer id in the broker
+	name         string              // link name
+	dest         message.Destination // zero if each message names its destination
+	temp         message.Destination // temporary destination that is deleted with the link, or zero
+	conn         *broker.Conn        // the link's own request queue in the broker
+	line         duplex.Line
+	process      func(*incoming) // handles each complete message
 
-	// These count from a number that the client chooses: RabbitMQ's is close to the highest.
-	first uint32 // that number
-	count uint32 // messages that have come
-	limit uint32 // up to which one the client may send
-	taken uint32 // messages whose outcome is known
+	// These counters start at the client's initial-delivery-count and may wrap around. RabbitMQ
+	// starts close to the maximum.
+	first    uint32 // initial-delivery-count
+	count    uint32 // messages received
+	limit    uint32 // count at which the credit runs out
+	finished uint32 // messages whose outcome is known
 
-	received  uint64 // whole messages that were passed to work
-	open      int    // those of them without an outcome
-	followers []*follower
+	received uint64 // complete messages passed to process
+	pending  int    // messages passed to process that have no outcome yet
+	waiters  []*outcomeWaiter
 
-	size   int  // of messages lately, in bytes
-	held   bool // its line is blocked: it gets no more credit
-	closed bool
+	recentSize int  // size of recent messages, in bytes
+	blocked    bool // blocked by flow control; no new credit is granted
+	closed     bool
 
-	attaching bool // its Attach is not answered yet
-	detaches  bool // an error ends the link, because its source does not allow the outcome rejected
+	attaching     bool // the Attach has not been answered yet
+	detachOnError bool // an error detaches the link, because its source does not allow the rejected outcome
 
-	current *incoming // a message whose end has not come
+	current *incoming // the partly received message, or nil
 }
 
-// An incoming message.
+// An incoming is a message received from the client.
 type incoming struct {
-	id       uint32 // of the delivery
-	number   uint32 // of the message on its link
-	sequence uint64 // producer.received when the message was whole
-	format   uint32
-	settled  bool // nobody waits for the outcome
-	resumed  bool // it is ignored, because the broker has no state of earlier links [AMQP 2.7.5]
-	state    wire.State
-	payload  []byte
+	id          uint32 // delivery id
+	localHandle uint32 // position of the message on its link
+	sequence    uint64 // value of producer.received when the message was complete
+	format      uint32
+	settled     bool // presettled: the client expects no outcome
+	resumed     bool // the message is ignored, because the broker keeps no state of earlier links [AMQP 2.7.5]
+	state       wire.State
+	payload     []byte
 
-	tx  *transaction // that it belongs to, or nil
-	err error        // there is no such transaction
+	tx  *transaction // the message's transaction, or nil
+	err error        // set if the message names an unknown transaction
 }
 
 func newProducer(s *session, a *wire.Attach, handle uint32) *producer {
 	n := a.InitialDeliveryCount.Or(0)
-	return &producer{s: s, handle: handle, peer: a.Handle, name: a.Name, conn: s.c.bc.Session(), first: n, count: n, limit: n, taken: n}
+	return &producer{s: s, handle: handle, remoteHandle: a.Handle, name: a.Name, conn: s.c.bc.Session(), first: n, count: n, limit: n, finished: n}
 }
 
-// produce makes a link on which the client sends.
-func (s *session) produce(a *wire.Attach) {
+// attachProducer creates a link on which the client sends messages.
+func (s *session) attachProducer(a *wire.Attach) {
 	c := s.c
-	b := s.answer(a)
+	b := s.attachReply(a)
 	p := newProducer(s, a, b.Handle)
-	p.work = p.send
+	p.process = p.send
 	b.MaxMessageSize = wire.Some(uint64(c.opt.MaxMessage))
-	b.OfferedCapabilities = offered(a.DesiredCapabilities, delayedDelivery)
-	target, err := p.aim(a.Target)
+	b.OfferedCapabilities = supportedCapabilities(a.DesiredCapabilities, delayedDelivery)
+	target, err := p.resolveTarget(a.Target)
 	if err == nil {
-		err = p.conn.MayProduce(p.to)
+		err = p.conn.MayProduce(p.dest)
 	}
 	if err == nil {
-		err = p.conn.CheckTemp(p.to)
+		err = p.conn.CheckTemp(p.dest)
 	}
 	if err != nil {
 		c.dropTemp(p.temp)
-		s.refuse(a, b, err)
+		s.refuseLink(a, b, err)
 		return
 	}
 	b.Target = target
@@ -91,26 +92,26 @@ func (s *session) produce(a *wire.Attach) {
 	c.mu.producers++
 	p.id = c.bc.ID() + ":1:" + strconv.Itoa(c.mu.producers)
 	p.attaching = true
-	p.open++ // the end of the link waits for the answer to its Attach
+	p.pending++ // a Detach must wait for the reply to the Attach
 	c.mu.Unlock()
-	p.line.Held = p.hold
-	s.add(a.Handle, p)
+	p.line.Held = p.updateBlocked
+	s.addLink(a.Handle, p)
 	c.Turns.Do(&p.line, 0, func() { p.create(b) })
 }
 
 // create creates the destination of the link, as ActiveMQ does, and answers the Attach with b.
 func (p *producer) create(b *wire.Attach) {
 	c := p.s.c
-	err := p.conn.CreateForProducer(p.to)
+	err := p.conn.CreateForProducer(p.dest)
 	switch {
 	case err == nil:
-		p.conn.AddProducer(p.id, p.to)
-	case silent(err):
+		p.conn.AddProducer(p.id, p.dest)
+	case mustNotReply(err):
 		c.End(err)
 		return
 	default:
 		b.Target = nil
-		p.s.dismiss(p.peer, p, err)
+		p.s.forceDetach(p.remoteHandle, p, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,31 +120,31 @@ func (p *producer) create(b *wire.Attach) {
 	p.completed(0)
 }
 
-// aim finds out where messages go, and returns the target that the client is told. One without an
-// address is the anonymous relay: each message says where it goes.
-func (p *producer) aim(t *wire.Target) (*wire.Target, error) {
+// resolveTarget determines the link's destination and returns the target for the Attach reply. A
+// target without an address is the anonymous relay, where each message names its own destination.
+func (p *producer) resolveTarget(t *wire.Target) (*wire.Target, error) {
 	switch {
 	case t == nil:
-		return nil, problem(wire.InvalidField, "a link without a target")
+		return nil, newError(wire.InvalidField, "a sending link must have a target")
 	case t.Dynamic:
 		d, err := p.conn.TempDestination(dynamicKind(t.Capabilities), "")
 		if err != nil {
 			return nil, err
 		}
-		p.to, p.temp = d, d
+		p.dest, p.temp = d, d
 		return &wire.Target{
-			Address: wire.Some(d.String()), Dynamic: true, DynamicNodeProperties: deleteOnClose(), Capabilities: []wire.Symbol{kindOf(d)},
+			Address: wire.Some(d.String()), Dynamic: true, DynamicNodeProperties: deleteOnClose(), Capabilities: []wire.Symbol{kindCapability(d)},
 		}, nil
 	case t.Address.Or("") == "":
 		return t, nil
 	}
-	d, _, err := destination(t.Address.Value)
-	p.to = d
+	d, _, err := parseAddress(t.Address.Value)
+	p.dest = d
 	return t, err
 }
 
-// dynamicKind returns what a client asks for that wants a node of its own: a queue, as in ActiveMQ, unless
-// it says that it is a topic.
+// dynamicKind returns the kind of temporary destination to create for a dynamic terminus. As in
+// ActiveMQ, it is a queue unless the capabilities ask for a topic.
 func dynamicKind(capabilities []wire.Symbol) message.Kind {
 	if slices.Contains(capabilities, "temporary-topic") {
 		return message.TempTopic
@@ -155,24 +156,25 @@ func deleteOnClose() wire.Map {
 	return wire.Map{{Key: wire.LifetimePolicy, Value: &wire.DeleteOnClose{}}}
 }
 
-// flow: what a sender says in a Flow is known here, but it may want to be told of its credit.
+// flow answers an echo request with the current credit. The rest of a sender's Flow repeats state
+// that the broker already has.
 func (p *producer) flow(f *wire.Flow) {
 	if f.Echo {
 		p.s.c.mu.Lock()
 		defer p.s.c.mu.Unlock()
-		if !p.attaching { // otherwise the first credit is the answer
-			p.tell()
+		if !p.attaching { // otherwise the initial credit serves as the reply
+			p.sendFlow()
 		}
 	}
 }
 
-func (p *producer) number() uint32         { return p.handle }
-func (p *producer) requests() *broker.Conn { return p.conn }
+func (p *producer) localHandle() uint32      { return p.handle }
+func (p *producer) brokerConn() *broker.Conn { return p.conn }
 
 func (p *producer) detach(_ bool, done func()) {
 	c := p.s.c
 	ended := newBarrier(func() {
-		p.abandon()
+		p.rollbackTransactions()
 		if p.id != "" {
 			p.conn.RemoveProducer(p.id)
 		}
@@ -181,86 +183,90 @@ func (p *producer) detach(_ bool, done func()) {
 	})
 	c.mu.Lock()
 	p.closed = true
-	var torn *transaction
+	var incomplete *transaction
 	if m := p.current; m != nil {
-		c.mu.parts -= len(m.payload)
-		torn, p.current = c.transactionOf(m.state), nil
+		c.mu.partialBytes -= len(m.payload)
+		incomplete, p.current = c.transactionOf(m.state), nil
 	}
-	p.precede(ended)
+	p.awaitOutcomes(ended)
 	c.mu.Unlock()
-	torn.refused(errIncomplete)
+	incomplete.markRollbackOnly(errIncomplete)
 	ended.done()
 }
 
-// replenish gives the client credit when it has used most of it: for as many messages of their present size as may wait here.
-// So the rest of the connection is read whatever happens to them. While a message is held back, there is none. What was given
-// is not taken back, since go-amqp would take less than nothing for four billion. mu is held.
+// replenish grants new credit when the client has used most of its credit. The amount is the number
+// of messages of the recent size that fit in duplex.Waiting, so the connection can still be read if
+// they all block. No credit is granted while a message is blocked by flow control. Credit is never
+// revoked, because go-amqp would interpret a negative credit as four billion. mu is held.
 func (p *producer) replenish() {
-	credit := int32(max(1, min(p.s.c.opt.Credit, duplex.Waiting/max(p.size, 1))))
-	if p.held || p.closed || p.attaching || int32(p.limit-p.taken) > credit*3/10 {
+	credit := int32(max(1, min(p.s.c.opt.Credit, duplex.Waiting/max(p.recentSize, 1))))
+	if p.blocked || p.closed || p.attaching || int32(p.limit-p.finished) > credit*3/10 {
 		return
 	}
-	p.limit = p.taken + uint32(credit)
-	p.tell()
+	p.limit = p.finished + uint32(credit)
+	p.sendFlow()
 }
 
-// tell sends the client its credit. mu is held.
-func (p *producer) tell() {
+// sendFlow sends the current credit to the client. mu is held.
+func (p *producer) sendFlow() {
 	p.s.c.out.add(item{session: p.s, body: &wire.Flow{
 		Handle: wire.Some(p.handle), DeliveryCount: wire.Some(p.count), LinkCredit: wire.Some(uint32(max(int32(p.limit-p.count), 0))),
 	}})
 }
 
-// hold gives no more credit while the line is blocked.
-func (p *producer) hold() {
+// updateBlocked suspends new credit while the link is blocked by flow control, and resumes it
+// afterwards.
+func (p *producer) updateBlocked() {
 	c := p.s.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.held = c.Turns.Busy(&p.line)
+	p.blocked = c.Turns.Busy(&p.line)
 	p.replenish()
 }
 
-// transfer takes a part of a message [AMQP 2.6.14], and handles the message when it is whole.
+// transfer handles one frame of a message [AMQP 2.6.14], and processes the message when it is
+// complete.
 func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 	c := s.c
 	c.mu.Lock()
-	s.received()
+	s.countTransfer()
 	l := s.links[t.Handle]
-	var torn *transaction
+	var incomplete *transaction
 	if l == nil {
-		torn = c.transactionOf(t.State)
+		incomplete = c.transactionOf(t.State)
 	}
 	c.mu.Unlock()
-	torn.refused(errIncomplete)
+	incomplete.markRollbackOnly(errIncomplete)
 	switch l := l.(type) {
 	case *producer:
-		m, err := l.take(t, payload)
+		m, err := l.addTransfer(t, payload)
 		if m == nil {
 			break
 		}
 		m.tx, m.err = c.enlist(m.state)
 		if err == nil {
-			c.Turns.Do(&l.line, len(m.payload), func() { l.work(m) })
+			c.Turns.Do(&l.line, len(m.payload), func() { l.process(m) })
 			break
 		}
-		m.tx.refused(err)
-		m.tx.worked(c)
-		s.dismiss(t.Handle, l, err)
+		m.tx.markRollbackOnly(err)
+		m.tx.finishWork(c)
+		s.forceDetach(t.Handle, l, err)
 	case *consumer:
-		s.fail(wire.NotAllowed, "a transfer on link %d, whose receiver the client is", t.Handle)
-	} // what is still on its way to a link that was refused is dropped
+		s.fail(wire.NotAllowed, "unexpected transfer on link %d: the client is the receiver on this link", t.Handle)
+	} // transfers still in transit to a refused link are dropped
 	return nil
 }
 
-// take adds a part to a message, and returns it once it is whole or must not be.
-func (p *producer) take(t *wire.Transfer, payload []byte) (*incoming, error) {
+// addTransfer appends a frame to the current message. It returns the message when the message is
+// complete, or together with an error when a limit is exceeded.
+func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, error) {
 	c := p.s.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := p.current
 	if m == nil {
 		p.count++
-		m = &incoming{id: t.DeliveryID.Or(0), number: p.count - p.first, format: t.MessageFormat.Or(0)}
+		m = &incoming{id: t.DeliveryID.Or(0), localHandle: p.count - p.first, format: t.MessageFormat.Or(0)}
 		p.current = m
 	}
 	m.settled, m.resumed = m.settled || t.Settled.Or(false), m.resumed || t.Resume
@@ -268,82 +274,82 @@ func (p *producer) take(t *wire.Transfer, payload []byte) (*incoming, error) {
 		m.state = t.State
 	}
 	if int32(p.limit-p.count) < 0 {
-		return m, problem(wire.TransferLimitExceeded, "message %d on a link with a credit up to %d", p.count, p.limit)
+		return m, newError(wire.TransferLimitExceeded, "link credit exceeded: received message %d, but the credit ends at %d", p.count, p.limit)
 	}
 	if t.Aborted || m.resumed && !t.More {
 		p.current = nil
-		c.mu.parts -= len(m.payload)
-		p.taken++
+		c.mu.partialBytes -= len(m.payload)
+		p.finished++
 		p.replenish()
 		return nil, nil
 	}
 	if n := len(m.payload) + len(payload); n > c.opt.MaxMessage {
-		return m, problem(wire.MessageSizeExceeded, "a message of more than %d bytes (wireFormat.maxFrameSize)", c.opt.MaxMessage)
+		return m, newError(wire.MessageSizeExceeded, "the message exceeds the limit of %d bytes (wireFormat.maxFrameSize)", c.opt.MaxMessage)
 	}
-	if c.mu.parts+len(payload) > 2*c.opt.MaxMessage {
-		return m, problem(wire.ResourceLimitExceeded, "messages of more than %d bytes at the same time whose ends have not come", 2*c.opt.MaxMessage)
+	if c.mu.partialBytes+len(payload) > 2*c.opt.MaxMessage {
+		return m, newError(wire.ResourceLimitExceeded, "the partly received messages on this connection exceed the limit of %d bytes", 2*c.opt.MaxMessage)
 	}
-	c.mu.parts += len(payload)
+	c.mu.partialBytes += len(payload)
 	m.payload = append(m.payload, payload...)
 	if t.More {
 		return nil, nil
 	}
 	p.current = nil
-	c.mu.parts -= len(m.payload)
+	c.mu.partialBytes -= len(m.payload)
 	p.received++
-	p.open++
+	p.pending++
 	m.sequence = p.received
-	p.size = max(len(m.payload), p.size-p.size/8)
+	p.recentSize = max(len(m.payload), p.recentSize-p.recentSize/8)
 	return m, nil
 }
 
-// send hands a message to the broker, which may hold the sender back.
+// send passes a message to the broker. It may block because of flow control.
 func (p *producer) send(in *incoming) {
 	err := in.err
 	var m *message.Message
 	if err == nil {
-		m, err = p.incoming(in)
+		m, err = p.toMessage(in)
 	}
 	done := func(err error) { p.settle(in, err) }
 	if err == nil {
-		err = p.conn.SendFrom(p.numbered(m.JMSMessageID()), m, in.tx.of(), done)
+		err = p.conn.SendFrom(p.dedupIdentity(m.JMSMessageID()), m, in.tx.brokerTx(), done)
 	}
 	if err != nil {
-		in.tx.refused(err)
+		in.tx.markRollbackOnly(err)
 		done(err)
 	}
-	in.tx.worked(p.s.c)
+	in.tx.finishWork(p.s.c)
 }
 
-// incoming makes the broker's message of the client's.
-func (p *producer) incoming(in *incoming) (*message.Message, error) {
+// toMessage converts a received AMQP message to a broker message.
+func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 	transformer, _ := mapping.ParseTransformer(p.s.c.opt.Transformer)
 	payload := in.payload
 	if p.s.c.opt.UserIDs {
 		var err error
 		if payload, err = mapping.WithUser(payload, p.s.c.userID); err != nil {
-			return nil, problem("amqp:decode-error", "the broker sets the user-id of each message (populateJMSXUserID), and cannot decode this message: %v", err)
+			return nil, newError("amqp:decode-error", "cannot decode the message to set its user-id (populateJMSXUserID): %v", err)
 		}
 	}
 	m := transformer.MessageFor(payload, in.format, time.Now(), p.conn.HasOlderNodes)
-	if !p.to.IsZero() {
-		m.Destination = p.to
+	if !p.dest.IsZero() {
+		m.Destination = p.dest
 	} else if m.Destination.IsZero() {
-		return nil, problem("failed", "Missing to field for message sent to an anonymous producer") // as ActiveMQ says it
+		return nil, newError("failed", "Missing to field for message sent to an anonymous producer") // ActiveMQ's wording
 	}
-	m.ID = p.id + ":" + strconv.FormatUint(uint64(in.number), 10)
+	m.ID = p.id + ":" + strconv.FormatUint(uint64(in.localHandle), 10)
 	m.UserID = p.s.c.userID
 	return m, nil
 }
 
-// settle tells the client what became of a message, if it waits for that.
+// settle sends the outcome of a message to the client, unless the message was presettled.
 func (p *producer) settle(in *incoming, err error) {
 	c := p.s.c
-	if err != nil && silent(err) {
+	if err != nil && mustNotReply(err) {
 		return // the broker ends the connection
 	}
-	if err != nil && p.detaches {
-		p.end(in, err)
+	if err != nil && p.detachOnError {
+		p.detachWithError(in, err)
 		return
 	}
 	var state wire.State = accepted
@@ -356,24 +362,25 @@ func (p *producer) settle(in *incoming, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !in.settled {
-		p.s.outcome(wire.RoleReceiver, in.id, state)
+		p.s.sendOutcome(wire.RoleReceiver, in.id, state)
 	}
-	p.answered(in)
+	p.outcomeQueued(in)
 }
 
-// end detaches the link instead of giving a message an outcome.
-func (p *producer) end(in *incoming, err error) {
+// detachWithError detaches the link instead of sending an outcome for the message.
+func (p *producer) detachWithError(in *incoming, err error) {
 	c := p.s.c
-	p.s.dismiss(p.peer, p, err)
+	p.s.forceDetach(p.remoteHandle, p, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.answered(in)
+	p.outcomeQueued(in)
 }
 
 var accepted = &wire.Accepted{}
 
-// outcome settles a delivery. Accepted ones in a row take one frame. mu is held.
-func (s *session) outcome(role bool, id uint32, state wire.State) {
+// sendOutcome queues a disposition that settles a delivery. Consecutive accepted deliveries share
+// one frame. mu is held.
+func (s *session) sendOutcome(role bool, id uint32, state wire.State) {
 	q := s.c.Queue
 	if len(q) > 0 && state == wire.State(accepted) {
 		d, ok := q[len(q)-1].body.(*wire.Disposition)

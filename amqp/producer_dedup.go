@@ -7,14 +7,16 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// numbered says which message this is, so that one that is sent again after a failover is found. Qpid JMS names its
-// links after their producers, and its messages after producer and number:
+// dedupIdentity returns the producer and sequence number of a message, which the broker uses to
+// detect a resend after a failover. Qpid JMS names each link after its producer, and builds each
+// message id from the producer and a sequence number:
 //
 //	qpid-jms:sender:ID:0b5f…:1:1:1:queue://orders     link
 //	                ID:0b5f…:1:1:1-42                 message
 //
-// Others may use the identifier of a message again, for a copy that is meant. Theirs say nothing.
-func (p *producer) numbered(id string) broker.Producer {
+// Other clients may reuse a message id on purpose, so dedupIdentity returns the zero value for
+// their messages.
+func (p *producer) dedupIdentity(id string) broker.Producer {
 	link, ok := strings.CutPrefix(p.name, "qpid-jms:sender:")
 	if !ok {
 		return broker.Producer{}
@@ -24,14 +26,14 @@ func (p *producer) numbered(id string) broker.Producer {
 		return broker.Producer{}
 	}
 	name, producer, ok := cutLast(name, ':')
-	connection, session, ok2 := cutLast(name, ':')
+	connectionID, session, ok2 := cutLast(name, ':')
 	if !ok || !ok2 {
 		return broker.Producer{}
 	}
-	return broker.Numbered(connection, session, producer, number)
+	return broker.Numbered(connectionID, session, producer, number)
 }
 
-// cutLast cuts off the number behind the last separator.
+// cutLast splits s at the last separator and parses the rest as a number.
 func cutLast(s string, separator byte) (before string, n int64, ok bool) {
 	i := strings.LastIndexByte(s, separator)
 	if i < 0 {

@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// TestBeyondCredit: a client must not send more than it has credit for.
+// TestBeyondCredit checks that a transfer beyond the link credit is refused.
 func TestBeyondCredit(t *testing.T) {
 	server, client := net.Pipe()
 	defer client.Close()
-	p := &producer{s: &session{c: newConversation(server, nil, Options{}.withDefaults())}, limit: 1}
-	_, first := p.take(&wire.Transfer{}, nil)
-	_, second := p.take(&wire.Transfer{}, nil)
+	p := &producer{s: &session{c: newConnection(server, nil, Options{}.withDefaults())}, limit: 1}
+	_, first := p.addTransfer(&wire.Transfer{}, nil)
+	_, second := p.addTransfer(&wire.Transfer{}, nil)
 	var e *wire.Error
 	if first != nil || !errors.As(second, &e) || e.Condition != wire.TransferLimitExceeded {
 		t.Errorf("got %v, then %v", first, second)
@@ -25,17 +25,17 @@ func TestBeyondCredit(t *testing.T) {
 func TestSenderCreatesItsQueue(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	open(t, address, "a").produce(0, "q")
-	wantMessages(t, n, "q", 0) // an unknown queue is an error
+	wantMessages(t, n, "q", 0) // fails if the queue does not exist
 }
 
 // A sender that waits for its queue stops no other link, and its Detach follows its Attach.
-func TestImpatientSender(t *testing.T) {
+func TestSenderDetachBeforeAttachReply(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	n.Hold(true, false)
-	p.say(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("q")}})
-	p.say(&wire.Flow{Handle: wire.Some[uint32](0), Echo: true})
-	endWhileLogIsHeld(t, n, p, endings["detach"])
+	p.write(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("q")}})
+	p.write(&wire.Flow{Handle: wire.Some[uint32](0), Echo: true})
+	endWhileLogPaused(t, n, p, endings["detach"])
 	n.Hold(false, false)
 	for _, want := range []wire.Type{wire.TypeAttach, wire.TypeDetach} {
 		if got := p.next().Body.Type(); got != want {

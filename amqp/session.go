@@ -8,57 +8,58 @@ import (
 )
 
 const (
-	incomingWindow = 2048      // transfers that a client may send before it hears of more
-	maxSessions    = 1000      // of a connection
-	maxLinks       = 10000     // of a session
-	outgoingWindow = 1<<31 - 1 // what the client may believe of ours
+	incomingWindow = 2048      // transfers that a client may send before the window is renewed
+	maxSessions    = 1000      // per connection
+	maxLinks       = 10000     // per session
+	outgoingWindow = 1<<31 - 1 // outgoing window advertised to the client
 )
 
-// A session has the windows of transfers in both directions, and the links of a channel
-// [AMQP 2.5]. Its fields are guarded by conversation.mu.
+// A session holds the links of one channel and the transfer windows in both directions [AMQP 2.5].
+// Its fields are guarded by connection.mu.
 type session struct {
-	c       *conversation
-	channel uint16          // ours
-	links   map[uint32]link // by the client's handle; nil: the session ends
-	handles numbers         // ours
-	ending  *barrier        // sends the End
-	why     *wire.Error     // of the End
-	closed  bool
+	c        *connection
+	channel  uint16          // the broker's channel number
+	links    map[uint32]link // by the client's handle; nil once the session is ending
+	handles  numberSet       // the broker's handles in use
+	ending   *barrier        // sends the End
+	endError *wire.Error     // error to send in the End
+	closed   bool
 
-	nextIncoming uint32 // number of the next transfer that comes
-	told         uint32 // up to which one the client may send
+	nextIncoming  uint32 // id of the next incoming transfer
+	incomingLimit uint32 // end of the incoming window last advertised
 
-	nextOutgoing uint32 // number of the next transfer that goes
-	window       uint32 // transfers that the client takes
-	nextDelivery uint32
-	unsettled    map[uint32]*unsettled // what the client has, by the number of the delivery
-	used         int                   // how many of them count for Options.Unsettled
-	warned       bool                  // a pause for unsettled deliveries was logged
-	stalled      []*consumer           // that ask the broker again when the window opens
-	ready        []*consumer           // that may have messages to send, in turn
-	listed       bool                  // it is in writer.ready
-	rest         *parts                // of a message whose first frames have gone
+	nextOutgoing   uint32 // id of the next outgoing transfer
+	window         uint32 // transfers that the client can still accept
+	nextDelivery   uint32
+	unsettled      map[uint32]*unsettled // by delivery id
+	unsettledCount int                   // deliveries that count toward Options.Unsettled
+	warned         bool                  // a pause for unsettled deliveries was logged
+	stalled        []*consumer           // consumers that request messages again when the window opens
+	ready          []*consumer           // consumers that may have messages to send, in round-robin order
+	scheduled      bool                  // the session is in writer.ready
+	partial        *outgoingMessage      // the partly sent message, or nil
 }
 
-// A link is the broker's end of one: a *producer or a *consumer.
+// A link is the broker's end of an AMQP link: a *producer or a *consumer.
 type link interface {
-	// flow takes the client's Flow; the conversation is not locked.
+	// flow handles a Flow from the client. connection.mu is not held.
 	flow(*wire.Flow)
-	// number returns our handle.
-	number() uint32
-	// requests returns its line of requests.
-	requests() *broker.Conn
-	// detach ends the link. closed says that it will not come back. done is called when the earlier
-	// work of the link is complete.
+	// localHandle returns the broker's handle for the link.
+	localHandle() uint32
+	// brokerConn returns the link's request queue in the broker.
+	brokerConn() *broker.Conn
+	// detach ends the link. closed is true if the link is closed permanently. done is called when
+	// the earlier work of the link is complete.
 	detach(closed bool, done func())
 }
 
-// Numbers are our channels, or our handles of a session. They are those of the client, which may use one again as soon as it has said that the
-// session or the link ends. That is before we have answered, so then ours is another one.
-type numbers map[uint32]struct{}
+// A numberSet holds the channel numbers, or a session's link handles, that the broker is using. The
+// broker normally mirrors the client's number. A client may reuse a number right after sending End
+// or Detach, before the broker has replied. The broker then picks a different number.
+type numberSet map[uint32]struct{}
 
-// take returns the client's number, or the lowest that is free.
-func (n numbers) take(number uint32) uint32 {
+// allocate reserves and returns number if it is free, and otherwise the lowest free number.
+func (n numberSet) allocate(number uint32) uint32 {
 	_, used := n[number]
 	for i := uint32(0); used; i++ {
 		number = i
@@ -69,22 +70,22 @@ func (n numbers) take(number uint32) uint32 {
 }
 
 // begin answers a Begin.
-func (c *conversation) begin(channel uint16, b *wire.Begin) error {
+func (c *connection) begin(channel uint16, b *wire.Begin) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.mu.sessions[channel] != nil:
-		return problem(wire.NotAllowed, "channel %d has a session already", channel)
+		return newError(wire.NotAllowed, "channel %d already has a session", channel)
 	case channel > channelMax:
-		return problem(wire.FramingError, "channel %d, %d is the highest", channel, channelMax)
+		return newError(wire.FramingError, "channel %d exceeds channel-max (%d)", channel, channelMax)
 	case len(c.mu.channels) >= maxSessions:
-		return problem(wire.ResourceLimitExceeded, "more than %d sessions", maxSessions)
+		return newError(wire.ResourceLimitExceeded, "a connection can have at most %d sessions", maxSessions)
 	}
 	s := &session{
-		c: c, channel: uint16(c.mu.channels.take(uint32(channel))), links: make(map[uint32]link), handles: numbers{}, unsettled: make(map[uint32]*unsettled),
-		nextIncoming: b.NextOutgoingID, told: b.NextOutgoingID + incomingWindow, window: b.IncomingWindow, nextOutgoing: 1, nextDelivery: 1,
+		c: c, channel: uint16(c.mu.channels.allocate(uint32(channel))), links: make(map[uint32]link), handles: numberSet{}, unsettled: make(map[uint32]*unsettled),
+		nextIncoming: b.NextOutgoingID, incomingLimit: b.NextOutgoingID + incomingWindow, window: b.IncomingWindow, nextOutgoing: 1, nextDelivery: 1,
 	}
-	s.ending = newBarrier(s.sayEnd)
+	s.ending = newBarrier(s.sendEnd)
 	c.mu.sessions[channel] = s
 	c.out.add(item{session: s, body: &wire.Begin{
 		RemoteChannel: wire.Some(channel), NextOutgoingID: s.nextOutgoing, IncomingWindow: incomingWindow, OutgoingWindow: outgoingWindow,
@@ -92,7 +93,7 @@ func (c *conversation) begin(channel uint16, b *wire.Begin) error {
 	return nil
 }
 
-// handle does what a frame of the session says. An error ends the connection.
+// handle processes one frame of the session. An error closes the connection.
 func (s *session) handle(f *wire.Frame) error {
 	if s.ended() {
 		return nil
@@ -101,38 +102,39 @@ func (s *session) handle(f *wire.Frame) error {
 	case *wire.Transfer:
 		return s.transfer(body, f.Payload)
 	case *wire.Disposition:
-		if body.Role == wire.RoleReceiver { // what we receive, we settle first
-			s.settled(body)
+		if body.Role == wire.RoleReceiver { // the broker settles incoming messages first, so a sender's disposition is irrelevant
+			s.handleDisposition(body)
 		}
 	case *wire.Flow:
 		s.flow(body)
 	case *wire.Attach:
-		return s.attach(body)
+		return s.handleAttach(body)
 	case *wire.Detach:
-		s.detach(body)
+		s.handleDetach(body)
 	case *wire.End:
 		s.end(nil)
 	default:
-		return problem(wire.NotAllowed, "a %v on channel %d", body.Type(), f.Channel)
+		return newError(wire.NotAllowed, "unexpected %v frame on channel %d", body.Type(), f.Channel)
 	}
 	return nil
 }
 
-// ended reports whether the session was ended because of a fault. What is on its way is dropped, until the client has ended it, too [AMQP 2.5.5].
+// ended reports whether the broker has ended the session because of an error. Further frames are
+// dropped until the client sends its own End [AMQP 2.5.5].
 func (s *session) ended() bool {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	return s.links == nil
 }
 
-// fail ends the session because of what the client did.
+// fail ends the session because of a client error.
 func (s *session) fail(condition wire.Symbol, format string, args ...any) {
-	err := problem(condition, format, args...)
+	err := newError(condition, format, args...)
 	s.c.Blame(err)
 	s.end(conditionOf(err))
 }
 
-// flow takes the client's windows [AMQP 2.5.6], and what it says of a link.
+// flow updates the session window [AMQP 2.5.6], and passes the Flow to its link if it names one.
 func (s *session) flow(f *wire.Flow) {
 	c := s.c
 	c.mu.Lock()
@@ -140,7 +142,7 @@ func (s *session) flow(f *wire.Flow) {
 	if int32(s.window) < 0 {
 		s.window = 0
 	}
-	s.awake()
+	s.schedule()
 	resumed := s.windowChanged()
 	var l link
 	if f.Handle.Set {
@@ -159,19 +161,20 @@ func (s *session) flow(f *wire.Flow) {
 	}
 }
 
-// fill completes a Flow with the state of the session right before it is written.
-func (s *session) fill(f *wire.Flow) {
+// fillFlow adds the session state to a Flow just before the Flow is written.
+func (s *session) fillFlow(f *wire.Flow) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	s.told = s.nextIncoming + incomingWindow
+	s.incomingLimit = s.nextIncoming + incomingWindow
 	f.NextIncomingID, f.IncomingWindow = wire.Some(s.nextIncoming), incomingWindow
 	f.NextOutgoingID, f.OutgoingWindow = s.nextOutgoing, outgoingWindow
 }
 
-// received counts a transfer, and renews the window when half of it is used. mu is held.
-func (s *session) received() {
+// countTransfer counts an incoming transfer, and renews the window when half of it is used. mu is
+// held.
+func (s *session) countTransfer() {
 	s.nextIncoming++
-	if s.told-s.nextIncoming == incomingWindow/2 {
+	if s.incomingLimit-s.nextIncoming == incomingWindow/2 {
 		s.c.out.add(item{session: s, body: &wire.Flow{}})
 	}
 }

@@ -7,35 +7,36 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// delayedDelivery is the capability of targets that keep messages until their time has come.
+// delayedDelivery is the capability of targets that support scheduled messages.
 const delayedDelivery wire.Symbol = "DELAYED_DELIVERY"
 
-// attach makes the broker's end of a link. A link that is refused is attached without a terminus, and
-// detached at once [AMQP 2.6.3].
-func (s *session) attach(a *wire.Attach) error {
+// handleAttach creates the broker's end of a link. A refused link is attached without a terminus
+// and then detached immediately [AMQP 2.6.3].
+func (s *session) handleAttach(a *wire.Attach) error {
 	c := s.c
 	c.mu.Lock()
 	n, used := len(s.handles), s.links[a.Handle] != nil
 	c.mu.Unlock()
 	switch {
 	case used:
-		s.fail(wire.HandleInUse, "handle %d has a link already", a.Handle)
+		s.fail(wire.HandleInUse, "handle %d is already in use", a.Handle)
 	case n >= maxLinks:
-		s.fail(wire.ResourceLimitExceeded, "more than %d links", maxLinks)
-	case a.Coordinator != nil && s.coordinators() >= limits.AMQPCoordinators:
-		s.fail(wire.ResourceLimitExceeded, "more than %d links to the transaction coordinator", limits.AMQPCoordinators)
+		s.fail(wire.ResourceLimitExceeded, "a session can have at most %d links", maxLinks)
+	case a.Coordinator != nil && s.countCoordinators() >= limits.AMQPCoordinators:
+		s.fail(wire.ResourceLimitExceeded, "a session can have at most %d links to the transaction coordinator", limits.AMQPCoordinators)
 	case a.Coordinator != nil && a.Role == wire.RoleSender:
-		s.coordinate(a)
+		s.attachCoordinator(a)
 	case a.Role == wire.RoleSender:
-		s.produce(a)
+		s.attachProducer(a)
 	default:
-		s.consume(a)
+		s.attachConsumer(a)
 	}
 	return nil
 }
 
-// coordinators counts the session's links to the transaction coordinator. The broker does not know them as producers.
-func (s *session) coordinators() (n int) {
+// countCoordinators returns the number of the session's links to the transaction coordinator. These
+// links are not registered as producers in the broker.
+func (s *session) countCoordinators() (n int) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	for _, l := range s.links {
@@ -46,8 +47,9 @@ func (s *session) coordinators() (n int) {
 	return n
 }
 
-// add makes a link known, before its Attach is answered: the client need not wait for that.
-func (s *session) add(handle uint32, l link) {
+// addLink registers a link before its Attach is answered, because the client may use the link
+// without waiting for the reply.
+func (s *session) addLink(handle uint32, l link) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	if s.links != nil {
@@ -55,12 +57,12 @@ func (s *session) add(handle uint32, l link) {
 	}
 }
 
-// answer returns the Attach that goes back, with the termini that the client asked for.
-func (s *session) answer(a *wire.Attach) *wire.Attach {
+// attachReply builds the reply to an Attach, with the termini that the client requested.
+func (s *session) attachReply(a *wire.Attach) *wire.Attach {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	b := &wire.Attach{
-		Name: a.Name, Handle: s.handles.take(a.Handle), Role: !a.Role, SndSettleMode: a.SndSettleMode, RcvSettleMode: wire.Some(wire.ReceiveFirst),
+		Name: a.Name, Handle: s.handles.allocate(a.Handle), Role: !a.Role, SndSettleMode: a.SndSettleMode, RcvSettleMode: wire.Some(wire.ReceiveFirst),
 		Source: a.Source, Target: a.Target,
 	}
 	if b.Role == wire.RoleSender {
@@ -69,9 +71,10 @@ func (s *session) answer(a *wire.Attach) *wire.Attach {
 	return b
 }
 
-// refuse answers an Attach that cannot be by b.
-func (s *session) refuse(a, b *wire.Attach, err error) {
-	if silent(err) {
+// refuseLink refuses the Attach a. It sends the reply b without a terminus, followed by a Detach
+// with err.
+func (s *session) refuseLink(a, b *wire.Attach, err error) {
+	if mustNotReply(err) {
 		s.c.End(err)
 		return
 	}
@@ -85,15 +88,15 @@ func (s *session) refuse(a, b *wire.Attach, err error) {
 	defer c.mu.Unlock()
 	delete(s.links, a.Handle)
 	c.out.add(item{session: s, body: b})
-	s.detached(&wire.Detach{Handle: b.Handle, Closed: true, Error: conditionOf(err)})
+	s.sendDetach(&wire.Detach{Handle: b.Handle, Closed: true, Error: conditionOf(err)})
 }
 
-// offered returns those of the capabilities that are there.
-func offered(desired []wire.Symbol, there ...wire.Symbol) (both []wire.Symbol) {
+// supportedCapabilities returns the desired capabilities that are also in supported.
+func supportedCapabilities(desired []wire.Symbol, supported ...wire.Symbol) (common []wire.Symbol) {
 	for _, d := range desired {
-		if slices.Contains(there, d) {
-			both = append(both, d)
+		if slices.Contains(supported, d) {
+			common = append(common, d)
 		}
 	}
-	return both
+	return common
 }

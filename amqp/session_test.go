@@ -7,9 +7,10 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// TestNumbersInUse: a client may use a handle and a channel again before it hears that the link and the session have ended, which
-// follows the acknowledgements. It can tell the answers apart.
-func TestNumbersInUse(t *testing.T) {
+// TestHandleAndChannelReuse reuses a handle and a channel while the broker's Detach and End still wait
+// for acknowledgements to be logged. The broker must pick other numbers, so that the client can
+// distinguish the replies.
+func TestHandleAndChannelReuse(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	p.produce(0, "q")
@@ -23,20 +24,20 @@ func TestNumbersInUse(t *testing.T) {
 	id, _ := p.transfer()
 	n.Hold(true, false)
 	p.settle(id, id, accepted)
-	p.say(&wire.Detach{Handle: 1, Closed: true})
-	p.say(receiver)
+	p.write(&wire.Detach{Handle: 1, Closed: true})
+	p.write(receiver)
 	second := want[*wire.Attach](p).Handle
 	n.Hold(false, false)
 	if first := want[*wire.Detach](p).Handle; first != 1 || second == first {
-		t.Errorf("the first link ends as %d, the second begins as %d", first, second)
+		t.Errorf("the first link was detached with handle %d, and the second was attached with handle %d", first, second)
 	}
 
 	p.credit(1, 0, 1, false)
 	id, _ = p.transfer()
 	n.Hold(true, false)
 	p.settle(id, id, accepted)
-	p.say(&wire.End{})
-	p.say(&wire.Begin{IncomingWindow: 100})
+	p.write(&wire.End{})
+	p.write(&wire.Begin{IncomingWindow: 100})
 	begin := p.next()
 	n.Hold(false, false)
 	end := p.next()

@@ -10,39 +10,39 @@ import (
 
 // dropTemp deletes the temporary destination that a link has created, because the link has ended
 // [AMQP 3.5.10]. Other links that consume from it are detached. d may be zero.
-func (c *conversation) dropTemp(d message.Destination) {
+func (c *connection) dropTemp(d message.Destination) {
 	if d.IsZero() {
 		return
 	}
 	var consumers []*consumer
 	c.mu.Lock()
-	c.mu.dropped = append(c.mu.dropped, d)
+	c.mu.tempsToDelete = append(c.mu.tempsToDelete, d)
 	for _, s := range c.mu.sessions {
 		for _, l := range s.links {
-			if k, ok := l.(*consumer); ok && k.from == d {
+			if k, ok := l.(*consumer); ok && k.dest == d {
 				consumers = append(consumers, k)
 			}
 		}
 	}
 	c.mu.Unlock()
 	for _, k := range consumers {
-		k.s.dismiss(k.peer, k, problem(wire.ResourceDeleted, "%s was deleted because the link that created it has ended", d))
+		k.s.forceDetach(k.remoteHandle, k, newError(wire.ResourceDeleted, "%s was deleted because the link that created it has ended", d))
 	}
 	c.deleteDropped()
 }
 
 // deleteDropped deletes the temporary destinations whose links have ended. A destination that still has
 // a consumer stays on the list, and every consumer that ends calls deleteDropped again.
-func (c *conversation) deleteDropped() {
+func (c *connection) deleteDropped() {
 	c.mu.Lock()
-	all := slices.Clone(c.mu.dropped)
+	all := slices.Clone(c.mu.tempsToDelete)
 	c.mu.Unlock()
 	for _, d := range all {
 		if err := c.bc.DeleteTemp(d); err != nil && broker.KindOf(err) == broker.KindInUse {
 			continue
 		}
 		c.mu.Lock()
-		c.mu.dropped = slices.DeleteFunc(c.mu.dropped, func(other message.Destination) bool { return other == d })
+		c.mu.tempsToDelete = slices.DeleteFunc(c.mu.tempsToDelete, func(other message.Destination) bool { return other == d })
 		c.mu.Unlock()
 	}
 }

@@ -9,33 +9,33 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// maxTransactions bounds what a connection may have open at the same time.
+// maxTransactions limits the number of open transactions per connection.
 const maxTransactions = 1000
 
-// A transaction is one that the client has declared. What is sent and settled in it may belong to any link of the
-// connection. Its fields are guarded by conversation.mu.
+// A transaction is a local transaction declared by the client. Any link of the connection may send
+// or settle messages in it. Its fields are guarded by connection.mu.
 type transaction struct {
-	tx      *broker.Tx
-	by      *producer    // the link that controls it
-	pending int          // messages that have come, and that the broker has not taken yet
-	settled []*unsettled // the deliveries that have an outcome in it
-	bytes   int          // that these deliveries retain
+	tx          *broker.Tx
+	controlLink *producer    // the coordinator link that declared the transaction
+	pending     int          // messages received but not yet passed to the broker
+	staged      []*unsettled // deliveries that have an outcome in the transaction
+	bytes       int          // memory retained by the staged deliveries
 }
 
 // errIncomplete fails a transaction that lacks a message, or a part of one.
-var errIncomplete = problem(wire.TransactionRollback, "a message of the transaction has not arrived completely")
+var errIncomplete = newError(wire.TransactionRollback, "a message in the transaction was not received completely")
 
 // transactionOf returns the open transaction that a state names, or nil. mu is held.
-func (c *conversation) transactionOf(state wire.State) *transaction {
+func (c *connection) transactionOf(state wire.State) *transaction {
 	if ts, ok := state.(*wire.TransactionalState); ok {
 		return c.mu.txs[string(ts.TxnID)]
 	}
 	return nil
 }
 
-// hasPartial reports whether a link is in the middle of a message of the transaction. mu is held.
-func (c *conversation) hasPartial(t *transaction) bool {
-	if c.mu.parts == 0 {
+// hasPartial reports whether any link has a partly received message that belongs to t. mu is held.
+func (c *connection) hasPartial(t *transaction) bool {
+	if c.mu.partialBytes == 0 {
 		return false
 	}
 	for _, s := range c.mu.sessions {
@@ -48,16 +48,17 @@ func (c *conversation) hasPartial(t *transaction) bool {
 	return false
 }
 
-// of returns the broker's transaction, nil for none.
-func (t *transaction) of() *broker.Tx {
+// brokerTx returns the broker's transaction, or nil if t is nil.
+func (t *transaction) brokerTx() *broker.Tx {
 	if t == nil {
 		return nil
 	}
 	return t.tx
 }
 
-// enlist returns the transaction that a state names, with a message more in it; nil for no transaction.
-func (c *conversation) enlist(state wire.State) (*transaction, error) {
+// enlist returns the transaction that state names, and increments its pending count. It returns nil
+// if state is not transactional.
+func (c *connection) enlist(state wire.State) (*transaction, error) {
 	ts, ok := state.(*wire.TransactionalState)
 	if !ok {
 		return nil, nil
@@ -72,15 +73,17 @@ func (c *conversation) enlist(state wire.State) (*transaction, error) {
 	return t, nil
 }
 
-// refused has the commit fail, since one of the messages does not arrive: Qpid JMS tells nobody but the one who commits.
-func (t *transaction) refused(err error) {
+// markRollbackOnly makes the commit fail because a message of the transaction was refused. Qpid JMS
+// reports such an error only to the caller of commit. t may be nil.
+func (t *transaction) markRollbackOnly(err error) {
 	if t != nil {
 		t.tx.Fail(err)
 	}
 }
 
-// worked notes that the broker has taken a message of the transaction, or refused it.
-func (t *transaction) worked(c *conversation) {
+// finishWork records that the broker has accepted or refused a pending message of the transaction.
+// t may be nil.
+func (t *transaction) finishWork(c *connection) {
 	if t == nil {
 		return
 	}
@@ -92,55 +95,55 @@ func (t *transaction) worked(c *conversation) {
 }
 
 func unknownTransaction(id []byte) error {
-	return problem(wire.UnknownTransaction, "there is no transaction %x", id)
+	return newError(wire.UnknownTransaction, "unknown transaction %x", id)
 }
 
 // A coordinator is a link on which the client begins and ends transactions [AMQP 4.1].
 type coordinator struct{ *producer }
 
-// coordinate makes a link that controls transactions.
-func (s *session) coordinate(a *wire.Attach) {
+// attachCoordinator creates a link to the transaction coordinator.
+func (s *session) attachCoordinator(a *wire.Attach) {
 	c := s.c
-	b := s.answer(a)
+	b := s.attachReply(a)
 	l := coordinator{newProducer(s, a, b.Handle)}
-	l.work = l.order
-	// Most clients list no outcomes, and expect a rejection all the same [AMQP 4.2].
-	l.detaches = a.Source != nil && len(a.Source.Outcomes) > 0 && !slices.Contains(a.Source.Outcomes, "amqp:rejected:list")
+	l.process = l.handleRequest
+	// Most clients list no outcomes but still expect errors as rejections [AMQP 4.2].
+	l.detachOnError = a.Source != nil && len(a.Source.Outcomes) > 0 && !slices.Contains(a.Source.Outcomes, "amqp:rejected:list")
 	b.Coordinator = &wire.Coordinator{Capabilities: []wire.Symbol{"amqp:local-transactions", "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"}}
-	s.add(a.Handle, l.producer)
+	s.addLink(a.Handle, l.producer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.out.add(item{session: s, body: b})
 	l.replenish()
 }
 
-// order handles a message to the coordinator.
-func (l coordinator) order(in *incoming) {
-	in.tx.worked(l.s.c) // it belongs to none, whatever its state says: a discharge would wait for itself
+// handleRequest handles a Declare or Discharge message.
+func (l coordinator) handleRequest(in *incoming) {
+	in.tx.finishWork(l.s.c) // a control message is never part of a transaction, or a discharge would wait for itself
 	m, err := wire.DecodeMessage(in.payload)
 	if err != nil {
 		l.settle(in, err)
 		return
 	}
 	v, _ := m.Body.(wire.Value)
-	switch order := v.Value.(type) {
+	switch request := v.Value.(type) {
 	case *wire.Declare:
-		l.declare(in, order)
+		l.declare(in, request)
 	case *wire.Discharge:
-		l.discharge(in, order)
+		l.discharge(in, request)
 	default:
-		l.settle(in, problem(wire.InvalidField, "a %T for the coordinator of transactions, which knows declare and discharge", v.Value))
+		l.settle(in, newError(wire.InvalidField, "the transaction coordinator accepts only declare and discharge, not %T", v.Value))
 	}
 }
 
 // declare begins a transaction [AMQP 4.2].
 func (l coordinator) declare(in *incoming, d *wire.Declare) {
 	if in.settled {
-		l.end(in, problem(wire.IllegalState, "a declare must not be settled, because its outcome has the identifier of the transaction"))
+		l.detachWithError(in, newError(wire.IllegalState, "a declare must not be presettled, because its outcome carries the transaction id"))
 		return
 	}
 	if d.GlobalID != nil {
-		l.settle(in, problem(wire.NotImplemented, "distributed transactions are not served"))
+		l.settle(in, newError(wire.NotImplemented, "distributed transactions are not supported"))
 		return
 	}
 	tx, err := l.conn.Begin()
@@ -153,47 +156,48 @@ func (l coordinator) declare(in *incoming, d *wire.Declare) {
 	if len(c.mu.txs) >= maxTransactions {
 		c.mu.Unlock()
 		tx.Rollback(nil)
-		l.settle(in, problem(wire.ResourceLimitExceeded, "a connection may have %d transactions at the same time", maxTransactions))
+		l.settle(in, newError(wire.ResourceLimitExceeded, "a connection can have at most %d open transactions", maxTransactions))
 		return
 	}
 	c.mu.lastTx++
 	id := binary.BigEndian.AppendUint64(nil, c.mu.lastTx)
-	c.mu.txs[string(id)] = &transaction{tx: tx, by: l.producer}
-	l.s.outcome(wire.RoleReceiver, in.id, &wire.Declared{TxnID: id})
-	l.answered(in)
+	c.mu.txs[string(id)] = &transaction{tx: tx, controlLink: l.producer}
+	l.s.sendOutcome(wire.RoleReceiver, in.id, &wire.Declared{TxnID: id})
+	l.outcomeQueued(in)
 	c.mu.Unlock()
 }
 
-// discharge commits a transaction, or rolls it back [AMQP 4.3], after what came for it before.
+// discharge commits or rolls back a transaction [AMQP 4.3]. It first waits until the messages
+// already received for the transaction have reached the broker.
 func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 	c := l.s.c
 	c.mu.Lock()
 	t := c.mu.txs[string(d.TxnID)]
 	partial := t != nil && c.hasPartial(t)
 	delete(c.mu.txs, string(d.TxnID))
-	for t != nil && t.pending > 0 && !c.isOver() {
+	for t != nil && t.pending > 0 && !c.isClosed() {
 		c.Room.Wait()
 	}
-	torn := t != nil && t.pending > 0
+	incomplete := t != nil && t.pending > 0
 	c.mu.Unlock()
 	switch {
 	case t == nil:
 		l.settle(in, unknownTransaction(d.TxnID))
-	case torn:
-		t.tx.Rollback(nil) // the connection is over, and the rest of the transaction will not come
+	case incomplete:
+		t.tx.Rollback(nil) // the connection is closed, so the transaction cannot be completed
 	case partial: // [AMQP 4.4.4]
-		l.s.dismiss(l.peer, l.producer, errIncomplete)
+		l.s.forceDetach(l.remoteHandle, l.producer, errIncomplete)
 		t.tx.Rollback(nil)
-		t.ended(c, false, func() { l.settle(in, errIncomplete) })
+		t.complete(c, false, func() { l.settle(in, errIncomplete) })
 	case d.Fail:
 		t.tx.Rollback(nil)
-		t.ended(c, false, func() { l.settle(in, nil) })
+		t.complete(c, false, func() { l.settle(in, nil) })
 	default:
 		t.tx.Commit(func(err error) {
-			end := func() { t.ended(c, err == nil, func() { l.settle(in, rolledBack(err)) }) }
+			end := func() { t.complete(c, err == nil, func() { l.settle(in, rolledBack(err)) }) }
 			if err == nil {
 				end()
-			} else if !silent(err) { // this goroutine may be inside consumer.settle, which a rollback calls again
+			} else if !mustNotReply(err) { // this goroutine may be inside consumer.settle, which a rollback calls again
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				c.spawn(end)
@@ -210,13 +214,13 @@ func rolledBack(err error) error {
 	return &wire.Error{Condition: wire.TransactionRollback, Description: conditionOf(err).Description}
 }
 
-// abandon rolls back what a link has begun that ends: nobody will discharge it.
-func (p *producer) abandon() {
+// rollbackTransactions rolls back the open transactions of a control link that is ending.
+func (p *producer) rollbackTransactions() {
 	c := p.s.c
 	var left []*transaction
 	c.mu.Lock()
 	for id, t := range c.mu.txs {
-		if t.by == p {
+		if t.controlLink == p {
 			delete(c.mu.txs, id)
 			left = append(left, t)
 		}
@@ -224,27 +228,28 @@ func (p *producer) abandon() {
 	c.mu.Unlock()
 	for _, t := range left {
 		t.tx.Rollback(nil)
-		t.ended(c, false, func() {})
+		t.complete(c, false, func() {})
 	}
 }
 
-// ended completes the deliveries of a transaction, and then calls answer. After a rollback, a delivery that the
-// client has settled returns to its queue as failed. An unsettled one stays with the client, which may give
-// it an outcome in another transaction [AMQP 4.4.4].
-func (t *transaction) ended(c *conversation, committed bool, answer func()) {
+// complete updates the deliveries of a discharged transaction and then calls answer. After a
+// rollback, a delivery that the client has settled returns to its queue as a failed delivery. An
+// unsettled delivery stays with the client, which may give it an outcome in another transaction
+// [AMQP 4.4.4].
+func (t *transaction) complete(c *connection, committed bool, answer func()) {
 	var failed []*unsettled
 	c.mu.Lock()
-	slices.SortFunc(t.settled, func(a, b *unsettled) int { return cmp.Compare(a.delivery, b.delivery) })
-	for _, u := range t.settled {
+	slices.SortFunc(t.staged, func(a, b *unsettled) int { return cmp.Compare(a.delivery, b.delivery) })
+	for _, u := range t.staged {
 		s := u.consumer.s
 		switch open := s.unsettled[u.id] == u; {
 		case committed && open:
 			s.forget(u)
-			s.outcome(wire.RoleSender, u.id, u.outcome)
+			s.sendOutcome(wire.RoleSender, u.id, u.outcome)
 		case open:
 			u.tx = nil
 			u.count(1)
-		case !committed && u.gone:
+		case !committed && u.settledInTx:
 			failed = append(failed, u)
 		}
 	}
@@ -255,7 +260,7 @@ func (t *transaction) ended(c *conversation, committed bool, answer func()) {
 	answer()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, u := range t.settled {
+	for _, u := range t.staged {
 		delete(u.consumer.txs, t)
 	}
 }

@@ -15,7 +15,7 @@ func TestLinksToTheCoordinatorAreLimited(t *testing.T) {
 	for handle := range uint32(limits.AMQPCoordinators) {
 		p.declare(handle)
 	}
-	p.say(&wire.Attach{Name: "tx", Handle: 2000, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}})
+	p.write(&wire.Attach{Name: "tx", Handle: 2000, Role: wire.RoleSender, Source: &wire.Source{}, Coordinator: &wire.Coordinator{}})
 	if end := want[*wire.End](p); end.Error == nil || end.Error.Condition != wire.ResourceLimitExceeded {
 		t.Errorf("the session ended with %v", end.Error)
 	}

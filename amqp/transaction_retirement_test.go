@@ -11,11 +11,11 @@ import (
 // retire gives a delivery an outcome in a transaction.
 func (p *peer) retire(id uint32, tx []byte, outcome wire.State, settled bool) {
 	p.t.Helper()
-	p.say(&wire.Disposition{Role: wire.RoleReceiver, First: id, Settled: settled, State: &wire.TransactionalState{TxnID: tx, Outcome: outcome}})
+	p.write(&wire.Disposition{Role: wire.RoleReceiver, First: id, Settled: settled, State: &wire.TransactionalState{TxnID: tx, Outcome: outcome}})
 }
 
-// order sends a message to the coordinator on handle 9, and returns its delivery.
-func (p *peer) order(v wire.Composite) uint32 {
+// control sends a message to the coordinator on handle 9, and returns its delivery id.
+func (p *peer) control(v wire.Composite) uint32 {
 	p.t.Helper()
 	p.send(9, wire.AppendMessage(nil, &wire.Message{Body: wire.Value{Value: v}}), 512, nil)
 	return p.id - 1
@@ -23,7 +23,7 @@ func (p *peer) order(v wire.Composite) uint32 {
 
 func (p *peer) discharge(tx []byte, fail bool) uint32 {
 	p.t.Helper()
-	return p.order(&wire.Discharge{TxnID: tx, Fail: fail})
+	return p.control(&wire.Discharge{TxnID: tx, Fail: fail})
 }
 
 // outcomeOf waits for the outcome of a message that the client has sent.
@@ -68,7 +68,7 @@ func TestSettlementInSecondFrame(t *testing.T) {
 		for _, when := range []string{"before", "crossing", "after"} {
 			for _, with := range []string{"no state", "the same state", "the bare outcome"} {
 				if end == "rollback" && when != "before" && with == "the bare outcome" {
-					continue // that is a new outcome outside the transaction
+					continue // this would be a new outcome outside the transaction
 				}
 				t.Run(end+"/"+when+"/"+with, func(t *testing.T) {
 					n, p, tx, id := inTransaction(t)
@@ -83,7 +83,7 @@ func TestSettlementInSecondFrame(t *testing.T) {
 					n.Hold(true, false)
 					order := p.discharge(tx, end == "rollback")
 					settleIf("crossing")
-					p.say(&wire.Flow{IncomingWindow: 100, Echo: true})
+					p.write(&wire.Flow{IncomingWindow: 100, Echo: true})
 					if end == "commit" {
 						p.awaitEcho()
 					}
@@ -94,7 +94,7 @@ func TestSettlementInSecondFrame(t *testing.T) {
 						again := p.expect("work")
 						p.settle(again, again, accepted)
 					}
-					p.say(&wire.End{})
+					p.write(&wire.End{})
 					if e := want[*wire.End](p); e.Error != nil {
 						t.Errorf("the session ends with %v", e.Error)
 					}
@@ -105,7 +105,7 @@ func TestSettlementInSecondFrame(t *testing.T) {
 	}
 }
 
-// awaitEcho reads up to the answer to a Flow of the session.
+// awaitEcho reads until the reply to a session-level Flow.
 func (p *peer) awaitEcho() {
 	p.t.Helper()
 	for want[*wire.Flow](p).Handle.Set {
@@ -131,7 +131,7 @@ func TestCommitSettlesWithTheClientsOutcome(t *testing.T) {
 
 func TestOutcomeInTwoTransactions(t *testing.T) {
 	n, p, tx, id := inTransaction(t)
-	second := p.outcomeOf(p.order(&wire.Declare{})).(*wire.Declared).TxnID
+	second := p.outcomeOf(p.control(&wire.Declare{})).(*wire.Declared).TxnID
 	p.retire(id, tx, accepted, false)
 	p.retire(id, second, accepted, false)
 	if state := p.outcomeOf(p.discharge(second, false)); state.Type() != wire.TypeRejected {
@@ -141,7 +141,8 @@ func TestOutcomeInTwoTransactions(t *testing.T) {
 	wantMessages(t, n, "q", 0)
 }
 
-// A link that ends in an open transaction returns its other messages at once. The transaction decides about the rest.
+// When a link ends during an open transaction, messages without an outcome in the transaction
+// return to the queue immediately. The discharge determines the outcome of the others.
 func TestDetachWithinTransaction(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome     wire.State
@@ -160,7 +161,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 				p := open(t, address, "a")
 				tx := p.declare(9)
 				attach := func() {
-					p.say(receiver(0, source))
+					p.write(receiver(0, source))
 					want[*wire.Attach](p)
 					p.credit(0, 0, 10, false)
 				}
@@ -168,7 +169,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 				fill(t, address, source.Address.Value, text("1"), text("2"))
 				p.retire(p.expect("1"), tx, c.outcome, true)
 				p.expect("2")
-				p.say(&wire.Detach{})
+				p.write(&wire.Detach{})
 				want[*wire.Detach](p)
 				attach()
 				p.expect("2")
@@ -183,21 +184,21 @@ func TestDetachWithinTransaction(t *testing.T) {
 	}
 }
 
-// A transaction commits although the subscription that it has consumed from is gone.
+// A transaction commits even if the subscription that it consumed from has been deleted.
 func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 	for name, durable := range map[string]uint32{"durable": wire.DurableUnsettled, "not durable": wire.DurableNone} {
 		t.Run(name, func(t *testing.T) {
 			n, address := serve(t, broker.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			tx := p.declare(9)
-			p.say(receiver(0, wire.Source{Address: wire.Some("topic://t"), Durable: durable}))
+			p.write(receiver(0, wire.Source{Address: wire.Some("topic://t"), Durable: durable}))
 			want[*wire.Attach](p)
 			p.credit(0, 0, 10, false)
 			fill(t, address, "topic://t", text("x"))
 			p.retire(p.expect("x"), tx, accepted, true)
 			p.produce(1, "result")
 			p.send(1, text("y"), 512, &wire.TransactionalState{TxnID: tx})
-			p.say(&wire.Detach{Closed: true})
+			p.write(&wire.Detach{Closed: true})
 			want[*wire.Detach](p)
 			if _, err := n.Broker.BrowseDurable(t.Context(), "a", "link 0", broker.Question{}); broker.KindOf(err) != broker.KindNotFound {
 				t.Errorf("the subscription outlives the Detach: %v", err)
@@ -216,9 +217,9 @@ func TestIncompleteMessageFailsTransaction(t *testing.T) {
 	}
 	for name, do := range map[string]func(p *peer, tx []byte){
 		"partial":              part,
-		"partial and detached": func(p *peer, tx []byte) { part(p, tx); p.say(&wire.Detach{Handle: 1}) },
+		"partial and detached": func(p *peer, tx []byte) { part(p, tx); p.write(&wire.Detach{Handle: 1}) },
 		"on a refused link": func(p *peer, tx []byte) {
-			p.say(&wire.Attach{Name: "refused", Handle: 2, Role: wire.RoleSender})
+			p.write(&wire.Attach{Name: "refused", Handle: 2, Role: wire.RoleSender})
 			p.send(2, text("x"), 512, &wire.TransactionalState{TxnID: tx})
 		},
 	} {
@@ -248,7 +249,7 @@ func TestCoordinatorErrors(t *testing.T) {
 			t.Errorf("got %+v, want %s", r, want)
 		}
 	}
-	rejected(p.order(&wire.Declare{GlobalID: "xid"}), wire.NotImplemented)
+	rejected(p.control(&wire.Declare{GlobalID: "xid"}), wire.NotImplemented)
 	p.wantAccepted(p.discharge(tx, true))
 	rejected(p.discharge(tx, false), wire.UnknownTransaction)
 	p.produce(1, "q")

@@ -6,21 +6,22 @@ import (
 	"github.com/quorate/quorate/duplex"
 )
 
-const largest = 1 << 20 // bytes of a frame, for clients that read any
+const maxOutgoingFrame = 1 << 20 // maximum size of an outgoing frame in bytes, even if the client allows more
 
-// An item is one frame in the queue of the writer.
+// An item is one frame in the writer's queue.
 type item struct {
 	header   string // a protocol header instead of a frame
 	sasl     bool
-	session  *session // whose channel it goes to; nil: 0
+	session  *session // selects the channel; nil means channel 0
 	body     wire.Composite
-	confirms bool // it may only leave under the lease
+	confirms bool // the frame may be written only while this node holds the lease
 }
 
-// A writer encodes what the client is told: the frames that are queued, then what the sessions have to send.
+// A writer encodes the output of a connection: first the queued frames, then the sessions'
+// messages.
 type writer struct {
-	c       *conversation
-	ready   []*session // that may have messages to send, in turn; guarded by conversation.mu
+	c       *connection
+	ready   []*session // sessions that may have messages to send, in round-robin order; guarded by connection.mu
 	message []byte
 	sent    []*broker.Delivery
 }
@@ -32,7 +33,7 @@ func (w *writer) push(it item) {
 	w.add(it)
 }
 
-// add is push for a caller that holds conversation.mu.
+// add is like push, but the caller holds connection.mu.
 func (w *writer) add(it item) {
 	if it.session == nil || !it.session.closed {
 		w.c.Owed++
@@ -47,10 +48,10 @@ func (w *writer) Encode(it *item) error {
 		channel = it.session.channel
 	}
 	if f, ok := it.body.(*wire.Flow); ok {
-		it.session.fill(f)
+		it.session.fillFlow(f)
 	}
 	if e := errorOf(it.body); e != nil {
-		e.Description = shortened(e.Description, int(min(max(c.frame, wire.MinMaxFrameSize)-aroundText, longestText)))
+		e.Description = truncate(e.Description, int(min(max(c.maxFrame, wire.MinMaxFrameSize)-errorFrameOverhead, maxErrorText)))
 	}
 	c.Paid++
 	c.Leased = c.Leased || it.confirms
@@ -65,7 +66,7 @@ func (w *writer) Encode(it *item) error {
 	return nil
 }
 
-// Fill appends messages.
+// Fill appends message transfers until the buffer is full or no message can be sent.
 func (w *writer) Fill() {
 	for len(w.c.Buf) < duplex.FullBuffer {
 		if !w.sendNext() {
@@ -77,7 +78,8 @@ func (w *writer) Fill() {
 	w.c.Wake()
 }
 
-// Sent lets go of what was written, so that what the client has and did not settle holds no bodies.
+// Sent releases the deliveries that were written, so that unsettled deliveries do not keep message
+// bodies in memory.
 func (w *writer) Sent() {
 	for _, d := range w.sent {
 		d.Message = nil
@@ -86,11 +88,11 @@ func (w *writer) Sent() {
 	clear(w.sent)
 	w.sent = w.sent[:0]
 	if cap(w.message) > duplex.FullBuffer {
-		w.message = nil // the connection may be idle from now on
+		w.message = nil // do not keep a large buffer on a connection that may become idle
 	}
 }
 
-// HangUp ends the client's connection at the broker.
+// HangUp unregisters the connection from the broker.
 func (w *writer) HangUp() {
 	w.c.mu.Lock()
 	bc := w.c.bc

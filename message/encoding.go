@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// The encoding of a header, all integers unsigned varints unless noted:
+// headerVersion is the version of the header encoding shown below. Integers are unsigned varints
+// unless noted.
 //
 //	byte    version, 1
 //	uvarint present, a bit for each optional field below
@@ -19,10 +20,10 @@ import (
 //	byte    priority | 0x80 if persistent
 //	…       the optional fields whose bits are set, in the order of the bits
 //
-// A string is a length and its bytes; an optional one may be empty, which JMS
-// tells from null. A property is its name, a type byte and the value. One without a name is the
-// list of the fields of Native: releases that do not know them keep it. Every length is
-// checked against the bytes that are left before anything is allocated.
+// A string is a length followed by its bytes. An optional string may be present but empty, which
+// JMS distinguishes from null. A property is a name, a type byte and a value. The fields of Native
+// are stored as a list in a property with an empty name, so that releases without Native preserve
+// them. The decoder checks every length against the remaining bytes before it allocates.
 const headerVersion = 1
 
 const (
@@ -35,7 +36,7 @@ const (
 	hasUserID
 	hasExpiration
 	hasProperties
-	hasEssentialWire // no field: it keeps earlier releases from delivering the body, see Wire.Essential
+	hasEssentialWire // a flag without data; stops earlier releases from delivering the body, see Wire.Essential
 	knownFields      = 1<<iota - 1
 )
 
@@ -56,11 +57,11 @@ const (
 	typeMap
 )
 
-// maxDepth bounds how deep maps and lists of a property may nest.
+// maxDepth limits the nesting of maps and lists in a property value.
 const maxDepth = 16
 
 // ErrVersion is returned for a header that a later version wrote.
-var ErrVersion = errors.New("message header of an unknown version")
+var ErrVersion = errors.New("unsupported message header version")
 
 // ErrMalformed is returned for bytes that are not a header.
 var ErrMalformed = errors.New("malformed message header")
@@ -112,7 +113,8 @@ func (m *Message) AppendHeader(b []byte) []byte {
 	return b
 }
 
-// appendProperties appends those of the message, and one for Native and the extension.
+// appendProperties appends the message's properties, plus an unnamed property that holds Native and
+// the extension.
 func (m *Message) appendProperties(b []byte, extension uint64, extended bool) []byte {
 	if m.Native == nil && m.Identity == "" && !extended {
 		return appendProperties(b, m.Properties)
@@ -148,8 +150,8 @@ func (m *Message) appendNative(b []byte, extension uint64, extended bool) []byte
 	return binary.AppendVarint(append(b, typeInt32), int64(int32(n.Properties)))
 }
 
-// takeNative makes Native of the property that appendProperties has written for it. A release that
-// does not know it may have put others behind it.
+// takeNative moves the unnamed property written by appendProperties into m.Native. The property
+// need not be last, because a release without Native may have appended others.
 func (m *Message) takeNative() {
 	at := slices.IndexFunc(m.Properties, func(p Property) bool { return p.Name == "" })
 	if at < 0 {
@@ -253,16 +255,16 @@ func appendValue(b []byte, v any) []byte {
 	panic(fmt.Sprintf("message: a property cannot hold a %T", v))
 }
 
-// DecodeHeader reads what AppendHeader wrote. The strings and byte slices of
-// the message are copies: b may be reused. The body is left empty.
+// DecodeHeader decodes a header written by AppendHeader. The strings and byte slices of the message
+// are copies, so b may be reused. The body is left empty.
 func DecodeHeader(b []byte) (*Message, error) {
 	d := decoder{b: b}
 	if v := d.byte(); d.err == nil && v != headerVersion {
-		return nil, fmt.Errorf("%w: %d, this one knows %d", ErrVersion, v, headerVersion)
+		return nil, fmt.Errorf("%w: found version %d, this release supports version %d", ErrVersion, v, headerVersion)
 	}
 	present := d.uvarint()
 	if d.err == nil && present&^uint64(knownFields) != 0 {
-		return nil, fmt.Errorf("%w: field bits %#x", ErrVersion, present)
+		return nil, fmt.Errorf("%w: unknown field bits in %#x", ErrVersion, present)
 	}
 	m := &Message{}
 	m.Destination = d.destination()
@@ -305,7 +307,7 @@ func DecodeHeader(b []byte) (*Message, error) {
 		m.takeIdentity()
 	}
 	if d.err == nil && len(d.b) != 0 {
-		d.fail("%d bytes left over", len(d.b))
+		d.fail("%d unexpected trailing bytes", len(d.b))
 	}
 	if d.err != nil {
 		return nil, d.err
@@ -313,7 +315,7 @@ func DecodeHeader(b []byte) (*Message, error) {
 	return m, nil
 }
 
-// A decoder reads from b; after its first error it gives zero values only.
+// A decoder reads from b. After the first error it returns only zero values.
 type decoder struct {
 	b   []byte
 	err error
@@ -331,7 +333,7 @@ func (d *decoder) take(n uint64) []byte {
 		return nil
 	}
 	if n > uint64(len(d.b)) {
-		d.fail("%d bytes wanted, %d left", n, len(d.b))
+		d.fail("expected %d bytes, but only %d remain", n, len(d.b))
 		return nil
 	}
 	v := d.b[:n]
@@ -349,7 +351,7 @@ func (d *decoder) byte() byte {
 func (d *decoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
-		d.fail("bad number")
+		d.fail("invalid varint")
 		return 0
 	}
 	d.b = d.b[n:]
@@ -359,7 +361,7 @@ func (d *decoder) uvarint() uint64 {
 func (d *decoder) varint() int64 {
 	v, n := binary.Varint(d.b)
 	if n <= 0 {
-		d.fail("bad number")
+		d.fail("invalid varint")
 		return 0
 	}
 	d.b = d.b[n:]
@@ -369,7 +371,7 @@ func (d *decoder) varint() int64 {
 func (d *decoder) bounded(lo, hi int64) int64 {
 	v := d.varint()
 	if v < lo || v > hi {
-		d.fail("number %d, allowed %d to %d", v, lo, hi)
+		d.fail("%d is out of range (%d to %d)", v, lo, hi)
 		return 0
 	}
 	return v
@@ -377,7 +379,7 @@ func (d *decoder) bounded(lo, hi int64) int64 {
 
 func (d *decoder) string() string { return string(d.take(d.uvarint())) }
 
-// text reads a text that may be there and empty.
+// text reads an optional string field. If the string is empty, it sets the bit blank in m.Blank.
 func (d *decoder) text(m *Message, blank Blank) string {
 	s := d.string()
 	if s == "" {
@@ -389,16 +391,17 @@ func (d *decoder) text(m *Message, blank Blank) string {
 func (d *decoder) destination() Destination {
 	k := Kind(d.byte())
 	if d.err == nil && (k < Queue || k > TempTopic) {
-		d.fail("destination kind %d", k)
+		d.fail("unknown destination kind %d", k)
 	}
 	return Destination{k, d.string()}
 }
 
-// count reads a number of elements, each at least min bytes long.
+// count reads an element count, and checks that the remaining bytes can hold that many elements of
+// at least min bytes.
 func (d *decoder) count(min int) int {
 	n := d.uvarint()
 	if n > uint64(len(d.b)/min) {
-		d.fail("%d elements announced, %d bytes left", n, len(d.b))
+		d.fail("element count %d is too large for the remaining %d bytes", n, len(d.b))
 		return 0
 	}
 	return int(n)
@@ -416,7 +419,7 @@ func (d *decoder) properties(depth int) []Property {
 
 func (d *decoder) value(depth int) any {
 	if depth > maxDepth {
-		d.fail("maps and lists nest deeper than %d", maxDepth)
+		d.fail("maps and lists are nested more than %d levels deep", maxDepth)
 		return nil
 	}
 	switch t := d.byte(); t {
@@ -431,7 +434,7 @@ func (d *decoder) value(depth int) any {
 	case typeChar:
 		v := d.uvarint()
 		if v > math.MaxUint16 {
-			d.fail("char %d", v)
+			d.fail("char value %d is out of range", v)
 		}
 		return Char(v)
 	case typeInt32:
@@ -460,7 +463,7 @@ func (d *decoder) value(depth int) any {
 	case typeMap:
 		return d.properties(depth + 1)
 	default:
-		d.fail("property type %d", t)
+		d.fail("unknown property type %d", t)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
 package message
 
-// DiscardOnExpiry names a boolean property. If it is true, the sender wants the message deleted
-// when it expires, and the broker does not move it to a dead letter queue.
+// DiscardOnExpiry is the name of a boolean property. If a sender sets it to true, the broker
+// deletes the message on expiry instead of moving it to a dead letter queue.
 const DiscardOnExpiry = "ActiveMQ.DiscardOnExpiry"

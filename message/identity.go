@@ -1,10 +1,9 @@
 package message
 
-// CopyPrefix begins the Identity of a copy that a broker has made.
+// CopyPrefix is the prefix of the Identity that a broker assigns to a copy of a message.
 const CopyPrefix = "ID:copy-"
 
-// Key returns the identifier by which duplicate detection knows the message: Identity if it is set,
-// and ID otherwise.
+// Key returns the identifier used for duplicate detection: Identity if it is set, and ID otherwise.
 func (m *Message) Key() string {
 	if m.Identity != "" {
 		return m.Identity
@@ -12,8 +11,8 @@ func (m *Message) Key() string {
 	return m.ID
 }
 
-// WithIdentity returns a copy of m that duplicate detection knows by another identifier.
-// JMSMessageID stays the same. A message without any identifier keeps none.
+// WithIdentity returns a copy of m with a different identifier for duplicate detection.
+// JMSMessageID stays the same. If m has no identifier, the copy has none either.
 func (m *Message) WithIdentity(identity string) *Message {
 	c := *m
 	if c.ID = m.JMSMessageID(); c.ID != "" {
@@ -22,12 +21,13 @@ func (m *Message) WithIdentity(identity string) *Message {
 	return &c
 }
 
-// storedNative returns the Native that the header holds, or nil.
+// storedNative returns the Native to store in the header, or nil.
 //
 // A message with an Identity is stored like an AMQP message whose sender chose the message id: the
-// ID field holds the identity, and Native.ID holds the JMSMessageID. Releases that do not know
-// Identity therefore deliver both correctly. The complement of Native.Properties marks such a header.
-// Those releases only compare that number, and encode the AMQP sections again if it differs.
+// ID field holds the identity, and Native.ID holds the JMSMessageID. Releases without Identity
+// therefore handle both correctly. Such a header is marked by storing the bitwise complement of
+// Native.Properties. Those releases only compare that number, and re-encode the AMQP sections if it
+// differs.
 func (m *Message) storedNative() *Native {
 	if m.Identity == "" {
 		return m.Native

@@ -1,11 +1,10 @@
-// Package message holds a message as the broker sees it, whatever protocol it
-// came through, and the form in which it is stored and replicated.
+// Package message defines the broker's protocol-independent representation of a message, and the
+// encoding in which messages are stored and replicated.
 //
-// A message is a header and a body. The header (everything but the body) has a
-// canonical encoding, so that a selector can be evaluated over a backlog
-// without reading a single body. The body is opaque: Format says what kind of
-// JMS body it is, Encoding who laid out its bytes. The package knows bytes and
-// structs and nothing else; of the project it imports only the limits.
+// A message consists of a header and a body. The header (everything except the body) has a
+// canonical encoding, so a selector can be evaluated over a backlog without reading any bodies. The
+// body is opaque: Format gives its JMS type, and Encoding gives the layout of its bytes. The
+// package deals only with bytes and structs. Its only import from this project is package limits.
 package message
 
 import (
@@ -16,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// Kind tells queues from topics and permanent destinations from temporary ones.
+// Kind is the type of a destination: queue or topic, permanent or temporary.
 type Kind uint8
 
 // The kinds of a destination. Their numbers are part of the stored format.
@@ -30,10 +29,11 @@ const (
 // IsTopic reports whether every subscriber receives a copy.
 func (k Kind) IsTopic() bool { return k == Topic || k == TempTopic }
 
-// IsTemp reports whether the destination lives and dies with a connection.
+// IsTemp reports whether the destination is temporary, which means that it is deleted with the
+// connection that created it.
 func (k Kind) IsTemp() bool { return k == TempQueue || k == TempTopic }
 
-// String gives the prefix ActiveMQ's users know, without the slashes.
+// String returns ActiveMQ's destination prefix for k, without "://".
 func (k Kind) String() string {
 	switch k {
 	case Queue:
@@ -48,7 +48,7 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", uint8(k))
 }
 
-// A Destination is a place that messages are sent to. The zero value is none.
+// A Destination identifies a queue or topic. The zero value means no destination.
 type Destination struct {
 	Kind Kind
 	Name string
@@ -57,7 +57,7 @@ type Destination struct {
 // IsZero reports whether d names no destination.
 func (d Destination) IsZero() bool { return d == Destination{} }
 
-// String gives "queue://NAME" and the like, as ActiveMQ prints a destination.
+// String formats d as ActiveMQ does, for example "queue://NAME".
 func (d Destination) String() string {
 	if d.IsZero() {
 		return ""
@@ -65,7 +65,7 @@ func (d Destination) String() string {
 	return d.Kind.String() + "://" + d.Name
 }
 
-// ParseDestination reads what String gives. A name without a prefix is a queue.
+// ParseDestination parses the format that String returns. A name without a prefix is a queue.
 func ParseDestination(s string) (Destination, error) {
 	d := Destination{Kind: Queue, Name: s}
 	if prefix, name, ok := strings.Cut(s, "://"); ok {
@@ -88,11 +88,12 @@ func ParseDestination(s string) (Destination, error) {
 	return d, nil
 }
 
-// Composite reports whether d names several destinations, with commas between.
+// Composite reports whether d is a comma-separated list of destinations.
 func (d Destination) Composite() bool { return strings.Contains(d.Name, ",") }
 
-// Split gives the destinations that d names. An element without a prefix of its
-// own ("A,topic://B") is of d's kind. Empty elements do not count, unless there is nothing else.
+// Split returns the elements of a composite destination. An element without its own prefix, such as
+// A in "A,topic://B", has the kind of d. Empty elements are skipped. If all elements are empty, the
+// result is one destination with an empty name.
 func (d Destination) Split() ([]Destination, error) {
 	if !d.Composite() {
 		return []Destination{d}, nil
@@ -110,7 +111,7 @@ func (d Destination) Split() ([]Destination, error) {
 			all = append(all, one)
 		}
 		if len(all) > limits.CompositeParts {
-			return nil, fmt.Errorf("a name with more than %d destinations between commas", limits.CompositeParts)
+			return nil, fmt.Errorf("a composite destination can have at most %d destinations", limits.CompositeParts)
 		}
 	}
 	if all == nil {
@@ -119,8 +120,8 @@ func (d Destination) Split() ([]Destination, error) {
 	return all, nil
 }
 
-// Join gives the destination that names all of them: the opposite of Split. It
-// is the zero value if there are none.
+// Join returns the composite destination that lists all the given destinations. It is the inverse
+// of Split. For an empty list it returns the zero value.
 func Join(all []Destination) Destination {
 	if len(all) == 0 {
 		return Destination{}
@@ -134,7 +135,7 @@ func Join(all []Destination) Destination {
 	return Destination{Kind: all[0].Kind, Name: strings.Join(names, ",")}
 }
 
-// Format is the JMS kind of a body [JMS 1.1 §3.11].
+// Format is the JMS type of a message body [JMS 1.1 §3.11].
 type Format uint8
 
 // The formats. Their numbers are part of the stored format.
@@ -144,76 +145,76 @@ const (
 	Bytes                // uninterpreted bytes
 	Map                  // name and value pairs
 	Stream               // a sequence of values
-	Object               // a serialized object, never looked into
+	Object               // a serialized object, which the broker never parses
 )
 
-// Encoding says whose layout the bytes of a body have.
+// Encoding identifies the byte layout of a body.
 type Encoding uint8
 
 // The encodings. Their numbers are part of the stored format.
 const (
-	Canonical Encoding = iota // text is UTF-8, bytes are bytes
-	OpenWire                  // as an OpenWire client marshalled it, kept for byte-equal delivery
+	Canonical Encoding = iota // text as UTF-8, bytes unchanged
+	OpenWire                  // as marshalled by an OpenWire client, kept for byte-identical delivery
 	AMQP                      // the bare sections as an AMQP client sent them
 )
 
-// A Message is one message, header and body. The broker treats it as immutable
-// once it was sent; whoever changes a header copies the struct first.
+// A Message is a header and a body. The broker treats a Message as immutable once it has been sent.
+// To change a header field, copy the struct first.
 type Message struct {
 	ID            string      // assigned by the protocol that received the message; copies keep it. See JMSMessageID
 	Identity      string      // set if duplicate detection must not use ID, as for a copy; see Key and WithIdentity
-	Destination   Destination // where it was sent
-	Original      Destination // where it was sent first, if it was forwarded or dead-lettered
+	Destination   Destination // the destination that the message was sent to
+	Original      Destination // the first destination, if the message was forwarded or dead-lettered
 	ReplyTo       Destination
 	CorrelationID string
 	Type          string // JMSType
 	GroupID       string // JMSXGroupID
 	GroupSeq      int32  // JMSXGroupSeq
 	UserID        string // JMSXUserID, as authenticated by the broker
-	Timestamp     int64  // milliseconds since 1970, when it was sent
-	Expiration    int64  // milliseconds since 1970; 0 is never
+	Timestamp     int64  // send time in milliseconds since 1970
+	Expiration    int64  // milliseconds since 1970; 0 means no expiry
 	Priority      uint8  // 0 to 9
 	Persistent    bool
-	Blank         Blank // which texts are there and empty
+	Blank         Blank // the optional strings that are present but empty
 	Format        Format
 	Encoding      Encoding
-	Properties    []Property // application properties, in the order of the sender
+	Properties    []Property // application properties, in the sender's order
 	Body          []byte
-	Native        *Native // of a message that an AMQP client sent
-	Wire          *Wire   // of some messages that an OpenWire client sent
-	InTime        int64   // milliseconds since 1970; 0 if Timestamp stands for it. See ReceivedAt
+	Native        *Native // set for a message from an AMQP client
+	Wire          *Wire   // set for some messages from OpenWire clients
+	InTime        int64   // arrival time in milliseconds since 1970; 0 means Timestamp. See ReceivedAt
 
-	// Attached is what the broker tells its protocols beside the message. It is
-	// neither encoded nor sent, so it is gone once the message has been on disk.
+	// Attached carries extra data from the broker to the protocol handlers. It is neither encoded
+	// nor sent, so a message that is read from disk does not have it.
 	Attached any
 }
 
-// Native is what the sections of a message were in the encoding of its sender, but for those that
-// are made anew on the way. It belongs to the message for ever, and nobody changes it.
+// Native preserves the sections of an AMQP message in the sender's encoding, except for the
+// sections that are rebuilt on delivery. A Native stays with its message and must not be modified.
 type Native struct {
-	ID            string // that the sender chose, as JMS writes it; "" if it chose none
+	ID            string // the sender's message id in JMS notation, or ""
 	Form          Form
 	Before, After []byte
-	Expiration    int64 // that the message had when it came: the broker may change it
-	Properties    int   // how many of them it had, likewise
+	Expiration    int64 // the expiration on arrival, to detect a change by the broker
+	Properties    int   // the number of properties on arrival, for the same purpose
 }
 
-// Form says how Before and After of a Native and the body make the sections.
+// Form specifies how the AMQP sections are rebuilt from Native.Before, Native.After and the body.
 type Form uint8
 
 // The forms. Their numbers are part of the stored format.
 const (
 	Around Form = iota // Before, the body, After
-	Whole              // Before alone: the body is the same in another encoding
-	Parted             // Before, a section made of the body, After
-	Lost               // there was no room: they are made anew
+	Whole              // Before alone; the body is a second copy in JMS encoding
+	Parted             // Before, a section encoded from the body, After
+	Lost               // the sections were not kept, and are rebuilt from the message
 )
 
-// Blank is a set of texts that are there and empty. JMS tells them from those that are not
-// there, which are null.
+// Blank is a set of optional string fields that are present but empty. JMS distinguishes an empty
+// string from an absent (null) one.
 type Blank uint8
 
-// The texts that an application can set.
+// The optional string fields that an application can set.
 const (
 	BlankCorrelationID Blank = 1 << iota
 	BlankType
@@ -228,15 +229,15 @@ type Property struct {
 	Value any
 }
 
-// BrokerPath names the property that says which brokers of a network a message came through, in the
-// order of its way: "[east, west]". Selectors see it, as in ActiveMQ; clients get it in their
-// protocol's own form, if that has one.
+// BrokerPath is the name of the property that lists the brokers of a network that a message has
+// passed through, in order: "[east, west]". Selectors can read it, as in ActiveMQ. Clients receive
+// the path in their protocol's own form, if the protocol has one.
 const BrokerPath = "JMSActiveMQBrokerPath"
 
 // Char is a Java char, one UTF-16 code unit.
 type Char uint16
 
-// Property returns the value of the named property and whether it is there.
+// Property returns the value of the named property and reports whether the property exists.
 func (m *Message) Property(name string) (any, bool) {
 	for i := range m.Properties {
 		if m.Properties[i].Name == name {
@@ -260,8 +261,8 @@ func (m *Message) With(name string, value any) *Message {
 	return &c
 }
 
-// JMSMessageID returns the identifier that clients see. It need not be unique, as some have their senders
-// choose it.
+// JMSMessageID returns the message id that clients see. It is not necessarily unique, because some
+// protocols let the sender choose it.
 func (m *Message) JMSMessageID() string {
 	if m.Native != nil && m.Native.ID != "" {
 		return m.Native.ID
@@ -269,14 +270,14 @@ func (m *Message) JMSMessageID() string {
 	return m.ID
 }
 
-// Without returns a copy of m that lacks a property.
+// Without returns a copy of m without the named property.
 func (m *Message) Without(name string) *Message {
 	c := *m
 	c.Properties = slices.DeleteFunc(slices.Clone(m.Properties), func(p Property) bool { return p.Name == name })
 	return &c
 }
 
-// Size is an estimate of the memory that m holds, in bytes.
+// Size returns an estimate of the memory that m uses, in bytes.
 func (m *Message) Size() int {
 	n := 256 + len(m.ID) + len(m.Identity) + len(m.Destination.Name) + len(m.CorrelationID) + len(m.Body)
 	n += len(m.GroupID) + len(m.Type) + len(m.UserID) + len(m.ReplyTo.Name) + len(m.Original.Name)

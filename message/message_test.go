@@ -41,7 +41,7 @@ func TestHeaderCutAnywhere(t *testing.T) {
 	b := full().AppendHeader(nil)
 	for n := range b {
 		if _, err := DecodeHeader(b[:n]); err == nil {
-			t.Fatalf("the first %d of %d bytes were taken for a header", n, len(b))
+			t.Fatalf("the first %d of %d bytes were decoded as a complete header", n, len(b))
 		}
 	}
 	if _, err := DecodeHeader(append(b, 0)); !errors.Is(err, ErrMalformed) {
@@ -89,7 +89,7 @@ func FuzzDecodeHeader(f *testing.F) {
 		}
 		again, err := DecodeHeader(m.AppendHeader(nil))
 		if err != nil {
-			t.Fatalf("what was read cannot be read again: %v", err)
+			t.Fatalf("cannot decode the re-encoded header: %v", err)
 		}
 		if a, b := string(m.AppendHeader(nil)), string(again.AppendHeader(nil)); a != b {
 			t.Fatalf("%q became %q", a, b)

@@ -6,19 +6,21 @@ import (
 	"slices"
 )
 
-// Wire has the parts of an OpenWire message that the common fields cannot hold. Most messages have none.
-// Messages share a Wire, so it must not be modified.
+// Wire holds the parts of an OpenWire message that do not fit in the common fields. Most messages
+// have no Wire. Messages may share a Wire, so it must not be modified.
 type Wire struct {
 	// Compressed is set if Body is the sender's compressed content. Encoding is OpenWire then.
 	Compressed bool
 	// InflateLimit bounds the size of a compressed body after inflation, in bytes.
 	InflateLimit int
-	// RawText is set if the Body of a text has the sender's bytes, which are not in Java's UTF-8.
+	// RawText is set if the Body of a text message holds the sender's original bytes, because they
+	// are not in Java's modified UTF-8.
 	RawText bool
-	// Verbatim has the encoded properties whose decoded values would encode to other bytes.
+	// Verbatim holds the encoded properties whose decoded values would not encode to the same
+	// bytes.
 	Verbatim string
 
-	// A blob message has the format Plain, and refers to its body.
+	// A blob message has the format Plain and refers to its body by URL.
 	Blob, DeletedByBroker bool
 	BlobURL, MimeType     string
 
@@ -26,11 +28,11 @@ type Wire struct {
 	Transaction Transaction
 }
 
-// A Transaction names a local or an XA transaction. The zero value is none.
+// A Transaction identifies a local or XA transaction. The zero value means no transaction.
 type Transaction struct {
 	XA     bool
-	Number int64  // within the connection; XA: the format id
-	Owner  string // the connection id; XA: the global transaction id
+	Number int64  // local: the number within the connection; XA: the format id
+	Owner  string // local: the connection id; XA: the global transaction id
 	Branch string // XA: the branch qualifier
 }
 
@@ -46,7 +48,8 @@ func (w *Wire) OfBody() *Wire {
 	return &Wire{Compressed: w.Compressed, InflateLimit: w.InflateLimit, RawText: w.RawText}
 }
 
-// inTimeTolerance is by how many milliseconds InTime must differ from Timestamp to be stored.
+// inTimeTolerance is the difference in milliseconds between InTime and Timestamp above which InTime
+// is stored.
 const inTimeTolerance = 1000
 
 // ReceivedAt returns when the broker received the message, in milliseconds since 1970, or 0 if that is
@@ -58,8 +61,8 @@ func (m *Message) ReceivedAt() int64 {
 	return m.Timestamp
 }
 
-// The extension of a header holds Wire and InTime. It is stored as After of a Native of the form Lost,
-// which earlier releases keep and ignore.
+// extensionMark starts the header extension, which holds Wire and InTime. The extension is stored
+// in the After field of a Native with the form Lost, which earlier releases preserve and ignore.
 //
 //	byte    'W'; AMQP sections begin with 0
 //	uvarint the bits below
@@ -94,7 +97,8 @@ func (m *Message) extension() (bits uint64, needed bool) {
 		set(extBlob, w.Blob)
 		set(extDeletedByBroker, w.DeletedByBroker)
 	}
-	// A sender's property without a name must not be taken for Native, so the real one has to precede it.
+	// If the sender set a property with an empty name, a real Native must be written before it, so
+	// that the decoder does not mistake that property for Native.
 	return bits, (bits != 0 || m.hasUnnamed()) && (m.Native == nil || m.Native.Form == Lost && len(m.Native.After) == 0)
 }
 

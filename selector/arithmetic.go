@@ -2,9 +2,9 @@ package selector
 
 import "math"
 
-// arithmetic computes as Java does after numeric promotion: in int, long or
-// double, the widest of the two [JMS 1.1 §3.8.1.1]. Quotient and remainder are
-// doubles, as in ActiveMQ. What has no number as its result is unset.
+// arithmetic applies a binary operator with Java's numeric promotion: the result has the wider
+// operand type of int, long and double [JMS 1.1 §3.8.1.1]. Quotients and remainders are always
+// doubles, as in ActiveMQ. The result is unset if the operation is undefined for the operands.
 func arithmetic(o op, l, r value, convert bool) value {
 	if r.kind == unset {
 		return value{}
@@ -13,7 +13,7 @@ func arithmetic(o op, l, r value, convert bool) value {
 		return concatenate(l.s, r)
 	}
 	if convert {
-		l, r = spelled(l, long), spelled(r, long)
+		l, r = coerce(l, long), coerce(r, long)
 	}
 	if !l.isNumber() || !r.isNumber() {
 		return value{}
@@ -58,7 +58,7 @@ func inLong(o op, a, b int64) int64 {
 
 func negate(v value, convert bool) value {
 	if convert {
-		v = spelled(v, long)
+		v = coerce(v, long)
 	}
 	switch v.kind {
 	case integer:
@@ -71,7 +71,7 @@ func negate(v value, convert bool) value {
 	return value{}
 }
 
-// concatenate is what ActiveMQ makes of + after a string.
+// concatenate implements + with a string on the left, as ActiveMQ does.
 func concatenate(s string, r value) value {
 	t, ok := r.string()
 	if !ok || len(s)+len(t) > maxText {

@@ -12,7 +12,7 @@ var benchmarks = []struct{ name, text string }{
 	{"regex", "REGEX('^EU-[a-z]+-west$', region)"},
 }
 
-// A header is a message as the broker has it: fields and a few properties.
+// A header models a broker message: some fields and a few properties.
 type header struct {
 	correlation, kind string
 	properties        []property
@@ -76,8 +76,8 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// TestMatchAllocatesNothing keeps what the benchmarks show, a closure of the
-// caller's included.
+// TestMatchAllocatesNothing checks that Match does not allocate for the benchmark selectors,
+// including for the caller's closure.
 func TestMatchAllocatesNothing(t *testing.T) {
 	h := benchHeader()
 	for _, bench := range benchmarks {

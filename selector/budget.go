@@ -1,18 +1,18 @@
 package selector
 
-// maxWork is what a selector may cost for one message, in bytes that functions go
-// through: some hundredths of a second. It is evaluated on a goroutine that serves
-// other consumers, too.
+// maxWork is the work budget for evaluating a selector against one message, measured in bytes
+// processed by functions. It amounts to a few hundredths of a second. The limit is needed because
+// the evaluating goroutine also serves other consumers.
 const maxWork = 4 << 20
 
-// An evaluation is one Match.
+// An evaluation holds the state of one call to Match.
 type evaluation struct {
 	get  func(name string) any
-	left int // work, negative when there was not enough
+	left int // remaining work budget; negative once exceeded
 }
 
-// afford takes work from what is left, and reports whether there was enough of it.
-func (e *evaluation) afford(work int) bool {
+// spend deducts work from the budget and reports whether the budget was sufficient.
+func (e *evaluation) spend(work int) bool {
 	if e.left >= 0 {
 		e.left -= work
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// equal compares as ActiveMQ does: what is unset equals only what is unset,
-// and is unknown only on the left.
+// equal implements = as ActiveMQ does. Two unset values are equal. If only the left value is unset,
+// the result is unknown. If only the right value is unset, the result is false.
 func equal(l, r value, convert bool) truth {
 	if l.kind == unset || r.kind == unset {
 		switch {
@@ -26,7 +26,7 @@ func equal(l, r value, convert bool) truth {
 	return truthOf(ok && c == 0)
 }
 
-// order tells whether l stands to r as the operation says.
+// order evaluates the comparison o (<, <=, > or >=) for l and r.
 func order(o op, l, r value, convert bool) truth {
 	if l.kind == unset || r.kind == unset {
 		return unknown
@@ -46,11 +46,11 @@ func order(o op, l, r value, convert bool) truth {
 	return truthOf(c >= 0)
 }
 
-// compare gives the order of two values that are set. It is not ok if they
-// have none: different types, NaN, or what can be compared with nothing.
+// compare returns the order of two values that are set. ok is false if they are not comparable:
+// their types differ, one is NaN, or their type has no order.
 func compare(l, r value, convert bool) (c int, ok bool) {
 	if convert {
-		l, r = spelled(l, r.kind), spelled(r, l.kind)
+		l, r = coerce(l, r.kind), coerce(r, l.kind)
 	}
 	switch {
 	case l.isNumber() && r.isNumber():
@@ -73,13 +73,13 @@ func compareNumbers(l, r value) (c int, ok bool) {
 	return cmp.Compare(a, b), !math.IsNaN(a) && !math.IsNaN(b)
 }
 
-// spelled takes a string that meets a value of another kind for the number or
-// boolean that it spells; one that spells none stays a string.
-func spelled(v value, meets kind) value {
+// coerce converts a string to the number or boolean that it represents, to match an operand of
+// otherKind. A string that cannot be converted is returned unchanged.
+func coerce(v value, otherKind kind) value {
 	if v.kind != text {
 		return v
 	}
-	switch meets {
+	switch otherKind {
 	case integer, long, real:
 		if n, ok := parseNumber(v.s); ok {
 			return n
@@ -110,7 +110,7 @@ func parseNumber(s string) (value, bool) {
 		}
 	}
 	if spanOf(s, "+-0123456789.eE") < len(s) {
-		return value{}, false // ParseFloat knows more spellings: 0x1p3, nan, 1_0
+		return value{}, false // ParseFloat would also accept 0x1p3, nan and 1_0
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	return double(f), err == nil

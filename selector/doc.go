@@ -1,6 +1,5 @@
-// Package selector decides which messages a consumer wants: JMS message
-// selectors, the subset of SQL-92's conditional expressions that
-// [JMS 1.1 §3.8.1.1] describes, as ActiveMQ reads it.
+// Package selector parses and evaluates JMS message selectors. The language is the subset of SQL-92
+// conditional expressions described in [JMS 1.1 §3.8.1.1], as ActiveMQ interprets it.
 //
 //	condition  = term { OR term }
 //	term       = factor { AND factor }
@@ -16,23 +15,22 @@
 //	primary    = literal | identifier | function | "(" condition ")"
 //	function   = INLIST | MAKELIST | REGEX | REPLACE | SPLIT, with arguments
 //
-// Keywords have any case, identifiers are case-sensitive Java identifiers, and
-// a dot may stand inside one ("order.region"), as AMQP clients write them.
-// Comments are "-- to the end of the line" and "/* */". Literals are strings
-// ('it”s'), integers (57, 57L, 0x1F, octal 017), approximate numbers (7., .5,
-// 6.2, 7E3), TRUE, FALSE and NULL. A text that starts with
-// "convert_string_expressions:" takes a string property for the number or
-// boolean that it spells wherever it meets one; STOMP's door puts that before
-// its selectors, because all of STOMP's properties are strings.
-// "no_convert_string_expressions:" after it takes that back.
+// Keywords are case-insensitive. Identifiers are case-sensitive Java identifiers, and may contain
+// dots ("order.region") because AMQP clients use such names. Comments are "-- to the end of the
+// line" and "/* */". Literals are strings in single quotes (a quote inside is doubled), integers
+// (57, 57L, 0x1F, octal 017), floating-point numbers (7., .5, 6.2, 7E3), TRUE, FALSE and NULL.
 //
-// Logic is three-valued: a condition is true, false or unknown, unset
-// properties make it unknown, and a message matches only what is true.
+// If a selector starts with "convert_string_expressions:", a string is converted to a number or
+// boolean wherever it is used with one. The STOMP handler adds this prefix to its selectors,
+// because all STOMP properties are strings. A following "no_convert_string_expressions:" turns the
+// conversion off again.
 //
-// # Where ActiveMQ and JMS differ
+// Logic is three-valued: a condition is true, false or unknown. An unset property makes a condition
+// unknown. A message matches only if the selector is true.
 //
-// ActiveMQ's answer is given, because the selectors that arrive here were
-// written against it:
+// # Differences between ActiveMQ and JMS
+//
+// This package follows ActiveMQ, because existing selectors were written for ActiveMQ:
 //
 //	case                              JMS        here, as in ActiveMQ
 //	'a' = 5, strings and numbers      false      false, so <> and NOT make it true
@@ -42,28 +40,29 @@
 //	'a' + x                           illegal    concatenation
 //	7 / 2, 7 % 2                      3, 1       3.5, 1.0: always a double
 //	5L                                a long     an int where it fits in 32 bits
-//	x LIKE, x is no string            unknown    false, so NOT LIKE is true
-//	x IN, x is no string              unknown    unknown, NOT IN too
-//	x as a condition, x no boolean    unknown    false
+//	x LIKE, x is not a string         unknown    false, so NOT LIKE is true
+//	x IN, x is not a string           unknown    unknown, NOT IN too
+//	non-boolean x as a condition      unknown    false
 //	'a' NOT BETWEEN 1 AND 5           unknown    false, because it is neither less nor greater
-//	ESCAPE before other than % and _  undefined  no escape, it has its usual meaning
+//	ESCAPE before other than % and _  undefined  the escape character has its usual meaning
 //
-// Where ActiveMQ throws while it evaluates, or answers by the Java class that
-// holds a number, the value counts instead: numbers of all widths compare with
-// each other, "5.5" spells a number greater than 5, and arithmetic with what
-// is no number is unknown. Dividing by zero is unknown. NaN equals nothing.
-// int and long wrap around at 32 and 64 bits, as in Java.
+// In some cases ActiveMQ throws an exception during evaluation, or its result depends on the Java
+// class of a number. This package uses the value instead: numbers of all widths are comparable,
+// "5.5" converts to a number greater than 5, and arithmetic on a non-number is unknown. Division by
+// zero is unknown. NaN is not equal to any value. int and long wrap around at 32 and 64 bits, as in
+// Java.
 //
-// One rule is that of JMS: NOT binds weaker than comparisons, so NOT a = 1 is
-// NOT (a = 1). ActiveMQ reads (NOT a) = 1, which no number matches.
+// One rule follows JMS instead of ActiveMQ: NOT has lower precedence than comparisons, so NOT a = 1
+// means NOT (a = 1). ActiveMQ parses it as (NOT a) = 1, which no number matches.
 //
-// # Bounds
+// # Limits
 //
-// A text has at most 16 KiB and 200 levels of nesting. LIKE takes time
-// proportional to pattern times value at worst, with at most 32 underscores
-// between two percent signs and 256 of them in a text. Regular expressions are
-// literals and Go's (linear time, no back references); strings that a selector
-// builds or hands to a function are unknown beyond 16 KiB, and functions that
-// cost too much together end the evaluation: the message is not selected. XPATH and XQUERY are
-// refused: a selector reads headers and properties, not bodies.
+// A selector has at most 16 KiB of text and 200 levels of nesting. In the worst case, LIKE takes
+// time proportional to the pattern length times the value length. A pattern may have at most 32
+// underscores between two percent signs, and a selector at most 256 such underscores in total.
+//
+// Regular expressions must be literals and use Go's syntax (linear time, no backreferences). A
+// string longer than 16 KiB that a selector builds or passes to a function is unknown. If the
+// functions together exceed the work budget, evaluation stops and the message is not selected.
+// XPATH and XQUERY are rejected, because selectors read only headers and properties, not bodies.
 package selector

@@ -5,16 +5,16 @@ import (
 	"strconv"
 )
 
-// An Error says why a text is not a selector. It is a client's mistake, the
-// kind that JMS calls InvalidSelectorException.
+// An Error describes why a selector is invalid. It is a client error, and corresponds to
+// InvalidSelectorException in JMS.
 type Error struct {
-	Text    string // without its prefixes
-	Offset  int    // where in Text the problem is, in bytes
-	Problem string // what was found there and what is allowed
+	Text    string // the selector without its prefixes
+	Offset  int    // byte offset of the problem in Text
+	Problem string // description of the problem and of the expected input
 }
 
-// Error gives the expression, shortened if it is long, the offset in it and the
-// problem. A prefix is left out: the client may not have written it.
+// Error returns the selector (truncated if it is long), the offset and the problem. Prefixes are
+// omitted, because the client may not have written them.
 func (e *Error) Error() string {
 	start, _ := cutPrefixes(e.Text)
 	if e.Offset < start {
@@ -23,7 +23,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("selector %s: offset %d: %s", quote(e.Text[start:], 200), e.Offset-start, e.Problem)
 }
 
-// quote quotes s for a message, at most limit bytes of it.
+// quote quotes at most limit bytes of s for an error message.
 func quote(s string, limit int) string {
 	if len(s) > limit {
 		return strconv.Quote(s[:limit]) + "..."

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A function is one of ActiveMQ's extensions: how many arguments it has, and
-// which of them is a regular expression, where one is.
+// A function describes one of ActiveMQ's selector functions: the number of arguments, and the index
+// of the regular expression argument if there is one.
 type function struct {
 	op       op
 	min, max int
@@ -14,7 +14,7 @@ type function struct {
 	usage    string
 }
 
-// functions by name; a name in lower case is found too.
+// functions maps upper-case names to functions. Names in a selector are case-insensitive.
 var functions = map[string]function{
 	"INLIST":   {opInList, 2, 2, 0, "INLIST(list, value)"},
 	"MAKELIST": {opMakeList, 1, maxText, 0, "MAKELIST(value, ...)"},
@@ -23,13 +23,13 @@ var functions = map[string]function{
 	"SPLIT":    {opSplit, 2, 3, 1, "SPLIT(value, 'expression', limit)"},
 }
 
-// call reads the arguments of the function that the token names.
+// call parses the arguments of a call to the named function.
 func (p *parser) call(name token) *node {
 	p.enter()
 	defer p.leave()
 	f, ok := functions[strings.ToUpper(name.text)]
 	if !ok {
-		p.reject(name.offset, quote(name.text, 40)+" is no function: want INLIST, MAKELIST, REGEX, REPLACE or SPLIT")
+		p.reject(name.offset, quote(name.text, 40)+" is not a function: expected INLIST, MAKELIST, REGEX, REPLACE or SPLIT")
 	}
 	p.advance()
 	args := []*node{p.condition()}
@@ -42,7 +42,7 @@ func (p *parser) call(name token) *node {
 		return n
 	}
 	if len(args) < f.min || len(args) > f.max {
-		p.reject(name.offset, fmt.Sprintf("%d arguments, want %s", len(args), f.usage))
+		p.reject(name.offset, fmt.Sprintf("wrong number of arguments (%d): expected %s", len(args), f.usage))
 		return n
 	}
 	for i, a := range args {
@@ -54,10 +54,11 @@ func (p *parser) call(name token) *node {
 	return n
 }
 
-// complete checks the arguments that must be literals and keeps the others.
+// complete validates and compiles the arguments that must be literals, and stores the other
+// arguments in n.
 func (p *parser) complete(n *node, f function, args []*node) {
 	if f.op == opInList && !args[0].isList() {
-		p.reject(args[0].offset, "INLIST looks into a list: want MAKELIST(...) or SPLIT(...) as its first argument")
+		p.reject(args[0].offset, "the first argument of INLIST must be MAKELIST(...) or SPLIT(...)")
 	}
 	switch f.op {
 	case opInList, opMakeList:
@@ -78,11 +79,11 @@ func (p *parser) complete(n *node, f function, args []*node) {
 	case f.op == opSplit && last.op == opLiteral && last.literal.kind == integer:
 		n.regex.limit = int(last.literal.n)
 	default:
-		p.reject(last.offset, "the last argument must be a literal: want "+f.usage)
+		p.reject(last.offset, "the last argument must be a literal: expected "+f.usage)
 	}
 }
 
-// contains tells whether v is in the list. What is unset is in none.
+// contains reports whether v is in the list n. An unset value is never in a list.
 func (n *node) contains(v value, e *evaluation) truth {
 	if n.op == opMakeList {
 		for _, a := range n.args {

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// corpus is what the fuzzers start with: the selectors of this package's tests.
+// corpus holds the seed selectors for the fuzz tests.
 var corpus = []string{
 	"", "a", "a = 1 AND b <> 'x' OR NOT c", "a BETWEEN -1 AND 0x1F AND b NOT IN ('x', 'it''s')",
 	`a LIKE '\_%x' ESCAPE '\' AND b IS NOT NULL`, "(a + b * 2.5) / -c % 7E3 >= 9223372036854775807",
@@ -19,8 +19,8 @@ var corpus = []string{
 	"REPLACE(a, '(b)', '$1\\$') = INLIST(MAKELIST(1, TRUE), a)", "NOT NOT (((TRUE = FALSE)))", "- 9223372036854775808 = a.b.ü",
 }
 
-// FuzzParse parses anything: it ends soon, says where an error is, and gives
-// the same selector for the same text.
+// FuzzParse parses arbitrary text. Parsing must finish quickly, errors must have a valid offset,
+// and the same text must always yield the same selector.
 func FuzzParse(f *testing.F) {
 	for _, text := range corpus {
 		f.Add(text)
@@ -48,14 +48,14 @@ func FuzzParse(f *testing.F) {
 		if s == nil {
 			return
 		}
-		if text != s.String() || spell(s.root) != spell(again.root) || !slices.Equal(s.Identifiers(), again.Identifiers()) {
-			t.Fatalf("%q: %s and %s", text, spell(s.root), spell(again.root))
+		if text != s.String() || formatTree(s.root) != formatTree(again.root) || !slices.Equal(s.Identifiers(), again.Identifiers()) {
+			t.Fatalf("%q: %s and %s", text, formatTree(s.root), formatTree(again.root))
 		}
 	})
 }
 
-// FuzzMatch evaluates well-formed selectors for messages, both made of bytes:
-// every one parses, ends soon, reads only its identifiers, and keeps the laws.
+// FuzzMatch evaluates generated selectors against generated messages. Each selector must parse,
+// finish quickly, read only its own identifiers, and satisfy the laws.
 func FuzzMatch(f *testing.F) {
 	f.Add([]byte("a selector"), []byte("and a message"))
 	f.Fuzz(func(t *testing.T, expression, properties []byte) {
@@ -85,8 +85,7 @@ func FuzzMatch(f *testing.F) {
 	})
 }
 
-// FuzzLike compares a pattern with the regular expression that ActiveMQ makes
-// of it.
+// FuzzLike compares a LIKE pattern with the regular expression that ActiveMQ translates it to.
 func FuzzLike(f *testing.F) {
 	f.Add("12%3", rune(0), "12993")
 	f.Add(`\_%`, '\\', "_foo")
@@ -112,7 +111,7 @@ func likeAsRegexp(pattern string, escape rune) *regexp.Regexp {
 	runes := []rune(pattern)
 	for i := 0; i < len(runes); i++ {
 		switch r := runes[i]; {
-		case escape != 0 && r == escape && i+1 < len(runes) && isWild(runes[i+1], escape):
+		case escape != 0 && r == escape && i+1 < len(runes) && isEscapable(runes[i+1], escape):
 			i++
 			b.WriteString(regexp.QuoteMeta(string(runes[i])))
 		case r == '%':

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A generator makes selectors and messages out of bytes; when they are used up
-// it makes the smallest there are.
+// A generator derives selectors and messages from a byte slice. When the bytes run out, it always
+// picks the first, smallest alternative.
 type generator struct{ data []byte }
 
 func (g *generator) pick(n int) int {
@@ -30,7 +30,7 @@ func (g *generator) number() string {
 	return g.of("0", "1", "5", "-7", "5.5", "2147483647", "-2147483648", "9223372036854775807", "0x1F", "017", "1E308", ".5", "7.", "5L")
 }
 
-// operand makes what comparisons with an order take.
+// operand generates an operand for <, >, <=, >= and BETWEEN.
 func (g *generator) operand(depth int) string {
 	if depth <= 0 {
 		return g.of(g.name(), g.number())
@@ -50,7 +50,7 @@ func (g *generator) operand(depth int) string {
 	return g.name()
 }
 
-// any makes what = takes.
+// any generates an operand for = and <>.
 func (g *generator) any(depth int) string {
 	switch g.pick(4) {
 	case 0:

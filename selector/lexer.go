@@ -6,16 +6,16 @@ import (
 	"unicode/utf8"
 )
 
-// blanks may stand between tokens.
-const blanks = " \t\n\r\f"
+// whitespace lists the characters that may separate tokens.
+const whitespace = " \t\n\r\f"
 
-// A lexer cuts a text into tokens.
+// A lexer splits a selector into tokens.
 type lexer struct {
 	text   string
 	offset int
 }
 
-// next returns the token at the offset and moves behind it.
+// next returns the token at the current offset and advances past it.
 func (l *lexer) next() (token, error) {
 	if err := l.skip(); err != nil {
 		return token{}, err
@@ -39,20 +39,20 @@ func (l *lexer) next() (token, error) {
 			return l.take(token{kind: tokenKind(o), text: o}, len(o)), nil
 		}
 	}
-	return token{}, l.stray(rest)
+	return token{}, l.invalidCharacter(rest)
 }
 
-// take places t at the offset and moves n bytes on.
+// take sets the offset of t and advances by n bytes.
 func (l *lexer) take(t token, n int) token {
 	t.offset = l.offset
 	l.offset += n
 	return t
 }
 
-// skip moves over blanks and comments.
+// skip skips whitespace and comments.
 func (l *lexer) skip() error {
 	for {
-		rest := strings.TrimLeft(l.text[l.offset:], blanks)
+		rest := strings.TrimLeft(l.text[l.offset:], whitespace)
 		l.offset = len(l.text) - len(rest)
 		switch {
 		case strings.HasPrefix(rest, "--"):
@@ -64,7 +64,7 @@ func (l *lexer) skip() error {
 		case strings.HasPrefix(rest, "/*"):
 			n := strings.Index(rest[2:], "*/")
 			if n < 0 {
-				return l.fail(l.offset, `the comment has no end: want "*/"`)
+				return l.fail(l.offset, `unterminated comment: expected "*/"`)
 			}
 			l.offset += n + 4
 		default:
@@ -73,7 +73,7 @@ func (l *lexer) skip() error {
 	}
 }
 
-// quoted reads a string, in which two quotes stand for one.
+// quoted reads a string literal. Two consecutive quotes inside it represent one quote.
 func (l *lexer) quoted() (token, error) {
 	for i := l.offset + 1; i < len(l.text); i++ {
 		if l.text[i] != '\'' {
@@ -85,28 +85,28 @@ func (l *lexer) quoted() (token, error) {
 		}
 		s := strings.ReplaceAll(l.text[l.offset+1:i], "''", "'")
 		if !utf8.ValidString(s) {
-			return token{}, l.fail(l.offset, "the string is not UTF-8")
+			return token{}, l.fail(l.offset, "the string is not valid UTF-8")
 		}
 		return l.take(token{kind: stringToken, text: s}, i+1-l.offset), nil
 	}
-	return token{}, l.fail(l.offset, "the string has no end: want a single quote, and two of them for one inside")
+	return token{}, l.fail(l.offset, "unterminated string: close it with a single quote, and double any quote inside it")
 }
 
-// stray says what is wrong with text that starts no token, with advice for the
-// marks that other languages have.
-func (l *lexer) stray(rest string) error {
-	advice := "want a name, a literal or an operator"
+// invalidCharacter returns the error for a character that cannot start a token. It adds a hint for
+// operators and quotes from other languages.
+func (l *lexer) invalidCharacter(rest string) error {
+	advice := "expected a name, a literal or an operator"
 	switch {
 	case rest[0] == '"':
-		advice = "strings take single quotes, names none"
+		advice = "use single quotes for strings and no quotes for names"
 	case rest[0] == '!':
-		advice = `not equal is written "<>", and the negation NOT`
+		advice = `use "<>" for inequality and NOT for negation`
 	case rest[0] == '&' || rest[0] == '|':
-		advice = "conditions are combined by AND and OR"
+		advice = "use AND and OR to combine conditions"
 	}
 	r, n := utf8.DecodeRuneInString(rest)
 	if r == utf8.RuneError && n == 1 {
-		return l.fail(l.offset, "the text is not UTF-8")
+		return l.fail(l.offset, "the selector is not valid UTF-8")
 	}
 	return l.fail(l.offset, "found "+quote(rest[:n], 40)+": "+advice)
 }
@@ -115,14 +115,14 @@ func (l *lexer) fail(offset int, problem string) error {
 	return &Error{Text: l.text, Offset: offset, Problem: problem}
 }
 
-// nameLength is the length of the identifier that s starts with, 0 for none: a
-// Java identifier [JMS 1.1 §3.8.1.1], or several with dots between them.
+// nameLength returns the length of the identifier at the start of s, or 0. An identifier is one or
+// more Java identifiers [JMS 1.1 §3.8.1.1] separated by dots.
 func nameLength(s string) int {
 	n := 0
 	for {
 		part := wordLength(s[n:])
 		if part == 0 {
-			return max(0, n-1) // the dot is not part of it
+			return max(0, n-1) // exclude the trailing dot
 		}
 		if n += part; n == len(s) || s[n] != '.' {
 			return n

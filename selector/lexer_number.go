@@ -7,12 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// minLongDigits are the digits of the smallest long, which no positive literal
-// can have.
+// minLongDigits is the magnitude of the smallest long. It is out of range as a positive literal.
 const minLongDigits = "9223372036854775808"
 
-// number reads a numeric literal: decimal, hexadecimal (0x), octal (a leading
-// 0), each with an optional L, or approximate.
+// number reads a numeric literal. An integer is decimal, hexadecimal (0x) or octal (leading 0),
+// with an optional L. Any other number is floating-point.
 func (l *lexer) number() (token, error) {
 	rest := l.text[l.offset:]
 	if n := floatLength(rest); n > 0 {
@@ -29,16 +28,16 @@ func (l *lexer) number() (token, error) {
 	case err == nil:
 		t.literal = exact(v)
 	case rest[:end] == minLongDigits:
-		t.literal = value{} // only a minus before it makes it a number
+		t.literal = value{} // valid only after a minus sign; see parser.signed
 	case base == 8 && strings.ContainsAny(rest[:end], "89"):
-		return token{}, l.fail(l.offset, quote(rest[:n], 40)+" starts with 0 and is octal: want digits 0 to 7")
+		return token{}, l.fail(l.offset, quote(rest[:n], 40)+" is octal because it starts with 0, so only the digits 0 to 7 are allowed")
 	default:
-		return token{}, l.fail(l.offset, quote(rest[:n], 40)+" is out of range: want at most 9223372036854775807")
+		return token{}, l.fail(l.offset, quote(rest[:n], 40)+" is out of range: the maximum is 9223372036854775807")
 	}
 	return l.take(t, n), nil
 }
 
-// integerDigits finds the digits of the integer that s starts with.
+// integerDigits returns the base and the digit range of the integer at the start of s.
 func integerDigits(s string) (base, start, end int) {
 	if len(s) > 2 && s[0] == '0' && s[1]|0x20 == 'x' {
 		if n := spanOf(s[2:], "0123456789abcdefABCDEF"); n > 0 {
@@ -52,7 +51,7 @@ func integerDigits(s string) (base, start, end int) {
 	return 10, 0, end
 }
 
-// exact is an integer literal's value: an int where it fits, else a long.
+// exact returns the value of an integer literal: an int if v fits in 32 bits, and a long otherwise.
 func exact(v int64) value {
 	if v == int64(int32(v)) {
 		return value{kind: integer, n: v}
@@ -60,11 +59,11 @@ func exact(v int64) value {
 	return value{kind: long, n: v}
 }
 
-// float reads an approximate literal. Java's suffixes f and d may follow.
+// float reads a floating-point literal, with an optional Java suffix f or d.
 func (l *lexer) float(digits string) (token, error) {
 	f, err := strconv.ParseFloat(digits, 64)
 	if err != nil || math.IsInf(f, 0) {
-		return token{}, l.fail(l.offset, quote(digits, 40)+" is out of range: want at most 1.7976931348623157E308")
+		return token{}, l.fail(l.offset, quote(digits, 40)+" is out of range: the maximum is 1.7976931348623157E308")
 	}
 	n := len(digits)
 	if after := l.text[l.offset+n:]; after != "" && strings.ContainsRune("fFdD", rune(after[0])) {
@@ -75,8 +74,8 @@ func (l *lexer) float(digits string) (token, error) {
 	return l.take(token{kind: numberToken, text: l.text[l.offset : l.offset+n], literal: double(f)}, n), nil
 }
 
-// floatLength is the length of the approximate number that s starts with, 0 if
-// it has neither a point nor an exponent.
+// floatLength returns the length of the floating-point literal at the start of s. It returns 0 if
+// the number has neither a decimal point nor an exponent.
 func floatLength(s string) int {
 	n := spanOf(s, "0123456789")
 	point := n < len(s) && s[n] == '.'
@@ -101,7 +100,7 @@ func floatLength(s string) int {
 	return 0
 }
 
-// spanOf is the length of the longest start of s made of characters of set.
+// spanOf returns the length of the longest prefix of s that consists of characters in set.
 func spanOf(s, set string) int {
 	for i := range len(s) {
 		if strings.IndexByte(set, s[i]) < 0 {

@@ -5,27 +5,27 @@ import (
 	"unicode/utf8"
 )
 
-// maxSingles bounds the underscores between two percent signs of a pattern:
-// each may have to be tried at every place of a value.
-const maxSingles = 32
+// maxUnderscores limits the underscores between two percent signs of a LIKE pattern, because each
+// may have to be tried at every position of a value.
+const maxUnderscores = 32
 
-// maxAllSingles bounds them for all patterns of a selector together.
-const maxAllSingles = 256
+// maxTotalUnderscores limits the underscores between percent signs in all patterns of a selector.
+const maxTotalUnderscores = 256
 
-// A pattern is a compiled LIKE pattern: the segments between its percent
-// signs. The first stands at the start of a value and the last at its end;
-// each one between them is looked for leftmost, which is never wrong, because
-// a segment matches a fixed number of characters. So nothing is tried twice.
+// A pattern is a compiled LIKE pattern, split into segments at its percent signs. The first segment
+// must match at the start of a value, and the last at the end. Each segment between them is matched
+// at its leftmost occurrence. This needs no backtracking, because a segment matches a fixed number
+// of characters.
 type pattern struct {
 	segments []segment
-	work     int // that each byte of a value costs
+	work     int // cost per byte of the value
 }
 
-// A segment is a sequence of parts: literal text, or "" for any one character.
+// A segment is a sequence of parts. A part is literal text, or "" to match any single character.
 type segment []string
 
-// compileLike reads a pattern. The escape, 0 for none, makes a %, _ or escape
-// behind it literal; before anything else it is a character as any other.
+// compileLike compiles a LIKE pattern. The escape character (0 for none) makes a following %, _ or
+// escape character literal. Before any other character, it has no special meaning.
 func compileLike(s string, escape rune) *pattern {
 	p := &pattern{}
 	var seg segment
@@ -40,7 +40,7 @@ func compileLike(s string, escape rune) *pattern {
 	for i := 0; i < len(runes); i++ {
 		r := runes[i]
 		switch {
-		case r == escape && escape != 0 && i+1 < len(runes) && isWild(runes[i+1], escape):
+		case r == escape && escape != 0 && i+1 < len(runes) && isEscapable(runes[i+1], escape):
 			i++
 			literal.WriteRune(runes[i])
 		case r == '_':
@@ -58,17 +58,17 @@ func compileLike(s string, escape rune) *pattern {
 	}
 	flush()
 	p.segments = append(p.segments, seg)
-	if most, _ := p.singles(); most > 0 {
+	if most, _ := p.underscores(); most > 0 {
 		p.work = 4 * (1 + most)
 	}
 	return p
 }
 
-func isWild(r, escape rune) bool { return r == '%' || r == '_' || r == escape }
+func isEscapable(r, escape rune) bool { return r == '%' || r == '_' || r == escape }
 
-// singles counts the underscores between two percent signs: the most in one
-// place, and all.
-func (p *pattern) singles() (most, all int) {
+// underscores counts the underscores between percent signs. It returns the highest count in one
+// segment, and the total.
+func (p *pattern) underscores() (most, all int) {
 	for _, seg := range p.segments[min(1, len(p.segments)-1) : len(p.segments)-1] {
 		n := 0
 		for _, part := range seg {
@@ -81,9 +81,9 @@ func (p *pattern) singles() (most, all int) {
 	return most, all
 }
 
-// truth matches v; what is no string is not like anything.
+// truth evaluates LIKE for v. A value that is set but is not a string never matches.
 func (p *pattern) truth(v value, e *evaluation) truth {
-	if v.kind == unset || !e.afford(len(v.s)*p.work) {
+	if v.kind == unset || !e.spend(len(v.s)*p.work) {
 		return unknown
 	}
 	return truthOf(v.kind == text && p.match(v.s))
@@ -106,7 +106,7 @@ func (p *pattern) match(s string) bool {
 	return true
 }
 
-// cutPrefix returns what follows the segment at the start of s.
+// cutPrefix matches the segment at the start of s and returns the rest of s.
 func (seg segment) cutPrefix(s string) (rest string, ok bool) {
 	for _, part := range seg {
 		if part == "" {
@@ -122,7 +122,7 @@ func (seg segment) cutPrefix(s string) (rest string, ok bool) {
 	return s, true
 }
 
-// cutSuffix returns what precedes the segment at the end of s.
+// cutSuffix matches the segment at the end of s and returns the part of s before it.
 func (seg segment) cutSuffix(s string) (rest string, ok bool) {
 	for i := len(seg) - 1; i >= 0; i-- {
 		if seg[i] == "" {
@@ -138,7 +138,7 @@ func (seg segment) cutSuffix(s string) (rest string, ok bool) {
 	return s, true
 }
 
-// cut returns what follows the segment's leftmost occurrence in s.
+// cut finds the leftmost match of the segment in s and returns the part of s after it.
 func (seg segment) cut(s string) (rest string, ok bool) {
 	for {
 		if seg[0] != "" {
@@ -159,7 +159,7 @@ func (seg segment) cut(s string) (rest string, ok bool) {
 	}
 }
 
-// firstLength is the length of the first character of s, 0 if it has none.
+// firstLength returns the length in bytes of the first character of s, or 0 if s is empty.
 func firstLength(s string) int {
 	if s != "" && s[0] < utf8.RuneSelf {
 		return 1

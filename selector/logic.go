@@ -2,8 +2,8 @@ package selector
 
 import "slices"
 
-// truth is the value of a condition. AND is the smaller, OR the greater, NOT
-// the opposite [JMS 1.1 §3.8.1.2].
+// A truth is the three-valued result of a condition. AND is the minimum, OR the maximum, and NOT
+// the negation [JMS 1.1 §3.8.1.2].
 type truth int8
 
 const (
@@ -19,7 +19,7 @@ func truthOf(b bool) truth {
 	return no
 }
 
-// value is t as an operand.
+// value converts t to an operand.
 func (t truth) value() value {
 	if t == unknown {
 		return value{}
@@ -82,7 +82,7 @@ func (n *node) truth(e *evaluation) truth {
 	return asTruth(n.value(e))
 }
 
-// asTruth is a value that stands where a condition should.
+// asTruth converts a value that is used as a condition.
 func asTruth(v value) truth {
 	if v.kind == unset {
 		return unknown
@@ -90,8 +90,7 @@ func asTruth(v value) truth {
 	return truthOf(v.kind == boolean && v.n != 0)
 }
 
-// in looks v up in the node's strings. What is no string is not to be found,
-// nor not to be found.
+// in evaluates IN for v. The result is unknown if v is not a string.
 func (n *node) in(v value) truth {
 	if v.kind != text {
 		return unknown

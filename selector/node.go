@@ -1,6 +1,6 @@
 package selector
 
-// op is what a node does.
+// An op identifies the operation of a node.
 type op uint8
 
 const (
@@ -18,7 +18,7 @@ const (
 	opMakeList
 	opSplit
 
-	// From here on nodes are conditions.
+	// All remaining operations are conditions.
 	opNot
 	opAnd
 	opOr
@@ -37,30 +37,30 @@ const (
 	opInList
 )
 
-// A node is one operation of a compiled selector. All nodes have this one
-// type, so that evaluating is calls that the compiler sees through and nothing
-// that a caller hands to Match moves to the heap.
+// A node is one operation of a compiled selector. All nodes have the same concrete type, so
+// evaluation uses only static calls. Escape analysis can then keep the argument of Match off the
+// heap.
 type node struct {
 	op      op
-	convert bool    // strings are taken for the numbers that they spell
-	offset  int     // where it starts in the text
-	args    []*node // operands, in the order of the text
+	convert bool    // convert strings to numbers or booleans where needed
+	offset  int     // start of the node in the selector text
+	args    []*node // operands, in source order
 
-	literal value // of opLiteral; opProperty has its name here
+	literal value // the value of an opLiteral, or the name of an opProperty
 	*detail       // nil unless the operation uses one of its fields
 }
 
 // detail has the fields that few nodes need.
 type detail struct {
-	set   []string    // of opIn, sorted
-	like  *pattern    // of opLike
-	regex *expression // of opRegex, opReplace and opSplit
+	set   []string    // for opIn; sorted
+	like  *pattern    // for opLike
+	regex *expression // for opRegex, opReplace and opSplit
 }
 
 // name returns the name of an opProperty.
 func (n *node) name() string { return n.literal.s }
 
-// isCondition reports whether n is true, false or unknown by itself.
+// isCondition reports whether n always evaluates to true, false or unknown.
 func (n *node) isCondition() bool {
 	return n.op >= opNot || n.op == opLiteral && (n.literal.kind == boolean || n.literal.kind == unset)
 }
@@ -81,7 +81,7 @@ func (n *node) value(e *evaluation) value {
 		if l.kind == unset {
 			return l
 		}
-		if l.kind == text && !e.afford(len(l.s)) {
+		if l.kind == text && !e.spend(len(l.s)) {
 			return value{}
 		}
 		return arithmetic(n.op, l, n.args[1].value(e), n.convert)

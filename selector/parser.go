@@ -1,11 +1,10 @@
 package selector
 
-// maxDepth bounds how deep parentheses, negations and functions nest.
+// maxDepth limits the nesting of parentheses, negations and function calls.
 const maxDepth = 200
 
-// A parser turns tokens into nodes, one method for each rule of the grammar in
-// the package comment. The first error stops it: from then on the token is the
-// end, so that every rule returns.
+// A parser builds nodes from tokens. It has one method for each rule of the grammar in the package
+// comment. After the first error, the current token is always the end token, so every rule returns.
 type parser struct {
 	lexer
 	convert      bool
@@ -14,10 +13,10 @@ type parser struct {
 	depth        int
 	names        []string
 	instructions int // instructions of all regular expressions
-	singles      int // underscores between percent signs of all patterns
+	underscores  int // underscores between percent signs in all patterns
 }
 
-// parse reads the whole text; a blank one has no node.
+// parse parses the whole selector. It returns a nil node for a blank selector.
 func (p *parser) parse() (*node, error) {
 	p.advance()
 	if p.token.kind == endToken {
@@ -40,7 +39,7 @@ func (p *parser) advance() {
 	}
 }
 
-// accept moves on if the token is of that kind.
+// accept consumes the current token if it has the given kind, and reports whether it did.
 func (p *parser) accept(kind tokenKind) bool {
 	if p.token.kind != kind {
 		return false
@@ -49,7 +48,7 @@ func (p *parser) accept(kind tokenKind) bool {
 	return true
 }
 
-// expect moves on over a token that must be there.
+// expect consumes and returns the current token, which must have the given kind.
 func (p *parser) expect(kind tokenKind) token {
 	t := p.token
 	if !p.accept(kind) {
@@ -62,12 +61,12 @@ func (p *parser) expect(kind tokenKind) token {
 	return t
 }
 
-// unexpected reports the token, and what could stand in its place.
+// unexpected reports a syntax error at the current token. want describes the valid alternatives.
 func (p *parser) unexpected(want string) {
-	p.reject(p.token.offset, "found "+p.token.describe()+", want "+want)
+	p.reject(p.token.offset, "found "+p.token.describe()+", expected "+want)
 }
 
-// reject stops the parser, unless an earlier error did.
+// reject records an error and stops the parser. Only the first error is kept.
 func (p *parser) reject(offset int, problem string) {
 	if p.err == nil {
 		p.err = p.fail(offset, problem)
@@ -75,10 +74,10 @@ func (p *parser) reject(offset int, problem string) {
 	}
 }
 
-// enter counts a level of nesting; leave is its opposite.
+// enter increments the nesting depth and enforces maxDepth. leave decrements the depth.
 func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
-		p.reject(p.token.offset, "nested deeper than 200 levels")
+		p.reject(p.token.offset, "the selector is nested more than 200 levels deep")
 	}
 }
 
@@ -94,7 +93,7 @@ func (p *parser) condition() *node { return p.joined("OR", opOr, p.term) }
 // term reads factors joined by AND.
 func (p *parser) term() *node { return p.joined("AND", opAnd, p.factor) }
 
-// joined reads what stands between words, as one node with all operands.
+// joined parses operands separated by the keyword word, and returns one node with all operands.
 func (p *parser) joined(word tokenKind, o op, operand func() *node) *node {
 	first := operand()
 	if p.token.kind != word {
@@ -110,7 +109,7 @@ func (p *parser) joined(word tokenKind, o op, operand func() *node) *node {
 	return p.node(o, first.offset, args...)
 }
 
-// factor reads an equality with any number of NOT before it.
+// factor parses an equality preceded by any number of NOTs.
 func (p *parser) factor() *node {
 	if p.token.kind != "NOT" {
 		return p.equality()
@@ -118,7 +117,7 @@ func (p *parser) factor() *node {
 	return p.negation(p.factor)
 }
 
-// negation reads NOT and the condition behind it.
+// negation parses NOT and the condition that follows.
 func (p *parser) negation(operand func() *node) *node {
 	p.enter()
 	defer p.leave()
@@ -153,7 +152,7 @@ func (p *parser) equals(o op, left *node) *node {
 	for _, n := range [...]*node{left, right} {
 		p.notList(n)
 		if n.op == opLiteral && n.literal.kind == unset {
-			p.reject(n.offset, `NULL equals nothing: want "IS NULL" or "IS NOT NULL"`)
+			p.reject(n.offset, `cannot compare with NULL: use "IS NULL" or "IS NOT NULL"`)
 		}
 	}
 	return p.node(o, left.offset, left, right)

@@ -2,7 +2,7 @@ package selector
 
 import "strings"
 
-// The operators of arithmetic, by rank.
+// The arithmetic operators, grouped by precedence.
 var (
 	sums     = map[tokenKind]op{"+": opAdd, "-": opSubtract}
 	products = map[tokenKind]op{"*": opMultiply, "/": opDivide, "%": opRemainder}
@@ -14,7 +14,8 @@ func (p *parser) sum() *node { return p.operations(p.product, sums) }
 // product reads operands joined by *, / and %.
 func (p *parser) product() *node { return p.operations(p.unary, products) }
 
-// operations reads operands joined by operators of one rank, from the left.
+// operations parses a left-associative sequence of operands joined by operators of equal
+// precedence.
 func (p *parser) operations(operand func() *node, operators map[tokenKind]op) *node {
 	left := operand()
 	for {
@@ -30,8 +31,7 @@ func (p *parser) operations(operand func() *node, operators map[tokenKind]op) *n
 	}
 }
 
-// unary reads an operand with its signs. NOT stands here only behind an
-// operator: a = NOT b.
+// unary parses an operand with its signs. NOT occurs here only after an operator, as in a = NOT b.
 func (p *parser) unary() *node {
 	switch p.token.kind {
 	case "NOT":
@@ -44,7 +44,7 @@ func (p *parser) unary() *node {
 	return p.primary()
 }
 
-// signed reads a sign and its operand. The sign of a literal becomes part of it.
+// signed parses a sign and its operand. A sign before a numeric literal is folded into the literal.
 func (p *parser) signed() *node {
 	sign := p.token
 	p.advance()
@@ -76,7 +76,7 @@ func (p *parser) primary() *node {
 		n.literal = str(t.text)
 	case numberToken:
 		if n.literal = t.literal; n.literal.kind == unset {
-			p.reject(t.offset, quote(t.text, 40)+" is out of range: want at most 9223372036854775807")
+			p.reject(t.offset, quote(t.text, 40)+" is out of range: the maximum is 9223372036854775807")
 		}
 	case "TRUE", "FALSE":
 		n.literal = boolValue(t.kind == "TRUE")
@@ -104,7 +104,7 @@ func (p *parser) parenthesis() *node {
 	return n
 }
 
-// named reads a property, or a function if a parenthesis follows.
+// named parses a property name, or a function call if a parenthesis follows.
 func (p *parser) named() *node {
 	t := p.token
 	p.advance()
@@ -117,19 +117,19 @@ func (p *parser) named() *node {
 	return n
 }
 
-// asCondition rejects an operand that cannot be true or false. A property may
-// turn out to be a boolean.
+// asCondition rejects an operand that cannot be true or false. A property is accepted, because its
+// value may be a boolean.
 func (p *parser) asCondition(n *node) {
 	if !n.isCondition() && n.op != opProperty {
-		p.reject(n.offset, "found "+n.describe()+" alone, want a condition")
+		p.reject(n.offset, "found "+n.describe()+", expected a condition")
 	}
 }
 
-// orderable rejects what is neither less nor greater than anything.
+// orderable rejects an operand that cannot be used with <, >, <=, >= or BETWEEN.
 func (p *parser) orderable(n *node) {
 	p.notList(n)
 	if n.isCondition() || n.op == opLiteral && !n.literal.isNumber() {
-		p.reject(n.offset, n.describe()+" has no order: want a number, a name or arithmetic")
+		p.reject(n.offset, n.describe()+" cannot be compared with <, > or BETWEEN: expected a number, a name or an arithmetic expression")
 	}
 }
 
@@ -140,7 +140,7 @@ func (p *parser) notList(n *node) {
 	}
 }
 
-// describe names n for an error.
+// describe returns a description of n for an error message.
 func (n *node) describe() string {
 	switch {
 	case n.op == opLiteral && n.literal.kind == unset:

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// comparison reads a sum and what it is compared with.
+// comparison parses a sum followed by any number of comparisons or predicates.
 func (p *parser) comparison() *node {
 	left := p.sum()
 	for {
@@ -26,7 +26,7 @@ func (p *parser) comparison() *node {
 				p.unexpected(`"BETWEEN", "IN" or "LIKE"`)
 				return left
 			}
-			left = p.opposite(n)
+			left = p.negatePredicate(n)
 		default:
 			n := p.predicate(left)
 			if n == nil {
@@ -37,7 +37,8 @@ func (p *parser) comparison() *node {
 	}
 }
 
-// predicate reads BETWEEN, IN or LIKE with what follows, nil if none is there.
+// predicate parses a BETWEEN, IN or LIKE clause. It returns nil if the current token starts none of
+// them.
 func (p *parser) predicate(left *node) *node {
 	switch {
 	case p.accept("BETWEEN"):
@@ -45,14 +46,14 @@ func (p *parser) predicate(left *node) *node {
 	case p.accept("IN"):
 		return p.in(left)
 	case p.accept("LIKE"):
-		return p.likeness(left)
+		return p.like(left)
 	}
 	return nil
 }
 
-// opposite negates a predicate. NOT BETWEEN is less or greater, which is not
-// the same where a value has no order.
-func (p *parser) opposite(n *node) *node {
+// negatePredicate negates a predicate. NOT BETWEEN means "less or greater", which differs from the
+// negation of BETWEEN for values that are not comparable.
+func (p *parser) negatePredicate(n *node) *node {
 	if n.op == opBetween {
 		n.op = opNotBetween
 		return n
@@ -77,10 +78,11 @@ func (p *parser) between(left *node) *node {
 	return p.node(opBetween, left.offset, left, low, high)
 }
 
-// in reads the strings of IN. SQL-92 would allow more, JMS and ActiveMQ do not.
+// in parses the list of string literals after IN. SQL-92 allows other operands, but JMS and
+// ActiveMQ do not.
 func (p *parser) in(left *node) *node {
 	if left.op != opProperty {
-		p.reject(left.offset, "IN looks for the value of a property: want a name before it")
+		p.reject(left.offset, "the left operand of IN must be a property name")
 	}
 	n := p.node(opIn, left.offset, left)
 	p.expect("(")
@@ -94,23 +96,23 @@ func (p *parser) in(left *node) *node {
 	return n
 }
 
-func (p *parser) likeness(left *node) *node {
+func (p *parser) like(left *node) *node {
 	p.notList(left)
 	pattern := p.expect(stringToken)
 	n := p.node(opLike, left.offset, left)
 	n.detail = &detail{like: compileLike(pattern.text, p.escape())}
-	most, all := n.like.singles()
-	p.singles += all
+	most, all := n.like.underscores()
+	p.underscores += all
 	switch {
-	case most > maxSingles:
-		p.reject(pattern.offset, fmt.Sprintf(`found %d times "_" between two "%%", want at most %d`, most, maxSingles))
-	case p.singles > maxAllSingles:
-		p.reject(pattern.offset, fmt.Sprintf(`found %d times "_" between "%%" in all patterns, want at most %d`, p.singles, maxAllSingles))
+	case most > maxUnderscores:
+		p.reject(pattern.offset, fmt.Sprintf(`the pattern has %d "_" wildcards between two "%%" wildcards, the limit is %d`, most, maxUnderscores))
+	case p.underscores > maxTotalUnderscores:
+		p.reject(pattern.offset, fmt.Sprintf(`the patterns have a total of %d "_" wildcards between "%%" wildcards, the limit is %d`, p.underscores, maxTotalUnderscores))
 	}
 	return n
 }
 
-// escape reads the escape character of LIKE, 0 if there is none.
+// escape parses the optional ESCAPE clause of LIKE. It returns 0 if there is none.
 func (p *parser) escape() rune {
 	if !p.accept("ESCAPE") {
 		return 0
@@ -118,7 +120,7 @@ func (p *parser) escape() rune {
 	t := p.expect(stringToken)
 	r, n := utf8.DecodeRuneInString(t.text)
 	if r == 0 || n == 0 || n < len(t.text) {
-		p.reject(t.offset, "ESCAPE has "+quote(t.text, 40)+", want a string of one character")
+		p.reject(t.offset, "invalid ESCAPE "+quote(t.text, 40)+": expected a string of one character")
 	}
 	return r
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// laws are pairs of selectors that are the same for every message: true, false
-// and unknown together.
+// laws lists pairs of equivalent selectors. For every message, both must have the same result:
+// true, false or unknown.
 var laws = []struct {
 	name string
 	pair func(g *generator) (left, right string)
@@ -43,7 +43,7 @@ var laws = []struct {
 		x, low, high := g.operand(2), g.operand(2), g.operand(2)
 		return fmt.Sprintf("%s NOT BETWEEN %s AND %s", x, low, high), fmt.Sprintf("%s < %s OR %s > %s", x, low, x, high)
 	}},
-	{"orders have mirrors", func(g *generator) (string, string) {
+	{"mirrored comparisons", func(g *generator) (string, string) {
 		x, y, i := g.operand(3), g.operand(3), g.pick(2)
 		return x + []string{" < ", " <= "}[i] + y, y + []string{" > ", " >= "}[i] + x
 	}},
@@ -54,16 +54,16 @@ var laws = []struct {
 	{"IN", func(g *generator) (string, string) {
 		x, list := g.name(), g.strings()
 		some := strings.ReplaceAll(list, ", ", " OR "+x+" = ")
-		// What is no string is neither in a list nor not in it.
+		// For a value that is not a string, both IN and NOT IN are unknown.
 		return fmt.Sprintf("%s IN (%s)", x, list),
 			fmt.Sprintf("%s LIKE '%%' AND (%s = %s) OR %s NOT LIKE '%%' AND NULL", x, x, some, x)
 	}},
 	{"NOT before or inside", func(g *generator) (string, string) {
-		x, what := g.name(), g.of("IN ('x', '5')", "LIKE '%5%'", "IS NULL")
-		if before, ok := strings.CutPrefix(what, "IS "); ok {
-			return fmt.Sprintf("%s IS NOT %s", x, before), fmt.Sprintf("NOT %s %s", x, what)
+		x, predicate := g.name(), g.of("IN ('x', '5')", "LIKE '%5%'", "IS NULL")
+		if before, ok := strings.CutPrefix(predicate, "IS "); ok {
+			return fmt.Sprintf("%s IS NOT %s", x, before), fmt.Sprintf("NOT %s %s", x, predicate)
 		}
-		return fmt.Sprintf("%s NOT %s", x, what), fmt.Sprintf("NOT (%s %s)", x, what)
+		return fmt.Sprintf("%s NOT %s", x, predicate), fmt.Sprintf("NOT (%s %s)", x, predicate)
 	}},
 	{"comments and parentheses", func(g *generator) (string, string) {
 		a := g.condition(4)

@@ -7,38 +7,38 @@ import (
 	"slices"
 )
 
-// What the regular expressions of a selector may cost.
+// Limits on the regular expressions of a selector.
 const (
-	maxExpression = 512  // bytes of one
-	maxProgram    = 1000 // instructions of all together
-	maxGroups     = 20   // capturing groups of one
+	maxExpression = 512  // bytes per expression
+	maxProgram    = 1000 // compiled instructions in all expressions
+	maxGroups     = 20   // capturing groups per expression
 )
 
-// What a regular expression costs of an evaluation's work.
+// The cost of regular expression operations, in units of the work budget (see maxWork).
 const (
-	stepWork  = 4   // one instruction at one byte
-	matchWork = 200 // noting down one match
+	stepWork  = 4   // per instruction and input byte
+	matchWork = 200 // per recorded match
 )
 
-// An expression is a compiled regular expression and what a function does with
-// it. It is a literal: a producer must not be able to send one.
+// An expression is a compiled regular expression with the parameters of the function that uses it.
+// The regular expression must be a literal, so that a producer cannot supply one in a message.
 type expression struct {
 	re    *regexp.Regexp
 	size  int               // in instructions
-	bytes int               // of memory that re takes
-	parts []replacementPart // of REPLACE
-	limit int               // of SPLIT, as in Java: 0 drops empty strings at the end
+	bytes int               // memory used by re
+	parts []replacementPart // the replacement, for REPLACE
+	limit int               // the limit for SPLIT; as in Java, 0 drops trailing empty strings
 }
 
-// expression compiles the regular expression that n must be.
+// expression compiles n, which must be a string literal, as a regular expression.
 func (p *parser) expression(n *node, usage string) *expression {
 	if n.op != opLiteral || n.literal.kind != text {
-		p.reject(n.offset, "a regular expression must be a string literal: want "+usage)
+		p.reject(n.offset, "a regular expression must be a string literal: expected "+usage)
 		return nil
 	}
 	s := n.literal.s
 	if len(s) > maxExpression {
-		p.reject(n.offset, fmt.Sprintf("the regular expression has %d bytes, want at most %d", len(s), maxExpression))
+		p.reject(n.offset, fmt.Sprintf("the regular expression has %d bytes, the limit is %d", len(s), maxExpression))
 		return nil
 	}
 	x, err := p.compile(s)
@@ -49,21 +49,21 @@ func (p *parser) expression(n *node, usage string) *expression {
 	return x
 }
 
-// compile compiles s within what the selector has left.
+// compile compiles s and counts its instructions toward the selector's limit.
 func (p *parser) compile(s string) (*expression, error) {
 	tree, err := syntax.Parse(s, syntax.Perl)
 	if err != nil {
 		return nil, err
 	}
 	if g := tree.MaxCap(); g > maxGroups {
-		return nil, fmt.Errorf("the regular expression has %d groups, want at most %d", g, maxGroups)
+		return nil, fmt.Errorf("the regular expression has %d groups, the limit is %d", g, maxGroups)
 	}
 	prog, err := syntax.Compile(tree.Simplify())
 	if err != nil {
 		return nil, err
 	}
 	if p.instructions += len(prog.Inst); p.instructions > maxProgram {
-		return nil, fmt.Errorf("the regular expressions need %d instructions, want at most %d", p.instructions, maxProgram)
+		return nil, fmt.Errorf("the regular expressions are too complex: they compile to %d instructions, the limit is %d", p.instructions, maxProgram)
 	}
 	re, err := regexp.Compile(s)
 	if err != nil {
@@ -72,28 +72,29 @@ func (p *parser) compile(s string) (*expression, error) {
 	return &expression{re: re, size: len(prog.Inst), bytes: programSize(prog)}, nil
 }
 
-// find is REGEX: the expression may match anywhere. What is unset matches none.
+// find implements REGEX. The expression may match anywhere in v. An unset value never matches.
 func (x *expression) find(v value, e *evaluation) truth {
 	s, ok := v.string()
-	if len(s) > maxText || !e.afford(stepWork*len(s)*x.size) {
+	if len(s) > maxText || !e.spend(stepWork*len(s)*x.size) {
 		return unknown
 	}
 	return truthOf(ok && x.re.MatchString(s))
 }
 
-// splitContains is INLIST of SPLIT: whether v is one of the pieces of src.
+// splitContains implements INLIST(SPLIT(src, ...), v). It reports whether v is one of the pieces of
+// src.
 func (x *expression) splitContains(src, v value, e *evaluation) truth {
-	if src.kind != text || len(src.s) > maxText || !e.afford(stepWork*len(src.s)*x.size) {
+	if src.kind != text || len(src.s) > maxText || !e.spend(stepWork*len(src.s)*x.size) {
 		return unknown
 	}
 	return truthOf(v.kind == text && slices.Contains(x.split(src.s, e), v.s))
 }
 
-// split cuts s as Java's String.split does: no empty piece before a match of
-// nothing at the start, and with limit 0 none at the end.
+// split splits s like Java's String.split. An empty match at the start produces no empty piece.
+// With limit 0, trailing empty pieces are removed.
 func (x *expression) split(s string, e *evaluation) []string {
 	matches := x.re.FindAllStringIndex(s, -1)
-	if !e.afford(len(matches) * matchWork) {
+	if !e.spend(len(matches) * matchWork) {
 		return nil
 	}
 	var pieces []string

@@ -2,14 +2,14 @@ package selector
 
 import "strings"
 
-// A replacementPart is literal text, or the text of a group.
+// A replacementPart is literal text or a reference to a capturing group.
 type replacementPart struct {
 	literal string
 	group   int // -1 for literal text
 }
 
-// replacement reads what REPLACE puts in, as Java writes it: $1 is a group, a
-// backslash makes the next character literal.
+// replacement parses the replacement argument of REPLACE. The syntax is Java's: $1 refers to a
+// group, and a backslash makes the next character literal.
 func (p *parser) replacement(e *expression, n *node) {
 	if e == nil {
 		return
@@ -29,13 +29,13 @@ func (p *parser) replacement(e *expression, n *node) {
 				group = group*10 + int(s[i]-'0')
 			}
 			if group > e.re.NumSubexp() {
-				p.reject(n.offset, "the replacement names a group that the regular expression does not have")
+				p.reject(n.offset, "the replacement refers to a group that the regular expression does not have")
 				return
 			}
 			e.parts = append(e.parts, replacementPart{literal.String(), -1}, replacementPart{group: group})
 			literal.Reset()
 		case s[i] == '\\' || s[i] == '$':
-			p.reject(n.offset, `a replacement ends with "\" or has "$" without a number: want "\$" for the mark itself`)
+			p.reject(n.offset, `the replacement ends with "\" or has a "$" without a group number: write "\$" for a literal dollar sign`)
 			return
 		default:
 			literal.WriteByte(s[i])
@@ -44,15 +44,15 @@ func (p *parser) replacement(e *expression, n *node) {
 	e.parts = append(e.parts, replacementPart{literal.String(), -1})
 }
 
-// replace is REPLACE. The result is unset if it would be too long.
+// replace implements REPLACE. The result is unset if it would exceed maxText.
 func (x *expression) replace(v value, e *evaluation) value {
-	if v.kind != text || len(v.s) > maxText || !e.afford(stepWork*len(v.s)*x.size) {
+	if v.kind != text || len(v.s) > maxText || !e.spend(stepWork*len(v.s)*x.size) {
 		return value{}
 	}
 	var out strings.Builder
 	start := 0
 	matches := x.re.FindAllStringSubmatchIndex(v.s, -1)
-	if !e.afford(len(matches) * matchWork) {
+	if !e.spend(len(matches) * matchWork) {
 		return value{}
 	}
 	for _, m := range matches {

@@ -9,11 +9,14 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios runs the files of testdata. "message" gives the properties of
-// the message that follows, one a line: name, type, value. "eval" gives what
-// each line of selector comes to, "parse" how it is understood or why it is
-// not. A line's \n is a line's end. Run with -rewrite to write them anew, and
-// read the difference.
+// TestScenarios runs the files in testdata/scenarios. The commands are:
+//
+//   - "message" sets the properties for the following commands, one per line: name, type, value.
+//   - "eval" prints the result of the selector on each line.
+//   - "parse" prints the syntax tree or the error of the selector on each line.
+//
+// A \n in a line represents a newline. Run the test with -rewrite to regenerate the files, and
+// review the diff.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		properties := map[string]any{}
@@ -29,7 +32,7 @@ func TestScenarios(t *testing.T) {
 					name, v := parseProperty(d, line)
 					properties[name] = v
 				case "parse":
-					fmt.Fprintf(&out, "%s\n", understood(strings.ReplaceAll(line, `\n`, "\n")))
+					fmt.Fprintf(&out, "%s\n", parseResult(strings.ReplaceAll(line, `\n`, "\n")))
 				case "eval":
 					fmt.Fprintf(&out, "%-60s %s\n", line, outcome(line, properties))
 				default:
@@ -88,8 +91,8 @@ func parseProperty(d *datadriven.TestData, line string) (name string, v any) {
 	return f[0], v
 }
 
-// understood is how text is parsed, in full parentheses, or its error.
-func understood(text string) string {
+// parseResult returns the fully parenthesized syntax tree of text, or the parse error.
+func parseResult(text string) string {
 	s, err := Parse(text)
 	switch {
 	case err != nil:
@@ -97,7 +100,7 @@ func understood(text string) string {
 	case s == nil:
 		return "everything"
 	}
-	return spell(s.root)
+	return formatTree(s.root)
 }
 
 func outcome(text string, properties map[string]any) string {
@@ -119,8 +122,8 @@ var spellings = map[op]string{
 	opMakeList: "MAKELIST", opSplit: "SPLIT", opReplace: "REPLACE", opRegex: "REGEX", opInList: "INLIST",
 }
 
-// spell prints a tree as (operator operand operand).
-func spell(n *node) string {
+// formatTree formats a syntax tree as (operator operand operand).
+func formatTree(n *node) string {
 	switch n.op {
 	case opProperty:
 		return n.name()
@@ -146,7 +149,7 @@ func spell(n *node) string {
 		words[0] = fmt.Sprintf("LIKE %q", n.like.segments)
 	}
 	for _, a := range n.args {
-		words = append(words, spell(a))
+		words = append(words, formatTree(a))
 	}
 	return "(" + strings.Join(words, " ") + ")"
 }

@@ -7,10 +7,10 @@ import (
 	"unsafe"
 )
 
-// maxText bounds a selector's text, and the strings that it builds, in bytes.
+// maxText limits the length of a selector, and of the strings that it builds, in bytes.
 const maxText = 16 << 10
 
-// The prefixes say whether strings that spell numbers are taken for them.
+// These selector prefixes turn the conversion of strings to numbers and booleans on and off.
 const (
 	convertPrefix   = "convert_string_expressions:"
 	noConvertPrefix = "no_convert_string_expressions:"
@@ -26,11 +26,11 @@ type Selector struct {
 	convert bool
 }
 
-// Parse compiles text. A blank text is no selector: Parse returns nil, which
-// matches everything. An error is an *Error.
+// Parse compiles a selector. For blank text it returns a nil Selector, which matches every message.
+// Any error is of type *Error.
 func Parse(text string) (*Selector, error) {
 	if len(text) > maxText {
-		return nil, &Error{Text: text, Offset: maxText, Problem: "the text is longer than 16384 bytes"}
+		return nil, &Error{Text: text, Offset: maxText, Problem: "the selector is longer than 16384 bytes"}
 	}
 	start, convert := cutPrefixes(text)
 	p := &parser{lexer: lexer{text: text, offset: start}, convert: convert}
@@ -47,8 +47,8 @@ func Parse(text string) (*Selector, error) {
 	return s, nil
 }
 
-// unprefixed makes an error speak of the expression that starts at start: a door
-// may have put a prefix before it that the client does not know of.
+// unprefixed makes the text and offset of err relative to the expression at start. A protocol
+// handler may have added a prefix that the client did not write.
 func unprefixed(err error, start int) error {
 	var e *Error
 	if errors.As(err, &e) {
@@ -57,11 +57,12 @@ func unprefixed(err error, start int) error {
 	return err
 }
 
-// cutPrefixes finds where the expression starts. The last prefix decides: a
-// door puts its own before what the client wrote.
+// cutPrefixes returns the offset of the expression after its prefixes, and whether strings are
+// converted. The last prefix takes effect, so a client can override the prefix that a protocol
+// handler adds.
 func cutPrefixes(text string) (start int, convert bool) {
 	for {
-		rest := strings.TrimLeft(text[start:], blanks)
+		rest := strings.TrimLeft(text[start:], whitespace)
 		at := len(text) - len(rest)
 		switch {
 		case strings.HasPrefix(rest, convertPrefix):
@@ -74,25 +75,27 @@ func cutPrefixes(text string) (start int, convert bool) {
 	}
 }
 
-// Match reports whether the selector is true for the message whose headers and
-// properties get returns: nil for what is unset, else a bool, int8, int16,
-// int32, int64, float32, float64 or string, or a *string or *int64, which
-// saves the caller of turning a field into an interface. Anything else is set
-// and equals nothing.
+// Match reports whether the selector is true for a message. get returns the message's header or
+// property with the given name. It returns nil for an unset name, and otherwise a bool, int8,
+// int16, int32, int64, float32, float64 or string. It may also return a *string or *int64, which
+// avoids allocating an interface value for a field. A value of any other type counts as set, but is
+// not equal to any value.
 //
-// Names that start with JMS are headers, and get answers them as ActiveMQ does:
-// JMSDestination and JMSReplyTo ("queue://NAME"), JMSType, JMSMessageID,
-// JMSCorrelationID, JMSXGroupID, JMSXUserID and JMSXProducerTXID are strings,
-// nil if absent; JMSDeliveryMode is "PERSISTENT" or "NON_PERSISTENT";
-// JMSPriority, JMSXGroupSeq and JMSXDeliveryCount (from 1) are int32;
-// JMSTimestamp, JMSExpiration, JMSActiveMQBrokerInTime and
-// JMSActiveMQBrokerOutTime are int64 milliseconds; JMSRedelivered and
-// JMSXGroupFirstForConsumer are bool. Names are passed as they are written.
+// Names that start with JMS are headers, and get must return them as ActiveMQ does:
 //
-// A selector that costs more work for a message than an evaluation has does not match it.
+//   - JMSDestination and JMSReplyTo ("queue://NAME"), JMSType, JMSMessageID, JMSCorrelationID,
+//     JMSXGroupID, JMSXUserID and JMSXProducerTXID are strings, or nil if absent.
+//   - JMSDeliveryMode is "PERSISTENT" or "NON_PERSISTENT".
+//   - JMSPriority, JMSXGroupSeq and JMSXDeliveryCount (from 1) are int32.
+//   - JMSTimestamp, JMSExpiration, JMSActiveMQBrokerInTime and JMSActiveMQBrokerOutTime are int64
+//     milliseconds.
+//   - JMSRedelivered and JMSXGroupFirstForConsumer are bool.
 //
-// Match keeps neither get nor what it returns, calls get once for each time
-// that a name is needed, and allocates only for functions and concatenation.
+// Names are passed to get exactly as they appear in the selector. If the evaluation exceeds its
+// work budget, the message does not match.
+//
+// Match does not retain get or its results. It calls get each time a name is evaluated, and
+// allocates only for functions and concatenation.
 func (s *Selector) Match(get func(name string) any) bool {
 	if s == nil {
 		return true
@@ -101,7 +104,7 @@ func (s *Selector) Match(get func(name string) any) bool {
 	return s.root.truth(&e) == yes && e.left >= 0
 }
 
-// String returns the text that was parsed, "" for nil.
+// String returns the source text of the selector, or "" if s is nil.
 func (s *Selector) String() string {
 	if s == nil {
 		return ""
@@ -109,8 +112,8 @@ func (s *Selector) String() string {
 	return s.text
 }
 
-// Identifiers returns the names that the selector reads, sorted, each once.
-// The caller must not change the slice.
+// Identifiers returns the names that the selector reads, sorted and without duplicates. The caller
+// must not modify the slice.
 func (s *Selector) Identifiers() []string {
 	if s == nil {
 		return nil
@@ -118,11 +121,12 @@ func (s *Selector) Identifiers() []string {
 	return s.names
 }
 
-// Equality reports whether the selector is nothing but a name compared with a
-// literal, so that an index may answer it: JMSCorrelationID = 'x'. Value is a
-// string, bool, int64 or float64; a number equals numbers of all widths. A selector that converts strings is an
-// equality only with a string, and may then match a number or boolean that is
-// spelled so: index it only by names that are always strings.
+// Equality reports whether the selector only tests a name for equality with a literal, such as
+// JMSCorrelationID = 'x', so that an index can evaluate it. value is a string, bool, int64 or
+// float64. A number equals the same number of any width.
+//
+// A selector that converts strings qualifies only if the literal is a string. Such a selector may
+// also match a number or boolean property, so use an index only for names that are always strings.
 func (s *Selector) Equality() (name string, value any, ok bool) {
 	if s == nil || s.root.op != opEqual {
 		return "", nil, false

@@ -66,7 +66,7 @@ func TestEquality(t *testing.T) {
 	}
 }
 
-// TestBounds has what is as big as it may be, and what is one bigger.
+// TestBounds checks each limit with a selector at the limit and a selector just above it.
 func TestBounds(t *testing.T) {
 	nested := func(n int) string {
 		return strings.Repeat("(", n) + "a = 1" + strings.Repeat(")", n)
@@ -77,9 +77,9 @@ func TestBounds(t *testing.T) {
 		{strings.Repeat("- ", maxDepth) + "a = 1", strings.Repeat("- ", maxDepth+1) + "a = 1"},
 		{"a = " + strings.Repeat("+ ", maxDepth) + "1", "a = " + strings.Repeat("+ ", maxDepth+1) + "1"},
 		{"a" + strings.Repeat(" ", maxText-1), "a" + strings.Repeat(" ", maxText)},
-		{"a LIKE '%" + strings.Repeat("_", maxSingles) + "%'", "a LIKE '%" + strings.Repeat("_", maxSingles+1) + "%'"},
-		{strings.Repeat("a LIKE '%____%' OR ", maxAllSingles/4) + "b", strings.Repeat("a LIKE '%____%' OR ", maxAllSingles/4) + "a LIKE '%_%'"},
-		{"a LIKE '" + strings.Repeat("_", 9000) + "%'", "a LIKE 'x%" + strings.Repeat("_x", maxSingles+1) + "%'"},
+		{"a LIKE '%" + strings.Repeat("_", maxUnderscores) + "%'", "a LIKE '%" + strings.Repeat("_", maxUnderscores+1) + "%'"},
+		{strings.Repeat("a LIKE '%____%' OR ", maxTotalUnderscores/4) + "b", strings.Repeat("a LIKE '%____%' OR ", maxTotalUnderscores/4) + "a LIKE '%_%'"},
+		{"a LIKE '" + strings.Repeat("_", 9000) + "%'", "a LIKE 'x%" + strings.Repeat("_x", maxUnderscores+1) + "%'"},
 		{"REGEX('" + strings.Repeat("a", maxExpression) + "', b)", "REGEX('" + strings.Repeat("a", maxExpression+1) + "', b)"},
 		{"REGEX('" + strings.Repeat("(a)", maxGroups) + "', b)", "REGEX('" + strings.Repeat("(a)", maxGroups+1) + "', b)"},
 	} {
@@ -97,7 +97,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestLongChains evaluates the deepest trees that a text has room for.
+// TestLongChains evaluates the deepest syntax trees that fit in maxText.
 func TestLongChains(t *testing.T) {
 	for _, operator := range []string{"+", "*", "=", "<>"} {
 		text := "a" + strings.Repeat(operator+"a", maxText/(len(operator)+1)-20) + " = 1"
@@ -106,7 +106,8 @@ func TestLongChains(t *testing.T) {
 	}
 }
 
-// TestWork evaluates selectors that end with OR TRUE, after work that takes seconds if the text is long.
+// TestWork checks the work budget. Each selector ends with OR TRUE, after operations that would
+// take seconds on a long string.
 func TestWork(t *testing.T) {
 	long, short := map[string]any{"a": strings.Repeat("x", 10_000)}, map[string]any{"a": "x"}
 	for _, costly := range []string{
@@ -118,15 +119,15 @@ func TestWork(t *testing.T) {
 	} {
 		text := strings.Repeat(costly+" OR ", 80) + "TRUE"
 		if matches(t, text, long) {
-			t.Errorf("80 times %s is evaluated to its end for a long text", costly)
+			t.Errorf("80 repetitions of %s did not exceed the work budget for a long string", costly)
 		}
 		if !matches(t, text, short) {
-			t.Errorf("80 times %s is not evaluated to its end for a short text", costly)
+			t.Errorf("80 repetitions of %s exceeded the work budget for a short string", costly)
 		}
 	}
 }
 
-// TestLongStrings builds strings that are too long to be known.
+// TestLongStrings checks that strings longer than maxText evaluate to unknown.
 func TestLongStrings(t *testing.T) {
 	message := map[string]any{"a": strings.Repeat("x", maxText/2), "b": strings.Repeat("x", maxText+1)}
 	for _, test := range []struct {
@@ -156,10 +157,10 @@ func TestLongStrings(t *testing.T) {
 func TestNilPointers(t *testing.T) {
 	message := map[string]any{"s": (*string)(nil), "n": (*int64)(nil)}
 	if !matches(t, "s IS NULL AND n IS NULL", message) {
-		t.Error("a nil pointer is set")
+		t.Error("a nil pointer was not treated as unset")
 	}
 	n := int64(5)
 	if !matches(t, "n = 5", map[string]any{"n": &n}) {
-		t.Error("a pointer is not followed")
+		t.Error("a pointer was not dereferenced")
 	}
 }

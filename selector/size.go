@@ -10,8 +10,8 @@ const (
 	stringSize  = int(unsafe.Sizeof(""))
 	sliceSize   = int(unsafe.Sizeof([]string{}))
 
-	regexpSize      = 512 // of a regexp.Regexp without its program
-	instructionSize = 128 // in the program and in its one-pass copy
+	regexpSize      = 512 // a regexp.Regexp without its program
+	instructionSize = 128 // one instruction in the program and in its one-pass copy
 )
 
 // Size returns an estimate of the memory that the selector and its text take, in bytes. It is 0 for nil.

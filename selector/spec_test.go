@@ -2,15 +2,15 @@ package selector
 
 import "testing"
 
-// TestSpecification has the examples of [JMS 1.1 §3.8.1.1] and §3.8.1.2, each
-// with a message for which it is true and one for which it is not.
+// TestSpecification evaluates the examples of [JMS 1.1 §3.8.1.1] and §3.8.1.2, each with a
+// matching and a non-matching message.
 func TestSpecification(t *testing.T) {
 	type message = map[string]any
 	unset := message{}
 	for _, test := range []struct {
 		selector  string
 		yes, no   message
-		notEither bool // unknown for unset, so that its negation does not match
+		notEither bool // unknown without properties, so the negation does not match either
 	}{
 		{"JMSType = 'car' AND color = 'blue' AND weight > 2500",
 			message{"JMSType": "car", "color": "blue", "weight": int32(2501)},

@@ -2,8 +2,8 @@ package selector
 
 import "strings"
 
-// tokenKind is what a token is. An operator's or keyword's kind is its own
-// spelling, so that an error can name it.
+// A tokenKind is the type of a token. The kind of an operator or keyword is its spelling, so that
+// error messages can print it.
 type tokenKind string
 
 const (
@@ -13,24 +13,25 @@ const (
 	numberToken tokenKind = "a number"
 )
 
-// keywords are the reserved words; no property can have their names.
+// keywords are the reserved words, which cannot be used as property names.
 var keywords = map[string]bool{
 	"NOT": true, "AND": true, "OR": true, "BETWEEN": true, "LIKE": true, "ESCAPE": true, "IN": true, "IS": true,
 	"TRUE": true, "FALSE": true, "NULL": true, "XPATH": true, "XQUERY": true,
 }
 
-// operators are all marks, those of two characters first.
+// operators lists the operators and punctuation. Two-character operators come first, so that the
+// longest match is found.
 var operators = [...]string{"<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "%", "(", ")", ","}
 
-// A token is one word of a selector.
+// A token is one lexical element of a selector.
 type token struct {
 	kind    tokenKind
 	offset  int
-	text    string // as written; of a string what it stands for
-	literal value  // of a number
+	text    string // source text; for a string, its unquoted value
+	literal value  // value of a number
 }
 
-// describe names the token for an error.
+// describe returns a description of the token for an error message.
 func (t token) describe() string {
 	switch t.kind {
 	case endToken:
@@ -43,12 +44,13 @@ func (t token) describe() string {
 	return quote(string(t.kind), 40)
 }
 
-// wordKind is the keyword that a word is, in capitals, or a name.
+// wordKind returns the upper-case keyword that word spells, or nameToken if word is not a keyword.
 func wordKind(word string) tokenKind {
 	if len(word) > len("BETWEEN") {
 		return nameToken
 	}
-	// Two letters that are not ASCII have capitals that are; they are shorter.
+	// Two non-ASCII letters have ASCII upper-case forms. The length check excludes them, because
+	// those forms have fewer bytes.
 	if upper := strings.ToUpper(word); keywords[upper] && len(upper) == len(word) {
 		return tokenKind(upper)
 	}

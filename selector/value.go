@@ -12,14 +12,14 @@ type kind uint8
 const (
 	unset   kind = iota // no such property, or an unknown result
 	boolean             // n is 0 or 1
-	integer             // n, within 32 bits: Java's byte, short and int
-	long                // n
-	real                // the bits of n: Java's float and double
-	text                // s
-	other               // set, but equal to nothing: bytes, lists, maps
+	integer             // n holds a 32-bit value: Java's byte, short and int
+	long                // n holds the value
+	real                // n holds the bits of a float64: Java's float and double
+	text                // s holds the value
+	other               // set, but not equal to any value: bytes, lists, maps
 )
 
-// A value is what a property or an operand has. The zero value is unset.
+// A value is the value of a property or an operand. The zero value is unset.
 type value struct {
 	kind kind
 	n    int64
@@ -36,7 +36,7 @@ func boolValue(b bool) value {
 	return value{kind: boolean}
 }
 
-// valueOf takes what Match's get returned.
+// valueOf converts a result of the get function passed to Match.
 func valueOf(v any) value {
 	switch v := v.(type) {
 	case nil:
@@ -73,7 +73,7 @@ func valueOf(v any) value {
 
 func (v value) isNumber() bool { return v.kind == integer || v.kind == long || v.kind == real }
 
-// float is a number as a double.
+// float returns a numeric value as a float64.
 func (v value) float() float64 {
 	if v.kind == real {
 		return math.Float64frombits(uint64(v.n))
@@ -81,7 +81,7 @@ func (v value) float() float64 {
 	return float64(v.n)
 }
 
-// plain is a literal as Equality gives it.
+// plain returns a literal as the Go value that Equality reports.
 func (v value) plain() any {
 	switch v.kind {
 	case boolean:
@@ -96,7 +96,7 @@ func (v value) plain() any {
 	return nil
 }
 
-// string is v as Java prints it, and whether it can be printed.
+// string formats v as Java would. It returns false if v has no string form.
 func (v value) string() (string, bool) {
 	switch v.kind {
 	case boolean:
@@ -111,8 +111,9 @@ func (v value) string() (string, bool) {
 	return "", false
 }
 
-// FormatFloat writes f as toString does in Java: always with a point, and with an exponent below 1E-3 and
-// from 1E7 on. bits is 32 for a float and 64 for a double.
+// FormatFloat formats f like Java's toString. The result always has a decimal point, and has an
+// exponent if the magnitude is below 1E-3 or at least 1E7. bits is 32 for a float and 64 for a
+// double.
 func FormatFloat(f float64, bits int) string {
 	switch a := math.Abs(f); {
 	case math.IsNaN(f):

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// ParseAddress reads the name of a node: queue://, topic://, temp-queue:// or temp-topic:// and a name,
-// which without a prefix is a queue.
+// ParseAddress parses an AMQP node address: a name with the prefix queue://, topic://,
+// temp-queue:// or temp-topic://. A name without a prefix is a queue.
 func ParseAddress(a string) message.Destination {
 	for k := message.Queue; k <= message.TempTopic; k++ {
 		if name, ok := strings.CutPrefix(a, k.String()+"://"); ok {
@@ -17,5 +17,5 @@ func ParseAddress(a string) message.Destination {
 	return message.Destination{Kind: message.Queue, Name: a}
 }
 
-// Address is the opposite of ParseAddress. It always has a prefix.
+// Address is the inverse of ParseAddress. The result always has a prefix.
 func Address(d message.Destination) string { return d.String() }

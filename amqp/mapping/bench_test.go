@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// What a text costs on its way between two AMQP clients, without the store.
+// BenchmarkText measures the conversion of a text message between two AMQP clients, without the
+// store.
 func BenchmarkText(b *testing.B) {
 	payload := wire.AppendMessage(nil, &wire.Message{
 		Header:             &wire.Header{Durable: wire.Some(true)},

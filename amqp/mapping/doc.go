@@ -1,19 +1,21 @@
-// Package mapping turns messages of AMQP into the broker's and back, as ActiveMQ's transformers do
+// Package mapping converts AMQP messages to broker messages and back, as ActiveMQ's transformers do
 // [ActiveMQ transport.transformer].
 //
-// A message from an AMQP client gets the fields, properties and the body that a JMS client expects. What has no
-// place there becomes a property whose name begins with JMS_AMQP_, of which the AMQP message can be made again.
+// A message from an AMQP client is given the header fields, properties and body that a JMS client
+// expects. Values without a JMS equivalent become properties with the prefix JMS_AMQP_, from which
+// the AMQP message can be rebuilt.
 //
-// Between two AMQP clients a message keeps its bytes, types and widths of numbers included. For that, message.Native
-// has what stood around the body:
+// Between two AMQP clients, a message keeps its exact encoding, including the types and widths of
+// numbers. For this purpose, message.Native stores the bytes around the body:
 //
 //	header | delivery annotations | message annotations … data "abc" footer
-//	  made anew      dropped      |<------ Before ------>|Body|<-- After -->|
+//	   rebuilt       dropped      |<------ Before ------>|Body|<-- After -->|
 //
-// A body that JMS has in another form, such as a map, is kept twice if it is small. A larger one is encoded again on
-// delivery, provided that this gives the sender's bytes. In all other cases, and if the sections around the body are large, the
-// stored body is the whole AMQP message, and package jms builds the JMS body for readers of other protocols.
+// If JMS encodes the body differently, as with a map, a small body is stored in both encodings. A
+// larger body is re-encoded on delivery, provided that this reproduces the sender's bytes. In all
+// other cases, and if the sections around the body are large, the whole AMQP message is stored as
+// the body. Package jms then builds the JMS body for consumers of other protocols.
 //
-// The properties that the broker adds on the way, such as the cause of a dead letter, are appended to the application
-// properties. The other values keep their bytes.
+// Properties that the broker adds, such as the failure cause of a dead-lettered message, are
+// appended to the application properties. All other values keep their encoding.
 package mapping

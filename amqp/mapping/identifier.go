@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/payload/jms"
 )
 
-// JMS has texts for identifiers. Those of another type begin with it, and so do texts that would else be
-// taken for them [ActiveMQ AMQPMessageIdHelper].
+// JMS message ids and correlation ids are strings. An AMQP id of another type is written with one
+// of these prefixes. A string id that already starts with one of them is escaped with idString
+// [ActiveMQ AMQPMessageIdHelper].
 const (
 	idString = "AMQP_STRING:"
 	idUUID   = "AMQP_UUID:"
@@ -18,7 +19,8 @@ const (
 	idBinary = "AMQP_BINARY:"
 )
 
-// idText writes an identifier as JMS has it, and reports false if it is of a type that an identifier cannot have.
+// idText returns the JMS string form of an AMQP id. It returns false if the type is not valid for
+// an id.
 func idText(id any) (string, bool) {
 	switch id := id.(type) {
 	case string:
@@ -38,7 +40,8 @@ func idText(id any) (string, bool) {
 	return "", false
 }
 
-// idValue is the opposite of idText. What only looks like an encoded identifier is a text.
+// idValue is the inverse of idText. A string with a type prefix but an invalid value is returned
+// unchanged.
 func idValue(text string) any {
 	if s, ok := strings.CutPrefix(text, idString); ok {
 		return s

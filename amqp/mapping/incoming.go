@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// An incoming message is filled from the sections of another one. A value that JMS has no place for
-// is left out, and affects no other value.
+// An incoming fills the broker message m from the sections of the AMQP message w. A value that JMS
+// cannot represent is omitted, without affecting other values.
 type incoming struct {
 	m   *message.Message
 	w   *wire.Message
@@ -25,14 +25,15 @@ func (i incoming) add(name string, v any) {
 	}
 }
 
-// body sets the JMS body. It reports false if there is none.
+// body sets the JMS body. It returns false if the AMQP body has no JMS equivalent.
 func (i incoming) body() bool {
 	origin, ok := jms.SetBody(i.m, i.w)
 	i.add(propEncoding, origin)
 	return ok
 }
 
-// fields maps everything but the body. Later fields win: a property may be named like one of them.
+// fields maps everything except the body. An application property may have the name of a JMS header
+// field; the value that is mapped last takes effect.
 func (i incoming) fields() {
 	i.header()
 	i.annotations()
@@ -48,7 +49,7 @@ func (i incoming) fields() {
 	if h := i.w.Header; h != nil && i.m.Expiration == 0 && h.TTL.Value > 0 {
 		i.m.Expiration = i.now + int64(h.TTL.Value)
 	}
-	i.keyed(prefixFooter, i.w.Footer)
+	i.addPrefixed(prefixFooter, i.w.Footer)
 }
 
 func (i incoming) header() {
@@ -65,7 +66,8 @@ func (i incoming) header() {
 	}
 }
 
-// annotations keeps them as properties. Some ask for a later delivery.
+// annotations maps the message annotations to properties. The x-opt-delivery-* annotations also
+// schedule the message.
 func (i incoming) annotations() {
 	for _, p := range i.w.MessageAnnotations {
 		if p.Value == nil {
@@ -73,37 +75,37 @@ func (i incoming) annotations() {
 		}
 		switch key := keyText(p.Key); key {
 		case "x-opt-delivery-time", "x-opt-delivery-delay", "x-opt-delivery-repeat", "x-opt-delivery-period":
-			if n, ok := whole(p.Value); ok {
+			if n, ok := asInt(p.Value); ok {
 				i.schedule(strings.TrimPrefix(key, "x-opt-delivery-"), n)
 			}
 		case "x-opt-delivery-cron":
 			if s := jms.Text(p.Value); s != "" {
-				i.add(scheduled+"CRON", s)
+				i.add(prefixScheduled+"CRON", s)
 			}
 		}
 	}
-	i.keyed(prefixAnnotation, i.w.MessageAnnotations)
+	i.addPrefixed(prefixAnnotation, i.w.MessageAnnotations)
 }
 
-func (i incoming) schedule(what string, n int64) {
-	if what == "time" {
+func (i incoming) schedule(field string, n int64) {
+	if field == "time" {
 		n -= i.now
 	}
 	if n <= 0 {
 		return
 	}
-	switch what {
+	switch field {
 	case "repeat":
-		i.add(scheduled+"REPEAT", int32(min(n, math.MaxInt32)))
+		i.add(prefixScheduled+"REPEAT", int32(min(n, math.MaxInt32)))
 	case "period":
-		i.add(scheduled+"PERIOD", n)
+		i.add(prefixScheduled+"PERIOD", n)
 	default:
-		i.add(scheduled+"DELAY", n)
+		i.add(prefixScheduled+"DELAY", n)
 	}
 }
 
-// keyed keeps the pairs of a map as properties whose names have a prefix.
-func (i incoming) keyed(prefix string, m wire.Map) {
+// addPrefixed adds each entry of m as a property, with prefix prepended to its name.
+func (i incoming) addPrefixed(prefix string, m wire.Map) {
 	for _, p := range m {
 		if v, ok := jms.Property(p.Value); ok {
 			i.add(prefix+keyText(p.Key), v)
@@ -118,11 +120,11 @@ func keyText(k any) string {
 	case string:
 		return k
 	}
-	n, _ := whole(k)
+	n, _ := asInt(k)
 	return decimal(n)
 }
 
-// properties maps the section of that name.
+// properties maps the AMQP properties section.
 func (i incoming) properties(p *wire.Properties) {
 	m := i.m
 	i.add(propProperties, true)
@@ -161,8 +163,8 @@ func (i incoming) properties(p *wire.Properties) {
 	}
 }
 
-// chosenID returns the message id of the sender, or "".
-func (i incoming) chosenID() string {
+// senderID returns the message id set by the sender, or "".
+func (i incoming) senderID() string {
 	if i.m.Native == nil {
 		return ""
 	}
@@ -175,7 +177,9 @@ func (i incoming) replyTo(address string) {
 	}
 }
 
-// text sets a field that may be there and empty. A group id that is too long is replaced by its hash, so that the group still works.
+// text sets an optional string field, and records in Blank whether the value is empty. An overlong
+// value is ignored, except that an overlong group id is replaced by its hash so that grouping still
+// works.
 func (i incoming) text(to *string, s string, blank message.Blank) {
 	if len(s) > jms.LongestField {
 		if blank != message.BlankGroupID {

@@ -8,41 +8,44 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Headers are kept in memory and have a limit, so a body is kept there a second time only if it is
-// small, and the sections around it only if they fit.
+// Stored headers are kept in memory and have a size limit. A second copy of the body is therefore
+// stored in the header only if it is small, and the sections around the body only if they fit.
 const (
-	mostTwice  = 16 << 10
-	mostAround = 64 << 10
-	mostHeader = store.MaxHeader - 32<<10 // the rest is for the destination and for what the broker adds
+	maxDuplicated  = 16 << 10
+	maxSurrounding = 64 << 10
+	maxHeader      = store.MaxHeader - 32<<10 // leaves space for the destination and the broker's additions
 
-	// mostOverhead is how many bytes the prefix of a name adds to a stored property at most.
-	mostOverhead = 32
+	// maxPrefixOverhead is the maximum number of bytes that a name prefix adds to a stored
+	// property.
+	maxPrefixOverhead = 32
 )
 
-// keep notes how the message was encoded. It reports false if the sender's bytes cannot be restored from such a note.
-func (i incoming) keep(payload []byte) bool {
-	n, body := i.parted(payload)
+// keepNative records the sender's encoding in Native. It returns false if the sender's bytes cannot
+// be restored that way, or if Native would be too large.
+func (i incoming) keepNative(payload []byte) bool {
+	n, body := i.splitSections(payload)
 	switch all := len(n.Before) + len(body) + len(n.After); {
-	case i.asItStands() && bytes.HasSuffix(body, i.m.Body):
+	case i.hasVerbatimBody() && bytes.HasSuffix(body, i.m.Body):
 		n.Form, n.Before = message.Around, n.Before[:len(n.Before)+len(body)-len(i.m.Body)]
-	case all <= mostTwice:
+	case all <= maxDuplicated:
 		n.Form, n.Before, n.After = message.Whole, n.Before[:all], nil
 	case !bytes.Equal(wire.AppendMessage(nil, &wire.Message{Body: outgoing{m: i.m}.body()}), body):
 		return false
 	}
 	i.m.Native = n
 	around := len(n.Before) + len(n.After)
-	return around+len(i.m.Properties)*mostOverhead <= mostTwice || around <= mostAround && i.fits()
+	return around+len(i.m.Properties)*maxPrefixOverhead <= maxDuplicated || around <= maxSurrounding && i.fits()
 }
 
-// approximate is keep for a message that must be stored in its JMS form. It keeps as many of the
-// sender's bytes as the header can hold, and reports false if the header is too large without any.
-func (i incoming) approximate(payload []byte) bool {
-	parted, body := i.parted(payload)
+// keepPartialNative is like keepNative, for a message that must be stored in its JMS form. It keeps
+// as many of the sender's bytes as fit in the header. It returns false if the header is too large
+// even without them.
+func (i incoming) keepPartialNative(payload []byte) bool {
+	parted, body := i.splitSections(payload)
 	whole, lost := *parted, message.Native{ID: parted.ID, Form: message.Lost}
 	whole.Form, whole.Before, whole.After = message.Whole, parted.Before[:len(parted.Before)+len(body)+len(parted.After)], nil
 	for _, n := range []*message.Native{&whole, parted, &lost} {
-		if i.m.Native = n; len(n.Before) <= mostHeader && i.fits() {
+		if i.m.Native = n; len(n.Before) <= maxHeader && i.fits() {
 			return true
 		}
 	}
@@ -50,10 +53,11 @@ func (i incoming) approximate(payload []byte) bool {
 }
 
 // fits reports whether the store accepts the header of the message.
-func (i incoming) fits() bool { return len(i.m.AppendHeader(nil)) <= mostHeader }
+func (i incoming) fits() bool { return len(i.m.AppendHeader(nil)) <= maxHeader }
 
-// parted splits a payload into the sections of the body and those around them. All three share the memory of payload.
-func (i incoming) parted(payload []byte) (n *message.Native, body []byte) {
+// splitSections splits a payload into the body sections and the sections before and after them. All
+// three parts share memory with payload.
+func (i incoming) splitSections(payload []byte) (n *message.Native, body []byte) {
 	begin, bodyBegin, bodyEnd := len(payload), len(payload), len(payload)
 	for _, s := range i.w.Sections {
 		switch s.Type {
@@ -70,13 +74,13 @@ func (i incoming) parted(payload []byte) (n *message.Native, body []byte) {
 		begin = min(begin, s.Begin)
 	}
 	return &message.Native{
-		ID: i.chosenID(), Form: message.Parted, Before: payload[begin:bodyBegin], After: payload[bodyEnd:],
+		ID: i.senderID(), Form: message.Parted, Before: payload[begin:bodyBegin], After: payload[bodyEnd:],
 		Expiration: i.m.Expiration, Properties: len(i.m.Properties),
 	}, payload[bodyBegin:bodyEnd]
 }
 
-// asItStands reports whether the body of the message comes from one section with bytes or a text.
-func (i incoming) asItStands() bool {
+// hasVerbatimBody reports whether the body is a single section that holds bytes or a string.
+func (i incoming) hasVerbatimBody() bool {
 	switch b := i.w.Body.(type) {
 	case wire.Data:
 		return len(b) == 1

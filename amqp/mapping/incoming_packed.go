@@ -8,20 +8,21 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// postpone stores the sender's bytes as the body, because they do not fit into the header beside a JMS body.
-// The fields and properties stay mapped. jms.Convert builds the JMS body when a reader needs it.
+// postpone stores the sender's bytes as the body, because they do not fit in the header alongside a
+// JMS body. The fields and properties stay mapped. jms.Convert builds the JMS body when a reader
+// needs it.
 func (i incoming) postpone(payload []byte) {
 	i.m.Format, i.m.Encoding, i.m.Body = message.Bytes, message.Canonical, payload
 	i.add(propNative, true)
 	i.pack()
 }
 
-// pack completes a message whose body has all sections. If the properties exceed the limit of a
-// header, the largest ones are left out: the body still has them.
+// pack completes a message whose body holds all sections. If the properties exceed the header size
+// limit, the largest are omitted from the header. They remain in the body.
 func (i incoming) pack() {
 	m := i.m
-	m.Native = &message.Native{ID: i.chosenID()}
-	if excess := len(m.AppendHeader(nil)) - mostHeader; excess > 0 {
+	m.Native = &message.Native{ID: i.senderID()}
+	if excess := len(m.AppendHeader(nil)) - maxHeader; excess > 0 {
 		m.Properties = withoutLargest(m.Properties, excess)
 	}
 	m.Native.Expiration, m.Native.Properties = m.Expiration, len(m.Properties)
@@ -33,9 +34,9 @@ func withoutLargest(all []message.Property, excess int) []message.Property {
 	var order []sized
 	var one message.Message
 	buf := one.AppendHeader(nil)
-	empty := len(buf) + 2 // with the bit and the count of the properties
+	empty := len(buf) + 2 // includes the presence bit and the property count
 	for n, p := range slices.Backward(all) {
-		if p.Name != propNative && p.Name != propEncoding && !strings.HasPrefix(p.Name, scheduled) {
+		if p.Name != propNative && p.Name != propEncoding && !strings.HasPrefix(p.Name, prefixScheduled) {
 			one.Properties = all[n : n+1]
 			buf = one.AppendHeader(buf[:0])
 			order = append(order, sized{n, len(buf) - empty})
@@ -47,7 +48,7 @@ func withoutLargest(all []message.Property, excess int) []message.Property {
 			break
 		}
 		excess -= p.size
-		all[p.index].Name = "" // no mapped property has this name
+		all[p.index].Name = "" // marks the property for deletion; mapped properties never have an empty name
 	}
 	return slices.Clone(slices.DeleteFunc(all, func(p message.Property) bool { return p.Name == "" }))
 }

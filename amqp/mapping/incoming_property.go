@@ -9,10 +9,11 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// set sets a property, or the field of JMS that has its name. A value that the field cannot have is ignored.
+// set adds a property, or sets the JMS header field of the same name. A value that is invalid for
+// the field is ignored.
 func (i incoming) set(name string, v any) {
 	if name == propNative || name == propFormat || name == propEncoding {
-		return // they describe how the broker has stored the message
+		return // reserved: these properties describe how the broker stored the message
 	}
 	if v == nil || !strings.HasPrefix(name, "JMS") {
 		i.add(name, v)
@@ -20,12 +21,12 @@ func (i incoming) set(name string, v any) {
 	}
 	m := i.m
 	text := func(to *string, blank message.Blank) {
-		if s, ok := words(v); ok {
+		if s, ok := asString(v); ok {
 			i.text(to, s, blank)
 		}
 	}
 	number := func(set func(int64)) {
-		if n, ok := whole(v); ok {
+		if n, ok := asInt(v); ok {
 			set(n)
 		}
 	}
@@ -50,17 +51,17 @@ func (i incoming) set(name string, v any) {
 		}
 		number(func(n int64) { m.Persistent = n == 2 })
 	case "JMSReplyTo":
-		if s, ok := words(v); ok {
+		if s, ok := asString(v); ok {
 			i.replyTo(s)
 		}
-	case "JMSXDeliveryCount", "JMSRedelivered": // the broker counts itself
+	case "JMSXDeliveryCount", "JMSRedelivered": // maintained by the broker
 	default:
 		i.add(name, v)
 	}
 }
 
-// words returns a simple value as a text.
-func words(v any) (string, bool) {
+// asString converts a scalar value to a string.
+func asString(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
 		return v, true
@@ -73,14 +74,14 @@ func words(v any) (string, bool) {
 	case message.Char:
 		return string(rune(v)), true
 	}
-	n, ok := whole(v)
+	n, ok := asInt(v)
 	return decimal(n), ok
 }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// whole returns a whole number of any type, or one that is written in a text.
-func whole(v any) (int64, bool) {
+// asInt converts a number of any type, or a decimal string, to an int64.
+func asInt(v any) (int64, bool) {
 	switch v := v.(type) {
 	case int8:
 		return int64(v), true

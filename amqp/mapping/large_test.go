@@ -37,8 +37,8 @@ func sections(size int) *wire.Message {
 var large = map[string]struct {
 	sent   *wire.Message
 	format message.Format
-	body   int // bytes for other protocols
-	trace  int // length of that property
+	body   int // body size that other protocols see
+	trace  int // length of the "trace" property
 }{
 	"data sections":      {sections(10_000), message.Bytes, 20_000, 0},
 	"huge data sections": {sections(store.MaxHeader), message.Bytes, 2 * store.MaxHeader, 0},
@@ -62,7 +62,7 @@ func TestLargeMessageKeepsBytesAndJMSForm(t *testing.T) {
 	for name, c := range large {
 		t.Run(name, func(t *testing.T) {
 			m := stored(t, transformRouted(t, JMS, c.sent, c.format))
-			if size := len(m.AppendHeader(nil)); size > mostHeader+100 {
+			if size := len(m.AppendHeader(nil)); size > maxHeader+100 {
 				t.Errorf("the header has %d bytes", size)
 			}
 			wantJMSForm(t, payload.Portable(m), c.format, c.body, c.trace)
@@ -70,8 +70,8 @@ func TestLargeMessageKeepsBytesAndJMSForm(t *testing.T) {
 	}
 }
 
-// A node of an earlier version cannot convert on delivery, so it finds the JMS form in the store.
-func TestLargeMessageBesideOlderNodes(t *testing.T) {
+// A node of an earlier version cannot convert on delivery, so the JMS form must be stored.
+func TestLargeMessageWithOlderNodes(t *testing.T) {
 	for name, c := range large {
 		if c.trace > store.MaxHeader {
 			continue // an earlier version refuses it
@@ -87,7 +87,8 @@ func TestLargeMessageBesideOlderNodes(t *testing.T) {
 	}
 }
 
-// A dead letter has its cause and no expiration, and its body keeps its bytes.
+// A dead-lettered message gains a failure cause and loses its expiration. Its body keeps its
+// encoding.
 func TestDeadLetterKeepsOtherBytes(t *testing.T) {
 	all := map[string]*wire.Message{
 		"number":           with(func(w *wire.Message) { w.Body = wire.Value{Value: int32(5)} }),
@@ -97,9 +98,9 @@ func TestDeadLetterKeepsOtherBytes(t *testing.T) {
 	for name, w := range all {
 		t.Run(name, func(t *testing.T) {
 			w.Properties.AbsoluteExpiryTime = wire.Some(wire.Timestamp(now.UnixMilli()))
-			letter := stored(t, JMS.Message(wire.AppendMessage(nil, w), 0, now)).With("cause", "expired")
-			letter.Expiration = 0
-			delivered := deliver(letter, 0)
+			deadLettered := stored(t, JMS.Message(wire.AppendMessage(nil, w), 0, now)).With("cause", "expired")
+			deadLettered.Expiration = 0
+			delivered := deliver(deadLettered, 0)
 			got, err := wire.DecodeLeniently(delivered)
 			if err != nil {
 				t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 var now = time.UnixMilli(1_800_000_000_000)
 
-// stored returns a message as it comes back from the disk.
+// stored returns m after a round trip through the stored header encoding.
 func stored(t *testing.T, m *message.Message) *message.Message {
 	t.Helper()
 	m.Destination = message.Destination{Kind: message.Queue, Name: "q"}
@@ -31,10 +31,11 @@ func deliver(m *message.Message, count uint32) []byte {
 	return b
 }
 
-// wide encodes a list with more bytes than AppendValue takes, as some clients do.
+// wide is a list in a longer encoding than AppendValue would choose. Some clients encode lists this
+// way.
 var wide = []byte("\x00\x53\x77\xd0\x00\x00\x00\x05\x00\x00\x00\x01\x41")
 
-var kept = map[string][]byte{
+var bodyEncodings = map[string][]byte{
 	"text":         []byte("\x00\x53\x77\xa1\x01x"),
 	"long text":    []byte("\x00\x53\x77\xb1\x00\x00\x00\x01x"),
 	"data":         []byte("\x00\x53\x75\xa0\x01x"),
@@ -49,7 +50,7 @@ var kept = map[string][]byte{
 	"large binary": wire.AppendMessage(nil, &wire.Message{Body: wire.Data{bytes.Repeat([]byte{1}, 100_000)}}),
 }
 
-// A message between two AMQP clients keeps its bytes, but for the header.
+// Between two AMQP clients, a message keeps its encoding except for the header section.
 func TestKeepsBytes(t *testing.T) {
 	around := wire.AppendMessage(nil, &wire.Message{
 		MessageAnnotations:    wire.Map{{Key: wire.Symbol("a"), Value: uint32(5)}},
@@ -57,7 +58,7 @@ func TestKeepsBytes(t *testing.T) {
 		ApplicationProperties: wire.Map{{Key: "p", Value: uint8(1)}, {Key: "p", Value: wire.Decimal64{1}}},
 	})
 	footer := wire.AppendMessage(nil, &wire.Message{Footer: wire.Map{{Key: wire.Symbol("f"), Value: []byte{1}}}})
-	for name, body := range kept {
+	for name, body := range bodyEncodings {
 		for _, tr := range []Transformer{JMS, Native, Raw} {
 			want := append(append(bytes.Clone(around), body...), footer...)
 			m := stored(t, tr.Message(bytes.Clone(want), 0, now))
@@ -72,7 +73,7 @@ func TestKeepsBytes(t *testing.T) {
 	}
 }
 
-// What the broker adds on the way arrives, and all else keeps its type.
+// Properties added by the broker are delivered, and all other values keep their types.
 func TestUpdates(t *testing.T) {
 	sent := &wire.Message{
 		Header:                &wire.Header{Durable: wire.Some(true), TTL: wire.Some(uint32(1000))},
@@ -80,9 +81,9 @@ func TestUpdates(t *testing.T) {
 		ApplicationProperties: wire.Map{{Key: "p", Value: uint8(1)}}, Body: wire.Value{Value: "x"},
 	}
 	m := stored(t, JMS.Message(wire.AppendMessage(nil, sent), 0, now))
-	letter := m.With("dlqDeliveryFailureCause", "expired")
-	letter.Expiration = 0
-	got, err := wire.DecodeMessage(deliver(letter, 0))
+	deadLettered := m.With("dlqDeliveryFailureCause", "expired")
+	deadLettered.Expiration = 0
+	got, err := wire.DecodeMessage(deliver(deadLettered, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,9 +109,9 @@ func TestIdentifiers(t *testing.T) {
 	}
 }
 
-// Whatever a client sends is stored and can be delivered, and to AMQP clients it is what was sent.
+// Any payload can be stored and delivered, and AMQP consumers receive the bytes that were sent.
 func FuzzMessage(f *testing.F) {
-	for _, b := range kept {
+	for _, b := range bodyEncodings {
 		if len(b) < 1000 {
 			f.Add(b, uint8(0))
 		}
@@ -120,7 +121,7 @@ func FuzzMessage(f *testing.F) {
 		sent, err := wire.DecodeMessage(b)
 		if err != nil {
 			if !bytes.HasSuffix(deliver(m, 0), wire.WithoutHeader(b)) {
-				t.Error("bytes that are no valid message have changed")
+				t.Error("the bytes of an invalid message have changed")
 			}
 			return
 		}
@@ -128,7 +129,7 @@ func FuzzMessage(f *testing.F) {
 		if err != nil || got.Header == nil || got.Header.DeliveryCount != 1 {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		m.Native = nil // as it is after another broker has passed it on
+		m.Native = nil // as if another broker had forwarded the message
 		if _, err := wire.DecodeMessage(deliver(m, 0)); err != nil {
 			t.Fatalf("%+v is written as a message that cannot be read: %v", sent, err)
 		}

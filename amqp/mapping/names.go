@@ -7,7 +7,7 @@ import (
 
 const defaultPriority = 4
 
-// The properties that stand for what JMS does not know [ActiveMQ AmqpMessageSupport].
+// These properties hold AMQP values that have no JMS equivalent [ActiveMQ AmqpMessageSupport].
 const (
 	prefix              = "JMS_AMQP_"
 	propNative          = jms.PropNative
@@ -24,12 +24,12 @@ const (
 	prefixFooter        = prefix + "FT_"
 )
 
-// The annotations that JMS clients of AMQP write and read.
+// These annotations are written and read by JMS clients that use AMQP.
 const (
 	annotationDestination wire.Symbol = "x-opt-jms-dest"
 	annotationReplyTo     wire.Symbol = "x-opt-jms-reply-to"
 	annotationType        wire.Symbol = "x-opt-jms-msg-type"
 )
 
-// scheduled begins the names of the properties that ask for a later delivery.
-const scheduled = "AMQ_SCHEDULED_"
+// prefixScheduled is the name prefix of the properties that schedule a message.
+const prefixScheduled = "AMQ_SCHEDULED_"

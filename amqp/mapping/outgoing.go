@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Append appends the sections of a delivery, and returns the format of the message for its transfer.
+// Append appends the encoded sections of a delivery to b. It also returns the message-format for
+// the Transfer.
 func Append(b []byte, d *broker.Delivery, now time.Time) (sections []byte, format uint32) {
 	o, format := newOutgoing(d, now)
 	return o.append(b), format
@@ -26,14 +27,15 @@ func newOutgoing(d *broker.Delivery, now time.Time) (o outgoing, format uint32) 
 		o.failed = max(o.failed, 1)
 	}
 	if v, ok := o.m.Property(propFormat); ok && (o.m.Native != nil || o.packed()) {
-		n, _ := whole(v)
+		n, _ := asInt(v)
 		format = uint32(n)
 	}
 	return o, format
 }
 
-// packed reports whether the body of the message contains all its sections. A client of any protocol can
-// set the mark, and other bytes would stop an AMQP consumer.
+// packed reports whether the body holds a complete encoded AMQP message. The body is validated,
+// because a client of any protocol can set propNative, and invalid bytes would stop an AMQP
+// consumer.
 func (o outgoing) packed() bool {
 	marked, _ := o.m.Property(propNative)
 	return marked == true && o.m.Format == message.Bytes && (jms.Packed(o.m) || wire.HasSections(o.m.Body))
@@ -49,15 +51,16 @@ func (o outgoing) append(b []byte) []byte {
 	return wire.AppendMessage(b, o.translate())
 }
 
-// An outgoing message is written for an AMQP client.
+// An outgoing encodes a broker message for an AMQP client.
 type outgoing struct {
 	d      *broker.Delivery
 	m      *message.Message
 	now    int64  // milliseconds since 1970
-	failed uint32 // deliveries
+	failed uint32 // earlier failed deliveries
 }
 
-// ttl is how long the message has to live, absent for ever.
+// ttl returns the remaining time to live in milliseconds. It is absent if the message never
+// expires.
 func (o outgoing) ttl() wire.Opt[uint32] {
 	if o.m.Expiration == 0 {
 		return wire.Opt[uint32]{}
@@ -65,7 +68,7 @@ func (o outgoing) ttl() wire.Opt[uint32] {
 	return wire.Some(uint32(max(1, min(o.m.Expiration-o.now, math.MaxUint32))))
 }
 
-// header returns what intermediaries set, or nil if there is nothing to say.
+// header returns the AMQP header section, or nil if all its fields have their defaults.
 func (o outgoing) header() *wire.Header {
 	h := wire.Header{TTL: o.ttl(), DeliveryCount: o.failed}
 	if o.m.Persistent {
@@ -83,7 +86,8 @@ func (o outgoing) header() *wire.Header {
 	return &h
 }
 
-// appendNative writes the message as its sender encoded it, unless the broker has changed it on the way.
+// appendNative appends the message in its sender's encoding, updated with any changes that the
+// broker has made.
 func (o outgoing) appendNative(b []byte) []byte {
 	if h := o.header(); h != nil {
 		b = wire.AppendComposite(b, h)
@@ -111,8 +115,9 @@ func (o outgoing) appendKept(b []byte) []byte {
 	return append(b, n.After...)
 }
 
-// appendPacked writes a message whose body has all sections. Only the header changes, and only if there is a
-// reason.
+// appendPacked appends a message whose body holds all sections. Unless the broker has changed the
+// message, only the header section is rewritten, and only for a redelivery or a message that
+// expires.
 func (o outgoing) appendPacked(b []byte) []byte {
 	if jms.Postponed(o.m) || jms.Packed(o.m) && o.changed() {
 		return o.appendNative(b)

@@ -10,43 +10,45 @@ import (
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// translate makes the sections of a message that another protocol brought [ActiveMQ JMSMappingOutboundTransformer].
+// translate builds the AMQP sections for a message that was sent with another protocol [ActiveMQ
+// JMSMappingOutboundTransformer].
 func (o outgoing) translate() *wire.Message {
 	m := o.m
 	w := &wire.Message{Header: o.header(), Properties: o.properties(), Body: o.body()}
-	w.MessageAnnotations = wire.Map{{Key: annotationDestination, Value: kind(o.d.Destination)}}
+	w.MessageAnnotations = wire.Map{{Key: annotationDestination, Value: destinationType(o.d.Destination)}}
 	if !m.ReplyTo.IsZero() {
-		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationReplyTo, Value: kind(m.ReplyTo)})
+		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationReplyTo, Value: destinationType(m.ReplyTo)})
 	}
-	if t, ok := types[m.Format]; ok {
+	if t, ok := messageTypes[m.Format]; ok {
 		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationType, Value: t})
 	}
 	for _, p := range m.Properties {
-		if name, ours := strings.CutPrefix(p.Name, prefix); ours {
+		if name, prefixed := strings.CutPrefix(p.Name, prefix); prefixed {
 			if !o.restore(w, name, p.Value) {
 				continue
 			}
-		} else if strings.HasPrefix(p.Name, scheduled) || p.Name == message.BrokerPath {
+		} else if strings.HasPrefix(p.Name, prefixScheduled) || p.Name == message.BrokerPath {
 			continue
 		}
-		w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)})
+		w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: validUTF8(p.Name), Value: toAMQP(p.Value)})
 	}
-	w.ApplicationProperties = distinct(w.ApplicationProperties)
-	w.MessageAnnotations, w.DeliveryAnnotations, w.Footer = distinct(w.MessageAnnotations), distinct(w.DeliveryAnnotations), distinct(w.Footer)
+	w.ApplicationProperties = uniqueKeys(w.ApplicationProperties)
+	w.MessageAnnotations, w.DeliveryAnnotations, w.Footer = uniqueKeys(w.MessageAnnotations), uniqueKeys(w.DeliveryAnnotations), uniqueKeys(w.Footer)
 	return w
 }
 
-// types are the kinds of messages that a JMS client of AMQP cannot tell by their bodies.
-var types = map[message.Format]int8{message.Plain: 0, message.Map: 2, message.Stream: 4}
+// messageTypes holds the x-opt-jms-msg-type values for the formats that a JMS client cannot infer
+// from the AMQP body.
+var messageTypes = map[message.Format]int8{message.Plain: 0, message.Map: 2, message.Stream: 4}
 
-// kind numbers the kinds of destinations, as x-opt-jms-dest has them.
-func kind(d message.Destination) int8 { return int8(d.Kind - message.Queue) }
+// destinationType returns the x-opt-jms-dest value for the kind of d.
+func destinationType(d message.Destination) int8 { return int8(d.Kind - message.Queue) }
 
-// restore puts a property whose name begins with JMS_AMQP_ to where it came from. It reports true if
-// it is a property like others.
+// restore moves a JMS_AMQP_ property back to the AMQP field or section that it came from. name
+// excludes the prefix. restore returns true if the property is an ordinary application property.
 func (o outgoing) restore(w *wire.Message, name string, v any) bool {
-	text, _ := words(v)
-	text = valid(text)
+	text, _ := asString(v)
+	text = validUTF8(text)
 	switch prefix + name {
 	case propNative, propEncoding, propFormat, propHeader, propProperties, propFirstAcquirer:
 	case propContentType:
@@ -61,7 +63,7 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 			m      *wire.Map
 		}{{prefixAnnotation, &w.MessageAnnotations}, {prefixDelivery, &w.DeliveryAnnotations}, {prefixFooter, &w.Footer}} {
 			if key, ok := strings.CutPrefix(prefix+name, section.prefix); ok {
-				*section.m = put(*section.m, key, theirs(v))
+				*section.m = put(*section.m, key, toAMQP(v))
 				return false
 			}
 		}
@@ -70,7 +72,7 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 	return false
 }
 
-// put adds a pair. It replaces the value of an annotation that translate has set.
+// put adds an entry to m. If translate has already set that annotation, put replaces the value.
 func put(m wire.Map, key string, v any) wire.Map {
 	k := symbol(key)
 	if k == annotationDestination || k == annotationReplyTo || k == annotationType {
@@ -82,16 +84,16 @@ func put(m wire.Map, key string, v any) wire.Map {
 	return append(m, wire.Pair{Key: k, Value: v})
 }
 
-// properties returns the section of that name.
+// properties builds the AMQP properties section.
 func (o outgoing) properties() *wire.Properties {
 	m := o.m
 	p := &wire.Properties{
-		To: wire.Some(valid(Address(o.d.Destination))), Subject: text(m, m.Type, message.BlankType), GroupID: text(m, m.GroupID, message.BlankGroupID),
+		To: wire.Some(validUTF8(Address(o.d.Destination))), Subject: text(m, m.Type, message.BlankType), GroupID: text(m, m.GroupID, message.BlankGroupID),
 		CreationTime:       wire.Opt[wire.Timestamp]{Value: wire.Timestamp(m.Timestamp), Set: m.Timestamp != 0},
 		AbsoluteExpiryTime: wire.Opt[wire.Timestamp]{Value: wire.Timestamp(m.Expiration), Set: m.Expiration != 0},
 		GroupSequence:      wire.Opt[uint32]{Value: uint32(m.GroupSeq), Set: m.GroupSeq > 0},
 	}
-	if id := valid(m.JMSMessageID()); id != "" {
+	if id := validUTF8(m.JMSMessageID()); id != "" {
 		p.MessageID = id
 		if id, ok := strings.CutPrefix(id, "ID:AMQP_"); ok {
 			p.MessageID = idValue("AMQP_" + id)
@@ -101,7 +103,7 @@ func (o outgoing) properties() *wire.Properties {
 		p.CorrelationID = idValue(id.Value)
 	}
 	if !m.ReplyTo.IsZero() {
-		p.ReplyTo = wire.Some(valid(Address(m.ReplyTo)))
+		p.ReplyTo = wire.Some(validUTF8(Address(m.ReplyTo)))
 	}
 	if m.UserID != "" {
 		p.UserID = []byte(m.UserID)
@@ -112,18 +114,20 @@ func (o outgoing) properties() *wire.Properties {
 	return p
 }
 
-// text returns a field that may be there and empty.
+// text returns an optional string field. An empty string is present only if its bit is set in
+// m.Blank.
 func text(m *message.Message, s string, blank message.Blank) wire.Opt[string] {
-	return wire.Opt[string]{Value: valid(s), Set: s != "" || m.Blank&blank != 0}
+	return wire.Opt[string]{Value: validUTF8(s), Set: s != "" || m.Blank&blank != 0}
 }
 
-// body returns the section that a JMS body becomes: the one that it came from, if it was AMQP before.
+// body returns the AMQP body for a JMS body. A message that was sent with AMQP gets its original
+// section type back.
 func (o outgoing) body() any {
 	m := o.m
 	v, _ := m.Property(propEncoding)
-	was, _ := whole(v)
+	encoding, _ := asInt(v)
 	null := m.Encoding == message.OpenWire && len(m.Body) == 0
-	switch encoded := int16(was); m.Format {
+	switch encoded := int16(encoding); m.Format {
 	case message.Text:
 		switch {
 		case encoded == jms.EncodedNull:
@@ -133,7 +137,7 @@ func (o outgoing) body() any {
 		case null:
 			return wire.Value{}
 		}
-		return wire.Value{Value: valid(string(m.Body))}
+		return wire.Value{Value: validUTF8(string(m.Body))}
 	case message.Bytes, message.Object:
 		switch {
 		case encoded == jms.EncodedNull && m.Format == message.Bytes:
@@ -143,11 +147,11 @@ func (o outgoing) body() any {
 		}
 		return wire.Data{m.Body}
 	case message.Map:
-		all, _ := openwire.DecodeMap(m.Body) // what cannot be read is an empty map, as for JMS clients
-		return wire.Value{Value: theirs(all)}
+		all, _ := openwire.DecodeMap(m.Body) // an undecodable body becomes an empty map, as it does for JMS clients
+		return wire.Value{Value: toAMQP(all)}
 	case message.Stream:
 		all, _ := openwire.DecodeStream(m.Body)
-		if l := theirs(all).([]any); encoded == jms.EncodedSequence {
+		if l := toAMQP(all).([]any); encoded == jms.EncodedSequence {
 			return wire.Sequence{l}
 		} else {
 			return wire.Value{Value: l}

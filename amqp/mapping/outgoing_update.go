@@ -20,8 +20,8 @@ func (o outgoing) changed() bool {
 	return n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
 }
 
-// update returns the sections with the properties that the broker has added, such as the cause of a dead
-// letter, and with the current expiration. All other values keep their bytes.
+// update adds the broker's properties, such as the failure cause of a dead-lettered message, to the
+// encoded sections, and sets the current expiration. All other values keep their encoding.
 func (o outgoing) update(sections []byte) []byte {
 	w, err := wire.DecodeLeniently(sections)
 	if err != nil {
@@ -46,16 +46,17 @@ func (o outgoing) added(sent wire.Map) (elements [][]byte) {
 		known[jms.Text(p.Key)] = true
 	}
 	for _, p := range o.m.Properties {
-		if known[p.Name] || strings.HasPrefix(p.Name, prefix) || strings.HasPrefix(p.Name, scheduled) || p.Name == message.BrokerPath {
+		if known[p.Name] || strings.HasPrefix(p.Name, prefix) || strings.HasPrefix(p.Name, prefixScheduled) || p.Name == message.BrokerPath {
 			continue
 		}
 		known[p.Name] = true
-		elements = append(elements, wire.AppendValue(nil, valid(p.Name)), wire.AppendValue(nil, theirs(p.Value)))
+		elements = append(elements, wire.AppendValue(nil, validUTF8(p.Name)), wire.AppendValue(nil, toAMQP(p.Value)))
 	}
 	return elements
 }
 
-// withField returns the sections with another value in one field of their properties. w describes them.
+// withField returns sections with one field of the properties section set to v. w is the decoded
+// form of sections.
 func withField(sections []byte, w *wire.Message, field int, v any) []byte {
 	return wire.Splice(sections, w.Sections, wire.TypeProperties, func(all [][]byte) [][]byte {
 		for len(all) <= field {

@@ -8,18 +8,18 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Transformer says what clients of other protocols see of an AMQP message.
+// A Transformer determines how an AMQP message appears to clients of other protocols.
 type Transformer uint8
 
 // The transformers.
 const (
-	JMS    Transformer = iota // a message of JMS with the same body, if JMS has such one, else Native
+	JMS    Transformer = iota // a JMS message with an equivalent body; falls back to Native if there is none
 	Native                    // a bytes message with all sections, whose fields and properties are mapped
 	Raw                       // a bytes message with all sections
 )
 
-// ParseTransformer reads the value of transport.transformer, in any case. It reports false for another word, with which
-// ActiveMQ goes on as if it were native.
+// ParseTransformer parses the value of transport.transformer, ignoring case. For an unknown value
+// it returns Native, which ActiveMQ also falls back to, and false.
 func ParseTransformer(s string) (Transformer, bool) {
 	switch strings.ToLower(s) {
 	case "jms":
@@ -32,16 +32,16 @@ func ParseTransformer(s string) (Transformer, bool) {
 	return Native, false
 }
 
-// Message returns what the broker stores of a message with the given format. Destination is the
-// address in its properties, and zero if there is none. ID and UserID are empty: what the client says of them proves
-// nothing.
-// payload belongs to the message from then on.
+// Message converts an AMQP payload with the given message-format to a broker message. Destination
+// is the address in the properties section, or zero if there is none. ID and UserID are left empty,
+// because the client's values cannot be trusted. The message takes ownership of payload.
 func (t Transformer) Message(payload []byte, format uint32, now time.Time) *message.Message {
 	return t.MessageFor(payload, format, now, func() bool { return false })
 }
 
-// MessageFor is Message for a cluster that may have nodes of an earlier version. Such a node cannot build the
-// JMS form on delivery. If that would be necessary and older reports true, the JMS form is stored instead.
+// MessageFor is like Message, for a cluster that may have nodes of an earlier version. Such nodes
+// cannot build the JMS form on delivery. If the message would need that and older returns true, the
+// JMS form is stored instead.
 func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, older func() bool) *message.Message {
 	m := t.transform(payload, now, older)
 	if format != 0 {
@@ -65,7 +65,7 @@ func (t Transformer) transform(payload []byte, now time.Time, older func() bool)
 		return i.m
 	}
 	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
-		if i.fields(); !i.keep(payload) && !(older() && i.approximate(payload)) {
+		if i.fields(); !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
 			i.postpone(payload)
 		}
 		return i.m
@@ -73,12 +73,13 @@ func (t Transformer) transform(payload []byte, now time.Time, older func() bool)
 	i := incoming{packed(payload, now), w, now.UnixMilli()}
 	i.fields()
 	if i.pack(); t == Native {
-		i.m.Native.Form = message.Lost // the broker's additions stay out of the sections
+		i.m.Native.Form = message.Lost // properties added by the broker are not written into the sections
 	}
 	return i.m
 }
 
-// packed returns a bytes message with all sections. It is persistent, as nobody knows what the header says.
+// packed returns a bytes message that holds all sections. The message is persistent, because the
+// AMQP header has not been decoded.
 func packed(payload []byte, now time.Time) *message.Message {
 	return &message.Message{Format: message.Bytes, Body: payload, Persistent: true, Priority: defaultPriority, Timestamp: now.UnixMilli(),
 		Properties: []message.Property{{Name: propNative, Value: true}}}

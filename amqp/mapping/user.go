@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// SetUser is WithUser without the error: it returns a payload that cannot be decoded unchanged.
+// SetUser is like WithUser, but returns the payload unchanged if it cannot be decoded.
 func SetUser(payload []byte, user string) []byte {
 	if changed, err := WithUser(payload, user); err == nil {
 		return changed
@@ -44,9 +44,10 @@ func WithUser(payload []byte, user string) ([]byte, error) {
 	return withField(payload, w, fieldUserID, []byte(user)), nil
 }
 
-// AppendWithUser is Append for a broker that guarantees the user-id. A client of any protocol can send
-// a bytes message that is marked as AMQP sections. Its user-id is replaced by the sender's name, and a
-// body that cannot be decoded is delivered as a data section.
+// AppendWithUser is like Append, for a broker that guarantees the user-id. A client of any protocol
+// can send a bytes message that is marked as AMQP sections. The user-id in such a message is
+// replaced by the authenticated sender's name. If its body cannot be decoded, the body is delivered
+// as a data section.
 func AppendWithUser(b []byte, d *broker.Delivery, now time.Time) (sections []byte, format uint32) {
 	o, format := newOutgoing(d, now)
 	if !o.packed() {

@@ -10,17 +10,17 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestSetUser: the broker says who has sent a message, whatever the client claims.
+// TestSetUser checks that the authenticated user replaces any user-id that the client set.
 func TestSetUser(t *testing.T) {
 	for name, c := range map[string]struct {
 		claimed *wire.Properties
 		user    string
 	}{
-		"no properties":     {nil, "ann"},
-		"no claim":          {&wire.Properties{MessageID: "1"}, "ann"},
-		"somebody else":     {&wire.Properties{UserID: []byte("root")}, "ann"},
-		"the user himself":  {&wire.Properties{UserID: []byte("ann")}, "ann"},
-		"a claim of nobody": {&wire.Properties{UserID: []byte("root")}, ""},
+		"no properties":    {nil, "ann"},
+		"no claim":         {&wire.Properties{MessageID: "1"}, "ann"},
+		"another user":     {&wire.Properties{UserID: []byte("root")}, "ann"},
+		"the same user":    {&wire.Properties{UserID: []byte("ann")}, "ann"},
+		"anonymous sender": {&wire.Properties{UserID: []byte("root")}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, err := wire.DecodeMessage(SetUser(wire.AppendMessage(nil, &wire.Message{Properties: c.claimed, Body: wire.Value{Value: "text"}}), c.user))
@@ -34,8 +34,9 @@ func TestSetUser(t *testing.T) {
 	}
 }
 
-// TestUserIsNotForged: neither a property, nor a body beyond the decoder's limits, nor a bytes message that is marked as
-// AMQP sections shows another user to an AMQP consumer.
+// TestUserIsNotForged checks that a sender cannot show a false user to an AMQP consumer. It tries a
+// JMSXUserID property, a body beyond the decoder's limits, and a bytes message that is marked as
+// AMQP sections.
 func TestUserIsNotForged(t *testing.T) {
 	var deep any = "text"
 	for range 1000 {

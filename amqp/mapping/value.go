@@ -10,19 +10,19 @@ import (
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// theirs turns the value of a property, or of an OpenWire body, into one of AMQP.
-func theirs(v any) any {
+// toAMQP converts a property value, or a value from an OpenWire body, to an AMQP value.
+func toAMQP(v any) any {
 	switch v := v.(type) {
 	case message.Char:
 		return char(rune(v))
 	case openwire.Char:
 		return char(rune(v))
 	case string:
-		return valid(v)
+		return validUTF8(v)
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = theirs(v[i])
+			out[i] = toAMQP(v[i])
 		}
 		return out
 	case []message.Property:
@@ -37,15 +37,15 @@ func toMap[P message.Property | openwire.Property](all []P) wire.Map {
 	out := make(wire.Map, len(all))
 	for i := range all {
 		p := message.Property(all[i])
-		out[i] = wire.Pair{Key: valid(p.Name), Value: theirs(p.Value)}
+		out[i] = wire.Pair{Key: validUTF8(p.Name), Value: toAMQP(p.Value)}
 	}
-	return distinct(out)
+	return uniqueKeys(out)
 }
 
-// valid returns a text that is an AMQP string: invalid UTF-8 becomes U+FFFD [AMQP 1.6.20].
-func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+// validUTF8 returns s as a valid AMQP string: invalid UTF-8 becomes U+FFFD [AMQP 1.6.20].
+func validUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// symbol returns a text as an AMQP symbol: characters outside ASCII become "?" [AMQP 1.6.21].
+// symbol returns s as an AMQP symbol: non-ASCII characters become "?" [AMQP 1.6.21].
 func symbol(s string) wire.Symbol {
 	return wire.Symbol(strings.Map(func(r rune) rune {
 		if r >= utf8.RuneSelf {
@@ -63,9 +63,10 @@ func char(r rune) wire.Char {
 	return wire.Char(r)
 }
 
-// distinct keeps the first pair for each key, because a map with equal keys is invalid [AMQP 1.6.23]. The keys are texts.
-func distinct(m wire.Map) wire.Map {
-	const few = 16 // up to here a search is cheaper than a set
+// uniqueKeys keeps the first entry for each key, because a map with duplicate keys is invalid [AMQP
+// 1.6.23]. The keys must be strings or symbols.
+func uniqueKeys(m wire.Map) wire.Map {
+	const few = 16 // up to this size, a linear search is cheaper than a set
 	var seen map[any]bool
 	if len(m) > few {
 		seen = make(map[any]bool, len(m))

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// foreign has values without a JMS type, and the property that each becomes. nil means that it is left out.
+// foreign lists AMQP values without a JMS type, and the property value that each maps to. nil means
+// that the property is omitted.
 var foreign = map[string]struct{ sent, mapped any }{
 	"timestamp":       {wire.Timestamp(5), int64(5)},
 	"UUID":            {wire.UUID{0xab, 15: 1}, "ab000000-0000-0000-0000-000000000001"},
@@ -38,7 +39,7 @@ func transformRouted(t *testing.T, tr Transformer, w *wire.Message, format messa
 	payload := wire.AppendMessage(nil, w)
 	m := tr.Message(bytes.Clone(payload), 0, now)
 	color, _ := m.Property("color")
-	delay, _ := m.Property(scheduled + "DELAY")
+	delay, _ := m.Property(prefixScheduled + "DELAY")
 	if m.Destination.Name != "orders" || m.GroupID != "g" || m.Expiration != now.UnixMilli()+1000 || color != "red" || delay != int64(500) {
 		t.Errorf("to %q, group %q, expiration %d, color %v, delay %v", m.Destination.Name, m.GroupID, m.Expiration, color, delay)
 	}
@@ -110,12 +111,12 @@ func TestDeliveryTimeAsTimestamp(t *testing.T) {
 	transformRouted(t, JMS, w, message.Text)
 }
 
-// The header cannot keep the sender's bytes beside large properties, so the body keeps them.
+// With large properties, the sender's bytes do not fit in the header and are stored as the body.
 func TestValueWithoutJMSTypeBesideLargeProperties(t *testing.T) {
 	for kind, value := range foreign {
 		t.Run(kind, func(t *testing.T) {
 			w := routed()
-			w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: "p", Value: value.sent}, wire.Pair{Key: "trace", Value: strings.Repeat("x", mostAround)})
+			w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: "p", Value: value.sent}, wire.Pair{Key: "trace", Value: strings.Repeat("x", maxSurrounding)})
 			transformRouted(t, JMS, w, message.Text)
 
 			w.ApplicationProperties[2].Value = strings.Repeat("x", store.MaxHeader)

@@ -6,20 +6,21 @@ import (
 	"sync"
 )
 
-// A coder visits the fields of a composite, to read or to write them. Each composite names its fields once, in the
-// order of the specification, and both directions follow from that.
+// A coder visits the fields of a composite to decode or encode them. Each composite lists its
+// fields once, in the order of the specification, and that list drives both directions.
 type coder struct {
-	of   Type
-	in   *decoder // nil: writing
-	left int      // reading: fields that the peer sent and that were not visited yet
+	typ  Type
+	in   *decoder // nil when encoding
+	left int      // decoding: received fields not visited yet
 
 	out  []byte
-	seen int // writing: fields visited
-	sent int // writing: fields up to the last that is there
-	end  int // writing: where that one ends in out
+	seen int // encoding: fields visited
+	sent int // encoding: number of fields up to the last present field
+	end  int // encoding: offset in out after the last present field
 }
 
-// coders are lent to composites while they are read or written: through the interface each would be an allocation.
+// coders is a pool of coders. A coder escapes through the Composite interface, so without the pool
+// each composite would cost an allocation.
 var coders = sync.Pool{New: func() any { return new(coder) }}
 
 func newCoder(as coder) *coder {
@@ -33,19 +34,19 @@ func (c *coder) free() {
 	coders.Put(c)
 }
 
-// must visits a field that has to be there.
-func (c *coder) must(name string, field any) {
+// required visits a mandatory field.
+func (c *coder) required(name string, field any) {
 	if c.in == nil {
 		c.write(field, true)
 	} else if c.present() {
 		c.read(name, field)
 	} else {
-		c.in.fail("%v: %s is missing", c.of, name)
+		c.in.fail("%v: %s is missing", c.typ, name)
 	}
 }
 
-// may visits a field that may be absent, which is how its zero value is written.
-func (c *coder) may(name string, field any) {
+// optional visits an optional field. The zero value is encoded as absent.
+func (c *coder) optional(name string, field any) {
 	if c.in == nil {
 		c.write(field, false)
 	} else if c.present() {
@@ -53,7 +54,7 @@ func (c *coder) may(name string, field any) {
 	}
 }
 
-// present reports whether the next field is there, and passes it over if it is null.
+// present reports whether the next field has a value. It skips a null.
 func (c *coder) present() bool {
 	d := c.in
 	if c.left == 0 || d.problem != "" {
@@ -70,7 +71,7 @@ func (c *coder) present() bool {
 func (c *coder) read(name string, field any) {
 	d := c.in
 	if d.values--; d.values < 0 {
-		d.fail("more values than a frame may have")
+		d.fail("too many values in one frame")
 	}
 	if d.problem != "" {
 		return
@@ -79,11 +80,11 @@ func (c *coder) read(name string, field any) {
 		reflect.ValueOf(field).Elem().SetZero()
 	}
 	if d.problem != "" {
-		d.problem = c.of.String() + ": " + name + ": " + d.problem
+		d.problem = c.typ.String() + ": " + name + ": " + d.problem
 	}
 }
 
-// field reads a value that is not null into what field points to.
+// field decodes a non-null value into the variable that field points to.
 func (d *decoder) field(field any) {
 	switch f := field.(type) {
 	case *bool:
@@ -127,7 +128,7 @@ func (d *decoder) field(field any) {
 	}
 }
 
-// structure reads a composite within another.
+// structure decodes a field that holds a nested composite.
 func (d *decoder) structure(field any) {
 	switch f := field.(type) {
 	case **Error:
@@ -135,25 +136,25 @@ func (d *decoder) structure(field any) {
 	case **Source:
 		*f = as[*Source](d, "a source")
 	case *State:
-		*f = as[State](d, "the state of a delivery")
-	case aim:
+		*f = as[State](d, "a delivery state")
+	case targetField:
 		switch v := d.value().(type) {
 		case *Target:
 			*f.target = v
 		case *Coordinator:
 			*f.coordinator = v
 		default:
-			d.fail("%T, a target or a coordinator was expected", v)
+			d.fail("got %T, expected a target or a coordinator", v)
 		}
 	}
 }
 
-// as reads a value that has to be of type T.
-func as[T any](d *decoder, what string) T {
+// as decodes a value that must have type T. want describes T in the error.
+func as[T any](d *decoder, want string) T {
 	v := d.value()
 	t, ok := v.(T)
 	if !ok {
-		d.fail("%T, %s was expected", v, what)
+		d.fail("got %T, expected %s", v, want)
 	}
 	return t
 }
@@ -167,13 +168,13 @@ func (d *decoder) boolean() bool {
 	case codeBoolean:
 		return d.u8() != 0
 	default:
-		d.fail("type code %#02x, a boolean was expected", code)
+		d.fail("got type code %#02x, expected a boolean", code)
 		return false
 	}
 }
 
 // number reads an unsigned number of any width.
-func (d *decoder) number(most uint64) uint64 {
+func (d *decoder) number(limit uint64) uint64 {
 	var n uint64
 	switch code := d.u8(); code {
 	case codeUint0, codeUlong0:
@@ -186,10 +187,10 @@ func (d *decoder) number(most uint64) uint64 {
 	case codeUlong:
 		n = d.u64()
 	default:
-		d.fail("type code %#02x, an unsigned number was expected", code)
+		d.fail("got type code %#02x, expected an unsigned integer", code)
 	}
-	if n > most {
-		d.fail("%d, allowed are 0 to %d", n, most)
+	if n > limit {
+		d.fail("%d is out of range (0 to %d)", n, limit)
 	}
 	return n
 }
@@ -202,7 +203,7 @@ func (d *decoder) string() string {
 	case codeString32, codeSymbol32:
 		return d.text(true)
 	default:
-		d.fail("type code %#02x, a text was expected", code)
+		d.fail("got type code %#02x, expected a string or a symbol", code)
 		return ""
 	}
 }
@@ -212,7 +213,7 @@ func (d *decoder) bytes() []byte {
 	case codeBinary8, codeBinary32:
 		return d.binary(code == codeBinary32)
 	default:
-		d.fail("type code %#02x, binary was expected", code)
+		d.fail("got type code %#02x, expected binary", code)
 		return nil
 	}
 }
@@ -227,22 +228,23 @@ func (d *decoder) symbols() []Symbol {
 		for _, e := range v {
 			s, ok := e.(Symbol)
 			if !ok {
-				d.fail("an array of %T, one of symbols was expected", e)
+				d.fail("got an array of %T, expected an array of symbols", e)
 				return nil
 			}
 			all = append(all, s)
 		}
 		return all
 	default:
-		d.fail("%T, symbols were expected", v)
+		d.fail("got %T, expected a symbol or an array of symbols", v)
 		return nil
 	}
 }
 
-// write appends a field. One that is absent becomes null, which is left away at the end of a composite.
-func (c *coder) write(field any, must bool) {
+// write appends a field. An absent field is written as null, and trailing nulls are removed when
+// the composite is finished.
+func (c *coder) write(field any, required bool) {
 	before := len(c.out)
-	c.out = appendField(c.out, field, must)
+	c.out = appendField(c.out, field, required)
 	c.seen++
 	if len(c.out) == before {
 		c.out = append(c.out, codeNull)

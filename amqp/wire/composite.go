@@ -64,8 +64,8 @@ const (
 	TypeFooter                Type = 0x78
 )
 
-// kinds has the symbolic descriptor of each type, "" where there is none, and an empty composite of it.
-// Sections of a message that are no lists have none.
+// kinds holds the symbolic descriptor and a constructor for each Type. The symbol is "" for an
+// undefined Type. The constructor is nil for the message sections that are not composites.
 var kinds = [math.MaxUint8 + 1]struct {
 	symbol Symbol
 	empty  func() Composite
@@ -117,7 +117,7 @@ var kinds = [math.MaxUint8 + 1]struct {
 	TypeFooter:                {"amqp:footer:map", nil},
 }
 
-// symbols finds the type of a symbolic descriptor.
+// symbols maps a symbolic descriptor to its Type.
 var symbols = func() map[Symbol]Type {
 	m := make(map[Symbol]Type, len(kinds))
 	for t, k := range kinds {
@@ -128,7 +128,7 @@ var symbols = func() map[Symbol]Type {
 	return m
 }()
 
-// String returns the name of the specification, such as "open" or "sasl-init".
+// String returns the name that the specification uses, such as "open" or "sasl-init".
 func (t Type) String() string {
 	symbol := kinds[t].symbol
 	if symbol == "" {

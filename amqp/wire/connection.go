@@ -1,12 +1,12 @@
 package wire
 
-// Open begins a connection [AMQP 2.7.1].
+// Open is the performative that opens a connection [AMQP 2.7.1].
 type Open struct {
-	ContainerID         string // of JMS clients: the client identifier
+	ContainerID         string // JMS clients send their client id here
 	Hostname            Opt[string]
-	MaxFrameSize        Opt[uint32] // bytes that the sender reads; absent: any
+	MaxFrameSize        Opt[uint32] // largest frame that the sender accepts, in bytes; absent: no limit
 	ChannelMax          Opt[uint16] // the highest channel number; absent: 65535
-	IdleTimeout         Opt[uint32] // milliseconds without a frame after which the sender gives up
+	IdleTimeout         Opt[uint32] // milliseconds without a frame after which the sender closes the connection
 	OutgoingLocales     []Symbol
 	IncomingLocales     []Symbol
 	OfferedCapabilities []Symbol
@@ -18,16 +18,16 @@ type Open struct {
 func (*Open) Type() Type { return TypeOpen }
 
 func (o *Open) fields(c *coder) {
-	c.must("container-id", &o.ContainerID)
-	c.may("hostname", &o.Hostname)
-	c.may("max-frame-size", &o.MaxFrameSize)
-	c.may("channel-max", &o.ChannelMax)
-	c.may("idle-time-out", &o.IdleTimeout)
-	c.may("outgoing-locales", &o.OutgoingLocales)
-	c.may("incoming-locales", &o.IncomingLocales)
-	c.may("offered-capabilities", &o.OfferedCapabilities)
-	c.may("desired-capabilities", &o.DesiredCapabilities)
-	c.may("properties", &o.Properties)
+	c.required("container-id", &o.ContainerID)
+	c.optional("hostname", &o.Hostname)
+	c.optional("max-frame-size", &o.MaxFrameSize)
+	c.optional("channel-max", &o.ChannelMax)
+	c.optional("idle-time-out", &o.IdleTimeout)
+	c.optional("outgoing-locales", &o.OutgoingLocales)
+	c.optional("incoming-locales", &o.IncomingLocales)
+	c.optional("offered-capabilities", &o.OfferedCapabilities)
+	c.optional("desired-capabilities", &o.DesiredCapabilities)
+	c.optional("properties", &o.Properties)
 }
 
 // Close ends a connection [AMQP 2.7.9].
@@ -36,4 +36,4 @@ type Close struct{ Error *Error }
 // Type returns TypeClose.
 func (*Close) Type() Type { return TypeClose }
 
-func (x *Close) fields(c *coder) { c.may("error", &x.Error) }
+func (x *Close) fields(c *coder) { c.optional("error", &x.Error) }

@@ -9,27 +9,29 @@ import (
 )
 
 const (
-	// maxDepth bounds how deep lists, maps, arrays and descriptions may nest.
+	// maxDepth limits the nesting of lists, maps, arrays and described values.
 	maxDepth = 32
-	// maxValues bounds how many values a frame or a message may have, at all depths. Those of lists, maps and
-	// arrays count twice: when room is made for them, and when they are read.
+	// maxValues limits the total number of values in a frame or message, at all depths. Elements of
+	// lists, maps and arrays count twice: once when space is allocated for them, and once when they
+	// are read.
 	maxValues = 2 << 20
-	// spareValues is how many values may take no byte: an array of them has a count and nothing else.
+	// spareValues is the allowance for values that take no bytes, such as the elements of an array
+	// of nulls.
 	spareValues = 256
 )
 
-// A decoder reads values from in. After its first problem it returns zero values only.
+// A decoder reads values from in. After the first error it returns only zero values.
 type decoder struct {
 	in      []byte
-	problem string // "" is none
-	share   bool   // byte strings may refer to in, which nobody will change
-	values  int    // that may still come
+	problem string // the first error, or ""
+	share   bool   // decoded byte slices may alias in, which must not change afterwards
+	values  int    // remaining budget of values
 	depth   int
 	lenient bool // see tolerate
 	repair  bool // invalid UTF-8 is replaced
 }
 
-// newDecoder returns a decoder whose memory is bounded by the bytes that are there.
+// newDecoder returns a decoder whose allocations are bounded by the length of in.
 func newDecoder(in []byte, share bool) decoder {
 	return decoder{in: in, share: share, values: min(2*len(in)+spareValues, maxValues)}
 }
@@ -41,7 +43,7 @@ func (d *decoder) fail(format string, args ...any) {
 	}
 }
 
-// err returns what went wrong.
+// err returns the first error, wrapped in ErrMalformed, or nil.
 func (d *decoder) err() error {
 	if d.problem == "" {
 		return nil
@@ -51,7 +53,7 @@ func (d *decoder) err() error {
 
 func (d *decoder) take(n int) []byte {
 	if n < 0 || n > len(d.in) {
-		d.fail("%d bytes expected, %d are left", uint32(n), len(d.in))
+		d.fail("expected %d bytes, but only %d remain", uint32(n), len(d.in))
 		return nil
 	}
 	b := d.in[:n:n]
@@ -87,14 +89,14 @@ func (d *decoder) u64() uint64 {
 	return 0
 }
 
-// length reads a length or a count of one byte or four.
+// length reads a length or count: four bytes if wide is set, and one byte otherwise.
 func (d *decoder) length(wide bool) int {
 	if !wide {
 		return int(d.u8())
 	}
 	n := d.u32()
 	if n > math.MaxInt32 {
-		d.fail("a length of %d", n)
+		d.fail("length %d is too large", n)
 		return 0
 	}
 	return int(n)
@@ -107,7 +109,7 @@ func (d *decoder) text(wide bool) string {
 	case d.repair:
 		return strings.ToValidUTF8(string(b), "\uFFFD")
 	default:
-		d.fail("a text that is not UTF-8")
+		d.fail("a string or symbol is not valid UTF-8")
 	}
 	return string(b)
 }
@@ -123,12 +125,12 @@ func (d *decoder) binary(wide bool) []byte {
 // value reads a value of any type.
 func (d *decoder) value() any { return d.coded(d.u8()) }
 
-// coded reads a value whose constructor was read.
+// coded reads a value whose constructor has already been read.
 func (d *decoder) coded(code byte) any {
 	if d.values--; d.values < 0 {
-		d.fail("more values than a message may have")
+		d.fail("too many values in one message")
 	}
-	if d.problem != "" { // the constructor is none, and 0 would describe others for ever
+	if d.problem != "" { // after an error code is 0, which would recurse endlessly as a described value
 		return nil
 	}
 	switch code >> 4 {
@@ -177,9 +179,9 @@ func (d *decoder) coded(code byte) any {
 	return nil
 }
 
-func (d *decoder) unknown(code byte) { d.fail("type code %#02x, which does not exist", code) }
+func (d *decoder) unknown(code byte) { d.fail("unknown type code %#02x", code) }
 
-// fixed copies b, or returns zero if there is none.
+// fixed copies b into a value of type T. It returns the zero value if b is nil.
 func fixed[T Decimal32 | Decimal64 | Decimal128 | UUID](b []byte) (v T) {
 	switch p := any(&v).(type) {
 	case *Decimal32:

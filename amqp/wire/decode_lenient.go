@@ -3,31 +3,32 @@ package wire
 // Unreadable replaces a value that DecodeLeniently has skipped. It cannot be encoded.
 type Unreadable struct{}
 
-// DecodeLeniently is DecodeMessage for a reader that needs as much of a message as possible, and keeps
-// the original bytes. Invalid UTF-8 in a text becomes U+FFFD. A body, or a key or value of a section,
-// that cannot be decoded becomes Unreadable. A field of the header or the properties that cannot be
-// decoded is absent. The sections themselves must be well-formed.
+// DecodeLeniently is like DecodeMessage, for a caller that keeps the original bytes and needs as
+// much of the message as can be decoded. Invalid UTF-8 in a string becomes U+FFFD. An undecodable
+// body, map key or map value becomes Unreadable. An undecodable field of the header or properties
+// section is treated as absent. The sections themselves must be well-formed.
 func DecodeLeniently(b []byte) (*Message, error) {
 	d := newDecoder(b, true)
 	d.lenient, d.repair = true, true
 	return d.message()
 }
 
-// DecodeAnyText is DecodeMessage, except that invalid UTF-8 in a text becomes U+FFFD.
+// DecodeAnyText is like DecodeMessage, except that invalid UTF-8 in a string becomes U+FFFD.
 func DecodeAnyText(b []byte) (*Message, error) {
 	d := newDecoder(b, true)
 	d.repair = true
 	return d.message()
 }
 
-// tolerate calls read, which reads one value. If that fails, a lenient decoder passes over the value and reports false.
+// tolerate calls read, which reads one value. If read fails, a lenient decoder skips the value and
+// returns false.
 func (d *decoder) tolerate(read func()) bool {
 	if !d.lenient || d.problem != "" {
 		read()
 		return true
 	}
 	in, depth := d.in, d.depth
-	d.lenient = false // a fault inside the value concerns all of it
+	d.lenient = false // an error in a nested value invalidates the whole value
 	read()
 	d.lenient = true
 	if d.problem == "" {
@@ -46,7 +47,8 @@ func (d *decoder) element() (v any) {
 	return v
 }
 
-// skip passes over a value without decoding it. The upper half of a constructor gives the width [AMQP 1.2].
+// skip skips a value without decoding it. The high nibble of the constructor gives the width [AMQP
+// 1.2].
 func (d *decoder) skip() {
 	for left := 1; left > 0 && d.problem == ""; left-- {
 		switch code := d.u8(); {

@@ -1,10 +1,10 @@
 package wire
 
-// Transfer carries a message, or a part of one, behind it in the frame [AMQP 2.7.5].
+// Transfer carries a message, or part of a message, as the payload of its frame [AMQP 2.7.5].
 type Transfer struct {
 	Handle        uint32
-	DeliveryID    Opt[uint32] // the first transfer of a delivery must have it
-	DeliveryTag   []byte      // likewise; nil is absent
+	DeliveryID    Opt[uint32] // required in the first transfer of a delivery
+	DeliveryTag   []byte      // required in the first transfer of a delivery; nil is absent
 	MessageFormat Opt[uint32]
 	Settled       Opt[bool]
 	More          bool // other transfers of the same delivery follow
@@ -19,24 +19,24 @@ type Transfer struct {
 func (*Transfer) Type() Type { return TypeTransfer }
 
 func (t *Transfer) fields(c *coder) {
-	c.must("handle", &t.Handle)
-	c.may("delivery-id", &t.DeliveryID)
-	c.may("delivery-tag", &t.DeliveryTag)
-	c.may("message-format", &t.MessageFormat)
-	c.may("settled", &t.Settled)
-	c.may("more", &t.More)
-	c.may("rcv-settle-mode", &t.RcvSettleMode)
-	c.may("state", &t.State)
-	c.may("resume", &t.Resume)
-	c.may("aborted", &t.Aborted)
-	c.may("batchable", &t.Batchable)
+	c.required("handle", &t.Handle)
+	c.optional("delivery-id", &t.DeliveryID)
+	c.optional("delivery-tag", &t.DeliveryTag)
+	c.optional("message-format", &t.MessageFormat)
+	c.optional("settled", &t.Settled)
+	c.optional("more", &t.More)
+	c.optional("rcv-settle-mode", &t.RcvSettleMode)
+	c.optional("state", &t.State)
+	c.optional("resume", &t.Resume)
+	c.optional("aborted", &t.Aborted)
+	c.optional("batchable", &t.Batchable)
 }
 
-// Disposition tells the state of deliveries [AMQP 2.7.6].
+// Disposition reports the state of a range of deliveries [AMQP 2.7.6].
 type Disposition struct {
-	Role      bool // of the side that sends this
+	Role      bool // role of the peer that sends this frame
 	First     uint32
-	Last      Opt[uint32] // absent: the first alone
+	Last      Opt[uint32] // absent: same as First
 	Settled   bool
 	State     State
 	Batchable bool
@@ -46,10 +46,10 @@ type Disposition struct {
 func (*Disposition) Type() Type { return TypeDisposition }
 
 func (d *Disposition) fields(c *coder) {
-	c.must("role", &d.Role)
-	c.must("first", &d.First)
-	c.may("last", &d.Last)
-	c.may("settled", &d.Settled)
-	c.may("state", &d.State)
-	c.may("batchable", &d.Batchable)
+	c.required("role", &d.Role)
+	c.required("first", &d.First)
+	c.optional("last", &d.Last)
+	c.optional("settled", &d.Settled)
+	c.optional("state", &d.State)
+	c.optional("batchable", &d.Batchable)
 }

@@ -10,7 +10,7 @@ import (
 func AppendComposite(b []byte, x Composite) []byte {
 	b = append(b, codeDescribed, codeSmallUlong, byte(x.Type()))
 	at := len(b)
-	c := newCoder(coder{of: x.Type(), out: append(b, 0, 0, 0), end: at + 3})
+	c := newCoder(coder{typ: x.Type(), out: append(b, 0, 0, 0), end: at + 3})
 	defer c.free()
 	x.fields(c)
 	if c.sent == 0 {
@@ -19,8 +19,9 @@ func AppendComposite(b []byte, x Composite) []byte {
 	return finish(c.out[:c.end], at, codeList8, c.sent)
 }
 
-// finish puts the constructor, the size and the count of a list, map or array into the three bytes at b[at:], behind
-// which its elements stand, and makes room if they need more.
+// finish writes the constructor, size and count of a list, map or array into the three bytes
+// reserved at b[at:]. The elements follow those bytes. finish moves the elements if the wide
+// encoding is needed.
 func finish(b []byte, at int, code byte, count int) []byte {
 	size := len(b) - at - 3
 	if size+1 <= math.MaxUint8 && count <= math.MaxUint8 {
@@ -60,7 +61,8 @@ func appendText[T string | []byte](b []byte, s T, wide bool) []byte {
 	return append(b, s...)
 }
 
-// appendUint and appendBytes are AppendValue for what every frame has, without an allocation for its type.
+// appendUint and appendBytes are typed variants of AppendValue for fields that occur in every
+// frame. They avoid the allocation of an interface value.
 func appendUint(b []byte, v uint32) []byte {
 	switch {
 	case v == 0:
@@ -78,8 +80,8 @@ func appendBytes(b, v []byte) []byte {
 	return appendText(append(b, codeBinary32), v, true)
 }
 
-// AppendValue appends a value in the most compact encoding of its type. It panics if v is of no type that
-// AMQP has.
+// AppendValue appends a value in the most compact encoding of its type. It panics if the type of v
+// has no AMQP equivalent.
 func AppendValue(b []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -142,7 +144,7 @@ func appendCompound(b []byte, v any) []byte {
 	}
 }
 
-// appendElements appends what a list, map or array has within.
+// appendElements appends the elements of a list, map or array.
 func appendElements(b []byte, v any) []byte {
 	switch v := v.(type) {
 	case []any:
@@ -176,7 +178,7 @@ func undescribed(v any) any {
 	return v
 }
 
-// wideCode returns the constructor that suits every value of v's type.
+// wideCode returns the constructor that can encode every value of v's type.
 func wideCode(v any) byte {
 	switch v.(type) {
 	case nil:
@@ -231,7 +233,7 @@ func wideCode(v any) byte {
 	panic(fmt.Sprintf("wire: AMQP has no type for a %T", v))
 }
 
-// appendBare appends v as it stands behind its wideCode.
+// appendBare appends the data of v in the encoding of wideCode(v), without the constructor.
 func appendBare(b []byte, v any) []byte {
 	be := binary.BigEndian
 	switch v := v.(type) {
@@ -285,7 +287,7 @@ func appendBare(b []byte, v any) []byte {
 	case Array:
 		return appendSized(b, v, len(v))
 	}
-	return b // nil takes no byte
+	return b // null has no data
 }
 
 // appendSized appends a list, map or array with a size and a count of four bytes.

@@ -1,22 +1,22 @@
 package wire
 
-// appendField appends what field points to, or nothing if it is absent.
-func appendField(b []byte, field any, must bool) []byte {
+// appendField appends the value that field points to. It appends nothing if the value is absent.
+func appendField(b []byte, field any, required bool) []byte {
 	switch f := field.(type) {
 	case *bool:
-		return appendUnless(b, *f, must)
+		return appendUnless(b, *f, required)
 	case *uint8:
-		return appendUnless(b, *f, must)
+		return appendUnless(b, *f, required)
 	case *uint32:
-		if *f != 0 || must {
+		if *f != 0 || required {
 			return appendUint(b, *f)
 		}
 	case *uint64:
-		return appendUnless(b, *f, must)
+		return appendUnless(b, *f, required)
 	case *string:
-		return appendUnless(b, *f, must)
+		return appendUnless(b, *f, required)
 	case *Symbol:
-		return appendUnless(b, *f, must)
+		return appendUnless(b, *f, required)
 	case *Opt[bool]:
 		return appendOpt(b, *f)
 	case *Opt[uint8]:
@@ -36,7 +36,7 @@ func appendField(b []byte, field any, must bool) []byte {
 	case *Opt[Timestamp]:
 		return appendOpt(b, *f)
 	case *[]byte:
-		if *f != nil || must {
+		if *f != nil || required {
 			return appendBytes(b, *f)
 		}
 	case *Map:
@@ -44,7 +44,7 @@ func appendField(b []byte, field any, must bool) []byte {
 			return AppendValue(b, *f)
 		}
 	case *[]Symbol:
-		if *f != nil || must {
+		if *f != nil || required {
 			return appendSymbols(b, *f)
 		}
 	case *any:
@@ -74,7 +74,7 @@ func structure(field any) Composite {
 		if *f != nil {
 			return *f
 		}
-	case aim:
+	case targetField:
 		if *f.coordinator != nil {
 			return *f.coordinator
 		} else if *f.target != nil {
@@ -84,9 +84,9 @@ func structure(field any) Composite {
 	return nil
 }
 
-func appendUnless[T comparable](b []byte, v T, must bool) []byte {
+func appendUnless[T comparable](b []byte, v T, required bool) []byte {
 	var zero T
-	if v == zero && !must {
+	if v == zero && !required {
 		return b
 	}
 	return AppendValue(b, v)

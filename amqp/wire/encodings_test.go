@@ -47,7 +47,8 @@ func TestEncodings(t *testing.T) {
 	}
 }
 
-// Lengths, counts and depths that a peer only claims cost nothing.
+// TestHostile checks that malformed input is refused, and that false lengths, counts and deep
+// nesting cause few allocations.
 func TestHostile(t *testing.T) {
 	for name, b := range map[string]string{
 		"a long text":                "\xb1\x7f\xff\xff\xff",
@@ -102,7 +103,7 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-// A message that is longer than a frame travels in several, none of which is longer than the peer allows.
+// A message that exceeds the frame size is split into several frames, each within the peer's limit.
 func TestTransfers(t *testing.T) {
 	message := []byte(strings.Repeat("0123456789", 500))
 	for _, limit := range []uint32{MinMaxFrameSize, 1000, 5021, 5022, 5023, 1 << 20} {
@@ -111,14 +112,14 @@ func TestTransfers(t *testing.T) {
 			before := len(frames)
 			frames, rest = AppendTransfer(frames, 1, &Transfer{DeliveryID: Some(uint32(1)), DeliveryTag: []byte("t")}, rest, limit)
 			if size := len(frames) - before; size > int(limit) {
-				t.Fatalf("a frame of %d bytes, allowed are %d", size, limit)
+				t.Fatalf("got a frame of %d bytes, want at most %d", size, limit)
 			}
 		}
 		c, err := read(frames)
 		for i, f := range c.frames {
 			got = append(got, f.Payload...)
 			if more := i < len(c.frames)-1; f.Body.(*Transfer).More != more {
-				t.Errorf("frame %d of %d says more: %v", i, len(c.frames), !more)
+				t.Errorf("frame %d of %d has more=%v", i, len(c.frames), !more)
 			}
 		}
 		if err != nil || string(got) != string(message) {

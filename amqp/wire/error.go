@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ErrMalformed is returned for bytes that are no frame, performative or message.
+// ErrMalformed is returned for bytes that are not a valid frame, performative or message.
 var ErrMalformed = errors.New("malformed AMQP")
 
 // ErrTooBig is returned for a frame that exceeds the limit.
@@ -15,7 +15,7 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, args...)...)
 }
 
-// An Error says why something ended or failed [AMQP 2.8.14].
+// An Error describes why an endpoint was closed or an operation failed [AMQP 2.8.14].
 type Error struct {
 	Condition   Symbol // InternalError, …
 	Description string
@@ -33,12 +33,12 @@ func (e *Error) Error() string {
 }
 
 func (e *Error) fields(c *coder) {
-	c.must("condition", &e.Condition)
-	c.may("description", &e.Description)
-	c.may("info", &e.Info)
+	c.required("condition", &e.Condition)
+	c.optional("description", &e.Description)
+	c.optional("info", &e.Info)
 }
 
-// The conditions of errors [AMQP 2.8.15 to 2.8.18, 4.5.9].
+// The error conditions [AMQP 2.8.15 to 2.8.18, 4.5.9].
 const (
 	InternalError         Symbol = "amqp:internal-error"
 	NotFound              Symbol = "amqp:not-found"

@@ -2,14 +2,15 @@ package wire
 
 import "encoding/binary"
 
-// The protocol headers that begin a connection, and its second part after a SASL exchange [AMQP 2.2, 5.3].
+// The protocol headers. A header is sent at the start of a connection, and again after a SASL
+// exchange [AMQP 2.2, 5.3].
 const (
 	ProtocolAMQP = "AMQP\x00\x01\x00\x00"
 	ProtocolSASL = "AMQP\x03\x01\x00\x00"
 )
 
-// MinMaxFrameSize is the smallest limit of a frame that a peer may ask for, and the limit until it
-// has asked [AMQP 2.3].
+// MinMaxFrameSize is the lowest max-frame-size that a peer may set. It is also the frame size limit
+// until the peer has set one [AMQP 2.3].
 const MinMaxFrameSize = 512
 
 const (
@@ -18,15 +19,15 @@ const (
 	frameSASL   = 1
 )
 
-// A Frame is one performative and, behind a Transfer, a part of a message.
+// A Frame holds one performative. The frame of a Transfer also holds part of a message.
 type Frame struct {
 	SASL    bool
 	Channel uint16
-	Body    Composite // nil: an empty frame, which only shows that the peer lives
-	Payload []byte    // belongs to the Reader, and is good until its next call
+	Body    Composite // nil for an empty frame (a heartbeat)
+	Payload []byte    // owned by the Reader and valid until its next call
 }
 
-// AppendFrame appends a frame of AMQP. A nil body makes an empty one.
+// AppendFrame appends an AMQP frame. A nil body produces an empty frame.
 func AppendFrame(b []byte, channel uint16, body Composite, payload []byte) []byte {
 	return appendFrame(b, frameAMQP, channel, body, payload)
 }
@@ -47,8 +48,8 @@ func appendFrame(b []byte, kind byte, channel uint16, body Composite, payload []
 	return b
 }
 
-// AppendTransfer appends one frame of at most limit bytes with as much of a message as it holds, and returns
-// what is left for the next, which nil is after the last. It sets t.More.
+// AppendTransfer appends one frame of at most limit bytes, with as much of message as fits. It
+// returns the rest of the message, which is nil after the last frame. It sets t.More.
 func AppendTransfer(b []byte, channel uint16, t *Transfer, message []byte, limit uint32) (frame, rest []byte) {
 	at := len(b)
 	t.More = false
@@ -56,8 +57,8 @@ func AppendTransfer(b []byte, channel uint16, t *Transfer, message []byte, limit
 	if len(message) > 0 && len(b)-at+len(message) > int(limit) {
 		t.More = true
 		b = AppendFrame(b[:at], channel, t, nil)
-		room := min(max(int(limit)-(len(b)-at), 1), len(message))
-		message, rest = message[:room], message[room:]
+		size := min(max(int(limit)-(len(b)-at), 1), len(message))
+		message, rest = message[:size], message[size:]
 	}
 	b = append(b, message...)
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at))

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Frames of any bytes are read without a panic, and what was read is written so that it is read as the same.
+// FuzzReader checks that arbitrary bytes cause no panic, and that decoded frames survive an encode
+// and decode round trip.
 func FuzzReader(f *testing.F) {
 	for _, b := range recordings(f) {
 		f.Add(b)
@@ -70,7 +71,7 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// same is DeepEqual, but that a number that is none equals itself.
+// same is like reflect.DeepEqual, except that NaN equals NaN.
 func same(a, b *Message) bool {
 	return reflect.DeepEqual(a, b) || bytes.Equal(AppendMessage(nil, a), AppendMessage(nil, b))
 }

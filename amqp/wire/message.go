@@ -1,37 +1,38 @@
 package wire
 
-// A Message has the sections of a message [AMQP 3.2]. Maps that are nil are absent.
+// A Message holds the sections of an AMQP message [AMQP 3.2]. A nil map is an absent section.
 type Message struct {
 	Header                *Header
 	DeliveryAnnotations   Map
 	MessageAnnotations    Map
 	Properties            *Properties
 	ApplicationProperties Map
-	Body                  any // Data, Sequence, Value, or nil if there is no section of a body
+	Body                  any // Data, Sequence, Value, or nil if there is no body section
 	Footer                Map
 
-	// Sections tell where DecodeMessage has found what. They are not written.
+	// Sections holds the position of each section that DecodeMessage found. AppendMessage ignores
+	// it.
 	Sections []Section
 }
 
-// A Section is the place of one section in the bytes of a message.
+// A Section is the position of one section in an encoded message.
 type Section struct {
 	Type       Type
 	Begin, End int
 }
 
-// The bodies of a message.
+// The types of a message body.
 type (
 	Data     [][]byte            // the bytes of each data section
 	Sequence [][]any             // the list of each sequence section
-	Value    struct{ Value any } // what the only value section has
+	Value    struct{ Value any } // the content of the single value section
 )
 
-// Header is what intermediaries look at and change [AMQP 3.2.1].
+// Header is the header section, which intermediaries may read and change [AMQP 3.2.1].
 type Header struct {
 	Durable       Opt[bool]   // absent: false
 	Priority      Opt[uint8]  // absent: 4
-	TTL           Opt[uint32] // milliseconds; absent: for ever
+	TTL           Opt[uint32] // milliseconds; absent: no expiry
 	FirstAcquirer bool
 	DeliveryCount uint32 // earlier deliveries that failed
 }
@@ -40,21 +41,22 @@ type Header struct {
 func (*Header) Type() Type { return TypeHeader }
 
 func (h *Header) fields(c *coder) {
-	c.may("durable", &h.Durable)
-	c.may("priority", &h.Priority)
-	c.may("ttl", &h.TTL)
-	c.may("first-acquirer", &h.FirstAcquirer)
-	c.may("delivery-count", &h.DeliveryCount)
+	c.optional("durable", &h.Durable)
+	c.optional("priority", &h.Priority)
+	c.optional("ttl", &h.TTL)
+	c.optional("first-acquirer", &h.FirstAcquirer)
+	c.optional("delivery-count", &h.DeliveryCount)
 }
 
-// Properties are those that every message may have, and that nobody changes on the way [AMQP 3.2.4].
+// Properties is the section of standard message properties, which are immutable in transit [AMQP
+// 3.2.4].
 type Properties struct {
 	MessageID          any    // nil, uint64, UUID, []byte or string
 	UserID             []byte // nil is absent
 	To                 Opt[string]
 	Subject            Opt[string]
 	ReplyTo            Opt[string]
-	CorrelationID      any // as MessageID
+	CorrelationID      any // same types as MessageID
 	ContentType        Opt[Symbol]
 	ContentEncoding    Opt[Symbol]
 	AbsoluteExpiryTime Opt[Timestamp]
@@ -68,23 +70,23 @@ type Properties struct {
 func (*Properties) Type() Type { return TypeProperties }
 
 func (p *Properties) fields(c *coder) {
-	c.may("message-id", &p.MessageID)
-	c.may("user-id", &p.UserID)
-	c.may("to", &p.To)
-	c.may("subject", &p.Subject)
-	c.may("reply-to", &p.ReplyTo)
-	c.may("correlation-id", &p.CorrelationID)
-	c.may("content-type", &p.ContentType)
-	c.may("content-encoding", &p.ContentEncoding)
-	c.may("absolute-expiry-time", &p.AbsoluteExpiryTime)
-	c.may("creation-time", &p.CreationTime)
-	c.may("group-id", &p.GroupID)
-	c.may("group-sequence", &p.GroupSequence)
-	c.may("reply-to-group-id", &p.ReplyToGroupID)
+	c.optional("message-id", &p.MessageID)
+	c.optional("user-id", &p.UserID)
+	c.optional("to", &p.To)
+	c.optional("subject", &p.Subject)
+	c.optional("reply-to", &p.ReplyTo)
+	c.optional("correlation-id", &p.CorrelationID)
+	c.optional("content-type", &p.ContentType)
+	c.optional("content-encoding", &p.ContentEncoding)
+	c.optional("absolute-expiry-time", &p.AbsoluteExpiryTime)
+	c.optional("creation-time", &p.CreationTime)
+	c.optional("group-id", &p.GroupID)
+	c.optional("group-sequence", &p.GroupSequence)
+	c.optional("reply-to-group-id", &p.ReplyToGroupID)
 }
 
-// DecodeMessage reads the sections of a message. Its byte strings share memory with b. Sections of a kind that
-// the specification does not know are refused, and so are those out of order [AMQP 3.2].
+// DecodeMessage decodes the sections of a message. Byte slices in the result share memory with b.
+// An unknown or out-of-order section is an error [AMQP 3.2].
 func DecodeMessage(b []byte) (*Message, error) {
 	d := newDecoder(b, true)
 	return d.message()
@@ -93,13 +95,13 @@ func DecodeMessage(b []byte) (*Message, error) {
 // message reads all sections.
 func (d *decoder) message() (*Message, error) {
 	b := d.in
-	m := &Message{Sections: make([]Section, 0, 4)} // most have no more
+	m := &Message{Sections: make([]Section, 0, 4)} // enough for most messages
 	last := Type(0)
 	for d.problem == "" && len(d.in) > 0 {
 		begin := len(b) - len(d.in)
 		t := d.section()
 		if t < last || t == last && t != TypeData && t != TypeSequence {
-			d.fail("section %v behind %v", t, last)
+			d.fail("section %v must not follow section %v", t, last)
 		}
 		last = t
 		m.decode(d, t)
@@ -114,12 +116,12 @@ func (d *decoder) message() (*Message, error) {
 // section reads the descriptor of the next section.
 func (d *decoder) section() Type {
 	if code := d.u8(); code != codeDescribed {
-		d.fail("type code %#02x, a section was expected", code)
+		d.fail("got type code %#02x, expected a message section", code)
 	}
 	descriptor := d.value()
 	t, _ := typeOf(descriptor)
 	if t < TypeHeader || t > TypeFooter {
-		d.fail("%v, which is no section", descriptor)
+		d.fail("descriptor %v is not a message section", descriptor)
 	}
 	return t
 }
@@ -154,19 +156,19 @@ func (m *Message) decode(d *decoder, t Type) {
 	}
 }
 
-// decodeBody adds a section to the body, which has only one kind of them.
+// decodeBody adds a section to the body. All body sections must have the same type.
 func (m *Message) decodeBody(d *decoder, t Type) {
 	switch t {
 	case TypeData:
 		data, ok := m.Body.(Data)
 		if m.Body != nil && !ok {
-			d.fail("a second kind of body")
+			d.fail("the body mixes different section types")
 		}
 		m.Body = append(data, d.bytes())
 	case TypeSequence:
 		sequence, ok := m.Body.(Sequence)
 		if m.Body != nil && !ok {
-			d.fail("a second kind of body")
+			d.fail("the body mixes different section types")
 		}
 		var l []any
 		if !d.tolerate(func() { l = as[[]any](d, "a list") }) {
@@ -175,7 +177,7 @@ func (m *Message) decodeBody(d *decoder, t Type) {
 		m.Body = append(sequence, l)
 	case TypeValue:
 		if m.Body != nil {
-			d.fail("a second kind of body")
+			d.fail("the body mixes different section types")
 		}
 		m.Body = Value{d.element()}
 	}

@@ -7,32 +7,32 @@ import (
 )
 
 const (
-	firstBuffer = 512 // what an idle connection pays
-	calmReads   = 64  // reads of a quarter of the buffer before it is halved
+	initialBuffer    = 512 // buffer size of an idle connection, in bytes
+	shrinkAfterReads = 64  // consecutive reads of at most a quarter of the buffer before it is halved
 )
 
-// A Reader reads the frames of a connection. It is not for use by several goroutines at once.
+// A Reader reads frames from a connection. It is not safe for concurrent use.
 type Reader struct {
 	src   io.Reader
 	limit int
 
-	buf      []byte // buf[pos:end] was read from src and not yet looked at
-	pos, end int
-	calm     int // reads in a row that left most of buf unused
+	buf        []byte // buf[pos:end] has been read from src but not consumed
+	pos, end   int
+	smallReads int // consecutive reads that left most of buf unused
 }
 
-// NewReader returns a reader for frames of at most MinMaxFrameSize bytes. It allocates its buffer when
-// bytes are there to be read.
+// NewReader returns a Reader with a frame size limit of MinMaxFrameSize. The buffer is allocated on
+// the first read.
 func NewReader(src io.Reader) *Reader { return &Reader{src: src, limit: MinMaxFrameSize} }
 
-// SetLimit replaces the limit of a frame, in bytes, from the next one on.
+// SetLimit sets the frame size limit in bytes, starting with the next frame.
 func (r *Reader) SetLimit(bytes uint32) { r.limit = int(bytes) }
 
-// Buffered is how many bytes were received and not yet read as frames.
+// Buffered returns the number of bytes that have been received but not yet returned as frames.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
-// Protocol reads a protocol header. It returns its eight bytes, whatever they are, to be compared with
-// ProtocolAMQP and ProtocolSASL.
+// Protocol reads a protocol header and returns its eight bytes without validating them. The caller
+// compares them with ProtocolAMQP and ProtocolSASL.
 func (r *Reader) Protocol() (string, error) {
 	if err := r.fill(8); err != nil {
 		return "", err
@@ -41,10 +41,11 @@ func (r *Reader) Protocol() (string, error) {
 	return string(r.buf[r.pos-8 : r.pos]), nil
 }
 
-// Read returns the next frame. But for the payload it belongs to the caller.
+// Read returns the next frame. The caller owns the frame, except for its payload.
 //
-// The error is io.EOF where the stream ended between frames and io.ErrUnexpectedEOF within one,
-// ErrMalformed or ErrTooBig for a frame after which nothing can be read any more, else the error of the source.
+// Read returns io.EOF if the stream ends between frames, and io.ErrUnexpectedEOF if it ends within
+// a frame. After ErrMalformed or ErrTooBig, no further frames can be read. Any other error comes
+// from the underlying reader.
 func (r *Reader) Read() (Frame, error) {
 	if err := r.fill(frameHeader); err != nil {
 		return Frame{}, err
@@ -53,11 +54,11 @@ func (r *Reader) Read() (Frame, error) {
 	size, offset, kind := binary.BigEndian.Uint32(h), 4*int(h[4]), h[5]
 	switch {
 	case uint64(size) > uint64(r.limit):
-		return Frame{}, fmt.Errorf("%w: %d bytes, allowed are %d", ErrTooBig, size, r.limit)
+		return Frame{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooBig, size, r.limit)
 	case offset < frameHeader || offset > int(size):
-		return Frame{}, malformed("a frame of %d bytes whose data begin at %d", size, offset)
+		return Frame{}, malformed("a frame of %d bytes has the invalid data offset %d", size, offset)
 	case kind != frameAMQP && kind != frameSASL:
-		return Frame{}, malformed("a frame of type %d, allowed are %d and %d", kind, frameAMQP, frameSASL)
+		return Frame{}, malformed("unknown frame type %d, expected %d or %d", kind, frameAMQP, frameSASL)
 	}
 	f := Frame{SASL: kind == frameSASL, Channel: binary.BigEndian.Uint16(h[6:])}
 	if err := r.fill(int(size)); err != nil {
@@ -72,15 +73,16 @@ func (r *Reader) Read() (Frame, error) {
 	return f, err
 }
 
-// decodePerformative reads the composite that a frame begins with and returns what is behind it.
+// decodePerformative decodes the composite at the start of a frame body, and also returns the
+// payload that follows.
 func decodePerformative(b []byte) (Composite, []byte, error) {
 	d := newDecoder(b, false)
 	x, ok := d.value().(Composite)
 	if d.problem == "" && !ok {
-		d.fail("a frame without a performative")
+		d.fail("the frame body is not a performative")
 	}
 	if d.problem == "" && len(d.in) > 0 && x.Type() != TypeTransfer {
-		d.fail("%v: %d bytes behind it", x.Type(), len(d.in))
+		d.fail("%v: %d unexpected bytes after the performative", x.Type(), len(d.in))
 	}
 	if err := d.err(); err != nil {
 		return nil, nil, err
@@ -88,7 +90,7 @@ func decodePerformative(b []byte) (Composite, []byte, error) {
 	return x, d.in, nil
 }
 
-// fill makes sure that n bytes are buffered. Memory follows the bytes that came, not n.
+// fill reads until n bytes are buffered. The buffer grows with the bytes received, not with n.
 func (r *Reader) fill(n int) error {
 	for r.end-r.pos < n {
 		r.end = copy(r.buf, r.buf[r.pos:r.end])
@@ -102,25 +104,26 @@ func (r *Reader) fill(n int) error {
 			return err
 		}
 		if k > len(r.buf)/4 {
-			r.calm = 0
+			r.smallReads = 0
 		} else {
-			r.calm++
+			r.smallReads++
 		}
 	}
 	return nil
 }
 
-// resize lets the buffer follow the traffic: it doubles when it is full, and halves after calm reads.
+// resize adapts the buffer to the traffic. The buffer doubles when it is full, and halves after a
+// series of small reads.
 func (r *Reader) resize() {
 	size := len(r.buf)
 	switch {
 	case size == 0:
-		size = firstBuffer
+		size = initialBuffer
 	case r.end == size:
 		size *= 2
-	case r.calm >= calmReads && size > firstBuffer && r.end < size/2:
+	case r.smallReads >= shrinkAfterReads && size > initialBuffer && r.end < size/2:
 		size /= 2
-		r.calm = 0
+		r.smallReads = 0
 	default:
 		return
 	}

@@ -11,8 +11,9 @@ import (
 	"testing"
 )
 
-// recordings returns what clients of AMQP and a real ActiveMQ have said to each other (make translation): by the name of the
-// file, which is that of the client, what it did, and who speaks.
+// recordings returns captured traffic between AMQP clients and a real ActiveMQ (make translation),
+// keyed by file name. A file name consists of the client, the operation, and the side that sent the
+// bytes.
 func recordings(t testing.TB) map[string][]byte {
 	t.Helper()
 	files, err := filepath.Glob("testdata/*-*.*")
@@ -30,14 +31,14 @@ func recordings(t testing.TB) map[string][]byte {
 	return all
 }
 
-// A conversation is what one side has said.
-type conversation struct {
+// A recording holds the protocol headers and frames that one side of a connection sent.
+type recording struct {
 	protocols []string
 	frames    []Frame
 }
 
 // read reads a recording. The frames keep their payloads.
-func read(b []byte) (c conversation, err error) {
+func read(b []byte) (c recording, err error) {
 	r := NewReader(bytes.NewReader(b))
 	r.SetLimit(1 << 20)
 	for {
@@ -61,7 +62,7 @@ func read(b []byte) (c conversation, err error) {
 }
 
 // find returns the first performative of a type, with its payload.
-func find[T Composite](t *testing.T, c conversation) (T, []byte) {
+func find[T Composite](t *testing.T, c recording) (T, []byte) {
 	t.Helper()
 	for _, f := range c.frames {
 		if p, ok := f.Body.(T); ok {
@@ -73,7 +74,8 @@ func find[T Composite](t *testing.T, c conversation) (T, []byte) {
 	return none, nil
 }
 
-// Each client sends the text NAME-0 to the queue "recorded", and takes it again.
+// In the recordings, each client sends the text NAME-0 to the queue "recorded" and then receives
+// it.
 func TestRecordings(t *testing.T) {
 	for file, b := range recordings(t) {
 		t.Run(file, func(t *testing.T) {
@@ -98,9 +100,9 @@ func TestRecordings(t *testing.T) {
 				if init, _ := find[*Init](t, c); init.Mechanism != "ANONYMOUS" {
 					t.Errorf("%+v", init)
 				}
-				carries(t, c, name+"-0")
+				wantText(t, c, name+"-0")
 			case "receive.broker":
-				carries(t, c, name+"-0")
+				wantText(t, c, name+"-0")
 			case "receive.client":
 				if d, _ := find[*Disposition](t, c); d.Role != RoleReceiver || !reflect.DeepEqual(d.State, &Accepted{}) {
 					t.Errorf("%+v", d)
@@ -117,8 +119,8 @@ func TestRecordings(t *testing.T) {
 	}
 }
 
-// carries checks the only message.
-func carries(t *testing.T, c conversation, text string) {
+// wantText checks that the only message in a recording is durable and has the given text.
+func wantText(t *testing.T, c recording, text string) {
 	t.Helper()
 	_, payload := find[*Transfer](t, c)
 	m, err := DecodeMessage(payload)
@@ -130,8 +132,8 @@ func carries(t *testing.T, c conversation, text string) {
 	}
 }
 
-// What was read is the same after it was written and read again.
-func TestRecordingsAgain(t *testing.T) {
+// Recorded frames are unchanged by an encode and decode round trip.
+func TestRecordingsRoundTrip(t *testing.T) {
 	for file, b := range recordings(t) {
 		c, err := read(b)
 		if err != nil {

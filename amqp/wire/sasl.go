@@ -1,22 +1,22 @@
 package wire
 
-// Mechanisms are those of SASL that the server knows [AMQP 5.3.3.1].
+// Mechanisms lists the SASL mechanisms that the server supports [AMQP 5.3.3.1].
 type Mechanisms struct{ Mechanisms []Symbol }
 
-// Init chooses one [AMQP 5.3.3.2].
+// Init selects a SASL mechanism and starts the exchange [AMQP 5.3.3.2].
 type Init struct {
 	Mechanism       Symbol
 	InitialResponse []byte // nil is absent
 	Hostname        Opt[string]
 }
 
-// Challenge asks the client for something [AMQP 5.3.3.3].
+// Challenge carries a SASL challenge from the server [AMQP 5.3.3.3].
 type Challenge struct{ Challenge []byte }
 
 // Response answers a Challenge [AMQP 5.3.3.4].
 type Response struct{ Response []byte }
 
-// Outcome ends the exchange [AMQP 5.3.3.5].
+// Outcome reports the result of the SASL exchange [AMQP 5.3.3.5].
 type Outcome struct {
 	Code           uint8 // SASLOK, …
 	AdditionalData []byte
@@ -46,19 +46,19 @@ func (*Response) Type() Type { return TypeResponse }
 // Type returns TypeOutcome.
 func (*Outcome) Type() Type { return TypeOutcome }
 
-func (m *Mechanisms) fields(c *coder) { c.must("sasl-server-mechanisms", &m.Mechanisms) }
+func (m *Mechanisms) fields(c *coder) { c.required("sasl-server-mechanisms", &m.Mechanisms) }
 
 func (i *Init) fields(c *coder) {
-	c.must("mechanism", &i.Mechanism)
-	c.may("initial-response", &i.InitialResponse)
-	c.may("hostname", &i.Hostname)
+	c.required("mechanism", &i.Mechanism)
+	c.optional("initial-response", &i.InitialResponse)
+	c.optional("hostname", &i.Hostname)
 }
 
-func (x *Challenge) fields(c *coder) { c.must("challenge", &x.Challenge) }
+func (x *Challenge) fields(c *coder) { c.required("challenge", &x.Challenge) }
 
-func (r *Response) fields(c *coder) { c.must("response", &r.Response) }
+func (r *Response) fields(c *coder) { c.required("response", &r.Response) }
 
 func (o *Outcome) fields(c *coder) {
-	c.must("code", &o.Code)
-	c.may("additional-data", &o.AdditionalData)
+	c.required("code", &o.Code)
+	c.optional("additional-data", &o.AdditionalData)
 }

@@ -30,7 +30,8 @@ func Splice(b []byte, sections []Section, t Type, edit func(elements [][]byte) [
 	return slices.Concat(b[:begin], head, content, b[end:])
 }
 
-// elementsOf splits the list or map of a section that has been decoded before.
+// elementsOf splits the list or map of a section into its encoded elements. The section must have
+// been decoded successfully before.
 func elementsOf(section []byte) (elements [][]byte) {
 	d := newDecoder(section, true)
 	d.section()
@@ -47,7 +48,8 @@ func elementsOf(section []byte) (elements [][]byte) {
 	return elements
 }
 
-// HasSections reports whether b is a sequence of sections. It does not look into them.
+// HasSections reports whether b is a sequence of message sections. It does not validate their
+// contents.
 func HasSections(b []byte) bool {
 	d := newDecoder(b, true)
 	for len(d.in) > 0 {

@@ -1,13 +1,13 @@
 package wire
 
-// A State is that of a delivery [AMQP 3.4]: *Received, an outcome (*Accepted, *Rejected, *Released,
+// A State is a delivery state [AMQP 3.4]: *Received, an outcome (*Accepted, *Rejected, *Released,
 // *Modified), *Declared or *TransactionalState.
 type State interface {
 	Composite
 	state()
 }
 
-// Received is how much of a message has come.
+// Received reports how much of a message has been received.
 type Received struct {
 	SectionNumber uint32
 	SectionOffset uint64
@@ -22,11 +22,12 @@ type Rejected struct{ Error *Error }
 // Released is the outcome of a message that was not and will not be processed.
 type Released struct{}
 
-// Modified is the outcome of a message that was not processed and is to come again in another form.
+// Modified is the outcome of a message that was not processed and should be redelivered with
+// changes.
 type Modified struct {
-	DeliveryFailed     bool // count this delivery
-	UndeliverableHere  bool // do not send it on this link again
-	MessageAnnotations Map  // to be merged into those of the message
+	DeliveryFailed     bool // count this delivery as a failed attempt
+	UndeliverableHere  bool // do not redeliver the message on this link
+	MessageAnnotations Map  // to be merged into the message's annotations
 }
 
 // Type returns TypeReceived.
@@ -53,18 +54,18 @@ func (*Declared) state()           {}
 func (*TransactionalState) state() {}
 
 func (r *Received) fields(c *coder) {
-	c.must("section-number", &r.SectionNumber)
-	c.must("section-offset", &r.SectionOffset)
+	c.required("section-number", &r.SectionNumber)
+	c.required("section-offset", &r.SectionOffset)
 }
 
 func (*Accepted) fields(*coder) {}
 
-func (r *Rejected) fields(c *coder) { c.may("error", &r.Error) }
+func (r *Rejected) fields(c *coder) { c.optional("error", &r.Error) }
 
 func (*Released) fields(*coder) {}
 
 func (m *Modified) fields(c *coder) {
-	c.may("delivery-failed", &m.DeliveryFailed)
-	c.may("undeliverable-here", &m.UndeliverableHere)
-	c.may("message-annotations", &m.MessageAnnotations)
+	c.optional("delivery-failed", &m.DeliveryFailed)
+	c.optional("undeliverable-here", &m.UndeliverableHere)
+	c.optional("message-annotations", &m.MessageAnnotations)
 }

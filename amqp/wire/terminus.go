@@ -1,13 +1,14 @@
 package wire
 
-// What of a terminus is kept when its link breaks [AMQP 3.5.5].
+// The terminus durability levels, which determine the state that survives the loss of a link [AMQP
+// 3.5.5].
 const (
 	DurableNone          uint32 = 0
 	DurableConfiguration uint32 = 1
 	DurableUnsettled     uint32 = 2
 )
 
-// When a terminus that nobody uses expires [AMQP 3.5.6].
+// The expiry policies, which determine when an unused terminus expires [AMQP 3.5.6].
 const (
 	ExpireLinkDetach      Symbol = "link-detach"
 	ExpireSessionEnd      Symbol = "session-end" // the default
@@ -15,25 +16,25 @@ const (
 	ExpireNever           Symbol = "never"
 )
 
-// How the messages of a source are shared out [AMQP 3.5.7].
+// The distribution modes of a source [AMQP 3.5.7].
 const (
 	DistributionMove Symbol = "move"
 	DistributionCopy Symbol = "copy"
 )
 
-// LifetimePolicy is the key of the dynamic node properties whose value is &DeleteOnClose{} or
-// another of its kind.
+// LifetimePolicy is the key of the dynamic node property whose value is a lifetime policy, such as
+// &DeleteOnClose{}.
 const LifetimePolicy Symbol = "lifetime-policy"
 
-// Source is where a link gets its messages from [AMQP 3.5.3].
+// Source is the terminus from which a link's messages originate [AMQP 3.5.3].
 type Source struct {
-	Address               Opt[string] // absent if Dynamic asks for a node
+	Address               Opt[string] // absent if Dynamic requests a new node
 	Durable               uint32      // DurableNone, …
 	ExpiryPolicy          Symbol      // "": ExpireSessionEnd
 	Timeout               uint32      // seconds
 	Dynamic               bool
 	DynamicNodeProperties Map
-	DistributionMode      Symbol // "": as the node likes
+	DistributionMode      Symbol // "": the node's default
 	Filter                Map    // a nil map is absent; values are Described
 	DefaultOutcome        State
 	Outcomes              []Symbol
@@ -44,22 +45,22 @@ type Source struct {
 func (*Source) Type() Type { return TypeSource }
 
 func (s *Source) fields(c *coder) {
-	c.may("address", &s.Address)
-	c.may("durable", &s.Durable)
-	c.may("expiry-policy", &s.ExpiryPolicy)
-	c.may("timeout", &s.Timeout)
-	c.may("dynamic", &s.Dynamic)
-	c.may("dynamic-node-properties", &s.DynamicNodeProperties)
-	c.may("distribution-mode", &s.DistributionMode)
-	c.may("filter", &s.Filter)
-	c.may("default-outcome", &s.DefaultOutcome)
-	c.may("outcomes", &s.Outcomes)
-	c.may("capabilities", &s.Capabilities)
+	c.optional("address", &s.Address)
+	c.optional("durable", &s.Durable)
+	c.optional("expiry-policy", &s.ExpiryPolicy)
+	c.optional("timeout", &s.Timeout)
+	c.optional("dynamic", &s.Dynamic)
+	c.optional("dynamic-node-properties", &s.DynamicNodeProperties)
+	c.optional("distribution-mode", &s.DistributionMode)
+	c.optional("filter", &s.Filter)
+	c.optional("default-outcome", &s.DefaultOutcome)
+	c.optional("outcomes", &s.Outcomes)
+	c.optional("capabilities", &s.Capabilities)
 }
 
-// Target is where the messages of a link go [AMQP 3.5.4].
+// Target is the terminus to which a link's messages are sent [AMQP 3.5.4].
 type Target struct {
-	Address               Opt[string] // absent: each message says it, or Dynamic asks for a node
+	Address               Opt[string] // absent if each message has its own address, or if Dynamic requests a new node
 	Durable               uint32
 	ExpiryPolicy          Symbol
 	Timeout               uint32
@@ -72,16 +73,16 @@ type Target struct {
 func (*Target) Type() Type { return TypeTarget }
 
 func (t *Target) fields(c *coder) {
-	c.may("address", &t.Address)
-	c.may("durable", &t.Durable)
-	c.may("expiry-policy", &t.ExpiryPolicy)
-	c.may("timeout", &t.Timeout)
-	c.may("dynamic", &t.Dynamic)
-	c.may("dynamic-node-properties", &t.DynamicNodeProperties)
-	c.may("capabilities", &t.Capabilities)
+	c.optional("address", &t.Address)
+	c.optional("durable", &t.Durable)
+	c.optional("expiry-policy", &t.ExpiryPolicy)
+	c.optional("timeout", &t.Timeout)
+	c.optional("dynamic", &t.Dynamic)
+	c.optional("dynamic-node-properties", &t.DynamicNodeProperties)
+	c.optional("capabilities", &t.Capabilities)
 }
 
-// The policies that end the life of a dynamic node [AMQP 3.5.10 to 3.5.13].
+// The lifetime policies of a dynamic node [AMQP 3.5.10 to 3.5.13].
 type (
 	DeleteOnClose             struct{}
 	DeleteOnNoLinks           struct{}

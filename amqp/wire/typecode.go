@@ -1,8 +1,9 @@
 package wire
 
-// The constructors of the primitive types [AMQP 1.6]. The upper half of a code tells the width: 4x nothing
-// follows, 5x one byte, 6x two, 7x four, 8x eight, 9x sixteen, ax and bx a length of one or four bytes, cx, dx, ex and fx
-// a size and a count of one or four bytes.
+// The constructors of the primitive types [AMQP 1.6]. The high nibble of a code gives the width of
+// the data: 4x none, 5x one byte, 6x two, 7x four, 8x eight, 9x sixteen. Codes ax and bx are
+// followed by a length of one or four bytes. Codes cx, dx, ex and fx are followed by a size and a
+// count of one or four bytes each.
 const (
 	codeDescribed  byte = 0x00
 	codeNull       byte = 0x40

@@ -1,14 +1,14 @@
 package wire
 
-// A value of AMQP's type system is one of nil, bool, uint8, uint16, uint32, uint64, int8, int16,
+// An AMQP value is represented by one of nil, bool, uint8, uint16, uint32, uint64, int8, int16,
 // int32, int64, float32, float64, Decimal32, Decimal64, Decimal128, Char, Timestamp, UUID, []byte,
-// string, Symbol, []any (a list), Map, Array and Described [AMQP 1.6]. A Described value that is a
-// Composite of the specification appears as that, &DeleteOnClose{} for one.
+// string, Symbol, []any (a list), Map, Array and Described [AMQP 1.6]. A described value that the
+// specification defines as a composite is decoded to its Composite type, such as &DeleteOnClose{}.
 
-// A Symbol is a name from a list that both sides know. It is ASCII.
+// A Symbol is an ASCII name from a set of values known to both peers.
 type Symbol string
 
-// A UUID is one as RFC 4122 lays it out.
+// A UUID is a universally unique identifier in the layout of RFC 4122.
 type UUID [16]byte
 
 // A Timestamp is a time in milliseconds since 1970, UTC.
@@ -17,20 +17,22 @@ type Timestamp int64
 // A Char is a Unicode character.
 type Char rune
 
-// The decimals of IEEE 754-2008, in their binary integer form. Nothing here computes with them.
+// The IEEE 754-2008 decimal types, in the binary integer decimal encoding. This package treats them
+// as opaque bytes.
 type (
 	Decimal32  [4]byte
 	Decimal64  [8]byte
 	Decimal128 [16]byte
 )
 
-// A Map keeps the order of its sender.
+// A Map is an AMQP map. It preserves the order in which the entries were sent.
 type Map []Pair
 
-// A Pair is a key of a map and what stands behind it.
+// A Pair is one entry of a Map.
 type Pair struct{ Key, Value any }
 
-// Get returns the value of the first key that is this text, as a symbol or a string, and whether there is one.
+// Get returns the value of the first entry whose key is the symbol or string name, and reports
+// whether such an entry exists.
 func (m Map) Get(name string) (any, bool) {
 	for _, p := range m {
 		switch k := p.Key.(type) {
@@ -50,17 +52,18 @@ func (m Map) Get(name string) (any, bool) {
 // An Array has elements of one type.
 type Array []any
 
-// A Described value has a descriptor, a Symbol or a uint64 in practice, that says what it means.
+// A Described is a value annotated with a descriptor that defines its meaning. In practice the
+// descriptor is a Symbol or a uint64.
 type Described struct{ Descriptor, Value any }
 
-// An Opt is a field that may be absent where the specification tells that from zero. The zero
-// value is absent.
+// An Opt is an optional field for which the specification distinguishes absent from zero. The zero
+// Opt is absent.
 type Opt[T any] struct {
 	Value T
 	Set   bool
 }
 
-// Some returns a field that is there.
+// Some returns an Opt that is set to v.
 func Some[T any](v T) Opt[T] { return Opt[T]{v, true} }
 
 // Or returns the value, or def if the field is absent.

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestDrawnFlow holds the example of the package comment.
-func TestDrawnFlow(t *testing.T) {
+// TestFlowExample verifies the example in the package comment.
+func TestFlowExample(t *testing.T) {
 	want := "005313" + "c01107" + "43" + "707fffffff" + "43" + "707fffffff" + "43" + "40" + "520a"
 	f := &Flow{NextIncomingID: Some(uint32(0)), IncomingWindow: 1<<31 - 1, OutgoingWindow: 1<<31 - 1, Handle: Some(uint32(0)), LinkCredit: Some(uint32(10))}
 	if got := hex.EncodeToString(AppendComposite(nil, f)); got != want {

@@ -1,8 +1,10 @@
-// Package payload converts the body of a message for readers that do not speak the protocol of its sender.
+// Package payload converts message bodies for readers that use a different protocol than the
+// sender.
 //
-// The broker stores a body as its sender wrote it: compressed, as text in any encoding, or as AMQP sections. Other
-// protocols and the console call [Portable] when they need the body. No conversion fails: a body that
-// cannot be converted is returned as bytes, so that a consumer neither stops nor loses it.
+// The broker stores a body as the sender encoded it: compressed, as text in any encoding, or as
+// AMQP sections. Other protocols and the console call [Portable] when they need the body.
+// Conversion never fails. A body that cannot be converted is returned as bytes, so that the
+// consumer is not blocked and the message is not lost.
 package payload
 
 import (
@@ -15,8 +17,8 @@ import (
 
 // The properties that Portable may add.
 const (
-	PropError   = "bodyConversionError" // why the body is still compressed
-	PropBlobURL = "remoteBlobUrl"       // where the body of a blob message is
+	PropError   = "bodyConversionError" // the reason why the body is still compressed
+	PropBlobURL = "remoteBlobUrl"       // the URL of a blob message's body
 )
 
 // Portable returns m with an uncompressed body, and with text as UTF-8 where that is possible. It
@@ -28,8 +30,8 @@ func Portable(m *message.Message) *message.Message {
 	return convert(m, -1)
 }
 
-// Preview is Portable for a reader that shows only the first n bytes of a text or of bytes. It stops
-// inflating soon after them.
+// Preview is like Portable, for a reader that shows only the first n bytes of a text or bytes
+// message. It may stop inflating a large compressed body after that prefix.
 func Preview(m *message.Message, n int) *message.Message {
 	if !needsConversion(m) {
 		return jms.Convert(m)
@@ -41,8 +43,9 @@ func needsConversion(m *message.Message) bool {
 	return m.Wire != nil && (m.Wire.Essential() || m.Wire.RawText) || m.Format == message.Text && m.Encoding == message.OpenWire && len(m.Body) > 0
 }
 
-// leastPreview is how much Preview inflates in any case, in bytes. Maps and streams can only be read whole.
-const leastPreview = 1 << 20
+// minPreview is the minimum number of bytes that Preview inflates, because map and stream bodies
+// can only be decoded as a whole.
+const minPreview = 1 << 20
 
 func convert(m *message.Message, preview int) *message.Message {
 	c, w := *m, message.Wire{}
@@ -51,14 +54,14 @@ func convert(m *message.Message, preview int) *message.Message {
 	}
 	if w.Compressed {
 		var err error
-		if n := max(preview, leastPreview); preview >= 0 && n < w.InflateLimit/2 {
-			c.Body, err = wire.InflatePrefix(kind(m), m.Body, 2*n) // Java's UTF-8 takes up to twice the bytes
+		if n := max(preview, minPreview); preview >= 0 && n < w.InflateLimit/2 {
+			c.Body, err = wire.InflatePrefix(kind(m), m.Body, 2*n) // Java's modified UTF-8 takes up to twice as many bytes
 		} else {
 			c.Body, err = wire.Inflate(kind(m), m.Body, w.InflateLimit)
 		}
 		if err != nil {
 			c.Format, c.Encoding, c.Body = message.Bytes, message.Canonical, m.Body
-			return c.With(PropError, explain(err))
+			return c.With(PropError, inflateErrorText(err))
 		}
 	}
 	switch {
@@ -78,13 +81,13 @@ func convert(m *message.Message, preview int) *message.Message {
 	return &c
 }
 
-func explain(err error) string {
+func inflateErrorText(err error) string {
 	return "the compressed body cannot be inflated within maxInflatedDataSize: " + err.Error()
 }
 
 func kind(m *message.Message) wire.Type {
 	if m.Format == message.Bytes {
-		return wire.TypeBytesMessage // its content begins with the inflated length
+		return wire.TypeBytesMessage // the content of a bytes message starts with the inflated length
 	}
 	return wire.TypeMessage
 }
@@ -92,7 +95,7 @@ func kind(m *message.Message) wire.Type {
 // SetContent stores the uncompressed content of an OpenWire message in m, whose Format is set. Text that
 // converts to UTF-8 and back without a change is stored as UTF-8. It reports whether m needs Wire.RawText.
 func SetContent(m *message.Message, content []byte) (rawText bool) {
-	m.Body, m.Encoding = content, message.OpenWire // also a null text: an empty canonical one is ""
+	m.Body, m.Encoding = content, message.OpenWire // a null text keeps this encoding, because an empty canonical body means ""
 	switch {
 	case m.Format == message.Bytes, m.Format == message.Text && content != nil && len(content) == 0:
 		m.Encoding = message.Canonical
@@ -110,7 +113,8 @@ func SetContent(m *message.Message, content []byte) (rawText bool) {
 	return false
 }
 
-// Inflated returns a compressed message as its sender would have sent it without compression.
+// Inflated returns a copy of a compressed message, as if the sender had not compressed it. limit is
+// the maximum inflated size in bytes.
 func Inflated(m *message.Message, limit int) (*message.Message, error) {
 	content, err := wire.Inflate(kind(m), m.Body, limit)
 	if err != nil {

@@ -52,9 +52,9 @@ func TestBodyAboveTheLimitStaysCompressed(t *testing.T) {
 }
 
 func TestPreviewInflatesOnlyTheBeginning(t *testing.T) {
-	text := []byte(strings.Repeat("x", 3*leastPreview))
+	text := []byte(strings.Repeat("x", 3*minPreview))
 	for _, m := range []*message.Message{compressed(t, message.Bytes, text, 1<<30), compressed(t, message.Text, wire.AppendText(nil, text), 1<<30)} {
-		if got := Preview(m, 10).Body; len(got) <= 10 || len(got) > 2*leastPreview || !bytes.HasPrefix(text, got) {
+		if got := Preview(m, 10).Body; len(got) <= 10 || len(got) > 2*minPreview || !bytes.HasPrefix(text, got) {
 			t.Errorf("the preview of format %d has %d bytes", m.Format, len(got))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// The values of PropEncoding, which name the section that a body came from.
+// The values of PropEncoding. Each identifies the AMQP section type that the body came from.
 const (
 	EncodedNull int16 = iota + 1
 	EncodedData
@@ -26,8 +26,8 @@ const JavaObject = "application/x-java-serialized-object"
 
 const octetStream = "application/octet-stream"
 
-// SetBody gives m the JMS body of w, and returns the value for PropEncoding. If JMS has no such body,
-// it reports false, and the body of m is undefined.
+// SetBody sets the body of m to the JMS equivalent of the body of w, and returns the value for
+// PropEncoding. If there is no JMS equivalent, ok is false and the body of m is undefined.
 func SetBody(m *message.Message, w *wire.Message) (origin int16, ok bool) {
 	c := converter{m: m, w: w}
 	ok = c.body()
@@ -41,7 +41,8 @@ type converter struct {
 	origin int16
 }
 
-// body gives the message the kind and the body that JMS has for the sections. It reports false if there is none.
+// body sets the JMS format and body from the AMQP body sections. It returns false if there is no
+// JMS equivalent.
 func (c *converter) body() bool {
 	switch b := c.w.Body.(type) {
 	case nil:
@@ -126,7 +127,7 @@ func (c *converter) stream(l []any) bool {
 	for _, v := range l {
 		switch v.(type) {
 		case []any, wire.Map:
-			return false // streams do not nest
+			return false // a stream body cannot contain lists or maps
 		}
 	}
 	values, ok := list(l, 0)
@@ -148,7 +149,8 @@ func (c *converter) mapping(m wire.Map) bool {
 	return err == nil
 }
 
-// toOpenWire turns a value into the one that OpenWire's codec knows: the same, but for two types.
+// toOpenWire converts a value to the types of the OpenWire codec. Only chars and maps have
+// different types there.
 func toOpenWire(v any) any {
 	switch v := v.(type) {
 	case message.Char:

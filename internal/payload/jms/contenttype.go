@@ -2,7 +2,7 @@ package jms
 
 import "strings"
 
-// isText reports whether data of a content type are text in UTF-8 [ActiveMQ AmqpContentTypeSupport].
+// isText reports whether a content type denotes UTF-8 text [ActiveMQ AmqpContentTypeSupport].
 func isText(contentType string) bool {
 	kind, rest, ok := strings.Cut(strings.ToLower(contentType), "/")
 	sub, parameters, _ := strings.Cut(rest, ";")

@@ -1,8 +1,8 @@
-// Package jms converts the bodies and values of AMQP messages to those of JMS.
+// Package jms converts the bodies and values of AMQP messages to their JMS equivalents.
 //
-// Most messages are converted when they arrive. A large message whose bytes cannot be restored from its
-// JMS form is postponed: the store has the AMQP sections as the body, and [Convert] builds the JMS form
-// for each reader that does not speak AMQP.
+// Most messages are converted on arrival. The conversion is postponed for a large message whose
+// original bytes cannot be restored from its JMS form. The store then holds the AMQP sections as
+// the body, and [Convert] builds the JMS form for each reader that uses another protocol.
 package jms
 
 import (
@@ -14,18 +14,18 @@ import (
 
 // The properties that describe how an AMQP message is stored [ActiveMQ AmqpMessageSupport].
 const (
-	PropNative   = "JMS_AMQP_NATIVE"            // the body has all sections
-	PropEncoding = "JMS_AMQP_ORIGINAL_ENCODING" // the section that the JMS body comes from
+	PropNative   = "JMS_AMQP_NATIVE"            // the body holds all AMQP sections
+	PropEncoding = "JMS_AMQP_ORIGINAL_ENCODING" // the section type that the JMS body came from
 )
 
-// Packed reports whether the transformer jms has stored all sections of an AMQP message in the body.
-// No client can produce such a message, and neither did earlier releases.
+// Packed reports whether the "jms" transformer stored all sections of an AMQP message in the body.
+// Clients cannot forge such a message, and earlier releases never wrote one.
 func Packed(m *message.Message) bool {
 	n := m.Native
 	return n != nil && n.Form == message.Around && len(n.Before) == 0 && m.Format == message.Bytes
 }
 
-// Postponed reports whether a packed message has a JMS form.
+// Postponed reports whether m is a packed message that Convert can convert to a JMS form.
 func Postponed(m *message.Message) bool {
 	if !Packed(m) {
 		return false
@@ -34,14 +34,14 @@ func Postponed(m *message.Message) bool {
 	return ok
 }
 
-// Convert returns the JMS form of a postponed message. It returns any other message itself.
+// Convert returns the JMS form of a postponed message. It returns any other message unchanged.
 func Convert(m *message.Message) *message.Message {
 	if !Postponed(m) {
 		return m
 	}
 	w, err := wire.DecodeLeniently(m.Body)
 	var body message.Message
-	if err != nil || len(m.Body) == 0 { // a list of headers has no bodies
+	if err != nil || len(m.Body) == 0 { // the body is empty if only the header was loaded
 		return m
 	}
 	if _, ok := SetBody(&body, w); !ok {

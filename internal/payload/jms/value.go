@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// LongestField is the length up to which a header field or the name of a property is converted, in bytes.
-// OpenWire has 65,535 bytes for each, and its encoding of text takes up to twice the bytes of UTF-8.
+// LongestField is the maximum length in bytes of a header field or property name that is converted.
+// OpenWire allows 65,535 bytes for each, and its text encoding takes up to twice as many bytes as
+// UTF-8.
 const LongestField = math.MaxInt16
 
 // Text returns a string or a symbol as a string, and "" for a value of another type.
@@ -29,12 +30,13 @@ func UUIDText(id wire.UUID) string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// maxDepth is how deep lists and maps of a property nest in a message that is stored.
+// maxDepth limits the nesting of lists and maps in a stored property.
 const maxDepth = 16
 
-// Property turns the value of a property or an annotation into one that JMS knows. Unsigned numbers take the
-// next type that holds them. A timestamp becomes milliseconds since 1970, and a UUID its text. It reports false
-// if JMS has no suitable type.
+// Property converts an AMQP property or annotation value to a JMS value. An unsigned integer
+// becomes the signed type of the same width, or the next wider type if the value does not fit. A
+// timestamp becomes milliseconds since 1970, and a UUID becomes a string. Property returns false if
+// JMS has no suitable type.
 func Property(v any) (any, bool) {
 	switch v := v.(type) {
 	case uint8:
@@ -61,7 +63,7 @@ func Property(v any) (any, bool) {
 	case wire.UUID:
 		return UUIDText(v), true
 	case wire.Decimal32:
-		return float32(0), true // as ActiveMQ has it: it cannot compute with decimals
+		return float32(0), true // as in ActiveMQ, which cannot convert decimals
 	case wire.Decimal64, wire.Decimal128:
 		return float64(0), true
 	case []byte:
@@ -70,7 +72,7 @@ func Property(v any) (any, bool) {
 	return plain(v, 0)
 }
 
-// quoted writes bytes as a text.
+// quoted formats bytes as a string, with \x escapes for backslashes and unprintable bytes.
 func quoted(b []byte) string {
 	var s strings.Builder
 	for _, c := range b {
@@ -83,7 +85,7 @@ func quoted(b []byte) string {
 	return s.String()
 }
 
-// plain returns a value of a type that JMS and AMQP both have, and reports false for others.
+// plain converts a value whose type exists in both JMS and AMQP. It returns false for other types.
 func plain(v any, depth int) (any, bool) {
 	switch v := v.(type) {
 	case nil, bool, int8, int16, int32, int64, float32, float64, string, []byte:
