@@ -283,7 +283,7 @@ func (t *table) permits(d message.Destination) bool {
 	switch {
 	case d.Kind.IsTemp():
 		return c.Temporary
-	case among(c.Excluded):
+	case among(c.Excluded), broker.IsMigrationQueue(d):
 		return false
 	case among(c.Static):
 		return true

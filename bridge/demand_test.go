@@ -134,6 +134,15 @@ func TestPermits(t *testing.T) {
 	}
 }
 
+func TestMigrationQueuesAreNotForwarded(t *testing.T) {
+	s := tell(func(t *Terms) { t.Static = []message.Destination{queue(">")} })
+	for name, want := range map[string]bool{"Quorate.Migration": false, "Quorate.Migration.Imported": false, "Quorate.Migrations": true} {
+		if got := s.table.permits(queue(name)); got != want {
+			t.Errorf("permits(%s) = %v, want %v", name, got, want)
+		}
+	}
+}
+
 // A subscriber can change its topics between the list at the login and the list that follows the subscription to advisories.
 func TestLaterListReplacesEarlierList(t *testing.T) {
 	s := tell(nil)

@@ -92,7 +92,7 @@ func (d *directory) load(r *reign) {
 }
 
 func (r *reign) policy(d message.Destination) *Policy {
-	if p := r.directory.standard; p != nil {
+	if p := r.directory.standard; p != nil && !IsMigrationQueue(d) {
 		return p
 	}
 	p := r.cfg.Policies.For(d)

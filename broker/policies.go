@@ -90,6 +90,9 @@ func (ps *Policies) uniform() bool {
 
 // entry gives the entry that holds for d, nil if none.
 func (ps *Policies) entry(d message.Destination) *Entry {
+	if IsMigrationQueue(d) {
+		return nil
+	}
 	var best *Entry
 	for i := range ps.Entries {
 		e := &ps.Entries[i]

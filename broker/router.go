@@ -86,7 +86,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 			return nil
 		}
 		b.r.awaitTemp(ctx, d)
-	} else if !back {
+	} else if !back && !IsMigrationQueue(d) {
 		stays, rest, err := b.forward(ctx, op, d, c)
 		if err != nil || !stays {
 			return err

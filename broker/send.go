@@ -98,6 +98,9 @@ func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *T
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.follows(m.Destination.Name):
 		return errorf(KindInvalidDestination, "send", "a message to %s for a consumer of %s", m.Destination, to.spec.Destination)
 	}
+	if err := box.checkNoDrop(m, tx); err != nil {
+		return err
+	}
 	return c.sendTo(sending{msg: m, only: box, failed: failed}, tx, done)
 }
 
@@ -138,7 +141,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if !m.ReplyTo.IsZero() && s.only == nil && c.r.answersStatistics(m.Destination) {
 		return c.answerStatistics(m, done)
 	}
-	if c.r.stamped && s.only == nil {
+	if c.r.stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
 		m = c.r.stamp(m)
 	}
 	if retains(m) {

@@ -400,7 +400,7 @@ func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
 	dir.mu.RLock()
 	defer dir.mu.RUnlock()
 	for name := range dir.queueNames.matching(d.Name) {
-		if box := dir.queues[name]; s.conn.may(access.Read, box.dest) == nil {
+		if box := dir.queues[name]; !IsMigrationQueue(box.dest) && s.conn.may(access.Read, box.dest) == nil {
 			all = append(all, box)
 		}
 	}
@@ -426,7 +426,7 @@ func (s *Subscription) meetTopic(t *topic) {
 func (s *Subscription) watching(d message.Destination) bool {
 	for _, p := range s.pattern {
 		if p.Kind == d.Kind && Match(p.Name, d.Name) {
-			return s.conn.may(access.Read, d) == nil
+			return !IsMigrationQueue(d) && s.conn.may(access.Read, d) == nil
 		}
 	}
 	return false
