@@ -150,16 +150,20 @@ func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *imp
 			im.from.say(im.from.paint.in(yellow, printable(text)))
 		},
 	}
-	im.count("connecting to the broker", 0, 0)
+	const connecting = "connecting to the broker"
+	im.count(connecting, 0, 0)
 	last := 0
 	im.during(ctx, func(seconds float64) string {
 		n := im.sum()
+		if n == last && im.current() != connecting {
+			return fmt.Sprintf("%d of %d messages, waiting for the broker; if its store or a queue is full, its log names the limit", n, im.total)
+		}
 		rate := float64(max(n-last, 0)) / seconds
 		last = n
 		return fmt.Sprintf("%d of %d messages, %.0f/s, %s", n, im.total, rate, im.current())
 	}, func() { r.Places, err = migrate.Import(ctx, o) })
-	if err != nil {
+	if err != nil && !errors.Is(err, migrate.ErrLedgerLost) {
 		return errors.Join(err, errors.New("the import is incomplete. Running it again creates no duplicates"))
 	}
-	return nil
+	return err
 }

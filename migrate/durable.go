@@ -42,6 +42,7 @@ func (m *mover) subscription(ctx context.Context, s *Subscription) error {
 	if err != nil {
 		return errors.Join(err, target.close(ctx))
 	}
+	r.batchLimit = m.batchLimit
 	err = m.drain(ctx, s, r, &writer{link: to, target: target})
 	return errors.Join(err, r.close(ctx), target.close(ctx))
 }
@@ -159,6 +160,7 @@ func (m *mover) copy(ctx context.Context, s *Subscription, r *reader, w *writer,
 	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
 		return err
 	}
+	m.lastBatch = len(fresh)
 	sent := &record{name: newName(), from: r.link.String(), place: s.place(), messages: len(fresh), ids: namesOf(fresh)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {

@@ -110,7 +110,7 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return nil
+	return checkOrigin(ctx, im.to)
 }
 
 // importStore imports one store. A refusal for one place does not stop the others.
@@ -152,7 +152,11 @@ func (im *importer) place(name string, messages int, run func(*Imported) error) 
 	r := &Imported{Place: name, Messages: messages}
 	im.results = append(im.results, r)
 	im.ledger.beginPlace()
+	im.progress(name, 0)
 	err := run(r)
+	if storeFull(err) { // every other destination would also wait for the broker's send timeout and then fail
+		return fmt.Errorf("%s: the broker's store is full: raise its storeUsage or free disk space: %w", name, err)
+	}
 	_, refused := errors.AsType[*peer.Refused](err)
 	if err != nil && (im.lost() || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errRedefined)) {
 		return fmt.Errorf("%s: %w", name, err)

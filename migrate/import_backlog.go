@@ -75,7 +75,7 @@ func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys [
 		s.result.Imported += len(all)
 		s.im.progress(s.result.Place, len(all))
 		return nil
-	case !refused || len(all) == 0 || !s.independent && !tooLarge(refusal) || s.im.lost():
+	case !refused || len(all) == 0 || !s.independent && !tooLarge(refusal) || storeFull(err) || s.im.lost():
 		return err
 	case len(all) == 1 && s.independent:
 		s.refuse(all[0].Message, err)
@@ -91,9 +91,21 @@ func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys [
 	return s.send(ctx, all[half:], keys[firstKeys:])
 }
 
+// Parts of the broker's error messages. OpenWire has one exception class for all limits, so only the text distinguishes them.
+const (
+	sizeLimitText = "the limit for one " // followed by "message" or "transaction"
+	storeFullText = "Persistent store is Full"
+)
+
 // tooLarge reports whether a transaction, a message or a frame exceeds the broker's size limit.
 func tooLarge(r *peer.Refused) bool {
-	return strings.Contains(r.Message, "the limit for one ") || strings.Contains(r.Message, errTooLong.Error())
+	return strings.Contains(r.Message, sizeLimitText) || strings.Contains(r.Message, errTooLong.Error())
+}
+
+// storeFull reports whether the broker has refused a message because its store is full.
+func storeFull(err error) bool {
+	r, refused := errors.AsType[*peer.Refused](err)
+	return refused && strings.Contains(r.Message, storeFullText)
 }
 
 // refuse notes the first independent message that cannot be imported.

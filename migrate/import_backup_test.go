@@ -43,5 +43,8 @@ func TestImportOfAnOlderBackup(t *testing.T) {
 
 	other, _, _ := recorded(t, "kahadb-6.1.8-stop")
 	other.To = o.To
+	for _, s := range other.Stores {
+		s.Branches = nil // their XA ids equal those of the branches that are already prepared
+	}
 	imports(t, other) // the store of another broker
 }

@@ -20,19 +20,22 @@ func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) 
 	if b.ID.FormatID == format {
 		return im.interruptedBatch(ctx, b, r)
 	}
-	key := content.NewKey("branch", fmt.Sprint(b.ID.FormatID), b.ID.GlobalTransactionID, b.ID.BranchQualifier)
+	keys, err := im.branchKeys(b)
+	if err != nil {
+		return err
+	}
 	count := &r.Before
 	switch {
-	case im.ledger.has(key):
+	case slices.ContainsFunc(keys, im.ledger.has): // a damaged copy of the store may have only some of the messages
 	case im.superseded:
 		count = &r.Outdated
 	default:
-		ours, others, err := im.to.prepared(ctx)
-		if err == nil && !slices.ContainsFunc(append(ours, others...), func(x *wire.XATransactionID) bool { return *x == b.ID }) {
-			count, err = &r.Imported, im.prepareBranch(ctx, b)
+		prepared, err := im.prepareOnce(ctx, b, keys[0], r.Place)
+		if prepared {
+			count = &r.Imported
 		}
 		if err == nil {
-			err = im.ledger.write(ctx, &writer{link: im.to}, r.Place, nil, []content.Key{key})
+			err = im.ledger.write(ctx, &writer{link: im.to}, r.Place, nil, keys)
 		}
 		if err != nil {
 			return err
@@ -41,6 +44,44 @@ func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) 
 	*count = r.Messages
 	im.progress(r.Place, r.Messages)
 	return nil
+}
+
+// branchKeys returns at least one key for a branch. The keys depend on its messages, because branches in
+// different stores can have the same XA id.
+func (im *importer) branchKeys(b *content.Branch) (keys []content.Key, err error) {
+	id := content.NewKey("branch", fmt.Sprint(b.ID.FormatID), b.ID.GlobalTransactionID, b.ID.BranchQualifier)
+	for _, op := range slices.Concat(b.Acks, b.Sends) {
+		m, err := im.read(op.Message)
+		if err != nil {
+			return nil, err
+		}
+		key := content.KeyOf(op.Target, m)
+		keys = append(keys, content.NewKey("branch message", string(id[:]), string(key[:])))
+	}
+	if len(keys) == 0 {
+		keys = append(keys, id)
+	}
+	return keys, nil
+}
+
+// prepareOnce prepares a branch and reports true, unless an interrupted import has already prepared it. A ledger
+// record that precedes the prepare distinguishes that case from another branch with the same XA id.
+func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key content.Key, place string) (bool, error) {
+	begun := content.NewKey("branch begun", string(key[:]))
+	_, existing, err := im.to.prepared(ctx)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(existing, func(x *wire.XATransactionID) bool { return *x == b.ID }) {
+		if im.ledger.has(begun) {
+			return false, nil
+		}
+		return false, &peer.Refused{Message: "the broker has another prepared branch with this XA id: commit or roll back that branch, and run this again"}
+	}
+	if err := im.ledger.write(ctx, &writer{link: im.to}, place, nil, []content.Key{begun}); err != nil {
+		return false, err
+	}
+	return true, im.prepareBranch(ctx, b)
 }
 
 // A branchWork is a branch that is being repeated.

@@ -62,6 +62,18 @@ func readLedger(ctx context.Context, l *link) (*ledger, error) {
 	return g, nil
 }
 
+// checkOrigin returns an error if the ledger has lost its origin record, which a consumer or a purge removes first.
+func checkOrigin(ctx context.Context, l *link) error {
+	n, err := l.browse(ctx, ledgerQueue, "place = '"+originPlace+"'")
+	if err == nil && n == 0 {
+		err = fmt.Errorf("%w: a consumer or an operator has removed records from the queue %s during the import", ErrLedgerLost, Ledger)
+	}
+	return err
+}
+
+// ErrLedgerLost means that [Ledger] lost records during an import.
+var ErrLedgerLost = errors.New("another run would import messages a second time")
+
 func (g *ledger) browse(ctx context.Context, l *link, last string) error {
 	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, PrefetchSize: 20, Browser: true})
 	if err != nil {

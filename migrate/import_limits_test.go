@@ -1,9 +1,11 @@
 package migrate_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -88,6 +90,96 @@ func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	}
 	if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
 		t.Errorf("the queue has %q", got)
+	}
+}
+
+func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
+	t.Parallel()
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sized(1)}
+	_, err := migrate.Import(t.Context(), o.Interrupted(func(string) error {
+		drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}})
+		return nil
+	}))
+	if !errors.Is(err, migrate.ErrLedgerLost) {
+		t.Errorf("got %v, want %v", err, migrate.ErrLedgerLost)
+	}
+}
+
+// A bridge that forwards all queues is a consumer of ">".
+func TestWildcardConsumersSkipTheLedger(t *testing.T) {
+	t.Parallel()
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sized(1, 1)}
+	all := wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: ">"}}
+	c := oldstore.Connect(t, o.To.URL, "")
+	defer c.Close()
+	if got := c.Drain(&all, func() { imports(t, o) }); len(got) != 2 {
+		t.Errorf("a consumer that is older than the ledger received %d messages, want 2", len(got))
+	}
+	if got := c.Drain(&all, nil); len(got) != 0 {
+		t.Errorf("a consumer that is newer than the ledger received %d messages, want 0", len(got))
+	}
+	if again := imports(t, o); again.Before != 2 {
+		t.Errorf("the second run returned %+v", again)
+	}
+}
+
+func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		messages, bytes int64
+		problem         string
+	}{{2, 0, "maxQueueMessages of 2"}, {0, 25_000, "maxQueueBytes of 25000"}, {3, 40_000, ""}} {
+		p := broker.DefaultPolicy()
+		p.Overflow, p.QueueMessages, p.QueueBytes = broker.OverflowDropOldest, c.messages, c.bytes
+		cfg := broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(10_000, 10_000, 10_000)}
+		for range 3 { // the ledger outgrows the limit, which must not apply to it
+			results, err := migrate.Import(t.Context(), o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := results[0]; r.Complete() != (c.problem == "") || !strings.Contains(r.Problem, c.problem) {
+				t.Errorf("got %+v, want the problem %q", r, c.problem)
+			}
+		}
+		if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); (got == "1 2 3") != (c.problem == "") || got != "" && c.problem != "" {
+			t.Errorf("with the problem %q the queue has %q", c.problem, got)
+		}
+	}
+}
+
+func TestImportOfBranchesWithEqualIDs(t *testing.T) {
+	t.Parallel()
+	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	sending := func(number int64) migrate.ImportOptions {
+		sends := []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: number}}}
+		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numbered{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
+	}
+	manager := oldstore.Connect(t, to.URL, "")
+	defer manager.Close()
+	imports(t, sending(1))
+	if results, err := migrate.Import(t.Context(), sending(2)); err != nil || !strings.Contains(results[0].Problem, "another prepared branch") {
+		t.Fatalf("while the first branch is prepared: %v, %+v", err, results)
+	}
+	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
+	imports(t, sending(2))
+	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
+	if again := imports(t, sending(1)); again.Before != 1 {
+		t.Errorf("the second run of the first store returned %+v", again)
+	}
+	if got := drained(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
+		t.Errorf("the queue has %q", got)
+	}
+}
+
+func TestImportStopsAtAFullStore(t *testing.T) {
+	t.Parallel()
+	cfg := broker.Config{Room: func() broker.Room { return broker.Room{Store: 1 << 20, Temp: 1 << 30} }}
+	cfg.Limits.SendTimeout = time.Millisecond
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(4 << 20)}
+	if _, err := migrate.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "raise its storeUsage") {
+		t.Errorf("got %v, want an error that names storeUsage", err)
 	}
 }
 

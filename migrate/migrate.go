@@ -63,6 +63,9 @@ type mover struct {
 	arrived  int             // messages that the new broker has confirmed, those of an interrupted command included
 	taken    int             // messages that the old broker has given away, likewise
 	soon     int             // scheduled messages that the old broker is about to deliver
+
+	batchLimit int // see batch.limit; splitting lowers it
+	lastBatch  int // the number of messages in the batch that was sent last
 }
 
 func (m *mover) count(place string, messages, bytes int) {
@@ -304,7 +307,7 @@ func (m *mover) pass(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.goOn("scheduled messages", m.schedule(ctx)); err != nil {
+	if err := m.goOn("scheduled messages", m.splitting(func() error { return m.schedule(ctx) })); err != nil {
 		return err
 	}
 	queues, err := m.inMoveOrder(ctx, m.plan.Queues)
@@ -315,7 +318,7 @@ func (m *mover) pass(ctx context.Context) error {
 		err := errForwarded
 		if !m.circular[q.Name] && !m.forwardedBack(there, q.Name) {
 			if err = m.create(ctx, there, q); err == nil {
-				err = m.queue(ctx, q)
+				err = m.splitting(func() error { return m.queue(ctx, q) })
 			}
 			m.circular[q.Name] = errors.Is(err, errForwarded)
 		}
@@ -332,7 +335,7 @@ func (m *mover) subscriptions(ctx context.Context, set []*Subscription) error {
 		return m.together(ctx, set)
 	}
 	for _, s := range set {
-		if err := m.goOn(s.place(), m.subscription(ctx, s)); err != nil {
+		if err := m.goOn(s.place(), m.splitting(func() error { return m.subscription(ctx, s) })); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,7 @@ func (m *mover) queue(ctx context.Context, q *Queue) error {
 	if err != nil {
 		return err
 	}
+	r.batchLimit = m.batchLimit
 	w := &writer{link: m.to, queue: place, history: &m.history, unmarked: m.plan.unmarked}
 	over := time.Now().Add(cmp.Or(m.opt.turn, turn))
 	for {
@@ -62,6 +63,7 @@ func (m *mover) batch(ctx context.Context, r *reader, w *writer, b *batch) error
 	if err := m.checkFanOut(ctx, w, b.all); err != nil {
 		return err
 	}
+	m.lastBatch = len(b.all)
 	place, x := shown(r.info.Destination), newBranch(m.to)
 	arrived := &record{name: x.GlobalTransactionID, from: m.from.String(), place: place, messages: len(b.all)}
 	if err := m.from.prepare(ctx, x, r.acknowledge(b.all, x)); err != nil {

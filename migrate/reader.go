@@ -11,6 +11,8 @@ type reader struct {
 	link  *link
 	info  *wire.ConsumerInfo
 	inbox []*wire.MessageDispatch // what came and was not looked at; the link's lock guards it
+
+	batchLimit int // see batch.limit
 }
 
 // read begins to consume.

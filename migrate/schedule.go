@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ func (m *mover) schedule(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.batchLimit = m.batchLimit
 	for err == nil {
 		// What an interruption has left is there at first.
 		if err = m.enter(ctx, r); err != nil {
@@ -84,9 +86,11 @@ func (m *mover) browse(ctx context.Context) (some []*job, err error) {
 func (m *mover) chooseJobs(list func(func(*job)) error) (some []*job, err error) {
 	m.soon, m.listed = 0, map[string]bool{}
 	shared, excluded, due := false, map[string]bool{}, map[string]bool{}
+	bytes := 0
 	choose := func(j *job) {
-		if some = append(some, j); len(some) > mostWindow/2 {
-			some = some[1:]
+		some, bytes = append(some, j), bytes+weight(j.shown)
+		for len(some) > mostWindow/2 || len(some) > 1 && bytes > cmp.Or(m.batchLimit, batchBytes) {
+			some, bytes = some[1:], bytes-weight(some[0].shown)
 		}
 	}
 	err = list(func(j *job) {
@@ -104,7 +108,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (some []*job, err error)
 	if err != nil || !shared {
 		return some, err
 	}
-	some = nil
+	some, bytes = nil, 0
 	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
 	err = list(func(j *job) {
 		switch {
@@ -176,6 +180,7 @@ func (l *link) manage(ctx context.Context, reply *wire.Destination, what ...wire
 // hold copies scheduled messages into the queue, the last one first. While they have the number of their
 // job they are not scheduled anew, and without an expiration and a time stamp they do not expire there: see record.message.
 func (m *mover) hold(ctx context.Context, some []*job) error {
+	m.lastBatch = len(some)
 	if err := m.checkImportedJobs(some); err != nil {
 		return err
 	}
@@ -215,6 +220,7 @@ func (m *mover) enter(ctx context.Context, r *reader) error {
 		if err != nil || len(b.all) == 0 {
 			return err
 		}
+		m.lastBatch = len(b.all)
 		jobs, moved := make([]*job, len(b.all)), 0
 		for i, d := range b.all {
 			if jobs[i], err = readJob(d.Message); err != nil {

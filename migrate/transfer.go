@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -21,6 +22,7 @@ const (
 type batch struct {
 	all   []*wire.MessageDispatch
 	bytes int
+	limit int // in bytes; 0 means batchBytes
 }
 
 // weight is about what a message takes.
@@ -31,12 +33,14 @@ func (b *batch) add(d *wire.MessageDispatch) {
 	b.bytes += weight(d.Message)
 }
 
-func (b *batch) full() bool { return len(b.all) >= mostWindow/2 || b.bytes >= batchBytes }
+func (b *batch) full() bool {
+	return len(b.all) >= mostWindow/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
+}
 
 // gather returns the next messages of a reader that has acknowledged all before them. None means
 // that there is nothing for it.
 func (r *reader) gather(ctx context.Context) (*batch, error) {
-	b := &batch{}
+	b := &batch{limit: r.batchLimit}
 	for {
 		before := len(b.all)
 		for !b.full() {
@@ -60,6 +64,19 @@ func (r *reader) gather(ctx context.Context) (*batch, error) {
 		if err := r.prefetch(ctx, max(r.info.PrefetchSize, firstWindow)); err != nil {
 			return nil, err
 		}
+	}
+}
+
+// splitting calls move, and calls it again with smaller batches while the new broker refuses a batch for its
+// transactionLimit. The size shrinks quickly, because each refused batch of a queue counts as a redelivery.
+func (m *mover) splitting(move func() error) error {
+	for {
+		err := move()
+		refusal, refused := errors.AsType[*peer.Refused](err)
+		if !refused || !strings.Contains(refusal.Message, sizeLimitText+"transaction") || m.lastBatch < 2 || m.batchLimit == 1 || m.lost() {
+			return err
+		}
+		m.batchLimit = max(cmp.Or(m.batchLimit, batchBytes)/16, 1)
 	}
 }
 

@@ -1,0 +1,54 @@
+package migrate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+func TestMoveBelowASmallTransactionLimit(t *testing.T) {
+	t.Parallel()
+	var want []string
+	for i := range 12 {
+		want = append(want, fmt.Sprint(i, strings.Repeat(" ", 200<<10)))
+	}
+	for _, kind := range []string{"queue", "subscription", "schedule"} {
+		cfg := broker.Config{Name: "new"}
+		cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
+		from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+		info := wire.ConsumerInfo{Destination: queue("orders")}
+		var properties []wire.Property
+		switch kind {
+		case "subscription":
+			info = wire.ConsumerInfo{Destination: topic("news"), SubscriptionName: "audit"}
+			app := from.client("app")
+			from.take(app, new(info))
+			app.leave()
+		case "schedule":
+			properties = []wire.Property{{Name: propDelay, Value: int64(3_600_000)}}
+		}
+		for _, body := range want {
+			from.send(text(info.Destination, body, properties...))
+		}
+		for wait := limited(t); ; { // the broker may not have noticed yet that the subscriber has disconnected
+			plan := move(t, Options{From: from.Broker, To: to.Broker})
+			if len(plan.Left) == 0 {
+				break
+			}
+			if !strings.Contains(plan.Left[0].Why, errInUse.Error()) || wait.Err() != nil {
+				t.Fatalf("%s: not moved: %+v", kind, plan.Left)
+			}
+		}
+		if kind != "schedule" {
+			if got := to.texts(to.client("app"), &info); !slices.Equal(got, want) {
+				t.Errorf("%s: the %d moved messages differ from the %d sent ones", kind, len(got), len(want))
+			}
+		} else if plan, err := Survey(limited(t), Options{From: to.Broker}); err != nil || plan.Scheduled != len(want) {
+			t.Errorf("schedule: %v, %+v; want %d scheduled messages", err, plan, len(want))
+		}
+	}
+}
