@@ -164,21 +164,46 @@ func (c storeCase) write(t *testing.T) (data, inventory string) {
 	}
 	inventory = c.delivered(t, c.version, reference)
 	if c.version == "5.15.3" && strings.HasSuffix(c.format, "kahadb") {
-		// 5.15.3 takes "does not match the selector" for an acknowledgement of all earlier messages.
-		// Later versions deliver those from the same files.
-		section := regexp.MustCompile(`subscription "even".*\n( .*\n)*`)
-		inventory = section.ReplaceAllLiteralString(inventory, section.FindString(c.delivered(t, "5.18.3", copyOf(t, data))))
+		inventory = addLostMessages(t, inventory, c.delivered(t, "5.18.3", copyOf(t, data)))
 	}
 	return data, inventory
+}
+
+// addLostMessages corrects the inventory of a KahaDB of 5.15.3 with the inventory that 5.18.3 delivers from the same
+// files. 5.15.3 loses pending messages of durable subscriptions in two ways:
+//
+//   - It treats a message that does not match the selector as an acknowledgement of all earlier messages ("even").
+//   - At startup it replays the journal from the oldest prepared branch, and each replayed acknowledgement lowers the
+//     message's reference count a second time. It thus deletes messages that only one of two subscriptions has
+//     acknowledged ("wild:card").
+func addLostMessages(t *testing.T, inventory, reference string) string {
+	section := func(name string) *regexp.Regexp { return regexp.MustCompile(`subscription "` + name + `".*\n( .*\n)*`) }
+	even, wildcard := section("even"), section("wild:card")
+	pendingElsewhere := even.FindString(reference) + section("all").FindString(reference)
+	delivered, lost := wildcard.FindString(inventory), 0
+	var expected strings.Builder
+	for line := range strings.Lines(wildcard.FindString(reference)) {
+		if strings.Contains(delivered, line) || strings.Contains(pendingElsewhere, " "+strings.Fields(line)[0]+" ") {
+			expected.WriteString(line)
+		} else {
+			lost++
+		}
+	}
+	if t.Logf("5.15.3 has lost %d messages of the wildcard subscription", lost); delivered != expected.String() {
+		t.Error("the wildcard subscription differs between 5.15.3 and 5.18.3 in messages that no other subscription has acknowledged")
+	}
+	inventory = even.ReplaceAllLiteralString(inventory, even.FindString(reference))
+	return wildcard.ReplaceAllLiteralString(inventory, wildcard.FindString(reference))
 }
 
 func (c storeCase) delivered(t *testing.T, version, dir string) string {
 	a := startActiveMQ(t, version, "serve", c.format, dir, 0)
 	defer a.kill()
-	if !strings.HasPrefix(c.format, "leveldb") {
+	if version != "5.15.3" || c.format == "kahadb" {
 		return oldstore.Inventory(t, a.url)
 	}
-	// Without a restart, LevelDB does not deliver all messages of a recovered branch that has ended.
+	// Without a restart, LevelDB does not deliver all messages of a recovered branch that has ended. Neither does
+	// the mKahaDB of 5.15.3: it releases the acknowledged messages of a branch only in the store that it recovered first.
 	return oldstore.RestartedInventory(t, a.url, func() string {
 		_, err := a.input.Write([]byte{'\n'})
 		check(t, err)
