@@ -14,7 +14,7 @@ func TestBlockedLine(t *testing.T) {
 		c := newTextConn(t)
 		c.send(t, "a1", "a2!", "b1", "a3", "b2!", "a4", "c1", "b3")
 		if got := c.handledSoFar(); got != "a1 b1 c1" {
-			t.Errorf("%q was handled while two lines are held back", got)
+			t.Errorf("handled %q while two lines are blocked", got)
 		}
 		close(c.unblock)
 		got := strings.Fields(c.handledSoFar())
@@ -26,7 +26,7 @@ func TestBlockedLine(t *testing.T) {
 				}
 			}
 			if want := map[string]string{"a": "a1 a2! a3 a4", "b": "b1 b2! b3", "c": "c1"}[line]; strings.Join(own, " ") != want {
-				t.Errorf("got %q of a line with %q", own, want)
+				t.Errorf("line handled %q, want %q", own, want)
 			}
 		}
 		if c.Turns.Blocked() {
@@ -54,7 +54,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 			}
 		}()
 		if synctest.Wait(); left < sharedLimit/Waiting/2 || left > sharedLimit/Waiting {
-			t.Errorf("%d MB wait behind a request", left)
+			t.Errorf("%d MB were queued behind a blocked request", left)
 		}
 		wait(small, Waiting/2) // blocks forever if another connection has taken this connection's own allowance
 		large.End(nil)
@@ -62,7 +62,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 		close(large.unblock)
 		close(small.unblock)
 		if synctest.Wait(); sharedUsed.Load() != 0 {
-			t.Errorf("%d bytes stay in use", sharedUsed.Load())
+			t.Errorf("%d bytes were not released", sharedUsed.Load())
 		}
 	})
 }
@@ -82,20 +82,20 @@ func TestSharedLimitIsReleased(t *testing.T) {
 		wait(large, 1)
 		wait(large, sharedLimit-overhead)
 		wait(small, 1)
-		room := make(chan struct{})
+		queued := make(chan struct{})
 		go func() {
 			wait(small, Waiting)
-			close(room)
+			close(queued)
 		}()
 		synctest.Wait()
 		select {
-		case <-room:
-			t.Error("there was room")
+		case <-queued:
+			t.Error("the request was queued although the shared limit was reached")
 		default:
 		}
 		large.End(nil)
 		close(large.unblock)
-		<-room
+		<-queued
 		close(small.unblock)
 	})
 }
@@ -107,10 +107,10 @@ func TestAfterTheEnd(t *testing.T) {
 		c := newTextConn(t)
 		c.send(t, "a!", "a2")
 		c.End(nil)
-		c.Turns.Do(c.line["a"], 0, func() { t.Error("two goroutines are in a line") })
+		c.Turns.Do(c.line["a"], 0, func() { t.Error("a request was handled after End") })
 		close(c.unblock)
 		if got := c.handledSoFar(); got != "a!" || c.hungUp.Load() == 0 {
-			t.Errorf("got %q, and the broker was told %d times", got, c.hungUp.Load())
+			t.Errorf("handled %q, HangUp was called %d times", got, c.hungUp.Load())
 		}
 	})
 }
@@ -136,7 +136,7 @@ func TestHeldCallbackRace(t *testing.T) {
 		turns.Do(l, 0, func() { <-through })
 		synctest.Wait()
 		if busy {
-			t.Error("the line is held back for ever")
+			t.Error("the line stays blocked forever")
 		}
 	})
 }

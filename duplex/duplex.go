@@ -41,9 +41,9 @@ const (
 
 // Reasons for closing a connection.
 var (
-	ErrOver    = errors.New("the conversation is over") // no more output follows
-	ErrStopped = errors.New("the client took nothing for longer than soWriteTimeout")
-	ErrGone    = errors.New("the client has gone without a farewell")
+	ErrOver    = errors.New("the connection is closed") // no more output follows
+	ErrStopped = errors.New("the client did not read any data within soWriteTimeout")
+	ErrGone    = errors.New("the client closed the connection without a clean disconnect")
 )
 
 // A Speaker is the protocol handler of a connection. It encodes output items of type T. Only the
@@ -92,7 +92,7 @@ type Conn[T any] struct {
 	Queue       []T
 	Owed        int  // number of pending responses that are not yet written
 	Ending      bool // the final item is queued, and no more requests are handled
-	Broken      bool // writing has stopped for good
+	Broken      bool // writing has stopped permanently
 	linger      bool // the final item is written, and the client has time to read it
 	dismissed   bool // the final item does not wait for the lease; see Dismiss
 	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection

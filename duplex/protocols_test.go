@@ -143,7 +143,7 @@ var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 	"idle": func(_ *solo.Node, c *pipePair, p protocol) {
 		go io.Copy(io.Discard, c)
 	},
-	"while a message is held back": func(n *solo.Node, c *pipePair, p protocol) {
+	"while a message is blocked": func(n *solo.Node, c *pipePair, p protocol) {
 		go io.Copy(io.Discard, c)
 		n.Hold(true, false)
 		go c.Write(bytes.Join([][]byte{p.send(strings.Repeat("x", 3000)), p.send(strings.Repeat("x", 3000)), p.send("x")}, nil))
@@ -159,13 +159,13 @@ var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 	},
 }
 
-const halfClose = "the client closes half"
+const halfClose = "the client half-closes"
 
 // ends are the ways in which a connection can close.
 var ends = map[string]func(n *solo.Node, c *pipePair){
-	"the client goes":  func(_ *solo.Node, c *pipePair) { c.Close() },
-	halfClose:          func(_ *solo.Node, c *pipePair) { c.CloseWrite() },
-	"the master loses": func(n *solo.Node, _ *pipePair) { n.Broker.Stop(broker.ErrNotMaster) },
+	"the client disconnects": func(_ *solo.Node, c *pipePair) { c.Close() },
+	halfClose:                func(_ *solo.Node, c *pipePair) { c.CloseWrite() },
+	"the master steps down":  func(n *solo.Node, _ *pipePair) { n.Broker.Stop(broker.ErrNotMaster) },
 }
 
 // TestEnds closes a connection in every way and in every phase. synctest fails the test if a
@@ -216,7 +216,7 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 				}()
 				go client.Write(p.login)
 				synctest.Wait()
-				phases["while a message is held back"](n, client, p)
+				phases["while a message is blocked"](n, client, p)
 				time.Sleep(time.Second) // virtual time; all input has been read afterwards
 				client.Close()
 				synctest.Wait()
@@ -224,7 +224,7 @@ func TestQueuedRequestsSurviveDisconnect(t *testing.T) {
 				<-done
 				synctest.Wait()
 				if got, _, err := n.Broker.Count(t.Context(), "q", broker.Question{}); got != 3 || err != nil {
-					t.Errorf("%d of 3 messages are there: %v", got, err)
+					t.Errorf("%d of 3 messages were stored: %v", got, err)
 				}
 			})
 		})
@@ -265,7 +265,7 @@ func TestHalfClosed(t *testing.T) {
 				n.Hold(false, false)
 				<-done
 				if synctest.Wait(); got.Load() == before {
-					t.Error("there was no answer")
+					t.Error("the client received no response")
 				}
 			})
 		})

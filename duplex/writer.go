@@ -141,7 +141,7 @@ func (c *Conn[T]) writeFailed(err error) {
 	}
 }
 
-var errDismissed = errors.New("the client is told to go")
+var errDismissed = errors.New("the client is being disconnected")
 
 // dismiss drops the output that needs the lease, and writes the final item if the batch contains
 // it.

@@ -17,7 +17,7 @@ func TestQueuesOfAllLengths(t *testing.T) {
 		read := func(n int) {
 			for range n {
 				if s := c.receive(t); s != fmt.Sprintf("%01000d", got) {
-					t.Fatalf("got %.20q at place %d", s, got)
+					t.Fatalf("got %.20q at position %d", s, got)
 				}
 				got++
 			}
@@ -47,7 +47,7 @@ func TestLastItem(t *testing.T) {
 		}
 		synctest.Wait()
 		if c.hungUp.Load() == 0 {
-			t.Error("the client may hear of the end before the broker does")
+			t.Error("HangUp was not called before the final item was written")
 		}
 		if got := c.receive(t); got != "last" {
 			t.Errorf("got %q", got)
@@ -94,7 +94,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			}
 		})
 		if synctest.Wait(); asked != limit {
-			t.Errorf("%d answers wait, %d are allowed", asked, limit)
+			t.Errorf("%d responses are pending, want %d", asked, limit)
 		}
 		for range 10 * limit {
 			c.receive(t)

@@ -19,7 +19,7 @@ var ackResults = [...]broker.Result{
 // acknowledge handles all kinds of acknowledgement.
 func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck) {
 	if int(a.AckType) >= len(ackResults) {
-		c.answer(r, invalid("an acknowledgement of type %d", a.AckType))
+		c.answer(r, invalid("unknown acknowledgement type %d", a.AckType))
 		return
 	}
 	result := ackResults[a.AckType]
@@ -36,7 +36,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 		// The messages were delivered on an earlier connection and will be redelivered. A
 		// transaction that acknowledges them must not commit.
 		if tx != nil {
-			tx.Fail(invalid("consumer %v acknowledged messages that it did not get on this connection", a.ConsumerID))
+			tx.Fail(invalid("consumer %v acknowledged messages that were not delivered to it on this connection", a.ConsumerID))
 		}
 		c.answer(r, nil)
 	}
@@ -79,7 +79,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	case a.AckType == wire.AckPoison && a.MessageCount == 1:
 		k.clearSuspect(set.last)
 	case set.incomplete && tx != nil:
-		tx.Fail(invalid("consumer %v acknowledged %d messages, and does not hold all of them", a.ConsumerID, a.MessageCount))
+		tx.Fail(invalid("consumer %v acknowledged %d messages, but not all of them are assigned to it", a.ConsumerID, a.MessageCount))
 		set = ackSet{}
 	}
 	if n := len(set.list) - 1; n >= 0 { // the last call carries the response

@@ -42,7 +42,7 @@ func TestRangesAgainstModel(t *testing.T) {
 			r := ackRange{first: c.seen[0], last: c.seen[len(c.seen)-1], count: len(c.seen) + missing, ambiguous: ambiguous}
 			res := r.resolve(held, c.byPriority)
 			if res.reordered && !c.byPriority {
-				t.Fatalf("seed %d: a client that keeps the order is taken for one that sorts", seed)
+				t.Fatalf("seed %d: an in-order client was classified as sorting by priority", seed)
 			}
 			for _, u := range res.covered {
 				if !acked[u.ID] {
@@ -71,7 +71,7 @@ func TestRangesAgainstModel(t *testing.T) {
 			acknowledge()
 		}
 		if len(held) > 0 {
-			t.Fatalf("seed %d: %v are left", seed, held)
+			t.Fatalf("seed %d: deliveries %v remain unacknowledged", seed, held)
 		}
 	}
 }

@@ -182,7 +182,7 @@ func TestStrayConfirmation(t *testing.T) {
 		p.finish(3, wire.CommitOnePhase)
 		resent := p.receive("2+")
 		if was, replayed := now[1].Message.MessageID, resent[0].Message.MessageID; replayed.TextView != was.String() || keyOf(replayed) == keyOf(was) {
-			t.Errorf("the message %+v comes again as %+v", was, replayed)
+			t.Errorf("message %+v was redelivered as %+v, want a new identity with the same JMSMessageID", was, replayed)
 		}
 		p.mustSucceed(duplicateAck(resent[0]))
 		p.ackEach(4, p.receive("2+")...)

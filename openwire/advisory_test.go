@@ -41,7 +41,7 @@ func TestAdvisoriesHaveBodies(t *testing.T) {
 	check := func(got wire.Data, ok bool) {
 		t.Helper()
 		if !ok {
-			t.Errorf("the advisory has %+v", got)
+			t.Errorf("unexpected advisory structure %+v", got)
 		}
 	}
 
@@ -100,6 +100,6 @@ func TestAdvisoryFromDisk(t *testing.T) {
 	}
 	m.Type = "mine"
 	if d := advisoryStructure(m); d != nil {
-		t.Errorf("an application's message has %+v", d)
+		t.Errorf("an application message got the advisory structure %+v", d)
 	}
 }

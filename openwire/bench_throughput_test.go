@@ -62,7 +62,7 @@ func BenchmarkPassing(b *testing.B) {
 			}
 			wait := func() {
 				if _, err := fmt.Fscanln(out); err != nil {
-					b.Fatal("the clients say nothing: ", err)
+					b.Fatal("no output from the client process: ", err)
 				}
 			}
 			wait()

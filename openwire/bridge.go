@@ -40,9 +40,9 @@ func (c *connection) logBridgeConnected() {
 	if c.bridge == "" || c.opt.Inner {
 		return
 	}
-	c.opt.Logger.Info("A broker of a network has connected", "broker", c.bridge, "client", c.clientID, "remote", c.remote)
+	c.opt.Logger.Info("A remote broker has connected through a network bridge", "broker", c.bridge, "client", c.clientID, "remote", c.remote)
 	if c.duplex {
-		c.opt.Logger.Warn("A broker wants messages forwarded to it, too (duplex), which only this one's own <networkConnector duplex=\"true\"> does: it needs that, or clients there", "broker", c.bridge, "remote", c.remote)
+		c.opt.Logger.Warn("A remote broker requested a duplex bridge, but will receive no messages over it: add a <networkConnector duplex=\"true\"> to this broker, or connect the consumers to this broker", "broker", c.bridge, "remote", c.remote)
 	}
 }
 

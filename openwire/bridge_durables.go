@@ -103,7 +103,7 @@ func (c *connection) sendDurables() {
 		}
 	}
 	if len(list) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions
-		c.opt.Logger.Warn("There are too many durable subscriptions to list them for another broker: it learns of each when its subscriber connects",
+		c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
 			"broker", c.bridge, "subscriptions", len(list), "limit", math.MaxInt16)
 		return
 	}

@@ -78,7 +78,7 @@ func TestMessageForOneConsumer(t *testing.T) {
 	subscribe(a, 10)
 	a.receive("for a+3", "for both")
 
-	m = a.message("q", "for nobody")
+	m = a.message("q", "for a foreign consumer")
 	m.TargetConsumerID = &wire.ConsumerID{ConnectionID: "b", SessionID: 1, Value: 10}
 	a.mustFail(m)
 }

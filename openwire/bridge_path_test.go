@@ -39,7 +39,7 @@ func TestBridgeFilter(t *testing.T) {
 			return formatPath(c.path)
 		})
 		if got != c.want {
-			t.Errorf("through %s with a limit of %d: %v\n%s", formatPath(c.path), c.ttl, got, text)
+			t.Errorf("path %s with hop limit %d: selector returned %v\n%s", formatPath(c.path), c.ttl, got, text)
 		}
 	}
 }
@@ -59,9 +59,9 @@ func TestBrokerPath(t *testing.T) {
 		BrokerPath: pathOf("x"), Selector: "JMSActiveMQBrokerPath = '[a, b]'"})
 	got := c.receive("1")[0].Message
 	if formatPath(got.BrokerPath) != "[a, b]" || got.Properties != nil {
-		t.Errorf("the message came through %s, with properties %q", formatPath(got.BrokerPath), got.Properties)
+		t.Errorf("the message has broker path %s and properties %q", formatPath(got.BrokerPath), got.Properties)
 	}
 	if info, ok := p.next().Message.DataStructure.(*wire.ConsumerInfo); !ok || formatPath(info.BrokerPath) != "[x]" || !info.NetworkSubscription {
-		t.Errorf("the advisory says %+v", info)
+		t.Errorf("unexpected advisory structure %+v", info)
 	}
 }

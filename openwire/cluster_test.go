@@ -26,6 +26,6 @@ func TestClusterAddresses(t *testing.T) {
 	}
 	other.mustSucceed(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: "other", Value: 1}})
 	if len(other.queued) > 0 {
-		t.Errorf("a client that did not ask was told %+v", other.queued)
+		t.Errorf("a client that is not manageable received %+v", other.queued)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func TestLogin(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{Login: func(user, password, _ string) (string, error) {
 		if password != "secret" {
-			return "", errors.New("the password is wrong, but nobody is told")
+			return "", errors.New("wrong password; the client must not see this text")
 		}
 		return user, nil
 	}})
@@ -26,11 +26,11 @@ func TestLogin(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 	if d, err := p.read(); err != io.EOF {
-		t.Errorf("after the refusal came %v, %v", d, err)
+		t.Errorf("got %v, %v after the refused login, want EOF", d, err)
 	}
 	dial(t, address, wire.Options{}).mustSucceed(info("c2", "secret"))
 	if e := dial(t, address, wire.Options{}).mustFail(info("c3", "secret")); e.Class != "javax.jms.InvalidClientIDException" {
-		t.Errorf("the client id of another connection: %+v", e)
+		t.Errorf("login with a client id in use: %+v", e)
 	}
 	if e := dial(t, address, wire.Options{}).mustFail(&wire.SessionInfo{}); !strings.Contains(e.Message, "before the ConnectionInfo") {
 		t.Errorf("a session before the login: %+v", e)
@@ -77,7 +77,7 @@ func TestAcknowledgements(t *testing.T) {
 	p.consume("ActiveMQ.DLQ", 3, 10)
 	dead := p.receive("4")[0].Message
 	if m, err := wire.DecodeMap(dead.Properties); err != nil || !strings.Contains(propertiesText(m), "too often") {
-		t.Errorf("the dead letter has %v, %v", m, err)
+		t.Errorf("dead-lettered message has properties %v, %v, want the poison cause", m, err)
 	}
 	_ = six
 }
@@ -217,7 +217,7 @@ func TestPullOfDuplicates(t *testing.T) {
 }
 
 // A client with individual acknowledgements confirms the resent messages of its open transaction, and
-// does not pull again. Later transactions get only what they pull.
+// does not pull again. Later transactions receive only pulled messages.
 func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 	p, _ := reconnected(t, "1", "2", "3")
 	id := p.consume("q", 1, 0)
@@ -284,7 +284,7 @@ func TestTakeover(t *testing.T) {
 	old.receive("1")
 	p := login(t, address, "c")
 	if d, err := old.read(); err == nil {
-		t.Errorf("the old connection gets %v", d.Type())
+		t.Errorf("the old connection is still open and received %v", d.Type())
 	}
 	p.consume("q", 1, 10)
 	p.receive("1+1")
@@ -399,7 +399,7 @@ func TestBrowserWaitsForAcks(t *testing.T) {
 	p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 	n.Hold(false, false)
 	if r, ok := p.response().(*wire.Response); !ok {
-		t.Errorf("the browser is answered by %+v", r)
+		t.Errorf("got %+v for the browser, want a Response", r)
 	}
 	p.receive("nothing")
 }
@@ -418,7 +418,7 @@ func TestTemporary(t *testing.T) {
 		for len(got) == 0 || got[len(got)-1] != operation { // an existing destination may be advised twice
 			info, ok := p.next().Message.DataStructure.(*wire.DestinationInfo)
 			if !ok || *info.Destination != *temp {
-				t.Fatalf("the advisory has %+v", info)
+				t.Fatalf("unexpected advisory structure %+v", info)
 			}
 			got = append(got, info.OperationType)
 		}

@@ -36,7 +36,7 @@ type consumer struct {
 // raises it when it is ready.
 func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
 	if info.ConsumerID == nil || info.Destination == nil {
-		return invalid("a ConsumerInfo without a consumer id or a destination")
+		return invalid("ConsumerInfo has no consumer id or no destination")
 	}
 	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
 	k.acks.stray.possible = c.reconnected && c.newest.Load() == 0 // the client restores its consumers before any delivery

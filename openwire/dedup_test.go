@@ -46,7 +46,7 @@ func TestNumbersAreUnique(t *testing.T) {
 			t.Fatalf("%s and %s are both number %d of %s", other, text, sequence, name)
 		}
 		if sequence == 0 {
-			t.Fatalf("%s is number 0, which is not checked", text)
+			t.Fatalf("%s has sequence 0, which disables duplicate detection", text)
 		}
 		of[place{name, sequence}] = text
 	}

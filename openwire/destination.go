@@ -45,7 +45,7 @@ func (c *connection) addProducerWithDestination(l *sessionQueue, info *wire.Prod
 // destination creates or deletes a destination.
 func (c *connection) destination(l *sessionQueue, r request, info *wire.DestinationInfo) {
 	if info.Destination == nil {
-		c.answer(r, invalid("a DestinationInfo without a destination"))
+		c.answer(r, invalid("DestinationInfo has no destination"))
 		return
 	}
 	d := fromDestination(info.Destination)

@@ -16,14 +16,14 @@ func (c *connection) handle(l *sessionQueue, d wire.Data) {
 	}
 	command, ok := d.(wire.Command)
 	if !ok || c.agreed.Version == 0 {
-		err := invalid("a %v where a command is expected", d.Type())
+		err := invalid("received %v where a command is expected", d.Type())
 		c.Blame(err)
 		c.End(err)
 		return
 	}
 	r := c.expect(command)
 	if c.bc == nil && !allowedBeforeLogin(d) {
-		c.answer(r, fatal(invalid("a %v before the ConnectionInfo", d.Type())))
+		c.answer(r, fatal(invalid("received %v before the ConnectionInfo: the client must log in first", d.Type())))
 		return
 	}
 	c.dispatch(l, r, d)

@@ -83,7 +83,7 @@ func (p *peer) write(d wire.Data) {
 	}
 	_ = p.conn.SetWriteDeadline(time.Now().Add(2 * time.Minute))
 	if _, err := p.conn.Write(b); err != nil {
-		p.t.Fatalf("say %v: %v", d.Type(), err)
+		p.t.Fatalf("write %v: %v", d.Type(), err)
 	}
 }
 
@@ -99,7 +99,7 @@ func (p *peer) expect(t wire.Type) wire.Data {
 		p.t.Fatalf("waiting for %v: %v", t, err)
 	}
 	if d.Type() != t {
-		p.t.Fatalf("%v instead of %v: %+v", d.Type(), t, d)
+		p.t.Fatalf("got %v, want %v: %+v", d.Type(), t, d)
 	}
 	return d
 }

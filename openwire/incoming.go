@@ -17,9 +17,9 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	}
 	switch {
 	case format < 0:
-		return nil, invalid("a message of type %v, which is not served", w.Kind)
+		return nil, invalid("message type %v is not supported", w.Kind)
 	case w.Destination == nil || w.MessageID == nil || w.MessageID.ProducerID == nil:
-		return nil, invalid("a message without a destination, an id or a producer")
+		return nil, invalid("the message has no destination, message id or producer id")
 	case w.Excess > 0:
 		return nil, &exception{class: exceptionClasses[broker.KindResourceLimit],
 			text: fmt.Sprintf("message %s has %d bytes, this connector takes %d at most (wireFormat.maxFrameSize)", w.MessageID, w.Excess, c.opt.MaxFrame)}

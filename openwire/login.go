@@ -16,7 +16,7 @@ const loginRefused = "User name or password is invalid."
 // connect handles a ConnectionInfo: it authenticates the client and connects it to the broker.
 func (c *connection) connect(info *wire.ConnectionInfo) error {
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
-		return invalid("a ConnectionInfo without a connection id")
+		return invalid("ConnectionInfo has no connection id")
 	}
 	if c.bc != nil {
 		return c.repeatLogin(info)

@@ -19,7 +19,7 @@ func loginDigest(info *wire.ConnectionInfo) [sha256.Size]byte {
 // repeatLogin accepts a ConnectionInfo that repeats the current login, as the failover transport may.
 func (c *connection) repeatLogin(info *wire.ConnectionInfo) error {
 	if loginDigest(info) != c.digest {
-		return fatal(invalid("a ConnectionInfo for another login, but connection %.200s is still open: send its RemoveInfo first", c.id.Value))
+		return fatal(invalid("received a ConnectionInfo for another login, but connection %.200s is still open: send its RemoveInfo first", c.id.Value))
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func (c *connection) handledAfterLogout(d wire.Data) bool {
 	_, send := d.(*wire.Message)
 	r := c.expect(command)
 	if send || r.response && !removal {
-		err = &exception{class: "java.lang.IllegalStateException", text: fmt.Sprintf("a %v after the connection was removed: send a ConnectionInfo first", d.Type())}
+		err = &exception{class: "java.lang.IllegalStateException", text: fmt.Sprintf("received %v after the connection was removed: send a ConnectionInfo first", d.Type())}
 	}
 	c.answer(r, err)
 	return true

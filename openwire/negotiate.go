@@ -31,14 +31,14 @@ func (c *connection) offered() wire.Options {
 // both sides enable.
 func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	if c.agreed.Version != 0 {
-		return fmt.Errorf("a second WireFormatInfo")
+		return fmt.Errorf("received a second WireFormatInfo")
 	}
 	remote, err := info.Options()
 	if err != nil {
 		return err
 	}
 	if remote.Version < int32(c.opt.Oldest) {
-		return fmt.Errorf("the client speaks version %d of OpenWire, %d is the lowest that is allowed (minmumWireFormatVersion)", remote.Version, c.opt.Oldest)
+		return fmt.Errorf("the client uses OpenWire version %d, but the minimum is %d (minmumWireFormatVersion)", remote.Version, c.opt.Oldest)
 	}
 	c.agreed = wire.Agree(c.offered(), remote)
 	c.out.outgoing.quorateClient = remote.ProviderName == c.offered().ProviderName

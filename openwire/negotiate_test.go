@@ -39,7 +39,7 @@ func TestInactivity(t *testing.T) {
 			t.Errorf("the connection ended after %v", after)
 		}
 		if err := <-ended; !errors.Is(err, errInactive) {
-			t.Errorf("the conversation ended with %v", err)
+			t.Errorf("Serve returned %v, want errInactive", err)
 		}
 	})
 }

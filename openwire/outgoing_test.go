@@ -14,6 +14,6 @@ func TestRedeliveryDelayAfterFailover(t *testing.T) {
 	p.consume("q", 1, 1)
 	all, err := wire.DecodeMap(p.receive("1+1")[0].Message.Properties)
 	if err != nil || len(all) != 1 || all[0].Name != "redeliveryDelay" {
-		t.Errorf("it has the properties %v: %v", all, err)
+		t.Errorf("got properties %v, %v, want only redeliveryDelay", all, err)
 	}
 }

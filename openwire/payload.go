@@ -21,7 +21,7 @@ type wireCache struct {
 func (l *wireCache) setPayload(m *message.Message, w *wire.Message) error {
 	properties, verbatim, err := wire.DecodeProperties(w.Properties)
 	if err != nil {
-		return invalid("the properties of message %s: %v", m.ID, err)
+		return invalid("invalid properties in message %s: %v", m.ID, err)
 	}
 	m.Properties = fromProperties(properties)
 	x := message.Wire{Verbatim: verbatim, Compressed: w.Compressed && len(w.Content) > 0, Transaction: l.producerTransaction(w)}

@@ -162,7 +162,7 @@ func TestCompressedBodyIsInflatedWhileANodeIsOlder(t *testing.T) {
 	p.mustSucceed(blob)
 	p.consume("q", 1, 10)
 	if p.receive("short")[0].Message.Compressed {
-		t.Error("an earlier version could not deliver the first message")
+		t.Error("the first message is still compressed, so an earlier version could not deliver it")
 	}
 	if m := p.next().Message; !m.Compressed || !bytes.Equal(m.Content, long.Content) {
 		t.Errorf("the second message has the content %q", m.Content)

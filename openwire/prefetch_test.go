@@ -56,7 +56,7 @@ func TestPolicyPrefetchReplacesTheClientsDefault(t *testing.T) {
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 			if !c.info.Browser {
 				if got := p.requestControl(&c.info); got != c.want {
-					t.Errorf("the client is told %d, want %d", got, c.want)
+					t.Errorf("the client was sent prefetch %d, want %d", got, c.want)
 				}
 			}
 			for i := range 10 {
@@ -90,7 +90,7 @@ func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
 	p := login(t, address, "c")
 	p.send("q", "a", "b", "c")
 	if got := p.requestControl(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
-		t.Errorf("the client is told %d, want 2", got)
+		t.Errorf("the client was sent prefetch %d, want 2", got)
 	}
 	p.receive("a", "b")
 	p.consume("q", 2, 1)
@@ -109,7 +109,7 @@ func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
 			p.send("q", texts...)
 			info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 1000}
 			if got := p.requestControl(info); got != 0 {
-				t.Errorf("the client is told %d, want 0", got)
+				t.Errorf("the client was sent prefetch %d, want 0", got)
 			}
 			p.receive(texts[:limit]...) // a listener gets these without a pull
 			for _, text := range texts[limit:3] {

@@ -15,7 +15,7 @@ type producer struct {
 
 func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error {
 	if info.ProducerID == nil {
-		return invalid("a ProducerInfo without a producer id")
+		return invalid("ProducerInfo has no producer id")
 	}
 	if _, known := c.producer(info.ProducerID); known {
 		return nil // the failover transport may resend the command
@@ -100,7 +100,7 @@ func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.M
 			return l.conn.SendTo(sub, m, uint32(max(w.RedeliveryCounter, 0)), tx, done)
 		}
 	}
-	return invalid("message %s is for the consumer %s, which this connection does not have", m.ID, w.TargetConsumerID)
+	return invalid("message %s targets consumer %s, which does not belong to this connection", m.ID, w.TargetConsumerID)
 }
 
 // sendCallback returns the callback for the outcome of a send. For an asynchronous send by a

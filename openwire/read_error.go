@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-var errInactive = errors.New("the client was silent for longer than was agreed")
+var errInactive = errors.New("no data received from the client within the negotiated inactivity timeout")
 
 // readFailed closes the connection after a read error. Invalid input is reported to the operator. A
 // disconnect without a ShutdownInfo is reported only with WarnOnClose, because many programs exit
@@ -29,7 +29,7 @@ func (c *connection) readFailed(err error) {
 		err = errInactive
 		c.Blame(err)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		c.Blame(fmt.Errorf("the client has gone in the middle of a command: %w", err))
+		c.Blame(fmt.Errorf("the client disconnected in the middle of a command: %w", err))
 	case errors.Is(err, wire.ErrMalformed), errors.Is(err, wire.ErrTooBig), c.opt.WarnOnClose && !errors.Is(err, net.ErrClosed):
 		c.Blame(err)
 	}

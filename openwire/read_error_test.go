@@ -54,16 +54,16 @@ func TestFaults(t *testing.T) {
 		do   func(*peer)
 		want string
 	}{
-		"a frame of 2 GB":          {do: raw(size(1<<31 - 1)...), want: "allowed are 32768"},
-		"a frame without a size":   {do: raw(size(0)...), want: "a size of 0"},
-		"an unknown command":       {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
-		"half a command":           {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},
-		"a second negotiation":     {do: func(p *peer) { p.write(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
-		"a session before a login": {do: func(p *peer) { p.write(&wire.SessionInfo{}) }, want: "a SessionInfo before the ConnectionInfo"},
-		"an answer for a command":  {in: true, do: func(p *peer) { p.write(&wire.BrokerID{}) }, want: "where a command is expected"},
-		"a long command":           {in: true, do: func(p *peer) { p.write(partial) }, want: "allowed are 1000"},
-		"no farewell":              {in: true, do: func(p *peer) { p.conn.Close() }, want: "without a farewell"},
-		"a farewell":               {in: true, do: func(p *peer) { p.write(&wire.ShutdownInfo{}) }},
+		"a frame of 2 GB":                   {do: raw(size(1<<31 - 1)...), want: "the limit is 32768"},
+		"a frame without a size":            {do: raw(size(0)...), want: "invalid frame size 0"},
+		"an unknown command":                {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
+		"half a command":                    {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},
+		"a second negotiation":              {do: func(p *peer) { p.write(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
+		"a session before a login":          {do: func(p *peer) { p.write(&wire.SessionInfo{}) }, want: "received SessionInfo before the ConnectionInfo"},
+		"a structure that is not a command": {in: true, do: func(p *peer) { p.write(&wire.BrokerID{}) }, want: "where a command is expected"},
+		"a long command":                    {in: true, do: func(p *peer) { p.write(partial) }, want: "the limit is 1000"},
+		"no ShutdownInfo":                   {in: true, do: func(p *peer) { p.conn.Close() }, want: "without a clean disconnect"},
+		"a ShutdownInfo":                    {in: true, do: func(p *peer) { p.write(&wire.ShutdownInfo{}) }},
 	} {
 		p := dial(t, address, wire.Options{})
 		p.ignoreFrameLimit()
@@ -73,13 +73,13 @@ func TestFaults(t *testing.T) {
 		c.do(p)
 		got := <-faults
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%s: the operator is told %q, want %q", name, got, c.want)
+			t.Errorf("%s: reported fault %q, want %q", name, got, c.want)
 		}
 		_, _ = io.Copy(io.Discard, p.conn)
 		p.conn.Close()
 		for ; got != ""; got = <-faults {
 			if c.want == "" {
-				t.Errorf("%s: the operator is told %q", name, got)
+				t.Errorf("%s: unexpected additional fault %q", name, got)
 			}
 			c.want = ""
 		}
@@ -105,8 +105,8 @@ func TestOldVersion(t *testing.T) {
 	if _, err := conn.Write(b); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-faults; !strings.Contains(got, "version 8") || !strings.Contains(got, "9 is the lowest") {
-		t.Errorf("the operator is told %q", got)
+	if got := <-faults; !strings.Contains(got, "version 8") || !strings.Contains(got, "the minimum is 9") {
+		t.Errorf("reported fault %q, want the version and the minimum", got)
 	}
 }
 
@@ -122,14 +122,14 @@ func TestSlowReader(t *testing.T) {
 		select {
 		case got := <-faults:
 			if !strings.Contains(got, "soWriteTimeout") {
-				t.Errorf("the operator is told %q", got)
+				t.Errorf("reported fault %q, want soWriteTimeout", got)
 			}
 			return
 		default:
 		}
 	}
 	if got := <-faults; !strings.Contains(got, "soWriteTimeout") {
-		t.Errorf("the operator is told %q", got)
+		t.Errorf("reported fault %q, want soWriteTimeout", got)
 	}
 }
 

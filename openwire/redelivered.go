@@ -103,7 +103,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	case a.LastMessageID.ProducerID == nil:
 		return broker.Outcome{Result: broker.Kept}
 	case k.fresh(delivery):
-		return broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before it came to this queue again"}
+		return broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate after it re-entered this queue"}
 	case k.acksIndividuallyInTransactions() && c.agreed.Version >= textViewVersion:
 		c.aliases.add(keyOf(a.LastMessageID))
 		return broker.Outcome{Result: broker.Returned}
@@ -123,7 +123,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	}
 	if _, wasReturned := h.returned[key]; wasReturned {
 		delete(h.returned, key)
-		return broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and has refused it twice"}
+		return broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate twice"}
 	}
 	if h.rejected == nil {
 		h.rejected = make(map[copyKey]rejectedDuplicate)
@@ -142,10 +142,10 @@ func (k *consumer) fresh(delivery uint64) bool {
 // decideLocked returns the outcome for a rejected duplicate. known is false while a consumer that
 // may hold the message has not made progress.
 func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
-	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and may have failed at it"}
+	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and may have failed to process the first delivery"}
 	for d := range h.unfinished {
 		if consumesFrom(d, r.destination) {
-			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, and has closed a consumer that may have left it undone"}
+			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and closed a consumer that may not have finished processing it"}
 		}
 	}
 	for _, k := range all {
@@ -156,7 +156,7 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 		case progressUnknown:
 			return outcome, false
 		case progressTransacted:
-			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client had it before, in a transaction that may have been rolled back"}
+			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and the transaction of the first delivery may have been rolled back"}
 		}
 	}
 	return outcome, true

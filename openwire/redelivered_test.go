@@ -59,7 +59,7 @@ func TestRefusedByAnother(t *testing.T) {
 		left []string
 	}{
 		{"one", wire.AckStandard, false, []string{"1+1", "3+1"}},
-		{"one by itself", wire.AckIndividual, false, []string{"1+1", "3+1"}},
+		{"one individually", wire.AckIndividual, false, []string{"1+1", "3+1"}},
 		{"all", wire.AckStandard, true, []string{"1+1"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -192,7 +192,7 @@ func TestRefusedAfterRetry(t *testing.T) {
 	p.receive("1")
 	p.mustSucceed(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
 	if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); back.Done != 1 || err != nil {
-		t.Fatalf("sent back: %+v, %v", back, err)
+		t.Fatalf("SendBack: %+v, %v", back, err)
 	}
 	p.mustSucceed(duplicateAck(p.receive("1")[0]))
 	p.mustSucceed(ack(wire.AckStandard, got[1]))

@@ -29,7 +29,7 @@ func TestUnsubscribe(t *testing.T) {
 			p.mustSucceed(unsubscribe())
 		}
 		if e := p.mustFail(unsubscribe()); e.Class != "javax.jms.InvalidDestinationException" {
-			t.Errorf("client %s deletes what it does not have: %+v", p.id, e)
+			t.Errorf("client %s deleting a subscription that it does not have: %+v", p.id, e)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestBlankHeaders(t *testing.T) {
 	p.consume("q", 2, 10)
 	for _, want := range []wire.Blank{0, wire.BlankJMSType} {
 		if got := p.receive("")[0].Message.Blank; got != want {
-			t.Errorf("blank texts %b, want %b", got, want)
+			t.Errorf("blank headers %b, want %b", got, want)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestSlowConsumer(t *testing.T) {
 	id := p.consume("slow", 1, 1)
 	p.receive("1")
 	if got := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl); !got.Close || *got.ConsumerID != *id {
-		t.Fatalf("the client is told %+v", got)
+		t.Fatalf("got %+v, want a ConsumerControl that closes the consumer", got)
 	}
 	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
 	p.consume("slow", 2, 10)

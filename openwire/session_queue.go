@@ -37,7 +37,7 @@ func (s *sessionQueues) init() {
 // checkLimit returns an error if the client has too many sessions or transactions.
 func (s *sessionQueues) checkLimit() error {
 	if max(len(s.sessions), len(s.txs)) > limits.OpenWireSessions {
-		return invalid("a connection may have %d sessions, and as many open transactions", limits.OpenWireSessions)
+		return invalid("too many sessions or open transactions: the limit is %d of each per connection", limits.OpenWireSessions)
 	}
 	return nil
 }

@@ -78,6 +78,6 @@ func TestBranchesThatEndElsewhere(t *testing.T) {
 		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
 	}
 	if n := len(s.txs); n > limit {
-		t.Errorf("%d branches are remembered", n)
+		t.Errorf("state is kept for %d branches", n)
 	}
 }

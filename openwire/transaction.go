@@ -23,7 +23,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		return
 	}
 	if !ok {
-		c.answer(r, invalid("step %d of no transaction", info.Step))
+		c.answer(r, invalid("TransactionInfo of type %d has no transaction id", info.Step))
 		return
 	}
 	switch info.Step {
@@ -32,7 +32,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		return
 	case wire.CommitOnePhase, wire.Rollback:
 	default:
-		c.answer(r, invalid("step %d of a transaction that is not distributed", info.Step))
+		c.answer(r, invalid("TransactionInfo of type %d is valid only for an XA transaction", info.Step))
 		return
 	}
 	tx, err := c.transaction(l, id)
@@ -57,13 +57,13 @@ func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (*broke
 	}
 	local, ok := id.(*wire.LocalTransactionID)
 	if !ok {
-		return nil, invalid("a transaction id of an unknown type")
+		return nil, invalid("unknown type of transaction id")
 	}
 	if tx := l.txs[*local]; tx != nil {
 		return tx, nil
 	}
 	if len(l.txs) >= maxTransactions {
-		return nil, invalid("a session may have %d transactions open", maxTransactions)
+		return nil, invalid("too many open transactions: the limit is %d per session", maxTransactions)
 	}
 	tx, err := l.conn.Begin()
 	if err == nil {

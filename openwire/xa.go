@@ -64,7 +64,7 @@ func xid(id *wire.XATransactionID) store.Xid {
 // errIgnored means that a command in an XA branch has no effect. Either the client is replaying the
 // command after a failover and the branch is already prepared or complete, or the branch is
 // rollback-only.
-var errIgnored = errors.New("the branch has it already, or will be rolled back")
+var errIgnored = errors.New("the XA branch already contains the command or is rollback-only")
 
 // branch returns the transaction of a branch that is still open.
 func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
@@ -144,7 +144,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	case wire.Forget:
 		c.blocking(l, func() { l.conn.ForgetBranch(x, done) })
 	default:
-		c.answer(r, invalid("step %d of a distributed transaction", info.Step))
+		c.answer(r, invalid("unknown TransactionInfo type %d for an XA transaction", info.Step))
 	}
 }
 

@@ -23,13 +23,13 @@ func TestXAReplayDetection(t *testing.T) {
 		{"nothing", nil, true},
 		{"its sessions", []wire.Data{session, &wire.ProducerInfo{}, &wire.ConsumerInfo{}, session, &wire.KeepAliveInfo{}}, true},
 		{"another branch", []wire.Data{session, begin, &wire.Message{TransactionID: branchID("other")}, &wire.RemoveInfo{ObjectID: &wire.ProducerID{}}}, true},
-		{"a session behind another branch", []wire.Data{begin, session}, false},
+		{"a session after another branch", []wire.Data{begin, session}, false},
 		{"a message outside of transactions", []wire.Data{&wire.Message{}}, false},
 		{"an acknowledgement", []wire.Data{&wire.MessageAck{}}, false},
 		{"a consumer that may receive", []wire.Data{session, &wire.ConsumerControl{}}, false},
 		{"a commit in one phase", []wire.Data{&wire.TransactionInfo{TransactionID: local, Step: wire.CommitOnePhase}}, false},
 		{"a rollback", []wire.Data{&wire.TransactionInfo{TransactionID: branchID("other"), Step: wire.Rollback}}, true},
-		{"a rollback of what was refused", []wire.Data{&wire.TransactionInfo{TransactionID: branchID("refused"), Step: wire.Rollback}}, false},
+		{"a rollback after a failed prepare", []wire.Data{&wire.TransactionInfo{TransactionID: branchID("refused"), Step: wire.Rollback}}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := xaReplay{until: time.Now().Add(time.Hour)}
@@ -46,7 +46,7 @@ func TestXAReplayDetection(t *testing.T) {
 		s := xaReplay{until: time.Now().Add(replayWindow)}
 		time.Sleep(replayWindow + 1)
 		if s.note(begin); s.take(branchID("other")) {
-			t.Error("a branch is a repeated one that begins long after the login")
+			t.Error("a branch that begins after the replay window was treated as replayed")
 		}
 	})
 }

@@ -58,14 +58,14 @@ func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) 
 	if kind == TypeBytesMessage {
 		// ActiveMQ compresses its whole buffer. A length prefix gives the size of the actual body.
 		if len(content) < 4 {
-			return nil, malformed("compressed bytes without their length")
+			return nil, malformed("compressed bytes message has no length prefix")
 		}
 		want, content = int(int32(binary.BigEndian.Uint32(content))), content[4:]
 		if prefix {
 			want = min(want, limit)
 		}
 		if want < 0 || want > limit {
-			return nil, tooBig("bytes of an uncompressed body", want, limit)
+			return nil, tooBig("bytes in the uncompressed body", want, limit)
 		}
 	}
 	r, err := zlib.NewReader(bytes.NewReader(content))
@@ -85,7 +85,7 @@ func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) 
 		out.Truncate(min(out.Len(), limit))
 	}
 	if out.Len() > limit {
-		return nil, tooBig("bytes of an uncompressed body", out.Len(), limit)
+		return nil, tooBig("bytes in the uncompressed body", out.Len(), limit)
 	}
 	return out.Bytes(), nil
 }

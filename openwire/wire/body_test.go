@@ -89,7 +89,7 @@ func remap(t *testing.T, b []byte) []byte {
 	return again
 }
 
-// TestProperties compares the typed properties of a message with what the
+// TestProperties compares the typed properties of a message with those that the
 // recorder's client set.
 func TestProperties(t *testing.T) {
 	for _, m := range recordedMessages(t) {
@@ -158,7 +158,7 @@ func TestUTF(t *testing.T) {
 		}
 	}
 	if got := appendUTF(nil, "a\xffb"); string(got) != "a\xef\xbf\xbdb" {
-		t.Errorf("bytes that are no text became %q", got)
+		t.Errorf("invalid UTF-8 became %q", got)
 	}
 }
 

@@ -31,7 +31,7 @@ func cached[D field](c *coder, p *D) {
 	default:
 		slot := int(c.short(0))
 		if slot >= len(c.readCache) {
-			c.fail(malformed("slot %d of the cache was never filled", slot))
+			c.fail(malformed("cache slot %d was never filled", slot))
 			return
 		}
 		assign(c, p, c.readCache[slot])
@@ -44,7 +44,7 @@ func (c *coder) cacheStore(slot uint16, d Data) {
 		return
 	}
 	if int(slot) >= c.slots() {
-		c.fail(malformed("slot %d of a cache with %d", slot, c.slots()))
+		c.fail(malformed("cache slot %d is out of range: the cache has %d slots", slot, c.slots()))
 		return
 	}
 	if grow := int(slot) + 1 - len(c.readCache); grow > 0 {

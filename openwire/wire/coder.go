@@ -58,7 +58,7 @@ func (c *coder) take(n int) []byte {
 		return nil
 	}
 	if uint(n) > uint(c.remaining()) {
-		c.fail(malformed("%d bytes wanted, %d left", n, c.remaining()))
+		c.fail(malformed("need %d bytes, but only %d remain", n, c.remaining()))
 		return nil
 	}
 	c.pos += n
@@ -85,7 +85,7 @@ func (c *coder) flag(v bool) bool {
 		}
 	case c.Tight:
 		if c.bit>>3 >= len(c.bits) {
-			c.fail(malformed("it has more booleans than announced"))
+			c.fail(malformed("the frame has too few booleans for its fields"))
 			return false
 		}
 		v = c.bits[c.bit>>3]>>(c.bit&7)&1 != 0

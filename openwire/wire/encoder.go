@@ -31,7 +31,7 @@ func (e *Encoder) Use(o Options) { e.c = coder{Options: o, writing: true} }
 func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	c, start, t := &e.c, len(b), d.Type()
 	if since := kinds[t].since; !c.since(since) {
-		return b, fmt.Errorf("%w: %v came with version %d, the peer speaks %d", ErrVersion, t, since, c.Version)
+		return b, fmt.Errorf("%w: %v requires version %d, but the peer uses version %d", ErrVersion, t, since, c.Version)
 	}
 	// The size and the booleans precede the fields, but are known only at the end. Most commands
 	// need the same prefix length as the previous command.

@@ -14,12 +14,12 @@ var ErrMalformed = errors.New("malformed OpenWire command")
 var ErrTooBig = errors.New("OpenWire command too big")
 
 // ErrVersion is returned for a command that does not exist in the negotiated version.
-var ErrVersion = errors.New("OpenWire command of a later version")
+var ErrVersion = errors.New("OpenWire command requires a later protocol version")
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, args...)...)
 }
 
 func tooBig(unit string, size, limit int) error {
-	return fmt.Errorf("%w: %d %s, allowed are %d", ErrTooBig, size, unit, limit)
+	return fmt.Errorf("%w: %d %s, the limit is %d", ErrTooBig, size, unit, limit)
 }

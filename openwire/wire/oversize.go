@@ -28,7 +28,7 @@ func (r *Reader) endOversized(d Data, err error) (Data, error) {
 	m, ok := d.(*Message)
 	switch {
 	case e.remaining > 0:
-		return nil, malformed("%d bytes more than the fields of a %v need", e.remaining, d.Type())
+		return nil, malformed("%d extra bytes after the fields of %v", e.remaining, d.Type())
 	case !ok:
 		return nil, tooBig("bytes", e.size, r.limits.Frame)
 	}
@@ -39,7 +39,7 @@ func (r *Reader) endOversized(d Data, err error) (Data, error) {
 // consume reports whether the frame has n more bytes, and counts them as read.
 func (r *Reader) consume(n int) bool {
 	if n < 0 || n > r.oversized.remaining {
-		r.c.fail(malformed("%d bytes wanted, %d left", n, r.oversized.remaining))
+		r.c.fail(malformed("need %d bytes, but only %d remain", n, r.oversized.remaining))
 		return false
 	}
 	r.oversized.remaining -= n

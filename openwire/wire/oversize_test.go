@@ -44,7 +44,7 @@ func TestExcess(t *testing.T) {
 			}
 			got := d.(*Message)
 			if (got.Excess > 1<<20) != (i > 0 && i < 4) {
-				t.Errorf("message %d exceeds with %d bytes", i, got.Excess)
+				t.Errorf("message %d has Excess %d", i, got.Excess)
 			}
 			if want.Excess = got.Excess; got.Excess > 0 {
 				want.Content, want.Properties = nil, nil
@@ -69,9 +69,9 @@ func TestExcessErrors(t *testing.T) {
 		want error
 	}{
 		{"another command", frame(len(part), part...), ErrTooBig},
-		{"a long tail", frame(1<<30, byte(TypeKeepAliveInfo), 0, 0, 0, 0, 0), ErrMalformed},
-		{"the end in the body", frame(len(part), part[:1000]...), io.ErrUnexpectedEOF},
-		{"the end before it", frame(1000, byte(TypeKeepAliveInfo)), io.ErrUnexpectedEOF},
+		{"trailing bytes", frame(1<<30, byte(TypeKeepAliveInfo), 0, 0, 0, 0, 0), ErrMalformed},
+		{"EOF in the body", frame(len(part), part[:1000]...), io.ErrUnexpectedEOF},
+		{"EOF before the body", frame(1000, byte(TypeKeepAliveInfo)), io.ErrUnexpectedEOF},
 		{"a field longer than the frame", frame(200, part...), ErrMalformed},
 	} {
 		if d, err := read(tt.in, Options{Version: Newest}, limits); !errors.Is(err, tt.want) {

@@ -94,7 +94,7 @@ func AppendStream(b []byte, values []any) ([]byte, error) {
 
 func (c *coder) finish(kind string) error {
 	if c.err == nil && c.remaining() > 0 {
-		c.fail(malformed("%d bytes behind %s", c.remaining(), kind))
+		c.fail(malformed("%d extra bytes after %s", c.remaining(), kind))
 	}
 	return c.err
 }
@@ -109,10 +109,10 @@ func (c *coder) written(b []byte) ([]byte, error) {
 // enter checks the limits for a nested map or list with n elements of at least min bytes each.
 func (c *coder) enter(n, min int) bool {
 	if c.depth++; c.depth > maxDepth {
-		c.fail(malformed("maps and lists nest deeper than %d", maxDepth))
+		c.fail(malformed("maps and lists are nested more than %d levels deep", maxDepth))
 	}
 	if n > c.remaining()/min {
-		c.fail(malformed("%d elements announced, %d bytes left", n, c.remaining()))
+		c.fail(malformed("%d elements announced, but only %d bytes remain", n, c.remaining()))
 	}
 	c.charge(n)
 	return c.err == nil
@@ -194,7 +194,7 @@ func (c *coder) readValue() any {
 	case valueList:
 		return c.readList()
 	}
-	c.fail(malformed("value of the unknown type %d", kind[0]))
+	c.fail(malformed("unknown value type %d", kind[0]))
 	return nil
 }
 
@@ -257,7 +257,7 @@ func (c *coder) writeValue(v any) {
 			c.writeValue(e)
 		}
 	default:
-		c.fail(fmt.Errorf("OpenWire has no value of type %T", v))
+		c.fail(fmt.Errorf("OpenWire cannot encode a value of type %T", v))
 	}
 }
 

@@ -92,7 +92,7 @@ func (c *coder) command() (Data, error) {
 		d.fields(c)
 	}
 	if c.err == nil && c.remaining() > 0 {
-		c.fail(malformed("%d bytes more than its fields need", c.remaining()))
+		c.fail(malformed("%d extra bytes after the last field", c.remaining()))
 	}
 	if c.err != nil {
 		return nil, fmt.Errorf("read %v: %w", t, c.err)
@@ -108,7 +108,7 @@ func (r *Reader) readFrame() error {
 	size := int(int32(binary.BigEndian.Uint32(r.buf[r.pos:])))
 	r.pos += 4
 	if size < 1 {
-		return malformed("a size of %d", size)
+		return malformed("invalid frame size %d", size)
 	}
 	if size > r.limits.Frame {
 		if !r.limits.Excess {

@@ -52,7 +52,7 @@ func TestRefused(t *testing.T) {
 		{"a negative length of bytes", frame(11, byte(TypePartialCommand), 0, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0), loose, ErrMalformed},
 		{"a slot that was never filled", frame(9, byte(TypeSessionInfo), 0, 0, 0, 0, 0, 0, 0, 7), cache, ErrMalformed},
 		{"a slot beyond the cache", frame(10, byte(TypeSessionInfo), 0, 0, 0, 0, 0, 1, 0, 200, 0), cache, ErrMalformed},
-		{"another structure than the field has", frame(9, byte(TypeSessionInfo), 0, 0, 0, 0, 0, 1, byte(TypeBrokerID), 0), loose, ErrMalformed},
+		{"a structure of the wrong type", frame(9, byte(TypeSessionInfo), 0, 0, 0, 0, 0, 1, byte(TypeBrokerID), 0), loose, ErrMalformed},
 		{"structures 20 deep", frame(len(nested), nested...), loose, ErrMalformed},
 		{"many structures", frame(len(nulls), nulls...), loose, ErrTooBig},
 	} {
@@ -130,7 +130,7 @@ func TestBufferFollowsTheTraffic(t *testing.T) {
 		peak = max(peak, len(r.buf))
 	}
 	if peak != maxBuffer || len(r.buf) != minBuffer {
-		t.Errorf("a busy connection has %d bytes, a calm one %d", peak, len(r.buf))
+		t.Errorf("buffer has %d bytes when busy and %d when idle", peak, len(r.buf))
 	}
 }
 
@@ -172,7 +172,7 @@ func nest(depth int) any {
 	return []Property{{"a", nest(depth - 1)}}
 }
 
-// TestRecordedOptions reads what ActiveMQ 5.15.3 offers.
+// TestRecordedOptions checks the options that ActiveMQ 5.15.3 offers.
 func TestRecordedOptions(t *testing.T) {
 	for _, rec := range recordings(t) {
 		if rec.name != "default" {

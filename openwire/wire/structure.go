@@ -22,13 +22,13 @@ func (c *coder) object(d Data) Data {
 	if !c.writing {
 		d = c.newData(Type(t))
 	} else if since := kinds[t].since; !c.since(since) {
-		c.fail(fmt.Errorf("%w: %v came with version %d, the peer speaks %d", ErrVersion, Type(t), since, c.Version))
+		c.fail(fmt.Errorf("%w: %v requires version %d, but the peer uses version %d", ErrVersion, Type(t), since, c.Version))
 	}
 	if c.err != nil {
 		return nil
 	}
 	if c.depth++; c.depth > maxDepth {
-		c.fail(malformed("structures nest deeper than %d", maxDepth))
+		c.fail(malformed("structures are nested more than %d levels deep", maxDepth))
 	}
 	if c.Tight && Type(t).marshallAware() && c.flag(false) {
 		c.nestedFrame(d)
@@ -102,7 +102,7 @@ func assign[D field](c *coder, p *D, d Data) {
 	}
 	v, ok := d.(D)
 	if !ok {
-		c.fail(malformed("%v where it cannot stand", d.Type()))
+		c.fail(malformed("%v is not allowed in this field", d.Type()))
 	}
 	*p = v
 }
@@ -139,7 +139,7 @@ func (c *coder) checkListLength(n int) {
 		left = 8*len(c.bits) - c.bit
 	}
 	if n > left && c.readMore == nil {
-		c.fail(malformed("a list of %d, of which there can be %d", n, left))
+		c.fail(malformed("a list announces %d elements, but the frame can hold only %d", n, left))
 	}
 	c.charge(n)
 }

@@ -187,7 +187,7 @@ func decodeUTF(b []byte, lenient bool) ([]byte, error) {
 			r, n = utf8.DecodeRune(rest)
 		}
 		if n == 0 {
-			return nil, malformed("byte %#x of a text is not in Java's UTF-8", rest[0])
+			return nil, malformed("byte %#x in a string is not valid modified UTF-8", rest[0])
 		}
 		rest = rest[n:]
 		if high != 0 {

@@ -53,7 +53,7 @@ func vector(number Type, round int, o Options, want string) error {
 	b, err := e.Append(nil, d)
 	if want == "none" {
 		if !errors.Is(err, ErrVersion) {
-			return fmt.Errorf("it does not exist, and the error is %v", err)
+			return fmt.Errorf("got error %v for a type that does not exist in this version, want ErrVersion", err)
 		}
 		return nil
 	}
@@ -72,7 +72,7 @@ func vector(number Type, round int, o Options, want string) error {
 	}
 	c, err := e.Append(nil, again)
 	if err != nil || string(b) != string(c) {
-		return fmt.Errorf("written again, it is another, %v:\n%x\n%x", err, b, c)
+		return fmt.Errorf("re-encoding changed the bytes, %v:\n%x\n%x", err, b, c)
 	}
 	return nil
 }

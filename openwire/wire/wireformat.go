@@ -24,7 +24,7 @@ func (x *WireFormatInfo) fields(c *coder) {
 	if c.writing {
 		c.out = append(c.out, magic...)
 	} else if b := c.take(len(magic)); b != nil && string(b) != magic {
-		c.fail(malformed("%q instead of %q", b, magic))
+		c.fail(malformed("the magic string is %q, expected %q", b, magic))
 	}
 	c.int(&x.Version)
 	c.bytes(&x.Properties)
@@ -106,7 +106,7 @@ func (o Options) Info() (*WireFormatInfo, error) {
 func (x *WireFormatInfo) Options() (Options, error) {
 	o := Options{Version: x.Version}
 	if o.Version < 1 {
-		return o, malformed("version %d, the first is 1", o.Version)
+		return o, malformed("invalid version %d: the lowest version is 1", o.Version)
 	}
 	m, err := decodeMap(x.Properties, Login().Objects)
 	if err != nil {
@@ -116,7 +116,7 @@ func (x *WireFormatInfo) Options() (Options, error) {
 	for _, p := range m {
 		for _, t := range table {
 			if t.name == p.Name && !t.set(p.Value) {
-				return o, malformed("WireFormatInfo has %s=%.100v of type %T", p.Name, p.Value, p.Value)
+				return o, malformed("invalid WireFormatInfo property %s=%.100v of type %T", p.Name, p.Value, p.Value)
 			}
 		}
 	}
