@@ -33,10 +33,10 @@ func UUIDText(id wire.UUID) string {
 // maxDepth limits the nesting of lists and maps in a stored property.
 const maxDepth = 16
 
-// Property converts an AMQP property or annotation value to a JMS value. An unsigned integer
-// becomes the signed type of the same width, or the next wider type if the value does not fit. A
-// timestamp becomes milliseconds since 1970, and a UUID becomes a string. Property returns false if
-// JMS has no suitable type.
+// Property converts an AMQP property or annotation value to a JMS value. An unsigned integer becomes
+// the signed type of the same width, or the next wider type if the value does not fit. A uint64 always
+// becomes an int64. A timestamp becomes milliseconds since 1970, and a UUID becomes a string. Property
+// returns false if JMS has no suitable type.
 func Property(v any) (any, bool) {
 	switch v := v.(type) {
 	case uint8:
