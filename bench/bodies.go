@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// bodyKind is what bodies are made of: text that looks like records of an
-// application, or noise that no disk can compress.
+// bodyKind selects the content of message bodies: "text" for JSON records like an application's, or
+// "noise" for incompressible random bytes.
 var bodyKind = "text"
 
-// bodies gives message bodies of one size, cut from a pool that all share. Each
-// begins with the time it was sent.
+// bodies generates message bodies of one size by copying from a shared pool. Each body starts with
+// its send time.
 type bodies struct {
 	pool []byte
 	rnd  *rand.Rand
@@ -24,7 +24,8 @@ func newBodies(size int) *bodies {
 	return &bodies{pool: bodyPool(), rnd: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), buf: make([]byte, size)}
 }
 
-// bodyPool is much larger than what a broker compresses at once.
+// bodyPool returns the shared pool. The pool is much larger than the blocks that a broker
+// compresses.
 var bodyPool = sync.OnceValue(func() []byte {
 	const size = 8 << 20
 	if bodyKind == "noise" {
@@ -39,8 +40,8 @@ var bodyPool = sync.OnceValue(func() []byte {
 	return p
 })
 
-// record appends one record as applications exchange them, as JSON: names that
-// repeat, numbers and identifiers that do not.
+// appendRecord appends a typical JSON record of an application. The field names repeat; the numbers
+// and identifiers are random.
 func appendRecord(p []byte, rnd *rand.Rand) []byte {
 	states := []string{"NEW", "PAID", "PACKED", "SHIPPED", "RETURNED"}
 	return fmt.Appendf(p, `{"orderId":"%016x%016x","customer":%d,"state":%q,"placedAt":"2026-%02d-%02dT%02d:%02d:%02d.%03dZ","item":"%010x","count":%d,"price":%d.%02d,"currency":"EUR"},`,
@@ -48,7 +49,7 @@ func appendRecord(p []byte, rnd *rand.Rand) []byte {
 		rnd.IntN(60), rnd.IntN(60), rnd.IntN(1000), rnd.Uint64()>>24, 1+rnd.IntN(20), rnd.IntN(1000), rnd.IntN(100))
 }
 
-// next gives a body that is valid until the call after.
+// next returns a body that is valid until the next call.
 func (b *bodies) next(now time.Time) []byte {
 	copy(b.buf, b.pool[b.rnd.IntN(len(b.pool)-len(b.buf)+1):])
 	binary.BigEndian.PutUint64(b.buf, uint64(now.UnixNano()))

@@ -12,9 +12,9 @@ import (
 
 const activemqJar = "/usr/share/activemq/bin/activemq.jar"
 
-// activemq is one ActiveMQ Classic of Debian's package with KahaDB, each write
-// flushed (its default), over STOMP or, see own.go, over OpenWire. It has no replicas to compare with: the
-// one that it had was removed in this line.
+// activemq is a single ActiveMQ Classic broker from Debian's package. It uses KahaDB and syncs
+// every write (the default). Clients connect over STOMP, or over OpenWire (see client_quorate.go).
+// It runs without replicas because this release has no replicated store.
 type activemq struct {
 	processes
 	addr, openwire string

@@ -2,13 +2,13 @@ package main
 
 import "errors"
 
-// overAMQP is a broker to which clients speak AMQP 1.0.
+// overAMQP is a broker that is measured with AMQP 1.0 clients.
 type overAMQP struct {
 	server
 	name    func() string
-	brokers func() []string // where it listens, once it is started
+	brokers func() []string // returns the listen addresses; valid after Start
 	address func(queue string) string
-	declare func(queue string) error // nil: a queue begins when it is used
+	declare func(queue string) error // nil if the broker creates queues on first use
 }
 
 func (o *overAMQP) Name() string { return o.name() + ", AMQP" }
@@ -18,7 +18,8 @@ func quorateAMQP() system {
 	return &overAMQP{server: q, name: q.Name, brokers: func() []string { return q.amqp }, address: func(queue string) string { return "queue://" + queue }}
 }
 
-// rabbitAMQP declares quorum queues, which a client of AMQP 1.0 cannot ask for in its address.
+// rabbitAMQP returns RabbitMQ with AMQP 1.0 clients. It declares quorum queues in advance because
+// an AMQP 1.0 address cannot specify the queue type.
 func rabbitAMQP() system {
 	r := &rabbit{}
 	return &overAMQP{server: r, name: r.Name, brokers: func() []string { return r.amqp[:1] }, address: r.address, declare: r.declare}
@@ -52,11 +53,11 @@ func (o *overAMQP) Consumer(queues []string, prefetch int) (consumer, error) {
 	return amqpConsumer(o.brokers(), addresses, prefetch)
 }
 
-var errOnlyQueues = errors.New("AMQP is measured with queues: workloads a, b, c, d and f")
+var errOnlyQueues = errors.New("the AMQP benchmark supports only queues: use workloads a, b, c, d and f")
 
 func (o *overAMQP) Subscriber(string, string, int) (consumer, error) { return nil, errOnlyQueues }
 
-// addresses returns those of queues that exist then.
+// addresses declares the queues if necessary and returns their AMQP addresses.
 func (o *overAMQP) addresses(queues []string) (all []string, err error) {
 	for _, q := range queues {
 		if o.declare != nil {

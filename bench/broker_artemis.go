@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// artemis is one Artemis with its journal, each write flushed (its default). The pace of its flushes
-// follows the disk, which it measures when its directory is made.
+// artemis is a single Artemis broker whose journal syncs every write (the default). Artemis
+// measures the disk when the instance is created and tunes its sync interval to the result.
 type artemis struct {
 	processes
 	addr    string

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// nats is three nats-servers with JetStream and streams of three replicas, each
-// write flushed (sync_interval: always), or with its default: every two minutes.
+// nats is a cluster of three NATS servers with JetStream and three replicas per stream. It syncs
+// either every write (sync_interval: always) or every two minutes (the default).
 type nats struct {
 	processes
 	syncAlways bool
@@ -43,7 +43,7 @@ func (n *nats) Start(dir string) error {
 	}
 	bin := filepath.Join(dir, "nats-server")
 	if err := runCommand("go", "build", "-C", filepath.Join(root, "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
-		return notInstalledError(fmt.Sprintf("not built, its module is needed: %v", err))
+		return notInstalledError(fmt.Sprintf("cannot build nats-server; its Go module is required: %v", err))
 	}
 	ports, err := proc.Ports(6)
 	if err != nil {
@@ -80,7 +80,7 @@ cluster { name: bench, listen: 127.0.0.1:%d, routes: [ %s ] }
 	return n.ready()
 }
 
-// ready waits until streams can be made.
+// ready waits until streams can be created.
 func (n *nats) ready() error {
 	deadline := time.Now().Add(30 * time.Second)
 	for {
@@ -96,8 +96,9 @@ func (n *nats) ready() error {
 	}
 }
 
-// stream gives the stream of a destination: one for each, but many queues are
-// subjects of one, since a thousand streams would be a thousand raft groups.
+// stream returns the name of a destination's stream. Each destination has its own stream, except
+// that the "many.*" queues are subjects of one stream: a thousand streams would be a thousand raft
+// groups.
 func (d destination) stream() string {
 	if strings.HasPrefix(d.name, "many.") {
 		return "many"
@@ -105,8 +106,8 @@ func (d destination) stream() string {
 	return strings.ReplaceAll(d.name, ".", "-")
 }
 
-// create makes the stream, once; a cluster that has just come up may need
-// several tries.
+// create creates a destination's stream if it does not exist yet. It retries because a cluster that
+// has just started may fail the first attempts.
 func (n *nats) create(js jetstream.JetStream, d destination) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -168,7 +169,7 @@ func (n *nats) Producer(to []destination, window, size int) (producer, error) {
 	return c, nil
 }
 
-// A natsSent is a message under way.
+// A natsSent is a published message that is not confirmed yet.
 type natsSent struct {
 	at     time.Time
 	future jetstream.PubAckFuture
@@ -200,7 +201,7 @@ func (c *natsConn) Send(q *quota, lat *latencies) error {
 	return <-done
 }
 
-// natsAcks takes the acknowledgement of each message until the empty one.
+// natsAcks waits for the confirmation of each sent message. A zero natsSent ends the sequence.
 func natsAcks(sent <-chan natsSent, slots <-chan struct{}, lat *latencies) error {
 	var ds []time.Duration
 	for s := range sent {
@@ -284,7 +285,7 @@ func (c *natsConn) Receive(t *tally, lat *latencies) error {
 		t.add()
 	}
 	lat.add(ds)
-	return c.nc.FlushTimeout(10 * time.Second) // the servers have read the acknowledgements
+	return c.nc.FlushTimeout(10 * time.Second) // wait until the servers have read the acknowledgements
 }
 
 func (c *natsConn) Close() { c.nc.Close() }

@@ -16,16 +16,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/rig"
 )
 
-// quorateTemp limits the disk for non-persistent messages, which only the
-// isolation of a producer at its limit uses.
+// tempLimit limits the disk space for non-persistent messages. Only the blockedProducer fault
+// reaches the limit.
 const tempLimit = 64 << 20
 
-// quorate is three nodes that elect among themselves.
+// quorate is a cluster of three nodes that elect a master without ZooKeeper.
 type quorate struct {
 	processes
-	otherBuild   bool // the build that QUORATE_BENCH_BINARY names
-	tls          bool // links between the nodes are over TLS
-	allProtocols bool // the nodes speak MQTT and AMQP, too
+	otherBuild   bool // run the binary named by QUORATE_BENCH_BINARY
+	tls          bool // replication connections use TLS
+	allProtocols bool // the nodes also have MQTT and AMQP connectors
 	dir          string
 	stomp        []string
 
@@ -40,12 +40,12 @@ func (q *quorate) Name() string {
 		return "Quorate, other build"
 	}
 	if q.tls {
-		return "Quorate, links over TLS"
+		return "Quorate, replication over TLS"
 	}
 	return "Quorate"
 }
 
-// nodes gives the cluster, also of a system that embeds it.
+// nodes returns q. Systems that embed quorate inherit the method.
 func (q *quorate) nodes() *quorate { return q }
 
 func (q *quorate) Start(dir string) error {
@@ -55,7 +55,7 @@ func (q *quorate) Start(dir string) error {
 	}
 	if q.otherBuild {
 		if bin = os.Getenv("QUORATE_BENCH_BINARY"); bin == "" {
-			return notInstalledError("QUORATE_BENCH_BINARY names no other build")
+			return notInstalledError("set QUORATE_BENCH_BINARY to the path of the other build")
 		}
 	}
 	q.dir = dir
@@ -79,7 +79,7 @@ func (q *quorate) Start(dir string) error {
 		q.stomp = append(q.stomp, fmt.Sprintf("127.0.0.1:%d", ports[3+i]))
 		q.console = append(q.console, fmt.Sprintf("127.0.0.1:%d", ports[9+i]))
 		q.openwire = append(q.openwire, fmt.Sprintf("127.0.0.1:%d", ports[6+i]))
-		connectors := "" // which an older build may not know
+		connectors := "" // optional, because an older build may not support these protocols
 		if q.allProtocols {
 			q.mqtt = append(q.mqtt, fmt.Sprintf("127.0.0.1:%d", ports[12+i]))
 			q.amqp = append(q.amqp, fmt.Sprintf("127.0.0.1:%d", ports[15+i]))
@@ -94,7 +94,7 @@ func (q *quorate) Start(dir string) error {
 			return err
 		}
 		argv := []string{bin, "console", "--config", d + ".xml"}
-		if !q.otherBuild { // which may be older than the flag
+		if !q.otherBuild { // an older build may not have this flag
 			argv = append(argv, "--console", q.console[i])
 		}
 		if err := q.start(d+".log", nil, argv...); err != nil {
@@ -108,7 +108,8 @@ func (q *quorate) Start(dir string) error {
 	return err
 }
 
-// certify writes a certificate for all nodes, and returns the element that names it.
+// writeCertificate writes one certificate for all nodes and returns the sslContext element that
+// refers to it.
 func writeCertificate(dir string) (element string, err error) {
 	err = rig.Run(context.Background(), dir, io.Discard, func(t testing.TB) {
 		root := ca.New(t, "root")
@@ -118,7 +119,7 @@ func writeCertificate(dir string) (element string, err error) {
 	return element, err
 }
 
-// master connects to the node that accepts clients.
+// dialMaster connects to the node that accepts clients.
 func (q *quorate) dialMaster(login string) (*stompConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
 	for time.Now().Before(deadline) {
@@ -156,8 +157,8 @@ func (q *quorate) Subscriber(topic, name string, prefetch int) (consumer, error)
 	return c, c.subscribeDurable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
 }
 
-// Limited is a producer of non-persistent messages, which nobody consumes: it
-// soon fills what there is for them.
+// Limited returns a producer of non-persistent messages for a queue without consumers. The producer
+// soon reaches tempLimit.
 func (q *quorate) Limited(name string, size int) (producer, error) {
 	c, err := q.dialMaster("")
 	if err != nil {

@@ -13,18 +13,19 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// rabbit is three RabbitMQ nodes with quorum queues, those that scripts/brokers.sh installs, else Debian's, over
-// STOMP, receipts being its publisher confirmations, or over AMQP.
+// rabbit is a cluster of three RabbitMQ nodes with quorum queues. It uses the release that
+// scripts/brokers.sh installs, or else Debian's. Clients connect over AMQP or STOMP. STOMP receipts
+// act as publisher confirms.
 type rabbit struct {
 	processes
 	sbin, dir string
 	version   string
-	path      string // where erl is found
+	path      string // directory that contains erl
 	ports     []int
 	stomp     []string
 	amqp      []string
 	vmPids    []int
-	declared  sync.Map // queues
+	declared  sync.Map // names of the declared queues
 }
 
 func (r *rabbit) Name() string { return "RabbitMQ " + r.version + " quorum queues" }
@@ -57,7 +58,8 @@ func (r *rabbit) Start(dir string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "home"), 0o700); err != nil {
 		return err
 	}
-	// A port mapper of our own ends with us; the nodes would leave one behind.
+	// Start a private port mapper that exits with the benchmark. One started by the nodes would
+	// keep running.
 	if err := r.start(filepath.Join(dir, "epmd.log"), nil, filepath.Join(r.path, "epmd"), "-address", "127.0.0.1", "-port", fmt.Sprint(r.ports[9])); err != nil {
 		return err
 	}
@@ -68,7 +70,7 @@ func (r *rabbit) Start(dir string) error {
 		if err := r.startNode(i); err != nil {
 			return err
 		}
-		if i == 0 { // its cookie is made before the others need it
+		if i == 0 { // the first node creates the Erlang cookie that the others need
 			if err := waitPort(r.stomp[0], startTimeout); err != nil {
 				return err
 			}
@@ -110,7 +112,7 @@ func (r *rabbit) startNode(i int) error {
 	return r.start(d+"/out.log", r.env(i), r.sbin+"/rabbitmq-server")
 }
 
-// join makes a node that is up a member of the first one's cluster.
+// join waits for node i to start and adds it to the first node's cluster.
 func (r *rabbit) join(i int) error {
 	if err := waitPort(r.stomp[i], startTimeout); err != nil {
 		return err
@@ -137,10 +139,10 @@ func (r *rabbit) join(i int) error {
 	return nil
 }
 
-// Pids gives the Erlang machines, not the shells that started them.
+// Pids returns the process ids of the Erlang VMs, not of the shells that started them.
 func (r *rabbit) Pids() []int { return r.vmPids }
 
-// Stop ends the Erlang machines, which do not die with the shells.
+// Stop kills the Erlang VMs explicitly because they outlive their shells.
 func (r *rabbit) Stop() {
 	for _, pid := range r.vmPids {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -151,7 +153,8 @@ func (r *rabbit) Stop() {
 
 const rabbitLogin = "login:guest\npasscode:guest\n"
 
-// What a quorum queue needs in each frame that may make it.
+// rabbitQueue holds the headers that select a quorum queue. Every frame that may create the queue
+// needs them.
 const rabbitQueue = "x-queue-type:quorum\ndurable:true\nauto-delete:false\n"
 
 func (r *rabbit) Producer(to []destination, window, size int) (producer, error) {
@@ -174,7 +177,8 @@ func (r *rabbit) Consumer(queues []string, prefetch int) (consumer, error) {
 	return c, c.subscribe(queues, fmt.Sprintf("prefetch-count:%d\n%s", prefetch, rabbitQueue))
 }
 
-// address names a queue that exists: version 4 has a form of its own, which it prefers.
+// address returns the AMQP address of an existing queue. RabbitMQ 4 prefers a different syntax from
+// version 3.
 func (r *rabbit) address(queue string) string {
 	if strings.HasPrefix(r.version, "3.") {
 		return "/amq/queue/" + queue
@@ -182,7 +186,8 @@ func (r *rabbit) address(queue string) string {
 	return "/queues/" + queue
 }
 
-// declare makes a quorum queue over STOMP, since a client of AMQP 1.0 cannot say in an address what kind it wants.
+// declare creates a quorum queue over STOMP, because an AMQP 1.0 address cannot specify the queue
+// type.
 func (r *rabbit) declare(queue string) error {
 	if _, declared := r.declared.LoadOrStore(queue, true); declared {
 		return nil

@@ -13,36 +13,36 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 )
 
-// amqpRoom is a window that no workload reaches.
+// amqpUnlimited is a window size that no workload reaches.
 const amqpUnlimited = 1 << 30
 
-// An amqpConn is one connection of a lean client of AMQP 1.0, the same for every broker. It has one session, and a
-// link for each address.
+// An amqpConn is a connection of a minimal AMQP 1.0 client that is used for every broker. It has
+// one session and one link per address.
 type amqpConn struct {
 	net.Conn
 	r        *wire.Reader
 	w        *bufio.Writer
-	window   int    // messages without an outcome
-	maxFrame uint32 // bytes that the broker reads at once
+	window   int    // maximum number of unconfirmed messages
+	maxFrame uint32 // the broker's maximum frame size, in bytes
 	bodies   *bodies
 	tags     []byte
 	links    []*amqpLink
 
-	// mu guards what the broker grants and what it has not confirmed.
+	// mu guards the credit granted by the broker and the unconfirmed messages.
 	mu          sync.Mutex
 	changed     sync.Cond
 	nextID      uint32 // id of the next delivery
-	windowEnd   uint32 // the first delivery that the session does not take yet
+	windowEnd   uint32 // first delivery id beyond the broker's session window
 	unconfirmed map[uint32]time.Time
 	lat         []time.Duration
 	failed      error
 }
 
-// An amqpLink is one end of a link. Its handle is its place in the connection.
+// An amqpLink is the client's end of a link. Its handle is its index in amqpConn.links.
 type amqpLink struct {
-	remoteHandle uint32 // handle
-	count        uint32 // messages that went over it
-	creditEnd    uint32 // the count up to which the receiver has given credit
+	remoteHandle uint32 // the broker's handle for the link
+	count        uint32 // messages transferred
+	creditEnd    uint32 // value of count at which the receiver's credit runs out
 }
 
 func newAMQPConn(nc net.Conn) *amqpConn {
@@ -68,7 +68,7 @@ func dialAMQP(addrs []string) (*amqpConn, error) {
 			nc.Close()
 		}
 	}
-	return nil, fmt.Errorf("no broker accepts clients of AMQP: %w", err)
+	return nil, fmt.Errorf("no broker accepts AMQP connections: %w", err)
 }
 
 func (c *amqpConn) login() error {
@@ -83,7 +83,7 @@ func (c *amqpConn) login() error {
 		return err
 	}
 	if o, err := expect[*wire.Outcome](c); err != nil || o.Code != wire.SASLOK {
-		return errors.Join(errors.New("the login is refused"), err)
+		return errors.Join(errors.New("the broker rejected the login"), err)
 	}
 	b := wire.AppendFrame([]byte(wire.ProtocolAMQP), 0, &wire.Open{ContainerID: fmt.Sprintf("bench-%s", c.LocalAddr()), MaxFrameSize: wire.Some[uint32](1 << 20)}, nil)
 	b = wire.AppendFrame(b, 0, &wire.Begin{IncomingWindow: amqpUnlimited, OutgoingWindow: amqpUnlimited}, nil)
@@ -105,14 +105,14 @@ func (c *amqpConn) login() error {
 	return err
 }
 
-// begins sends what is written, and reads the broker's protocol header.
+// expectHeader flushes the write buffer, then reads and checks the broker's protocol header.
 func (c *amqpConn) expectHeader(want string) error {
 	if err := c.w.Flush(); err != nil {
 		return err
 	}
 	h, err := c.r.Protocol()
 	if err == nil && h != want {
-		err = fmt.Errorf("the broker begins with %q", h)
+		err = fmt.Errorf("unexpected protocol header %q", h)
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (c *amqpConn) writeFrame(p wire.Composite) error {
 	return err
 }
 
-// expect sends what is written, and reads on to the next frame of a type.
+// expect flushes the write buffer and reads until a frame of type P arrives.
 func expect[P wire.Composite](c *amqpConn) (answer P, err error) {
 	if err := c.w.Flush(); err != nil {
 		return answer, err
@@ -141,7 +141,8 @@ func expect[P wire.Composite](c *amqpConn) (answer P, err error) {
 	}
 }
 
-// heed takes what a broker says of its own accord: credit, outcomes and the end.
+// handleFrame processes an unsolicited frame: credit, a disposition, or the end of a link, session
+// or connection.
 func (c *amqpConn) handleFrame(p wire.Composite) error {
 	switch p := p.(type) {
 	case *wire.Flow:
@@ -157,18 +158,18 @@ func (c *amqpConn) handleFrame(p wire.Composite) error {
 	case *wire.Disposition:
 		return c.handleDisposition(p)
 	case *wire.Detach:
-		return fmt.Errorf("a link ends: %v", p.Error)
+		return fmt.Errorf("the broker detached a link: %v", p.Error)
 	case *wire.End:
-		return fmt.Errorf("the session ends: %v", p.Error)
+		return fmt.Errorf("the broker ended the session: %v", p.Error)
 	case *wire.Close:
-		return fmt.Errorf("the connection ends: %v", p.Error)
+		return fmt.Errorf("the broker closed the connection: %v", p.Error)
 	}
 	return nil
 }
 
 func (c *amqpConn) handleDisposition(d *wire.Disposition) error {
 	if _, ok := d.State.(*wire.Accepted); !ok {
-		return fmt.Errorf("a message is not accepted: %+v", d.State)
+		return fmt.Errorf("the broker did not accept a message: %+v", d.State)
 	}
 	now, last := time.Now(), d.First
 	if d.Last.Set {
@@ -186,13 +187,14 @@ func (c *amqpConn) handleDisposition(d *wire.Disposition) error {
 	return nil
 }
 
-// isQueue is what JMS clients say of a node, too: without it Artemis makes topics.
+// queueCapability marks an address as a queue, as JMS clients do. Without it Artemis creates
+// topics.
 var queueCapability = []wire.Symbol{"queue"}
 
-// attach makes a link to or from each address.
+// attach creates one link per address, in the given role.
 func (c *amqpConn) attach(addresses []string, role bool) error {
 	for i, address := range addresses {
-		l := &amqpLink{remoteHandle: math.MaxUint32} // until the answer tells
+		l := &amqpLink{remoteHandle: math.MaxUint32} // placeholder until the broker's Attach arrives
 		c.links = append(c.links, l)
 		a := &wire.Attach{Name: fmt.Sprintf("%d %s", i, address), Handle: uint32(i), Role: role, Source: &wire.Source{}, Target: &wire.Target{}}
 		if role == wire.RoleSender {
@@ -205,14 +207,14 @@ func (c *amqpConn) attach(addresses []string, role bool) error {
 		}
 		answer, err := expect[*wire.Attach](c)
 		if err != nil {
-			return fmt.Errorf("a link to %s: %w", address, err)
+			return fmt.Errorf("attach to %s: %w", address, err)
 		}
 		l.remoteHandle = answer.Handle
 	}
 	return nil
 }
 
-// amqpProducer sends to the addresses in turn.
+// amqpProducer returns a producer that sends to the addresses round-robin.
 func amqpProducer(brokers, to []string, window, size int) (producer, error) {
 	c, err := dialAMQP(brokers)
 	if err != nil {
@@ -232,7 +234,7 @@ func amqpProducer(brokers, to []string, window, size int) (producer, error) {
 
 func (c *amqpConn) Close() { c.Conn.Close() }
 
-// Send pipelines messages, at most window without an outcome.
+// Send pipelines messages, with at most c.window of them unconfirmed.
 func (c *amqpConn) Send(q *quota, lat *latencies) error {
 	go c.readLoop()
 	message := wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}})
@@ -269,7 +271,7 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 	return err
 }
 
-// await sends what is written before it waits for a condition.
+// await waits until ready returns true. It flushes the write buffer before it blocks.
 func (c *amqpConn) await(ready func() bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -287,7 +289,7 @@ func (c *amqpConn) await(ready func() bool) error {
 	return c.failed
 }
 
-// listen heeds the broker until the connection ends.
+// readLoop processes the broker's frames until the connection ends.
 func (c *amqpConn) readLoop() {
 	for {
 		f, err := c.r.Read()
@@ -304,7 +306,7 @@ func (c *amqpConn) readLoop() {
 	}
 }
 
-// amqpConsumer receives from the addresses.
+// amqpConsumer returns a consumer that receives from the addresses.
 func amqpConsumer(brokers, from []string, prefetch int) (consumer, error) {
 	c, err := dialAMQP(brokers)
 	if err != nil {
@@ -318,7 +320,7 @@ func amqpConsumer(brokers, from []string, prefetch int) (consumer, error) {
 	return c, nil
 }
 
-// grant gives a link credit when half of it is used.
+// grantCredit renews a link's credit when half of it is used.
 func (c *amqpConn) grantCredit(handle int) error {
 	l := c.links[handle]
 	if l.creditEnd-l.count > uint32(c.window/2) {
@@ -329,11 +331,11 @@ func (c *amqpConn) grantCredit(handle int) error {
 		Handle: wire.Some(uint32(handle)), DeliveryCount: wire.Some(l.count), LinkCredit: wire.Some(uint32(c.window))})
 }
 
-// Receive takes messages and accepts each, until the tally is complete. Then it waits for the broker's goodbye, which
-// comes when the broker has done what came before.
+// Receive accepts messages until the tally is complete. It then waits for the broker's Close frame,
+// which shows that the broker has processed all earlier frames.
 func (c *amqpConn) Receive(t *tally, lat *latencies) error {
 	woken := make(chan struct{})
-	go func() { // wakes a reader that waits for messages which others have taken
+	go func() { // unblock the reader when other consumers have received the remaining messages
 		defer close(woken)
 		<-t.done
 		_ = c.SetReadDeadline(time.Now())
@@ -350,7 +352,7 @@ func (c *amqpConn) Receive(t *tally, lat *latencies) error {
 		return err
 	}
 	if _, err = expect[*wire.Close](c); err != nil {
-		return fmt.Errorf("end of a consumer: %w", err)
+		return fmt.Errorf("close the consumer: %w", err)
 	}
 	return nil
 }
@@ -401,7 +403,7 @@ func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 	return ds, nil
 }
 
-// sentAt reads when a message was sent, with which its body begins.
+// sentAt returns the send time that is stored in the first 8 bytes of a message's body.
 func sentAt(message []byte) (int64, error) {
 	m, err := wire.DecodeMessage(message)
 	if err != nil {
@@ -409,7 +411,7 @@ func sentAt(message []byte) (int64, error) {
 	}
 	body, ok := m.Body.(wire.Data)
 	if !ok || len(body) == 0 || len(body[0]) < 8 {
-		return 0, fmt.Errorf("a message without its body: %T", m.Body)
+		return 0, fmt.Errorf("the message body is missing or too short: %T", m.Body)
 	}
 	return int64(binary.BigEndian.Uint64(body[0])), nil
 }

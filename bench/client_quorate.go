@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// own is Quorate with its own client, which speaks either protocol: the difference between
-// two of them is what the protocols cost.
+// quorateClient is Quorate measured with its own Go client, over STOMP or OpenWire. Comparing the
+// two shows the overhead of each protocol.
 type quorateClient struct {
 	quorate
 	openWire bool
@@ -46,7 +46,7 @@ func (o *quorateClient) Subscriber(topic, name string, prefetch int) (consumer, 
 	return clientDialer(o.dial).subscriber(topic, name, prefetch)
 }
 
-// activemqOpenWire is ActiveMQ with Quorate's own client.
+// activemqOpenWire is ActiveMQ measured with Quorate's Go client over OpenWire.
 type activemqOpenWire struct{ activemq }
 
 func (a *activemqOpenWire) Name() string { return "ActiveMQ, one node, OpenWire" }
@@ -67,7 +67,7 @@ func (a *activemqOpenWire) Subscriber(topic, name string, prefetch int) (consume
 	return clientDialer(a.dial).subscriber(topic, name, prefetch)
 }
 
-// dialOwn connects to the first address that accepts.
+// dialClient connects Quorate's Go client to the first address that accepts the connection.
 func dialClient(scheme string, addrs []string, opt client.Options) (*client.Client, error) {
 	urls := make([]string, len(addrs))
 	for i, a := range addrs {
@@ -78,7 +78,7 @@ func dialClient(scheme string, addrs []string, opt client.Options) (*client.Clie
 	return client.Dial(ctx, "failover:("+strings.Join(urls, ",")+")", opt)
 }
 
-// ownClients makes producers and consumers of connections of Quorate's client.
+// A clientDialer creates producers and consumers that use Quorate's Go client.
 type clientDialer func(client.Options) (*client.Client, error)
 
 func (dial clientDialer) producer(to []destination, window, size int) (producer, error) {
@@ -154,8 +154,8 @@ type clientConsumer struct {
 
 func (k *clientConsumer) Close() { k.Client.Close() }
 
-// Receive takes messages from all subscriptions. Its end waits for the broker's goodbye,
-// which comes when the broker has done what was said before.
+// Receive acknowledges messages from all subscriptions until the tally is complete. It then
+// disconnects cleanly, which waits until the broker has processed all earlier requests.
 func (k *clientConsumer) Receive(t *tally, lat *latencies) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// A stompConn is a lean STOMP 1.2 client for brokers that speak it: receipts
-// come in the order of the sends, and bodies begin with the time they were sent.
+// A stompConn is a minimal STOMP 1.2 client. It assumes that receipts arrive in send order and that
+// each body starts with its send time.
 type stompConn struct {
 	c         net.Conn
 	r         *bufio.Reader
 	w         *bufio.Writer
-	lastFrame []byte // the frame read last
+	lastFrame []byte // buffer of the most recently read frame
 
-	sendHeaders [][]byte // of SEND, one for each destination in turn, up to the receipt's number
+	sendHeaders [][]byte // start of a SEND frame up to the receipt id, one per destination
 	window      int
 	size        int
 	bodies      *bodies
@@ -49,7 +49,7 @@ func dialStomp(addr, login string) (*stompConn, error) {
 	return s, nil
 }
 
-// producer makes the connection send to the destinations, with further headers.
+// producer sets the connection up to send to the destinations with additional headers.
 func (s *stompConn) producer(to []destination, headers string, window, size int) *stompConn {
 	for _, d := range to {
 		s.sendHeaders = append(s.sendHeaders, fmt.Appendf(nil, "SEND\ndestination:%s\npersistent:true\ncontent-length:%d\n%sreceipt:", d.stomp(), size, headers))
@@ -58,7 +58,7 @@ func (s *stompConn) producer(to []destination, headers string, window, size int)
 	return s
 }
 
-// stomp is the destination as STOMP has it.
+// stomp returns the destination's name in STOMP notation.
 func (d destination) stomp() string {
 	if d.topic {
 		return "/topic/" + d.name
@@ -66,8 +66,8 @@ func (d destination) stomp() string {
 	return "/queue/" + d.name
 }
 
-// frame reads one frame, headers and body, without its NUL. It is valid until
-// the next call.
+// readFrame returns the headers and body of the next frame, without the trailing NUL. The result is
+// valid until the next call.
 func (s *stompConn) readFrame() ([]byte, error) {
 	for {
 		b, err := s.r.ReadByte()
@@ -81,7 +81,7 @@ func (s *stompConn) readFrame() ([]byte, error) {
 			break
 		}
 	}
-	// Bodies here may hold NUL bytes, so content-length counts.
+	// Bodies may contain NUL bytes, so use content-length if it is present.
 	head := s.lastFrame[:0]
 	length := -1
 	for {
@@ -123,13 +123,13 @@ func (s *stompConn) Send(q *quota, lat *latencies) error {
 	err := s.sendAll(q, sent, slots, done)
 	close(sent)
 	if err != nil {
-		s.c.Close() // ends the receipts too
+		s.c.Close() // also stops readReceipts
 		return errors.Join(err, <-done)
 	}
 	return <-done
 }
 
-// receipts takes one for each message sent; it ends with the channel.
+// readReceipts reads one receipt per sent message until the sent channel is closed.
 func (s *stompConn) readReceipts(sent <-chan time.Time, slots <-chan struct{}, lat *latencies) error {
 	var ds []time.Duration
 	for at := range sent {
@@ -166,7 +166,7 @@ func (s *stompConn) sendAll(q *quota, sent chan<- time.Time, slots chan<- struct
 		if !q.take() {
 			return s.w.Flush()
 		}
-		now := time.Now() // a message that waits for its turn is not under way yet
+		now := time.Now() // latency excludes the wait for the window and the rate limit
 		sent <- now
 		s.writeSend(i, now)
 		if s.window == 1 || q.interval > 0 {
@@ -177,7 +177,7 @@ func (s *stompConn) sendAll(q *quota, sent chan<- time.Time, slots chan<- struct
 	}
 }
 
-// message writes one SEND; the writer keeps an error for the flush.
+// writeSend buffers one SEND frame. The next flush reports any write error.
 func (s *stompConn) writeSend(i int, now time.Time) {
 	b := append(s.w.AvailableBuffer(), s.sendHeaders[i%len(s.sendHeaders)]...)
 	b = strconv.AppendInt(b, int64(i), 10)
@@ -186,7 +186,7 @@ func (s *stompConn) writeSend(i int, now time.Time) {
 	_ = s.w.WriteByte(0)
 }
 
-// subscribe consumes the queues, each message acknowledged by itself.
+// subscribe subscribes to the queues with individual acknowledgement.
 func (s *stompConn) subscribe(queues []string, headers string) error {
 	for i, q := range queues {
 		fmt.Fprintf(s.w, "SUBSCRIBE\nid:%d\ndestination:/queue/%s\nack:client-individual\n%s\n\x00", i, q, headers)
@@ -194,7 +194,7 @@ func (s *stompConn) subscribe(queues []string, headers string) error {
 	return s.w.Flush()
 }
 
-// durable subscribes to a topic and waits until the subscription exists.
+// subscribeDurable subscribes to a topic and waits until the subscription exists.
 func (s *stompConn) subscribeDurable(topic, headers string) error {
 	fmt.Fprintf(s.w, "SUBSCRIBE\nid:0\ndestination:/topic/%s\nack:client-individual\nreceipt:there\n%s\n\x00", topic, headers)
 	if err := s.w.Flush(); err != nil {
@@ -207,8 +207,8 @@ func (s *stompConn) subscribeDurable(topic, headers string) error {
 	return err
 }
 
-// drained reports whether no further frame has come yet; the newlines that
-// follow a frame do not count.
+// drained reports whether the read buffer holds no further frame. It discards the newlines that
+// follow a frame.
 func (s *stompConn) drained() bool {
 	for s.r.Buffered() > 0 {
 		b, err := s.r.Peek(1)
@@ -220,12 +220,11 @@ func (s *stompConn) drained() bool {
 	return true
 }
 
-// Receive takes messages and acknowledges each, until the tally is complete;
-// then it waits for the receipt of its DISCONNECT, which the broker gives when
-// it has done what came before.
+// Receive acknowledges messages until the tally is complete. It then waits for the receipt of a
+// DISCONNECT, which shows that the broker has processed all earlier frames.
 func (s *stompConn) Receive(t *tally, lat *latencies) error {
 	woken := make(chan struct{})
-	go func() { // wakes a reader that waits for messages which others have taken
+	go func() { // unblock the reader when other consumers have received the remaining messages
 		defer close(woken)
 		<-t.done
 		_ = s.c.SetReadDeadline(time.Now())
@@ -268,7 +267,7 @@ func (s *stompConn) receiveAll(t *tally) ([]time.Duration, error) {
 	return ds, nil
 }
 
-// answer acknowledges the message with these headers, or refuses it.
+// acknowledge buffers an ACK for the message with the given headers, or a NACK if refuse is true.
 func (s *stompConn) acknowledge(head []byte, refuse bool) {
 	word := "ACK\nid:"
 	if refuse {
@@ -280,7 +279,7 @@ func (s *stompConn) acknowledge(head []byte, refuse bool) {
 	_, _ = s.w.Write(append(append(b, id...), "\n\n\x00"...))
 }
 
-// disconnect asks for the receipt of everything and skips what comes before it.
+// disconnect sends DISCONNECT and discards frames until the receipt arrives.
 func (s *stompConn) disconnect() error {
 	if err := s.c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		return err
@@ -292,7 +291,7 @@ func (s *stompConn) disconnect() error {
 	for {
 		f, err := s.readFrame()
 		if err != nil {
-			return fmt.Errorf("end of a consumer: %w", err)
+			return fmt.Errorf("close the consumer: %w", err)
 		}
 		if bytes.HasPrefix(f, []byte("RECEIPT")) {
 			return nil

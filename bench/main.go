@@ -1,17 +1,16 @@
-// Command bench measures Quorate beside other brokers on one machine, in turn
-// and interleaved, so that a drift of the machine's speed meets all of them.
-// Every broker with replicas runs three nodes with three copies. Tables go to
-// stdout, progress to stderr; everything listens on loopback, and ends with
-// the bench.
+// Command bench compares Quorate with other brokers on one machine. It interleaves the brokers
+// round by round, so that drift in the machine's speed affects all of them. Every replicated broker
+// runs three nodes with three copies of the data. Tables go to stdout and progress goes to stderr.
+// All servers listen on loopback and exit with the benchmark.
 //
 //	go -C bench run . -rounds 3                     workloads (a) to (f)
-//	go -C bench run . -mode protocols               what OpenWire and STOMP cost
-//	go -C bench run . -mode growth -of size         by size, connections or depth
-//	go -C bench run . -mode isolation               what others cost the rest
-//	go -C bench run . -mode monitors                what open consoles and monitors cost
-//	go -C bench run . -mode mqtt                    QoS 1 of MQTT, beside Mosquitto
-//	go -C bench run . -mode amqp                    AMQP 1.0, beside RabbitMQ and Artemis
-//	go -C bench run . -mode idle                    the memory of connections that do nothing
+//	go -C bench run . -mode protocols               overhead of OpenWire and STOMP
+//	go -C bench run . -mode growth -of size         scaling by size, connections or depth
+//	go -C bench run . -mode isolation               effect of one misbehaving client on others
+//	go -C bench run . -mode monitors                overhead of open consoles and monitoring
+//	go -C bench run . -mode mqtt                    MQTT QoS 1, compared with Mosquitto
+//	go -C bench run . -mode amqp                    AMQP 1.0, compared with RabbitMQ and Artemis
+//	go -C bench run . -mode idle                    memory per idle connection
 package main
 
 import (
@@ -24,7 +23,7 @@ import (
 	"time"
 )
 
-// options are the command line.
+// options holds the command-line flags.
 type options struct {
 	systems, workloads []string
 	rounds             int
@@ -37,23 +36,23 @@ func main() {
 	log.SetFlags(0)
 	var (
 		o     options
-		which = flag.String("systems", "", "which brokers, in this order; default: all in mode compare, else quorate")
-		work  = flag.String("workloads", "", "which workloads, in this order; default: e,g in mode mqtt, a,b,c in mode amqp, else a,b,c,d,e,f")
+		which = flag.String("systems", "", "comma-separated brokers to measure, in order (default: depends on -mode)")
+		work  = flag.String("workloads", "", "comma-separated workloads to run, in order (default: e,g in mode mqtt, a,b,c in mode amqp, otherwise a,b,c,d,e,f)")
 		mode  = flag.String("mode", "compare", "compare, protocols, growth, isolation, monitors, mqtt, amqp or idle")
-		out   = flag.String("out", "", "a file that gets the tables too")
+		out   = flag.String("out", "", "also write the tables to this file")
 	)
-	flag.StringVar(&bodyKind, "body", "text", "what bodies are made of: text (records as JSON) or noise (nothing that compresses)")
-	flag.StringVar(&o.of, "of", "size,connections,depth", "what grows in mode growth")
-	flag.IntVar(&o.deep, "deep", 1_000_000, "the deepest backlog in mode growth, up to 10000000")
-	flag.StringVar(&profiles, "profiles", "", "a directory for CPU profiles of Quorate's nodes, one for each node and workload")
-	flag.IntVar(&o.rounds, "rounds", 3, "how often each is measured")
-	flag.IntVar(&o.load.size, "size", 1024, "bytes of a body")
-	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long a workload sends")
-	flag.IntVar(&o.load.depth, "depth", 100_000, "messages that workload d drains")
-	flag.DurationVar(&o.load.limit, "limit", 15*time.Second, "how long workload d fills and drains at most, each")
-	flag.IntVar(&o.load.queues, "queues", 1000, "queues of workload f")
-	flag.IntVar(&o.load.subscribers, "subscribers", 100, "durable subscribers of workload e")
-	flag.IntVar(&o.load.clients, "clients", 10_000, "connections in mode idle")
+	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
+	flag.StringVar(&o.of, "of", "size,connections,depth", "comma-separated parameters to vary in mode growth")
+	flag.IntVar(&o.deep, "deep", 1_000_000, "largest backlog in mode growth, up to 10000000")
+	flag.StringVar(&profiles, "profiles", "", "write CPU profiles of Quorate's nodes to this directory, one per role and workload")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of times to repeat each measurement")
+	flag.IntVar(&o.load.size, "size", 1024, "size of a message body in bytes")
+	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long each workload sends")
+	flag.IntVar(&o.load.depth, "depth", 100_000, "number of messages that workload d drains")
+	flag.DurationVar(&o.load.limit, "limit", 15*time.Second, "time limit for filling a queue, and for draining it")
+	flag.IntVar(&o.load.queues, "queues", 1000, "number of queues in workload f")
+	flag.IntVar(&o.load.subscribers, "subscribers", 100, "number of durable subscribers in workload e")
+	flag.IntVar(&o.load.clients, "clients", 10_000, "number of connections in mode idle")
 	flag.Parse()
 	if *work == "" {
 		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c"}[*mode]; *work == "" {
@@ -78,7 +77,7 @@ func main() {
 	}
 }
 
-// run does what the mode says in a directory of its own, which goes afterwards.
+// run runs the given mode in a temporary directory and removes the directory afterwards.
 func run(mode string, o options, out string) error {
 	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors}
 	f := modes[mode]

@@ -20,8 +20,8 @@ func compare(dir string, o options, w io.Writer) error {
 		if err != nil {
 			return err
 		}
-		log.Printf("round %d of %d: three writers at once flush %.0f times a second each, median %v", round+1, o.rounds, rate, formatDuration(lat))
-		all = append(all, result{system: "the disk alone", work: "flush", rate: rate, p50: lat})
+		log.Printf("round %d of %d: three concurrent writers sync %.0f times per second each, median latency %v", round+1, o.rounds, rate, formatDuration(lat))
+		all = append(all, result{system: "disk baseline", work: "flush", rate: rate, p50: lat})
 		for _, name := range o.systems {
 			if missing[name] {
 				continue
@@ -42,8 +42,8 @@ func compare(dir string, o options, w io.Writer) error {
 	return nil
 }
 
-// measureAll runs the workloads on a fresh cluster. A workload that fails is
-// told and left out.
+// measureAll runs the workloads on a fresh cluster. A workload that fails is logged and omitted
+// from the results.
 func measureAll(p *progress, name, dir string, o options) ([]result, error) {
 	var all []result
 	err := withSystem(name, dir, func(s system) error {
@@ -74,7 +74,7 @@ func runWorkload(s system, name string, l load) ([]result, error) {
 	return nil, fmt.Errorf("workload %q is not one of a, b, c, d, e, f, g", name)
 }
 
-// running starts a system, calls f and stops it. Its directory goes.
+// withSystem starts the named system, calls f, stops the system and removes its directory.
 func withSystem(name, dir string, f func(s system) error) error {
 	s, err := newSystem(name)
 	if err != nil {

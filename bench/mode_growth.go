@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// growth measures how the figures change with the size of messages, the
-// number of connections and the depth of the backlog.
+// growth measures how the results change with message size, number of connections and backlog
+// depth.
 func growth(dir string, o options, w io.Writer) error {
 	series := map[string]func(system, options, *progress) ([]result, error){"size": bySize, "connections": byConnections, "depth": byDepth}
 	steps := map[string]int{"size": len(sizes), "connections": len(connections), "depth": len(depths(o.deep))}
@@ -45,7 +45,7 @@ var (
 	connections = []int{1, 10, 100, 1000}
 )
 
-// depths are the backlogs up to the deepest.
+// depths returns the backlog depths to measure: 0, then powers of ten from 10,000 up to deep.
 func depths(deep int) []int {
 	d := []int{0}
 	for n := 10_000; n <= min(deep, 10_000_000); n *= 10 {
@@ -74,7 +74,8 @@ func bySize(s system, o options, p *progress) ([]result, error) {
 	return all, nil
 }
 
-// byConnections lets each connection send one message at a time.
+// byConnections measures increasing numbers of connections, each of which sends one message at a
+// time.
 func byConnections(s system, o options, p *progress) ([]result, error) {
 	var all []result
 	queues := queueNames("conn", 4)
@@ -103,7 +104,7 @@ func byConnections(s system, o options, p *progress) ([]result, error) {
 	return all, nil
 }
 
-// byDepth lets traffic through other queues while one queue gets ever deeper.
+// byDepth measures traffic through other queues while the backlog of one queue grows.
 func byDepth(s system, o options, p *progress) ([]result, error) {
 	var all []result
 	queues := queueNames("depth", 4)
@@ -122,7 +123,7 @@ func byDepth(s system, o options, p *progress) ([]result, error) {
 		if err := prepare(s, stepQueues, o.load.size); err != nil {
 			return all, err
 		}
-		rs, err := runEndToEnd(s, fmt.Sprintf("%d waiting", depth), o.load, 4, 4, stepQueues, 200)
+		rs, err := runEndToEnd(s, fmt.Sprintf("%d pending", depth), o.load, 4, 4, stepQueues, 200)
 		if err != nil {
 			return all, err
 		}

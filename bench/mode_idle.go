@@ -11,7 +11,8 @@ import (
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
-// logins are the ways in which clients come that then do nothing. Each returns when the broker has let one in.
+// logins lists the kinds of idle clients. Each login function returns when the broker has accepted
+// the client.
 var logins = []struct {
 	name  string
 	addrs func(q *quorate) []string
@@ -24,9 +25,10 @@ var logins = []struct {
 	{"AMQP", func(q *quorate) []string { return q.amqp }, idleAMQP},
 }
 
-// idle measures what connections cost that logged in and are silent, each protocol on a fresh cluster.
+// idle measures the memory used by connections that log in and then send nothing. Each protocol
+// runs on a fresh cluster.
 func idle(dir string, o options, w io.Writer) error {
-	rows := [][]string{{"idle connections", "number", "memory of the master before, MB", "with them", "kB each"}}
+	rows := [][]string{{"idle connections", "number", "master RSS before, MB", "after, MB", "kB per connection"}}
 	p := newProgress(len(logins))
 	for i, l := range logins {
 		q := &quorate{allProtocols: true}
@@ -37,7 +39,7 @@ func idle(dir string, o options, w io.Writer) error {
 			}
 			perConn := float64(after-before) / float64(o.load.clients) / 1000
 			rows = append(rows, []string{l.name, formatNumber(float64(o.load.clients)), fmt.Sprint(before >> 20), fmt.Sprint(after >> 20), fmt.Sprintf("%.1f", perConn)})
-			p.step("%s: %.1f kB each", l.name, perConn)
+			p.step("%s: %.1f kB per connection", l.name, perConn)
 			return nil
 		})
 		if err != nil {
@@ -48,7 +50,8 @@ func idle(dir string, o options, w io.Writer) error {
 	return nil
 }
 
-// crowd has n clients log in to the master, and returns how much memory is resident there before and with them.
+// measureIdle connects n clients to the master and returns the master's resident memory before and
+// after they connect.
 func (q *quorate) measureIdle(n int, addrs []string, login func(net.Conn, int) error) (before, after int64, err error) {
 	i, err := q.masterIndex()
 	if err != nil {
@@ -80,7 +83,7 @@ func (q *quorate) measureIdle(n int, addrs []string, login func(net.Conn, int) e
 	return before, usageOf(q.Pids()[i : i+1]).rss, nil
 }
 
-// leader returns the number of the node that accepts clients.
+// masterIndex returns the index of the node that accepts clients.
 func (q *quorate) masterIndex() (int, error) {
 	c, err := q.dialMaster("")
 	if err != nil {
@@ -92,10 +95,10 @@ func (q *quorate) masterIndex() (int, error) {
 			return i, nil
 		}
 	}
-	return 0, errors.New("the master is none of the nodes")
+	return 0, errors.New("the master's address matches no node")
 }
 
-// exchange says a packet of MQTT, and reads an answer of so many bytes.
+// mqttRoundTrip sends an MQTT packet and reads a reply of answer bytes.
 func mqttRoundTrip(c net.Conn, p mqtt.Packet, answer int) error {
 	if _, err := c.Write(p.Append(nil, mqtt.V311)); err != nil {
 		return err
@@ -105,7 +108,7 @@ func mqttRoundTrip(c net.Conn, p mqtt.Packet, answer int) error {
 		return err
 	}
 	if refused := b[answer-1] >= 0x80 || p.Type() == mqtt.TypeConnect && b[answer-1] != 0; refused {
-		return fmt.Errorf("%s is answered with %x", p.Type(), b)
+		return fmt.Errorf("the broker rejected %s with the reply %x", p.Type(), b)
 	}
 	return nil
 }
@@ -128,7 +131,7 @@ func idleStomp(c net.Conn, _ int) error {
 	b := make([]byte, 512)
 	n, err := io.ReadAtLeast(c, b, 10)
 	if err == nil && string(b[:10]) != "CONNECTED\n" {
-		err = fmt.Errorf("the broker answers %q", b[:n])
+		err = fmt.Errorf("unexpected reply to CONNECT: %q", b[:n])
 	}
 	return err
 }
@@ -166,7 +169,7 @@ func idleOpenWire(c net.Conn, i int) error {
 		case *openwire.Response:
 			return nil
 		case *openwire.ExceptionResponse:
-			return fmt.Errorf("the broker answers %+v", answer.Exception)
+			return fmt.Errorf("the broker rejected the login: %+v", answer.Exception)
 		}
 	}
 }

@@ -9,40 +9,41 @@ import (
 	"time"
 )
 
-// A fault is what others do while clients work. It starts them, or some in their place that behave, and gives what
-// ends them.
+// A fault is a disruptive activity that runs next to the measured clients. start starts the
+// disruptive clients if bad is true, and well-behaved equivalents otherwise. It returns a function
+// that stops them.
 type fault struct {
 	name  string
 	start func(s system, o options, name string, bad bool) (stop func(), err error)
 }
 
-// faults are those of one misbehaving client.
+// faults lists the ways in which a single client can misbehave.
 var faults = []fault{
-	{"a consumer that reads nothing", stalledConsumer},
-	{"a consumer that takes 100 ms for a message", slowConsumer},
-	{"a consumer that refuses every message", rejectingConsumer},
-	{"a producer at its limit", blockedProducer},
+	{"a consumer that never reads", stalledConsumer},
+	{"a consumer that takes 100 ms per message", slowConsumer},
+	{"a consumer that rejects every message", rejectingConsumer},
+	{"a producer blocked by flow control", blockedProducer},
 }
 
-// isolation measures what other clients achieve beside each fault, relative
-// to the rounds before and after it in which the same client behaves.
+// isolation measures the throughput of well-behaved clients during each fault. The baseline is the
+// rounds before and after, in which the faulty client behaves normally.
 func isolation(dir string, o options, w io.Writer) error { return measureFaults(dir, o, w, faults) }
 
-// monitors measures the same beside open consoles and all who scrape.
+// monitors is like isolation, but the disturbance is open consoles and monitoring systems.
 func monitors(dir string, o options, w io.Writer) error {
-	return measureFaults(dir, o, w, []fault{{"ten consoles and all scrapers", startPollers}})
+	return measureFaults(dir, o, w, []fault{{"ten consoles and all monitoring systems", startPollers}})
 }
 
 func measureFaults(dir string, o options, w io.Writer, faults []fault) error {
 	o.load.rateOnly = true
-	rows := [][]string{{"beside", "broker", "messages/s without", "with", "ratio", "p99 without", "p99 with"}}
+	rows := [][]string{{"fault", "broker", "messages/s baseline", "with fault", "ratio", "p99 baseline", "p99 with fault"}}
 	p := newProgress(len(o.systems) * len(faults) * (2*o.rounds + 1))
 	for _, name := range o.systems {
 		err := withSystem(name, filepath.Join(dir, name), func(s system) error {
 			for i, f := range faults {
 				row, err := measureFault(s, o, i, f, p)
 				if err != nil {
-					p.step("%s beside %s: %v", s.Name(), f.name, err)
+					p.step("%s with %s: %v", s.Name(), f.name, err)
 					continue
 				}
 				rows = append(rows, row)
@@ -57,7 +58,8 @@ func measureFaults(dir string, o options, w io.Writer, faults []fault) error {
 	return nil
 }
 
-// beside alternates rounds without and with the fault, and begins and ends without.
+// measureFault alternates baseline rounds and rounds with the fault. The first and last rounds are
+// baseline rounds.
 func measureFault(s system, o options, fault int, f fault, p *progress) ([]string, error) {
 	var without, with []result
 	for round := range 2*o.rounds + 1 {
@@ -85,8 +87,8 @@ func measureFault(s system, o options, fault int, f fault, p *progress) ([]strin
 	return []string{f.name, s.Name(), formatNumber(a.rate), formatNumber(b.rate), ratio(without, with), formatDuration(a.p99), formatDuration(b.p99)}, nil
 }
 
-// ratio compares each round with the fault to the two around it, so that a drift of the machine's speed does not
-// count. It returns the median, and between what half of the rounds are.
+// ratio compares each round with the fault to the two adjacent baseline rounds, which cancels drift
+// in the machine's speed. It returns the median ratio and the interquartile range.
 func ratio(without, with []result) string {
 	all := make([]float64, len(with))
 	for i := range with {
@@ -97,11 +99,11 @@ func ratio(without, with []result) string {
 	return fmt.Sprintf("%.2f (%.2f–%.2f)", all[n/2], all[n/4], all[n-1-n/4])
 }
 
-// faultRate is how many messages a second come for the client with the fault.
+// faultRate is the number of messages per second that are sent to the faulty consumer.
 const faultRate = 500
 
-// consuming has a queue filled at faultRate and gives it a consumer that
-// follows the tally.
+// startConsumer sends to a queue at faultRate and attaches a consumer that behaves as t specifies.
+// If t is nil, the consumer never reads.
 func startConsumer(s system, o options, name string, prefetch int, t *tally) (stop func(), err error) {
 	if err := prepare(s, []string{name}, o.load.size); err != nil {
 		return nil, err
@@ -117,7 +119,7 @@ func startConsumer(s system, o options, name string, prefetch int, t *tally) (st
 	}
 	q := newQuota(time.Hour, 0).paced(faultRate)
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = p.Send(q, nil) }) // both end with their connections
+	wg.Go(func() { _ = p.Send(q, nil) }) // both goroutines exit when their connections close
 	if t != nil {
 		wg.Go(func() { _ = c.Receive(t, nil) })
 	}
@@ -138,7 +140,7 @@ func rejectingConsumer(s system, o options, name string, bad bool) (func(), erro
 	return startConsumer(s, o, name, 100, t)
 }
 
-// stopped subscribes and never reads, so what is sent to it fills its connection.
+// stalledConsumer subscribes and never reads, so deliveries fill its connection's buffers.
 func stalledConsumer(s system, o options, name string, bad bool) (func(), error) {
 	if bad {
 		return startConsumer(s, o, name, 10_000, nil)
@@ -146,7 +148,7 @@ func stalledConsumer(s system, o options, name string, bad bool) (func(), error)
 	return startConsumer(s, o, name, 10_000, newTally())
 }
 
-// limited fills what there is for non-persistent messages and is then held up.
+// blockedProducer fills the space for non-persistent messages and is then blocked by flow control.
 func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 	if !bad {
 		return func() {}, nil
@@ -160,7 +162,7 @@ func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 	var mu sync.Mutex
 	var open []producer
 	ended := false
-	next := func() producer { // nil after the end
+	next := func() producer { // returns nil after the fault is stopped
 		mu.Lock()
 		defer mu.Unlock()
 		if ended {
@@ -176,14 +178,14 @@ func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 	full := newQuota(time.Hour, 0)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for p := next(); p != nil; p = next() { // an error answers it in the end, and it tries again
+		for p := next(); p != nil; p = next() { // a blocked send eventually fails, and the producer reconnects
 			_ = p.Send(full, nil)
 		}
 	})
 	if err := waitBlocked(full); err != nil {
 		return nil, err
 	}
-	waitIdle(s.Pids()) // what was taken in is on disk; from now on the producer is only held up
+	waitIdle(s.Pids()) // wait until the accepted messages are on disk, so that only the blocking is measured
 	return func() {
 		mu.Lock()
 		ended = true
@@ -195,7 +197,7 @@ func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 	}, nil
 }
 
-// reached waits until the producers of a quota stand still.
+// waitBlocked waits until the producers of a quota stop making progress.
 func waitBlocked(q *quota) error {
 	before := int64(-1)
 	for range 120 {

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// watchers are ten open consoles and everybody who scrapes, as often as they do. A console asks for all of its
-// paths every two seconds, and those who are alone ask every node.
+// pollers simulates ten open consoles and the usual monitoring systems, at their usual intervals. A
+// console requests all of its paths every two seconds. An entry with n == 1 is a monitoring system
+// and polls every node.
 var pollers = []struct {
 	n     int
 	every time.Duration
@@ -29,11 +30,11 @@ var pollers = []struct {
 	{1, time.Second, []string{"/livez", "/readyz", "/leaderz"}},
 }
 
-// monitored starts all watchers at each node, or nobody.
+// startPollers starts the pollers for every node. It starts none if on is false.
 func startPollers(s system, _ options, name string, on bool) (func(), error) {
 	q := nodes(s)
 	if q == nil {
-		return nil, errors.New("only Quorate is watched")
+		return nil, errors.New("mode monitors supports only Quorate")
 	}
 	if !on {
 		return func() {}, nil
@@ -43,7 +44,7 @@ func startPollers(s system, _ options, name string, on bool) (func(), error) {
 	for _, node := range q.console {
 		master := isMaster(node)
 		for _, w := range pollers {
-			if w.n > 1 && !master { // people look at the master
+			if w.n > 1 && !master { // consoles are open on the master only
 				continue
 			}
 			for i := range w.n {
@@ -56,7 +57,7 @@ func startPollers(s system, _ options, name string, on bool) (func(), error) {
 	return func() { cancel(); wg.Wait() }, nil
 }
 
-// leads reports whether a node is the master.
+// isMaster reports whether a node is the master.
 func isMaster(node string) bool {
 	resp, err := http.Get("http://" + node + "/leaderz")
 	if err != nil {
@@ -66,7 +67,7 @@ func isMaster(node string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// watch asks for paths at a pace, the first time after a delay, until ctx ends.
+// poll requests the paths periodically until ctx ends. The first round starts after delay.
 func poll(ctx context.Context, node, queue string, paths []string, every, delay time.Duration) {
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
@@ -82,10 +83,10 @@ func poll(ctx context.Context, node, queue string, paths []string, every, delay 
 		for _, p := range paths {
 			r, err := http.NewRequestWithContext(ctx, http.MethodGet, node+strings.ReplaceAll(p, "%s", queue), nil)
 			if err != nil {
-				panic(err) // the paths stand above
+				panic(err) // the paths are constants
 			}
 			r.SetBasicAuth("admin", "admin")
-			if resp, err := client.Do(r); err == nil { // a slave refuses some
+			if resp, err := client.Do(r); err == nil { // a slave rejects some requests
 				_, _ = io.Copy(io.Discard, resp.Body)
 				_ = resp.Body.Close()
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// devices is Quorate over MQTT with QoS 1.
+// quorateMQTT is Quorate with MQTT clients that use QoS 1.
 type quorateMQTT struct {
 	quorate
 	topicsOnly
@@ -37,7 +37,8 @@ func (d *quorateMQTT) Consumer(queues []string, n int) (consumer, error) {
 	return d.topicsOnly.Consumer(queues, n)
 }
 
-// mosquitto is one Mosquitto. It confirms what it has in memory, and writes that to disk every 30 minutes.
+// mosquitto is a single Mosquitto broker. It confirms messages from memory and saves them to disk
+// every 30 minutes.
 type mosquitto struct {
 	processes
 	topicsOnly
@@ -82,10 +83,10 @@ func (m *mosquitto) Subscriber(topic, name string, _ int) (consumer, error) {
 type topicsOnly struct{}
 
 func (topicsOnly) Consumer([]string, int) (consumer, error) {
-	return nil, errors.New("MQTT has no queues: workloads e and g can be measured")
+	return nil, errors.New("MQTT has no queues: use workloads e and g")
 }
 
-// A mqttConn is one connection of a client.
+// An mqttConn is an MQTT client connection.
 type mqttConn struct {
 	net.Conn
 	r      *wire.Reader
@@ -95,7 +96,8 @@ type mqttConn struct {
 	bodies *bodies
 }
 
-// dialMQTT logs in to the first address that accepts. A client without a name has no session that lasts.
+// dialMQTT logs in to the first address that accepts the connection. The session is persistent
+// unless name is empty.
 func dialMQTT(addrs []string, name string) (*mqttConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
 	for time.Now().Before(deadline) {
@@ -112,19 +114,19 @@ func dialMQTT(addrs []string, name string) (*mqttConn, error) {
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	return nil, errors.New("no broker accepts clients of MQTT")
+	return nil, errors.New("no broker accepts MQTT connections")
 }
 
 func (c *mqttConn) Close() { c.Conn.Close() }
 
-func (c *mqttConn) writeFrame(p wire.Packet) error {
+func (c *mqttConn) writePacket(p wire.Packet) error {
 	_, err := c.w.Write(p.Append(c.w.AvailableBuffer(), wire.V311))
 	return err
 }
 
-// ask says a packet, and returns the answer, which has to be the next that comes.
+// mqttRequest sends a packet and returns the reply, which must be the next packet received.
 func mqttRequest[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error) {
-	if err := errors.Join(c.writeFrame(p), c.w.Flush()); err != nil {
+	if err := errors.Join(c.writePacket(p), c.w.Flush()); err != nil {
 		return answer, err
 	}
 	got, err := c.r.Read()
@@ -133,7 +135,7 @@ func mqttRequest[P wire.Packet](c *mqttConn, p wire.Packet) (answer P, err error
 	}
 	answer, ok := got.(P)
 	if !ok {
-		return answer, fmt.Errorf("%s is answered with %s", p.Type(), got.Type())
+		return answer, fmt.Errorf("unexpected reply to %s: %s", p.Type(), got.Type())
 	}
 	return answer, nil
 }
@@ -147,7 +149,7 @@ func mqttProducer(addrs []string, to []destination, window, size int) (producer,
 	return c, nil
 }
 
-// Send publishes with QoS 1. The answers come in order [MQTT-4.6.0-2].
+// Send publishes with QoS 1. The broker sends the PUBACKs in order [MQTT-4.6.0-2].
 func (c *mqttConn) Send(q *quota, lat *latencies) error {
 	slots, sent, done := make(chan struct{}, c.window), make(chan time.Time, c.window), make(chan error, 1)
 	go func() { done <- c.readAcks(sent, slots, lat) }()
@@ -171,7 +173,7 @@ func (c *mqttConn) Send(q *quota, lat *latencies) error {
 		}
 		now := time.Now()
 		sent <- now
-		if err := c.writeFrame(&wire.Publish{Topic: c.to[i%len(c.to)].name, QoS: 1, ID: uint16(i%65535 + 1), Payload: c.bodies.next(now)}); err != nil {
+		if err := c.writePacket(&wire.Publish{Topic: c.to[i%len(c.to)].name, QoS: 1, ID: uint16(i%65535 + 1), Payload: c.bodies.next(now)}); err != nil {
 			return err
 		}
 	}
@@ -190,7 +192,7 @@ func (c *mqttConn) readAcks(sent <-chan time.Time, slots <-chan struct{}, lat *l
 	return nil
 }
 
-// subscribeMQTT begins a lasting session.
+// subscribeMQTT subscribes to a topic in a persistent session.
 func subscribeMQTT(addrs []string, topic, name string) (consumer, error) {
 	c, err := dialMQTT(addrs, name)
 	if err != nil {
@@ -203,7 +205,7 @@ func subscribeMQTT(addrs []string, topic, name string) (consumer, error) {
 	return c, nil
 }
 
-// Receive takes messages until the tally is complete.
+// Receive acknowledges messages until the tally is complete.
 func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 	ended := make(chan struct{})
 	defer close(ended)
@@ -234,7 +236,7 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 			continue
 		}
 		ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(m.Payload))))
-		if err := c.writeFrame(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
+		if err := c.writePacket(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
 			t.end()
 			return err
 		}

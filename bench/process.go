@@ -12,15 +12,16 @@ import (
 	"time"
 )
 
-// startTime is how long another broker may take to begin, on a machine with other work.
+// startTimeout is how long a third-party broker may take to start on a busy machine.
 const startTimeout = 3 * time.Minute
 
-// An absent broker is not installed; the text says how to get it.
+// A notInstalledError reports that a broker is not installed. Its text explains how to install the
+// broker.
 type notInstalledError string
 
 func (a notInstalledError) Error() string { return string(a) }
 
-// children are server processes that end with the bench.
+// processes is a set of server processes that exit with the benchmark.
 type processes struct{ cmds []*exec.Cmd }
 
 // start runs a command in a process group of its own; its output goes to log.
@@ -36,13 +37,14 @@ func (c *processes) start(log string, env []string, argv ...string) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	started := make(chan error, 1)
 	go func() {
-		// Pdeathsig follows the thread that forks: it is kept for the life of the child.
+		// Pdeathsig fires when the forking thread exits, so keep the thread for the life of the
+		// child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		started <- err
 		if err == nil {
-			_, _ = cmd.Process.Wait() // told by Stop, which kills it
+			_, _ = cmd.Process.Wait() // the exit status is irrelevant because Stop kills the process
 		}
 	}()
 	if err := <-started; err != nil {
@@ -71,7 +73,7 @@ func (c *processes) Pids() []int {
 	return p
 }
 
-// waitGone waits until a killed process has given back what it held.
+// waitExit waits up to d for a killed process to exit and release its resources.
 func waitExit(pid int, d time.Duration) {
 	for deadline := time.Now().Add(d); time.Now().Before(deadline); {
 		if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
@@ -81,7 +83,7 @@ func waitExit(pid int, d time.Duration) {
 	}
 }
 
-// waitPort waits until somebody listens.
+// waitPort waits up to d for addr to accept connections.
 func waitPort(addr string, d time.Duration) error {
 	deadline := time.Now().Add(d)
 	for time.Now().Before(deadline) {
@@ -90,7 +92,7 @@ func waitPort(addr string, d time.Duration) error {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	return fmt.Errorf("nobody listens on %s after %v", addr, d)
+	return fmt.Errorf("%s does not accept connections after %v", addr, d)
 }
 
 func runCommand(argv ...string) error {

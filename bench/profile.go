@@ -13,12 +13,12 @@ import (
 	"sync"
 )
 
-// profiles is the directory for CPU profiles, "" for none.
+// profiles is the directory for CPU profiles. If it is empty, no profiles are taken.
 var profiles string
 
-// profile takes CPU profiles of Quorate's nodes from now on, if they are asked
-// for: master-WORK.pprof and slave-WORK.pprof. They take as long as a workload
-// sends; end waits for them.
+// profile starts CPU profiles of Quorate's nodes if -profiles is set. The files are named
+// master-WORK.pprof and slave-WORK.pprof. Profiling lasts for the workload's send time, and end
+// waits for it to finish.
 func profile(s system, work string, l load) (end func()) {
 	q := nodes(s)
 	if q == nil || profiles == "" {
@@ -38,7 +38,7 @@ func profile(s system, work string, l load) (end func()) {
 	return wg.Wait
 }
 
-// nodes returns the cluster of a system that is Quorate, else nil.
+// nodes returns the Quorate cluster behind s, or nil if s is another broker.
 func nodes(s system) *quorate {
 	var of server = s
 	if o, ok := s.(*overAMQP); ok {

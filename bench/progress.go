@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// progress tells on stderr how far a run is and how long it will still take.
+// progress prints the progress of a run and the estimated remaining time to stderr.
 type progress struct {
 	began       time.Time
 	done, steps int
@@ -13,7 +13,7 @@ type progress struct {
 
 func newProgress(steps int) *progress { return &progress{began: time.Now(), steps: steps} }
 
-// step counts one and tells what it gave.
+// step counts a completed step and logs its result.
 func (p *progress) step(format string, args ...any) {
 	p.done++
 	left := time.Duration(float64(time.Since(p.began)) / float64(p.done) * float64(p.steps-p.done))

@@ -11,14 +11,14 @@ import (
 // A result is one measurement.
 type result struct {
 	work, system string
-	rate         float64 // messages a second
+	rate         float64 // messages per second
 	p50, p99     time.Duration
-	cpu          float64 // seconds of CPU a replica for 100,000 messages
-	busiest      float64 // the same of the replica that used most, the master
-	clientCPU    float64 // the bench's own for 100,000 messages
-	perCore      float64 // messages for each second of CPU of all replicas together
-	written      float64 // bytes written to disk a byte of body sent, a replica
-	rss          int64   // of the largest replica
+	cpu          float64 // CPU seconds per replica per 100,000 messages
+	busiest      float64 // like cpu, for the busiest replica (the master)
+	clientCPU    float64 // CPU seconds of the benchmark process per 100,000 messages
+	perCore      float64 // messages per CPU second, with the CPU time of all replicas added up
+	written      float64 // bytes written to disk per replica and per body byte sent
+	rss          int64   // resident memory of the largest replica, in bytes
 }
 
 func (r result) String() string {
@@ -26,7 +26,7 @@ func (r result) String() string {
 		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), r.cpu, r.written, r.rss>>20)
 }
 
-// A measure is under way from begin to end.
+// A measurement is in progress from beginMeasurement until its end method is called.
 type measurement struct {
 	s            system
 	r            result
@@ -35,7 +35,7 @@ type measurement struct {
 	before       usage
 	selfCPU      float64
 	began        time.Time
-	waitProfiles func() // of the profiles
+	waitProfiles func() // waits until the CPU profiles are written
 }
 
 func beginMeasurement(s system, work string, l load) *measurement {
@@ -52,8 +52,8 @@ func (m *measurement) waitIdle() {
 	}
 }
 
-// end counts n messages, of which bodies were sent by producers, unless the
-// workload failed.
+// end completes the measurement. n is the number of messages that count for the rate, and bodies is
+// the number that producers sent. If err is not nil, end returns it without a result.
 func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
 	self := cpuSelf() - m.selfCPU
@@ -82,7 +82,7 @@ func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	return []result{r}, nil
 }
 
-// median takes the median of each figure.
+// median returns the median of each field over a group of results.
 func median(g []result) result {
 	m := g[0]
 	m.rate = medianOf(g, func(r result) float64 { return r.rate })
@@ -106,7 +106,7 @@ func medianOf(g []result, f func(result) float64) float64 {
 	return v[len(v)/2]
 }
 
-// table prints the median of each figure over the rounds, as Markdown.
+// table prints the medians over all rounds as a Markdown table.
 func table(w io.Writer, all []result) {
 	type key struct{ work, system string }
 	groups := map[key][]result{}
@@ -119,7 +119,7 @@ func table(w io.Writer, all []result) {
 		groups[k] = append(groups[k], r)
 	}
 	slices.SortStableFunc(order, func(a, b key) int { return strings.Compare(a.work, b.work) })
-	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "CPU s/100k/replica", "of the busiest", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
+	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
 	for _, k := range order {
 		rows = append(rows, row(groups[k]))
 	}
@@ -136,7 +136,7 @@ func row(g []result) []string {
 		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), formatNumber(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20)}
 }
 
-// markdown writes a table whose columns stand in line.
+// markdown writes a Markdown table with aligned columns.
 func markdown(w io.Writer, rows [][]string) {
 	widths := make([]int, len(rows[0]))
 	for _, r := range rows {
@@ -155,7 +155,7 @@ func markdown(w io.Writer, rows [][]string) {
 	}
 }
 
-// number writes a figure with thousands apart.
+// formatNumber formats f as an integer with thousands separators.
 func formatNumber(f float64) string {
 	s := fmt.Sprintf("%.0f", f)
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -164,7 +164,7 @@ func formatNumber(f float64) string {
 	return s
 }
 
-// short writes a duration with three digits.
+// formatDuration formats d with about three significant digits.
 func formatDuration(d time.Duration) string {
 	switch {
 	case d == 0:

@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// A system is one broker under test, a cluster of three nodes where it has
-// replicas. Queues and topics go by plain names such as "a.0"; queues of which
-// there are many are called "many.0", "many.1" and so on.
+// A system is a broker under test. A replicated broker is a cluster of three nodes. Queues and
+// topics have plain names such as "a.0". The queues of the many-queues workload are named "many.0",
+// "many.1" and so on.
 type system interface {
 	server
 	Name() string
-	// Producer gives a pipelined sender to the destinations, in turn.
+	// Producer returns a pipelined producer that sends to the destinations round-robin.
 	Producer(to []destination, window, size int) (producer, error)
-	// Consumer receives from the queues and acknowledges each message.
+	// Consumer returns a consumer that receives from the queues and acknowledges each message.
 	Consumer(queues []string, prefetch int) (consumer, error)
-	// Subscriber is a durable subscriber of the topic; it exists when the call returns.
+	// Subscriber returns a durable subscriber of the topic. The subscription exists when the call
+	// returns.
 	Subscriber(topic, name string, prefetch int) (consumer, error)
 }
 
-// A server is the processes of a system.
+// A server manages the processes of a system.
 type server interface {
 	Start(dir string) error
 	Stop()
@@ -39,8 +40,8 @@ func queue(name string) destination { return destination{name: name} }
 
 // A producer sends persistent messages.
 type producer interface {
-	// Send sends as long as the quota grants, at most window of them
-	// unconfirmed, and returns when all are confirmed.
+	// Send sends until the quota is used up, with at most window messages unconfirmed. It returns
+	// when all messages are confirmed.
 	Send(q *quota, lat *latencies) error
 	Close()
 }
@@ -52,29 +53,30 @@ type consumer interface {
 	Close()
 }
 
-// A quota says how many messages producers send together: until the time is
-// over or the number is reached, and not faster than rate.
+// A quota limits the messages that a group of producers sends. It has a deadline, an optional
+// message limit and an optional rate.
 type quota struct {
 	until    time.Time
-	limit    int64 // 0: no limit but the time
+	limit    int64 // maximum number of messages; 0 means no limit
 	interval time.Duration
-	next     atomic.Int64 // nanoseconds since the epoch of the next send, where every is set
+	next     atomic.Int64 // time of the next send in Unix nanoseconds; used if interval is set
 	sent     atomic.Int64
 }
 
-// newQuota lasts for d, or until n messages are sent where n is not 0.
+// newQuota returns a quota that lasts for d. If n is not 0, it also ends after n messages.
 func newQuota(d time.Duration, n int) *quota {
 	return &quota{until: time.Now().Add(d), limit: int64(n)}
 }
 
-// paced makes the quota grant n messages a second.
+// paced limits the quota to n messages per second.
 func (q *quota) paced(n int) *quota {
 	q.interval = time.Second / time.Duration(n)
 	q.next.Store(time.Now().UnixNano())
 	return q
 }
 
-// take grants one message.
+// take waits until the rate allows another message, and reports whether the quota permits sending
+// it.
 func (q *quota) take() bool {
 	if q.interval > 0 {
 		at := time.Unix(0, q.next.Add(int64(q.interval)))
@@ -90,10 +92,11 @@ func (q *quota) take() bool {
 	return true
 }
 
-// A tally counts what consumers receive together, and ends them.
+// A tally counts the messages that a group of consumers receives, and signals the consumers to
+// stop.
 type tally struct {
-	reject bool          // every message is refused instead of acknowledged
-	delay  time.Duration // what a consumer takes for a message
+	reject bool          // reject every message instead of acknowledging it
+	delay  time.Duration // simulated processing time per message
 
 	received atomic.Int64
 	goal     atomic.Int64
@@ -114,7 +117,7 @@ func (t *tally) add() {
 	}
 }
 
-// expect says how many messages there are.
+// expect sets the number of messages at which the tally is complete.
 func (t *tally) expect(n int64) {
 	t.goal.Store(n)
 	if t.received.Load() >= n {
@@ -133,7 +136,7 @@ func (t *tally) finished() bool {
 	}
 }
 
-// systems in the order in which they are measured.
+// systems lists the brokers that the -systems flag accepts.
 var systems = []struct {
 	name string
 	make func() system

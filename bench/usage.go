@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// latencies collects durations of many goroutines.
+// latencies collects durations from concurrent goroutines.
 type latencies struct {
 	mu  sync.Mutex
 	all []time.Duration
@@ -36,15 +36,15 @@ func (l *latencies) quantiles() (p50, p99 time.Duration) {
 	return l.all[len(l.all)/2], l.all[len(l.all)*99/100]
 }
 
-// usage is what processes have used since they started.
+// usage is the resource usage of a set of processes since they started.
 type usage struct {
 	cpu        float64   // seconds, user and system
-	perProcess []float64 // the same of each process
-	written    int64     // bytes that they made the disk write
-	rss        int64     // of the largest, now
+	perProcess []float64 // like cpu, for each process
+	written    int64     // bytes written to disk
+	rss        int64     // current resident memory of the largest process, in bytes
 }
 
-// usageOf adds up what the processes have used so far.
+// usageOf returns the total resource usage of the processes so far.
 func usageOf(pids []int) usage {
 	var u usage
 	u.perProcess = make([]float64, len(pids))
@@ -75,8 +75,8 @@ func usageOf(pids []int) usage {
 	return u
 }
 
-// settle waits until the processes are quiet, so that work which a broker puts
-// off is counted where it was caused; at most four seconds.
+// waitIdle waits up to four seconds for the processes to become idle, so that a broker's deferred
+// work is attributed to the workload that caused it.
 func waitIdle(pids []int) {
 	const interval = 250 * time.Millisecond
 	quiet, before := 0, usageOf(pids)
@@ -103,8 +103,8 @@ func cpuSelf() float64 {
 	return float64(r.Utime.Sec+r.Stime.Sec) + float64(r.Utime.Usec+r.Stime.Usec)/1e6
 }
 
-// fsyncRate measures the disk itself: three writers at once, each appending
-// 1 KiB and flushing, for a second.
+// fsyncRate measures the disk without a broker. Three concurrent writers append 1 KiB and sync,
+// repeatedly, for one second.
 func fsyncRate(dir string) (rate float64, p50 time.Duration, err error) {
 	var lat latencies
 	const writers = 3

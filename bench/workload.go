@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// A load says how much is done in a workload.
+// A load holds the parameters of the workloads.
 type load struct {
-	size        int           // bytes of a body
+	size        int           // body size in bytes
 	time        time.Duration // how long messages are sent
-	depth       int           // messages that are drained
-	limit       time.Duration // how long filling and draining may take, each
-	queues      int           // of workload f
-	subscribers int           // durable subscribers of workload e
-	clients     int           // that are idle
-	rateOnly    bool          // only rates are wanted: nobody waits for a broker to be quiet
+	depth       int           // number of messages that workload d drains
+	limit       time.Duration // time limit for filling, and for draining
+	queues      int           // number of queues in workload f
+	subscribers int           // number of durable subscribers in workload e
+	clients     int           // number of connections in mode idle
+	rateOnly    bool          // measure only rates, and do not wait for the broker to become idle
 }
 
-// workloads in the order of the tables. Each runs against a system that is up
-// and gives its results.
+// workloads lists the workloads in table order. Each run function expects a started system and
+// returns its results.
 var workloads = []struct {
 	name, title string
 	run         func(s system, l load) ([]result, error)
@@ -62,8 +62,8 @@ func endToEnd(s system, l load) ([]result, error) {
 	return runEndToEnd(s, "c", l, 4, 4, queues, 200)
 }
 
-// pass sends through queues with consumers on them; latencies are end to end.
-// Producers and consumers share the queues out evenly.
+// runEndToEnd runs producers and consumers concurrently and measures end-to-end latency. The queues
+// are divided evenly among the producers and among the consumers.
 func runEndToEnd(s system, work string, l load, producers, consumers int, queues []string, prefetch int) ([]result, error) {
 	share := func(i, of int) (part []string) {
 		for k := i; k < max(len(queues), of); k += of {
@@ -85,7 +85,7 @@ func runEndToEnd(s system, work string, l load, producers, consumers int, queues
 		return to
 	})
 	n := q.sent.Load()
-	t.expect(n + int64(len(queues))) // and what prepare sent
+	t.expect(n + int64(len(queues))) // prepare sent one more message to each queue
 	if err != nil {
 		t.end()
 	}
@@ -95,7 +95,8 @@ func runEndToEnd(s system, work string, l load, producers, consumers int, queues
 	return m.end(n, n, err)
 }
 
-// window is how many messages of a size are unconfirmed: 100, or 4 MiB of big ones.
+// window returns the number of unconfirmed messages that a producer may have: 100, or 4 MiB worth
+// of large messages.
 func window(size int) int { return min(100, max(4, 4<<20/size)) }
 
 func drains(s system, l load) ([]result, error) {
@@ -119,8 +120,8 @@ func drains(s system, l load) ([]result, error) {
 	return rs, nil
 }
 
-// drain consumes what a queue holds; where that takes too long, the rate is
-// that of the part that was consumed.
+// drain consumes the backlog of a queue. If the time limit expires first, the rate covers the
+// messages consumed so far.
 func drain(s system, name string, consumers int, n int64, l load) ([]result, error) {
 	m := beginMeasurement(s, fmt.Sprintf("d, %d consumer(s)", consumers), l)
 	t := newTally()
@@ -166,7 +167,7 @@ func fanOut(s system, l load) ([]result, error) {
 	return m.end(n*int64(len(subs)), n, err)
 }
 
-// pairs has for each topic a producer and a subscriber of its own.
+// pairs runs one producer and one durable subscriber per topic.
 func pairs(s system, l load) ([]result, error) {
 	topics, t := queueNames("g", 4), newTally()
 	var subs []consumer
@@ -223,8 +224,8 @@ func queueNames(work string, n int) []string {
 	return names
 }
 
-// prepare makes queues one after the other, each with one message, so that
-// their creation is not measured.
+// prepare creates the queues by sending one message to each in turn, so that queue creation is not
+// measured.
 func prepare(s system, queues []string, size int) error {
 	var to []destination
 	for _, name := range queues {
@@ -239,7 +240,7 @@ func prepare(s system, queues []string, size int) error {
 	}
 	defer p.Close()
 	if err := p.Send(newQuota(2*time.Minute, len(queues)), nil); err != nil {
-		return fmt.Errorf("make the queues: %w", err)
+		return fmt.Errorf("create the queues: %w", err)
 	}
 	return nil
 }
@@ -273,7 +274,7 @@ func consume(s system, consumers, prefetch int, t *tally, lat *latencies, queues
 	})
 }
 
-// within waits for consumers, and ends them when they take too long.
+// awaitConsumers waits for the consumers to finish, and stops them after d.
 func awaitConsumers(d time.Duration, received chan error, t *tally) error {
 	select {
 	case err := <-received:

@@ -20,14 +20,14 @@ import (
 
 const (
 	interval     = 10 * time.Millisecond // between two reads
-	wrongAfter   = 5 * time.Second       // is how long a difference must stay unchanged
-	wrongReads   = 20                    // is how many reads must show it
-	movingReads  = 10                    // is how often a balance may change before the check skips it
-	requestLimit = 10 * time.Second      // is the time limit for one request to a node
+	wrongAfter   = 5 * time.Second       // how long a difference must stay unchanged
+	wrongReads   = 20                    // how many reads must show the difference
+	movingReads  = 10                    // how often a balance may change before the check skips it
+	requestLimit = 10 * time.Second      // time limit for one request to a node
 )
 
-// A Source reads all balances by the names of their destinations. It returns nil if the
-// broker has none to show, for example because it is not the master.
+// A Source reads all balances, keyed by destination name. It returns nil if the broker reports no
+// balances, for example because it is not the master.
 type Source func() map[string]*console.Balance
 
 // Check returns an error that lists the wrong balances of the node at a management socket.
@@ -56,8 +56,8 @@ func Check(ctx context.Context, socket string) error {
 // A suspect is a balance that has shown a difference in every read so far.
 type suspect struct {
 	balance *console.Balance
-	since   time.Time // of the last change
-	reads   int       // since the last change
+	since   time.Time // time of the last change
+	reads   int       // number of reads since the last change
 	changes int
 }
 

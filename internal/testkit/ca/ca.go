@@ -1,4 +1,4 @@
-// Package ca makes certificates for tests, with whatever is wrong with them.
+// Package ca creates valid and deliberately invalid certificates for tests.
 package ca
 
 import (
@@ -20,22 +20,23 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// A Pair is a private key with its certificate, and who has issued it.
+// A Pair is a private key with its certificate and its issuer.
 type Pair struct {
 	Cert   *x509.Certificate
 	Key    crypto.Signer
-	Issuer *Pair // nil: itself
+	Issuer *Pair // nil if the certificate is self-signed
 }
 
-// New makes an authority.
+// New creates a self-signed CA.
 func New(t testing.TB, name string) *Pair {
 	return (*Pair)(nil).Issue(t, name, func(c *x509.Certificate) {
 		c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	})
 }
 
-// Issue makes a certificate for this machine, valid for an hour. change may spoil it. A nil
-// Pair makes one that has issued itself.
+// Issue creates a key and a certificate for localhost that is valid for an hour. The change
+// functions can modify the certificate before it is signed. If p is nil, the certificate is
+// self-signed.
 func (p *Pair) Issue(t testing.TB, name string, change ...func(*x509.Certificate)) *Pair {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -45,7 +46,7 @@ func (p *Pair) Issue(t testing.TB, name string, change ...func(*x509.Certificate
 	return p.For(t, key, name, change...)
 }
 
-// For is Issue for a key that there is.
+// For is like Issue but uses an existing key.
 func (p *Pair) For(t testing.TB, key crypto.Signer, name string, change ...func(*x509.Certificate)) *Pair {
 	t.Helper()
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
@@ -74,7 +75,7 @@ func (p *Pair) For(t testing.TB, key crypto.Signer, name string, change ...func(
 	return pair
 }
 
-// Expired makes a certificate one that ended a minute ago.
+// Expired is a change function for Issue. It sets the certificate's expiry to one minute ago.
 func Expired(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 
 // Chain returns the certificate and those of its issuers.
@@ -85,7 +86,7 @@ func (p *Pair) Chain() (chain []*x509.Certificate) {
 	return chain
 }
 
-// PEM returns the key and its chain.
+// PEM returns the key and its certificate chain in PEM format.
 func (p *Pair) PEM(t testing.TB) []byte {
 	t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(p.Key)
@@ -104,7 +105,7 @@ func Certificates(all ...*x509.Certificate) []byte {
 	return b.Bytes()
 }
 
-// Revoke returns a list of revoked certificates as PEM, which ends at a time.
+// Revoke returns a certificate revocation list in PEM format that expires at end.
 func (p *Pair) Revoke(t testing.TB, end time.Time, revoked ...*Pair) []byte {
 	t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: end.Add(-time.Hour), NextUpdate: end}
@@ -118,7 +119,7 @@ func (p *Pair) Revoke(t testing.TB, end time.Time, revoked ...*Pair) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})
 }
 
-// File writes a file into a directory of the test, and returns its path.
+// File writes data to the file name in dir and returns the file's path.
 func File(t testing.TB, dir, name string, data []byte) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -138,7 +139,7 @@ func (p *Pair) Store(t testing.TB, password string) []byte {
 	return data
 }
 
-// TrustStore returns the certificate as a PKCS #12 store in which Java trusts it.
+// TrustStore returns a PKCS #12 trust store for Java that contains the certificate.
 func (p *Pair) TrustStore(t testing.TB, password string) []byte {
 	t.Helper()
 	data, err := pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{p.Cert}, password)

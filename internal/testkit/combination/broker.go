@@ -14,7 +14,8 @@ type broker interface {
 	// addrs returns the client addresses of the nodes. They are known before the start.
 	addrs() []string
 	start(ctx context.Context, elements string) error
-	// restart takes the event restart, crash or failover, and returns when clients are accepted again.
+	// restart performs the event "restart", "crash" or "failover". It returns when the broker
+	// accepts clients again.
 	restart(ctx context.Context, event string) error
 	// pending returns the queues, subscriptions and schedulers that hold messages, with their counts.
 	// The key of a queue is "queue://NAME".
@@ -22,7 +23,8 @@ type broker interface {
 	stop()
 }
 
-// A portPool reuses the ports of finished scenarios, because a long search needs more than there are.
+// A portPool reuses the ports of finished scenarios, because a long search would otherwise run out
+// of ports.
 type portPool struct {
 	mu   sync.Mutex
 	free []string

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// An activeMQ is a real ActiveMQ inside the program Brokers. It cannot crash, so every event restarts it.
+// An activeMQ is a real ActiveMQ broker inside the Java program Brokers. It cannot be killed
+// separately, so every event restarts it.
 type activeMQ struct {
 	runner    *Runner
 	jvm       *jvm

@@ -19,7 +19,7 @@ import (
 type quorate struct {
 	runner    *Runner
 	name, dir string
-	ports     []string // the client addresses, then those of the consoles, then those of the replication links
+	ports     []string // client addresses, then console addresses, then replication addresses
 	nodes     []*proc.Node
 	http      *http.Client
 }
@@ -138,7 +138,8 @@ func (q *quorate) api(ctx context.Context, method, path string, body, result any
 }
 
 func (q *quorate) pending(ctx context.Context) (map[string]int, error) {
-	// The order follows the way of a message, so that one in transit is not missed.
+	// Query in the order in which a message moves through the broker, so that a message in transit
+	// is not missed.
 	var overview struct{ Scheduled int }
 	var subscriptions, queues struct {
 		Items []struct {

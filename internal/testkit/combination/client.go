@@ -54,12 +54,12 @@ type receiver interface {
 	close(ctx context.Context)
 }
 
-// A rejecter can tell the broker that the held messages cannot be processed.
+// A rejecter can report to the broker that the held messages cannot be processed.
 type rejecter interface {
 	reject(ctx context.Context) error
 }
 
-// A subscription describes what a receiver asks for.
+// A subscription holds the parameters with which a receiver subscribes.
 type subscription struct {
 	from     destination
 	clientID string // set for a durable subscription

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A jmsClient is a connection of ActiveMQ's Java client with one session, in the program Clients.
+// A jmsClient is a connection of ActiveMQ's Java client with one session. It runs in the Java
+// program Clients.
 type jmsClient struct {
 	jvm  *jvm
 	name string
@@ -43,7 +44,8 @@ func jmsURL(addr string, s Settings) string {
 	return "tcp://" + addr + "?" + strings.Join(options, "&")
 }
 
-// dialJMS takes a value of the setting ack or transaction as the mode of the session.
+// dialJMS connects a JMS client. mode is a value of the setting "ack" or "transaction" and selects
+// the session mode.
 func dialJMS(ctx context.Context, j *jvm, addr, mode, clientID string, s Settings) (*jmsClient, error) {
 	c := &jmsClient{j, j.newName()}
 	if err := c.do(ctx, "connect", jmsURL(addr, s), mode, clientID); err != nil {

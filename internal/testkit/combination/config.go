@@ -63,7 +63,8 @@ func virtualDestinations(s Settings) string {
 		`</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`
 }
 
-// plugins leaves the word DIRECTORY for the data directory of a node.
+// plugins returns the plugins element. brokerFile replaces the placeholder DIRECTORY in it with a
+// node's data directory.
 func plugins(s Settings) string {
 	var list string
 	if s.is("deadLetters=redeliveryPlugin") {

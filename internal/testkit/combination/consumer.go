@@ -20,12 +20,13 @@ type consumer struct {
 	branch string    // the prepared XA branch that contains the held messages
 	// orphaned is true if the connection that prepared the branch has ended. Only recovery can then commit it.
 	orphaned bool
-	// unnoticedBreak is true from the end of a connection with held messages until the next delivery or settlement.
-	// The Java client can commit during that time without its acknowledgements, also at ActiveMQ.
+	// unnoticedBreak is true from the loss of a connection with held messages until the next
+	// delivery or settlement. During that time the Java client can commit a transaction that lacks
+	// its acknowledgements. This also happens with ActiveMQ.
 	unnoticedBreak bool
 
 	established bool // the producer's broker routes messages to the target
-	changed     bool // the selector is not the first one
+	changed     bool // the selector has been changed
 	deleted     bool // the durable subscription was deleted
 }
 
@@ -37,7 +38,7 @@ func (c *consumer) live() bool { return c.from.topic && c.clientID == "" }
 // atMostOnce reports whether the broker considers a message consumed when it sends it.
 func (r *run) atMostOnce(c *consumer) bool {
 	if c.options.is("consumer=mqtt") {
-		return r.runner.ActiveMQ // it delivers the persistent messages of other protocols with QoS 0
+		return r.runner.ActiveMQ // ActiveMQ delivers the persistent messages of other protocols with QoS 0
 	}
 	return c.options.is("ack=auto") && !c.options.is("consumer=openwire")
 }
@@ -61,7 +62,7 @@ func onConsumer(f func(*run, *consumer) error) func(*run, Step) error {
 	}
 }
 
-// connect ends a cut of the consumer's connection, and subscribes if necessary.
+// connect reopens the consumer's proxy, and connects and subscribes if necessary.
 func (r *run) connect(c *consumer) error {
 	c.proxy.reopen()
 	if c.conn != nil {
@@ -141,8 +142,8 @@ func (r *run) take(c *consumer, wait time.Duration) (*entry, error) {
 	return e, nil
 }
 
-// receiveDespiteRace bounds a receive call that the Java client may never end. With a prefetch of 0,
-// that happens to a call at the moment of a disconnect, also at ActiveMQ.
+// receiveDespiteRace adds a timeout to a receive call that may hang in the Java client. With a
+// prefetch of 0, a call hangs if it coincides with a disconnect. This also happens with ActiveMQ.
 func (c *consumer) receiveDespiteRace(ctx context.Context, wait time.Duration) (string, error) {
 	if !c.unnoticedBreak || !c.options.is("prefetch=0") {
 		return c.conn.receive(ctx, wait)
@@ -210,7 +211,8 @@ func (r *run) ack(c *consumer) error {
 	return nil
 }
 
-// rollback leaves a prepared branch whose connection has ended to the recovery before the drain.
+// rollback requests redelivery of the held messages. If they are in a prepared branch whose
+// connection has ended, the XA recovery before the drain rolls the branch back.
 func (r *run) rollback(c *consumer) error {
 	if len(c.held) == 0 {
 		return nil
@@ -223,7 +225,8 @@ func (r *run) rollback(c *consumer) error {
 	return nil
 }
 
-// reject fails the held messages permanently. A JMS application does so by rolling back until its client gives up.
+// reject fails the held messages permanently. A JMS application does so by rolling back until the
+// client's redelivery limit is reached.
 func (r *run) reject(c *consumer) error {
 	conn, ok := c.conn.(rejecter)
 	if !ok {

@@ -80,7 +80,7 @@ func randomRow(rng *rand.Rand) Settings {
 	return row
 }
 
-// fill gives each absent feature the first of its candidates that keeps the row valid.
+// fill assigns to each absent feature the first candidate value that keeps the row valid.
 func fill(rng *rand.Rand, row Settings, candidates func(feature) []string) {
 	for _, f := range shuffled(rng, features) {
 		if _, ok := row[f.name]; ok {

@@ -1,14 +1,14 @@
-// Package combination tests that no message is lost where features meet.
+// Package combination tests that no message is lost when features are combined.
 //
 // A [Generator] chooses a value for each feature and turns the choice into a [Scenario]: settings
 // and a list of steps. A [Runner] starts brokers for the scenario, performs the steps with real
-// clients, and drains every queue and subscription. A ledger records what the clients sent and
-// received, and reports each message that it cannot account for as a [Finding]. [Shrink] reduces a
-// failing scenario, and [Search] does all of this for many scenarios at once.
+// clients, and drains every queue and subscription. A ledger records the messages that the clients
+// sent and received, and reports each message that it cannot account for as a [Finding]. [Shrink]
+// reduces a failing scenario, and [Search] does all of this for many scenarios at once.
 //
 // Every step is allowed in every state. A step that does not apply does nothing, so any subset of a
-// scenario's steps is a scenario. Timing decides which states a run reaches, but not the verdict:
-// an outcome that a client cannot know is recorded as unknown.
+// scenario's steps is a scenario. Timing decides which states a run reaches, but not whether it
+// passes: an outcome that a client cannot determine is recorded as unknown.
 //
 // docs/combinations.md describes how to run the test.
 package combination

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// A drainer consumes everything that is left after the last step.
+// A drainer consumes all messages that remain after the last step.
 type drainer struct {
 	*run
 	readers      map[readerKey]*deadLetterReader
-	pending      map[string]int // of all brokers, at the last poll
+	pending      map[string]int // pending messages of all brokers at the last poll
 	lastDelivery time.Time
-	idlePolls    int // since the last delivery
+	idlePolls    int // number of polls since the last delivery
 }
 
 func (d *drainer) delivered() { d.lastDelivery, d.idlePolls = time.Now(), 0 }
@@ -32,8 +32,8 @@ type deadLetterReader struct {
 	protocol     string
 }
 
-// drain has two phases. First the scenario's consumers must receive all of their messages on the
-// connections that they have. Then new consumers with plain options must leave all brokers empty.
+// drain has two phases. First, the scenario's consumers must receive all of their messages on their
+// existing connections. Then new consumers with default options must leave all brokers empty.
 func (r *run) drain() error {
 	r.logf("-- drain with the scenario's consumers")
 	d := &drainer{run: r, readers: map[readerKey]*deadLetterReader{}}
@@ -66,7 +66,7 @@ func (r *run) drain() error {
 	}
 	for _, e := range undelivered {
 		switch {
-		case len(r.ledger.missing(e)) > 0: // the ledger reports it
+		case len(r.ledger.missing(e)) > 0: // the ledger reports this message
 		case e.timesSeen() > timesSeen[e]:
 			r.findings = append(r.findings, Finding{stranded, e.String()})
 		default: // closing an at-most-once consumer has made the copy optional
@@ -82,8 +82,9 @@ func (r *run) drain() error {
 	return nil
 }
 
-// prepare ends what the steps left open. It then sends one more message to each destination,
-// which stays in any subscription that nobody reads.
+// prepare completes or undoes the operations that the steps left open. It then sends one more
+// message to each destination. That message exposes any subscription without a consumer, because it
+// remains there.
 func (d *drainer) prepare() error {
 	r := d.run
 	steps := []func(*run, Step) error{(*run).restoreLinks, (*run).commitSends, onQueue((*run).resume), onQueue((*run).moveBack), onQueue((*run).restore)}
@@ -127,10 +128,12 @@ func (d *drainer) prepare() error {
 
 // awaited returns the messages that a consumer must still receive without reconnecting.
 func (r *run) awaited(c *consumer) (entries []*entry) {
-	// The Java client refuses a message that it delivered before a failover. Outside a transaction,
-	// the broker cannot tell whether the application is done with it, and waits for the client to leave.
+	// The Java client rejects a message that it delivered before a failover. Outside a transaction,
+	// the broker cannot determine whether the application has processed the message, so it waits
+	// for the client to disconnect.
 	refuses := r.disruptive && c.reconnects() && !c.confirms()
-	// With nonBlockingRedelivery, it does not report a message that it finds expired between two XA branches.
+	// With nonBlockingRedelivery, the Java client does not report a message that it finds expired
+	// between two XA branches.
 	hidesExpiry := c.options.is("ack=xa") && c.options.on("nonBlockingRedelivery")
 	// A purged message that the consumer holds, and then finds expired, stays in the bin until the next restore.
 	binned := len(r.operator.discarded) > 0
@@ -196,7 +199,7 @@ func (d *drainer) until(done func() bool) error {
 	began := time.Now()
 	for d.delivered(); time.Since(d.lastDelivery) < d.drainTimeout || d.idlePolls < minPolls; d.idlePolls++ {
 		if d.lastDelivery.Sub(began) > 10*d.drainTimeout {
-			return errors.New("the deliveries do not end")
+			return errors.New("messages keep arriving and the drain does not finish")
 		}
 		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/8, 250*time.Millisecond)
 		if err := errors.Join(d.ctx.Err(), d.pollConsumers(wait), d.pollBrokers()); err != nil {
@@ -258,11 +261,13 @@ func (d *drainer) pollBrokers() error {
 	return nil
 }
 
-// readDeadLetters gives up after an error. The next poll connects again.
+// readDeadLetters consumes a dead letter queue. After an error it closes the reader, and the next
+// poll reconnects.
 func (d *drainer) readDeadLetters(key readerKey) {
 	protocol := d.Settings.get("deadLetterReader")
 	if reader := d.readers[key]; reader != nil && reader.protocol == "openwire" && time.Since(reader.lastDelivery) > 2*time.Second {
-		// The Java client may refuse dead letters that have one message id. They must then stay for another reader.
+		// The Java client may reject dead-lettered messages that share a message id. They must then
+		// remain available to another reader.
 		d.closeReader(key)
 		protocol = "stomp"
 	}
@@ -280,7 +285,7 @@ func (d *drainer) readDeadLetters(key readerKey) {
 			if err != nil || body == "" {
 				return err
 			}
-			d.logf("%s at %s has %s", key.queue, brokerName(key.broker), body)
+			d.logf("%s at %s delivered %s", key.queue, brokerName(key.broker), body)
 			d.delivered()
 			reader.lastDelivery = time.Now()
 			if err = reader.commit(ctx); outcomeOf(err) != refused {

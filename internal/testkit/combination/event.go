@@ -20,7 +20,8 @@ func (r *run) producerBroken() {
 	}
 }
 
-// cut keeps a consumer disconnected until its next step or a wait.
+// cut breaks a consumer's connection. The consumer stays disconnected until its next step or a wait
+// step.
 func (r *run) cut(c *consumer) error {
 	c.proxy.cut()
 	r.broken(c)

@@ -58,7 +58,8 @@ var features = []feature{
 // A valueSet has one bit for each value of a feature.
 type valueSet uint32
 
-// set panics on an unknown value, which is a typing error in this package.
+// set returns the set of the given values. It panics on an unknown value, which indicates a typo in
+// this package.
 func (f feature) set(values ...string) (set valueSet) {
 	for _, v := range values {
 		i := slices.Index(f.values, v)
@@ -84,7 +85,7 @@ func parseCondition(text string) condition {
 	return condition{name, values, i, features[i].set(values...)}
 }
 
-// A constraint says that one condition requires another.
+// A constraint states that one condition requires another.
 type constraint struct{ when, then condition }
 
 const (
@@ -95,7 +96,8 @@ const (
 	notMQTTConsumer   = "consumer=stomp|openwire|amqp"
 )
 
-// constraints exclude what a protocol cannot express, and options that would have no effect.
+// constraints exclude combinations that a protocol cannot express, and options that would have no
+// effect.
 var constraints = requirements(
 	"producer=mqtt", "destination=durable|wildcard|topic|virtual|selector-aware|composite",
 	"consumer=mqtt", topicDestinations,

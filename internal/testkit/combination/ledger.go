@@ -15,7 +15,7 @@ type Finding struct {
 
 // The kinds of findings.
 const (
-	lost        = "lost"                    // a confirmed copy is nowhere
+	lost        = "lost"                    // a confirmed copy cannot be found
 	stranded    = "stranded"                // a copy was not delivered to a consumer that was waiting for it
 	duplicated  = "duplicated"              // more committed consumptions than copies
 	unexpected  = "unexpected"              // delivered although rolled back, cancelled or not addressed to the consumer
@@ -29,7 +29,7 @@ const (
 
 func (f Finding) String() string { return f.Kind + ": " + f.Detail }
 
-// An outcome is what a client knows about a send or an acknowledgement.
+// An outcome is the result of a send or an acknowledgement, as seen by the client.
 type outcome int
 
 const (
@@ -53,13 +53,13 @@ type ledger struct {
 
 // An entry is the record of one message.
 type entry struct {
-	body             string // the name of the message, with which its body begins
+	body             string // the message's name, which is the first word of its body
 	padding          string // follows the name in the body
 	extra            int    // copies for each target beyond the first, such as repeats
 	sent             outcome
 	began            time.Time // when the send began
-	blue             bool      // no selector accepts it
-	maybeAtOldBroker bool      // it may be at the old broker of a migration
+	blue             bool      // the message has color=blue, which the selector rejects
+	maybeAtOldBroker bool      // the message may be at the old broker of a migration
 	expiring         bool
 	// expiresOnce is true if the message can expire before it is copied for its targets.
 	expiresOnce bool
@@ -69,7 +69,7 @@ type entry struct {
 
 // copies counts the copies of one message for one target.
 type copies struct {
-	min, max    int // how many the target must get, and may get
+	min, max    int // required and allowed number of copies
 	delivered   int
 	committed   int // consumptions that the broker confirmed
 	unconfirmed int // acknowledgements without a confirmation
@@ -99,7 +99,7 @@ func (e *entry) expect(target string, n int, required bool) {
 	}
 }
 
-// sightings returns how often the message was delivered or read as a dead letter.
+// timesSeen returns how often the message was delivered or read from a dead letter queue.
 func (e *entry) timesSeen() int {
 	n := e.dead
 	for _, c := range e.copies {

@@ -17,7 +17,7 @@ func TestLedger(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		ledger ledger
-		a, b   []outcome // of the deliveries to each target
+		a, b   []outcome // outcomes of the deliveries to each target
 		dead   int
 		before func(*ledger, *entry)
 		want   string
@@ -26,13 +26,13 @@ func TestLedger(t *testing.T) {
 		{name: "redelivered after a rollback", a: []outcome{refused, confirmed}, b: []outcome{unknown, confirmed}},
 		{name: "one copy missing", a: []outcome{confirmed}, want: lost},
 		{name: "another target's redelivery is no substitute", a: []outcome{unknown, confirmed}, want: lost},
-		{name: "gone after a rollback", a: []outcome{confirmed}, b: []outcome{refused}, want: lost},
+		{name: "missing after a rollback", a: []outcome{confirmed}, b: []outcome{refused}, want: lost},
 		{name: "committed twice", a: []outcome{confirmed, confirmed}, b: []outcome{confirmed}, want: duplicated},
 		{name: "committed twice where that is allowed", ledger: ledger{atLeastOnce: true}, a: []outcome{confirmed, confirmed}, b: []outcome{confirmed}},
 		{name: "rejected", a: []outcome{confirmed}, b: []outcome{refused}, dead: 1},
 		{name: "dead letter without a failure", a: []outcome{confirmed}, dead: 1, want: deadLetter},
 		{name: "dead letter before the last attempt", ledger: ledger{minDeliveries: 3}, a: []outcome{confirmed}, b: []outcome{refused}, dead: 1, want: deadLetter},
-		{name: "both committed and dead", a: []outcome{confirmed}, b: []outcome{refused, confirmed}, dead: 1, want: duplicated},
+		{name: "both committed and dead-lettered", a: []outcome{confirmed}, b: []outcome{refused, confirmed}, dead: 1, want: duplicated},
 		{name: "discarded after a failure", ledger: ledger{discards: true}, a: []outcome{confirmed}, b: []outcome{refused}},
 		{name: "discarded without a failure", ledger: ledger{discards: true}, a: []outcome{confirmed}, want: lost},
 		{name: "expired twice", dead: 2, before: func(_ *ledger, e *entry) { e.expiring = true }},

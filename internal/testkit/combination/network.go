@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// longLimit allows for the start of a broker or a migration on a busy machine.
+// longTimeout allows for the start of a broker or a migration on a busy machine.
 const longTimeout = 5 * time.Minute
 
 func brokerName(i int) string { return string(rune('A' + i)) }
@@ -35,7 +35,8 @@ func (r *run) newBroker(i int) (broker, error) {
 	return newQuorate(r.runner, brokerName(i), r.dir, 1)
 }
 
-// bridges returns each bridge as the broker that has the connector and the broker that it reaches.
+// bridges returns each bridge as a pair: the broker that has the network connector, and the remote
+// broker.
 func (r *run) bridges() [][2]int {
 	bridges := map[string][][2]int{
 		"one-hop":  {{0, 1}},
@@ -92,8 +93,9 @@ func (r *run) withSTOMP(ctx context.Context, broker int, clientID string, f func
 	return f(c)
 }
 
-// barrier returns when the producer's broker knows of all earlier changes of subscriptions at
-// another broker. It creates a consumer of a new queue there, and waits for a message to reach it.
+// barrier returns when all earlier subscription changes at the given broker have propagated to the
+// producer's broker. It creates a consumer on a new queue at the given broker and waits for a
+// message to reach that consumer.
 func (r *run) barrier(broker int) error {
 	r.barriers++
 	queue := destination{name: fmt.Sprint("barrier.", r.barriers)}

@@ -76,8 +76,8 @@ func (q *quorate) binAvailable(ctx context.Context) error {
 	return errors.New("the bin is not available")
 }
 
-// restore brings back only what the operator discarded. Any other message in the bin counts as lost.
-// A message that a consumer holds stays in the bin, so the drain restores again.
+// restore restores only the messages that the operator discarded. Any other message in the bin
+// counts as lost. A message that a consumer holds stays in the bin, so the drain restores again.
 func (r *run) restore(*quorate, Step) error {
 	for q := range r.operator.discarded {
 		err := r.mustSucceed("restore from the bin", func(ctx context.Context) error {

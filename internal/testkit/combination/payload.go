@@ -19,7 +19,8 @@ func padding(s Settings) string {
 	return ""
 }
 
-// repairText undoes a fault of ActiveMQ, whose STOMP connector delivers an emoji as two encoded surrogates.
+// repairText works around a bug in ActiveMQ, whose STOMP connector delivers an emoji as two encoded
+// surrogates.
 func (r *run) repairText(broker int, body string) string {
 	if _, isQuorate := r.brokers[broker].(*quorate); isQuorate {
 		return body

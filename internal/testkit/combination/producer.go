@@ -13,7 +13,7 @@ const (
 	longDelay  = 2 * time.Second // leaves time to cancel the message
 )
 
-// A producer is the sending application. It connects when it has something to send.
+// A producer is the sending application. It connects when a step needs it.
 type producer struct {
 	proxy  *proxy
 	conn   sender
@@ -23,11 +23,11 @@ type producer struct {
 	jobs   []job    // postponed messages
 }
 
-// A job is a message that waits in the scheduler.
+// A job is a scheduled message.
 type job struct {
 	entry *entry
 	id    string
-	due   time.Time // at the earliest
+	due   time.Time // earliest delivery time
 }
 
 // compose enters a message in the ledger, with a copy for each target that should get one.
@@ -134,7 +134,8 @@ func (r *run) openProducer() error {
 	})
 }
 
-// closeProducer rolls back an open transaction. A prepared one stays.
+// closeProducer closes the producer's connection, which rolls back an open transaction. A prepared
+// transaction remains.
 func (r *run) closeProducer() {
 	p := &r.producer
 	if p.conn != nil {
@@ -205,7 +206,8 @@ func outcomeOf(commit error) outcome {
 	return unknown
 }
 
-// rollbackSends leaves a prepared branch whose connection has ended to the recovery before the drain.
+// rollbackSends rolls back the producer's transaction. If that is a prepared branch whose
+// connection has ended, the XA recovery before the drain rolls it back.
 func (r *run) rollbackSends(Step) error {
 	p := &r.producer
 	if len(p.batch) > 0 && p.conn != nil && r.try("roll back sends", p.conn.(transactor).rollback) != nil {
@@ -222,7 +224,7 @@ func (r *run) prepareBranch(c *jmsClient) (branch string, err error) {
 		return err
 	})
 	if err != nil {
-		_ = r.try("roll back the branch", c.rollback) // otherwise the recovery before the drain does it
+		_ = r.try("roll back the branch", c.rollback) // if this fails, the XA recovery before the drain rolls the branch back
 	}
 	return branch, err
 }
@@ -240,7 +242,7 @@ func (r *run) recoverBranches(broker int, commit string) error {
 	})
 }
 
-// sendPlain sends with a connection of its own, outside the producer's transaction.
+// sendPlain sends a message on a separate connection, outside the producer's transaction.
 func (r *run) sendPlain(broker int, e *entry, m outgoing) {
 	err := r.try("send "+e.body, func(ctx context.Context) error {
 		return r.withSTOMP(ctx, broker, "", func(c *stompClient) error {
@@ -254,7 +256,8 @@ func (r *run) sendPlain(broker int, e *entry, m outgoing) {
 	r.logf("sent %s to %v at %s: %v", e.body, m.to, brokerName(broker), e.sent)
 }
 
-// cancel removes the postponed messages from the scheduler. Only JMS tells a sender the id of its message.
+// cancel removes the postponed messages from the scheduler. Only a JMS sender has the id of its
+// message.
 func (r *run) cancel(Step) error {
 	for _, j := range r.producer.jobs {
 		request := map[string]string{"AMQ_SCHEDULER_ACTION": "REMOVE", "scheduledJobId": j.id}

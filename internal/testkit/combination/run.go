@@ -21,23 +21,23 @@ type run struct {
 	brokers       []broker // the network, followed by the old broker of a migration
 	stableProxies []*proxy // one for each broker, for connections that no event cuts
 	links         []*proxy // one for each bridge
-	proxies       []*proxy // all of them
+	proxies       []*proxy // all proxies of the run
 
 	producer  producer
 	consumers []*consumer
 	operator  operator
 	linksDown map[int]bool
-	loseReply bool // during the next step
+	loseReply bool // drop the replies during the next step
 	barriers  int
 
-	// disruptive is true if a connection may break, so that handled messages may come again.
+	// disruptive is true if a connection may break, so that processed messages may be redelivered.
 	disruptive bool
 	ledger     ledger
 	findings   []Finding
 	trace      []string
 }
 
-// verbs are the steps of the text form.
+// verbs maps the verbs of the text form to their implementations.
 var verbs = map[string]func(*run, Step) error{
 	"send":           (*run).send,
 	"prepare-sends":  (*run).prepareSends,
@@ -87,7 +87,7 @@ func newRun(ctx context.Context, runner *Runner, s Scenario, patience time.Durat
 	// ActiveMQ forwards a message again after an interruption, and once for each overlapping subscription.
 	r.ledger.atLeastOnce = r.is(networked) && (runner.ActiveMQ || r.is("oldBroker=activemq") && (r.disruptive || s.uses("link-cut")))
 	if r.is("deadLetters=redeliveryPlugin") && !r.disruptive {
-		// The plugin grants further attempts after the client has given up.
+		// The plugin allows further attempts after the client has reached its redelivery limit.
 		r.ledger.minDeliveries = 2
 		if r.is("consumer=openwire") {
 			r.ledger.minDeliveries = jmsAttempts + 1
@@ -102,7 +102,7 @@ func (r *run) logf(format string, args ...any) {
 	r.trace = append(r.trace, fmt.Sprintf("%6.3f ", time.Since(r.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// limit returns the context for one call of a client or a broker.
+// callContext returns the context for one call to a client or a broker.
 func (r *run) callContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(r.ctx, max(2*r.drainTimeout, time.Minute))
 }
@@ -121,7 +121,7 @@ func (r *run) try(action string, f func(context.Context) error) error {
 	return err
 }
 
-// insist repeats a call until it succeeds. Its error ends the run.
+// mustSucceed retries a call until it succeeds or times out. A returned error ends the run.
 func (r *run) mustSucceed(action string, f func(context.Context) error) error {
 	ctx, cancel := r.callContext()
 	defer cancel()
@@ -219,5 +219,5 @@ func (r *run) stop() {
 	for _, b := range r.brokers {
 		b.stop()
 	}
-	_ = os.RemoveAll(r.dir) // Runner.Close reports what cannot be removed
+	_ = os.RemoveAll(r.dir) // Runner.Close reports files that cannot be removed
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A Runner runs scenarios, several at once if asked. Each scenario gets new brokers, because it has
-// its own configuration and may restart them. All scenarios share the JVMs.
+// A Runner runs scenarios and is safe for concurrent use. Each scenario gets new brokers, because
+// it has its own configuration and may restart them. All scenarios share the JVMs.
 type Runner struct {
 	Binary   string // the Quorate program
 	ActiveMQ bool   // run against real ActiveMQ brokers instead, without the operator's commands
@@ -62,15 +62,15 @@ func (r *Runner) Close() error {
 	return errors.Join(err, os.RemoveAll(r.dir))
 }
 
-// A Result is the verdict on one run of a scenario.
+// A Result is the outcome of one run of a scenario.
 type Result struct {
 	Findings  []Finding
 	Confirmed int      // messages that a broker confirmed
-	Trace     []string // what the clients did, followed by the brokers' warnings
+	Trace     []string // the clients' actions, followed by the brokers' warnings
 }
 
-// Run performs a scenario. Patience is how long the final drain waits without any delivery before
-// it reports a missing message. A run without findings does not wait that long.
+// Run performs a scenario. The final drain reports a missing message after it has waited for
+// patience without any delivery. A run without findings does not wait that long.
 func (r *Runner) Run(ctx context.Context, s Scenario, patience time.Duration) Result {
 	x := newRun(ctx, r, s, patience)
 	defer x.stop()

@@ -42,7 +42,8 @@ type Failure struct {
 }
 
 const (
-	// shrinkPatience is short, because most of the time for shrinking is spent on waiting for missing messages.
+	// shrinkDrainTimeout is short, because shrinking spends most of its time waiting for missing
+	// messages.
 	shrinkDrainTimeout = 4 * time.Second
 	shrinkLimit        = 5 * time.Minute
 )
@@ -106,7 +107,8 @@ func (r Result) has(kind string) bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind })
 }
 
-// Shrink reduces a failure. It returns nil unless the reduced scenario fails again with the full patience.
+// Shrink reduces a failure. It returns nil unless the reduced scenario fails again with the full
+// drain timeout, patience.
 func (r *Runner) Shrink(ctx context.Context, f Failure, patience time.Duration) *Failure {
 	kind, began := f.Result.Findings[0].Kind, time.Now()
 	small := Shrink(f.Scenario, func(s Scenario) bool {

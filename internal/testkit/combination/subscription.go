@@ -25,7 +25,7 @@ func (r *run) addConsumer(index, broker int) (*consumer, error) {
 	if r.Settings.on("selector") {
 		c.selector = notBlue
 	}
-	// A queue receives what is sent to it before any consumer asks for it.
+	// A queue stores messages even before it has a consumer.
 	c.established = !r.is("destination=durable|wildcard|topic|virtual|selector-aware")
 	var err error
 	if c.proxy, err = r.newProxy(broker); err == nil {
@@ -40,7 +40,7 @@ func (r *run) routes(c *consumer, to destination, blue bool) bool {
 		return false
 	}
 	if r.is("destination=selector-aware") {
-		return !blue || c.changed // the cache keeps earlier selectors
+		return !blue || c.changed // the selector cache keeps earlier selectors
 	}
 	return !blue || c.selector == "" || !c.from.topic
 }
@@ -53,7 +53,7 @@ func (r *run) guaranteed(c *consumer, e *entry) bool {
 	return c.established && !unnoticedBreak && !cachedSelector && !(c.live() && e.expiring)
 }
 
-// interrupt records what the end of a consumer's connection may lose.
+// interrupt updates the ledger for the messages that may be lost when a consumer's connection ends.
 func (r *run) interrupt(c *consumer) {
 	if c.live() {
 		c.established = false
@@ -138,7 +138,7 @@ func (r *run) change(c *consumer) error {
 		c.established = false
 	}
 	if c.from.topic || r.is("destination=selector-aware") {
-		r.ledger.allow(c.target) // messages in a bridge, a transaction or the scheduler meet the new selector
+		r.ledger.allow(c.target) // messages in a bridge, a transaction or the scheduler are matched against the new selector
 	}
 	return r.open(c)
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// change admits an operation on names and does it while nothing else changes a
-// name. do gets what the paths lead to.
+// change injects the current fault for a directory operation, and then calls do with f.mu held.
 func (f *FS) change(op operation, path string, do func() error) error {
 	if err := f.injectFault(op, path); err != nil {
 		return err
@@ -24,7 +23,7 @@ func (f *FS) change(op operation, path string, do func() error) error {
 	return do()
 }
 
-// Create makes a new file in place of one that may be there.
+// Create creates a file, replacing any existing file.
 func (f *FS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	var file vfs.File
 	err := f.change(create, name, func() error {
@@ -49,7 +48,7 @@ func (f *FS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return file, err
 }
 
-// OpenReadWrite opens a file, and makes it if there is none.
+// OpenReadWrite opens a file, creating it if necessary.
 func (f *FS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	if _, err := f.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		return f.Create(name, c)
@@ -63,7 +62,7 @@ func (f *FS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.Ope
 	return f.wrap(name, file), nil
 }
 
-// Link gives a file another name.
+// Link creates a hard link.
 func (f *FS) Link(from, to string) error {
 	return f.change(create, to, func() error {
 		if err := f.FS.Link(from, to); err != nil {
@@ -99,7 +98,8 @@ func (f *FS) remove(name string) error {
 	return nil
 }
 
-// forget lets go what the disk knows only by a directory that it does not know.
+// releaseIfUnreferenced frees an inode that has no links and no durable references. For a
+// directory, this releases its flushed entries.
 func (f *FS) releaseIfUnreferenced(n *inode) {
 	if n.links == 0 && n.durableRefs == 0 {
 		n.durableRefs++
@@ -107,7 +107,7 @@ func (f *FS) releaseIfUnreferenced(n *inode) {
 	}
 }
 
-// RemoveAll removes a file, or a directory and all that is in it.
+// RemoveAll removes a file, or a directory and its contents.
 func (f *FS) RemoveAll(name string) error {
 	return f.change(remove, name, func() error {
 		if _, _, n, _ := f.find(name); n != nil {
@@ -115,7 +115,7 @@ func (f *FS) RemoveAll(name string) error {
 				return err
 			}
 		}
-		return f.FS.RemoveAll(name) // and what was made behind our back
+		return f.FS.RemoveAll(name) // also remove files that were created without going through the FS
 	})
 }
 
@@ -131,8 +131,7 @@ func (f *FS) removeAll(name string, n *inode) error {
 	return nil
 }
 
-// Rename gives a file or a directory another name, and takes that from what had
-// it.
+// Rename renames a file or a directory, replacing any existing target.
 func (f *FS) Rename(from, to string) error {
 	return f.change(rename, to, func() error {
 		source, old, n, _ := f.find(from)
@@ -145,7 +144,7 @@ func (f *FS) Rename(from, to string) error {
 		if err := f.FS.Rename(from, to); err != nil {
 			return err
 		}
-		if n == nil || !ok || replaced == n { // two names of one file both stay [rename(2)]
+		if n == nil || !ok || replaced == n { // if both names refer to the same file, both remain [rename(2)]
 			return nil
 		}
 		dir.set(base, n)
@@ -157,7 +156,7 @@ func (f *FS) Rename(from, to string) error {
 	})
 }
 
-// ReuseForWrite renames a file and opens it to be written over.
+// ReuseForWrite renames a file and opens it for overwriting.
 func (f *FS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := f.Rename(from, to); err != nil {
 		return nil, err
@@ -165,7 +164,7 @@ func (f *FS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, 
 	return f.OpenReadWrite(to, c)
 }
 
-// MkdirAll makes a directory and those that it is in.
+// MkdirAll creates a directory and any missing parents.
 func (f *FS) MkdirAll(name string, perm os.FileMode) error {
 	if info, err := f.Stat(name); err == nil && info.IsDir() {
 		return nil
@@ -179,13 +178,13 @@ func (f *FS) MkdirAll(name string, perm os.FileMode) error {
 	})
 }
 
-// adopt takes up directories that were made.
+// trackDirs starts tracking a newly created directory and its new parents.
 func (f *FS) trackDirs(name string) {
 	dir, base, n, ok := f.find(name)
 	if !ok {
 		up := filepath.Dir(name)
 		if up == name || up == f.root {
-			return // outside
+			return // outside the root
 		}
 		f.trackDirs(up)
 		if dir, base, n, ok = f.find(name); !ok {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// An operation is what a fault is asked about.
+// An operation is a class of file system call that a fault can affect.
 type operation string
 
 const (
@@ -21,32 +21,32 @@ const (
 	flush     operation = "sync"
 )
 
-// slowness is by how much a slow disk delays a flush when nothing is said.
+// defaultDelay is the delay per flush in mode "slow" if the mode specifies no duration.
 const defaultDelay = 100 * time.Millisecond
 
-// fault is what is wrong with the disk just now.
+// fault is the current fault mode of the disk.
 type fault struct {
 	mu      sync.RWMutex
 	mode    string
 	delay   time.Duration
-	changed chan struct{} // closed when another mode is set; nil while all is well
+	changed chan struct{} // closed when the mode changes; nil in mode "ok"
 }
 
-// Set changes what is wrong with the disk:
+// Set changes the fault mode of the disk:
 //
-//	ok        nothing
-//	eio       nothing can be written, flushed, made or removed: EIO
+//	ok        no fault
+//	eio       writes, flushes, creations and removals fail with EIO
 //	eio-sync  flushes fail with EIO
-//	full      what needs room fails with ENOSPC
-//	hang      what changes something stands still until another mode is set
-//	slow      each flush takes 100 ms more; slow:2s says how long
+//	full      operations that need space fail with ENOSPC
+//	hang      modifying operations block until another mode is set
+//	slow      each flush takes 100 ms longer; "slow:2s" sets the delay
 func (f *FS) Set(mode string) error {
 	word, rest, _ := strings.Cut(mode, ":")
 	delay := defaultDelay
 	switch word {
 	case "ok", "eio", "eio-sync", "full", "hang", "slow":
 	default:
-		return fmt.Errorf("disk: mode %q is not known", mode)
+		return fmt.Errorf("disk: unknown mode %q: use ok, eio, eio-sync, full, hang or slow", mode)
 	}
 	if rest != "" {
 		d, err := time.ParseDuration(rest)
@@ -68,7 +68,8 @@ func (f *FS) Set(mode string) error {
 	return nil
 }
 
-// admit lets an operation through, holds it up, or gives its error.
+// injectFault applies the current fault mode to an operation. It may block, and it returns the
+// error with which the operation must fail, or nil.
 func (f *FS) injectFault(op operation, path string) error {
 	for {
 		f.fault.mu.RLock()

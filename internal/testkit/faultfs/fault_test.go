@@ -36,11 +36,11 @@ func TestModes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for action, x := range map[string][2]error{
-			"a write within the file": {write(0), c.within}, "a write behind it": {write(1000), c.beyond},
+			"a write within the file": {write(0), c.within}, "a write beyond the end": {write(1000), c.beyond},
 			"a flush": {file.Sync(), c.sync}, "a new file": {make(), c.make},
 		} {
 			if !errors.Is(x[0], x[1]) {
-				t.Errorf("%s: %s gives %v, want %v", c.mode, action, x[0], x[1])
+				t.Errorf("%s: %s returned %v, want %v", c.mode, action, x[0], x[1])
 			}
 		}
 		if _, err := file.ReadAt([]byte{0}, 0); err != nil {
@@ -48,7 +48,7 @@ func TestModes(t *testing.T) {
 		}
 	}
 	if f.Set("angry") == nil {
-		t.Error("an unknown mode is taken")
+		t.Error("Set accepted an unknown mode")
 	}
 }
 
@@ -66,7 +66,7 @@ func TestHangEnds(t *testing.T) {
 	go func() { _, err := file.Write([]byte("late")); done <- err }()
 	select {
 	case err := <-done:
-		t.Fatalf("a write to a disk that hangs has ended: %v", err)
+		t.Fatalf("a write returned while the disk was hanging: %v", err)
 	case <-time.After(20 * time.Millisecond):
 	}
 	if err := f.Set("slow:1ms"); err != nil {
@@ -77,7 +77,7 @@ func TestHangEnds(t *testing.T) {
 	}
 }
 
-// What a flush that failed was for is lost, though the next flush succeeds.
+// The data of a failed flush is lost even if the next flush succeeds.
 func TestFailedFlushLosesData(t *testing.T) {
 	f, root := newFS(t)
 	name := filepath.Join(root, "a")

@@ -1,21 +1,18 @@
-// Package faultfs is a file system for whole processes that suffers what disks
-// do: it returns errors, is full, hangs, is slow, and forgets at a power cut
-// what was not flushed.
+// Package faultfs is a file system that injects disk faults into a real process. It can return I/O
+// errors, run out of space, hang, be slow, and lose unflushed data in a simulated power cut.
 //
-// Everything is done to the real files at once. Beside that the FS remembers
-// what the disk would still lack:
+// Every operation is applied to the real files immediately. In addition, the FS tracks the changes
+// that are not durable yet:
 //
-//	names   each directory has the entries that programs see, and those that were
-//	        there when the directory was flushed last. A file that has no name any
-//	        more, but is named by a flushed directory, is kept in the attic.
-//	data    each file has the length that was flushed, and the old content of what
-//	        was written over since.
+//   - For each directory, it tracks the current entries and the entries at the last flush. A
+//     removed file that still has a flushed entry is kept in a stash directory.
+//   - For each file, it tracks the flushed length and the previous content of the bytes that were
+//     overwritten since the last flush.
 //
-// [FS.Cut] holds everything still, undoes what was not flushed, and lets nothing
-// go on: the process is killed then. That is a power cut as the rest of the
-// world sees it, since no operation ends between the two. The memory is the
-// process's own, so a plain SIGKILL leaves all that was written, as it does on a
-// real machine; what was written before the last start counts as flushed.
+// [FS.Cut] blocks all operations and undoes the unflushed changes. The caller then kills the
+// process. No operation completes between the cut and the kill, so other processes observe a real
+// power cut. The tracking state is in the process's memory. A plain SIGKILL therefore keeps all
+// written data, as on a real machine, and data written before the last start counts as flushed.
 package faultfs
 
 import (
@@ -31,27 +28,28 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// An FS is the real file system with faults. Outside of its root it has none.
+// An FS wraps the real file system and injects faults. A power cut affects only the files below its
+// root.
 type FS struct {
 	vfs.FS
 	root     string
 	stashDir string
 	fault    fault
-	gate     sync.RWMutex // held by every operation; by Cut for good
+	gate     sync.RWMutex // read-locked by every operation; write-locked permanently by Cut
 
 	mu struct {
 		sync.Mutex
 		top           *inode
-		stashed       int       // files that were put into the attic ever
-		lastWriteBack time.Time // when writeBack looked last
+		stashed       int       // number of files stashed so far
+		lastWriteBack time.Time // time of the last scan by writeBack
 	}
 }
 
 var _ vfs.FS = (*FS)(nil)
 
-// New gives the file system of a process whose files are in root, a directory
-// that exists. What is there is taken as flushed. Files without a name are kept
-// in root.attic meanwhile.
+// New returns a file system for a process whose files are in root, which must be an existing
+// directory. Existing files count as flushed. The stash directory for removed files is root +
+// ".attic".
 func New(root string) (*FS, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
@@ -59,24 +57,24 @@ func New(root string) (*FS, error) {
 	}
 	f := &FS{FS: vfs.Default, root: root, stashDir: root + ".attic"}
 	if err := os.RemoveAll(f.stashDir); err != nil {
-		return nil, fmt.Errorf("empty the attic: %w", err)
+		return nil, fmt.Errorf("clear the stash directory: %w", err)
 	}
 	if err := os.Mkdir(f.stashDir, 0o755); err != nil {
-		return nil, fmt.Errorf("make the attic: %w", err)
+		return nil, fmt.Errorf("create the stash directory: %w", err)
 	}
 	f.mu.top, f.mu.lastWriteBack = newDir(), time.Now()
 	if err := scan(root, f.mu.top, map[uint64]*inode{}); err != nil {
-		return nil, fmt.Errorf("look at what is there: %w", err)
+		return nil, fmt.Errorf("scan the existing files: %w", err)
 	}
 	return f, nil
 }
 
-// Unwrap gives the file system below.
+// Unwrap returns the underlying file system.
 func (f *FS) Unwrap() vfs.FS { return f.FS }
 
-// find gives the directory that a path is in, its name there, and what has it:
-// nil if nothing does. ok is false outside of the root, and where the directory
-// is not known. The caller holds mu.
+// find returns the parent directory of path, the base name, and the inode, which is nil if the
+// entry does not exist. ok is false if path is outside the root or its parent is not tracked. The
+// caller must hold f.mu.
 func (f *FS) find(path string) (dir *inode, name string, n *inode, ok bool) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -97,8 +95,8 @@ func (f *FS) find(path string) (dir *inode, name string, n *inode, ok bool) {
 	return dir, name, dir.entries[name], true
 }
 
-// keep saves a file whose name at path is about to go, if it is its last one
-// and the disk still knows the file.
+// stashIfNeeded is called before path is removed or replaced. It stashes the file if path is its
+// last link and a durable directory entry still refers to it.
 func (f *FS) stashIfNeeded(path string, n *inode) error {
 	if n.dir || n.links > 1 || n.durableRefs == 0 || n.stashPath != "" {
 		return nil
@@ -127,7 +125,7 @@ func (f *FS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return f.wrap(name, file), nil
 }
 
-// OpenDir opens a directory, to flush it.
+// OpenDir opens a directory so that it can be flushed.
 func (f *FS) OpenDir(name string) (vfs.File, error) {
 	f.gate.RLock()
 	defer f.gate.RUnlock()
@@ -155,7 +153,8 @@ func (f *FS) wrap(name string, file vfs.File) vfs.File {
 	return file
 }
 
-// GetDiskUsage tells how much room there is: none while the disk is full.
+// GetDiskUsage returns the disk usage. It reports no available space while the fault mode prevents
+// files from growing.
 func (f *FS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := f.FS.GetDiskUsage(path)
 	if f.injectFault(extend, path) != nil {
@@ -164,7 +163,7 @@ func (f *FS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return u, err
 }
 
-// Lock locks a file, which is made if need be.
+// Lock locks a file, creating it if necessary.
 func (f *FS) Lock(name string) (io.Closer, error) {
 	if err := f.injectFault(create, name); err != nil {
 		return nil, err
@@ -183,7 +182,7 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	return l, nil
 }
 
-// List gives the names in a directory.
+// List returns the names in a directory.
 func (f *FS) List(dir string) ([]string, error) {
 	f.gate.RLock()
 	defer f.gate.RUnlock()

@@ -7,10 +7,10 @@ type handle struct {
 	vfs.File
 	fs  *FS
 	n   *inode
-	pos int64 // of Read and Write
+	pos int64 // offset for Read and Write
 }
 
-// Read reads on.
+// Read reads at the current offset.
 func (h *handle) Read(p []byte) (int, error) {
 	h.fs.gate.RLock()
 	defer h.fs.gate.RUnlock()
@@ -26,7 +26,7 @@ func (h *handle) ReadAt(p []byte, at int64) (int, error) {
 	return h.File.ReadAt(p, at)
 }
 
-// Write writes on.
+// Write writes at the current offset.
 func (h *handle) Write(p []byte) (int, error) {
 	n, err := h.write(p, h.pos, func() (int, error) { return h.File.Write(p) })
 	h.pos += int64(n)
@@ -56,7 +56,7 @@ func (h *handle) write(p []byte, at int64, do func() (int, error)) (int, error) 
 	return n, err
 }
 
-// Preallocate takes room on the disk.
+// Preallocate reserves disk space.
 func (h *handle) Preallocate(at, length int64) error {
 	if err := h.fs.injectFault(extend, "file"); err != nil {
 		return err
@@ -70,8 +70,8 @@ func (h *handle) Sync() error { return h.flush(h.File.Sync) }
 // SyncData flushes the file's content.
 func (h *handle) SyncData() error { return h.flush(h.File.SyncData) }
 
-// SyncTo has the kernel begin to write. It is a flush where the real file system
-// makes it one.
+// SyncTo starts writeback. It counts as a flush only if the underlying file system reports a full
+// sync.
 func (h *handle) SyncTo(length int64) (full bool, err error) {
 	if err := h.fs.injectFault(flush, "file"); err != nil {
 		return false, err
@@ -86,8 +86,7 @@ func (h *handle) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// flush leaves the gate open while the disk works, so that a power cut can come
-// in between.
+// flush calls do without holding the gate, so that a power cut can happen during the flush.
 func (h *handle) flush(do func() error) error {
 	pieces, size := h.n.pending()
 	err := h.fs.injectFault(flush, "file")

@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// An inode is a file or a directory, whatever names it has. FS.mu guards it, but
-// for what mu of its own guards.
+// An inode is a file or a directory, independent of its names. Its own mu guards content, and FS.mu
+// guards the other fields.
 type inode struct {
 	dir         bool
-	links       int    // directory entries that programs see it by
-	durableRefs int    // flushed entries that name it, and flushes under way that will
-	stashPath   string // a name that keeps it, "" if none was needed
+	links       int    // number of current directory entries that refer to the inode
+	durableRefs int    // number of flushed entries that refer to it, including flushes in progress
+	stashPath   string // link in the stash directory; empty if the file is not stashed
 
-	// Of a directory.
-	entries       map[string]*inode // as programs see it
-	flushed       map[string]*inode // as the disk has it
-	lastStarted   int               // flushes begun
-	lastCompleted int               // the youngest one that is complete
-	dirty         time.Time         // the first change that may not be flushed; zero: none
+	// The following fields are used for directories only.
+	entries       map[string]*inode // entries visible to programs
+	flushed       map[string]*inode // durable entries
+	lastStarted   int               // sequence number of the last flush that started
+	lastCompleted int               // highest sequence number of a completed flush
+	dirty         time.Time         // time of the oldest change that may be unflushed; zero if there is none
 
 	mu      sync.Mutex
 	content content
@@ -32,7 +32,7 @@ func newDir() *inode {
 	return &inode{dir: true, entries: map[string]*inode{}, flushed: map[string]*inode{}}
 }
 
-// set makes name lead to n, nil to nowhere.
+// set points the directory entry name to n. If n is nil, it removes the entry.
 func (d *inode) set(name string, n *inode) {
 	if old := d.entries[name]; old != nil {
 		old.links--
@@ -48,8 +48,8 @@ func (d *inode) set(name string, n *inode) {
 	}
 }
 
-// scan takes over what is in a directory as flushed. seen has the files by the
-// number that the real file system gave them, as some have several names.
+// scan records the existing contents of a directory as flushed. seen maps real inode numbers to
+// files, so that hard links share one inode.
 func scan(path string, d *inode, seen map[uint64]*inode) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -74,7 +74,7 @@ func scan(path string, d *inode, seen map[uint64]*inode) error {
 				seen[ino] = n
 			}
 		default:
-			continue // a socket: no power cut brings it back
+			continue // for example a socket, which a power cut does not restore
 		}
 		d.entries[e.Name()], d.flushed[e.Name()] = n, n
 		n.links++
@@ -83,18 +83,19 @@ func scan(path string, d *inode, seen map[uint64]*inode) error {
 	return nil
 }
 
-// beginFlush notes what a flush of the directory will have written at least.
+// beginFlush returns the entries that a directory flush starting now will make durable, and the
+// flush's sequence number.
 func (d *inode) beginFlush() (entries map[string]*inode, seq int) {
 	for _, n := range d.entries {
-		n.durableRefs++ // so that it is kept if its name goes meanwhile
+		n.durableRefs++ // keeps the file if it is removed during the flush
 	}
 	d.lastStarted++
 	d.dirty = time.Time{}
 	return maps.Clone(d.entries), d.lastStarted
 }
 
-// endFlush makes entries what the disk has, unless the flush failed or a younger
-// one was faster.
+// endFlush makes entries the durable state of d, unless the flush failed or a later flush completed
+// first.
 func (f *FS) endFlush(d *inode, entries map[string]*inode, seq int, err error) {
 	if err == nil && seq > d.lastCompleted {
 		d.lastCompleted = seq
@@ -108,14 +109,14 @@ func (f *FS) endFlush(d *inode, entries map[string]*inode, seq int, err error) {
 	}
 }
 
-// release lets go one entry of the disk. Nobody needs a file any more that has no
-// name and is not known to the disk.
+// release drops one durable reference to n. An inode without links and durable references is
+// removed from the stash.
 func (f *FS) release(n *inode) {
 	if n.durableRefs--; n.durableRefs > 0 || n.links > 0 {
 		return
 	}
 	if n.stashPath != "" {
-		_ = os.Remove(n.stashPath) // what stays is removed at the next start
+		_ = os.Remove(n.stashPath) // New removes any leftover at the next start
 		n.stashPath = ""
 	}
 	for _, c := range n.flushed {
@@ -124,11 +125,11 @@ func (f *FS) release(n *inode) {
 	n.flushed = nil
 }
 
-// writtenBack is after how long a kernel writes by itself what nobody flushes.
+// writeBackDelay is the age at which the kernel writes back unflushed changes.
 const writeBackDelay = 30 * time.Second
 
-// writeBack flushes the directories that changed long ago, as kernels do: what is
-// removed and never flushed would take room in the attic for ever.
+// writeBack flushes directories whose changes are older than writeBackDelay, as the kernel does.
+// Otherwise a file whose removal is never flushed would stay in the stash forever.
 func (f *FS) writeBack() {
 	if time.Since(f.mu.lastWriteBack) < writeBackDelay {
 		return

@@ -2,22 +2,22 @@ package faultfs
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-// data is what the disk may lack of a file's content.
+// content tracks the changes to a file's content that are not durable yet.
 type content struct {
-	size        int64    // as programs see it
-	flushed     int64    // the length that the disk has
-	overwritten []extent // of the flushed length, in the order in which it was written over
-	first       int      // number of old[0]; those before it have been flushed
-	failed      bool     // a flush failed, and what it was for is never written any more
+	size        int64    // length visible to programs
+	flushed     int64    // durable length
+	overwritten []extent // previous content of overwritten durable bytes, oldest write first
+	first       int      // sequence number of overwritten[0]; earlier overwrites are flushed
+	failed      bool     // a flush failed, so the durable state never advances again
 }
 
-// A piece is flushed content that was written over.
+// An extent is durable content that has been overwritten.
 type extent struct {
 	at    int64
 	bytes []byte
 }
 
-// save keeps what a write of length bytes at an offset will replace.
+// saveOverwritten saves the durable bytes that a write of length bytes at offset at will replace.
 func (n *inode) saveOverwritten(file vfs.File, at, length int64) error {
 	n.mu.Lock()
 	flushed := n.content.flushed
@@ -47,15 +47,16 @@ func (n *inode) length() int64 {
 	return n.content.size
 }
 
-// pending tells what a flush that begins now will have written.
+// pending returns the number of overwrites and the file length that a flush starting now will make
+// durable.
 func (n *inode) pending() (pieces int, size int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.content.first + len(n.content.overwritten), n.content.size
 }
 
-// settle notes the end of a flush. After one that failed, the kernel takes for
-// clean what the disk lacks, so none that follows writes it.
+// endFlush records the result of a flush. After a failed flush the kernel marks the unwritten pages
+// clean, so later flushes do not write them.
 func (n *inode) endFlush(pieces int, size int64, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,13 +12,12 @@ import (
 	"syscall"
 )
 
-// Cut is a power cut: it puts the files back to what the disk has, and lets no
-// operation end any more, so the process has to be killed. With an even seed
-// nothing is there but what was flushed. With an odd one a part of the rest is
-// there too, as a kernel may have written any of it by itself: names, blocks of
-// old files, and the beginning of new ones with holes in it.
+// Cut simulates a power cut. It reverts the files to their durable state and blocks all further
+// operations, so the caller must kill the process. With an even seed only flushed data survives.
+// With an odd seed some unflushed data survives too, as if the kernel had written it back:
+// directory entries, overwritten blocks, and a prefix of appended data, possibly with holes.
 func (f *FS) Cut(seed uint64) error {
-	f.gate.Lock() // for good
+	f.gate.Lock() // never unlocked
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := powerCut{fs: f, result: map[*inode]map[string]*inode{}, placed: map[*inode]int{}}
@@ -28,28 +27,29 @@ func (f *FS) Cut(seed uint64) error {
 	c.chooseEntries(f.mu.top)
 	c.applyRemovals(f.mu.top, map[*inode]bool{})
 	if err := c.stashAll(f.root, f.mu.top); err != nil {
-		return fmt.Errorf("power cut: keep files: %w", err)
+		return fmt.Errorf("power cut: stash files: %w", err)
 	}
 	if err := c.clear(f.root, f.mu.top); err != nil {
-		return fmt.Errorf("power cut: take names away: %w", err)
+		return fmt.Errorf("power cut: remove directory entries: %w", err)
 	}
 	if err := c.build(f.root, f.mu.top, map[*inode]bool{}); err != nil {
-		return fmt.Errorf("power cut: put names back: %w", err)
+		return fmt.Errorf("power cut: restore directory entries: %w", err)
 	}
 	return nil
 }
 
-// A cut decides what is left, and makes it so.
+// A powerCut computes which directory entries survive and applies the result to the real files.
 type powerCut struct {
 	fs     *FS
-	rng    *rand.Rand // nil: nothing that was not flushed
+	rng    *rand.Rand // nil if no unflushed data survives
 	result map[*inode]map[string]*inode
-	placed map[*inode]int // names in the result
+	placed map[*inode]int // number of surviving entries that refer to each inode
 }
 
 func (c *powerCut) survives() bool { return c.rng != nil && c.rng.IntN(2) == 0 }
 
-// decide gives a directory the names that were flushed, and some of the new ones.
+// chooseEntries selects the surviving entries of a directory tree: all flushed entries and a random
+// subset of the new ones.
 func (c *powerCut) chooseEntries(d *inode) {
 	if c.result[d] != nil {
 		return
@@ -69,8 +69,8 @@ func (c *powerCut) chooseEntries(d *inode) {
 	}
 }
 
-// lose takes away some names that were removed. A file that got another name
-// has the one or the other or both; a directory has one.
+// applyRemovals applies a random subset of the unflushed removals. A renamed file keeps its old
+// name, its new name or both. A renamed directory keeps exactly one name.
 func (c *powerCut) applyRemovals(d *inode, seen map[*inode]bool) {
 	if seen[d] {
 		return
@@ -95,7 +95,7 @@ func (c *powerCut) applyRemovals(d *inode, seen map[*inode]bool) {
 
 func sorted(names map[string]*inode) []string { return slices.Sorted(maps.Keys(names)) }
 
-// keepAll gives every file a name in the attic.
+// stashAll links every surviving file into the stash directory.
 func (c *powerCut) stashAll(path string, d *inode) error {
 	for name, n := range d.entries {
 		var err error
@@ -112,7 +112,7 @@ func (c *powerCut) stashAll(path string, d *inode) error {
 	return nil
 }
 
-// clear removes all names that the FS knows of.
+// clear removes all directory entries that the FS tracks.
 func (c *powerCut) clear(path string, d *inode) error {
 	for name, n := range d.entries {
 		at := filepath.Join(path, name)
@@ -128,7 +128,7 @@ func (c *powerCut) clear(path string, d *inode) error {
 	return nil
 }
 
-// build makes the names of the result.
+// build creates the surviving directory entries and reverts the content of their files.
 func (c *powerCut) build(path string, d *inode, reverted map[*inode]bool) error {
 	for _, name := range sorted(c.result[d]) {
 		n, at := c.result[d][name], filepath.Join(path, name)
@@ -142,7 +142,7 @@ func (c *powerCut) build(path string, d *inode, reverted map[*inode]bool) error 
 			continue
 		}
 		if err := os.Link(n.stashPath, at); errors.Is(err, fs.ErrExist) {
-			continue // made behind our back, as pid files are
+			continue // created without going through the FS, like a pid file
 		} else if err != nil {
 			return err
 		}

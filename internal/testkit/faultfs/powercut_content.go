@@ -6,11 +6,11 @@ import (
 	"os"
 )
 
-// sector is what a disk writes as a whole.
+// sector is the unit that a disk writes atomically, in bytes.
 const sector = 512
 
-// revert takes from the file in the attic what was not flushed, or with rng a
-// part of it: each sector has reached the disk or has not.
+// revert undoes the unflushed writes to a stashed file. If rng is not nil, it decides randomly for
+// each sector whether the write survives.
 func (n *inode) revert(rng *rand.Rand) error {
 	d := &n.content
 	if len(d.overwritten) == 0 && d.size == d.flushed {
@@ -47,20 +47,21 @@ func (s *sectors) reached(at int64) bool {
 	return written
 }
 
-// length draws how long the file is, and makes holes in what is new of it.
+// length chooses the file's length after the power cut and zeroes the appended sectors that did not
+// reach the disk.
 func (s *sectors) length(d *content) int64 {
 	if s.rng == nil || d.size == d.flushed {
 		return d.flushed
 	}
 	length := d.flushed + s.rng.Int64N(d.size-d.flushed+1)
 	if s.rng.IntN(3) == 0 {
-		return length // all of it is there: it was written in order
+		return length // no holes: the data was written in order
 	}
 	for at := d.flushed; at < length; {
 		end := min((at/sector+1)*sector, length)
 		if !s.reached(at) {
 			if _, err := s.file.WriteAt(make([]byte, end-at), at); err != nil {
-				return length // what was written is possible, too
+				return length // keeping the written data is also a valid outcome
 			}
 		}
 		at = end
@@ -68,7 +69,7 @@ func (s *sectors) length(d *content) int64 {
 	return length
 }
 
-// put writes old content back where the new one has not reached the disk.
+// put restores the old content of the sectors whose new content did not reach the disk.
 func (s *sectors) put(at int64, old []byte) error {
 	for len(old) > 0 {
 		n := min((at/sector+1)*sector-at, int64(len(old)))

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
-// A program does random things to a file system below a root: the same ones for
-// the same seed, whatever the file system.
+// A program performs random operations below a root directory. The same seed produces the same
+// operations on every file system.
 type program struct {
 	rng   *rand.Rand
 	fs    vfs.FS
@@ -52,8 +52,8 @@ func (p *program) bytes(n int) []byte {
 	return b
 }
 
-// step does one thing. A name that was removed is not used again, but for what
-// is renamed over.
+// step performs one random operation. It never reuses a removed name, but a rename may replace an
+// existing file.
 func (p *program) step() error {
 	k, name := pick(p.rng, p.files)
 	action, err := "", error(nil)
@@ -75,7 +75,7 @@ func (p *program) step() error {
 		err = p.fs.Remove(p.path(name))
 	case op <= 4:
 		to := p.fresh("f")
-		if _, over := pick(p.rng, p.files); op == 3 && p.open[over] != p.open[name] { // two names of one file would both stay
+		if _, over := pick(p.rng, p.files); op == 3 && p.open[over] != p.open[name] { // renaming a file onto its own hard link would keep both names
 			to = over
 		} else {
 			p.files = append(p.files, to)
@@ -124,7 +124,7 @@ func flushDir(fs vfs.FS, dir string) error {
 	return d.Sync()
 }
 
-// tree gives the files below a directory with their content, and directories.
+// tree adds the files below a directory, with their content, and the subdirectories to into.
 func tree(t *testing.T, fs vfs.FS, root, name string, into map[string]string) map[string]string {
 	t.Helper()
 	names, err := fs.List(fs.PathJoin(root, name))
@@ -158,7 +158,7 @@ func tree(t *testing.T, fs vfs.FS, root, name string, into map[string]string) ma
 
 func newFS(t *testing.T) (*FS, string) {
 	t.Helper()
-	top, err := os.MkdirTemp("/dev/shm", "faultfs-") // flushes take no time there
+	top, err := os.MkdirTemp("/dev/shm", "faultfs-") // flushes are instant on tmpfs
 	if err != nil {
 		top = t.TempDir()
 	}
@@ -174,8 +174,8 @@ func newFS(t *testing.T) (*FS, string) {
 	return f, root
 }
 
-// A power cut leaves what the strict file system of Pebble leaves, and so does one
-// of the disk in memory.
+// A power cut leaves the same files in faultfs and memdisk as in Pebble's crashable in-memory file
+// system.
 func TestCutMatchesMemoryFileSystems(t *testing.T) {
 	for seed := range uint64(60) {
 		f, root := newFS(t)
@@ -210,14 +210,14 @@ func compare(t *testing.T, seed uint64, got, want map[string]string, log []strin
 	t.Helper()
 	for path, content := range want {
 		if g, ok := got[path]; !ok {
-			t.Errorf("seed %d: %s is gone", seed, path)
+			t.Errorf("seed %d: %s is missing", seed, path)
 		} else if g != content {
-			t.Errorf("seed %d: %s has %d bytes that are not the %d flushed", seed, path, len(g), len(content))
+			t.Errorf("seed %d: %s has %d bytes that differ from the %d flushed bytes", seed, path, len(g), len(content))
 		}
 	}
 	for path := range got {
 		if _, ok := want[path]; !ok {
-			t.Errorf("seed %d: %s is there and was not flushed", seed, path)
+			t.Errorf("seed %d: %s exists but was not flushed", seed, path)
 		}
 	}
 	for i := 0; t.Failed() && i < len(log); i++ {
@@ -225,7 +225,8 @@ func compare(t *testing.T, seed uint64, got, want map[string]string, log []strin
 	}
 }
 
-// What was flushed and not touched since is there whatever else a kernel wrote.
+// Files that were flushed and not modified afterwards survive, regardless of which unflushed data
+// survives.
 func TestCutKeepsFlushedData(t *testing.T) {
 	partly := 0
 	for seed := uint64(1); seed <= 25; seed++ {
@@ -250,7 +251,7 @@ func TestCutKeepsFlushedData(t *testing.T) {
 			}
 		}
 		before := tree(t, f, root, "", map[string]string{})
-		p.dirs = []string{""} // the rest goes on with new names
+		p.dirs = []string{""} // the remaining steps use only new names
 		p.files, p.open = nil, map[string]vfs.File{}
 		steps(60)
 		now := tree(t, f, root, "", map[string]string{})
@@ -260,7 +261,7 @@ func TestCutKeepsFlushedData(t *testing.T) {
 		got := tree(t, vfs.Default, root, "", map[string]string{})
 		for path, content := range before {
 			if got[path] != content {
-				t.Errorf("seed %d: %s was flushed, and is not what it was", seed, path)
+				t.Errorf("seed %d: %s was flushed but its content changed", seed, path)
 			}
 		}
 		if len(got) > len(before) && len(got) < len(now) {
@@ -268,6 +269,6 @@ func TestCutKeepsFlushedData(t *testing.T) {
 		}
 	}
 	if partly == 0 {
-		t.Error("no power cut left a part of what was not flushed")
+		t.Error("no power cut kept only a part of the unflushed files")
 	}
 }

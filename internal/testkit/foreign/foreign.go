@@ -1,4 +1,4 @@
-// Package foreign names the clients of test/clients, which others wrote.
+// Package foreign locates the test programs in test/clients that use third-party client libraries.
 package foreign
 
 import (
@@ -11,8 +11,8 @@ import (
 
 type client struct{ name, library, interpreter, program string }
 
-// Clients returns how to run each client of STOMP that is installed, by the name of its library. The
-// others are logged.
+// Clients returns the command line of each installed STOMP client, keyed by library name. It logs
+// the clients that are not installed.
 func Clients(t testing.TB) map[string][]string {
 	t.Helper()
 	return installed(t, []client{
@@ -23,7 +23,7 @@ func Clients(t testing.TB) map[string][]string {
 	})
 }
 
-// AMQP returns the same for clients of AMQP.
+// AMQP is like Clients for AMQP clients.
 func AMQP(t testing.TB) map[string][]string {
 	t.Helper()
 	return installed(t, []client{
@@ -45,7 +45,7 @@ func installed(t testing.TB, clients []client) map[string][]string {
 			c.library = filepath.Join(dir, c.library)
 		}
 		if _, err := os.Stat(c.library); err != nil {
-			t.Logf("%s is left out, because it is not installed: make deps", c.name)
+			t.Logf("skipping %s because it is not installed: run make deps", c.name)
 			continue
 		}
 		all[c.name] = []string{c.interpreter, filepath.Join(dir, c.program)}

@@ -5,68 +5,69 @@ import (
 	"time"
 )
 
-// keep is how long a message that is over is kept in full.
+// retention is how long the full record of a finished message is kept.
 const retention = time.Minute
 
-// An outcome is what a producer knows of an attempt.
+// An outcome is the result of a send, as seen by the producer.
 type outcome uint8
 
 const (
-	invoked   outcome = iota // no answer yet
-	confirmed                // it may not be lost
-	unknown                  // the connection broke: it comes once or never
-	aborted                  // refused or rolled back: it may not come
+	invoked   outcome = iota // no reply yet
+	confirmed                // the message must not be lost
+	unknown                  // the connection broke: the message is delivered once or not at all
+	aborted                  // rejected or rolled back: the message must not be delivered
 )
 
-// An attempt is what is known of one message.
+// An attempt is the record of one message.
 type attempt struct {
 	outcome      outcome
 	sent         time.Time
-	settled      time.Time // when the outcome was known
-	by           string    // who confirmed it, or why it may never come
+	settled      time.Time // when the outcome was recorded
+	by           string    // the node's address, or the reason if the outcome is aborted
 	due          time.Time // see Rules.Delayed
 	touched      time.Time
-	reportedLost bool   // it was reported as lost
+	reportedLost bool   // already reported as lost
 	nacked       bool   // a NACK was sent
-	declined     bool   // by the broker, before it was sent again
-	skipped      string // that one behind it came on a connection that had one before it
+	declined     bool   // the broker rejected a send, and the message was sent again
+	skipped      string // if not empty, describes the two deliveries on one connection between which this message is missing
 
-	origin deliveryState // where it was sent
-	dlq    deliveryState // among the dead letters
+	origin deliveryState // deliveries from the original destination
+	dlq    deliveryState // deliveries from the dead letter queue
 }
 
-// A stay is what is known of a message in one place.
+// A deliveryState records the deliveries of a message from one place: its original destination or
+// the DLQ.
 type deliveryState struct {
 	seen     bool
-	first    time.Time // when it came first
-	id       string    // the broker's name of it
-	conn     Conn      // who had it last
+	first    time.Time // time of the first delivery
+	id       string    // message id assigned by the broker
+	conn     Conn      // connection of the latest delivery
 	ackSent  bool      // an acknowledgement was sent
 	rejected bool      // a NACK was sent
 	acked    bool      // the acknowledgement was confirmed
-	at       time.Time // when it was taken, rejected or acked
+	at       time.Time // time of the latest ACK, NACK or confirmation
 }
 
-// over reports whether a message need not come any more.
+// consumed reports whether the message was acknowledged, so that no further delivery is required.
 func (s *deliveryState) consumed() bool { return s.ackSent || s.acked }
 
-// A producer is what is known of the messages of one producer: in full, or as
-// numbers in one of the sets.
+// A producer holds the records of one producer's messages. A message has either a full record in
+// open, or only its sequence number in one of the sets.
 type producer struct {
 	open      map[int]*attempt
 	last      map[string]lastDelivery
-	acked     set // may not come again
-	dlqAcked  set // was acknowledged as a dead letter
-	delivered set // came; the acknowledgement may have been in vain
-	optional  set // may come, and need not
-	aborted   set // may not come
+	acked     set // acknowledgement confirmed: must not be redelivered
+	dlqAcked  set // acknowledged in the dead letter queue
+	delivered set // delivered, but no acknowledgement was confirmed
+	optional  set // not delivered, and delivery is optional
+	aborted   set // must not be delivered
 }
 
-// last is what came last from a queue.
+// lastDelivery describes the latest delivery of a producer's messages from one queue.
 type lastDelivery struct {
-	highest int    // the highest number that came for the first time
-	conn    string // the connection that had the last delivery
-	seq     int    // its number
+	highest int    // highest sequence number delivered so far
+	conn    string // connection of the latest delivery
+	seq     int    // sequence number of the latest delivery
 }
 
 func (h *History) producer(name string) *producer {
@@ -78,8 +79,8 @@ func (h *History) producer(name string) *producer {
 	return p
 }
 
-// find gives what is known of a message, nil if it was never sent. What was
-// folded is unfolded.
+// find returns the record of a message, or nil if the message was never sent. It expands a
+// compacted record.
 func (h *History) find(k Key) *attempt {
 	p := h.producers[k.Producer]
 	if p == nil {
@@ -112,7 +113,8 @@ func (h *History) find(k Key) *attempt {
 	return a
 }
 
-// fold keeps only the numbers of what is over since before.
+// compact reduces the records of finished messages to their sequence numbers, unless they changed
+// after before.
 func (h *History) compact(before time.Time) {
 	for _, p := range h.producers {
 		for seq, a := range p.open {
@@ -144,14 +146,15 @@ func (h *History) each(fn func(Key, *attempt)) {
 	}
 }
 
-// owes reports whether a message is there and must still come: it was
-// confirmed, or came before and was not acknowledged.
+// isOutstanding reports whether a message must still be delivered. That is the case if it was
+// confirmed or delivered, and has not been acknowledged.
 func (h *History) isOutstanding(a *attempt) bool {
 	exists := a.outcome == confirmed || a.outcome != aborted && (a.origin.seen || a.dlq.seen)
 	return exists && !h.rules.Lossy && !a.reportedLost && !a.origin.consumed() && !a.dlq.consumed()
 }
 
-// change changes what is known of a message and counts what is owed. mu is held.
+// change calls fn to modify a record and updates the count of outstanding messages. The caller must
+// hold h.mu.
 func (h *History) change(a *attempt, now time.Time, fn func()) {
 	if h.isOutstanding(a) {
 		h.outstanding--
@@ -166,7 +169,7 @@ func (h *History) change(a *attempt, now time.Time, fn func()) {
 
 const timeFormat = "15:04:05.000"
 
-// String tells the life of a message so that it can be found in the logs.
+// String returns the timeline of the message, for correlation with the logs.
 func (a *attempt) String() string {
 	s := "sent long ago"
 	if !a.sent.IsZero() {
@@ -174,7 +177,7 @@ func (a *attempt) String() string {
 	}
 	switch a.outcome {
 	case invoked:
-		s += ", not answered"
+		s += ", no reply"
 	case confirmed:
 		s += fmt.Sprintf(", confirmed %s by %s", a.settled.Format(timeFormat), a.by)
 	case unknown:
@@ -187,7 +190,7 @@ func (a *attempt) String() string {
 	if !a.due.IsZero() {
 		s += ", due " + a.due.Format(timeFormat)
 	}
-	return s + a.origin.describe("received") + a.dlq.describe("dead letter")
+	return s + a.origin.describe("received") + a.dlq.describe("received from the DLQ")
 }
 
 func (s *deliveryState) describe(label string) string {

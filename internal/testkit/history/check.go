@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// most is how many complaints of one sort are told in full.
+// maxViolations is the number of violations that a list reports in full.
 const maxViolations = 20
 
-// complaints are what was found so far.
+// A violationList holds the first maxViolations violations and counts the rest.
 type violationList struct {
 	lines []string
 	more  int
@@ -33,8 +33,8 @@ func (h *History) report(kind string, k Key, a *attempt, format string, args ...
 	h.violations.add(func() string { return h.formatViolation(kind, k, a, format, args...) })
 }
 
-// line makes a complaint: the kind of traffic, the broken promise, the message,
-// what happened, and the message's life.
+// formatViolation formats a violation: the traffic kind, the kind of violation, the message key, a
+// description, and the message's timeline.
 func (h *History) formatViolation(kind string, k Key, a *attempt, format string, args ...any) string {
 	s := kind + ": " + k.String() + " " + fmt.Sprintf(format, args...)
 	if h.rules.Kind != "" {
@@ -46,9 +46,9 @@ func (h *History) formatViolation(kind string, k Key, a *attempt, format string,
 	return s
 }
 
-// Check judges the history after everything was drained. Each string is one
-// violation of a promise. singleConsumer says that every queue had one consumer
-// at a time, so that the order of each producer must hold.
+// Check returns one string per violation. Call it after all queues are drained. Set singleConsumer
+// if every queue had one consumer at a time; Check then also verifies the order of each producer's
+// messages.
 func (h *History) Check(singleConsumer bool) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,8 +56,8 @@ func (h *History) Check(singleConsumer bool) []string {
 	return append(append(found.list(), h.partialTransactions()...), h.deliveryViolations(singleConsumer)...)
 }
 
-// Verdict is Check, and forgets what it tells, so that the traffic can go on.
-// What it tells to be lost and comes later is told, too.
+// Verdict is like Check but also clears the reported violations, so that traffic can continue. If a
+// message that was reported as lost arrives later, a later call reports that too.
 func (h *History) Verdict(singleConsumer bool) []string {
 	found := h.Check(singleConsumer)
 	h.mu.Lock()
@@ -80,7 +80,7 @@ func (h *History) deliveryViolations(singleConsumer bool) []string {
 	return found
 }
 
-// lost finds what must be there and did not come.
+// lost reports the messages that are still outstanding.
 func (h *History) lost() violationList {
 	var found violationList
 	if h.outstanding == 0 {
@@ -92,7 +92,7 @@ func (h *History) lost() violationList {
 		}
 		found.add(func() string {
 			if a.origin.seen || a.dlq.seen {
-				return h.formatViolation("lost", k, a, "was not acknowledged and never came again")
+				return h.formatViolation("lost", k, a, "was not acknowledged and never redelivered")
 			}
 			return h.formatViolation("lost", k, a, "was confirmed and never delivered")
 		})
@@ -100,7 +100,8 @@ func (h *History) lost() violationList {
 	return found
 }
 
-// torn finds transactions with an unknown outcome of which a part came.
+// partialTransactions reports transactions with an unknown outcome of which only some messages were
+// delivered.
 func (h *History) partialTransactions() []string {
 	var found violationList
 	for _, keys := range h.inDoubt {
@@ -115,7 +116,7 @@ func (h *History) partialTransactions() []string {
 		}
 		if delivered > 0 && delivered < len(keys) && !h.rules.Lossy {
 			found.add(func() string {
-				return h.formatViolation("torn", missing, h.find(missing), "did not come, and %d of the %d messages of its transaction (%v to %v) did",
+				return h.formatViolation("partial", missing, h.find(missing), "was not delivered, but %d of the %d messages of its transaction (%v to %v) were",
 					delivered, len(keys), keys[0], keys[len(keys)-1])
 			})
 		}

@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// shortest is the shortest time without a confirmation that is remembered.
+// minGap is the shortest interval without a confirmation that is recorded.
 const minGap = 20 * time.Millisecond
 
-// Pulse knows when confirmations came, and how long none did. Histories may
-// share one. It is safe for concurrent use.
+// A Pulse records the times of confirmations and the gaps between them. Several histories may share
+// a Pulse. It is safe for concurrent use.
 type Pulse struct {
 	mu       sync.Mutex
 	first    time.Time
 	last     time.Time
 	silences []silence
 	beats    int
-	waiting  int           // a Wait wants to know when there are so many beats
-	reached  chan struct{} // closed then
+	waiting  int           // lowest value of beats that a call of Wait is waiting for
+	reached  chan struct{} // closed when beats reaches waiting
 }
 
 type silence struct{ from, to time.Time }
 
-// Beat notes a confirmation.
+// Beat records a confirmation.
 func (p *Pulse) Beat(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,8 +67,8 @@ func (p *Pulse) Wait(ctx context.Context, n int) error {
 	}
 }
 
-// Gap gives the longest time without a confirmation within [from, to], 0 if
-// it is shorter than 20 ms.
+// Gap returns the longest interval without a confirmation within [from, to]. It returns 0 if that
+// interval is shorter than 20 ms.
 func (p *Pulse) Gap(from, to time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,7 +86,7 @@ func (p *Pulse) Gap(from, to time.Time) time.Duration {
 	return gap
 }
 
-// overlap gives how much of a silence lies within [from, to].
+// overlap returns the length of the part of s that lies within [from, to].
 func overlap(s silence, from, to time.Time) time.Duration {
 	if s.from.Before(from) {
 		s.from = from

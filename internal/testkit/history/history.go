@@ -1,10 +1,11 @@
-// Package history records what clients did and saw, and judges it. The judge
-// knows nothing of the broker: it compares what was confirmed with what came.
+// Package history records the sends and deliveries of test clients and checks them against the
+// broker's guarantees. The checker uses no internal state of the broker: it compares confirmed
+// messages with delivered messages.
 //
-// It judges while it records, and keeps a message in full only while something
-// may still be said about it. What is over for a minute is folded into ranges of
-// numbers: so hours of traffic fit into memory, and a message that comes back to
-// life after hours is still known.
+// Checks run as events are recorded. A message has a full record only while further events are
+// expected. One minute after a message is finished, its record is compacted into a range of
+// sequence numbers. Hours of traffic therefore fit into memory, and a message that reappears hours
+// later is still recognized.
 package history
 
 import (
@@ -13,7 +14,7 @@ import (
 	"time"
 )
 
-// Key names one message to be sent. A producer counts from 1.
+// A Key identifies a message. Each producer numbers its messages from 1.
 type Key struct {
 	Producer string
 	Seq      int
@@ -21,19 +22,20 @@ type Key struct {
 
 func (k Key) String() string { return fmt.Sprintf("%s:%d", k.Producer, k.Seq) }
 
-// Rules say what is promised for the messages of a history.
+// Rules specify the guarantees that apply to the messages of a history.
 type Rules struct {
-	Kind    string // of traffic; complaints begin with it
-	Lossy   bool   // what was confirmed need not come: non-persistent messages, say
-	Steady  bool   // … but none is left out between two that come on one connection
-	Delayed bool   // what is due may not come before; else it may not die before
-	Pulse   *Pulse // is told of each confirmation; nil: one of its own
+	Kind    string // name of the traffic kind; the prefix of every violation
+	Lossy   bool   // confirmed messages may be lost, as non-persistent messages may
+	Steady  bool   // even if Lossy, no message is missing between two deliveries on one connection
+	Delayed bool   // the due time is the earliest delivery time; otherwise it is the earliest expiry time
+	Pulse   *Pulse // receives every confirmation; if nil, the history creates its own
 
-	// Jumped gives by how much clocks were set so far; nil: they never are.
+	// Jumped returns the sum of all clock adjustments so far. It is nil if clocks are never
+	// adjusted.
 	Jumped func() time.Duration
 }
 
-// A History is safe for concurrent use.
+// A History records and checks the messages of one kind of traffic. It is safe for concurrent use.
 type History struct {
 	rules Rules
 
@@ -43,19 +45,19 @@ type History struct {
 	confirmed       int
 	received        int
 	dead            int
-	outstanding     int // messages that exist and have not been taken yet
-	uncertain       int // messages that may be there or not, since the last Verdict
-	events          int // since the last folding
+	outstanding     int // messages that must still be delivered and acknowledged
+	uncertain       int // messages since the last Verdict that may or may not be in the broker
+	events          int // events since the last compaction
 	inDoubt         [][]Key
-	violations      violationList // whatever consumers there are
-	orderViolations violationList // counts where there is one consumer
+	violations      violationList // violations that apply with any number of consumers
+	orderViolations violationList // violations that apply only with a single consumer
 	changed         chan struct{}
 }
 
-// New returns an empty history of messages that may not be lost.
+// New returns an empty history in which confirmed messages must not be lost.
 func New() *History { return Under(Rules{}) }
 
-// Under returns an empty history that is judged by the rules.
+// Under returns an empty history that is checked with the given rules.
 func Under(r Rules) *History {
 	if r.Pulse == nil {
 		r.Pulse = new(Pulse)
@@ -63,7 +65,8 @@ func Under(r Rules) *History {
 	return &History{rules: r, producers: map[string]*producer{}, changed: make(chan struct{})}
 }
 
-// signal ends an event. mu is held.
+// signal wakes the waiters after an event and periodically compacts the records. The caller must
+// hold h.mu.
 func (h *History) signal() {
 	close(h.changed)
 	h.changed = make(chan struct{})
@@ -79,44 +82,44 @@ func (h *History) signal() {
 	}
 }
 
-// Changed is closed at the next event.
+// Changed returns a channel that is closed at the next event.
 func (h *History) Changed() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.changed
 }
 
-// Counts gives attempts, confirmed ones and deliveries so far.
+// Counts returns the numbers of sent messages, confirmed messages and deliveries so far.
 func (h *History) Counts() (sent, confirmed, received int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.sent, h.confirmed, h.received
 }
 
-// Dead gives how many dead letters came.
+// Dead returns the number of deliveries from the dead letter queue.
 func (h *History) Dead() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.dead
 }
 
-// Drained reports whether every message that must be there was taken: it was
-// received, and acknowledged at least in vain.
+// Drained reports whether every required message was received and an acknowledgement was sent for
+// it. The acknowledgement need not be confirmed.
 func (h *History) Drained() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.outstanding == 0
 }
 
-// Depth gives how many messages are there at least and at most, while nobody
-// consumes.
+// Depth returns the lower and upper bounds of the number of pending messages. The bounds hold only
+// while no consumer is active.
 func (h *History) Depth() (least, most int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.outstanding, h.outstanding + h.uncertain
 }
 
-// Missing gives the messages that nobody has taken yet.
+// Missing returns the messages that must still be delivered and acknowledged.
 func (h *History) Missing() []Key {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,5 +132,5 @@ func (h *History) Missing() []Key {
 	return missing
 }
 
-// Gap gives the longest time without a confirmation within [from, to].
+// Gap returns the longest interval without a confirmation within [from, to].
 func (h *History) Gap(from, to time.Time) time.Duration { return h.rules.Pulse.Gap(from, to) }

@@ -16,10 +16,10 @@ func sent(h *History, keys ...Key) {
 	}
 }
 
-// consume has a message come and its acknowledgement confirmed.
+// consume records a delivery and its confirmed acknowledgement.
 func consume(h *History, d Delivery) { h.Acked(h.Received(d)) }
 
-// Each violation must be seen: a judge that never convicts proves nothing.
+// The checker must detect every kind of violation. Otherwise a passing run proves nothing.
 func TestCheckReportsViolations(t *testing.T) {
 	old := Conn{Name: "old", Opened: time.Now().Add(-time.Hour)}
 	for _, c := range []struct {
@@ -28,37 +28,37 @@ func TestCheckReportsViolations(t *testing.T) {
 		run   func(h *History)
 	}{
 		{"lost: p:1 was confirmed and never delivered", Rules{}, func(h *History) { sent(h, k(1)) }},
-		{"lost: p:1 was not acknowledged and never came again", Rules{}, func(h *History) { sent(h, k(1)); h.Received(Delivery{Key: k(1)}) }},
-		{"lost: p:1", Rules{}, func(h *History) { // rejected, and no dead letter
+		{"lost: p:1 was not acknowledged and never redelivered", Rules{}, func(h *History) { sent(h, k(1)); h.Received(Delivery{Key: k(1)}) }},
+		{"lost: p:1", Rules{}, func(h *History) { // rejected but not dead-lettered
 			sent(h, k(1))
 			h.Rejecting(h.Received(Delivery{Key: k(1)}))
 		}},
-		{"lost: p:1", Rules{}, func(h *History) { // it came again, so the first acknowledgement was in vain
+		{"lost: p:1", Rules{}, func(h *History) { // redelivered, so the first acknowledgement had no effect
 			sent(h, k(1))
 			h.Taking(h.Received(Delivery{Key: k(1)}))
 			h.Received(Delivery{Key: k(1), Redelivered: true})
 		}},
-		{"lost: p:1", Rules{}, func(h *History) { // due, and nowhere
+		{"lost: p:1", Rules{}, func(h *History) { // expired but neither delivered nor dead-lettered
 			h.SentDue(k(1), time.Now())
 			h.Confirmed(k(1))
 		}},
 		{"invented", Rules{}, func(h *History) { h.Received(Delivery{Key: k(1)}) }},
-		{"invented", Rules{}, func(h *History) { // it was rolled back
+		{"invented", Rules{}, func(h *History) { // delivered after a rollback
 			h.Sent(k(1))
 			h.Never(k(1), "rolled back")
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"invented", Rules{}, func(h *History) { // it was refused, and had come before
+		{"invented", Rules{}, func(h *History) { // delivered, and then the send was rejected
 			h.Sent(k(1))
 			consume(h, Delivery{Key: k(1)})
 			h.Never(k(1), "refused")
 		}},
-		{"doubled", Rules{}, func(h *History) {
+		{"duplicated", Rules{}, func(h *History) {
 			sent(h, k(1))
 			h.Received(Delivery{Key: k(1)})
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"doubled", Rules{}, func(h *History) { // two messages of one name
+		{"duplicated", Rules{}, func(h *History) { // one key with two message ids
 			sent(h, k(1))
 			h.Received(Delivery{Key: k(1), ID: "a"})
 			consume(h, Delivery{Key: k(1), ID: "b", Redelivered: true})
@@ -68,7 +68,7 @@ func TestCheckReportsViolations(t *testing.T) {
 			consume(h, Delivery{Key: k(1)})
 			h.Received(Delivery{Key: k(1), Redelivered: true})
 		}},
-		{"resurrected", Rules{}, func(h *History) { // on a connection that turns out to be good
+		{"resurrected", Rules{}, func(h *History) { // on an old connection that turns out to be live
 			sent(h, k(1))
 			consume(h, Delivery{Key: k(1)})
 			consume(h, Delivery{Key: k(1), Redelivered: true, Conn: old})
@@ -78,7 +78,7 @@ func TestCheckReportsViolations(t *testing.T) {
 			consume(h, Delivery{Key: k(2)})
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"order", Rules{}, func(h *History) { // on one connection, which broke later
+		{"order", Rules{}, func(h *History) { // both sent on one connection, which broke later
 			h.Sent(k(1))
 			sent(h, k(2))
 			h.Unknown("node", k(1))
@@ -90,7 +90,7 @@ func TestCheckReportsViolations(t *testing.T) {
 			consume(h, Delivery{Key: k(2)})
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"order", Rules{}, func(h *History) { // of what comes again on one connection
+		{"order", Rules{}, func(h *History) { // redeliveries on one connection are out of order
 			sent(h, k(1), k(2))
 			h.Received(Delivery{Key: k(1), Conn: Conn{Name: "a"}})
 			h.Received(Delivery{Key: k(2), Conn: Conn{Name: "a"}})
@@ -102,7 +102,7 @@ func TestCheckReportsViolations(t *testing.T) {
 			h.Received(Delivery{Key: k(1), Conn: Conn{Name: "a"}})
 			h.Received(Delivery{Key: k(3), Conn: Conn{Name: "a"}})
 		}},
-		{"skipped: p:2", Rules{Lossy: true, Steady: true}, func(h *History) { // and is confirmed later
+		{"skipped: p:2", Rules{Lossy: true, Steady: true}, func(h *History) { // the skipped message is confirmed later
 			sent(h, k(1))
 			h.Sent(k(2))
 			sent(h, k(3))
@@ -110,25 +110,25 @@ func TestCheckReportsViolations(t *testing.T) {
 			h.Received(Delivery{Key: k(3), Conn: Conn{Name: "a"}})
 			h.Confirmed(k(2))
 		}},
-		{"torn: p:2", Rules{}, func(h *History) {
+		{"partial: p:2", Rules{}, func(h *History) {
 			h.Sent(k(1))
 			h.Sent(k(2))
 			h.Unknown("node", k(1), k(2))
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"both", Rules{}, func(h *History) { // consumed and a dead letter
+		{"both", Rules{}, func(h *History) { // consumed, then dead-lettered
 			h.SentDue(k(1), time.Now())
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1)})
 			consume(h, Delivery{Key: k(1), Cause: Expired})
 		}},
-		{"both", Rules{}, func(h *History) { // a dead letter and consumed
+		{"both", Rules{}, func(h *History) { // dead-lettered, then consumed
 			h.SentDue(k(1), time.Now())
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1), Cause: Expired})
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"early", Rules{}, func(h *History) { // expired before its time
+		{"early", Rules{}, func(h *History) { // expired too early
 			h.SentDue(k(1), time.Now().Add(time.Minute))
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1), Cause: Expired})
@@ -138,11 +138,11 @@ func TestCheckReportsViolations(t *testing.T) {
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"died", Rules{}, func(h *History) { // without a time to live
+		{"dead-lettered", Rules{}, func(h *History) { // expired without a time to live
 			sent(h, k(1))
 			consume(h, Delivery{Key: k(1), Cause: Expired})
 		}},
-		{"died", Rules{}, func(h *History) { // nobody rejected it
+		{"dead-lettered", Rules{}, func(h *History) { // dead-lettered as rejected without a NACK
 			sent(h, k(1))
 			consume(h, Delivery{Key: k(1), Cause: Rejected})
 		}},
@@ -155,7 +155,7 @@ func TestCheckReportsViolations(t *testing.T) {
 	}
 }
 
-// What the promises allow is no violation, unknown outcomes above all.
+// The checker must accept everything that the guarantees allow, especially unknown outcomes.
 func TestCheckAcceptsValidHistories(t *testing.T) {
 	old := Conn{Name: "old", Opened: time.Now().Add(-time.Hour)}
 	for _, c := range []struct {
@@ -163,23 +163,23 @@ func TestCheckAcceptsValidHistories(t *testing.T) {
 		rules Rules
 		run   func(h *History)
 	}{
-		{"unknown, and comes or not", Rules{}, func(h *History) {
+		{"unknown outcome, delivered or not", Rules{}, func(h *History) {
 			h.Sent(k(1))
 			h.Sent(k(2))
 			h.Unknown("node", k(1))
 			h.Unknown("node", k(2))
 			consume(h, Delivery{Key: k(2)})
 		}},
-		{"again after an acknowledgement in vain", Rules{}, func(h *History) {
+		{"redelivered after an unconfirmed acknowledgement", Rules{}, func(h *History) {
 			sent(h, k(1))
 			h.Taking(h.Received(Delivery{Key: k(1)}))
 			consume(h, Delivery{Key: k(1), Redelivered: true})
 		}},
-		{"an acknowledgement without an answer", Rules{}, func(h *History) {
+		{"unconfirmed acknowledgement", Rules{}, func(h *History) {
 			sent(h, k(1))
 			h.Taking(h.Received(Delivery{Key: k(1)}))
 		}},
-		{"a transaction that is unknown and whole", Rules{}, func(h *History) {
+		{"transaction with an unknown outcome, delivered completely or not at all", Rules{}, func(h *History) {
 			for _, first := range []int{1, 3} {
 				h.Sent(k(first))
 				h.Sent(k(first + 1))
@@ -188,14 +188,14 @@ func TestCheckAcceptsValidHistories(t *testing.T) {
 			consume(h, Delivery{Key: k(3)})
 			consume(h, Delivery{Key: k(4)})
 		}},
-		{"a connection that broke is overtaken by the next", Rules{}, func(h *History) {
+		{"message on a broken connection is overtaken by the next connection", Rules{}, func(h *History) {
 			h.Sent(k(1))
 			h.Unknown("node", k(1))
 			sent(h, k(2))
 			consume(h, Delivery{Key: k(2)})
 			consume(h, Delivery{Key: k(1)})
 		}},
-		{"refused, sent again, and overtaken by what was sent behind it", Rules{}, func(h *History) {
+		{"rejected, sent again, and overtaken by a later message", Rules{}, func(h *History) {
 			h.Sent(k(1))
 			h.Sent(k(2))
 			h.Declined(k(1))
@@ -205,20 +205,20 @@ func TestCheckAcceptsValidHistories(t *testing.T) {
 			consume(h, Delivery{Key: k(1)})
 		}},
 		{"rolled back", Rules{}, func(h *History) { h.Sent(k(1)); h.Never(k(1), "rolled back") }},
-		{"lost where it may be", Rules{Lossy: true}, func(h *History) { sent(h, k(1), k(2)); consume(h, Delivery{Key: k(2)}) }},
+		{"lost under lossy rules", Rules{Lossy: true}, func(h *History) { sent(h, k(1), k(2)); consume(h, Delivery{Key: k(2)}) }},
 		{"lost between two connections", Rules{Lossy: true, Steady: true}, func(h *History) {
 			sent(h, k(1), k(2), k(3))
 			h.Received(Delivery{Key: k(1), Conn: Conn{Name: "a"}})
 			h.Received(Delivery{Key: k(3), Conn: Conn{Name: "b"}})
 		}},
-		{"overtaken by what another connection got", Rules{Lossy: true, Steady: true}, func(h *History) {
+		{"overtaken by a message that another connection received", Rules{Lossy: true, Steady: true}, func(h *History) {
 			h.Sent(k(1))
 			h.Unknown("node", k(1))
 			sent(h, k(2), k(3))
 			h.Received(Delivery{Key: k(1), Conn: Conn{Name: "b"}})
 			h.Received(Delivery{Key: k(3), Conn: Conn{Name: "b"}})
 		}},
-		{"unknown, and left out", Rules{Lossy: true, Steady: true}, func(h *History) {
+		{"unknown outcome and skipped", Rules{Lossy: true, Steady: true}, func(h *History) {
 			sent(h, k(1))
 			h.Sent(k(2))
 			h.Unknown("node", k(2))
@@ -226,7 +226,7 @@ func TestCheckAcceptsValidHistories(t *testing.T) {
 			h.Received(Delivery{Key: k(1), Conn: Conn{Name: "a"}})
 			h.Received(Delivery{Key: k(3), Conn: Conn{Name: "a"}})
 		}},
-		{"a late frame of a master that was cut off", Rules{}, func(h *History) {
+		{"late frame from a partitioned master", Rules{}, func(h *History) {
 			sent(h, k(1))
 			consume(h, Delivery{Key: k(1)})
 			h.Taking(h.Received(Delivery{Key: k(1), Conn: old}))
@@ -236,7 +236,7 @@ func TestCheckAcceptsValidHistories(t *testing.T) {
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1), Cause: Expired})
 		}},
-		{"expired early, as a clock was set", Rules{Jumped: func() time.Duration { return time.Hour }}, func(h *History) {
+		{"expired early because a clock was adjusted", Rules{Jumped: func() time.Duration { return time.Hour }}, func(h *History) {
 			h.SentDue(k(1), time.Now().Add(time.Minute))
 			h.Confirmed(k(1))
 			consume(h, Delivery{Key: k(1), Cause: Expired})
@@ -269,15 +269,15 @@ func TestDepth(t *testing.T) {
 	h.Unknown("node", k(4))
 	consume(h, Delivery{Key: k(1)})
 	if least, most := h.Depth(); least != 2 || most != 3 {
-		t.Errorf("%d to %d", least, most)
+		t.Errorf("Depth() = %d to %d, want 2 to 3", least, most)
 	}
-	h.Taking(h.Received(Delivery{Key: k(2)})) // and the connection breaks
+	h.Taking(h.Received(Delivery{Key: k(2)})) // never confirmed, as if the connection broke
 	if least, most := h.Depth(); least != 1 || most != 3 {
-		t.Errorf("with an acknowledgement in doubt: %d to %d", least, most)
+		t.Errorf("with an unconfirmed acknowledgement, Depth() = %d to %d, want 1 to 3", least, most)
 	}
 }
 
-// What is over is folded away, and still known.
+// Finished messages are compacted and are still recognized afterwards.
 func TestCompact(t *testing.T) {
 	h := New()
 	const n = 100_000
@@ -292,7 +292,7 @@ func TestCompact(t *testing.T) {
 	h.compact(time.Now())
 	p := h.producers["p"]
 	if len(p.open) != 0 || len(p.acked.ranges) != 1 {
-		t.Fatalf("%d messages are kept in full, %d ranges", len(p.open), len(p.acked.ranges))
+		t.Fatalf("%d full records and %d ranges, want 0 and 1", len(p.open), len(p.acked.ranges))
 	}
 	consume(h, Delivery{Key: k(n + 1)})
 	if found := h.Verdict(false); len(found) != 0 {
@@ -307,7 +307,7 @@ func TestCompact(t *testing.T) {
 	}
 }
 
-// What was told to be lost is told once, and again when it comes after all.
+// A lost message is reported once as lost, and once more as late if it arrives.
 func TestLate(t *testing.T) {
 	h := New()
 	sent(h, k(1))

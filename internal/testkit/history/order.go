@@ -2,8 +2,7 @@ package history
 
 import "fmt"
 
-// follow compares a delivery with the ones before it from the same producer and
-// queue.
+// checkOrder compares a delivery with the earlier deliveries from the same producer and queue.
 func (h *History) checkOrder(d *Delivery, a *attempt) {
 	p, seq := h.producer(d.Key.Producer), d.Key.Seq
 	l := p.last[d.Queue]
@@ -16,7 +15,7 @@ func (h *History) checkOrder(d *Delivery, a *attempt) {
 	case same && h.rules.Steady:
 		for n := l.seq + 1; n < seq; n++ {
 			if between := p.open[n]; between != nil && !between.origin.seen {
-				between.skipped = fmt.Sprintf("%d and %d came to %v at %s", l.seq, seq, d.Conn, d.At.Format(timeFormat))
+				between.skipped = fmt.Sprintf("%d and %d were delivered to %v at %s", l.seq, seq, d.Conn, d.At.Format(timeFormat))
 				if between.outcome == confirmed {
 					h.reportSkipped(Key{d.Key.Producer, n}, between)
 				}
@@ -25,23 +24,23 @@ func (h *History) checkOrder(d *Delivery, a *attempt) {
 	}
 	now := lastDelivery{highest: max(l.highest, seq), conn: d.Conn.Name, seq: seq}
 	if a.outcome == unknown {
-		now.conn = "" // it may have entered the queue late: see overtaken
+		now.conn = "" // the message may have been enqueued late: see mayBeOvertaken
 	}
 	p.last[d.Queue] = now
 }
 
-// disordered complains about a message that came after a later one, unless that
-// could overtake it.
+// reportOrder reports a message that was delivered after a later one, unless the later one was
+// allowed to overtake it.
 func (h *History) reportOrder(d *Delivery, a *attempt, after int) {
 	if h.mayBeOvertaken(a, d.Key.Producer, after) {
 		return
 	}
 	h.orderViolations.add(func() string {
-		return h.formatViolation("order", d.Key, a, "came from %s to %v at %s after %s:%d", d.Queue, d.Conn, d.At.Format(timeFormat), d.Key.Producer, after)
+		return h.formatViolation("order", d.Key, a, "was delivered from %s to %v at %s after %s:%d", d.Queue, d.Conn, d.At.Format(timeFormat), d.Key.Producer, after)
 	})
 }
 
-// skipped complains about a message that its connection should have brought.
+// reportSkipped reports a message that is missing between two deliveries on one connection.
 func (h *History) reportSkipped(k Key, a *attempt) {
-	h.report("skipped", k, a, "did not come, and %s", a.skipped)
+	h.report("skipped", k, a, "was not delivered, but %s", a.skipped)
 }

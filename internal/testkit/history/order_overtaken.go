@@ -1,9 +1,11 @@
 package history
 
-// overtaken reports whether a message may come after a later one: its connection
-// broke before the later one was sent. What a producer has written may still be on
-// its way then, in the kernel of either side, while the next connection is faster. Or the
-// broker refused it, and took what was sent behind it.
+// mayBeOvertaken reports whether message a may be delivered after the later message by. That is
+// allowed in two cases:
+//
+//   - The connection of a broke before the later message was sent. The earlier message may then
+//     still be in a kernel buffer on either side while the new connection is already in use.
+//   - The broker rejected a and accepted messages that were sent after it.
 func (h *History) mayBeOvertaken(a *attempt, producer string, by int) bool {
 	if a.declined || a.outcome != unknown {
 		return a.declined

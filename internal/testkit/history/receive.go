@@ -8,17 +8,17 @@ import (
 // A Conn is one connection of a consumer.
 type Conn struct {
 	Name   string
-	Addr   string    // of the node
-	Opened time.Time // zero: just now
+	Addr   string    // address of the node
+	Opened time.Time // when the connection was opened; zero means just now
 }
 
 func (c Conn) String() string { return fmt.Sprintf("%s at %s", c.Name, c.Addr) }
 
-// Causes of death that the judge understands.
+// The causes of dead-lettering that the checker recognizes.
 const (
 	Expired   = "expired"
 	Rejected  = "rejected"
-	Exhausted = "delivered too often in vain"
+	Exhausted = "redelivery limit exceeded"
 )
 
 // A Delivery is one receipt of a message by a consumer.
@@ -26,18 +26,18 @@ type Delivery struct {
 	Key         Key
 	Queue       string
 	Conn        Conn
-	ID          string // the broker's name of the message; empty: not known
+	ID          string // message id assigned by the broker; empty if unknown
 	Redelivered bool
-	Cause       string // why it is a dead letter; empty: it is none
+	Cause       string // why the message was dead-lettered; empty for a normal delivery
 	At          time.Time
 
-	// What is wrong if the connection was good. A master that was cut off may
-	// have left frames on their way, which come late; nothing is ever confirmed
-	// on such a connection.
+	// deferredReport reports a violation if the connection turns out to be live. Frames from a
+	// partitioned master may arrive late, which is not a violation. No acknowledgement is ever
+	// confirmed on such a connection.
 	deferredReport func()
 }
 
-// Received records a delivery and returns it, for what follows.
+// Received records a delivery. Pass the result to Taking, Rejecting or Acked.
 func (h *History) Received(d Delivery) *Delivery {
 	d.At = time.Now()
 	h.mu.Lock()
@@ -45,7 +45,7 @@ func (h *History) Received(d Delivery) *Delivery {
 	h.received++
 	a := h.find(d.Key)
 	if a == nil {
-		h.report("invented", d.Key, nil, "was never sent, and came from %s to %v", d.Queue, d.Conn)
+		h.report("invented", d.Key, nil, "was never sent but was delivered from %s to %v", d.Queue, d.Conn)
 		h.signal()
 		return &d
 	}
@@ -59,7 +59,7 @@ func (h *History) Received(d Delivery) *Delivery {
 		if !s.seen {
 			s.seen, s.first, s.id = true, d.At, d.ID
 		}
-		if !s.acked && d.connectedAfter(s.at) { // it is there: the acknowledgement was in vain
+		if !s.acked && d.connectedAfter(s.at) { // the broker still has the message, so the earlier ACK or NACK had no effect
 			s.ackSent, s.rejected = false, false
 		}
 		s.conn = d.Conn
@@ -67,58 +67,59 @@ func (h *History) Received(d Delivery) *Delivery {
 	return &d
 }
 
-// compare complains about a delivery that should not be.
+// checkDelivery reports a delivery that violates a guarantee.
 func (h *History) checkDelivery(d *Delivery, a *attempt, s, other *deliveryState) {
-	slack := 50 * time.Millisecond // clocks are read in turns, and count milliseconds
+	slack := 50 * time.Millisecond // clocks are read at different moments and have millisecond resolution
 	if h.rules.Jumped != nil {
 		slack += h.rules.Jumped()
 	}
-	at := d.At.Round(0) // by the clock on the wall, as the broker has it: some machines' run fast
+	at := d.At.Round(0) // use the wall clock, as the broker does; on some machines it runs fast
 	early := !a.due.IsZero() && at.Before(a.due.Add(-slack))
 	switch {
 	case a.outcome == aborted:
-		h.report("invented", d.Key, a, "came from %s to %v although it was %s", d.Queue, d.Conn, a.by)
+		h.report("invented", d.Key, a, "was delivered from %s to %v although it was %s", d.Queue, d.Conn, a.by)
 	case s.acked:
 		h.reportOrDefer(d, a, s.at, "resurrected", "was delivered again by %s to %v although its acknowledgement was confirmed", d.Queue, d.Conn)
 	case other.acked:
-		h.reportOrDefer(d, a, other.at, "both", "was acknowledged and came from %s to %v as well", d.Queue, d.Conn)
+		h.reportOrDefer(d, a, other.at, "both", "was acknowledged but was also delivered from %s to %v", d.Queue, d.Conn)
 	case s.seen && s.id != "" && d.ID != "" && s.id != d.ID:
-		h.report("doubled", d.Key, a, "came as %s and again as %s from %s to %v", s.id, d.ID, d.Queue, d.Conn)
+		h.report("duplicated", d.Key, a, "was delivered as %s and again as %s from %s to %v", s.id, d.ID, d.Queue, d.Conn)
 	case s.seen && !d.Redelivered:
-		h.reportOrDefer(d, a, s.first, "doubled", "was delivered again by %s to %v without the redelivered mark", d.Queue, d.Conn)
+		h.reportOrDefer(d, a, s.first, "duplicated", "was delivered again by %s to %v without the redelivered flag", d.Queue, d.Conn)
 	case early && h.rules.Delayed == (d.Cause == ""):
-		h.report("early", d.Key, a, "came from %s to %v before its time", d.Queue, d.Conn)
+		h.report("early", d.Key, a, "was delivered from %s to %v before it was due", d.Queue, d.Conn)
 	case d.Cause != "" && !s.seen && !h.mayBeDeadLettered(a, d.Cause):
-		h.report("died", d.Key, a, "came as a dead letter to %v for no reason: %s", d.Conn, d.Cause)
+		h.report("dead-lettered", d.Key, a, "was delivered to %v from the DLQ without a valid cause: %s", d.Conn, d.Cause)
 	case a.reportedLost:
-		h.report("late", d.Key, a, "was missed, and came from %s to %v after all", d.Queue, d.Conn)
+		h.report("late", d.Key, a, "was reported as lost but was later delivered from %s to %v", d.Queue, d.Conn)
 	}
 	if d.Cause == "" {
 		h.checkOrder(d, a)
 	}
 }
 
-// mayDie reports whether a message has a reason to become a dead letter.
+// mayBeDeadLettered reports whether cause is a valid reason to dead-letter the message.
 func (h *History) mayBeDeadLettered(a *attempt, cause string) bool {
 	switch {
-	case a.sent.IsZero(): // long ago: it is not known any more
+	case a.sent.IsZero(): // the record was compacted, so the cause cannot be checked
 		return true
 	case cause == Expired:
 		return !a.due.IsZero() && !h.rules.Delayed
 	case cause == Rejected:
 		return a.nacked
 	}
-	return false // no client gives a message back so often, and a lost connection does not count
+	return false // no test client reaches the redelivery limit, and a lost connection does not count as an attempt
 }
 
-// fresh reports whether the connection was opened after a moment, so that its
-// node was master later.
+// connectedAfter reports whether the delivery's connection was opened after t, which implies that
+// its node was master after t.
 func (d *Delivery) connectedAfter(t time.Time) bool {
 	return d.Conn.Opened.IsZero() || d.Conn.Opened.After(t)
 }
 
-// suspect complains at once where the connection is younger than what the
-// delivery contradicts, else when something is confirmed on it.
+// reportOrDefer reports a delivery that contradicts an event at time since. If the connection is
+// older than that event, the report is deferred until an acknowledgement is confirmed on the
+// connection.
 func (h *History) reportOrDefer(d *Delivery, a *attempt, since time.Time, kind, format string, args ...any) {
 	text := h.formatViolation(kind, d.Key, a, format+" at "+d.At.Format(timeFormat), args...)
 	report := func() { h.violations.add(func() string { return text }) }
@@ -129,8 +130,8 @@ func (h *History) reportOrDefer(d *Delivery, a *attempt, since time.Time, kind, 
 	}
 }
 
-// Taking records that an acknowledgement is about to be sent. Until it is confirmed the message
-// may be there still, or again.
+// Taking records that an acknowledgement is about to be sent. Until the acknowledgement is
+// confirmed, the message may remain in the broker and be redelivered.
 func (h *History) Taking(d *Delivery) {
 	h.settle(d, func(_ *attempt, s *deliveryState) {
 		if !s.consumed() {
@@ -140,8 +141,8 @@ func (h *History) Taking(d *Delivery) {
 	})
 }
 
-// Rejecting records that a NACK is about to be sent: the message must come as
-// a dead letter, or again.
+// Rejecting records that a NACK is about to be sent. The message must then be dead-lettered or
+// redelivered.
 func (h *History) Rejecting(d *Delivery) {
 	h.settle(d, func(a *attempt, s *deliveryState) { a.nacked, s.rejected = true, true })
 }
@@ -174,7 +175,7 @@ func (h *History) settle(d *Delivery, fn func(*attempt, *deliveryState)) {
 	}
 	h.change(a, now, func() {
 		if s.acked {
-			fn(a, new(deliveryState)) // what is confirmed stays as it is
+			fn(a, new(deliveryState)) // a confirmed acknowledgement is final
 			return
 		}
 		fn(a, s)

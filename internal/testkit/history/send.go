@@ -2,11 +2,11 @@ package history
 
 import "time"
 
-// Sent records that an attempt is about to be made. One whose outcome is
-// unknown may be made again, where the broker is asked to know it.
+// Sent records that a message is about to be sent. A message with an unknown outcome may be sent
+// again if the producer uses the broker's duplicate detection.
 func (h *History) Sent(k Key) { h.SentDue(k, time.Time{}) }
 
-// SentDue is Sent for a message that is to come, or to expire, at a time.
+// SentDue is like Sent for a message that is scheduled for, or expires at, the time due.
 func (h *History) SentDue(k Key, due time.Time) {
 	now := time.Now()
 	h.mu.Lock()
@@ -24,10 +24,10 @@ func (h *History) SentDue(k Key, due time.Time) {
 	})
 }
 
-// Confirmed records that the broker confirmed the attempt.
+// Confirmed records that the broker confirmed the message.
 func (h *History) Confirmed(k Key) { h.ConfirmedBy(k, "the broker") }
 
-// ConfirmedBy is Confirmed with the address of the node that did.
+// ConfirmedBy is like Confirmed and also records the address of the confirming node.
 func (h *History) ConfirmedBy(k Key, addr string) {
 	now := time.Now()
 	h.rules.Pulse.Beat(now)
@@ -44,8 +44,8 @@ func (h *History) ConfirmedBy(k Key, addr string) {
 	}
 }
 
-// Unknown records that the connection broke before an answer came for what was
-// sent in one request: all of it comes once, or nothing of it ever.
+// Unknown records that the connection broke before the reply to a request arrived. keys lists the
+// messages of that request. Either all of them must be delivered once, or none.
 func (h *History) Unknown(addr string, keys ...Key) {
 	now := time.Now()
 	h.mu.Lock()
@@ -61,8 +61,8 @@ func (h *History) Unknown(addr string, keys ...Key) {
 	}
 }
 
-// Declined records that the broker refused an attempt that is made again. What the producer
-// had sent behind it may be there by then.
+// Declined records that the broker rejected a message that will be sent again. Later messages of
+// the producer may be enqueued before it.
 func (h *History) Declined(k Key) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,8 +71,8 @@ func (h *History) Declined(k Key) {
 	}
 }
 
-// Never records that the attempt may not have an effect, and why: it was
-// refused, or is being rolled back.
+// Never records that the message must not be delivered, for example because it was rejected or is
+// being rolled back.
 func (h *History) Never(k Key, reason string) {
 	now := time.Now()
 	h.mu.Lock()
@@ -82,7 +82,7 @@ func (h *History) Never(k Key, reason string) {
 		return
 	}
 	if a.origin.seen {
-		h.report("invented", k, a, "came although it was %s", reason)
+		h.report("invented", k, a, "was delivered although it was %s", reason)
 	}
 	h.change(a, now, func() { a.outcome, a.settled, a.by = aborted, now, reason })
 }

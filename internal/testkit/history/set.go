@@ -2,17 +2,17 @@ package history
 
 import "sort"
 
-// A set holds whole numbers as ranges. What is settled is mostly one after the
-// other, so that hours of traffic take a few of them.
+// A set stores integers as ranges. Finished messages have mostly consecutive numbers, so hours of
+// traffic need only a few ranges.
 type set struct{ ranges []span }
 
-// A span is from lo to hi, both within.
+// A span is the range from lo to hi, inclusive.
 type span struct{ lo, hi int }
 
-// at gives the first range that ends at n or behind it.
+// at returns the index of the first range that ends at or after n.
 func (s *set) at(n int) int {
 	if last := len(s.ranges) - 1; last < 0 || s.ranges[last].hi < n {
-		return last + 1 // nearly always
+		return last + 1 // the common case
 	}
 	return sort.Search(len(s.ranges), func(i int) bool { return s.ranges[i].hi >= n })
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// TestSet compares a set with a map, through additions and removals anywhere.
+// TestSet compares a set with a map under random additions and removals.
 func TestSet(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	var s set
@@ -24,7 +24,7 @@ func TestSet(t *testing.T) {
 		}
 		for i := 1; i < len(s.ranges); i++ {
 			if s.ranges[i].lo <= s.ranges[i-1].hi+1 {
-				t.Fatalf("they overlap or touch: %v", s.ranges)
+				t.Fatalf("ranges overlap or are adjacent: %v", s.ranges)
 			}
 		}
 	}

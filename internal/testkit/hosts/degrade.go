@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Line says how bad the line between a host and the bridge is, in each
-// direction. The kernel's netem would do this and is missing in many kernels, so
-// the packets pass through the test's process. The zero value is a good line.
+// A Line describes the quality of the network link between a host and the bridge. The values apply
+// to each direction. Many kernels lack netem, so the test process forwards the packets and applies
+// the values itself. The zero value is a perfect link.
 type Line struct {
-	Delay  time.Duration // of each packet
-	Jitter time.Duration // at most so much more, at random; packets keep their order
-	Loss   float64       // share of packets that vanish, 0 to 1
-	Rate   int           // bytes a second; 0: no limit. Who waits for half a second is dropped
-	With   []int         // only what goes to these hosts and comes from them; nil: all
+	Delay  time.Duration // added to each packet
+	Jitter time.Duration // maximum additional random delay; packets are not reordered
+	Loss   float64       // fraction of packets that are dropped, from 0 to 1
+	Rate   int           // bytes per second, or 0 for no limit; a packet that would queue for more than 500 ms is dropped
+	With   []int         // affect only traffic to and from these hosts; nil means all hosts
 }
 
-// buffer is how long a packet may wait for its turn on a line with a rate.
+// maxQueueDelay is how long a packet may queue on a rate-limited link.
 const maxQueueDelay = 500 * time.Millisecond
 
 func (l Line) String() string {
@@ -35,13 +35,13 @@ func (l Line) String() string {
 	return s
 }
 
-// A wire is a line under repair: the host's port is taken to a bridge of its
-// own, and two taps carry the packets between that and the bridge of the net.
+// A shaper applies a Line to a host's traffic. The host's port is moved to a separate bridge, and
+// two tap devices carry the packets between that bridge and the network's bridge.
 //
-//	eth0 ═ port ═ [own bridge] ═ near ─ this process ─ far ═ [the net's bridge]
+//	eth0 ═ port ═ [separate bridge] ═ near ─ this process ─ far ═ [network's bridge]
 //
-// A tap has no offloading, so the kernel hands over whole packets of the wire's
-// size with correct checksums.
+// A tap device has no offloading, so the kernel delivers complete packets that fit the MTU and have
+// correct checksums.
 type shaper struct {
 	near, far *os.File
 	rule      atomic.Pointer[rule]
@@ -49,20 +49,19 @@ type shaper struct {
 	closed    chan struct{}
 }
 
-// rule is a Line whose hosts are addresses.
+// A rule is a Line whose With field is resolved to IP addresses.
 type rule struct {
 	Line
 	with map[[4]byte]bool
 }
 
-// wireLocked makes the wires that are needed, changes those that are there and
-// removes the others.
+// updateShapersLocked creates, updates and removes shapers so that they match lines.
 func (h *Net) updateShapersLocked(lines map[int]Line) error {
 	var errs []error
 	for i, w := range h.mu.shapers {
 		if _, wanted := lines[i]; !wanted {
 			if err := h.removeShaperLocked(i, w); err != nil {
-				errs = append(errs, fmt.Errorf("mend the line of host %d: %w", i, err))
+				errs = append(errs, fmt.Errorf("restore the link of host %d: %w", i, err))
 				continue
 			}
 			delete(h.mu.shapers, i)
@@ -79,7 +78,7 @@ func (h *Net) updateShapersLocked(lines map[int]Line) error {
 		}
 		w, err := h.addShaperLocked(i, r)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("wire of host %d: %w", i, err))
+			errs = append(errs, fmt.Errorf("degrade the link of host %d: %w", i, err))
 			continue
 		}
 		h.mu.shapers[i] = w
@@ -117,7 +116,8 @@ func (h *Net) addShaperLocked(i int, r *rule) (*shaper, error) {
 	return w, nil
 }
 
-// unwireLocked puts a port back to where it belongs. What is on the wire is lost.
+// removeShaperLocked moves a host's port back to the network's bridge. Packets queued in the shaper
+// are lost.
 func (h *Net) removeShaperLocked(i int, w *shaper) error {
 	port := h.subnet.host(i)
 	if h.mu.alive[i] {
@@ -139,11 +139,11 @@ func (h *Net) removeShaperLocked(i int, w *shaper) error {
 	return ip("link", "del", port+"w")
 }
 
-// ErrNoLines says that this machine cannot make lines bad.
-var ErrNoLines = errors.New("a bad line needs /dev/net/tun")
+// ErrNoLines means that this machine cannot degrade network links.
+var ErrNoLines = errors.New("degrading a link requires /dev/net/tun")
 
-// tap opens a network interface whose packets this process reads and writes. It
-// goes when the file is closed.
+// tap creates a network interface whose packets this process reads and writes. Closing the file
+// removes the interface.
 func tap(name string) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -161,19 +161,19 @@ func tap(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// A packet leaves at its time.
+// A packet is a queued Ethernet frame and the time at which it is to be delivered.
 type packet struct {
 	data []byte
 	at   time.Time
 }
 
-// carry takes packets from one end to the other until the wire is closed.
+// forward copies packets in one direction until the shaper is closed.
 func (w *shaper) forward(from, to *os.File) {
 	queue := make(chan packet, 4096)
 	w.workers.Add(1)
 	go func() { defer w.workers.Done(); w.deliver(queue, to) }()
 	defer close(queue)
-	var free, last time.Time // when the line is free, when the last packet leaves
+	var free, last time.Time // when the link becomes free, and when the last queued packet is due
 	buf := make([]byte, 1<<16)
 	for {
 		n, err := from.Read(buf)
@@ -182,7 +182,7 @@ func (w *shaper) forward(from, to *os.File) {
 		}
 		r := w.rule.Load()
 		if !r.matches(buf[:n]) {
-			_, _ = to.Write(buf[:n]) // a port that is not up yet takes nothing
+			_, _ = to.Write(buf[:n]) // fails if the port is not up yet
 			continue
 		}
 		if r.Loss > 0 && rand.Float64() < r.Loss {
@@ -210,7 +210,7 @@ func (w *shaper) forward(from, to *os.File) {
 		last = at
 		select {
 		case queue <- packet{append([]byte(nil), buf[:n]...), at}:
-		default: // a buffer that is full drops
+		default: // the queue is full: drop the packet
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (w *shaper) deliver(queue <-chan packet, to *os.File) {
 	}
 }
 
-// concerns tells whether an Ethernet frame is of the hosts whose traffic suffers.
+// matches reports whether the rule applies to an Ethernet frame.
 func (r *rule) matches(frame []byte) bool {
 	if len(r.with) == 0 {
 		return true

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// transfer sends n random bytes over a connection and gives how long they took.
+// transfer sends n random bytes over a connection and returns the elapsed time.
 func transfer(t *testing.T, from, to net.Conn, n int) time.Duration {
 	t.Helper()
 	sent := make([]byte, n)
@@ -28,13 +28,13 @@ func transfer(t *testing.T, from, to net.Conn, n int) time.Duration {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(sent, got) {
-		t.Error("the bytes that came are not those that were sent")
+		t.Error("the received bytes differ from the sent bytes")
 	}
 	return time.Since(start)
 }
 
-// TestLines measures lines with real TCP. Only the lower bounds are promises: a
-// busy machine makes everything slower, nothing faster.
+// TestLines measures degraded links with real TCP. Only lower bounds on the durations are
+// guaranteed, because a busy machine can add any delay.
 func TestLines(t *testing.T) {
 	h := New(t, 3)
 	before, answer, _ := connected(t, h, 0, 1)
@@ -50,10 +50,10 @@ func TestLines(t *testing.T) {
 		best = min(best, took)
 	}
 	if best > 90*time.Millisecond {
-		t.Errorf("a host that the line does not concern needed %v", best)
+		t.Errorf("a host that the fault does not affect took %v to connect", best)
 	}
 	if took := transfer(t, before, answer, 10); took < 50*time.Millisecond {
-		t.Errorf("10 bytes on a connection from before took %v", took)
+		t.Errorf("10 bytes on a connection that predates the fault took %v", took)
 	}
 
 	g, err := h.Degrade(1, Line{Rate: 1 << 20})
@@ -71,7 +71,7 @@ func TestLines(t *testing.T) {
 	g, err = h.Degrade(1, Line{Loss: 0.2})
 	must(t, g, err)
 	if got := countDelivered(t, h, 50*time.Millisecond); got < 500 || got > 950 {
-		t.Errorf("of 1000 packets %d survived a loss of 20 %%", got)
+		t.Errorf("%d of 1000 packets arrived with 20 %% loss", got)
 	}
 	transfer(t, before, answer, 100_000)
 	if err := h.HealAll(); err != nil {
@@ -79,13 +79,13 @@ func TestLines(t *testing.T) {
 	}
 	transfer(t, before, answer, 1<<20)
 	if got := countDelivered(t, h, 10*time.Second); got != 1000 {
-		t.Errorf("of 1000 packets %d survived on a good line", got)
+		t.Errorf("%d of 1000 packets arrived on a healthy link", got)
 	}
 }
 
-// survivors sends 1000 datagrams from host 0 to host 1 and counts those that
-// come. 50 of them are under way at a time, so no buffer overflows; the rest is
-// given up after a while.
+// countDelivered sends 1000 datagrams from host 0 to host 1 and returns how many arrive. It sends
+// them in batches of 50, so that no buffer overflows. After timeout, the rest of a batch counts as
+// lost.
 func countDelivered(t *testing.T, h *Net, timeout time.Duration) int {
 	t.Helper()
 	p := newUDPSockets(t, h, 0, 1)

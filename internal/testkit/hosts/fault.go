@@ -7,22 +7,22 @@ import (
 	"strings"
 )
 
-// A Fault is one thing that is wrong with a net until it is healed.
+// A Fault is a network fault that stays in effect until it is healed.
 type Fault struct {
 	net         *Net
 	description string
-	cut         []direction  // nothing goes this way
-	halfOpen    []int        // hosts whose connections end without a word
-	lines       map[int]Line // what became of hosts' lines
+	cut         []direction  // directions in which all packets are dropped
+	halfOpen    []int        // hosts whose FIN and RST packets are dropped
+	lines       map[int]Line // degraded links, by host
 }
 
-// A way is a direction between two hosts.
+// A direction is an ordered pair of hosts.
 type direction struct{ from, to int }
 
-// String says what is wrong, in a few words.
+// String returns a short description of the fault.
 func (f *Fault) String() string { return f.description }
 
-// Heal mends this fault and no other. It may be called twice.
+// Heal removes this fault and leaves all others in effect. It is idempotent.
 func (f *Fault) Heal() error {
 	h := f.net
 	h.mu.Lock()
@@ -31,7 +31,7 @@ func (f *Fault) Heal() error {
 	return h.applyLocked()
 }
 
-// HealAll mends every fault, whatever was done. It may be called at any time.
+// HealAll removes all faults. It may be called at any time.
 func (h *Net) HealAll() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -39,9 +39,9 @@ func (h *Net) HealAll() error {
 	return h.applyLocked()
 }
 
-// Partition separates groups of hosts: nobody reaches anybody of another group.
-// Hosts that are in no group reach everybody, so Partition([]int{0}, []int{2})
-// makes host 1 the only one that sees all.
+// Partition drops all packets between hosts of different groups. A host that is in no group can
+// reach all hosts. For example, after Partition([]int{0}, []int{2}) only host 1 can reach both of
+// the others.
 func (h *Net) Partition(groups ...[]int) (*Fault, error) {
 	f := &Fault{description: "partition " + join(groups, " | ")}
 	for i, group := range groups {
@@ -52,7 +52,7 @@ func (h *Net) Partition(groups ...[]int) (*Fault, error) {
 	return h.add(f)
 }
 
-// Middle separates hosts from each other but not from the middle one.
+// Middle partitions the hosts from each other, but leaves each of them connected to middle.
 func (h *Net) Middle(middle int, hosts ...int) (*Fault, error) {
 	var groups [][]int
 	for _, i := range hosts {
@@ -63,7 +63,7 @@ func (h *Net) Middle(middle int, hosts ...int) (*Fault, error) {
 	return h.Partition(groups...)
 }
 
-// Isolate pulls the cable of a host: it reaches nobody, the machine included.
+// Isolate disconnects a host from all other hosts and from Machine, as if its cable were unplugged.
 func (h *Net) Isolate(host int) (*Fault, error) {
 	others := []int{Machine}
 	h.mu.Lock()
@@ -76,29 +76,29 @@ func (h *Net) Isolate(host int) (*Fault, error) {
 	return h.Partition([]int{host}, others)
 }
 
-// OneWay drops what some hosts send to others. The way back is whole.
+// OneWay drops the packets that the hosts in from send to the hosts in to. The opposite direction
+// is not affected.
 func (h *Net) OneWay(from, to []int) (*Fault, error) {
 	return h.add(&Fault{description: "one way " + join([][]int{from, to}, " -/-> "), cut: directions(from, to)})
 }
 
-// HalfOpen drops the packets with which a host ends or refuses connections
-// (FIN and RST). When its process dies, whoever was connected goes on believing
-// in the connection, even after the next process has started.
+// HalfOpen drops the FIN and RST packets that a host sends. If the host's process dies, its peers
+// consider their connections open, even after the process has restarted.
 func (h *Net) HalfOpen(host int) (*Fault, error) {
 	return h.add(&Fault{description: fmt.Sprintf("half open %d", host), halfOpen: []int{host}})
 }
 
-// Degrade makes the line of a host slow, unsteady or lossy; see Line. Of several
-// such faults of a host the latest counts.
+// Degrade adds delay, jitter, packet loss or a rate limit to a host's network link; see Line. If a
+// host has several such faults, the latest one takes effect.
 func (h *Net) Degrade(host int, l Line) (*Fault, error) {
 	if host == Machine {
-		return nil, errors.New("the machine itself has no line of its own")
+		return nil, errors.New("cannot degrade Machine: it has no link to the bridge")
 	}
-	return h.add(&Fault{description: fmt.Sprintf("line of %d: %v", host, l), lines: map[int]Line{host: l}})
+	return h.add(&Fault{description: fmt.Sprintf("degraded link of host %d: %v", host, l), lines: map[int]Line{host: l}})
 }
 
-// Reset resets every TCP connection between two hosts, on both ends, as a
-// firewall does that forgot them. New ones can be made at once.
+// Reset resets both ends of every TCP connection between two hosts, like a firewall that has lost
+// its connection state. New connections succeed immediately.
 func (h *Net) Reset(a, b int) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,7 +114,7 @@ func (h *Net) Reset(a, b int) error {
 	return ip("netns", "exec", h.subnet.host(a), "ss", "-K", "dst", h.addr(b))
 }
 
-// add puts a fault in force, or nothing at all.
+// add activates a fault. If it fails, the network is unchanged.
 func (h *Net) add(f *Fault) (*Fault, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,8 +140,8 @@ func (h *Net) add(f *Fault) (*Fault, error) {
 	return f, nil
 }
 
-// applyLocked makes the net as the faults in force say. All is made anew each
-// time, so whatever went wrong before is mended by the next call.
+// applyLocked configures the network for the active faults. It rebuilds the whole configuration, so
+// each call also repairs the effects of an earlier failure.
 func (h *Net) applyLocked() error {
 	lines := map[int]Line{}
 	for _, f := range h.mu.faults {
@@ -154,9 +154,9 @@ func (h *Net) applyLocked() error {
 	return errors.Join(h.filterLocked(), h.updateShapersLocked(lines))
 }
 
-// filterLocked replaces the rules of the bridge in one step. Every packet
-// between two hosts passes them, and ARP does not: a host that is cut off
-// is not unknown, it only does not answer.
+// filterLocked atomically replaces the bridge's nftables rules. The rules apply to every IP packet
+// between hosts but not to ARP. A partitioned host's address therefore still resolves, and its
+// peers see timeouts.
 func (h *Net) filterLocked() error {
 	var cut, halfOpen []string
 	for _, f := range h.mu.faults {
@@ -198,7 +198,7 @@ func unique(list []string) string {
 	return strings.Join(slices.Compact(list), ", ")
 }
 
-// ways gives every way from one group to another.
+// directions returns every direction from a host in from to a host in to.
 func directions(from, to []int) []direction {
 	var all []direction
 	for _, a := range from {

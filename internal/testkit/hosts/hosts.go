@@ -1,18 +1,18 @@
-// Package hosts makes several hosts out of one machine: network namespaces
-// joined by a bridge, and every fault that a network can have between them.
+// Package hosts simulates several hosts on one machine and injects network faults between them.
+// Each host is a network namespace, and a bridge connects the hosts.
 //
-// Hosts are numbered from 0; Machine is the machine itself, where the clients of
-// the tests run. A fault is a value that can be healed; faults add up, and each
-// heals by itself. What is cut vanishes without a word, as with a pulled cable.
+// Hosts are numbered from 0. Machine denotes the machine itself, where the test clients run. Each
+// fault is a value with a Heal method. Faults can overlap, and each is healed independently.
+// Packets are dropped silently, as with an unplugged cable.
 //
-//	net := hosts.New(t, 6) // three nodes, three servers of ZooKeeper
+//	net := hosts.New(t, 6) // three nodes and three ZooKeeper servers
 //	cut, err := net.Partition([]int{0}, []int{3, 4, 5})
 //	...
 //	err = cut.Heal()
 //
-// Faults may be made and healed by any goroutine and give their errors back. All
-// of it needs root and Debian's iproute2 and nftables. Each net has a subnet of
-// its own (subnet.go), so many processes can have nets at the same time.
+// Any goroutine may create and heal faults, because these methods return errors instead of failing
+// the test. The package requires root and Debian's iproute2 and nftables. Each network has its own
+// subnet (see subnet.go), so several processes can use the package at the same time.
 package hosts
 
 import (
@@ -27,25 +27,25 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// Machine stands for the machine itself among the numbers of hosts.
+// Machine is the host number of the machine itself.
 const Machine = -1
 
-// A Net is a bridge with hosts on it.
+// A Net is a set of hosts connected by a bridge.
 type Net struct {
-	Hosts  []proc.Host // those made by New; Add gives the later ones
-	Bridge string      // the address of the machine itself on the bridge
+	Hosts  []proc.Host // the hosts created by New; excludes those created later by Add
+	Bridge string      // the machine's own IP address on the bridge
 
 	subnet *subnet
 	mu     struct {
 		sync.Mutex
-		alive   []bool // by number of host
+		alive   []bool // indexed by host number
 		faults  []*Fault
 		shapers map[int]*shaper
 	}
 }
 
-// New makes n hosts, which end with the test. The test is skipped where the
-// machine does not allow it.
+// New creates a network of n hosts and removes it when the test ends. It skips the test if the
+// machine does not support network namespaces.
 func New(t testing.TB, n int) *Net {
 	t.Helper()
 	if err := checkSupport(); err != nil {
@@ -65,7 +65,8 @@ func New(t testing.TB, n int) *Net {
 	return h
 }
 
-// open makes n hosts. With an error it may return a net of which a part is there.
+// open creates a network of n hosts. On error it may also return a partially created network, which
+// the caller must destroy.
 func open(n int) (*Net, error) {
 	removeStale()
 	s, err := claim()
@@ -87,11 +88,11 @@ func open(n int) (*Net, error) {
 	return h, nil
 }
 
-// possible tries once a process whether there can be hosts, which are more than root may
-// have in a container.
+// checkSupport checks once per process that hosts can be created. In a container, even root may
+// lack the necessary privileges.
 var checkSupport = sync.OnceValue(func() error {
 	if os.Getuid() != 0 {
-		return errors.New("they need root")
+		return errors.New("root privileges are required")
 	}
 	for _, tool := range []string{"ip", "ss", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -108,14 +109,14 @@ var checkSupport = sync.OnceValue(func() error {
 	return err
 })
 
-// Add makes one more host, with an address that no host of this net ever had,
-// and gives its number.
+// Add creates another host and returns its number. The host gets an address that this network has
+// never used.
 func (h *Net) Add() (int, proc.Host, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := len(h.mu.alive)
 	if i >= maxHosts {
-		return 0, proc.Host{}, fmt.Errorf("a net has room for %d hosts", maxHosts)
+		return 0, proc.Host{}, fmt.Errorf("a network can have at most %d hosts", maxHosts)
 	}
 	h.mu.alive = append(h.mu.alive, true)
 	ns, port := h.subnet.host(i), h.subnet.host(i)
@@ -123,8 +124,8 @@ func (h *Net) Add() (int, proc.Host, error) {
 		{"netns", "add", ns},
 		{"link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", ns},
 		{"link", "set", port, "addrgenmode", "none", "master", h.subnet.name(), "up"},
-		// The hardware address follows from the IP address: whoever remembers
-		// one from an earlier net is still right.
+		// Derive the MAC address from the IP address, so that ARP cache entries from an earlier
+		// network stay valid.
 		{"-n", ns, "link", "set", "eth0", "address", h.subnet.macAddr(i), "addrgenmode", "none", "up"},
 		{"-n", ns, "addr", "add", h.subnet.addr(i) + prefix, "dev", "eth0"},
 		{"-n", ns, "link", "set", "lo", "up"},
@@ -136,8 +137,8 @@ func (h *Net) Add() (int, proc.Host, error) {
 	return i, proc.Host{IP: h.subnet.addr(i), Prefix: []string{"ip", "netns", "exec", ns}}, nil
 }
 
-// Remove takes a host away for good, as a machine that is carried out of the
-// room. Its processes should have ended. Faults that name it go on for others.
+// Remove removes a host permanently. The host's processes should have exited. Faults that involve
+// the host stay in effect for the other hosts.
 func (h *Net) Remove(i int) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -148,17 +149,17 @@ func (h *Net) Remove(i int) error {
 	return errors.Join(h.applyLocked(), ip("link", "del", h.subnet.host(i)), ip("netns", "del", h.subnet.host(i)))
 }
 
-// knownLocked refuses numbers that no host has.
+// knownLocked returns an error if one of the hosts does not exist.
 func (h *Net) knownLocked(hosts ...int) error {
 	for _, i := range hosts {
 		if i != Machine && (i < 0 || i >= len(h.mu.alive) || !h.mu.alive[i]) {
-			return fmt.Errorf("there is no host %d", i)
+			return fmt.Errorf("host %d does not exist", i)
 		}
 	}
 	return nil
 }
 
-// end heals and removes everything.
+// destroy heals all faults and removes the network.
 func (h *Net) destroy() error {
 	healed := h.HealAll()
 	h.mu.Lock()
@@ -171,7 +172,8 @@ func (h *Net) destroy() error {
 
 func ip(args ...string) error { return run("", "ip", args...) }
 
-// run runs a tool of the system and gives what it complained about.
+// run runs a system tool with input on its standard input. A returned error includes the tool's
+// output.
 func run(input, tool string, args ...string) error {
 	cmd := exec.Command(tool, args...)
 	cmd.Stdin = strings.NewReader(input)

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// must wants a fault that was made. It skips what this machine cannot do.
+// must returns f, or fails the test if err is not nil. It skips the test if the machine cannot
+// degrade links.
 func must(t *testing.T, f *Fault, err error) *Fault {
 	t.Helper()
 	if errors.Is(err, ErrNoLines) {
@@ -56,11 +57,11 @@ func TestPartitions(t *testing.T) {
 	p.checkCut(t, append(append(both(2, 0), both(2, 1)...), both(2, Machine)...)...)
 
 	if f, err := h.Partition([]int{0}, []int{7}); err == nil {
-		t.Errorf("a host that is not there: %v", f)
+		t.Errorf("Partition accepted a host that does not exist: %v", f)
 	}
 }
 
-// TestReplace takes a host away while faults name it, and brings another.
+// TestReplace removes a host that is involved in active faults, and adds another host.
 func TestReplace(t *testing.T) {
 	h := New(t, 2)
 	f, err := h.Partition([]int{0}, []int{1})
@@ -82,12 +83,11 @@ func TestReplace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := h.Isolate(1); err == nil {
-		t.Error("a host that is gone was isolated")
+		t.Error("Isolate accepted a removed host")
 	}
 }
 
-// TestHalfOpen: the farewell of a connection does not arrive before the fault
-// is healed.
+// TestHalfOpen checks that the peer does not see a connection close until the fault is healed.
 func TestHalfOpen(t *testing.T) {
 	h := New(t, 2)
 	a, b, _ := connected(t, h, 0, 1)
@@ -98,7 +98,7 @@ func TestHalfOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the other end heard of it: %v", err)
+		t.Errorf("Read during the fault returned %v, want a timeout", err)
 	}
 	if err := f.Heal(); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestHalfOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error("the end of the connection was never told")
+		t.Error("the peer did not see the close after the fault was healed")
 	}
 }
 
@@ -133,8 +133,8 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// TestLeftBehind makes a net in a process that is killed; the next net of
-// anybody removes what it left.
+// TestLeftBehind creates a network in a process that is then killed. The next call of New, in any
+// process, must remove the leftovers.
 func TestLeftBehind(t *testing.T) {
 	if os.Getenv("QUORATE_LEAVE_HOSTS") != "" {
 		h := New(t, 2)
@@ -149,16 +149,16 @@ func TestLeftBehind(t *testing.T) {
 	out, _ := cmd.CombinedOutput()
 	name, err := os.ReadFile(file)
 	if err != nil {
-		t.Skipf("no hosts there: %s", out)
+		t.Skipf("the child process could not create hosts: %s", out)
 	}
 	h := New(t, 0)
 	for _, left := range []string{"/run/netns/" + string(name) + "-1", "/sys/class/net/" + string(name) + "-1"} {
 		if _, err := os.Stat(left); err == nil {
-			t.Errorf("%s is still there", left)
+			t.Errorf("%s still exists", left)
 		}
 	}
 	other := New(t, 1)
 	if other.Bridge == h.Bridge {
-		t.Errorf("two nets at %s", h.Bridge)
+		t.Errorf("two networks use the address %s", h.Bridge)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// On calls f where the network is that of a host, so a client of the test can
-// live there: a socket stays on the host where it was made. That holds for what
-// f does itself, not for goroutines that it starts; net.Dial to an address in
-// numbers is good. Nothing stops the host's removal meanwhile.
+// On calls f in the network namespace of a host, so that a test client can run on that host. A
+// socket stays in the namespace in which it was created. Goroutines started by f do not run in the
+// namespace. net.Dial with a numeric address starts none and is safe to use. On does not prevent
+// the host from being removed during the call.
 func (h *Net) On(host int, f func() error) error {
 	if host == Machine {
 		return f()
@@ -24,7 +24,7 @@ func (h *Net) On(host int, f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
-		if unix.Gettid() == os.Getpid() { // the first thread never ends, and is what /proc shows: another one
+		if unix.Gettid() == os.Getpid() { // the main thread never exits and represents the process in /proc, so use another thread
 			defer runtime.UnlockOSThread()
 			done <- h.On(host, f)
 			return

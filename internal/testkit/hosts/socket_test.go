@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// on makes something on a host.
+// on calls f on a host and returns its result.
 func on[T any](t *testing.T, h *Net, host int, f func() (T, error)) T {
 	t.Helper()
 	var got T
@@ -17,7 +17,7 @@ func on[T any](t *testing.T, h *Net, host int, f func() (T, error)) T {
 	return got
 }
 
-// posts are a socket on each host that takes datagrams.
+// udpSockets holds one UDP socket per host.
 type udpSockets map[int]*net.UDPConn
 
 func newUDPSockets(t *testing.T, h *Net, hosts ...int) udpSockets {
@@ -31,8 +31,8 @@ func newUDPSockets(t *testing.T, h *Net, hosts ...int) udpSockets {
 	return p
 }
 
-// passes tells whether a datagram gets from one host to another. What is
-// expected says only how long to wait.
+// passes reports whether a datagram gets from one host to another. expected only selects the
+// timeout.
 func (p udpSockets) passes(t *testing.T, from, to int, expected bool) bool {
 	t.Helper()
 	timeout := 100 * time.Millisecond
@@ -41,7 +41,7 @@ func (p udpSockets) passes(t *testing.T, from, to int, expected bool) bool {
 	}
 	payload := time.Now().String()
 	if _, err := p[from].WriteTo([]byte(payload), p[to].LocalAddr()); err != nil {
-		t.Fatalf("host %d is told that its packet did not go out: %v", from, err)
+		t.Fatalf("send from host %d: %v", from, err)
 	}
 	if err := p[to].SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		t.Fatal(err)
@@ -58,8 +58,8 @@ func (p udpSockets) passes(t *testing.T, from, to int, expected bool) bool {
 	}
 }
 
-// only checks every direction between all hosts: just those that are given as
-// cut let nothing through.
+// checkCut checks every direction between all hosts. The directions in cut must drop packets, and
+// all others must deliver them.
 func (p udpSockets) checkCut(t *testing.T, cut ...direction) {
 	t.Helper()
 	is := map[direction]bool{}
@@ -75,7 +75,8 @@ func (p udpSockets) checkCut(t *testing.T, cut ...direction) {
 	}
 }
 
-// connected gives both ends of a TCP connection from host a to host b.
+// connected returns both ends of a new TCP connection from host a to host b, and the time it took
+// to connect.
 func connected(t *testing.T, h *Net, a, b int) (from, to net.Conn, took time.Duration) {
 	t.Helper()
 	l := on(t, h, b, func() (net.Listener, error) { return net.Listen("tcp4", h.addr(b)+":0") })

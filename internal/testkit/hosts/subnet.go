@@ -10,9 +10,9 @@ import (
 	"syscall"
 )
 
-// The range for measuring network devices (RFC 2544) is cut into nets of 1,022
-// addresses. Net 7 is 198.18.28.0/22; its bridge and its rules are called qn7,
-// its host 3 qn7-3, namespace and port alike.
+// The address range for network benchmarks (RFC 2544) is divided into subnets of 1,022 addresses.
+// For example, subnet 7 is 198.18.28.0/22. Its bridge and its nftables table are named qn7. The
+// namespace and the port of its host 3 are both named qn7-3.
 const (
 	nets     = 128
 	maxHosts = 1000
@@ -20,8 +20,8 @@ const (
 	locks    = "/run/lock/quorate"
 )
 
-// A subnet belongs to whoever holds the lock of its file. The kernel lets go of
-// it when the process ends, however that happens.
+// A subnet is owned by the process that holds the lock on its file. The kernel releases the lock
+// when the process exits for any reason.
 type subnet struct {
 	number int
 	lock   *os.File
@@ -29,8 +29,8 @@ type subnet struct {
 
 var errTaken = errors.New("taken")
 
-// claim finds a subnet that nobody has. Each process begins to look somewhere
-// else, so that they seldom meet.
+// claim locks an unused subnet. The search starts at an offset derived from the process id, so that
+// processes rarely contend.
 func claim() (*subnet, error) {
 	for i := range nets {
 		s, err := lockSubnet((os.Getpid() + i) % nets)
@@ -40,9 +40,9 @@ func claim() (*subnet, error) {
 		if err != nil {
 			return nil, err
 		}
-		return s, s.remove() // of somebody who was killed
+		return s, s.remove() // clean up after a previous owner that was killed
 	}
-	return nil, fmt.Errorf("all %d subnets are taken: see %s", nets, locks)
+	return nil, fmt.Errorf("all %d subnets are in use: see %s", nets, locks)
 }
 
 func lockSubnet(number int) (*subnet, error) {
@@ -65,8 +65,8 @@ func lockSubnet(number int) (*subnet, error) {
 
 func (s *subnet) release() error { return s.lock.Close() }
 
-// sweep removes what processes left behind that were killed. It is no harm if
-// that fails: the subnet is cleaned again by who claims it.
+// removeStale removes the networks left behind by killed processes. Failures are ignored because
+// claim cleans a subnet again.
 func removeStale() {
 	left, _ := filepath.Glob("/sys/class/net/qn*")
 	spaces, _ := filepath.Glob("/run/netns/qn*")
@@ -85,7 +85,7 @@ func removeStale() {
 func (s *subnet) name() string      { return fmt.Sprintf("qn%d", s.number) }
 func (s *subnet) host(i int) string { return fmt.Sprintf("qn%d-%d", s.number, i) }
 
-// at gives the n-th address of the subnet, from 1.
+// at returns the n-th address of the subnet, counting from 1.
 func (s *subnet) at(n int) string {
 	n += s.number << 10
 	return netip.AddrFrom4([4]byte{198, byte(18 + n>>16), byte(n >> 8), byte(n)}).String()
@@ -94,13 +94,13 @@ func (s *subnet) at(n int) string {
 func (s *subnet) addr(i int) string { return s.at(i + 1) }
 func (s *subnet) machine() string   { return s.at(1022) }
 
-// hardware gives the hardware address that belongs to host i.
+// macAddr returns the MAC address of host i.
 func (s *subnet) macAddr(i int) string {
 	return fmt.Sprintf("02:71:6e:%02x:%02x:%02x", s.number, (i+1)>>8&0xff, (i+1)&0xff)
 }
 
-// bridge makes the bridge. Without an address of its own a bridge takes that of
-// one of its ports, and another one when ports come and go.
+// bridge creates the bridge with a fixed MAC address. Otherwise the bridge would use the address of
+// one of its ports, and change it as ports are added and removed.
 func (s *subnet) bridge() error {
 	return errors.Join(
 		ip("link", "add", s.name(), "address", s.macAddr(Machine), "type", "bridge", "mcast_snooping", "0"),
@@ -108,9 +108,9 @@ func (s *subnet) bridge() error {
 		ip("addr", "add", s.machine()+prefix, "dev", s.name()))
 }
 
-// remove removes whatever has the subnet's names. Ports go before their
-// namespaces: the kernel takes its time with what is in a namespace, and the
-// names must be free at once.
+// remove deletes the subnet's interfaces, namespaces and nftables table. It deletes the ports
+// before their namespaces, because the kernel destroys the contents of a namespace asynchronously
+// and the names must be free immediately.
 func (s *subnet) remove() error {
 	var errs []error
 	links, _ := filepath.Glob("/sys/class/net/" + s.name() + "*")

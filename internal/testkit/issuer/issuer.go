@@ -28,8 +28,8 @@ type Claims = map[string]any
 // An Issuer serves a discovery document, and its key set at /keys.
 type Issuer struct {
 	URL     string
-	Down    atomic.Bool  // every request gets status 503
-	Fetches atomic.Int64 // requests for the key set that were answered
+	Down    atomic.Bool  // if true, every request fails with status 503
+	Fetches atomic.Int64 // number of successful requests for the key set
 
 	t  testing.TB
 	mu sync.Mutex

@@ -6,19 +6,20 @@ import (
 	"unsafe"
 )
 
-// A Clock shows the time on the wall, moved by as much as it was set to.
+// A Clock returns the wall clock time plus an adjustable offset.
 type Clock struct{ offset atomic.Int64 }
 
-// Set moves the clock from the true time, not from where it stood.
+// Set sets the offset from the real time. Offsets do not accumulate.
 func (c *Clock) Set(offset time.Duration) { c.offset.Store(int64(offset)) }
 
-// Now gives the time. As on a machine whose clock was set, the monotonic part has
-// not moved: what is measured across a jump is right.
+// Now returns the adjusted time. As on a machine whose clock was set, the monotonic reading is not
+// affected, so durations measured across an adjustment are correct.
 func (c *Clock) Now() time.Time { return shiftWall(time.Now(), time.Duration(c.offset.Load())) }
 
-// jump moves the time on the wall alone. Package time has no way to make such a
-// value, so the bits are written [time.Time]: from the left a 1 for "has a
-// monotonic part", 33 of seconds, 30 of nanoseconds.
+// shiftWall changes the wall clock reading of t and keeps its monotonic reading. Package time
+// cannot construct such a value, so shiftWall writes the bits of [time.Time] directly. From the
+// most significant bit, they are a 1 for "has a monotonic reading", 33 bits of seconds and 30 bits
+// of nanoseconds.
 func shiftWall(t time.Time, by time.Duration) time.Time {
 	wall := (*uint64)(unsafe.Pointer(&t))
 	const nanoseconds = 1<<30 - 1

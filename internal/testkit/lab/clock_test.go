@@ -11,10 +11,10 @@ func TestShiftWallKeepsMonotonicClock(t *testing.T) {
 			now := time.Now()
 			then := shiftWall(now, by)
 			if moved := then.UnixNano() - now.UnixNano(); moved != int64(by) {
-				t.Fatalf("jump by %v moves the wall clock by %v", by, time.Duration(moved))
+				t.Fatalf("shiftWall by %v moved the wall clock by %v", by, time.Duration(moved))
 			}
 			if d := then.Sub(now); d != 0 {
-				t.Fatalf("jump by %v takes %v", by, d)
+				t.Fatalf("shiftWall by %v moved the monotonic clock by %v", by, d)
 			}
 		}
 	}

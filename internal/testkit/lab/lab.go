@@ -1,5 +1,5 @@
-// Package lab is the world of a node in the laboratory: a disk and a clock that
-// whoever started the process sets while it runs. proc starts such nodes.
+// Package lab provides a node with a disk and a clock for fault injection. The parent process
+// controls both while the node runs. Package proc starts such lab nodes.
 package lab
 
 import (
@@ -23,7 +23,8 @@ type World struct {
 	socket *os.File
 }
 
-// Open makes the world that the environment describes and begins to take orders.
+// Open creates the World that the environment describes and starts serving commands on the control
+// socket.
 func Open() (*World, error) {
 	root := os.Getenv(orders.Root)
 	if err := os.MkdirAll(root, 0o755); err != nil {
@@ -37,14 +38,14 @@ func Open() (*World, error) {
 	socket := os.NewFile(orders.Socket, "orders")
 	conn, err := net.FileConn(socket)
 	if err != nil {
-		return nil, fmt.Errorf("the socket for orders: %w", err)
+		return nil, fmt.Errorf("open the control socket: %w", err)
 	}
-	w.socket = socket        // stays open for the process that this one may become, see cli
-	go w.serveCommands(conn) // as long as the process lives
+	w.socket = socket        // keep the descriptor open, because the process may re-execute itself; see package cli
+	go w.serveCommands(conn) // runs until the process exits
 	return w, nil
 }
 
-// Node gives the world as the product takes it.
+// Node returns the disk and the clock in the form that package node expects.
 func (w *World) Node() node.World { return node.World{FS: w.disk, Now: w.clock.Now} }
 
 func (w *World) serveCommands(conn net.Conn) {
@@ -78,5 +79,5 @@ func (w *World) execute(command string) error {
 		}
 		return w.disk.Cut(seed)
 	}
-	return fmt.Errorf("order %q is not known", command)
+	return fmt.Errorf("unknown command %q", command)
 }

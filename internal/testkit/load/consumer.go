@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// gathered is how many messages a consumer in client mode acknowledges at once.
+// ackBatchSize is the maximum number of messages that one ACK covers in ack mode "client".
 const ackBatchSize = 10
 
-// consume has the i-th consumer there, with one connection after the other.
+// consume runs consumer i until ctx ends, reconnecting as necessary.
 func (r *Run) consume(ctx context.Context, i int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		if r.plan.Idle {
@@ -52,8 +52,8 @@ func (r *Run) consume(ctx context.Context, i int) {
 	}
 }
 
-// shift gives a context that ends when a consumer is to go: after its time, or
-// that long after all had to stay.
+// onlineContext returns a context that ends when a consumer should disconnect, which is after
+// Plan.Home. The period is renewed while Rest is in effect.
 func (r *Run) onlineContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	online, cancel := context.WithCancel(ctx)
 	onlineTime := r.plan.Home
@@ -84,7 +84,7 @@ func (r *Run) onlineContext(ctx context.Context) (context.Context, context.Cance
 	return online, func() { cancel(); over.Wait() }
 }
 
-// away waits until a consumer is to come back.
+// waitOffline waits until a consumer should reconnect: after Plan.Away, or when Rest is called.
 func (r *Run) waitOffline(ctx context.Context) {
 	t := time.NewTimer(r.plan.Away)
 	defer t.Stop()
@@ -95,21 +95,21 @@ func (r *Run) waitOffline(ctx context.Context) {
 	}
 }
 
-// A visit is one connection of a consumer.
+// A consumerConn is one connection of a consumer.
 type consumerConn struct {
 	r         *Run
 	c         *wire.Conn
 	conn      history.Conn
 	number    int
 	queue     string
-	waiting   map[string][]*history.Delivery // for the receipts of their acknowledgements
-	batch     []*history.Delivery            // to be acknowledged with the last of them
-	lastAckID string                         // how that names it
+	waiting   map[string][]*history.Delivery // deliveries whose acknowledgement is unconfirmed, by receipt id
+	batch     []*history.Delivery            // deliveries for the next cumulative ACK
+	lastAckID string                         // ack header of the last delivery in batch
 	count     int
 }
 
-// run receives and acknowledges until the connection ends. It reports whether
-// the broker let it.
+// run receives and acknowledges messages until the connection ends. It returns false if the broker
+// sent an ERROR frame.
 func (v *consumerConn) run() bool {
 	plan := &v.r.plan
 	from := plan.From
@@ -159,7 +159,8 @@ func (v *consumerConn) run() bool {
 	return true
 }
 
-// gather acknowledges the batch when it is complete, or nothing more has come.
+// flushBatch acknowledges the batch if it is full or no further frame is buffered. It returns false
+// if the write fails.
 func (v *consumerConn) flushBatch() bool {
 	if len(v.batch) == 0 || len(v.batch) < ackBatchSize && v.c.More() {
 		return true
@@ -179,8 +180,8 @@ func (v *consumerConn) receipt(id string) {
 	delete(v.waiting, id)
 }
 
-// message does with a message what the plan says; false when the connection is
-// to end.
+// message handles a delivery as the plan specifies. It returns false if the connection must be
+// closed.
 func (v *consumerConn) message(f *wire.Frame) bool {
 	plan, h, id := &v.r.plan, v.r.History, f.Headers["ack"]
 	d := h.Received(v.delivery(f))
@@ -227,7 +228,7 @@ func (v *consumerConn) write(b []byte) bool {
 	return err == nil
 }
 
-// take notes what is about to be acknowledged under a receipt.
+// recordAcks records deliveries that are about to be acknowledged with the given receipt id.
 func (v *consumerConn) recordAcks(receipt string, deliveries ...*history.Delivery) {
 	for _, d := range deliveries {
 		v.r.History.Taking(d)

@@ -9,20 +9,20 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// period is the time between two copies of a message that comes several times.
+// period is the interval between the copies of a repeating scheduled message.
 const period = 300 * time.Millisecond
 
-// remembered is how many messages of a producer are remembered.
+// maxTracked is the number of messages per producer whose copies are tracked.
 const maxTracked = 10_000
 
-// copies tell the copies of a message apart, by the names that the broker gives
-// them. A message takes as many numbers as it has copies, its body says the first.
+// copies distinguishes the copies of a repeating message by the message ids that the broker
+// assigns. A message uses one sequence number per copy, and its body contains the first of them.
 type copies struct {
 	mu  sync.Mutex
 	ids map[history.Key][]string
 }
 
-// key gives the key of the copy that the broker calls id.
+// key returns the key of the copy with the given message id. most is the expected number of copies.
 func (c *copies) key(k history.Key, id string, most int) history.Key {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -40,14 +40,14 @@ func (c *copies) key(k history.Key, id string, most int) history.Key {
 		c.ids[k] = append(c.ids[k], id)
 	}
 	if n >= most {
-		k.Producer = fmt.Sprintf("%s copy %d of", k.Producer, n+1) // that nobody sent
+		k.Producer = fmt.Sprintf("%s copy %d of", k.Producer, n+1) // an extra copy gets a key that was never sent, so the checker reports it
 		return k
 	}
 	k.Seq += n
 	return k
 }
 
-// repetition gives the headers that ask for copies.
+// repeatHeaders returns the headers that schedule n copies of a message.
 func repeatHeaders(n int) []string {
 	return []string{"AMQ_SCHEDULED_PERIOD", strconv.FormatInt(period.Milliseconds(), 10), "AMQ_SCHEDULED_REPEAT", strconv.Itoa(n - 1)}
 }

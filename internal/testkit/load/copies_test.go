@@ -20,6 +20,6 @@ func TestCopies(t *testing.T) {
 		c.key(history.Key{Producer: "p", Seq: 7 + 3*i}, "a", 3)
 	}
 	if n := len(c.ids); n > maxTracked+1 {
-		t.Errorf("%d messages are remembered", n)
+		t.Errorf("%d messages are tracked, which exceeds the limit", n)
 	}
 }

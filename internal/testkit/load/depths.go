@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-// How long a report may take to agree with what clients know, and how often it
-// is asked for.
+// How long the master's queue depths may take to match the clients' records, and how often they are
+// polled.
 const (
 	depthTimeout  = 15 * time.Second
 	depthInterval = 300 * time.Millisecond
 )
 
-// depths compares what the master reports with what clients know: all that was
-// sent has been taken, so nothing may be pending.
+// checkEmpty checks that the master reports no pending messages. It is called after all messages
+// have been consumed.
 func (s *Streams) checkEmpty(ctx context.Context) []string {
 	return s.pollDepths(ctx, func(pending map[string]uint64) (bad []string) {
 		for name, n := range pending {
 			if n > 0 && (strings.Contains(name, "lab.") || strings.HasSuffix(name, "/"+dlqName)) {
-				bad = append(bad, fmt.Sprintf("depth: %s is reported to hold %d messages, and its consumers have taken everything", name, n))
+				bad = append(bad, fmt.Sprintf("depth: %s holds %d messages according to the master, but all messages were consumed", name, n))
 			}
 		}
 		return bad
 	})
 }
 
-// waiting does the same for the queues that nobody has consumed from, where as
-// many must wait as were confirmed.
+// checkIdleDepths checks the depths that the master reports for queues without active consumers.
+// Each depth must match the number of confirmed messages.
 func (s *Streams) checkIdleDepths(ctx context.Context) []string {
 	return s.pollDepths(ctx, func(pending map[string]uint64) (bad []string) {
 		for _, f := range s.flows {
@@ -39,7 +39,7 @@ func (s *Streams) checkIdleDepths(ctx context.Context) []string {
 				least, most := f.histories[i].Depth()
 				queue := "queue://" + strings.TrimPrefix(r.plan.Queues[0], "/queue/")
 				if n := int(pending[queue]); n < least || n > most {
-					bad = append(bad, fmt.Sprintf("depth: %s is reported to hold %d messages, and there must be %d to %d", queue, n, least, most))
+					bad = append(bad, fmt.Sprintf("depth: %s holds %d messages according to the master, want %d to %d", queue, n, least, most))
 				}
 			}
 		}
@@ -47,8 +47,8 @@ func (s *Streams) checkIdleDepths(ctx context.Context) []string {
 	})
 }
 
-// agree asks the master for its depths until nothing is wrong with them, for a
-// while.
+// pollDepths polls the master's queue depths until check finds no violation or the timeout expires.
+// It returns the violations of the last poll.
 func (s *Streams) pollDepths(ctx context.Context, check func(map[string]uint64) []string) []string {
 	if s.traffic.Depths == nil {
 		return nil
@@ -66,7 +66,7 @@ func (s *Streams) pollDepths(ctx context.Context, check func(map[string]uint64) 
 		pause(ctx, depthInterval)
 		if ctx.Err() != nil {
 			if err != nil {
-				bad = append(bad, fmt.Sprintf("depth: the master does not report: %v", err))
+				bad = append(bad, fmt.Sprintf("depth: cannot get the queue depths from the master: %v", err))
 			}
 			return bad
 		}

@@ -10,21 +10,21 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// graveyard is where dead letters go by default.
+// The default dead letter queue, and its STOMP name.
 const (
 	dlqName        = "ActiveMQ.DLQ"
 	dlqDestination = "/queue/" + dlqName
 )
 
-// An undertaker takes all dead letters and tells the histories of the places
-// where they died.
+// A dlqConsumer consumes the dead letter queue. It records each message in the histories of the
+// message's original destination.
 type dlqConsumer struct {
 	s      *Streams
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// bury starts an undertaker.
+// startDLQConsumer starts a dlqConsumer that runs until it is stopped or ctx ends.
 func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 	ctx, cancel := context.WithCancel(ctx)
 	u := &dlqConsumer{s: s, cancel: cancel}
@@ -36,7 +36,7 @@ func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 				return
 			}
 			stop := context.AfterFunc(ctx, func() { c.Close() })
-			u.consume(c, history.Conn{Name: "undertaker", Addr: addr, Opened: time.Now()})
+			u.consume(c, history.Conn{Name: "DLQ consumer", Addr: addr, Opened: time.Now()})
 			stop()
 			c.Close()
 			pause(ctx, 20*time.Millisecond)
@@ -47,13 +47,13 @@ func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 
 func (u *dlqConsumer) stop() { u.cancel(); u.wg.Wait() }
 
-// An entry is a dead letter in one of the histories it belongs to.
+// A dlqDelivery is the delivery of a dead-lettered message, as recorded in one history.
 type dlqDelivery struct {
 	history *flowHistory
 	d       *history.Delivery
 }
 
-// work takes dead letters until the connection ends.
+// consume receives and acknowledges dead-lettered messages until the connection ends.
 func (u *dlqConsumer) consume(c *wire.Conn, conn history.Conn) {
 	if c.Write("SUBSCRIBE", nil, "id", "1", "destination", dlqDestination, "ack", "client-individual", "activemq.prefetchSize", "100") != nil {
 		return
@@ -83,8 +83,8 @@ func (u *dlqConsumer) consume(c *wire.Conn, conn history.Conn) {
 	}
 }
 
-// enter tells the histories of a dead letter that is about to be acknowledged.
-// One from somewhere else is nobody's.
+// record records that a dead-lettered message was received and is about to be acknowledged. It
+// ignores a message whose original destination belongs to no flow.
 func (u *dlqConsumer) record(f *wire.Frame, conn history.Conn) []dlqDelivery {
 	source := f.Headers["original-destination"]
 	if durable := f.Headers["originalSubscription"]; durable != "" {
@@ -100,7 +100,7 @@ func (u *dlqConsumer) record(f *wire.Frame, conn history.Conn) []dlqDelivery {
 	return list
 }
 
-// cause tells why a message died, as the judge calls it.
+// cause maps the dlqDeliveryFailureCause header to a cause that package history recognizes.
 func cause(text string) string {
 	switch {
 	case strings.Contains(text, "Message Expired"):

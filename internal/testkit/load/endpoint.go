@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A door is where all nodes speak one protocol.
+// An endpoint holds the addresses of all nodes for one protocol, and the function that dials them.
 type endpoint struct {
 	addrs []string
 	dial  func(addr string, timeout time.Duration, headers ...string) (*wire.Conn, error)
 }
 
-// door gives the one for the n-th connection of a client. Each client changes the protocol
-// now and then, so that all meet on the same messages.
+// endpoint chooses the protocol for a client's n-th connection. Clients switch protocols between
+// connections, so that all protocols handle the same messages.
 func (p *Plan) endpoint(client string, n int) endpoint {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(client))
@@ -36,8 +36,8 @@ func (p *Plan) stompOrOpenWire(openWire bool) endpoint {
 	return endpoint{p.Addrs, wire.Dial}
 }
 
-// door gives the one for the next connection of a producer. One that sends again keeps to its
-// protocol, since the names by which the broker knows what it has are not the same in both.
+// endpoint chooses the protocol for a producer's next connection. A producer that resends keeps its
+// protocol, because the ids for duplicate detection differ between protocols.
 func (l *producer) endpoint() endpoint {
 	p := &l.r.plan
 	if p.Repeat {
@@ -46,8 +46,8 @@ func (l *producer) endpoint() endpoint {
 	return p.endpoint(l.name, l.connections)
 }
 
-// connect tries the addresses in turn until one accepts or ctx ends, and gives
-// the one that did.
+// connect tries the addresses in turn until a node accepts the connection, and returns the
+// connection and the address. It returns nil if ctx ends first.
 func connect(ctx context.Context, d endpoint, start int, headers ...string) (*wire.Conn, string) {
 	for n := start; ctx.Err() == nil; n++ {
 		addr := d.addrs[n%len(d.addrs)]

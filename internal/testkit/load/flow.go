@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// A flow is one kind of traffic under way.
+// A flow is one running kind of traffic.
 type flow struct {
 	s         *Streams
 	name      string
@@ -18,23 +18,23 @@ type flow struct {
 	histories []*flowHistory
 }
 
-// A book is a history, and whose dead letters belong to it.
+// A flowHistory is a history together with the sources whose dead-lettered messages it records.
 type flowHistory struct {
 	*history.History
 	ordered bool
 	sources []string // destinations or durable subscriptions
 }
 
-// quiet is how long nothing has to move before a flow is at rest.
+// quietPeriod is how long a drained flow must have no events before it counts as finished.
 const quietPeriod = time.Second
 
-// queue gives a destination of the flow.
+// queue returns the STOMP name of one of the flow's queues.
 func (f *flow) queue(name string) string { return "/queue/lab." + f.name + "." + name }
 
-// book opens a history for what is taken from the places.
+// newHistory adds a history for the messages that are consumed from the sources.
 func (f *flow) newHistory(ordered bool, r history.Rules, sources ...string) *flowHistory {
 	r.Kind = f.name
-	if r.Pulse == nil && strings.HasPrefix(sources[0], "/queue/") { // a topic without subscribers confirms what is not logged
+	if r.Pulse == nil && strings.HasPrefix(sources[0], "/queue/") { // a topic without subscribers confirms messages without writing them to the log
 		r.Pulse = &f.s.pulse
 	}
 	r.Jumped = func() time.Duration { return time.Duration(f.s.jumped.Load()) }
@@ -43,13 +43,13 @@ func (f *flow) newHistory(ordered bool, r history.Rules, sources ...string) *flo
 	return b
 }
 
-// plan gives what most kinds have in common.
+// plan returns the default plan, which the kinds modify.
 func (f *flow) plan() Plan {
 	return Plan{Addrs: f.s.traffic.Addrs, OpenWire: f.s.traffic.OpenWire, AMQP: f.s.traffic.AMQP, MQTT: f.s.traffic.MQTT, Name: f.name + ".", Rate: f.rate, Queues: []string{f.queue("1")},
 		Producers: 1, Consumers: 1, Window: 10, Size: 200, Prefetch: 20}
 }
 
-// run drives a plan, with a history of its own.
+// run starts a plan with a new history.
 func (f *flow) run(ordered bool, p Plan) *Run {
 	sources := p.From
 	if sources == nil {
@@ -57,7 +57,7 @@ func (f *flow) run(ordered bool, p Plan) *Run {
 	}
 	p.Rules.Lossy = p.Rules.Lossy || p.Volatile
 	if p.Volatile {
-		p.Rules.Pulse = new(history.Pulse) // its confirmations do not show that the log works
+		p.Rules.Pulse = new(history.Pulse) // confirmations of non-persistent messages do not show that the log works
 	}
 	p.Rules.Delayed = p.Delay != nil
 	return f.begin(f.newHistory(ordered, p.Rules, sources...), p)
@@ -70,7 +70,7 @@ func (f *flow) begin(b *flowHistory, p Plan) *Run {
 	return r
 }
 
-// random gives numbers that depend on the seed and the message alone.
+// random returns a generator that depends only on the seed and the message key.
 func (f *flow) random(k history.Key) *rand.Rand {
 	h := f.s.traffic.Seed
 	for _, b := range []byte(k.Producer) {
@@ -79,19 +79,19 @@ func (f *flow) random(k history.Key) *rand.Rand {
 	return rand.New(rand.NewPCG(h, uint64(k.Seq)))
 }
 
-// between gives a random time for a message.
+// between returns a function that maps each message to a random duration in [from, to).
 func (f *flow) between(from, to time.Duration) func(history.Key) time.Duration {
 	return func(k history.Key) time.Duration { return from + time.Duration(f.random(k).Int64N(int64(to-from))) }
 }
 
-// halt stops the producers.
+// stopProducers stops the producers of all runs.
 func (f *flow) stopProducers() {
 	for _, r := range f.runs {
 		r.StopProducers()
 	}
 }
 
-// rest has all consumers there.
+// holdConsumers makes all consumers connect and stay connected.
 func (f *flow) holdConsumers() {
 	for _, r := range f.runs {
 		r.Rest()
@@ -111,8 +111,8 @@ func (f *flow) stop() {
 	}
 }
 
-// settle waits until nothing is owed and nothing moves, or until nothing has
-// moved for too long.
+// waitDrained waits until each history has no outstanding messages and has had no events for
+// quietPeriod. With outstanding messages, it returns after Traffic.Patience without events.
 func (f *flow) waitDrained(ctx context.Context) {
 	for _, b := range f.histories {
 		for wait := true; wait; {
@@ -141,7 +141,7 @@ func (f *flow) verdict() []string {
 	return bad
 }
 
-// booksOf gives the histories that a dead letter from a place belongs to.
+// historiesOf returns the histories that record the messages dead-lettered from source.
 func (s *Streams) historiesOf(source string) []*flowHistory {
 	var histories []*flowHistory
 	for _, f := range s.flows {

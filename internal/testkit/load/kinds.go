@@ -8,15 +8,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// A kind is one way to use a broker, with its share of the rate.
+// A kind is one traffic pattern. Its weight determines its share of the total rate.
 type kind struct {
 	name   string
 	weight float64
 	begin  func(*flow)
 }
 
-// kinds are all there are. Where order is judged the consumer is exclusive: the
-// broker may learn late that a connection is gone, and would serve two.
+// kinds lists the traffic patterns other than MQTT. Kinds whose order is checked use exclusive
+// consumers. The broker may detect a lost connection late, and would otherwise deliver to both the
+// old and the new connection.
 var kinds = []kind{
 	{"plain", 6, plain},
 	{"big", 0.05, big},
@@ -42,16 +43,16 @@ var kinds = []kind{
 	{"kept", 1, kept},
 }
 
-// ofDevices are those of clients that speak MQTT, with the QoS that are confirmed.
+// mqttKinds lists the MQTT traffic patterns, one for each QoS level that has confirmations.
 var mqttKinds = []kind{
 	{"qos1", 4, mqttFlow(1)},
 	{"qos2", 4, mqttFlow(2)},
 }
 
-// exclusive has one consumer of several at a time.
+// exclusive returns the SUBSCRIBE headers for an exclusive consumer.
 func exclusive(int) []string { return []string{"activemq.exclusive", "true"} }
 
-// plain messages, each with its receipt.
+// plain sends persistent messages, each with a receipt.
 func plain(f *flow) {
 	p := f.plan()
 	p.Queues, p.Producers, p.Consumers = []string{f.queue("1"), f.queue("2")}, 2, 2
@@ -59,21 +60,22 @@ func plain(f *flow) {
 	f.run(true, p)
 }
 
-// big ones travel in parts.
+// big sends messages that are large enough to be transferred in parts.
 func big(f *flow) {
 	p := f.plan()
 	p.Size, p.Window, p.Subscribe = 600<<10, 2, exclusive
 	f.run(true, p)
 }
 
-// volatile messages end with the master, and come in order or not.
+// volatile sends non-persistent messages. They may be lost in a failover, but must not be
+// reordered.
 func volatile(f *flow) {
 	p := f.plan()
 	p.Volatile, p.Subscribe, p.Rules.Steady = true, exclusive, true
 	f.run(true, p)
 }
 
-// transactions go to three queues, all of one or nothing. One in five is not
+// transactions sends transactions that span three queues and must be atomic. One in five is not
 // committed.
 func transactions(f *flow) {
 	p := f.plan()
@@ -83,8 +85,8 @@ func transactions(f *flow) {
 	f.run(true, p)
 }
 
-// relay takes each message and sends it on in one transaction: it leads to
-// exactly one. Some of the transactions are rolled back.
+// relay consumes each message and forwards it in the same transaction, which must produce exactly
+// one output message. Some of the transactions are rolled back.
 func relay(f *flow) {
 	in, out := f.queue("in"), f.queue("out")
 	taken, made := f.newHistory(false, history.Rules{}, in), f.newHistory(false, history.Rules{}, in, out)
@@ -98,30 +100,31 @@ func relay(f *flow) {
 	f.begin(taken, p)
 }
 
-// cumulative acknowledges several messages with the last of them, and breaks
-// off now and then.
+// cumulative uses cumulative acknowledgements and occasionally drops the connection.
 func cumulative(f *flow) {
 	p := f.plan()
 	p.Ack, p.Subscribe, p.Manner = "client", exclusive, f.sometimes(300, Leave)
 	f.run(true, p)
 }
 
-// automatic consumers have acknowledged what the broker has written.
+// automatic uses ack mode "auto", in which a message counts as acknowledged once the broker has
+// written it to the connection.
 func automatic(f *flow) {
 	p := f.plan()
 	p.Ack, p.Subscribe, p.Rules.Lossy, p.Rules.Steady = "auto", exclusive, true, true
 	f.run(true, p)
 }
 
-// leaving consumers compete, and break off without acknowledging what they have.
+// leaving runs competing consumers that drop their connections with unacknowledged messages.
 func leaving(f *flow) {
 	p := f.plan()
 	p.Consumers, p.Manner = 3, f.sometimes(50, Leave)
 	f.run(false, p)
 }
 
-// crashing consumers are given a full prefetch, take two messages of it and break off, as a
-// program that dies of the third does. All others wait with it, and none of them may die.
+// crashing runs consumers that receive a full prefetch, process two messages and drop the
+// connection, like an application that crashes on the third message. The other prefetched messages
+// must not be dead-lettered.
 func crashing(f *flow) {
 	p := f.plan()
 	p.Consumers, p.Prefetch, p.Hasty = 2, 100, 2
@@ -129,15 +132,15 @@ func crashing(f *flow) {
 	f.run(false, p)
 }
 
-// returned messages were taken in a transaction that was rolled back, and are acknowledged
-// afterwards: until then they are with the consumer.
+// returned acknowledges some messages in a transaction, rolls it back, and acknowledges them again.
+// The messages stay with the consumer in between.
 func returned(f *flow) {
 	p := f.plan()
 	p.Manner = f.sometimes(5, Return)
 	f.run(false, p)
 }
 
-// backlog grows, and is drained now and then by competing consumers.
+// backlog builds up a backlog that competing consumers drain periodically.
 func backlog(f *flow) {
 	p := f.plan()
 	p.Size, p.Consumers, p.Prefetch = 2000, 3, 100
@@ -145,7 +148,7 @@ func backlog(f *flow) {
 	f.run(false, p)
 }
 
-// expiring messages are consumed, or dead letters.
+// expiring sends messages with a time to live. Each must be consumed or dead-lettered.
 func expiring(f *flow) {
 	p := f.plan()
 	p.Life = f.between(100*time.Millisecond, 5*time.Second)
@@ -153,21 +156,22 @@ func expiring(f *flow) {
 	f.run(false, p)
 }
 
-// rejected messages are dead letters.
+// rejected rejects some messages, which must then be dead-lettered.
 func rejected(f *flow) {
 	p := f.plan()
 	p.Manner = f.sometimes(3, Reject)
 	f.run(false, p)
 }
 
-// delayed messages come when they are due.
+// delayed sends scheduled messages, which must not be delivered before they are due.
 func delayed(f *flow) {
 	p := f.plan()
 	p.Delay = f.between(time.Millisecond, 5*time.Second)
 	f.run(false, p)
 }
 
-// groups keep their order whoever of their consumers breaks off.
+// groups sends message groups, which must stay in order when their consumers drop their
+// connections.
 func groups(f *flow) {
 	p := f.plan()
 	p.Producers, p.Consumers, p.Hasty = 4, 3, 200
@@ -175,7 +179,7 @@ func groups(f *flow) {
 	f.run(true, p)
 }
 
-// selectors share a queue among consumers, each message for one of them.
+// selectors runs consumers with disjoint selectors on one queue.
 func selectors(f *flow) {
 	p := f.plan()
 	p.Producers, p.Consumers = 2, 2
@@ -184,15 +188,15 @@ func selectors(f *flow) {
 	f.run(false, p)
 }
 
-// repeated messages are sent again until they are confirmed, and come once.
+// repeated resends messages until they are confirmed. Each must be delivered once.
 func repeated(f *flow) {
 	p := f.plan()
 	p.Producers, p.Repeat, p.Subscribe = 2, true, exclusive
 	f.run(true, p)
 }
 
-// ours are messages of the product's own client, which sends again by itself until it knows
-// the outcome: they come once and in order, over either protocol.
+// productClient sends with Quorate's Go client, which resends automatically until it has an
+// outcome. The messages must be delivered once and in order, over both STOMP and OpenWire.
 func productClient(f *flow) {
 	for _, protocol := range []struct {
 		scheme string
@@ -209,7 +213,8 @@ func productClient(f *flow) {
 	}
 }
 
-// durable subscribers get all of a topic, one of them with pauses.
+// durable runs two durable subscribers, one of which disconnects periodically. Both must receive
+// every message.
 func durable(f *flow) {
 	topic := "/topic/lab." + f.name
 	p := f.plan()
@@ -232,17 +237,17 @@ func durable(f *flow) {
 	f.begin(f.histories[0], p)
 }
 
-// severalTimes has each message come three times, now and later.
+// scheduledCopies sends repeating scheduled messages. Each must be delivered three times.
 func scheduledCopies(f *flow) {
 	p := f.plan()
-	p.AMQP.Share = 0 // its clients see the identifier that the sender gave all of them
+	p.AMQP.Share = 0 // AMQP clients see the sender's message id, which is the same for all copies
 	p.Copies, p.Rate = 3, f.rate/3
 	p.Delay = f.between(time.Millisecond, 2*time.Second)
 	f.run(false, p)
 }
 
-// unsubscribed is a durable subscriber that goes for good and comes back as a new
-// one.
+// unsubscribed runs a durable subscriber that repeatedly deletes its subscription and creates it
+// again.
 func unsubscribed(f *flow) {
 	name := "lab-" + f.name
 	b := f.newHistory(true, history.Rules{Lossy: true}, name)
@@ -255,14 +260,15 @@ func unsubscribed(f *flow) {
 	f.begin(b, p)
 }
 
-// kept messages wait until all traffic rests: the master must report as many.
+// kept sends messages that are not consumed until the next check. The master must report the
+// matching queue depth.
 func kept(f *flow) {
 	p := f.plan()
 	p.Idle = true
 	f.run(true, p)
 }
 
-// devices publish to one that is away now and then.
+// mqttFlow runs MQTT publishers and one subscriber that disconnects periodically.
 func mqttFlow(qos byte) func(*flow) {
 	return func(f *flow) {
 		p := f.plan()
@@ -272,7 +278,8 @@ func mqttFlow(qos byte) func(*flow) {
 	}
 }
 
-// sometimes gives one of n messages a manner of its own.
+// sometimes returns a function that selects m for one in n messages on average, and Accept for the
+// others.
 func (f *flow) sometimes(n int, m Manner) func(history.Key) Manner {
 	return func(k history.Key) Manner {
 		if f.random(k).IntN(n) == 0 {

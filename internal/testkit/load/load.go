@@ -1,9 +1,9 @@
-// Package load drives producers and consumers over STOMP, OpenWire, AMQP and MQTT for as long as a test
-// wants, through every change of master, and records all in histories. An
-// attempt whose receipt did not come is never repeated under its name, unless
-// the broker is asked to know it again: it is unknown and may appear once.
+// Package load runs producers and consumers over STOMP, OpenWire, AMQP and MQTT, across failovers,
+// and records their operations in histories. A message whose receipt does not arrive has an unknown
+// outcome and may be delivered at most once. It is sent again with the same key only if the plan
+// uses the broker's duplicate detection.
 //
-// A Plan drives one kind of traffic; StartAll drives all kinds at once.
+// A Plan describes one kind of traffic. StartAll runs all kinds at once.
 package load
 
 import (
@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// A Run is a plan under way.
+// A Run is a running Plan.
 type Run struct {
 	plan         Plan
 	History      *history.History
 	pacer        *pacer
 	ctx          context.Context
-	producerList []*producer // one a producer
+	producerList []*producer // one entry per producer of the plan
 
 	producers     sync.WaitGroup
 	consumers     sync.WaitGroup
@@ -29,21 +29,21 @@ type Run struct {
 	stopConsumers context.CancelFunc
 
 	mu         sync.Mutex
-	rest       chan struct{} // closed while consumers stay
-	subscribed chan struct{} // closed when a first subscription was confirmed
+	rest       chan struct{} // closed while Rest is in effect
+	subscribed chan struct{} // closed when the first subscription is confirmed
 	once       sync.Once
 	copies     copies
 }
 
-// Start starts the plan. The context bounds it.
+// Start starts the producers and consumers of a plan. They stop when ctx ends.
 func Start(ctx context.Context, p Plan) *Run {
 	r := start(ctx, history.Under(p.Rules), p)
 	r.StartProducers()
 	return r
 }
 
-// Consume starts the consumers of a plan only, and records in a history that
-// another run began.
+// Consume starts only the consumers of a plan. They record their deliveries in h, the history of an
+// earlier run.
 func Consume(ctx context.Context, h *history.History, p Plan) *Run {
 	p.Producers = 0
 	return start(ctx, h, p)
@@ -69,7 +69,7 @@ func start(ctx context.Context, h *history.History, p Plan) *Run {
 	return r
 }
 
-// StartProducers lets the producers go on after StopProducers.
+// StartProducers restarts the producers after StopProducers.
 func (r *Run) StartProducers() {
 	ctx, cancel := context.WithCancel(r.ctx)
 	r.stopProducers = cancel
@@ -78,11 +78,10 @@ func (r *Run) StartProducers() {
 	}
 }
 
-// StopProducers ends the producers after their last receipts, or at once where
-// they have no connection.
+// StopProducers stops the producers. Connected producers first wait for their outstanding receipts.
 func (r *Run) StopProducers() { r.stopProducers(); r.producers.Wait() }
 
-// Rest has all consumers there, and stay, until Stir.
+// Rest makes all consumers connect and stay connected until Stir is called.
 func (r *Run) Rest() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,7 +90,7 @@ func (r *Run) Rest() {
 	}
 }
 
-// Stir lets consumers come and go again as the plan says.
+// Stir undoes Rest: consumers disconnect and reconnect again as the plan specifies.
 func (r *Run) Stir() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,15 +108,15 @@ func (r *Run) restingLocked() bool {
 	}
 }
 
-// resting gives a channel that is closed while consumers stay.
+// resting returns a channel that is closed while Rest is in effect.
 func (r *Run) resting() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.rest
 }
 
-// Drain waits until every message that must be there was taken, or the context
-// ends.
+// Drain waits until every required message has been consumed. It returns an error if ctx ends
+// first.
 func (r *Run) Drain(ctx context.Context) error { return drain(ctx, r.History) }
 
 func drain(ctx context.Context, h *history.History) error {
@@ -133,19 +132,19 @@ func drain(ctx context.Context, h *history.History) error {
 			if len(missing) == 0 {
 				return nil
 			}
-			return fmt.Errorf("%d messages not received, %v among them: %w", len(missing), missing[0], ctx.Err())
+			return fmt.Errorf("%d messages not received, including %v: %w", len(missing), missing[0], ctx.Err())
 		}
 	}
 }
 
-// Stop ends everything that still runs.
+// Stop stops all producers and consumers and waits for them.
 func (r *Run) Stop() {
 	r.StopProducers()
 	r.stopConsumers()
 	r.consumers.Wait()
 }
 
-// pause waits for a while, unless ctx ends.
+// pause sleeps for d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return

@@ -8,22 +8,24 @@ import (
 	codec "github.com/quorate/quorate/mqtt/wire"
 )
 
-// A device is one connection of a client that speaks MQTT 3.1.1. It does what the protocol asks for, and no more. Paho for Go
-// would blur the picture: it reports what had no answer as published when it has connected again, sends that in any order and beside
-// what is new, and gives a message of QoS 2 to the program twice if the broker had to send it twice.
+// An mqttConn is a connection of a minimal MQTT 3.1.1 client that implements only the required
+// behaviour. Paho for Go would distort the results in three ways. After a reconnect, it reports
+// unconfirmed messages as published. It resends them in any order, mixed with new messages. It also
+// passes a QoS 2 message to the application twice if the broker sends it twice.
 type mqttConn struct {
 	net.Conn
 	addr           string
-	sessionPresent bool              // the broker knows the session
+	sessionPresent bool              // the Session Present flag of the CONNACK
 	packets        chan codec.Packet // closed when the connection has ended
 }
 
 const (
-	mqttTimeout  = 5 * time.Second // that long nothing has to come before a device gives up a connection
-	pingInterval = time.Second     // between signs of life
+	mqttTimeout  = 5 * time.Second // read and write timeout, and the keep-alive value in CONNECT
+	pingInterval = time.Second     // interval between PINGREQ packets
 )
 
-// dialDevice tries the addresses in turn until one lets the client in. It returns nil when ctx ends.
+// dialMQTT tries the addresses in turn until a node accepts the client. It returns nil if ctx ends
+// first.
 func dialMQTT(ctx context.Context, addrs []string, start int, client string, clean bool) *mqttConn {
 	for n := start; ctx.Err() == nil; n++ {
 		if d := connectMQTT(addrs[n%len(addrs)], client, clean); d != nil {
@@ -36,7 +38,7 @@ func dialMQTT(ctx context.Context, addrs []string, start int, client string, cle
 	return nil
 }
 
-// greet returns nil if the node does not let the client in.
+// connectMQTT connects to one node. It returns nil if the node does not accept the client.
 func connectMQTT(addr, client string, clean bool) *mqttConn {
 	conn, err := net.DialTimeout("tcp", addr, 500*time.Millisecond)
 	if err != nil {
@@ -69,7 +71,7 @@ func (d *mqttConn) read(r *codec.Reader) {
 	}
 }
 
-// say writes a packet. After an error the connection ends, which packets tells.
+// send writes a packet. On error it closes the connection, which in turn closes d.packets.
 func (d *mqttConn) send(p codec.Packet) {
 	_ = d.SetWriteDeadline(time.Now().Add(mqttTimeout))
 	if _, err := d.Write(p.Append(nil, codec.V311)); err != nil {
@@ -77,9 +79,9 @@ func (d *mqttConn) send(p codec.Packet) {
 	}
 }
 
-// leave breaks the connection, and waits for its end.
+// disconnect closes the connection without a DISCONNECT packet and waits for the reader to exit.
 func (d *mqttConn) disconnect() {
 	d.Close()
-	for range d.packets { // what comes now was never read
+	for range d.packets { // discard the remaining packets as if they had not been read
 	}
 }

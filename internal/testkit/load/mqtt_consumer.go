@@ -10,15 +10,16 @@ import (
 	codec "github.com/quorate/quorate/mqtt/wire"
 )
 
-// A session is what a device that subscribes knows beyond the end of a connection.
+// An mqttSession is the state of an MQTT subscriber that persists across its connections.
 type mqttSession struct {
 	r          *Run
 	conn       history.Conn
 	subscribed bool
-	held       map[uint16]*history.Delivery // messages of QoS 2 that may come again, by identifier
+	held       map[uint16]*history.Delivery // QoS 2 messages that await PUBREL, by packet identifier
 }
 
-// attend has the i-th consumer there as a device with a lasting session, with one connection after the other.
+// consumeMQTT runs consumer i as an MQTT client with a persistent session, reconnecting as
+// necessary.
 func (r *Run) consumeMQTT(ctx context.Context, i int) {
 	plan := &r.plan
 	s := &mqttSession{r: r, held: map[uint16]*history.Delivery{}}
@@ -39,7 +40,7 @@ func (r *Run) consumeMQTT(ctx context.Context, i int) {
 	}
 }
 
-// listen takes messages until the connection or ctx ends.
+// listen subscribes if necessary, and receives messages until the connection or ctx ends.
 func (s *mqttSession) listen(ctx context.Context, d *mqttConn) {
 	if !d.sessionPresent {
 		clear(s.held)
@@ -68,7 +69,7 @@ func (s *mqttSession) listen(ctx context.Context, d *mqttConn) {
 	}
 }
 
-// take does with a packet what a client has to.
+// handlePacket processes a packet from the broker as the protocol requires.
 func (s *mqttSession) handlePacket(d *mqttConn, p codec.Packet) {
 	switch p := p.(type) {
 	case *codec.Suback:
@@ -85,10 +86,10 @@ func (s *mqttSession) handlePacket(d *mqttConn, p codec.Packet) {
 			return
 		}
 		if s.held[p.ID] == nil {
-			s.held[p.ID] = s.receive(p, false) // there is no excuse for another one
+			s.held[p.ID] = s.receive(p, false) // QoS 2 allows no redelivery, so ignore the DUP flag
 		}
 		d.send(&codec.Ack{Kind: codec.TypePubrec, ID: p.ID})
-	case *codec.Ack: // a PUBREL: the broker has forgotten the message
+	case *codec.Ack: // PUBREL: the broker will not send the message again
 		if held := s.held[p.ID]; held != nil {
 			s.r.History.Acked(held)
 			delete(s.held, p.ID)
@@ -97,7 +98,7 @@ func (s *mqttSession) handlePacket(d *mqttConn, p codec.Packet) {
 	}
 }
 
-// receive gives a message to the program, which is the judge.
+// receive records a message as delivered to the application and about to be acknowledged.
 func (s *mqttSession) receive(p *codec.Publish, dup bool) *history.Delivery {
 	d := s.r.History.Received(history.Delivery{Key: parseKey(p.Payload), Queue: p.Topic, Conn: s.conn, Redelivered: dup})
 	s.r.History.Taking(d)

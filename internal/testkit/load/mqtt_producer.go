@@ -9,15 +9,16 @@ import (
 	codec "github.com/quorate/quorate/mqtt/wire"
 )
 
-// An exchange is a message of a device that is not over.
+// A publication is an MQTT message whose acknowledgement flow is not complete.
 type publication struct {
 	id       uint16
 	key      history.Key
-	released bool // the broker has it, and is to hear that it will not come again
+	released bool // PUBREC has arrived, so the next packet to send is PUBREL
 }
 
-// publish has a device publish until ctx ends. With QoS 2 it goes on after a lost connection where it was, as the protocol
-// has it. With QoS 1 it would double messages by doing so: what had no answer is unknown, and not sent again.
+// publish runs an MQTT producer until ctx ends. With QoS 2 it resumes incomplete publications after
+// a reconnect, as the protocol specifies. With QoS 1 that would create duplicates, so it records
+// unconfirmed messages as unknown and does not resend them.
 func (l *producer) publish(ctx context.Context) {
 	plan := &l.r.plan
 	if plan.Consumers > 0 {
@@ -42,7 +43,8 @@ func (l *producer) publish(ctx context.Context) {
 	}
 }
 
-// converse publishes until the connection ends, or ctx does and all is answered.
+// publishOn publishes on one connection. It returns when the connection ends, or when ctx has ended
+// and the outstanding publications have completed or timed out.
 func (l *producer) publishOn(ctx context.Context, d *mqttConn) {
 	for _, e := range l.inFlight {
 		l.sendPublication(d, e, true)
@@ -78,7 +80,7 @@ func (l *producer) publishOn(ctx context.Context, d *mqttConn) {
 	}
 }
 
-// identifier returns the lowest that no open exchange has, so that each is soon used again.
+// nextPacketID returns the lowest unused packet identifier, so that identifiers are reused quickly.
 func (l *producer) nextPacketID() uint16 {
 	id := uint16(1)
 	for slices.ContainsFunc(l.inFlight, func(e publication) bool { return e.id == id }) {
@@ -87,7 +89,7 @@ func (l *producer) nextPacketID() uint16 {
 	return id
 }
 
-// say sends what an exchange has come to.
+// sendPublication sends the next packet of a publication: PUBLISH or PUBREL.
 func (l *producer) sendPublication(d *mqttConn, e publication, dup bool) {
 	plan := &l.r.plan
 	if e.released {
@@ -97,7 +99,7 @@ func (l *producer) sendPublication(d *mqttConn, e publication, dup bool) {
 	d.send(&codec.Publish{Topic: plan.Queues[l.number%len(plan.Queues)], QoS: plan.QoS, ID: e.id, Dup: dup, Payload: bodyFor(e.key, plan.Size)})
 }
 
-// answered takes what the broker says of an exchange.
+// handleAck processes a PUBACK, PUBREC or PUBCOMP.
 func (l *producer) handleAck(d *mqttConn, p codec.Packet) {
 	a, ok := p.(*codec.Ack)
 	if !ok {

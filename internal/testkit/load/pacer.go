@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// A pace keeps producers to a rate. What could not be sent in time is not made
-// up for, so that no burst follows an outage.
+// A pacer limits the rate of a group of producers. It catches up by at most 100 ms, so that no
+// burst follows an outage.
 type pacer struct {
 	mu       sync.Mutex
-	interval time.Duration // between two messages; 0: at once
+	interval time.Duration // time between two messages; 0 means no limit
 	next     time.Time
 }
 
@@ -20,7 +20,7 @@ func newPacer(rate float64) *pacer {
 	return &pacer{interval: time.Duration(float64(time.Second) / rate)}
 }
 
-// wait gives how long to wait before n messages are sent.
+// wait reserves n messages and returns how long the caller must wait before sending them.
 func (p *pacer) wait(n int) time.Duration {
 	if p.interval == 0 {
 		return 0

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// The rate is kept on average, and a pause is not made up for.
+// The pacer keeps the average rate and does not catch up after a pause.
 func TestPace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // where no time passes
+	synctest.Test(t, func(t *testing.T) { // the fake clock does not advance
 		p := newPacer(1000)
 		var last time.Duration
 		for range 2000 {
 			last = p.wait(1)
 		}
 		if last < 1500*time.Millisecond || last > 2*time.Second {
-			t.Errorf("the last of 2000 messages is to wait for %v", last)
+			t.Errorf("the wait for the last of 2000 messages is %v, want 1.5 s to 2 s", last)
 		}
 		p.next = time.Now().Add(-time.Hour)
 		for range 1000 {
@@ -25,7 +25,7 @@ func TestPace(t *testing.T) {
 			t.Errorf("1000 messages after a pause are sent within %v", last)
 		}
 		if d := newPacer(0).wait(1); d != 0 {
-			t.Errorf("without a rate one waits for %v", d)
+			t.Errorf("the wait without a rate limit is %v, want 0", d)
 		}
 	})
 }

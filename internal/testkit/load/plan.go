@@ -6,64 +6,64 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// A Plan says what to drive.
+// A Plan describes the producers and consumers of one kind of traffic.
 type Plan struct {
 	Addrs     []string // STOMP addresses of all nodes; one of them is the master
-	OpenWire  OpenWire // what else they speak
-	AMQP      OpenWire // likewise
-	MQTT      []string // addresses of all nodes, for devices
-	QoS       byte     // 1 or 2: all clients are devices, and Queues topics, to which a consumer subscribes at once; 0: none is
-	Queues    []string // destinations; producer i sends to Queues[i%len], consumers likewise
+	OpenWire  OpenWire // OpenWire addresses and share of the connections
+	AMQP      OpenWire // AMQP addresses and share of the connections
+	MQTT      []string // MQTT addresses of all nodes
+	QoS       byte     // if 1 or 2, all clients use MQTT with this QoS, Queues are topics, and each consumer subscribes to all of them
+	Queues    []string // destinations; producer i and consumer i use Queues[i%len(Queues)]
 	Producers int
 	Consumers int
-	Window    int // requests in flight a producer
-	Size      int // bytes of a body, at least the key's
+	Window    int // maximum requests in flight per producer
+	Size      int // body size in bytes; a body is never shorter than its key
 	Name      string
 	Volatile  bool // non-persistent
 	Prefetch  int
 
-	Rate  float64            // messages a second, of all producers together; 0: as many as the windows let
-	Rules history.Rules      // of the history, where Start makes it
-	Watch []*history.History // further histories that know of what is sent: those of other subscribers
+	Rate  float64            // total messages per second; 0 means limited only by Window
+	Rules history.Rules      // rules for the history that Start creates
+	Watch []*history.History // additional histories that record the sends, such as those of other subscribers
 
-	After []*Run // producers wait until these are subscribed
+	After []*Run // producers wait until these runs have subscribed
 
-	Tx     int  // messages a transaction; 0: no transactions
-	Spread bool // the messages of a transaction go to all Queues in turn
-	Undo   int  // each so many transactions are not committed: rolled back or abandoned; 0: all are
+	Tx     int  // messages per transaction; 0 disables transactions
+	Spread bool // distribute the messages of a transaction over all Queues
+	Undo   int  // roll back or abandon every Undo-th transaction; 0 commits all
 
 	Life   func(k history.Key) time.Duration // time to live; may be nil
 	Delay  func(k history.Key) time.Duration // AMQ_SCHEDULED_DELAY; may be nil
-	Copies int                               // AMQ_SCHEDULED_REPEAT: each message comes so many times; 0: once
-	Client string                            // URL for the product's own client, which sends for the producers
-	Repeat bool                              // what was not confirmed is sent again, numbered; each tenth is sent twice anyway
+	Copies int                               // AMQ_SCHEDULED_REPEAT: total deliveries of each message; 0 means once
+	Client string                            // if set, producers use Quorate's Go client with this URL
+	Repeat bool                              // resend unconfirmed messages with duplicate detection; also send every tenth message twice
 
-	Connect   []string                     // further headers of a consumer's CONNECT
-	From      []string                     // where consumers take from; nil: Queues
-	Headers   func(k history.Key) []string // further headers of SEND; may be nil
-	Subscribe func(consumer int) []string  // further headers of SUBSCRIBE; may be nil
-	Ack       string                       // client-individual when empty; client, auto
-	Manner    func(k history.Key) Manner   // what becomes of a message at its first delivery; nil: Accept
-	Forward   string                       // what is taken is sent there, in one transaction
-	Hasty     int                          // a consumer breaks its connection after so many messages; 0: never
-	Home      time.Duration                // a consumer goes after so long; 0: it stays
-	Away      time.Duration                // … and comes back after so long
-	Leaver    *unsubscriber                // a durable subscriber that unsubscribes when it goes
-	Idle      bool                         // consumers are there only while all are to stay: see Rest
+	Connect   []string                     // additional headers for a consumer's CONNECT
+	From      []string                     // destinations to consume from; defaults to Queues
+	Headers   func(k history.Key) []string // additional headers for SEND; may be nil
+	Subscribe func(consumer int) []string  // additional headers for SUBSCRIBE; may be nil
+	Ack       string                       // ack mode: "client-individual" (the default), "client" or "auto"
+	Manner    func(k history.Key) Manner   // how to handle the first delivery of a message; nil means Accept
+	Forward   string                       // if set, consumers forward each message to this destination in the transaction that acknowledges it
+	Hasty     int                          // a consumer drops its connection after this many messages; 0 means never
+	Home      time.Duration                // how long a consumer stays connected; 0 means indefinitely
+	Away      time.Duration                // how long a consumer stays disconnected after Home
+	Leaver    *unsubscriber                // if set, the durable subscriber unsubscribes when it disconnects
+	Idle      bool                         // consumers connect only while Run.Rest is in effect
 }
 
-// A Manner is what a consumer does with a message.
+// A Manner is the way in which a consumer handles a message.
 type Manner int
 
 const (
-	Accept Manner = iota // acknowledge it
-	Reject               // NACK it
-	Return               // acknowledge it in a transaction, roll that back, and accept it
-	Leave                // break the connection with what is not acknowledged
+	Accept Manner = iota // acknowledge the message
+	Reject               // send a NACK
+	Return               // acknowledge in a transaction, roll back, and acknowledge again
+	Leave                // drop the connection without acknowledging
 )
 
-// OpenWire says how much of the traffic speaks OpenWire, or another protocol.
+// OpenWire configures the share of the traffic that uses OpenWire. The same type is used for AMQP.
 type OpenWire struct {
-	Addrs []string // of all nodes
-	Share float64  // of the connections, 0 to 1; the others speak STOMP
+	Addrs []string // addresses of all nodes
+	Share float64  // fraction of the connections, from 0 to 1; the remainder uses STOMP
 }

@@ -12,23 +12,22 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// patience is how long a producer that is stopped waits for its last receipts.
+// receiptTimeout is how long a stopping producer waits for its outstanding receipts.
 const receiptTimeout = 5 * time.Second
 
-// A line is one producer with all its connections, one after the other.
+// A producer holds the state of one producer that persists across its connections.
 type producer struct {
 	r           *Run
 	number      int
 	name        string
-	seq         int           // the last number used
-	txs         int           // transactions begun
-	connections int           // connections made
-	resend      []*request    // to be sent again: see Plan.Repeat
-	inFlight    []publication // of a device
+	seq         int           // last sequence number used
+	txs         int           // number of transactions begun
+	connections int           // number of connections made
+	resend      []*request    // requests to send again; see Plan.Repeat
+	inFlight    []publication // incomplete MQTT publications
 }
 
-// A parcel is what one receipt is for: a message, or the messages of a
-// transaction.
+// A request is the unit that one receipt confirms: a message, or the messages of a transaction.
 type request struct {
 	keys []history.Key
 	sent time.Time
@@ -64,7 +63,7 @@ func (l *producer) run(ctx context.Context) {
 	}
 }
 
-// A producer is one connection of a line.
+// A producerConn is one connection of a producer.
 type producerConn struct {
 	*producer
 	c      *wire.Conn
@@ -73,16 +72,16 @@ type producerConn struct {
 	closed chan struct{} // closed when the connection broke
 
 	mu      sync.Mutex
-	pending map[string]*request // by receipt
+	pending map[string]*request // by receipt id
 }
 
-// run sends until ctx ends or the connection does.
+// run sends until ctx ends or the connection breaks.
 func (p *producerConn) run(ctx context.Context) {
 	var reader sync.WaitGroup
 	reader.Go(func() { defer close(p.closed); p.receipts() })
 	for p.slot(ctx) && p.due(ctx) && p.next() == nil {
 	}
-	if ctx.Err() != nil { // stopped: let the receipts come in
+	if ctx.Err() != nil { // stopped: wait for the outstanding receipts
 		last, cancel := context.WithTimeout(context.Background(), receiptTimeout)
 		for range cap(p.slots) {
 			if !p.slot(last) {
@@ -96,7 +95,8 @@ func (p *producerConn) run(ctx context.Context) {
 	p.abandon()
 }
 
-// slot waits for room in the window; false if there is nothing more to do.
+// slot waits for a free slot in the window. It returns false if the connection breaks or ctx ends
+// first.
 func (p *producerConn) slot(ctx context.Context) bool {
 	select {
 	case p.slots <- struct{}{}:
@@ -121,7 +121,7 @@ func (p *producerConn) due(ctx context.Context) bool {
 	return false
 }
 
-// next sends what comes next.
+// next sends the next request. Resends take precedence over new messages.
 func (p *producerConn) next() error {
 	switch {
 	case len(p.resend) > 0:
@@ -143,7 +143,7 @@ func (l *producer) key() history.Key {
 	return history.Key{Producer: l.name, Seq: l.seq}
 }
 
-// histories calls fn for each history that knows of what is sent.
+// histories calls fn for each history that records the run's sends.
 func (r *Run) histories(fn func(*history.History)) {
 	fn(r.History)
 	for _, h := range r.plan.Watch {
@@ -151,8 +151,8 @@ func (r *Run) histories(fn func(*history.History)) {
 	}
 }
 
-// message sends one message, now and then twice where the broker is asked to
-// notice.
+// message sends one message. With Plan.Repeat it sends every tenth message twice, to exercise
+// duplicate detection.
 func (p *producerConn) message(a *request) error {
 	var b []byte
 	seq := a.keys[0].Seq
@@ -162,10 +162,10 @@ func (p *producerConn) message(a *request) error {
 	return p.write(p.frame(b, a, 0, "receipt", p.await(seq, a)))
 }
 
-// errAbandoned ends a connection with a transaction that is not committed.
+// errAbandoned closes a connection that has an open transaction.
 var errAbandoned = errors.New("abandoned")
 
-// transaction sends one transaction, and commits it or not.
+// transaction sends one transaction, and commits, rolls back or abandons it according to Plan.Undo.
 func (p *producerConn) transaction() error {
 	plan := &p.r.plan
 	a := new(request)
@@ -201,7 +201,7 @@ func (p *producerConn) write(b []byte) error {
 	return err
 }
 
-// await notes that a receipt will come, and gives its name.
+// await registers a pending request and returns its receipt id.
 func (p *producerConn) await(seq int, a *request) string {
 	receipt := "r" + strconv.Itoa(seq)
 	a.sent = time.Now()
@@ -211,7 +211,7 @@ func (p *producerConn) await(seq int, a *request) string {
 	return receipt
 }
 
-// frame appends the SEND of the i-th message of a parcel.
+// frame appends the SEND frame for message i of a request, and records the send in the histories.
 func (p *producerConn) frame(b []byte, a *request, i int, headers ...string) []byte {
 	plan, k := &p.r.plan, a.keys[i]
 	queue := plan.Queues[p.number%len(plan.Queues)]
@@ -245,7 +245,7 @@ func (p *producerConn) frame(b []byte, a *request, i int, headers ...string) []b
 	return wire.Append(b, "SEND", bodyFor(k, p.r.plan.Size), headers...)
 }
 
-// keyed gives a body that names its message.
+// bodyFor returns a message body that starts with the key and is padded to size bytes.
 func bodyFor(k history.Key, size int) []byte {
 	b := []byte(k.String() + " ")
 	for len(b) < size {
@@ -254,7 +254,7 @@ func bodyFor(k history.Key, size int) []byte {
 	return b
 }
 
-// receipts reads until the connection ends.
+// receipts reads and records the broker's replies until the connection ends.
 func (p *producerConn) receipts() {
 	for {
 		f, err := p.c.Read()
@@ -262,13 +262,13 @@ func (p *producerConn) receipts() {
 			return
 		}
 		answer := func(h *history.History, k history.Key) { h.ConfirmedBy(k, p.addr) }
-		if f.Command != "RECEIPT" { // an ERROR: the connection is over
-			if p.r.plan.Repeat { // an attempt before may have been accepted
+		if f.Command != "RECEIPT" { // an ERROR frame, which ends the connection
+			if p.r.plan.Repeat { // an earlier send of the same message may have been accepted
 				p.declined(f.Headers["receipt-id"])
 				return
 			}
 			answer = func(h *history.History, k history.Key) {
-				h.Never(k, "refused by "+p.addr+": "+f.Headers["message"])
+				h.Never(k, "rejected by "+p.addr+": "+f.Headers["message"])
 			}
 		}
 		id := f.Headers["receipt-id"]
@@ -291,7 +291,7 @@ func (p *producerConn) receipts() {
 	}
 }
 
-// declined notes that a request was refused, which is made again.
+// declined records that the broker rejected a request that will be sent again.
 func (p *producerConn) declined(receipt string) {
 	p.mu.Lock()
 	a := p.pending[receipt]
@@ -301,7 +301,8 @@ func (p *producerConn) declined(receipt string) {
 	}
 }
 
-// abandon gives up what was not answered, or keeps it to be sent again, in order.
+// abandon records an unknown outcome for the unanswered requests. With Plan.Repeat it also queues
+// them to be sent again in order.
 func (p *producerConn) abandon() {
 	for _, a := range p.pending {
 		p.r.histories(func(h *history.History) { h.Unknown(p.addr, a.keys...) })

@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// sendWithClient has the product's own client send until ctx ends. Only what has no outcome
-// when the client is closed is unknown.
+// sendWithClient sends with Quorate's Go client until ctx ends. The client resends after a
+// failover, so only the messages that are unconfirmed when it is closed have an unknown outcome.
 func (l *producer) sendWithClient(ctx context.Context) {
 	plan := &l.r.plan
 	c, err := client.Dial(ctx, plan.Client, client.Options{Window: max(plan.Window, 1)})
 	if err != nil {
-		return // ctx has ended: a client that may fail over tries for ever
+		return // ctx has ended; a failover client otherwise retries forever
 	}
 	defer c.Close()
 	var open sync.WaitGroup
@@ -42,7 +42,7 @@ func (l *producer) sendWithClient(ctx context.Context) {
 			done(err)
 		}
 	}
-	last := time.AfterFunc(receiptTimeout, func() { c.Close() }) // which ends what is left
+	last := time.AfterFunc(receiptTimeout, func() { c.Close() }) // closing fails the remaining sends
 	open.Wait()
 	last.Stop()
 }

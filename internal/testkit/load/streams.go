@@ -11,28 +11,26 @@ import (
 	"github.com/quorate/quorate/internal/testkit/history"
 )
 
-// Traffic says what StartAll drives.
+// Traffic configures StartAll.
 type Traffic struct {
 	Addrs    []string // STOMP addresses of all nodes
-	OpenWire OpenWire // what part of the clients speaks OpenWire
-	AMQP     OpenWire // and what part AMQP
-	MQTT     []string // MQTT addresses of all nodes; nil: there are no devices
-	Rate     float64  // messages a second of all kinds together; 0: 200
-	Seed     uint64   // of sizes, lives, delays and manners
-	Kinds    []string // names, see kinds.go; nil: all
+	OpenWire OpenWire // OpenWire addresses and share of the connections
+	AMQP     OpenWire // AMQP addresses and share of the connections
+	MQTT     []string // MQTT addresses of all nodes; nil disables MQTT traffic
+	Rate     float64  // total messages per second of all kinds; defaults to 200
+	Seed     uint64   // seed for times to live, delays and consumer behaviour
+	Kinds    []string // names of the kinds to run, see kinds.go; nil means all
 
-	// Patience is how long nothing has to move before Judge gives up what is still
-	// owed. 0: 45 seconds, longer than the broker's search for what has expired.
+	// Patience is how long Judge waits without any event before it reports outstanding messages as
+	// lost. The default of 45 seconds is longer than the interval of the broker's expiry scan.
 	Patience time.Duration
 
-	// Depths gives what the master reports to be pending in its queues and
-	// durable subscriptions, by name as Depths of this package does; nil: the
-	// reports are not compared.
+	// Depths returns the master's pending message counts for queues and durable subscriptions,
+	// keyed as in proc.Cluster.Depths. If it is nil, queue depths are not checked.
 	Depths func(context.Context) (map[string]uint64, error)
 }
 
-// Streams are kinds of traffic under way. Its methods may be called by any
-// goroutine.
+// Streams is the running traffic of StartAll. It is safe for concurrent use.
 type Streams struct {
 	traffic Traffic
 	ctx     context.Context
@@ -43,8 +41,8 @@ type Streams struct {
 	judging sync.Mutex
 }
 
-// StartAll starts traffic of many kinds, which goes on until Stop or the end of
-// the context, whatever happens to the cluster. It does not wait for a master.
+// StartAll starts the configured kinds of traffic. The traffic continues through any cluster
+// failure until Stop is called or ctx ends. StartAll does not wait for a master.
 func StartAll(ctx context.Context, t Traffic) *Streams {
 	if t.Rate == 0 {
 		t.Rate = 200
@@ -74,19 +72,19 @@ func StartAll(ctx context.Context, t Traffic) *Streams {
 	return s
 }
 
-// slowest is the least rate of a kind, in messages a second.
+// minRate is the minimum rate of a kind, in messages per second.
 const minRate = 0.2
 
-// Progress is what became of one kind so far.
+// Progress holds the message counts of one kind of traffic.
 type Progress struct {
 	Kind      string
 	Sent      int
 	Confirmed int
-	Received  int // deliveries, with those that came again
-	Dead      int // dead letters
+	Received  int // deliveries, including redeliveries
+	Dead      int // deliveries from the dead letter queue
 }
 
-// Kinds gives the progress of each kind.
+// Kinds returns the progress of each kind.
 func (s *Streams) Kinds() []Progress {
 	var all []Progress
 	for _, f := range s.flows {
@@ -102,7 +100,7 @@ func (s *Streams) Kinds() []Progress {
 	return all
 }
 
-// Counts gives what all kinds have sent, confirmed and received.
+// Counts returns the total numbers of sent, confirmed and received messages.
 func (s *Streams) Counts() (sent, confirmed, received int) {
 	for _, p := range s.Kinds() {
 		sent, confirmed, received = sent+p.Sent, confirmed+p.Confirmed, received+p.Received
@@ -110,30 +108,31 @@ func (s *Streams) Counts() (sent, confirmed, received int) {
 	return sent, confirmed, received
 }
 
-// Gap gives the longest time without a confirmed persistent send within
-// [from, to], 0 if it is shorter than 20 ms.
+// Gap returns the longest interval without a confirmed persistent send within [from, to]. It
+// returns 0 if that interval is shorter than 20 ms.
 func (s *Streams) Gap(from, to time.Time) time.Duration { return s.pulse.Gap(from, to) }
 
-// Confirmed waits for n more confirmed persistent sends: the cluster serves.
+// Confirmed waits for n more confirmed persistent sends, which shows that the cluster is serving
+// clients.
 func (s *Streams) Confirmed(ctx context.Context, n int) error {
 	if err := s.pulse.Wait(ctx, n); err != nil {
-		return fmt.Errorf("%d more confirmed sends: %w", n, err)
+		return fmt.Errorf("wait for %d more confirmed sends: %w", n, err)
 	}
 	return nil
 }
 
-// Jumped tells that a clock was set by so much, forth or back: messages may be
-// early by the sum of it.
+// Jumped records that a clock was adjusted forwards or backwards. The checker allows messages to be
+// early by the sum of all adjustments.
 func (s *Streams) Jumped(by time.Duration) { s.jumped.Add(int64(by.Abs())) }
 
-// Judge lets the traffic rest, waits until everything has arrived that must,
-// and gives what is wrong, a line each: kind, promise, message, what happened,
-// and when and where. Then the traffic goes on. The cluster must be able to
-// serve; what has not come when nothing moves any more, or when the context
-// ends, is lost.
+// Judge checks the traffic so far. It stops the producers, waits for the outstanding messages, and
+// restarts the producers. It returns one line per violation, with the traffic kind, the kind of
+// violation, the message key, a description and a timeline. The cluster must be able to serve
+// clients. Messages that are still outstanding after Traffic.Patience without events, or when ctx
+// ends, are reported as lost.
 func (s *Streams) Judge(ctx context.Context) []string { return s.JudgeAnd(ctx, func() {}) }
 
-// JudgeAnd judges, and does something before the traffic goes on.
+// JudgeAnd is like Judge but calls do before it restarts the producers.
 func (s *Streams) JudgeAnd(ctx context.Context, do func()) []string {
 	s.judging.Lock()
 	defer s.judging.Unlock()
@@ -152,7 +151,8 @@ func (s *Streams) JudgeAnd(ctx context.Context, do func()) []string {
 	return bad
 }
 
-// Stop ends all traffic and waits for its goroutines. What was not judged is not.
+// Stop stops all traffic and waits for its goroutines. It does not check the traffic since the last
+// call of Judge.
 func (s *Streams) Stop() {
 	s.judging.Lock()
 	defer s.judging.Unlock()

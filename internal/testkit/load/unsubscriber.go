@@ -8,32 +8,32 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A leaver is a durable subscriber that unsubscribes when it goes. What is sent
-// while it is not subscribed may never come to it.
+// An unsubscriber is a durable subscriber that deletes its subscription when it disconnects.
+// Messages sent while it has no subscription must never be delivered to it.
 type unsubscriber struct {
 	history      *history.History
 	subscription string
 
 	mu    sync.Mutex
-	since time.Time // when it was gone for certain; zero: it may be subscribed
+	since time.Time // when the unsubscribe was confirmed; zero if the subscription may exist
 }
 
-// comes notes that it is about to subscribe.
+// subscribing records that a SUBSCRIBE is about to be sent.
 func (l *unsubscriber) subscribing() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Time{}
 }
 
-// gone notes that the broker has confirmed its end.
+// unsubscribed records that the broker confirmed the UNSUBSCRIBE.
 func (l *unsubscriber) unsubscribed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = time.Now()
 }
 
-// missed tells the history of messages that were sent at a time and confirmed by
-// now, if it was not subscribed all the while.
+// recordMissed is called when messages that were sent at the time sent are confirmed. If there was
+// no subscription during that whole interval, it records that they must not be delivered.
 func (l *unsubscriber) recordMissed(sent time.Time, keys []history.Key) {
 	l.mu.Lock()
 	away := !l.since.IsZero() && l.since.Before(sent)
@@ -42,11 +42,11 @@ func (l *unsubscriber) recordMissed(sent time.Time, keys []history.Key) {
 		return
 	}
 	for _, k := range keys {
-		l.history.Never(k, "sent while its subscriber was away for good")
+		l.history.Never(k, "sent while the subscription did not exist")
 	}
 }
 
-// unsubscribe asks for the end of the subscription.
+// unsubscribe asks the broker to delete the subscription.
 func (l *unsubscriber) unsubscribe(c *wire.Conn) {
 	if c.Write("UNSUBSCRIBE", nil, "id", "1", "activemq.subscriptionName", l.subscription, "receipt", "gone") != nil {
 		c.Close()

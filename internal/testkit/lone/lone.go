@@ -1,4 +1,5 @@
-// Package lone is a cluster of one node on a disk in memory: store and log, without a broker.
+// Package lone runs a single-node cluster on an in-memory disk. The node has a store and a
+// replicated log, but no broker.
 package lone
 
 import (
@@ -20,7 +21,7 @@ import (
 // Dir is the directory of the node on its disk.
 const Dir = "/node"
 
-// A Host is the node.
+// A Host is a running single-node cluster.
 type Host struct {
 	FS      *vfs.MemFS
 	Store   *store.Store
@@ -31,13 +32,13 @@ type Host struct {
 	sent int
 }
 
-// Start opens the node on a disk, and returns when it leads. One without a store founds a
-// cluster. It ends with the test.
+// Start opens the node on fs and returns when the node is the leader. If fs has no store, Start
+// bootstraps a new cluster. The node stops when the test ends.
 func Start(t testing.TB, fs *vfs.MemFS) *Host {
 	t.Helper()
 	h := &Host{t: t, FS: fs}
 	var err error
-	// Small generations make tables of few messages.
+	// Small memtable generations cause even a few messages to be flushed to tables.
 	if h.Store, err = store.Open(Dir+"/store", store.Options{FS: fs, GenerationLog: 64 << 10, Table: 1 << 10}); err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +74,7 @@ func (h *Host) Cluster() string {
 	return ""
 }
 
-// lead makes the node the master.
+// lead bootstraps the cluster if necessary and starts elections until the node is the leader.
 func (h *Host) lead() {
 	h.t.Helper()
 	if h.Replica.Table() == nil {
@@ -83,7 +84,7 @@ func (h *Host) lead() {
 			h.t.Fatal(err)
 		}
 	}
-	again := time.NewTicker(50 * time.Millisecond) // a candidacy may be refused while the log is applied
+	again := time.NewTicker(50 * time.Millisecond) // the node may refuse to start an election while it applies the log
 	defer again.Stop()
 	for deadline := time.After(time.Minute); ; {
 		changed := h.Replica.Changed()
@@ -95,7 +96,7 @@ func (h *Host) lead() {
 			h.Replica.Stand()
 		case <-changed:
 		case <-deadline:
-			h.t.Fatal("nobody leads")
+			h.t.Fatal("the node did not become leader within a minute")
 		}
 	}
 }
@@ -117,7 +118,7 @@ func (h *Host) propose(f func(*store.Batch)) store.Result {
 	return o.r
 }
 
-// Send puts messages into the queue q.
+// Send enqueues n messages in the queue "q".
 func (h *Host) Send(n int) {
 	h.t.Helper()
 	h.propose(func(b *store.Batch) { b.CreateQueue(store.KindQueue, "q", nil) })
@@ -133,7 +134,8 @@ func (h *Host) Send(n int) {
 	}
 }
 
-// Digest returns the last entry, and the sum over what the store holds there.
+// Digest returns the index of the last applied log entry and the checksum of the store's contents
+// at that index.
 func (h *Host) Digest() (wal.Index, string) {
 	h.t.Helper()
 	at, sum, err := h.Store.Digest()

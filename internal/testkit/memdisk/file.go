@@ -12,14 +12,13 @@ import (
 
 const page = 4096
 
-// An inode is a file or a directory, whatever names it has. The disk's lock
-// guards it.
+// An inode is a file or a directory, independent of its names. It is guarded by disk.mu.
 type inode struct {
-	names   map[string]*inode // of a directory, as programs see them; nil for a file
-	durable map[string]*inode // as the last flush of the directory left them
+	names   map[string]*inode // directory entries visible to programs; nil for a file
+	durable map[string]*inode // directory entries at the last flush of the directory
 
-	data    []byte           // of a file, as programs see it
-	flushed []byte           // as the disk has it
+	data    []byte           // file content visible to programs
+	flushed []byte           // durable file content
 	dirty   map[int]struct{} // pages that the next flush writes
 }
 
@@ -51,7 +50,7 @@ func (n *inode) touch(from, to int) {
 	}
 }
 
-// flush writes the dirty pages, or loses them.
+// flush makes the dirty pages durable. If failed is true, it marks them clean without writing them.
 func (n *inode) flush(failed bool) {
 	if !failed {
 		for p := range n.dirty {
@@ -61,7 +60,7 @@ func (n *inode) flush(failed bool) {
 	clear(n.dirty)
 }
 
-// put copies a part of from to the same place of to, which grows if need be.
+// put copies from[at:end] to the same offset in to, growing to if necessary, and returns to.
 func put(to, from []byte, at, end int) []byte {
 	if end = min(end, len(from)); at >= end {
 		return to
@@ -89,10 +88,10 @@ func (f *file) admit(k errorfs.OpKind, at int64) error {
 	return nil
 }
 
-// Close does nothing: what was opened stays readable.
+// Close only consults the fault injector. The file remains usable.
 func (f *file) Close() error { return f.fs.injectFault(errorfs.OpFileClose, f.name, 0) }
 
-// Read reads on.
+// Read reads at the current offset.
 func (f *file) Read(b []byte) (int, error) {
 	if err := f.admit(errorfs.OpFileRead, 0); err != nil {
 		return 0, err
@@ -129,7 +128,7 @@ func (f *file) read(b []byte, at int) (int, error) {
 	return n, nil
 }
 
-// Write writes on.
+// Write writes at the current offset.
 func (f *file) Write(b []byte) (int, error) {
 	if err := f.admit(errorfs.OpFileWrite, 0); err != nil {
 		return 0, err
@@ -173,14 +172,14 @@ func (f *file) flush(k errorfs.OpKind) error {
 	return err
 }
 
-// Lose leaves the dirty pages of the file as a flush does that fails.
+// Lose marks the file's dirty pages clean without writing them, as a failed flush does.
 func (f *file) Lose() {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	f.n.flush(true)
 }
 
-// SyncTo promises nothing, and does nothing.
+// SyncTo does nothing, because it makes no durability guarantee.
 func (f *file) SyncTo(int64) (bool, error) {
 	return false, f.fs.injectFault(errorfs.OpFileSyncTo, f.name, 0)
 }

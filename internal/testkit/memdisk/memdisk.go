@@ -1,15 +1,14 @@
-// Package memdisk is a disk in memory that can lose, at a power cut, everything
-// that was not flushed: content, new names, and also the removal of names.
+// Package memdisk is an in-memory disk that simulates power cuts. A power cut can lose any
+// unflushed change: file content, new directory entries and removals.
 //
-// Content is kept in pages, as a kernel does. A write makes a page dirty, and a
-// flush writes the dirty ones. A flush that fails leaves them clean although the
-// disk lacks them: no later flush writes them, and only a new write changes that.
+// File content is kept in pages, as in the kernel's page cache. A write makes a page dirty, and a
+// flush writes the dirty pages. A failed flush marks the pages clean without writing them. Later
+// flushes skip those pages until they are written again.
 //
-// A name is an entry of a directory. [FS.Cut] knows two kinds of disks. One writes
-// entries in any order, and a flush of a directory is all that counts. The other
-// has a journal of names, as ext4 and XFS do: each flush, of whatever file, also
-// writes every change of a name before it. So a removal may be durable before
-// older content is.
+// [FS.Cut] simulates two kinds of file system. In the first, directory changes reach the disk in
+// any order, and only a flush of the directory guarantees them. The second journals directory
+// changes, as ext4 and XFS do: a flush of any file also makes all earlier directory changes
+// durable. A removal can therefore become durable before file content that was written earlier.
 package memdisk
 
 import (
@@ -29,10 +28,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// An FS is a process's view of a disk. It may be used by any goroutine.
+// An FS is a process's view of a disk. It is safe for concurrent use.
 type FS struct {
 	*disk
-	faults errorfs.Injector // asked before each operation; nil for none
+	faults errorfs.Injector // consulted before each operation; may be nil
 }
 
 var _ vfs.FS = (*FS)(nil)
@@ -40,19 +39,19 @@ var _ vfs.FS = (*FS)(nil)
 type disk struct {
 	mu      sync.Mutex
 	root    *inode
-	changes []*change // of names, whose directories were not flushed since
-	ordered int       // how many of them a journal has written
+	changes []*change // changes to directories that have not been flushed since
+	ordered int       // number of leading changes that a journal would have made durable
 	locked  map[string]bool
 	usage   vfs.DiskUsage
 }
 
-// A change is what became of one name in a directory.
+// A change is the creation, replacement or removal of one directory entry.
 type change struct {
 	dir     *inode
 	name    string
-	to      *inode  // nil: the name was removed
-	moved   *change // where the removed name went to, when it was renamed
-	durable bool    // on the disk: by a flush, or by the luck of a power cut
+	to      *inode  // nil if the entry was removed
+	moved   *change // for the removal half of a rename, the change that added the new name
+	durable bool    // the change's directory has been flushed
 }
 
 // New returns an empty disk.
@@ -60,13 +59,13 @@ func New() *FS {
 	return &FS{disk: &disk{root: newDir(), locked: map[string]bool{}}}
 }
 
-// ErrKilled is what each operation of a process returns that was killed: it does
-// nothing any more.
+// ErrKilled is the error that an injector returns to simulate a killed process. The operation has
+// no effect.
 var ErrKilled = errors.New("the process was killed")
 
-// WithFaults returns another view of the disk. An error of the injector takes the
-// place of an operation. A flush that fails so loses what it was for, but for
-// ErrKilled.
+// WithFaults returns another view of the same disk that consults i before each operation. If i
+// returns an error, the operation fails with that error. A failed flush loses the file's dirty
+// pages, unless the error is ErrKilled.
 func (f *FS) WithFaults(i errorfs.Injector) *FS { return &FS{f.disk, i} }
 
 func (f *FS) injectFault(k errorfs.OpKind, name string, at int64) error {
@@ -76,7 +75,8 @@ func (f *FS) injectFault(k errorfs.OpKind, name string, at int64) error {
 	return f.faults.MaybeError(errorfs.Op{Kind: k, Path: name, Offset: at})
 }
 
-// admit asks for an error and takes the lock, which the caller releases.
+// admit returns an injected error if there is one. Otherwise it locks f.mu, which the caller must
+// unlock.
 func (f *FS) admit(k errorfs.OpKind, name string) error {
 	if err := f.injectFault(k, name, 0); err != nil {
 		return err
@@ -85,8 +85,8 @@ func (f *FS) admit(k errorfs.OpKind, name string) error {
 	return nil
 }
 
-// find returns the directory that a name is in, and what has the name: nil if
-// nothing does. The root is in itself, by the name "".
+// find returns the parent directory of a path, the base name, and the inode, which is nil if the
+// entry does not exist. The root is its own parent and has the base name "".
 func (d *disk) find(name string) (dir *inode, base string, n *inode, err error) {
 	name = strings.Trim(path.Clean("/"+name), "/")
 	if name == "" {
@@ -106,7 +106,7 @@ func (d *disk) find(name string) (dir *inode, base string, n *inode, err error) 
 	return dir, base, dir.names[base], nil
 }
 
-// existing returns what has a name.
+// existing is like find but returns ENOENT if the entry does not exist.
 func (d *disk) existing(op, name string) (dir *inode, base string, n *inode, err error) {
 	dir, base, n, err = d.find(name)
 	if err == nil && n == nil {
@@ -115,7 +115,7 @@ func (d *disk) existing(op, name string) (dir *inode, base string, n *inode, err
 	return dir, base, n, err
 }
 
-// set makes a name lead to n, nil to nowhere.
+// set points a directory entry to n and records the change. If n is nil, it removes the entry.
 func (d *disk) set(dir *inode, name string, n *inode) *change {
 	if n == nil {
 		delete(dir.names, name)
@@ -127,7 +127,7 @@ func (d *disk) set(dir *inode, name string, n *inode) *change {
 	return c
 }
 
-// flushed notes a flush of a directory, or of a file if dir is nil.
+// flushed records a flush of a directory, or of a file if dir is nil.
 func (d *disk) flushed(dir *inode) {
 	if dir != nil {
 		dir.durable = maps.Clone(dir.names)
@@ -139,7 +139,7 @@ func (d *disk) flushed(dir *inode) {
 	d.ordered = len(d.changes)
 }
 
-// Create makes a new file in place of one that may be there.
+// Create creates a file, replacing any existing file.
 func (f *FS) Create(name string, _ vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := f.admit(errorfs.OpCreate, name); err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (f *FS) Open(name string, _ ...vfs.OpenOption) (vfs.File, error) {
 	return f.open(errorfs.OpOpen, name)
 }
 
-// OpenDir opens a directory, to flush it.
+// OpenDir opens a directory so that it can be flushed.
 func (f *FS) OpenDir(name string) (vfs.File, error) { return f.open(errorfs.OpOpenDir, name) }
 
 func (f *FS) open(k errorfs.OpKind, name string) (vfs.File, error) {
@@ -183,7 +183,7 @@ func (f *FS) open(k errorfs.OpKind, name string) (vfs.File, error) {
 	return f.opened(name, n), nil
 }
 
-// OpenReadWrite opens a file, and makes it if there is none.
+// OpenReadWrite opens a file, creating it if necessary.
 func (f *FS) OpenReadWrite(name string, _ vfs.DiskWriteCategory, _ ...vfs.OpenOption) (vfs.File, error) {
 	if err := f.admit(errorfs.OpOpen, name); err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (f *FS) OpenReadWrite(name string, _ vfs.DiskWriteCategory, _ ...vfs.OpenOp
 	return f.opened(name, n), nil
 }
 
-// Link gives a file another name.
+// Link creates a hard link.
 func (f *FS) Link(from, to string) error {
 	if err := f.admit(errorfs.OpLink, from); err != nil {
 		return err
@@ -220,7 +220,7 @@ func (f *FS) Link(from, to string) error {
 	return nil
 }
 
-// Rename gives a file or a directory another name, and takes that from what had it.
+// Rename renames a file or a directory, replacing any existing target.
 func (f *FS) Rename(from, to string) error {
 	if err := f.admit(errorfs.OpRename, from); err != nil {
 		return err
@@ -238,7 +238,7 @@ func (f *FS) rename(from, to string) error {
 	switch {
 	case err != nil:
 		return err
-	case existing == n: // two names of one file both stay [rename(2)]
+	case existing == n: // if both names refer to the same file, both remain [rename(2)]
 		return nil
 	case existing != nil && len(existing.names) > 0:
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: syscall.ENOTEMPTY}
@@ -248,7 +248,7 @@ func (f *FS) rename(from, to string) error {
 	return nil
 }
 
-// ReuseForWrite renames a file and opens it to be written over.
+// ReuseForWrite renames a file and opens it for overwriting.
 func (f *FS) ReuseForWrite(from, to string, _ vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := f.admit(errorfs.OpReuseForWrite, from); err != nil {
 		return nil, err
@@ -281,7 +281,7 @@ func (f *FS) Remove(name string) error {
 	return nil
 }
 
-// RemoveAll removes a file, or a directory and all that is in it.
+// RemoveAll removes a file, or a directory and its contents.
 func (f *FS) RemoveAll(name string) error {
 	if err := f.admit(errorfs.OpRemoveAll, name); err != nil {
 		return err
@@ -299,8 +299,8 @@ func (f *FS) RemoveAll(name string) error {
 	return nil
 }
 
-// clear removes what is in a directory, one entry after the other: a power cut
-// may come between any two.
+// clear removes the contents of a directory. Each removal is a separate change, so a power cut may
+// keep only some of them.
 func (f *FS) clear(dir *inode) {
 	for _, name := range slices.Sorted(maps.Keys(dir.names)) {
 		f.clear(dir.names[name])
@@ -308,7 +308,7 @@ func (f *FS) clear(dir *inode) {
 	}
 }
 
-// MkdirAll makes a directory and those that it is in.
+// MkdirAll creates a directory and any missing parents.
 func (f *FS) MkdirAll(name string, _ os.FileMode) error {
 	if err := f.admit(errorfs.OpMkdirAll, name); err != nil {
 		return err
@@ -331,7 +331,7 @@ func (f *FS) MkdirAll(name string, _ os.FileMode) error {
 	return nil
 }
 
-// Lock locks a file, which is made if need be.
+// Lock locks a file, creating it if necessary.
 func (f *FS) Lock(name string) (io.Closer, error) {
 	if err := f.admit(errorfs.OpLock, name); err != nil {
 		return nil, err
@@ -404,14 +404,15 @@ func (*FS) PathJoin(elem ...string) string { return path.Join(elem...) }
 // PathDir returns all but the last element of a path.
 func (*FS) PathDir(p string) string { return path.Dir(p) }
 
-// TestingSetDiskUsage says what GetDiskUsage returns, as that of vfs.MemFS does.
+// TestingSetDiskUsage sets the result of GetDiskUsage, like the method of vfs.MemFS with the same
+// name.
 func (f *FS) TestingSetDiskUsage(u vfs.DiskUsage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.usage = u
 }
 
-// GetDiskUsage returns what was set, or vfs.ErrUnsupported.
+// GetDiskUsage returns the value set by TestingSetDiskUsage, or vfs.ErrUnsupported if none was set.
 func (f *FS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	if err := f.admit(errorfs.OpGetDiskUsage, name); err != nil {
 		return vfs.DiskUsage{}, err
@@ -423,7 +424,7 @@ func (f *FS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	return f.usage, nil
 }
 
-// Unwrap returns nil: there is no file system below.
+// Unwrap returns nil because there is no underlying file system.
 func (*FS) Unwrap() vfs.FS { return nil }
 
 type info struct {

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// script does what each line says. A file is written with its own name and the
-// number of the line.
+// script runs one command per line. The write command writes the file's name and the line number to
+// the file.
 func script(t *testing.T, f *FS, text string) {
 	t.Helper()
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
@@ -49,7 +49,7 @@ func script(t *testing.T, f *FS, text string) {
 				}
 			}
 		default:
-			t.Fatalf("line %q", line)
+			t.Fatalf("unknown command %q", line)
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
@@ -88,14 +88,14 @@ func show(t *testing.T, f *FS, dir string) string {
 
 func TestCut(t *testing.T) {
 	for _, c := range []struct{ name, script, strict, journal string }{
-		{"a file without a name", "write a\nsync a", ``, `a="a 1"`},
-		{"a name without content", "write a\nsync .", `a=""`, `a=""`},
+		{"file flushed, directory not flushed", "write a\nsync a", ``, `a="a 1"`},
+		{"directory flushed, file not flushed", "write a\nsync .", `a=""`, `a=""`},
 		{"a removal", "write a\nwrite b\nsync a\nsync b\nsync .\nremove a\nwrite b\nsync b", `a="a 1" b="b 7"`, `b="b 7"`},
 		{"a removal before older data", "write a\nwrite b\nsync a\nsync b\nsync .\nwrite b\nremove a\nwrite c\nsync c", `a="a 1" b="b 2"`, `b="b 2" c="c 8"`},
-		{"a file in a new place", "write a\nsync a\nsync .\nwrite b\nsync b\nrename b a", `a="a 1"`, `a="a 1" b="b 4"`},
+		{"rename over an existing file", "write a\nsync a\nsync .\nwrite b\nsync b\nrename b a", `a="a 1"`, `a="a 1" b="b 4"`},
 		{"a new directory", "mkdir x/y\nwrite x/y/a\nsync x/y/a\nsync x/y\nsync x", ``, `x/ y/ a="x/y/a 2"`},
 		{"a flush that fails", "write a\nsync a\nsync .\nwrite a\nfail a\nsync a", `a="a 1"`, `a="a 1"`},
-		{"a write after it", "write a\nsync a\nsync .\nwrite a\nfail a\nwrite a\nsync a", `a="a 6"`, `a="a 6"`},
+		{"a write after a failed flush", "write a\nsync a\nsync .\nwrite a\nfail a\nwrite a\nsync a", `a="a 6"`, `a="a 6"`},
 	} {
 		f := New()
 		script(t, f, c.script)
@@ -106,12 +106,13 @@ func TestCut(t *testing.T) {
 			t.Errorf("%s, with a journal: %s, want %s", c.name, got, c.journal)
 		}
 		if got, want := show(t, f.Cut(Loss{Kept: 100}), "/"), show(t, f, "/"); got != want && !strings.Contains(c.script, "fail") {
-			t.Errorf("%s, with all that was written: %s, want %s", c.name, got, want)
+			t.Errorf("%s, with nothing lost: %s, want %s", c.name, got, want)
 		}
 	}
 }
 
-// A power cut may leave every mixture of old and new, one seed always the same.
+// A power cut can leave any combination of old and new entries. The same seed always produces the
+// same result.
 func TestCutByChance(t *testing.T) {
 	f := New()
 	script(t, f, "write a\nsync a\nsync .\nwrite b\nsync b\nrename b c\nremove a")
@@ -129,11 +130,11 @@ func TestCutByChance(t *testing.T) {
 	}
 	for _, want := range []string{``, `a="a 1"`, `c="b 4"`, `b="b 4"`, `b="b 4" c="b 4"`, `a="a 1" b="b 4"`, `a="a 1" c="b 4"`, `a="a 1" b="b 4" c="b 4"`} {
 		if !seen[want] {
-			t.Errorf("never %q", want)
+			t.Errorf("no seed produced %q", want)
 		}
 		delete(seen, want)
 	}
 	if len(seen) > 0 {
-		t.Errorf("and %v", seen)
+		t.Errorf("unexpected outcomes: %v", seen)
 	}
 }

@@ -6,25 +6,25 @@ import (
 	"slices"
 )
 
-// sector is what a disk writes as a whole.
+// sector is the unit that a disk writes atomically, in bytes.
 const sector = 512
 
-// A Loss says what a power cut takes of what was not flushed. The zero value
-// takes all of it.
+// A Loss specifies which unflushed changes a power cut loses. The zero value loses all of them.
 type Loss struct {
-	Journal bool // names change in order, and a flush of anything writes the changes before it
-	Kept    int  // the chance of each page and of each change of a name to be there all the same, in percent
+	Journal bool // directory changes become durable in order, and any flush makes the earlier ones durable
+	Kept    int  // probability in percent that an unflushed page or directory change survives
 	RNG     *rand.Rand
 }
 
-// Any draws one of many kinds of losses.
+// Any returns a random Loss.
 func Any(rng *rand.Rand) Loss {
 	return Loss{Journal: rng.IntN(2) == 0, Kept: []int{0, 0, 20, 50, 90, 100}[rng.IntN(6)], RNG: rng}
 }
 
 func (l *Loss) survives() bool { return l.Kept >= 100 || l.Kept > 0 && l.RNG.IntN(100) < l.Kept }
 
-// Cut returns a disk as this one would be after a power cut now. This one goes on.
+// Cut returns a copy of the disk as it would be after a power cut at this moment. It does not
+// modify f.
 func (f *FS) Cut(l Loss) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,8 +35,8 @@ func (f *FS) Cut(l Loss) *FS {
 	return after
 }
 
-// Kill returns the disk as the next process would find it if those that use it
-// were killed now. What was not flushed is there, and can still be lost.
+// Kill returns a copy of the disk as a new process would find it if the current process were
+// killed. Unflushed changes are visible in the copy, and a later Cut can still lose them.
 func (f *FS) Kill() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -87,11 +87,11 @@ func (c *clone) change(ch *change) *change {
 
 type powerCut struct {
 	loss   Loss
-	names  map[*inode]map[string]*inode // of directories in which something changed
-	copies map[*inode]*inode            // the copies
+	names  map[*inode]map[string]*inode // surviving entries of the directories that have surviving changes
+	copies map[*inode]*inode            // maps original inodes to their copies
 }
 
-// decide finds out which changes of names are on the disk.
+// chooseEntries decides which unflushed directory changes survive.
 func (c *powerCut) chooseEntries(d *disk) {
 	written := 0
 	if c.loss.Journal {
@@ -106,8 +106,8 @@ func (c *powerCut) chooseEntries(d *disk) {
 				return
 			}
 		case ch.moved != nil && !ch.moved.durable && !survived[ch.moved]:
-			continue // a file that is renamed has one of the two names at least
-		case ch.moved != nil && ch.moved.to.isDir(): // and a directory has one
+			continue // a renamed file keeps at least one of its two names
+		case ch.moved != nil && ch.moved.to.isDir(): // a renamed directory keeps exactly one name
 		case !c.loss.survives():
 			continue
 		}
@@ -128,7 +128,7 @@ func (c *powerCut) chooseEntries(d *disk) {
 	}
 }
 
-// copy returns what is left of a file or a directory.
+// copy returns the surviving state of a file or a directory.
 func (c *powerCut) copy(n *inode) *inode {
 	if m := c.copies[n]; m != nil {
 		return m
@@ -152,8 +152,8 @@ func (c *powerCut) copy(n *inode) *inode {
 	return m
 }
 
-// content returns what the disk has of a file, with some of the dirty pages or
-// parts of them.
+// content returns the flushed content of a file plus a random subset of its dirty pages. A
+// surviving page may be partially written.
 func (c *powerCut) content(n *inode) []byte {
 	b := slices.Clone(n.flushed)
 	if c.loss.Kept == 0 {

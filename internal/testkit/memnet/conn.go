@@ -19,16 +19,16 @@ type pipe struct {
 		sync.Mutex
 		chunks                      []chunk
 		size                        int
-		last                        time.Time // when the youngest chunk arrives
+		last                        time.Time // arrival time of the newest chunk
 		eof                         bool      // the writer has closed
-		err                         error     // for both ends: reset
-		closed                      bool      // by the reader
+		err                         error     // set by a reset; returned to both ends
+		closed                      bool      // the reader has closed
 		changed                     chan struct{}
-		readDeadline, writeDeadline time.Time // deadlines
+		readDeadline, writeDeadline time.Time // zero means no deadline
 	}
 }
 
-// A chunk may be read from a time on.
+// A chunk is written data that becomes readable at the time at.
 type chunk struct {
 	b  []byte
 	at time.Time
@@ -45,7 +45,7 @@ func (p *pipe) changedLocked() {
 	p.mu.changed = make(chan struct{})
 }
 
-// update changes the pipe's state and wakes who waits for it.
+// update calls f with the pipe locked and wakes the blocked readers and writers.
 func (p *pipe) update(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,8 +112,8 @@ func (p *pipe) read(b []byte) (int, error) {
 	}
 }
 
-// takeLocked reads what has arrived. When nothing has it brings until forward to
-// the next arrival.
+// takeLocked reads data that has arrived. If the next chunk is still in transit, it lowers *until
+// to that chunk's arrival time.
 func (p *pipe) takeLocked(b []byte, held bool, until *time.Time) (int, error) {
 	switch {
 	case p.mu.err != nil:
@@ -149,7 +149,8 @@ func (p *pipe) takeLocked(b []byte, held bool, until *time.Time) (int, error) {
 	return n, nil
 }
 
-// passed is the error of a deadline that is over; zero is none.
+// checkDeadline returns os.ErrDeadlineExceeded if the deadline has passed. A zero deadline never
+// passes.
 func checkDeadline(deadline time.Time) error {
 	if !deadline.IsZero() && !time.Now().Before(deadline) {
 		return os.ErrDeadlineExceeded
@@ -157,7 +158,7 @@ func checkDeadline(deadline time.Time) error {
 	return nil
 }
 
-// wait waits for either channel or until a time; zero is never.
+// wait blocks until a or b is ready or the time until is reached. A zero time means no timeout.
 func wait(a, b <-chan struct{}, until time.Time) {
 	var alarm <-chan time.Time
 	if !until.IsZero() {
@@ -172,7 +173,7 @@ func wait(a, b <-chan struct{}, until time.Time) {
 	}
 }
 
-// conn is one end of a connection; route leads away from it.
+// A conn is one end of a connection. Its route is the outgoing direction.
 type conn struct {
 	net     *Net
 	route   route
@@ -187,8 +188,8 @@ func (c *conn) between(a, b string) bool {
 func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }
 func (c *conn) Write(b []byte) (int, error) { return c.out.write(b) }
 
-// Close lets the other side read what is on its way, then the end; what it
-// writes from then on fails.
+// Close closes this end. The peer reads the data in transit and then EOF, and the peer's writes
+// fail.
 func (c *conn) Close() error {
 	c.out.update(func() { c.out.mu.eof = true })
 	c.in.update(func() { c.in.mu.closed = true })
@@ -196,7 +197,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// abort breaks both directions at both ends.
+// abort resets the connection at both ends.
 func (c *conn) abort() {
 	for _, p := range []*pipe{c.in, c.out} {
 		p.update(func() {

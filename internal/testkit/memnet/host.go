@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// A Host is the network as one host sees it: what link.Network asks for.
+// A Host is one host's view of the network. It implements link.Network.
 type Host struct {
 	net  *Net
 	name string
 }
 
-// Host gives a host's view.
+// Host returns the named host's view of the network.
 func (n *Net) Host(name string) Host { return Host{n, name} }
 
-// Listen opens a port of this host; port 0 is one that is free.
+// Listen listens on a port of this host. Port 0 selects a free port.
 func (h Host) Listen(address string) (net.Listener, error) {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -38,7 +38,7 @@ func (h Host) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to another host. While the way there or back is held it waits.
+// Dial connects to another host. It blocks while either direction is held.
 func (h Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	forward, back := route{h.name, hostOf(address)}, route{hostOf(address), h.name}
 	for {
@@ -108,7 +108,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// shut ends Accept, and the connections that nobody accepted.
+// shut makes Accept return net.ErrClosed.
 func (l *listener) shut() {
 	l.once.Do(func() { close(l.done) })
 }

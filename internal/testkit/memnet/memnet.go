@@ -1,19 +1,19 @@
-// Package memnet is a network in memory. It keeps time with package time and
-// waits on channels only, so that in a testing/synctest bubble it runs in
-// virtual time; with one seed its delays are always the same.
+// Package memnet is an in-memory network with fault injection. It uses package time and blocks only
+// on channels, so it runs in virtual time inside a testing/synctest bubble. The same seed produces
+// the same delays.
 //
-// Hosts are names; an address is host:port. What a host does goes through its
-// own view of the network (Host), so that faults can tell who talks to whom:
+// A host is identified by its name, and an address has the form host:port. Each host dials and
+// listens through its own [Host] value, so that faults can apply to specific pairs of hosts:
 //
-//   - Delay sets how long bytes travel between two hosts.
-//   - Rate bounds how many bytes a second go from one to the other.
-//   - Hold stops what goes in one direction, as lost packets do: nothing
-//     arrives, nothing is reported, and all of it comes when the hold ends. Held
-//     both ways (Cut) it is a partition; connections to dial wait as well.
-//   - Reset breaks the connections of two hosts, on both sides.
-//   - Kill is the end of a process: its listeners and connections close.
+//   - Delay sets the latency between two hosts.
+//   - Rate limits the bandwidth between two hosts.
+//   - Hold blocks one direction, as packet loss does for TCP: no data arrives, no error is
+//     reported, and all data arrives when the hold ends. Dial blocks as well.
+//   - Cut holds both directions, which is a partition.
+//   - Reset breaks the connections between two hosts at both ends.
+//   - Kill simulates the death of a process: its listeners and connections close.
 //
-// A stopped reader holds up its writer after Window bytes.
+// If a reader stops reading, the writer blocks after Window bytes.
 package memnet
 
 import (
@@ -24,12 +24,13 @@ import (
 	"time"
 )
 
-// Window is how many bytes of a direction may be on their way or unread.
+// Window is the maximum number of bytes that can be in transit or unread in one direction of a
+// connection.
 const Window = 256 << 10
 
 var errRefused = errors.New("connection refused")
 
-// A Net joins hosts. Its methods may be called at any time from any goroutine.
+// A Net is a network of hosts. It is safe for concurrent use.
 type Net struct {
 	mu struct {
 		sync.Mutex
@@ -38,7 +39,7 @@ type Net struct {
 		conns        map[*conn]struct{}
 		held         map[route]bool
 		delays       map[route]span
-		rates        map[route]int // bytes a second; 0: no bound
+		rates        map[route]int // bytes per second; 0 means no limit
 		defaultDelay span
 		port         int
 		changed      chan struct{} // closed when a hold begins or ends
@@ -48,10 +49,10 @@ type Net struct {
 // A route is one direction between two hosts.
 type route struct{ from, to string }
 
-// A span of times to choose from.
+// A span is the range from which a random delay is chosen.
 type span struct{ least, most time.Duration }
 
-// New returns a network on which bytes travel for 50 µs to 2 ms.
+// New returns a network with a latency of 50 µs to 2 ms.
 func New(seed uint64) *Net {
 	n := &Net{}
 	n.mu.rng = rand.New(rand.NewPCG(seed, 1))
@@ -66,8 +67,8 @@ func New(seed uint64) *Net {
 	return n
 }
 
-// Delay sets how long bytes travel between a and b from now on, in both
-// directions: at random between least and most.
+// Delay sets the latency between a and b, in both directions, to a random value between least and
+// most.
 func (n *Net) Delay(a, b string, least, most time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -75,15 +76,15 @@ func (n *Net) Delay(a, b string, least, most time.Duration) {
 	n.mu.delays[route{b, a}] = span{least, max(least, most)}
 }
 
-// Rate bounds what each connection carries between a and b in a direction, in
-// bytes a second; 0 ends it.
+// Rate limits each direction of each connection between a and b to the given bytes per second. A
+// value of 0 removes the limit.
 func (n *Net) Rate(a, b string, bytes int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.rates[route{a, b}], n.mu.rates[route{b, a}] = bytes, bytes
 }
 
-// Hold begins or ends the loss of what goes from one host to another.
+// Hold starts or stops blocking the data that one host sends to another.
 func (n *Net) Hold(from, to string, on bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -92,7 +93,7 @@ func (n *Net) Hold(from, to string, on bool) {
 	n.mu.changed = make(chan struct{})
 }
 
-// Cut begins or ends the loss of everything between two hosts.
+// Cut starts or ends a partition between two hosts.
 func (n *Net) Cut(a, b string, on bool) {
 	n.Hold(a, b, on)
 	n.Hold(b, a, on)
@@ -116,7 +117,7 @@ func (n *Net) Kill(host string) {
 	n.breakAll(func(c *conn) bool { return c.route.from == host || c.route.to == host })
 }
 
-// Conns gives how many connections there are between two hosts.
+// Conns returns the number of connections between two hosts.
 func (n *Net) Conns(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -143,14 +144,15 @@ func (n *Net) breakAll(which func(*conn) bool) {
 	}
 }
 
-// look tells whether a route is held, and gives what is closed when that changes.
+// isHeld reports whether a route is held. It also returns a channel that is closed when any hold
+// changes.
 func (n *Net) isHeld(r route) (held bool, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.held[r], n.mu.changed
 }
 
-// travel chooses a time of travel, and gives the rate.
+// delayAndRate returns a random delay for a route, and the route's rate limit.
 func (n *Net) delayAndRate(r route) (time.Duration, int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

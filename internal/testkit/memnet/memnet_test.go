@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// joined gives both ends of a connection from a to b.
+// connPair returns both ends of a connection from host a to host b.
 func connPair(t *testing.T, n *Net) (a, b net.Conn) {
 	t.Helper()
 	l, err := n.Host("b").Listen("b:0")
@@ -51,10 +51,10 @@ func TestDelay(t *testing.T) {
 		}
 		_ = a.Close()
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-			t.Errorf("after the end: %v", err)
+			t.Errorf("Read after the peer closed returned %v, want EOF", err)
 		}
 		if _, err := b.Write([]byte("x")); err == nil {
-			t.Error("written to a closed connection")
+			t.Error("Write to a closed connection succeeded")
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestHoldIsOneWay(t *testing.T) {
 		}
 		_ = b.SetReadDeadline(time.Now().Add(time.Minute))
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("held: %v", err)
+			t.Errorf("Read on a held route returned %v, want a timeout", err)
 		}
 		_ = b.SetReadDeadline(time.Time{})
 		n.Hold("a", "b", false)
@@ -97,7 +97,7 @@ func TestResetAndKill(t *testing.T) {
 		n := New(1)
 		a, b := connPair(t, n)
 		if n.Conns("a", "b") != 1 {
-			t.Error("one connection")
+			t.Error("want exactly one connection")
 		}
 		n.Reset("b", "a")
 		for _, c := range []net.Conn{a, b} {

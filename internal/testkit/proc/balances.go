@@ -43,7 +43,7 @@ func (n *Node) auditBalances(ctx context.Context) {
 // finalBalances returns the wrong balances of the whole test: the current ones, those that
 // Stop found, and the first one that the node itself has logged.
 func (n *Node) finalBalances() error {
-	n.auditBalances(context.Background()) // the context of the test has ended
+	n.auditBalances(context.Background()) // the test's own context has ended
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.Log != nil {

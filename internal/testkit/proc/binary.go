@@ -11,15 +11,17 @@ import (
 	"sync"
 )
 
-// Binary gives the path of the product, which is built once a test process.
+// Binary returns the path of the quorate binary. It builds the binary once per test process.
 //
-// With QUORATE_RACE it is built with the race detector; with QUORATE_OVERLAY
-// some sources are replaced [go help build, -overlay], which is how a bug is
-// planted; QUORATE_BINARY names one that is there.
+// These environment variables affect the result:
+//
+//   - QUORATE_RACE enables the race detector.
+//   - QUORATE_OVERLAY replaces source files [go help build, -overlay]. It is used to inject bugs.
+//   - QUORATE_BINARY names an existing binary, which is used instead of building one.
 var Binary = sync.OnceValues(func() (string, error) { return binary("QUORATE_BINARY", "quorate", "./cmd/quorate") })
 
-// LabBinary gives the product whose disk and clock can be set, see package lab.
-// QUORATE_LAB_BINARY names one that is there; else it is built as Binary is.
+// LabBinary is like Binary for the build with disk and clock fault injection; see package lab.
+// QUORATE_LAB_BINARY names an existing binary.
 var LabBinary = sync.OnceValues(func() (string, error) {
 	return binary("QUORATE_LAB_BINARY", "quorate-lab", "./internal/testkit/lab/quorate-lab")
 })
@@ -32,7 +34,7 @@ func binary(variable, name, pkg string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// As make build does it: what is tested is what is shipped.
+	// Use the same settings as "make build", so that the tests run the binary that is shipped.
 	args, env := []string{"build", "-trimpath"}, "CGO_ENABLED=0"
 	if os.Getenv("QUORATE_RACE") != "" {
 		args, env = []string{"build", "-race"}, "CGO_ENABLED=1"
@@ -41,7 +43,7 @@ func binary(variable, name, pkg string) (string, error) {
 		args = append(args, "-overlay", overlay)
 		h := fnv.New32()
 		h.Write([]byte(overlay))
-		name += fmt.Sprintf("-%08x", h.Sum32()) // beside the true one
+		name += fmt.Sprintf("-%08x", h.Sum32()) // do not overwrite the unmodified binary
 	}
 	bin := filepath.Join(root, "bin", name)
 	cmd := exec.Command("go", append(args, "-o", bin, pkg)...)
@@ -52,8 +54,8 @@ func binary(variable, name, pkg string) (string, error) {
 	return bin, nil
 }
 
-// Root returns the root of the repository, in which this process has begun. The compiler's
-// paths do not tell it where somebody builds with -trimpath.
+// Root returns the root of the repository that contains the working directory. It does not use
+// source file paths, because -trimpath removes them.
 var Root = sync.OnceValues(func() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

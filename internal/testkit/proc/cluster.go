@@ -14,29 +14,29 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// Setup says what cluster to make.
+// Setup configures a cluster.
 type Setup struct {
 	Nodes    int
-	Zk       string // ZooKeeper's connect string; empty: the nodes elect among themselves
-	Replicas int    // defaults to Nodes; the nodes beyond it are spare and not in the list of peers
-	Hosts    []Host // one a node; default: loopback
-	Extra    string // further attributes of <replicatedLevelDB>
-	Broker   string // further attributes of <broker>
-	Elements string // further elements in <broker>
-	Lab      bool   // nodes whose disk and clock can be set: Disk, Clock, PowerCut
-	OpenWire bool   // nodes have a connector for OpenWire, too
-	AMQP     bool   // and one for AMQP
-	MQTT     bool   // and one for MQTT
-	Secure   bool   // links between nodes are over TLS; with QUORATE_SECURE those of all clusters are
+	Zk       string // ZooKeeper connect string; if empty, the nodes elect a master without ZooKeeper
+	Replicas int    // defaults to Nodes; additional nodes are spare nodes and are not listed as peers
+	Hosts    []Host // one per node; defaults to loopback
+	Extra    string // additional attributes of <replicatedLevelDB>
+	Broker   string // additional attributes of <broker>
+	Elements string // additional elements in <broker>
+	Lab      bool   // run lab nodes, which support Disk, Clock and PowerCut
+	OpenWire bool   // add an OpenWire connector to each node
+	AMQP     bool   // add an AMQP connector to each node
+	MQTT     bool   // add an MQTT connector to each node
+	Secure   bool   // use TLS for replication; QUORATE_SECURE enables this for all clusters
 }
 
-// A Host is where a node lives.
+// A Host is the real or simulated machine on which a node runs.
 type Host struct {
 	IP     string
-	Prefix []string // how to run a command there
+	Prefix []string // command prefix that runs a program on the host
 }
 
-// A Cluster is a set of nodes that know of each other.
+// A Cluster is a set of nodes that are configured to replicate with each other.
 type Cluster struct {
 	T     testing.TB
 	Nodes []*Node
@@ -44,8 +44,7 @@ type Cluster struct {
 	setup Setup
 }
 
-// New writes the configuration of each node, as an operator would, and starts
-// nothing.
+// New writes a configuration file for each node. It does not start the nodes.
 func New(t testing.TB, s Setup) *Cluster {
 	t.Helper()
 	if s.Replicas == 0 {
@@ -101,7 +100,7 @@ func New(t testing.TB, s Setup) *Cluster {
 	return c
 }
 
-// certify gives each node a certificate beside its configuration.
+// writeCertificates writes a certificate for each node next to the node's configuration file.
 func (c *Cluster) writeCertificates() {
 	c.T.Helper()
 	root := ca.New(c.T, "root")
@@ -115,8 +114,8 @@ func (c *Cluster) writeCertificates() {
 	}
 }
 
-// Configure writes the configuration of every node for a cluster of these
-// members. A node reads it when it starts.
+// Configure rewrites every node's configuration with the given members as peers. A node reads the
+// new configuration at its next start.
 func (c *Cluster) Configure(members ...*Node) {
 	c.T.Helper()
 	var peers []string
@@ -130,7 +129,8 @@ func (c *Cluster) Configure(members ...*Node) {
 	}
 }
 
-// configure writes the node's activemq.xml as the reference article has it.
+// configure writes the node's activemq.xml in the form of a typical replicated LevelDB
+// installation.
 func (n *Node) configure(s Setup, peers string) error {
 	election := fmt.Sprintf("peers=%q", peers)
 	if s.Zk != "" {
@@ -171,7 +171,7 @@ func (n *Node) configure(s Setup, peers string) error {
 	return os.WriteFile(file, []byte(xml), 0o644)
 }
 
-// Start starts the nodes, all when none is named.
+// Start starts the given nodes, or all nodes if none is given.
 func (c *Cluster) Start(nodes ...*Node) {
 	c.T.Helper()
 	if len(nodes) == 0 {
@@ -184,7 +184,7 @@ func (c *Cluster) Start(nodes ...*Node) {
 	}
 }
 
-// Addrs gives the STOMP addresses of all nodes.
+// Addrs returns the STOMP addresses of all nodes.
 func (c *Cluster) Addrs() []string {
 	var a []string
 	for _, n := range c.Nodes {
@@ -193,7 +193,7 @@ func (c *Cluster) Addrs() []string {
 	return a
 }
 
-// AMQP gives the AMQP addresses of all nodes, where the Setup asks for them.
+// AMQP returns the AMQP addresses of all nodes. It requires Setup.AMQP.
 func (c *Cluster) AMQP() []string {
 	var a []string
 	for _, n := range c.Nodes {
@@ -202,7 +202,7 @@ func (c *Cluster) AMQP() []string {
 	return a
 }
 
-// MQTT gives the MQTT addresses of all nodes, where the Setup asks for them.
+// MQTT returns the MQTT addresses of all nodes. It requires Setup.MQTT.
 func (c *Cluster) MQTT() []string {
 	var a []string
 	for _, n := range c.Nodes {
@@ -211,7 +211,7 @@ func (c *Cluster) MQTT() []string {
 	return a
 }
 
-// OpenWire gives the OpenWire addresses of all nodes, where the Setup asks for them.
+// OpenWire returns the OpenWire addresses of all nodes. It requires Setup.OpenWire.
 func (c *Cluster) OpenWire() []string {
 	var a []string
 	for _, n := range c.Nodes {
@@ -220,7 +220,7 @@ func (c *Cluster) OpenWire() []string {
 	return a
 }
 
-// Master waits until one node accepts clients and gives it.
+// Master waits until a node accepts clients and returns that node.
 func (c *Cluster) Master(ctx context.Context) *Node {
 	c.T.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -236,7 +236,7 @@ func (c *Cluster) Master(ctx context.Context) *Node {
 			}
 		}
 		if running == 0 {
-			c.T.Fatal("no node runs")
+			c.T.Fatal("no node is running")
 		}
 		select {
 		case <-tick.C:
@@ -247,7 +247,7 @@ func (c *Cluster) Master(ctx context.Context) *Node {
 	}
 }
 
-// Others gives all nodes but n.
+// Others returns all nodes except n.
 func (c *Cluster) Others(n *Node) []*Node {
 	var others []*Node
 	for _, o := range c.Nodes {
@@ -258,7 +258,7 @@ func (c *Cluster) Others(n *Node) []*Node {
 	return others
 }
 
-// Attached waits until every running node but the master has the whole log.
+// Attached waits until n logs, after mark, that it has caught up with the master.
 func (c *Cluster) Attached(ctx context.Context, n *Node, mark int) {
 	c.T.Helper()
 	if _, err := n.Log.Wait(ctx, mark, "| Attached |"); err != nil {

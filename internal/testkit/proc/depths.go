@@ -8,21 +8,22 @@ import (
 	"os/exec"
 )
 
-// Depths gives what the master reports to be pending: by queue://NAME,
-// topic://NAME, or NAME of a durable subscription after its topic.
+// Depths returns the pending message counts that the master reports. The key is "queue://NAME" or
+// "topic://NAME". For a durable subscription, the topic's key is followed by a space and the
+// subscription name.
 func (c *Cluster) Depths(ctx context.Context) (map[string]uint64, error) {
 	bin, err := Binary()
 	if err != nil {
 		return nil, err
 	}
-	err = errors.New("no node runs")
+	err = errors.New("no running node accepts clients")
 	for _, n := range c.Nodes {
 		if !n.Running() || !n.Accepts() {
 			continue
 		}
 		var out []byte
 		out, err = exec.CommandContext(ctx, bin, "queue", "list", "--json", "--data", n.Dir).CombinedOutput()
-		if err != nil && n.Binary != "" { // an earlier version answers its own commands only
+		if err != nil && n.Binary != "" { // a node of an older version supports only its own command-line client
 			out, err = exec.CommandContext(ctx, n.Binary, "queue", "list", "--json", "--data", n.Dir).CombinedOutput()
 		}
 		if err != nil {

@@ -14,49 +14,48 @@ import (
 	"github.com/quorate/quorate/internal/testkit/lab/orders"
 )
 
-// orderTime is how long a node may take to carry out an order.
+// commandTimeout is how long a lab node may take to execute a control command.
 const commandTimeout = 30 * time.Second
 
-// Disk changes what is wrong with the disk of a node of the laboratory: "ok",
-// "eio", "eio-sync", "full", "hang" or "slow", see faultfs.FS.Set. A node that is
-// started has a sound disk.
+// Disk sets the fault mode of a lab node's disk: "ok", "eio", "eio-sync", "full", "hang" or "slow";
+// see faultfs.FS.Set. Starting the node resets the mode to "ok".
 func (n *Node) Disk(mode string) error { return n.sendCommand("disk " + mode) }
 
-// Clock sets the clock on the wall of a node of the laboratory that much ahead of
-// the true time, or behind it. A node that is started has the true time.
+// Clock sets the offset of a lab node's wall clock from the real time. The offset may be negative.
+// Starting the node resets it to 0.
 func (n *Node) Clock(offset time.Duration) error { return n.sendCommand("clock " + offset.String()) }
 
-// PowerCut ends a node of the laboratory as a power cut does: what was not flushed
-// is gone, or with an odd seed a part of it. It waits for the end.
+// PowerCut simulates a power cut on a lab node and waits for the process to exit. With an even seed
+// all unflushed data is lost. With an odd seed a random part of it survives.
 func (n *Node) PowerCut(seed uint64) error {
 	if !n.Running() {
 		return nil
 	}
-	_ = n.Resume() // a process that is stopped cannot undo anything
+	_ = n.Resume() // a paused process cannot revert its files
 	err := n.sendCommand(fmt.Sprintf("cut %d", seed))
 	return errors.Join(err, n.Kill())
 }
 
-// A line is the way to a process that can be told what it suffers.
+// A controlConn is the test's end of a lab node's control socket.
 type controlConn struct {
 	mu      sync.Mutex
 	conn    net.Conn
 	replies *bufio.Scanner
 }
 
-// connect prepares the command for orders. The caller closes theirs when the
-// process runs.
+// connect creates the control socket and passes it to cmd. The caller must close childEnd after
+// starting the process.
 func (l *controlConn) connect(cmd *exec.Cmd, root string) (childEnd *os.File, err error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("socket for orders: %w", err)
+		return nil, fmt.Errorf("create the control socket: %w", err)
 	}
 	parentEnd, childEnd := os.NewFile(uintptr(fds[0]), "orders"), os.NewFile(uintptr(fds[1]), "orders")
 	defer parentEnd.Close()
 	conn, err := net.FileConn(parentEnd)
 	if err != nil {
 		childEnd.Close()
-		return nil, fmt.Errorf("socket for orders: %w", err)
+		return nil, fmt.Errorf("create the control socket: %w", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +63,7 @@ func (l *controlConn) connect(cmd *exec.Cmd, root string) (childEnd *os.File, er
 		l.conn.Close()
 	}
 	l.conn, l.replies = conn, bufio.NewScanner(conn)
-	cmd.ExtraFiles = []*os.File{childEnd} // the first one is orders.Socket
+	cmd.ExtraFiles = []*os.File{childEnd} // the first extra file becomes descriptor orders.Socket
 	cmd.Env = append(os.Environ(), orders.Root+"="+root)
 	return childEnd, nil
 }
@@ -73,7 +72,7 @@ func (n *Node) sendCommand(text string) error {
 	n.control.mu.Lock()
 	defer n.control.mu.Unlock()
 	if n.control.conn == nil {
-		return fmt.Errorf("%s: %s: it is no node of the laboratory, or was not started", n.Name, text)
+		return fmt.Errorf("%s: %s: the node is not a lab node or was not started", n.Name, text)
 	}
 	if err := n.control.conn.SetDeadline(time.Now().Add(commandTimeout)); err != nil {
 		return fmt.Errorf("%s: %s: %w", n.Name, text, err)
@@ -82,7 +81,7 @@ func (n *Node) sendCommand(text string) error {
 		return fmt.Errorf("%s: %s: %w", n.Name, text, err)
 	}
 	if !n.control.replies.Scan() {
-		return fmt.Errorf("%s: %s: no answer: %w", n.Name, text, errors.Join(n.control.replies.Err(), os.ErrProcessDone))
+		return fmt.Errorf("%s: %s: no reply: %w", n.Name, text, errors.Join(n.control.replies.Err(), os.ErrProcessDone))
 	}
 	if a := n.control.replies.Text(); a != "ok" {
 		return fmt.Errorf("%s: %s: %s", n.Name, text, a)

@@ -9,22 +9,22 @@ import (
 	"sync"
 )
 
-// Lines is the output of a process that a test can wait on. It is kept whole,
-// or, for runs of hours, only its end.
+// Lines collects the output of a process, so that a test can search it and wait for a line. It
+// keeps all lines by default. For long runs, KeepLast limits it to the most recent lines.
 type Lines struct {
-	keep   int          // lines that are kept at least; 0: all
-	onLine func(string) // is given every line, in order; may be nil
+	keep   int          // minimum number of lines to keep; 0 keeps all
+	onLine func(string) // called for every line, in order; may be nil
 
 	mu      sync.Mutex
 	lines   []string
-	dropped int // lines that came before lines[0]
+	dropped int // number of discarded lines before lines[0]
 	changed chan struct{}
 }
 
 func newLines() *Lines { return &Lines{changed: make(chan struct{})} }
 
-// KeepLast gives Lines for Node.Log that hold the last n lines at least, and hand
-// each line to heard as it comes: to write it to a file, or to judge it.
+// KeepLast returns a value for Node.Log that keeps at least the last n lines. It passes each new
+// line to onLine, which can write it to a file or check it.
 func KeepLast(n int, onLine func(line string)) *Lines {
 	l := newLines()
 	l.keep, l.onLine = n, onLine
@@ -53,21 +53,21 @@ func (l *Lines) read(r io.Reader, copyTo io.Writer) {
 	}
 }
 
-// Mark gives the number of lines so far, a point to search from.
+// Mark returns the number of lines so far. Pass it to the other methods to search only later lines.
 func (l *Lines) Mark() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dropped + len(l.lines)
 }
 
-// Since gives the lines after a mark, as far as they are kept.
+// Since returns the lines after mark that have not been discarded.
 func (l *Lines) Since(mark int) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]string(nil), l.lines[min(max(mark-l.dropped, 0), len(l.lines)):]...)
 }
 
-// Find gives the first line after a mark that contains the text, "" if none.
+// Find returns the first line after mark that contains text, or "" if there is none.
 func (l *Lines) Find(mark int, text string) string {
 	for _, line := range l.Since(mark) {
 		if strings.Contains(line, text) {
@@ -77,7 +77,7 @@ func (l *Lines) Find(mark int, text string) string {
 	return ""
 }
 
-// Count gives the number of lines after a mark that contain the text.
+// Count returns the number of lines after mark that contain text.
 func (l *Lines) Count(mark int, text string) (n int) {
 	for _, line := range l.Since(mark) {
 		if strings.Contains(line, text) {
@@ -104,7 +104,7 @@ func (l *Lines) Wait(ctx context.Context, mark int, text string) (string, error)
 	}
 }
 
-// Tail gives the last n lines.
+// Tail returns the last n lines.
 func (l *Lines) Tail(n int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

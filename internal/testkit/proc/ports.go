@@ -10,10 +10,9 @@ import (
 	"syscall"
 )
 
-// Ports of tests lie below those that the kernel gives to outgoing connections
-// (from 32768 on). One of them would be taken while its node is down, by any client
-// of the machine; and whoever tries such a port again and again is connected to
-// itself in the end. A process has blocks of its own, as long as it lives.
+// Test ports lie below the kernel's ephemeral range, which starts at 32768. Any outgoing connection
+// could take an ephemeral port while its node is down, and a client that keeps dialing such a port
+// eventually connects to itself. Each process reserves blocks of ports until it exits.
 const (
 	firstPort = 12000
 	blockSize = 100
@@ -23,11 +22,11 @@ const (
 var ports struct {
 	sync.Mutex
 	next, end int
-	locks     []*os.File // keep the blocks
+	locks     []*os.File // lock files of the reserved blocks
 }
 
-// Ports gives n ports that are free and that no other test process is given. None
-// is given twice.
+// Ports returns n free ports. It never returns a port twice, or a port that another running test
+// process has reserved.
 func Ports(n int) ([]int, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -46,7 +45,7 @@ func Ports(n int) ([]int, error) {
 	return list, nil
 }
 
-// free reports whether nobody listens on a port, of whatever address.
+// free reports whether a port is unused on all local addresses.
 func free(port int) bool {
 	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
 	if err != nil {
@@ -55,8 +54,8 @@ func free(port int) bool {
 	return l.Close() == nil
 }
 
-// claimBlock takes a block of ports that no living process has. The kernel lets go
-// of the lock when this one ends.
+// claimBlock reserves a block of ports by locking its file. The kernel releases the lock when the
+// process exits.
 func claimBlock() error {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("quorate-ports-%d", os.Getuid()))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -80,5 +79,5 @@ func claimBlock() error {
 			return fmt.Errorf("lock %s: %w", f.Name(), err)
 		}
 	}
-	return fmt.Errorf("all ports for tests are taken: see %s", dir)
+	return fmt.Errorf("all test ports are reserved: see %s", dir)
 }

@@ -1,5 +1,5 @@
-// Package proc runs nodes of the real binary as processes for tests: started,
-// stopped, killed, paused and resumed by pid.
+// Package proc runs the quorate binary in child processes for tests. A test can start, stop, kill,
+// pause and resume each node.
 package proc
 
 import (
@@ -20,28 +20,28 @@ import (
 // A Node is one node of a cluster, running or not.
 type Node struct {
 	Name   string
-	Dir    string   // its data directory
+	Dir    string   // data directory
 	Stomp  string   // host:port of its STOMP connector
-	Link   string   // host:port of its links
-	Args   []string // how it is started
-	Prefix []string // a command to run it with, such as ip netns exec NAME
-	Binary string   // the program; empty: today's
+	Link   string   // host:port for replication connections
+	Args   []string // command-line arguments
+	Prefix []string // command prefix, such as "ip netns exec NAME"
+	Binary string   // path of the program; if empty, the current source is built
 	Log    *Lines
 
-	OpenWire string // host:port of its OpenWire connector; empty: it has none
-	AMQP     string // likewise
-	MQTT     string // likewise
+	OpenWire string // host:port of its OpenWire connector, or empty
+	AMQP     string // host:port of its AMQP connector, or empty
+	MQTT     string // host:port of its MQTT connector, or empty
 
-	Lab  bool        // started in the laboratory, where its disk and clock can be set
-	Fell func(error) // called when the process ends though nobody asked it to; may be nil
+	Lab  bool        // run the lab binary, which supports Disk, Clock and PowerCut
+	Fell func(error) // called when the process exits unexpectedly; may be nil
 
-	control controlConn // for orders
+	control controlConn // used by lab nodes only
 
 	mu            sync.Mutex
 	cmd           *exec.Cmd
 	done          chan struct{}
 	err           error
-	exitRequested bool // to end
+	exitRequested bool // SIGKILL or SIGTERM was sent
 
 	unbalanced error // the wrong balances that were found so far
 }
@@ -66,7 +66,7 @@ func (n *Node) Start() error {
 	}
 	argv := append(append(append([]string{}, n.Prefix...), bin), n.Args...)
 	cmd := exec.Command(argv[0], argv[1:]...)
-	// A node outlives no test process, however that ends.
+	// Kill the node when the test process exits for any reason.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	if n.Lab {
 		childEnd, err := n.control.connect(cmd, n.Dir)
@@ -84,7 +84,8 @@ func (n *Node) Start() error {
 	done := make(chan struct{})
 	started := make(chan error, 1)
 	go func() {
-		// Pdeathsig follows the thread: keep it for the life of the child.
+		// Pdeathsig fires when the forking thread exits, so keep the thread for the life of the
+		// child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
@@ -121,7 +122,7 @@ func (p prefixed) Write(b []byte) (int, error) {
 	return fmt.Fprintf(os.Stderr, "%s: %s", p.name, b)
 }
 
-// Running reports whether the process lives.
+// Running reports whether the process has been started and has not exited.
 func (n *Node) Running() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -136,7 +137,7 @@ func (n *Node) Running() bool {
 	}
 }
 
-// Pid gives the process, 0 when none runs.
+// Pid returns the process id, or 0 if the node is not running.
 func (n *Node) Pid() int {
 	if !n.Running() {
 		return 0
@@ -150,7 +151,7 @@ func (n *Node) signal(s syscall.Signal) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cmd == nil {
-		return fmt.Errorf("%s does not run", n.Name)
+		return fmt.Errorf("%s is not running", n.Name)
 	}
 	if s == syscall.SIGKILL || s == syscall.SIGTERM {
 		n.exitRequested = true
@@ -158,7 +159,7 @@ func (n *Node) signal(s syscall.Signal) error {
 	return n.cmd.Process.Signal(s)
 }
 
-// Kill ends the process as a crash does and waits for its end.
+// Kill sends SIGKILL to simulate a crash and waits for the process to exit.
 func (n *Node) Kill() error {
 	if err := n.signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -167,8 +168,8 @@ func (n *Node) Kill() error {
 	return nil
 }
 
-// Pause stops the process as a machine that hangs: at its return nothing of it
-// runs. Resume lets it go on.
+// Pause sends SIGSTOP to simulate a hung machine. It returns when all threads of the process have
+// stopped.
 func (n *Node) Pause() error {
 	if err := n.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -176,11 +177,11 @@ func (n *Node) Pause() error {
 	return waitStopped(n.Pid())
 }
 
-// Resume lets a paused process go on.
+// Resume continues a paused process.
 func (n *Node) Resume() error { return n.signal(syscall.SIGCONT) }
 
-// Stop asks the process to end in order, and waits. It first checks the message balances,
-// and a wrong one fails the test in its cleanup.
+// Stop sends SIGTERM and waits for the process to exit. It first checks the message balances. A
+// wrong balance fails the test during its cleanup.
 func (n *Node) Stop(ctx context.Context) error {
 	n.auditBalances(ctx)
 	if err := n.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -192,7 +193,7 @@ func (n *Node) Stop(ctx context.Context) error {
 		defer n.mu.Unlock()
 		return n.err
 	case <-ctx.Done():
-		return fmt.Errorf("%s does not stop: %w", n.Name, ctx.Err())
+		return fmt.Errorf("%s did not stop: %w", n.Name, ctx.Err())
 	}
 }
 
@@ -206,7 +207,7 @@ func (n *Node) Accepts() bool {
 	return true
 }
 
-// RSS gives the resident memory in bytes.
+// RSS returns the resident memory in bytes.
 func (n *Node) RSS() (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.Pid()))
 	if err != nil {
@@ -223,7 +224,7 @@ func (n *Node) RSS() (int64, error) {
 // the last lines of each log if the test failed.
 func Cleanup(t testing.TB, nodes []*Node) {
 	t.Cleanup(func() {
-		for _, n := range nodes { // before any node is killed: the master needs its quorum
+		for _, n := range nodes { // check before any node is killed, because the master needs its quorum
 			if err := n.finalBalances(); err != nil {
 				t.Error(err)
 			}
@@ -234,7 +235,7 @@ func Cleanup(t testing.TB, nodes []*Node) {
 				_ = n.Kill()
 			}
 			if t.Failed() && n.Log != nil {
-				t.Logf("--- the end of the log of %s\n%s", n.Name, n.Log.Tail(60))
+				t.Logf("--- last log lines of %s\n%s", n.Name, n.Log.Tail(60))
 			}
 		}
 	})

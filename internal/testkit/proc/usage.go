@@ -10,11 +10,11 @@ import (
 	"syscall"
 )
 
-// PeakRSS gives the most resident memory that the process ever had, in bytes,
-// as the kernel kept it.
+// PeakRSS returns the peak resident memory of the node's process in bytes, as reported by the
+// kernel.
 func (n *Node) PeakRSS() (int64, error) { return PeakRSS(n.Pid()) }
 
-// PeakRSS gives the most resident memory that a process ever had, in bytes.
+// PeakRSS returns the peak resident memory of a process in bytes.
 func PeakRSS(pid int) (int64, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -32,14 +32,14 @@ func PeakRSS(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d has no VmHWM", pid)
 }
 
-// DiskUsage gives the bytes that the node's data directory takes.
+// DiskUsage returns the disk space used by the node's data directory, in bytes.
 func (n *Node) DiskUsage() (int64, error) { return DiskUsage(n.Dir) }
 
-// ballast is the file that a node holds only to have room when its disk is full.
+// reserveFile is the file with which a node reserves space for use when its disk is full.
 const reserveFile = "BALLAST"
 
-// DiskUsage gives the bytes that a directory takes on its disk, a file with several
-// names counted once, and a node's ballast not at all. Files may come and go meanwhile.
+// DiskUsage returns the disk space used by a directory, in bytes. It counts hard-linked files once
+// and excludes a node's reserved space. Files may be created and removed during the call.
 func DiskUsage(dir string) (int64, error) {
 	var sum int64
 	seen := map[uint64]bool{}

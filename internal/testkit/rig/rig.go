@@ -1,6 +1,5 @@
-// Package rig runs outside of go test what is written for a testing.TB: the
-// testkit starts clusters for tests, and commands that a person watches start
-// the same ones.
+// Package rig runs code that needs a testing.TB outside of go test. Interactive commands use it to
+// start the same clusters as the tests.
 package rig
 
 import (
@@ -17,14 +16,15 @@ import (
 	"testing"
 )
 
-// ErrSkipped says that this machine lacks what the run needs.
+// ErrSkipped means that the run was skipped because the machine lacks a prerequisite.
 var ErrSkipped = errors.New("skipped")
 
-// Run calls f as a test is called: a Fatal ends it, and what was registered with
-// Cleanup runs afterwards, last first. Directories of TempDir are made in dir and
-// stay: they may be evidence. What is logged goes to out, a line each. The error
-// holds what f reported with Error and Fatal, nil if nothing; ErrSkipped and its
-// reason where f skipped.
+// Run calls f like a test function. Fatal ends f, and the functions registered with Cleanup then
+// run in reverse order. TempDir creates its directories in dir and keeps them for later inspection.
+// Log output goes to out, one line per call.
+//
+// The returned error contains the messages that f passed to Error and Fatal, and is nil if there
+// were none. If f skipped, the error wraps ErrSkipped and includes the reason.
 func Run(ctx context.Context, dir string, out io.Writer, f func(testing.TB)) error {
 	t := &tb{ctx: ctx, dir: dir, out: out}
 	t.guard(func() { f(t) })
@@ -37,8 +37,8 @@ func Run(ctx context.Context, dir string, out io.Writer, f func(testing.TB)) err
 	}
 }
 
-// tb stands in for what go test hands out. The embedded interface is nil: it is
-// there for the one method that only the package testing can write.
+// tb implements testing.TB. The embedded interface is nil. It only supplies the unexported method
+// that no other package can implement.
 type tb struct {
 	testing.TB
 	ctx context.Context
@@ -52,7 +52,7 @@ type tb struct {
 	dirs     int
 }
 
-// guard runs a part to its end, be it a Fatal in the middle or a panic.
+// guard runs part in a new goroutine and waits for it, so that Fatal or a panic ends only part.
 func (t *tb) guard(part func()) {
 	done := make(chan struct{})
 	go func() {
@@ -95,7 +95,7 @@ func (t *tb) fail(text string) {
 	fmt.Fprintln(t.out, text)
 }
 
-// The methods of testing.TB, which documents them.
+// The following methods are documented in testing.TB.
 
 func (t *tb) Context() context.Context  { return t.ctx }
 func (t *tb) Name() string              { return filepath.Base(t.dir) }
@@ -108,7 +108,7 @@ func (t *tb) Fatal(args ...any)         { t.fail(fmt.Sprint(args...)); runtime.G
 func (t *tb) Fatalf(f string, v ...any) { t.fail(fmt.Sprintf(f, v...)); runtime.Goexit() }
 func (t *tb) Skip(args ...any)          { t.skip(fmt.Sprint(args...)) }
 func (t *tb) Skipf(f string, v ...any)  { t.skip(fmt.Sprintf(f, v...)) }
-func (t *tb) SkipNow()                  { t.skip("not here") }
+func (t *tb) SkipNow()                  { t.skip("no reason given") }
 func (t *tb) Log(args ...any)           { t.log(fmt.Sprint(args...)) }
 func (t *tb) Logf(f string, v ...any)   { t.log(fmt.Sprintf(f, v...)) }
 

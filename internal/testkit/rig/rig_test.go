@@ -34,6 +34,6 @@ func TestRunSkips(t *testing.T) {
 	var out bytes.Buffer
 	err := Run(t.Context(), t.TempDir(), &out, func(t testing.TB) { t.Skip("no root") })
 	if !errors.Is(err, ErrSkipped) || !strings.Contains(err.Error(), "no root") {
-		t.Errorf("a skipped run gives %v", err)
+		t.Errorf("a skipped run returned %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package seed says where random tests begin, so that each can be repeated.
+// Package seed provides the seeds of randomized tests, so that a failure can be reproduced.
 package seed
 
 import (
@@ -14,7 +14,8 @@ const (
 	effort   = "QUORATE_EFFORT"
 )
 
-// Of gives the number in QUORATE_SEED, else a new one, and logs it.
+// Of returns the seed in QUORATE_SEED, or a random seed if the variable is not set. It logs the
+// seed.
 func Of(t testing.TB) uint64 {
 	t.Helper()
 	n := rand.Uint64N(1 << 40) // short enough to type
@@ -28,10 +29,10 @@ func Of(t testing.TB) uint64 {
 	return n
 }
 
-// Each runs f with so many seeds in a row, from Of on, until one fails. Each is a
-// test of its own that is called QUORATE_SEED=n; all that differs between the runs
-// has to come from n, so that a failure comes first when it is repeated with that.
-// For a long search QUORATE_EFFORT=k makes it k times as many seeds.
+// Each calls f with runs consecutive seeds, starting at Of(t), and stops at the first failure. Each
+// call is a subtest named QUORATE_SEED=n. All randomness in f must derive from n, so that setting
+// QUORATE_SEED=n reproduces a failure in the first subtest. QUORATE_EFFORT=k multiplies the number
+// of seeds by k for a longer search.
 func Each(t *testing.T, runs uint64, f func(t *testing.T, n uint64)) {
 	t.Helper()
 	first := Of(t)

@@ -8,11 +8,11 @@ import (
 func TestOf(t *testing.T) {
 	t.Setenv(variable, "18446744073709551615")
 	if n := Of(t); n != 1<<64-1 {
-		t.Errorf("%d is not the number in %s", n, variable)
+		t.Errorf("Of returned %d, want the value of %s", n, variable)
 	}
 	t.Setenv(variable, "")
 	if a, b := Of(t), Of(t); a == b {
-		t.Errorf("two new ones are both %d", a)
+		t.Errorf("two random seeds are both %d", a)
 	}
 }
 
@@ -22,7 +22,7 @@ func TestEach(t *testing.T) {
 	var names []string
 	Each(t, 1, func(t *testing.T, n uint64) {
 		if n != 7+uint64(len(names)) {
-			t.Errorf("%d after %v", n, names)
+			t.Errorf("unexpected seed %d after the subtests %v", n, names)
 		}
 		names = append(names, t.Name())
 	})

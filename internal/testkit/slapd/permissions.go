@@ -2,8 +2,9 @@ package slapd
 
 import "strings"
 
-// Permissions returns a directory with two groups, a user, and permissions as ActiveMQ reads them.
-// Each line has a place below ou=mq,dc=x and its members, with semicolons between:
+// Permissions returns LDIF with two groups, a user, and permission entries in the layout that
+// ActiveMQ expects. Each input line has a DN relative to ou=mq,dc=x, a colon, and the entry's
+// members separated by semicolons:
 //
 //	cn=read,cn=orders.$,ou=queue: cn=staff,ou=groups,dc=x
 func Permissions(lines string) string {

@@ -1,4 +1,4 @@
-// Package slapd runs OpenLDAP's server for tests.
+// Package slapd runs an OpenLDAP server for tests.
 package slapd
 
 import (
@@ -16,22 +16,23 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A Server has what is below dc=x. cn=root,dc=x with the password "secret" may see and change all of
-// it, others may log in.
+// A Server is an LDAP server for the suffix dc=x. The user cn=root,dc=x with the password "secret"
+// can read and modify all entries. Other users can only bind.
 type Server struct {
 	Address string // host:port
 	dir     string
 	process *exec.Cmd
 }
 
-// own is the key and the certificate of all servers: a process reads once which certificates it trusts.
+// serverPEM is the key and certificate that all servers share, because a process loads its trusted
+// certificates only once.
 var (
 	once      sync.Once
 	serverPEM []byte
 )
 
-// New starts a server with entries, as LDIF. This process trusts its certificate. The test is skipped where
-// slapd is not installed.
+// New starts a server with the given LDIF entries and makes this process trust its certificate. It
+// skips the test if slapd is not installed.
 func New(t *testing.T, entries string) *Server {
 	t.Helper()
 	for _, name := range []string{"slapd", "slapadd"} {
@@ -75,7 +76,7 @@ access to * by dn.exact=cn=root,dc=x read by * none
 	return s
 }
 
-// Start starts it again after Stop, and waits until it answers.
+// Start starts the server again after Stop and waits until it accepts connections.
 func (s *Server) Start(t *testing.T) {
 	t.Helper()
 	s.process = exec.Command("/usr/sbin/slapd", "-f", s.dir+"/slapd.conf", "-h", "ldap://"+s.Address, "-d", "0")
@@ -89,12 +90,12 @@ func (s *Server) Start(t *testing.T) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatal("slapd does not start")
+			t.Fatal("slapd did not start within two minutes")
 		}
 	}
 }
 
-// Stop kills it.
+// Stop kills the server.
 func (s *Server) Stop() {
 	_ = s.process.Process.Kill()
 	_ = s.process.Wait()

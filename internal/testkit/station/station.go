@@ -1,5 +1,6 @@
-// Package station is a node for tests of what is served on the console's port: a broker over a store in
-// memory, with a status that the test says, and a list of the changes that it was told of.
+// Package station provides a fake node for testing the handlers on the console port. The node has a
+// real broker with an in-memory store, reports a status that the test controls, and records
+// management changes.
 package station
 
 import (
@@ -19,7 +20,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Station is the node.
+// A Station is a fake node that implements model.Node.
 type Station struct {
 	*solo.Node
 	Model *model.Model
@@ -39,28 +40,28 @@ func New(t testing.TB, cfg broker.Config) *Station {
 	return s
 }
 
-// Demote makes it a slave, as far as its console knows.
+// Demote makes the node appear as a slave to the console.
 func (s *Station) Demote() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.slave = true
 }
 
-// Changes returns what has been changed, or was to be.
+// Changes returns the management changes that were made or attempted.
 func (s *Station) Changes() []console.Change {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.mu.changes)
 }
 
-// As puts a user before a handler, as if the user had logged in.
+// As wraps a handler so that every request is authenticated as u.
 func (s *Station) As(u model.User, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(w, r.WithContext(s.Model.With(u).Into(r.Context())))
 	})
 }
 
-// Send sends a persistent text to a queue.
+// Send sends a persistent text message to a queue.
 func (s *Station) Send(t testing.TB, queue, text string) {
 	t.Helper()
 	_, err := s.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Queue, Name: queue}, Format: message.Text, Body: []byte(text),

@@ -1,4 +1,4 @@
-// Package stuck has the ways in which a queue comes to stand still, for tests of who finds out why.
+// Package stuck creates stalled queues for the tests of the code that diagnoses them.
 package stuck
 
 import (
@@ -12,21 +12,21 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Queue is one that is to stand still.
+// A Queue is a queue that a test stalls.
 type Queue struct {
 	testing.TB
 	*station.Station
 	Name string
 }
 
-// A Way is one to stop a queue that has two messages.
+// A Way is one method of stalling a queue that holds two messages.
 type Way struct {
-	Code  string // of the reason, as the console has it
-	Group string // of the messages
+	Code  string // reason code that the console is expected to report
+	Group string // message group of the two messages
 	Stop  func(*Queue)
 }
 
-// Ways are all that clients and operators have.
+// Ways lists all methods by which clients and operators can stall a queue.
 var Ways = []Way{
 	{Code: "paused", Stop: func(q *Queue) {
 		q.must(q.Broker.Pause(q.Context(), q.Name))
@@ -68,7 +68,7 @@ var Ways = []Way{
 	}},
 }
 
-// Stop sends two messages to the queue, and stops it.
+// Stop sends two messages to the queue and stalls it with w.
 func (q *Queue) Stop(w *Way) {
 	q.Helper()
 	for i := range 2 {
@@ -99,7 +99,7 @@ func (q *Queue) log(fill func(*store.Batch)) {
 	q.must(<-done)
 }
 
-// A Client keeps what it gets. It goes when it is told to.
+// A Client collects its deliveries in Got. It closes its connection when the broker asks it to.
 type Client struct {
 	Conn *broker.Conn
 	Got  chan *broker.Delivery
@@ -124,7 +124,7 @@ func (q *Queue) Connect(id string) *Client {
 	return c
 }
 
-// Subscribe has a client consume from the queue.
+// Subscribe subscribes a client to the queue.
 func (q *Queue) Subscribe(c *Client, spec broker.Spec) *broker.Subscription {
 	q.Helper()
 	spec.Destination = q.destination()

@@ -1,4 +1,4 @@
-// Package window is the console in a real browser, for tests that work with it as a person does.
+// Package window drives the web console in a real browser for end-to-end tests.
 package window
 
 import (
@@ -15,18 +15,19 @@ import (
 
 const timeout = 2 * time.Minute
 
-// A Window is a page of a browser. What it looks for may take its time to appear.
+// A Window is a browser page. Its methods wait up to two minutes for an element to appear.
 type Window struct {
 	t   *testing.T
 	ctx context.Context
 }
 
-// Open starts a browser, which ends with the test. Without one the test is skipped.
+// Open starts a browser that exits when the test ends. It skips the test if no browser is
+// available.
 func Open(ctx context.Context, t *testing.T) *Window {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("there is no browser: make deps installs chromium")
+		t.Skip("chromium is not installed: run make deps")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WSURLReadTimeout(timeout))
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
@@ -39,23 +40,24 @@ func Open(ctx context.Context, t *testing.T) *Window {
 	return &Window{t, ctx}
 }
 
-// Do has the browser do something.
+// Do runs browser actions. If one fails, Do fails the test and logs the text of the page.
 func (w *Window) Do(actions ...chromedp.Action) {
 	w.t.Helper()
 	if err := chromedp.Run(w.ctx, actions...); err != nil {
 		var pageText string
 		_ = chromedp.Run(w.ctx, chromedp.Evaluate(`document.body.innerText`, &pageText))
-		w.t.Fatalf("%v; the page says:\n%s", err, pageText)
+		w.t.Fatalf("%v; page text:\n%s", err, pageText)
 	}
 }
 
-// Visit opens a view of a console, as admin.
+// Visit opens a view of the console at address as the user admin.
 func (w *Window) Visit(address, view string) {
 	w.t.Helper()
 	w.Do(chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@"+address+"/admin/"+view))
 }
 
-// Until waits for a condition of JavaScript.
+// Until waits until a JavaScript expression is true. condition is a format string, and args are
+// inserted as quoted strings.
 func (w *Window) Until(condition string, args ...any) {
 	w.t.Helper()
 	quoted := make([]any, len(args))
@@ -65,38 +67,39 @@ func (w *Window) Until(condition string, args ...any) {
 	w.Do(chromedp.Poll(fmt.Sprintf(condition, quoted...), nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(timeout)))
 }
 
-// See waits until an element has a text in it, in whatever capitals.
+// See waits until an element that matches selector contains text, ignoring case.
 func (w *Window) See(selector, text string) {
 	w.t.Helper()
 	w.Until(`[...document.querySelectorAll(%s)].some(e => e.textContent.toLowerCase().includes(%s))`, selector, strings.ToLower(text))
 }
 
-// Absent waits until there is no such element.
+// Absent waits until no element matches selector.
 func (w *Window) Absent(selector string) {
 	w.t.Helper()
 	w.Until(`!document.querySelector(%s)`, selector)
 }
 
-// Click clicks the first element of a kind when it is there.
+// Click waits for an element that matches selector and clicks the first match.
 func (w *Window) Click(selector string) {
 	w.t.Helper()
 	w.Until(`(e => e && (e.click(), true))(document.querySelector(%s))`, selector)
 }
 
-// Press presses the button with a text.
+// Press waits for an enabled button with the given label and clicks it.
 func (w *Window) Press(label string) {
 	w.t.Helper()
 	w.Until(`(e => e && (e.click(), true))([...document.querySelectorAll("main button:enabled")].find(e => e.textContent === %s))`, label)
 }
 
-// Enter fills a field of a dialog in, and says yes.
+// Enter fills in a field of a dialog and confirms the dialog.
 func (w *Window) Enter(field, text string) {
 	w.t.Helper()
 	w.Until(`(e => e && (e.value = %s, true))(document.querySelector("dialog [name=" + %s + "]"))`, text, field)
 	w.Confirm()
 }
 
-// Confirm says yes to the first dialog, and waits until it has gone: another one may follow at once.
+// Confirm confirms the first dialog and waits until that dialog is removed. Another dialog may open
+// immediately afterwards.
 func (w *Window) Confirm() {
 	w.t.Helper()
 	w.Until(`(e => e && (window.answered = e, e.querySelector("button[value=yes]").click(), true))(document.querySelector("dialog"))`)

@@ -18,8 +18,9 @@ import (
 	codec "github.com/quorate/quorate/amqp/wire"
 )
 
-// DialAMQP is Dial for an AMQP port, as DialOpenWire is for one of OpenWire. Messages go over a link to the anonymous
-// relay, and each subscription is a link of its own. An ERROR does not end such a connection, and names its request.
+// DialAMQP is like DialOpenWire for an AMQP port. Messages are sent over a link to the anonymous
+// relay, and each subscription has its own link. An ERROR frame does not close the connection, and
+// its receipt-id header identifies the failed request.
 func DialAMQP(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
@@ -43,38 +44,39 @@ const (
 	firstSubscription
 )
 
-// linked is a connection on which one side speaks STOMP and the other AMQP. Write takes whole frames.
+// An amqpAdapter translates between the test's STOMP frames and an AMQP connection. Write must be
+// called with complete frames.
 type amqpAdapter struct {
 	net.Conn
 	r        *codec.Reader
-	name     string        // what the ids of its messages begin with
-	readable chan struct{} // something was added to inbox, or failed was set
-	declared chan []byte   // the id of a transaction that Write waits for
+	name     string        // prefix of the message ids
+	readable chan struct{} // signalled when inbox grows or failed is set
+	declared chan []byte   // carries the id of a new transaction to Write
 	once     sync.Once
 	closed   chan struct{}
 	workers  sync.WaitGroup
 
 	mu       sync.Mutex
-	inbox    []byte // frames that were not read yet
+	inbox    []byte // translated frames that have not been read yet
 	failed   error
 	deadline time.Time
-	sent     uint32            // deliveries
-	received uint32            // transfers
-	receipts map[uint32]string // of deliveries that were sent, and have no outcome
-	acks     map[uint32]string // of deliveries that were acknowledged, likewise
+	sent     uint32            // number of deliveries sent
+	received uint32            // number of transfer frames received
+	receipts map[uint32]string // receipt ids of sends that await an outcome, by delivery id
+	acks     map[uint32]string // receipt ids of acknowledgements that await settlement, by delivery id
 	txs      map[string][]byte
 	subs     map[uint32]*subscriber // by handle
 }
 
-// A subscriber is a link that messages come over.
+// A subscriber is a receiving link.
 type subscriber struct {
 	handle, prefetch uint32
 	id, mode, from   string
-	opened, closed   string   // receipts for its begin and its end
-	deliveryCount    uint32   // messages
-	unacked          []uint32 // deliveries that are not acknowledged
-	partial          []byte   // of a message whose end has not come
-	current          uint32   // its delivery
+	opened, closed   string   // receipt ids of the SUBSCRIBE and the UNSUBSCRIBE
+	deliveryCount    uint32   // number of messages received
+	unacked          []uint32 // ids of the unacknowledged deliveries
+	partial          []byte   // payload so far of a message that spans several transfers
+	current          uint32   // delivery id of that message
 }
 
 func (t *amqpAdapter) login(headers map[string]string) error {
@@ -84,7 +86,7 @@ func (t *amqpAdapter) login(headers map[string]string) error {
 		return err
 	}
 	if h, err := t.r.Protocol(); err != nil || h != codec.ProtocolSASL {
-		return fmt.Errorf("the broker begins with %q: %w", h, err)
+		return fmt.Errorf("read the SASL protocol header: got %q: %w", h, err)
 	}
 	for {
 		f, err := t.r.Read()
@@ -92,7 +94,7 @@ func (t *amqpAdapter) login(headers map[string]string) error {
 			return err
 		}
 		if o, ok := f.Body.(*codec.Outcome); ok && o.Code != codec.SASLOK {
-			return fmt.Errorf("the login is refused with code %d", o.Code)
+			return fmt.Errorf("the broker rejected the login with SASL code %d", o.Code)
 		} else if ok {
 			break
 		}
@@ -109,17 +111,17 @@ func (t *amqpAdapter) login(headers map[string]string) error {
 		return err
 	}
 	if h, err := t.r.Protocol(); err != nil || h != codec.ProtocolAMQP {
-		return fmt.Errorf("the broker goes on with %q: %w", h, err)
+		return fmt.Errorf("read the AMQP protocol header: got %q: %w", h, err)
 	}
 	t.r.SetLimit(1 << 30)
-	for credits := 0; credits < 2; { // for both links
+	for credits := 0; credits < 2; { // wait for credit on both links
 		f, err := t.r.Read()
 		if err != nil {
 			return err
 		}
 		switch b := f.Body.(type) {
 		case *codec.Close:
-			return fmt.Errorf("the broker closes the connection: %w", b.Error)
+			return fmt.Errorf("the broker closed the connection: %w", b.Error)
 		case *codec.Flow:
 			credits++
 		}
@@ -127,9 +129,9 @@ func (t *amqpAdapter) login(headers map[string]string) error {
 	return nil
 }
 
-const window = 1<<31 - 1 // transfers
+const window = 1<<31 - 1 // session window, in transfer frames
 
-// live shows the broker that this side is there.
+// keepAlive sends empty frames until the connection is closed.
 func (t *amqpAdapter) keepAlive() {
 	tick := time.NewTicker(5 * time.Second)
 	defer tick.Stop()
@@ -148,7 +150,7 @@ func (t *amqpAdapter) keepAlive() {
 	}
 }
 
-// Close breaks the connection.
+// Close closes the socket without an AMQP Close frame.
 func (t *amqpAdapter) Close() error {
 	err := t.Conn.Close()
 	t.once.Do(func() { close(t.closed) })
@@ -156,7 +158,7 @@ func (t *amqpAdapter) Close() error {
 	return err
 }
 
-// SetReadDeadline is about what Read waits for.
+// SetReadDeadline sets the deadline for Read. It does not affect the underlying socket.
 func (t *amqpAdapter) SetReadDeadline(at time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -164,7 +166,7 @@ func (t *amqpAdapter) SetReadDeadline(at time.Time) error {
 	return nil
 }
 
-// Read returns the bytes of what the broker says.
+// Read returns the broker's frames, translated to STOMP.
 func (t *amqpAdapter) Read(b []byte) (int, error) {
 	for {
 		t.mu.Lock()
@@ -189,7 +191,7 @@ func (t *amqpAdapter) Read(b []byte) (int, error) {
 	}
 }
 
-// read translates what comes until the connection ends.
+// read translates incoming frames until the connection ends.
 func (t *amqpAdapter) read() {
 	for {
 		f, err := t.r.Read()
@@ -214,7 +216,7 @@ func (t *amqpAdapter) read() {
 	}
 }
 
-// frame returns what STOMP has for a frame of the broker.
+// frame translates an AMQP frame from the broker to STOMP.
 func (t *amqpAdapter) frame(f *codec.Frame) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -240,12 +242,12 @@ func (t *amqpAdapter) frame(f *codec.Frame) ([]byte, error) {
 	case *codec.End:
 		return nil, fmt.Errorf("the session has ended: %v", b.Error)
 	case *codec.Close:
-		return nil, fmt.Errorf("the broker closes the connection: %v", b.Error)
+		return nil, fmt.Errorf("the broker closed the connection: %v", b.Error)
 	}
-	return []byte{'\n'}, nil // a sign of life
+	return []byte{'\n'}, nil // a STOMP heart-beat
 }
 
-// outcome tells what became of messages and acknowledgements. mu is held.
+// outcome translates a disposition to RECEIPT or ERROR frames. The caller must hold t.mu.
 func (t *amqpAdapter) outcome(d *codec.Disposition) []byte {
 	waiting := t.receipts
 	if d.Role == codec.RoleSender {
@@ -253,7 +255,7 @@ func (t *amqpAdapter) outcome(d *codec.Disposition) []byte {
 	}
 	frames := []byte{'\n'}
 	if _, open := d.State.(*codec.TransactionalState); open && d.Role == codec.RoleSender {
-		return frames // what a transaction has may be acknowledged again after its end, and only that has a receipt
+		return frames // the message may be acknowledged again after the transaction ends, and only that ACK has a receipt
 	}
 	for id := d.First; id != d.Last.Or(d.First)+1; id++ {
 		receipt, wanted := waiting[id]
@@ -272,12 +274,13 @@ func (t *amqpAdapter) outcome(d *codec.Disposition) []byte {
 	return frames
 }
 
-// transfer collects the parts of a message. mu is held.
+// transfer reassembles a message and returns its MESSAGE frame when it is complete. The caller must
+// hold t.mu.
 func (t *amqpAdapter) transfer(b *codec.Transfer, payload []byte) ([]byte, error) {
 	t.received++
 	s := t.subs[b.Handle]
 	if s == nil {
-		return nil, fmt.Errorf("a message on link %d, which does not exist", b.Handle)
+		return nil, fmt.Errorf("received a message on unknown link %d", b.Handle)
 	}
 	if s.partial == nil {
 		s.current = b.DeliveryID.Value
@@ -325,7 +328,8 @@ func bodyOf(m *codec.Message) []byte {
 	return []byte{}
 }
 
-// settle says the same of the first n deliveries that a subscriber has, and lets as many more come. mu is held.
+// settle sends the disposition d for a subscriber's first n unacknowledged deliveries and renews
+// the link's credit. The caller must hold t.mu.
 func (t *amqpAdapter) settle(s *subscriber, n int, d *codec.Disposition) error {
 	var b []byte
 	for _, id := range s.unacked[:n] {
@@ -338,13 +342,13 @@ func (t *amqpAdapter) settle(s *subscriber, n int, d *codec.Disposition) error {
 	return err
 }
 
-// credit lets a subscriber have its prefetch. mu is held.
+// credit returns a Flow frame that fills up the subscriber's prefetch. The caller must hold t.mu.
 func (t *amqpAdapter) credit(s *subscriber) *codec.Flow {
 	return &codec.Flow{NextIncomingID: codec.Some(t.received + 1), IncomingWindow: window, OutgoingWindow: window, NextOutgoingID: t.sent, Handle: codec.Some(s.handle),
 		DeliveryCount: codec.Some(s.deliveryCount), LinkCredit: codec.Some(s.prefetch - min(uint32(len(s.unacked)), s.prefetch))}
 }
 
-// Write takes the frames of a client.
+// Write translates complete STOMP frames to AMQP and sends them.
 func (t *amqpAdapter) Write(b []byte) (int, error) {
 	frames := &Conn{r: bufio.NewReader(bytes.NewReader(b))}
 	for {
@@ -384,7 +388,7 @@ func (t *amqpAdapter) sendFrame(f *Frame) error {
 	case "UNSUBSCRIBE":
 		s := t.subscriber(h["id"])
 		if s == nil {
-			return fmt.Errorf("there is no subscription %q", h["id"])
+			return fmt.Errorf("unknown subscription %q", h["id"])
 		}
 		s.closed = h["receipt"]
 		_, err := t.Conn.Write(codec.AppendFrame(nil, 0, &codec.Detach{Handle: s.handle, Closed: h["activemq.subscriptionName"] != ""}, nil))
@@ -392,10 +396,10 @@ func (t *amqpAdapter) sendFrame(f *Frame) error {
 	case "ACK", "NACK":
 		return t.acknowledge(f)
 	}
-	return fmt.Errorf("%s has no translation", f.Command)
+	return fmt.Errorf("cannot translate the command %s to AMQP", f.Command)
 }
 
-// send transfers a message. mu is held.
+// send transfers a message. The caller must hold t.mu.
 func (t *amqpAdapter) send(link uint32, message []byte, receipt string, state codec.State) error {
 	id := t.sent
 	t.sent++
@@ -407,12 +411,13 @@ func (t *amqpAdapter) send(link uint32, message []byte, receipt string, state co
 	return err
 }
 
-// order sends a message to the coordinator. mu is held.
+// sendToCoordinator sends a message to the transaction coordinator. The caller must hold t.mu.
 func (t *amqpAdapter) sendToCoordinator(v codec.Composite, receipt string) error {
 	return t.send(coordinatorLink, codec.AppendMessage(nil, &codec.Message{Body: codec.Value{Value: v}}), receipt, nil)
 }
 
-// begin waits for the id of a transaction. mu is held, but while it waits.
+// begin declares a transaction and waits for its id. The caller must hold t.mu, which begin
+// releases while it waits.
 func (t *amqpAdapter) begin(h map[string]string) error {
 	if err := t.sendToCoordinator(&codec.Declare{}, ""); err != nil {
 		return err
@@ -427,7 +432,8 @@ func (t *amqpAdapter) begin(h map[string]string) error {
 	return nil
 }
 
-// within returns a state, within a transaction if there is one of that name. mu is held.
+// withTransaction wraps state in the named transaction, if that transaction exists. The caller must
+// hold t.mu.
 func (t *amqpAdapter) withTransaction(transaction string, state codec.State) codec.State {
 	if id, ok := t.txs[transaction]; ok {
 		return &codec.TransactionalState{TxnID: id, Outcome: state}
@@ -435,11 +441,11 @@ func (t *amqpAdapter) withTransaction(transaction string, state codec.State) cod
 	return state
 }
 
-// address returns what AMQP calls a destination: /queue/a is queue://a.
+// address converts a STOMP destination to an AMQP address: /queue/a becomes queue://a.
 func address(name string) (string, error) {
 	kind, rest, ok := strings.Cut(strings.TrimPrefix(name, "/"), "/")
 	if !ok || kind != "queue" && kind != "topic" {
-		return "", fmt.Errorf("destination %q has no translation", name)
+		return "", fmt.Errorf("destination %q must start with /queue/ or /topic/", name)
 	}
 	return kind + "://" + rest, nil
 }
@@ -489,7 +495,7 @@ func (t *amqpAdapter) subscriber(id string) *subscriber {
 	return nil
 }
 
-// subscribe attaches a link. mu is held.
+// subscribe attaches a receiving link. The caller must hold t.mu.
 func (t *amqpAdapter) subscribe(h map[string]string) error {
 	from, err := address(h["destination"])
 	if err != nil {
@@ -497,7 +503,7 @@ func (t *amqpAdapter) subscribe(h map[string]string) error {
 	}
 	prefetch, err := strconv.ParseUint(h["activemq.prefetchSize"], 10, 31)
 	if err != nil {
-		return fmt.Errorf("a subscription without a prefetch: %w", err)
+		return fmt.Errorf("SUBSCRIBE requires a valid activemq.prefetchSize header: %w", err)
 	}
 	s := &subscriber{handle: firstSubscription + uint32(len(t.subs)), prefetch: uint32(prefetch), id: h["id"], mode: h["ack"], from: h["destination"], opened: h["receipt"]}
 	t.subs[s.handle] = s
@@ -505,7 +511,7 @@ func (t *amqpAdapter) subscribe(h map[string]string) error {
 		from += "?consumer.exclusive=true"
 	}
 	source := &codec.Source{Address: codec.Some(from)}
-	if h["selector"] != "" { // all properties are text
+	if h["selector"] != "" { // all properties are sent as strings, so the selector must convert them
 		source.Filter = codec.Map{{Key: codec.Symbol("selector"), Value: codec.Described{Descriptor: codec.Symbol("apache.org:selector-filter:string"), Value: "convert_string_expressions:" + h["selector"]}}}
 	}
 	name := "from " + from + " as " + s.id
@@ -517,8 +523,9 @@ func (t *amqpAdapter) subscribe(h map[string]string) error {
 	return err
 }
 
-// acknowledge translates ACK and NACK. In mode "client" an ACK is for all before it, too. What is acknowledged in a
-// transaction stays with this side until that ends. mu is held.
+// acknowledge translates ACK and NACK. In mode "client" an ACK is cumulative. A delivery that is
+// acknowledged in a transaction stays unsettled until the transaction ends. The caller must hold
+// t.mu.
 func (t *amqpAdapter) acknowledge(f *Frame) error {
 	n, err := strconv.ParseUint(f.Headers["id"], 10, 32)
 	if err != nil {
@@ -548,7 +555,7 @@ func (t *amqpAdapter) acknowledge(f *Frame) error {
 			return err
 		}
 	}
-	d.Role, d.First = codec.RoleReceiver, id // again, after its transaction was rolled back
+	d.Role, d.First = codec.RoleReceiver, id // a second acknowledgement, after the first was rolled back
 	_, err = t.Conn.Write(codec.AppendFrame(nil, 0, d, nil))
 	return err
 }

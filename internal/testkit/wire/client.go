@@ -9,15 +9,14 @@ import (
 	"time"
 )
 
-// A Refusal is an ERROR frame.
+// A Refusal is an ERROR frame from the broker.
 type Refusal struct{ Message, Detail string }
 
-// Error gives both parts in one line.
+// Error returns the message and the detail, separated by a space.
 func (r *Refusal) Error() string { return r.Message + " " + r.Detail }
 
-// A Client sorts what comes on a connection, so that a test waits for one thing
-// after the other: messages by subscription, receipts by name. Its methods may
-// be called by any goroutine.
+// A Client reads a connection in the background and sorts the frames: messages by subscription and
+// receipts by id. A test can therefore wait for them in any order. It is safe for concurrent use.
 type Client struct {
 	conn  *Conn
 	write sync.Mutex
@@ -26,16 +25,16 @@ type Client struct {
 	messages map[string][]*Frame
 	receipts map[string]bool
 	numbers  int
-	err      error // why the connection ended: a *Refusal if the broker said why
+	err      error // why the connection ended; a *Refusal if the broker sent an ERROR frame
 	changed  chan struct{}
 }
 
 const (
 	clientIdleTimeout = time.Minute      // how long a Client waits for a heart-beat
-	loginTimeout      = 30 * time.Second // and for its login
+	loginTimeout      = 30 * time.Second // how long a Client waits for its login to complete
 )
 
-// DialClient connects and logs in, with further headers of CONNECT.
+// DialClient connects and logs in. The headers are added to the CONNECT frame.
 func DialClient(addr string, headers ...string) (*Client, error) {
 	conn, err := Dial(addr, loginTimeout, headers...)
 	if err != nil {
@@ -47,7 +46,7 @@ func DialClient(addr string, headers ...string) (*Client, error) {
 	return c, nil
 }
 
-// read ends with the connection.
+// read sorts incoming frames until the connection ends.
 func (c *Client) read() {
 	for {
 		f, err := c.conn.Read()
@@ -74,7 +73,7 @@ func (c *Client) read() {
 	}
 }
 
-// Post sends a frame and waits for nothing.
+// Post sends a frame without waiting for a receipt.
 func (c *Client) Post(command string, body []byte, headers ...string) error {
 	c.write.Lock()
 	defer c.write.Unlock()
@@ -97,11 +96,11 @@ func (c *Client) Do(ctx context.Context, command string, body []byte, headers ..
 	return nil
 }
 
-// Next gives the next message of a subscription.
+// Next waits for the next message of a subscription and returns it.
 func (c *Client) Next(ctx context.Context, subscription string) (*Frame, error) {
 	err := c.wait(ctx, func() bool { return len(c.messages[subscription]) > 0 })
 	if err != nil {
-		return nil, fmt.Errorf("a message of %s: %w", subscription, err)
+		return nil, fmt.Errorf("wait for a message on subscription %s: %w", subscription, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,21 +109,22 @@ func (c *Client) Next(ctx context.Context, subscription string) (*Frame, error) 
 	return f, nil
 }
 
-// Waiting gives how many messages of a subscription came that nobody took.
+// Waiting returns the number of messages of a subscription that have arrived and that Next has not
+// returned yet.
 func (c *Client) Waiting(subscription string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.messages[subscription])
 }
 
-// Err tells why the connection ended, nil while it lives.
+// Err returns the reason why the connection ended, or nil if it is open.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// Ended waits until the broker ends the connection and tells why.
+// Ended waits until the connection ends and returns the reason. It returns nil if ctx ends first.
 func (c *Client) Ended(ctx context.Context) error {
 	err := c.wait(ctx, func() bool { return false })
 	if ctx.Err() != nil {
@@ -133,8 +133,7 @@ func (c *Client) Ended(ctx context.Context) error {
 	return err
 }
 
-// Until waits until a test's own condition holds; it is asked again whenever
-// something came.
+// Until waits until holds returns true. It calls holds again after every incoming frame.
 func (c *Client) Until(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()
@@ -154,7 +153,7 @@ func (c *Client) Until(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// wait waits for something that is seen under mu.
+// wait is like Until but calls happened with c.mu held.
 func (c *Client) wait(ctx context.Context, happened func() bool) error {
 	return c.Until(ctx, func() bool {
 		c.mu.Lock()
@@ -163,12 +162,13 @@ func (c *Client) wait(ctx context.Context, happened func() bool) error {
 	})
 }
 
-// Leave says goodbye before it closes the connection: the broker has back what the client was
-// given, and serves it no more.
+// Leave disconnects cleanly. When it returns, the broker has taken back the client's unacknowledged
+// messages and has stopped delivering to it.
 func (c *Client) Leave(ctx context.Context) {
-	_ = c.Do(ctx, "DISCONNECT", nil) // or the connection has ended already
+	_ = c.Do(ctx, "DISCONNECT", nil) // fails if the connection has already ended
 	c.Close()
 }
 
-// Close breaks the connection as a client does that is gone. The broker notices it later.
+// Close closes the socket without a DISCONNECT, like a client that crashed. The broker detects this
+// asynchronously.
 func (c *Client) Close() { c.conn.Close() }

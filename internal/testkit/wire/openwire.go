@@ -17,12 +17,13 @@ import (
 	codec "github.com/quorate/quorate/openwire/wire"
 )
 
-// DialOpenWire is Dial for an OpenWire port. What is written and read are the same frames,
-// so that a test can use either protocol; a translation turns them into commands and back.
-// Commands are encoded by the product's codec, which is tested with what ActiveMQ's own
-// clients and brokers have said to each other.
+// DialOpenWire is like Dial for an OpenWire port. The caller still reads and writes STOMP frames,
+// so a test can use either protocol. An adapter translates the frames to and from OpenWire
+// commands. It uses Quorate's OpenWire codec, which is tested against recorded traffic between
+// ActiveMQ's clients and brokers.
 //
-// An ERROR does not end such a connection, and names its request.
+// An ERROR frame does not close the connection, and its receipt-id header identifies the failed
+// request.
 func DialOpenWire(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
@@ -38,43 +39,43 @@ func DialOpenWire(addr string, timeout time.Duration, headers ...string) (*Conn,
 	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeout}, nil
 }
 
-// A translation is a connection on which one side speaks STOMP and the other OpenWire. Write
-// takes whole frames.
+// An openWireAdapter translates between the test's STOMP frames and an OpenWire connection. Write
+// must be called with complete frames.
 type openWireAdapter struct {
 	net.Conn
 	r       *codec.Reader
-	id      string // of the connection
-	unread  []byte // of the last frame, not read yet
+	id      string // connection id
+	unread  []byte // rest of the last translated frame
 	once    sync.Once
 	closed  chan struct{}
 	workers sync.WaitGroup
 
 	mu        sync.Mutex
 	e         *codec.Encoder
-	client    string // its id
+	client    string // client id
 	commands  int32
 	messages  int64
-	receipts  map[int32]string // of commands without an answer
+	receipts  map[int32]string // receipt ids of the commands that await a response, by command id
 	txs       map[string]int64
 	consumers map[string]*consumer
-	acks      map[string]*ack // the last ones
+	acks      map[string]*ack // the most recent deliveries, by ack header
 	delivered int
 }
 
-// A consumer is a subscription; mode is its ack header.
+// A consumer is a subscription. mode is the ack header of its SUBSCRIBE frame.
 type consumer struct {
 	id   *codec.ConsumerID
 	mode string
 }
 
-// An ack is what an ACK frame refers to.
+// An ack identifies the delivery that an ACK frame refers to.
 type ack struct {
 	consumer *consumer
 	to       *codec.Destination
 	message  *codec.MessageID
 }
 
-// remembered is how many deliveries an ACK may refer to.
+// maxAcks is the number of recent deliveries that an ACK can refer to.
 const maxAcks = 10_000
 
 func pairs(headers []string) map[string]string {
@@ -87,7 +88,7 @@ func pairs(headers []string) map[string]string {
 	return m
 }
 
-// login agrees on the format and begins a session with a producer.
+// login negotiates the wire format, logs in, and creates a session and a producer.
 func (t *openWireAdapter) login(headers map[string]string) error {
 	local := codec.Options{Version: codec.Newest, Tight: true, Cache: true, CacheSize: 1024, MaxFrameSize: math.MaxInt64,
 		MaxInactivityDuration: idleTimeout.Milliseconds(), MaxInactivityDurationInitialDelay: 10_000}
@@ -104,7 +105,7 @@ func (t *openWireAdapter) login(headers map[string]string) error {
 	}
 	answer, ok := d.(*codec.WireFormatInfo)
 	if !ok {
-		return fmt.Errorf("%v instead of WireFormatInfo", d.Type())
+		return fmt.Errorf("received %v, want WireFormatInfo", d.Type())
 	}
 	remote, err := answer.Options()
 	if err != nil {
@@ -137,14 +138,14 @@ func (t *openWireAdapter) producer() *codec.ProducerID {
 	return &codec.ProducerID{ConnectionID: t.id, SessionID: 1, Value: 1}
 }
 
-// say encodes and writes commands at once.
+// send encodes commands and sends them in one write.
 func (t *openWireAdapter) send(all ...codec.Data) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.write(all)
 }
 
-// write is say for who holds mu.
+// write is like send, but the caller must hold t.mu.
 func (t *openWireAdapter) write(all []codec.Data) (err error) {
 	var b []byte
 	for _, d := range all {
@@ -156,7 +157,7 @@ func (t *openWireAdapter) write(all []codec.Data) (err error) {
 	return err
 }
 
-// live shows the broker that this side is there.
+// keepAlive sends KeepAliveInfo commands until the connection is closed.
 func (t *openWireAdapter) keepAlive() {
 	tick := time.NewTicker(idleTimeout / 3)
 	defer tick.Stop()
@@ -172,7 +173,7 @@ func (t *openWireAdapter) keepAlive() {
 	}
 }
 
-// Close breaks the connection.
+// Close closes the socket without a clean disconnect.
 func (t *openWireAdapter) Close() error {
 	err := t.Conn.Close()
 	t.once.Do(func() { close(t.closed) })
@@ -180,7 +181,8 @@ func (t *openWireAdapter) Close() error {
 	return err
 }
 
-// head names a command. An answer is wanted where there is a receipt for it. mu is held.
+// head assigns the next command id. It requests a response if receipt is not empty. The caller must
+// hold t.mu.
 func (t *openWireAdapter) head(receipt string) codec.Head {
 	t.commands++
 	if receipt != "" {
@@ -189,7 +191,7 @@ func (t *openWireAdapter) head(receipt string) codec.Head {
 	return codec.Head{CommandID: t.commands, ResponseRequired: receipt != ""}
 }
 
-// Write takes the frames of a client.
+// Write translates complete STOMP frames to OpenWire and sends them.
 func (t *openWireAdapter) Write(b []byte) (int, error) {
 	frames := &Conn{r: bufio.NewReader(bytes.NewReader(b))}
 	t.mu.Lock()
@@ -211,7 +213,7 @@ func (t *openWireAdapter) Write(b []byte) (int, error) {
 	}
 }
 
-// commandsOf translates a frame. mu is held.
+// commandsOf translates a STOMP frame to OpenWire commands. The caller must hold t.mu.
 func (t *openWireAdapter) commandsOf(f *Frame) ([]codec.Data, error) {
 	h := f.Headers
 	switch f.Command {
@@ -224,7 +226,7 @@ func (t *openWireAdapter) commandsOf(f *Frame) ([]codec.Data, error) {
 	case "UNSUBSCRIBE":
 		c := t.consumers[h["id"]]
 		if c == nil {
-			return nil, fmt.Errorf("there is no subscription %q", h["id"])
+			return nil, fmt.Errorf("unknown subscription %q", h["id"])
 		}
 		remove := &codec.RemoveInfo{ObjectID: c.id, LastDeliveredSequenceID: codec.DeliveredUnknown}
 		if name := h["activemq.subscriptionName"]; name != "" {
@@ -238,7 +240,7 @@ func (t *openWireAdapter) commandsOf(f *Frame) ([]codec.Data, error) {
 	case "BEGIN", "COMMIT", "ABORT":
 		return []codec.Data{t.transact(f)}, nil
 	}
-	return nil, fmt.Errorf("%s has no translation", f.Command)
+	return nil, fmt.Errorf("cannot translate the command %s to OpenWire", f.Command)
 }
 
 func (t *openWireAdapter) transact(f *Frame) codec.Data {
@@ -258,7 +260,7 @@ func (t *openWireAdapter) transact(f *Frame) codec.Data {
 	return info
 }
 
-// transaction returns the identifier of a transaction, nil for none.
+// transaction returns the id of the named transaction, or nil if it does not exist.
 func (t *openWireAdapter) transaction(name string) codec.TransactionID {
 	n, ok := t.txs[name]
 	if !ok {
@@ -273,7 +275,7 @@ func destination(name string) (*codec.Destination, error) {
 			return &codec.Destination{Kind: kind, Name: rest}, nil
 		}
 	}
-	return nil, fmt.Errorf("destination %q has no translation", name)
+	return nil, fmt.Errorf("destination %q must start with /queue/ or /topic/", name)
 }
 
 func (t *openWireAdapter) message(f *Frame) (*codec.Message, error) {
@@ -294,7 +296,7 @@ func (t *openWireAdapter) message(f *Frame) (*codec.Message, error) {
 			m.Expiration, err = strconv.ParseInt(v, 10, 64)
 		case "JMSXGroupID":
 			m.GroupID = v
-		case "quorate-producer": // it may send again what it sent on another connection
+		case "quorate-producer": // keep the producer id across connections, so that the broker detects resends
 			m.MessageID.ProducerID = &codec.ProducerID{ConnectionID: v, SessionID: 1, Value: 1}
 		case "quorate-sequence":
 			m.MessageID.ProducerSequenceID, err = strconv.ParseInt(v, 10, 64)
@@ -319,19 +321,19 @@ func (t *openWireAdapter) subscribe(h map[string]string) (*codec.ConsumerInfo, e
 	}
 	prefetch, err := strconv.Atoi(h["activemq.prefetchSize"])
 	if err != nil {
-		return nil, fmt.Errorf("a subscription without a prefetch: %w", err)
+		return nil, fmt.Errorf("SUBSCRIBE requires a valid activemq.prefetchSize header: %w", err)
 	}
 	c := &consumer{id: &codec.ConsumerID{ConnectionID: t.id, SessionID: 1, Value: int64(len(t.consumers) + 1)}, mode: h["ack"]}
 	t.consumers[h["id"]] = c
 	info := &codec.ConsumerInfo{Head: t.head(h["receipt"]), ConsumerID: c.id, Destination: to, PrefetchSize: int32(prefetch),
 		Exclusive: h["activemq.exclusive"] == "true", SubscriptionName: h["activemq.subscriptionName"]}
 	if h["selector"] != "" {
-		info.Selector = "convert_string_expressions:" + h["selector"] // all properties are text
+		info.Selector = "convert_string_expressions:" + h["selector"] // all properties are sent as strings, so the selector must convert them
 	}
 	return info, nil
 }
 
-// acknowledge translates ACK and NACK. In mode "client" an ACK is for all before it, too.
+// acknowledge translates ACK and NACK. In mode "client" an ACK is cumulative.
 func (t *openWireAdapter) acknowledge(f *Frame) (*codec.MessageAck, error) {
 	a := t.acks[f.Headers["id"]]
 	if a == nil {
@@ -348,7 +350,7 @@ func (t *openWireAdapter) acknowledge(f *Frame) (*codec.MessageAck, error) {
 	return m, nil
 }
 
-// Read returns the bytes of what the broker says.
+// Read returns the broker's commands, translated to STOMP frames.
 func (t *openWireAdapter) Read(b []byte) (int, error) {
 	for len(t.unread) == 0 {
 		var err error
@@ -361,7 +363,7 @@ func (t *openWireAdapter) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// next waits for a command and returns its frame.
+// next reads a command and returns the corresponding STOMP frame.
 func (t *openWireAdapter) next() ([]byte, error) {
 	d, err := t.r.Read()
 	if err != nil {
@@ -377,7 +379,7 @@ func (t *openWireAdapter) next() ([]byte, error) {
 	case *codec.MessageDispatch:
 		return t.deliver(d)
 	}
-	return []byte{'\n'}, nil // a sign of life
+	return []byte{'\n'}, nil // a STOMP heart-beat
 }
 
 func (t *openWireAdapter) receipt(command int32) string {
@@ -401,7 +403,7 @@ func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
 		}
 	}
 	if from == nil {
-		return nil, fmt.Errorf("a message for %v, which is no consumer of this connection", d.ConsumerID)
+		return nil, fmt.Errorf("received a message for unknown consumer %v", d.ConsumerID)
 	}
 	t.delivered++
 	id := strconv.Itoa(t.delivered)

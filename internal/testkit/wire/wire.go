@@ -1,7 +1,7 @@
-// Package wire is a STOMP connection for tests that must see every frame and
-// decide themselves what to do when a connection breaks. It shares no code with
-// the product, so that one mistake cannot hide another. DialOpenWire makes an OpenWire
-// connection look like one.
+// Package wire is a low-level STOMP client for tests that must see every frame and handle broken
+// connections themselves. Its STOMP implementation shares no code with the broker, so that a bug in
+// one cannot mask the same bug in the other. DialOpenWire and DialAMQP provide the same interface
+// over OpenWire and AMQP.
 package wire
 
 import (
@@ -22,27 +22,27 @@ type Frame struct {
 	Body    []byte
 }
 
-// A Conn is one connection. Read and Write may run beside each other.
+// A Conn is a client connection. Read and Write may be called concurrently.
 type Conn struct {
 	net.Conn
 	r    *bufio.Reader
 	idle time.Duration
 }
 
-// The broker is asked for a heart-beat so often, and given up when nothing
-// came for silence: what a careful client does to notice a host that hangs.
+// The client requests heart-beats at this interval, and a read fails after idleTimeout without
+// data. This is how a well-configured client detects a hung host.
 const (
 	heartBeat   = "0,400"
 	idleTimeout = 1200 * time.Millisecond
 )
 
-// Dial connects and logs in. The deadline covers both.
+// Dial connects and logs in. The timeout applies to each of the two steps.
 func Dial(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
 	return dial(addr, timeout, 64<<10, idleTimeout, append([]string{"heart-beat", heartBeat}, headers...))
 }
 
-// DialIdle is Dial for one of thousands of connections on which little happens: it
-// has a small buffer, and is content with a heart-beat every ten seconds.
+// DialIdle is like Dial for tests with thousands of mostly idle connections. It uses a small buffer
+// and requests a heart-beat only every ten seconds.
 func DialIdle(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
 	return dial(addr, timeout, 1<<10, 25*time.Second, append([]string{"heart-beat", "0,10000"}, headers...))
 }
@@ -78,7 +78,7 @@ func dial(addr string, timeout time.Duration, buffer int, idle time.Duration, he
 var escape = strings.NewReplacer("\\", "\\\\", "\n", "\\n", "\r", "\\r", ":", "\\c")
 var unescape = strings.NewReplacer("\\\\", "\\", "\\n", "\n", "\\r", "\r", "\\c", ":")
 
-// Append appends the bytes of a frame; headers are pairs of name and value.
+// Append appends an encoded frame to b. headers alternates names and values.
 func Append(b []byte, command string, body []byte, headers ...string) []byte {
 	b = append(append(b, command...), '\n')
 	for i := 0; i+1 < len(headers); i += 2 {
@@ -93,8 +93,8 @@ func Append(b []byte, command string, body []byte, headers ...string) []byte {
 	return append(append(append(b, '\n'), body...), 0)
 }
 
-// More reports whether a part of a next frame has come already. It may not run
-// beside Read.
+// More reports whether part of the next frame is already buffered. It must not be called
+// concurrently with Read.
 func (c *Conn) More() bool {
 	b, _ := c.r.Peek(c.r.Buffered())
 	return len(bytes.TrimLeft(b, "\r\n")) > 0

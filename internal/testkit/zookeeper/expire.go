@@ -12,17 +12,18 @@ import (
 	"time"
 )
 
-// session finds the address and the session in a line of the word "cons":
+// session extracts the client address and the session id from a line of the output of the "cons"
+// command:
 //
 //	/198.18.0.1:41234[1](queued=0,recved=12,sent=12,sid=0x100001234,lop=PING,…)
 var session = regexp.MustCompile(`(?m)^\s*/([0-9.]+):\d+\[\d+\]\(.*\bsid=0x([0-9a-f]+)`)
 
-var errSessionEnded = errors.New("the session is over")
+var errSessionEnded = errors.New("the session has already ended")
 
-// Expire ends every session whose client connects from an address, while the
-// client goes on: it hears at its next word that its session has expired, as
-// after a long pause. It gives the number of sessions ended. Servers that cannot
-// be reached are passed over, unless there is no other.
+// Expire ends every session whose client connects from ip, and returns the number of sessions
+// ended. The client keeps running. At its next request it finds that its session has expired, as
+// after a long pause. Expire skips unreachable servers and returns an error if all servers are
+// unreachable.
 func (e *Ensemble) Expire(ip string) (int, error) {
 	ended, answered := 0, 0
 	var errs []error
@@ -39,7 +40,7 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 				continue
 			}
 			switch err := e.close(s, int64(id)); {
-			case errors.Is(err, errSessionEnded): // only its connection was left
+			case errors.Is(err, errSessionEnded): // the server listed a stale connection
 			case err != nil:
 				return ended, fmt.Errorf("end session %#x: %w", id, err)
 			default:
@@ -48,13 +49,13 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 		}
 	}
 	if answered == 0 {
-		return 0, fmt.Errorf("no server tells its sessions: %w", errors.Join(errs...))
+		return 0, fmt.Errorf("cannot list the sessions of any server: %w", errors.Join(errs...))
 	}
 	return ended, nil
 }
 
-// close takes a session over, as a client does that comes back to it with the
-// password, and ends it.
+// close reconnects to a session with the session's password, as its client would, and closes the
+// session.
 func (e *Ensemble) close(s *server, id int64) error {
 	c, err := net.DialTimeout("tcp", e.addr(s), time.Second)
 	if err != nil {
@@ -73,7 +74,7 @@ func (e *Ensemble) close(s *server, id int64) error {
 	hello = append(hello, password(id)...)
 	answer, err := exchange(c, hello)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return errSessionEnded // or it is another server's by now
+		return errSessionEnded // or the session has moved to another server
 	}
 	if err != nil {
 		return err
@@ -81,12 +82,12 @@ func (e *Ensemble) close(s *server, id int64) error {
 	if len(answer) < 16 || binary.BigEndian.Uint64(answer[8:]) != uint64(id) {
 		return errSessionEnded
 	}
-	// RequestHeader: number of the request, closeSession.
+	// RequestHeader: request number, opcode closeSession.
 	_, err = exchange(c, []byte{0, 0, 0, 1, 0xff, 0xff, 0xff, 0xf5})
 	return err
 }
 
-// exchange sends one frame and gives the next.
+// exchange sends one frame and returns the reply.
 func exchange(c net.Conn, frame []byte) ([]byte, error) {
 	if _, err := c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...)); err != nil {
 		return nil, err
@@ -100,9 +101,9 @@ func exchange(c net.Conn, frame []byte) ([]byte, error) {
 	return answer, err
 }
 
-// password gives a session's password. Each server must know those of the
-// others, so ZooKeeper makes them from the session's number: 16 bytes of Java's
-// random generator.
+// password returns a session's password. Every server must be able to verify it, so ZooKeeper
+// derives it from the session id: it is 16 bytes from Java's random number generator, seeded with
+// the id.
 func password(id int64) []byte {
 	const multiplier, mask = 0x5DEECE66D, 1<<48 - 1
 	state := (uint64(id) ^ 0xB3415C00 ^ multiplier) & mask

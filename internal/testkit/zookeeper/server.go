@@ -17,13 +17,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// server is one member. Its process is replaced by a start after a kill.
+// A server is one member of the ensemble. Each start creates a new process.
 type server struct {
 	id                     int
 	host                   proc.Host
 	dir                    string
 	client, peer, election int // ports
-	secure                 int // the client's over TLS
+	secure                 int // client port for TLS
 
 	mu     sync.Mutex
 	cmd    *exec.Cmd
@@ -40,11 +40,12 @@ func (s *server) startLocked() error {
 		"-cp", classes, main, filepath.Join(s.dir, "zoo.cfg"))
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, log, log
-	// No server outlives the test process, however that ends.
+	// Kill the server when the test process exits for any reason.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	exited, started := make(chan struct{}), make(chan error, 1)
-	go func() { // ends with the process
-		// Pdeathsig follows the thread: keep it for the life of the child.
+	go func() { // exits when the process does
+		// Pdeathsig fires when the forking thread exits, so keep the thread for the life of the
+		// child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(exited)
@@ -61,7 +62,7 @@ func (s *server) startLocked() error {
 	return nil
 }
 
-// terminate signals a server, paused or not, and waits for its end.
+// terminate sends a signal to a server, resumes it if it is paused, and waits for it to exit.
 func (e *Ensemble) terminate(i int, sig syscall.Signal) {
 	e.t.Helper()
 	s := e.servers[i]
@@ -84,7 +85,7 @@ func (e *Ensemble) signal(s *server, sig syscall.Signal) {
 		return
 	}
 	if err := s.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		e.t.Errorf("%v to ZooKeeper %d: %v", sig, s.id, err)
+		e.t.Errorf("send %v to ZooKeeper %d: %v", sig, s.id, err)
 	}
 }
 
@@ -114,13 +115,13 @@ func (s *server) runsLocked() bool {
 	}
 }
 
-// serves asks a server for its role: it has one once it belongs to a quorum.
+// serves reports whether a server is part of a quorum. Only then does it report a mode.
 func (e *Ensemble) serves(s *server) bool {
 	answer, err := e.ask(s, "srvr")
 	return err == nil && strings.Contains(answer, "Mode: ")
 }
 
-// ask sends one of ZooKeeper's four-letter words.
+// ask sends one of ZooKeeper's four-letter commands and returns the reply.
 func (e *Ensemble) ask(s *server, word string) (string, error) {
 	c, err := net.DialTimeout("tcp", e.addr(s), time.Second)
 	if err != nil {

@@ -1,7 +1,7 @@
-// Package zookeeper runs a real ZooKeeper ensemble of Debian's package for
-// tests: three servers on free ports of loopback or on hosts of their own, each of
-// which can be killed, paused, resumed and started again. Nothing stands in for
-// it. Any goroutine may do harm to servers; what goes wrong then fails the test.
+// Package zookeeper runs a real ZooKeeper ensemble from Debian's package for tests. By default the
+// ensemble has three servers on free loopback ports. The servers can also run on separate hosts.
+// Each server can be killed, paused, resumed and restarted from any goroutine. An error in these
+// operations fails the test.
 package zookeeper
 
 import (
@@ -22,22 +22,22 @@ const (
 	jar  = "/usr/share/java/zookeeper.jar"
 	main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
-	// The last two are for TLS, and Debian's jar does not name them.
+	// TLS needs the two Netty jars, and the manifest of Debian's jar does not list them.
 	classes = jar + ":/usr/share/java/slf4j-simple.jar:/usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar"
 )
 
-// Options of an ensemble. The zero value is three servers on 127.0.0.1 with the
-// article's numbers.
+// Options configures an ensemble. The zero value means three servers on 127.0.0.1 with
+// tickTime=2000, initLimit=10 and syncLimit=5.
 type Options struct {
-	Servers  int         // 3
-	Hosts    []proc.Host // one a server; default: loopback
+	Servers  int         // number of servers; defaults to 3
+	Hosts    []proc.Host // one per server; defaults to loopback
 	TickTime time.Duration
-	Config   string // text of zoo.cfg with %s for dataDir, on the ports of the article; needs Hosts
+	Config   string // text of zoo.cfg with %s for dataDir; uses the ports 2181, 2888 and 3888, and requires Hosts
 
-	Root *ca.Pair // servers have a second port, for clients over TLS with a certificate of this authority; nil: none
+	Root *ca.Pair // if set, each server also has a TLS port that requires a client certificate from this CA
 }
 
-// An Ensemble is the servers, running or not.
+// An Ensemble is a set of ZooKeeper servers, each of which may be running or stopped.
 type Ensemble struct {
 	t       testing.TB
 	o       Options
@@ -45,16 +45,16 @@ type Ensemble struct {
 	servers []*server
 }
 
-// Needed skips a test where the package is not installed.
+// Needed skips the test if Debian's zookeeper package is not installed.
 func Needed(t testing.TB) {
 	t.Helper()
 	if _, err := os.Stat(jar); err != nil {
-		t.Skipf("Debian's zookeeper is not installed (make deps does it): %v", err)
+		t.Skipf("Debian's zookeeper package is not installed (run make deps): %v", err)
 	}
 }
 
-// New starts an ensemble and waits until it serves. It ends with the test, which
-// needs the package.
+// New starts an ensemble and waits until it serves clients. The ensemble stops when the test ends.
+// New skips the test if ZooKeeper is not installed.
 func New(t testing.TB, o Options) *Ensemble {
 	t.Helper()
 	Needed(t)
@@ -95,13 +95,13 @@ func New(t testing.TB, o Options) *Ensemble {
 	return e
 }
 
-// Start starts an ensemble of three with the article's numbers.
+// Start starts an ensemble of three servers with the default options.
 func Start(t testing.TB) *Ensemble {
 	t.Helper()
 	return New(t, Options{})
 }
 
-// configure writes zoo.cfg and myid, as the article does.
+// configure writes a server's zoo.cfg and myid files.
 func (e *Ensemble) configure(s *server) error {
 	data := filepath.Join(s.dir, "data")
 	if err := os.MkdirAll(data, 0o755); err != nil {
@@ -117,7 +117,7 @@ func (e *Ensemble) configure(s *server) error {
 	for _, other := range e.servers {
 		ip := other.host.IP
 		if e.o.Config != "" && other == s {
-			ip = "0.0.0.0" // as the article wants it
+			ip = "0.0.0.0" // as in common installations, a server lists itself with the wildcard address
 		}
 		fmt.Fprintf(&cfg, "server.%d=%s:%d:%d\n", other.id, ip, other.peer, other.election)
 	}
@@ -130,10 +130,11 @@ func (e *Ensemble) configure(s *server) error {
 	return os.WriteFile(filepath.Join(data, "myid"), fmt.Appendln(nil, s.id), 0o644)
 }
 
-// Connect gives the connect string of all servers, as zkAddress has it.
+// Connect returns the connect string of all servers, in the format of the zkAddress attribute.
 func (e *Ensemble) Connect() string { return strings.Join(e.Addrs(), ",") }
 
-// secure gives the lines of zoo.cfg for the port with TLS, and writes the stores that they name.
+// secure writes a server's key store and trust store, and returns the zoo.cfg lines for its TLS
+// port.
 func (e *Ensemble) secure(s *server) string {
 	const password = "changeit"
 	keys := ca.File(e.t, s.dir, "keys.p12", e.o.Root.Issue(e.t, fmt.Sprintf("zk%d", s.id)).Store(e.t, password))
@@ -143,7 +144,7 @@ func (e *Ensemble) secure(s *server) string {
 		s.secure, s.host.IP, keys, password, trust, password)
 }
 
-// SecureAddrs gives the host:port of all servers for clients over TLS.
+// SecureAddrs returns the host:port of each server's TLS client port.
 func (e *Ensemble) SecureAddrs() []string {
 	var addrs []string
 	for _, s := range e.servers {
@@ -152,7 +153,7 @@ func (e *Ensemble) SecureAddrs() []string {
 	return addrs
 }
 
-// Addrs gives the host:port of all servers.
+// Addrs returns the host:port of each server's client port.
 func (e *Ensemble) Addrs() []string {
 	var addrs []string
 	for _, s := range e.servers {
@@ -163,10 +164,10 @@ func (e *Ensemble) Addrs() []string {
 
 func (e *Ensemble) addr(s *server) string { return fmt.Sprintf("%s:%d", s.host.IP, s.client) }
 
-// Len is the number of servers.
+// Len returns the number of servers.
 func (e *Ensemble) Len() int { return len(e.servers) }
 
-// Start starts server i unless it runs. It does not wait.
+// Start starts server i if it is not running. It does not wait for the server to be ready.
 func (e *Ensemble) Start(i int) {
 	e.t.Helper()
 	s := e.servers[i]
@@ -180,7 +181,7 @@ func (e *Ensemble) Start(i int) {
 	}
 }
 
-// StartAll starts every server that does not run, and waits until all serve.
+// StartAll starts every server that is not running and waits until all servers serve clients.
 func (e *Ensemble) StartAll() {
 	e.t.Helper()
 	for i := range e.servers {
@@ -189,10 +190,10 @@ func (e *Ensemble) StartAll() {
 	e.Await()
 }
 
-// Stop ends server i in order and waits for its end.
+// Stop sends SIGTERM to server i and waits for it to exit.
 func (e *Ensemble) Stop(i int) { e.t.Helper(); e.terminate(i, syscall.SIGTERM) }
 
-// StopAll ends every server that runs.
+// StopAll stops every running server.
 func (e *Ensemble) StopAll() {
 	e.t.Helper()
 	for i := range e.servers {
@@ -200,10 +201,10 @@ func (e *Ensemble) StopAll() {
 	}
 }
 
-// Kill ends server i as a power cut does.
+// Kill sends SIGKILL to server i and waits for it to exit.
 func (e *Ensemble) Kill(i int) { e.t.Helper(); e.terminate(i, syscall.SIGKILL) }
 
-// Pause stops server i's clock; its connections stay open and dumb.
+// Pause sends SIGSTOP to server i. Its connections stay open, but it does not respond.
 func (e *Ensemble) Pause(i int) { e.t.Helper(); e.signal(e.servers[i], syscall.SIGSTOP) }
 
 // Resume undoes Pause.
@@ -236,13 +237,12 @@ func (e *Ensemble) end() {
 		_ = cmd.Process.Kill()
 		<-exited
 		if e.t.Failed() {
-			e.t.Logf("ZooKeeper %d ended with:\n%s", s.id, tail(filepath.Join(s.dir, "log"), 2048))
+			e.t.Logf("last log output of ZooKeeper %d:\n%s", s.id, tail(filepath.Join(s.dir, "log"), 2048))
 		}
 	}
 }
 
-// Await waits until every running server serves, and fails the test after
-// two minutes.
+// Await waits until every running server serves clients. It fails the test after two minutes.
 func (e *Ensemble) Await() {
 	e.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
@@ -254,7 +254,7 @@ func (e *Ensemble) Await() {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				e.t.Fatalf("ZooKeeper %d does not serve:\n%s", s.id, tail(filepath.Join(s.dir, "log"), 4096))
+				e.t.Fatalf("ZooKeeper %d is not serving clients:\n%s", s.id, tail(filepath.Join(s.dir, "log"), 4096))
 			}
 		}
 	}

@@ -1,17 +1,16 @@
-// Package orders is what a test and a node of the laboratory agree on.
+// Package orders defines the control protocol between a test and a lab node.
 //
-// The node has a socket. A line on it is an order, and is answered by "ok" or by
-// what went wrong:
+// The node inherits a socket. Each line on the socket is a command. The node replies with "ok" or
+// an error message.
 //
-//	disk MODE   the disk has that fault, see faultfs.FS.Set
-//	clock 1h    the clock is that much ahead of the true time, behind if negative
-//	cut SEED    the power goes, see faultfs.FS.Cut; the process has to be killed
+//	disk MODE   set the disk's fault mode; see faultfs.FS.Set
+//	clock 1h    set the clock's offset from the real time; it may be negative
+//	cut SEED    simulate a power cut, see faultfs.FS.Cut; the test must then kill the process
 package orders
 
 const (
-	// Root is the environment variable that names the directory whose files
-	// suffer.
+	// Root is the environment variable that names the root directory for disk faults.
 	Root = "LABORATORY_ROOT"
-	// Socket is the file descriptor on which the node takes orders.
+	// Socket is the file descriptor of the control socket in the node's process.
 	Socket = 3
 )

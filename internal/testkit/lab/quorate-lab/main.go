@@ -1,5 +1,5 @@
-// Command quorate-lab is the product in the world of the laboratory. proc starts
-// it, with a directory and a socket for orders; see package lab.
+// Command quorate-lab is Quorate with disk and clock fault injection. Package proc starts it with a
+// root directory and a control socket; see package lab.
 package main
 
 import (
