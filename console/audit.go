@@ -23,10 +23,10 @@ type Change struct {
 type Witness interface{ Changed(Change) }
 
 // changed tells the node what a request has done.
-func (s *Server) changed(r *http.Request, do, on string, err error) {
+func (s *Server) audit(r *http.Request, do, on string, err error) {
 	if w, ok := s.node.(Witness); ok {
-		who, source := whose(r.Context())
-		w.Changed(Change{who, source, do, on, err})
+		userName, source := peerIdentity(r.Context())
+		w.Changed(Change{userName, source, do, on, err})
 	}
 }
 
@@ -38,12 +38,12 @@ func withSocket(ctx context.Context, c net.Conn) context.Context {
 }
 
 // whose returns the user at the other end of a request's socket, and where that is.
-func whose(ctx context.Context) (name, source string) {
-	const here = "local socket"
+func peerIdentity(ctx context.Context) (name, source string) {
+	const socketSource = "local socket"
 	conn, _ := ctx.Value(socketKey{}).(net.Conn)
 	peer, err := platform.PeerOf(conn)
 	if err != nil {
-		return "unknown", here
+		return "unknown", socketSource
 	}
 	name = "unknown"
 	if peer.UID >= 0 {
@@ -52,5 +52,5 @@ func whose(ctx context.Context) (name, source string) {
 	if u, err := user.LookupId(name); err == nil {
 		name = u.Username
 	}
-	return name, fmt.Sprintf("%s, process %d", here, peer.PID)
+	return name, fmt.Sprintf("%s, process %d", socketSource, peer.PID)
 }

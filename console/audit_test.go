@@ -10,12 +10,12 @@ import (
 )
 
 // witnessed is a station that remembers who changed it.
-type witnessed struct {
-	station
+type auditedNode struct {
+	fakeNode
 	changes []Change
 }
 
-func (w *witnessed) Changed(c Change) { w.changes = append(w.changes, c) }
+func (w *auditedNode) Changed(c Change) { w.changes = append(w.changes, c) }
 
 // TestChanges: the node is told who has done what, also if it came to nothing.
 func TestChanges(t *testing.T) {
@@ -23,7 +23,7 @@ func TestChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &witnessed{}
+	n := &auditedNode{}
 	c := serve(t, filepath.Join(t.TempDir(), "s"), n)
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Fatal(err)

@@ -101,7 +101,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (in
 	if err != nil {
 		return resp.StatusCode, fmt.Errorf("%s: %w", c.path, err)
 	}
-	var p problem
+	var p errorResponse
 	if resp.StatusCode/100 != 2 && json.Unmarshal(raw, &p) == nil && p.Error != "" {
 		return resp.StatusCode, errors.New(p.Error)
 	}

@@ -15,19 +15,19 @@ import (
 )
 
 // station is a node that remembers what it was told.
-type station struct {
+type fakeNode struct {
 	status  Status
 	to      string
 	err     error
 	stopped atomic.Bool
 }
 
-func (s *station) Status() Status { return s.status }
-func (s *station) Stop()          { s.stopped.Store(true) }
-func (s *station) Explain(d message.Destination) Explanation {
+func (s *fakeNode) Status() Status { return s.status }
+func (s *fakeNode) Stop()          { s.stopped.Store(true) }
+func (s *fakeNode) Explain(d message.Destination) Explanation {
 	return Explanation{Destination: d.String()}
 }
-func (s *station) Transfer(_ context.Context, to string) error {
+func (s *fakeNode) Transfer(_ context.Context, to string) error {
 	s.to = to
 	return s.err
 }
@@ -54,8 +54,8 @@ func serve(t *testing.T, path string, n Node) *Client {
 	return NewClient(path)
 }
 
-func TestConversation(t *testing.T) {
-	n := &station{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{Seat: "h1:1", Up: true}}}}
+func TestClientRequests(t *testing.T) {
+	n := &fakeNode{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{Seat: "h1:1", Up: true}}}}
 	// A directory deep enough that the path does not fit into an address.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 90), strings.Repeat("e", 90))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -97,7 +97,7 @@ func TestConversation(t *testing.T) {
 
 func TestSecondNodeIsRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	serve(t, path, &station{})
+	serve(t, path, &fakeNode{})
 	if _, err := Listen(path); !errors.Is(err, ErrInUse) {
 		t.Errorf("got %v", err)
 	}
@@ -115,13 +115,13 @@ func TestStaleSocketIsReplaced(t *testing.T) {
 	if _, err := c.Status(t.Context()); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("a dead socket gives %v", err)
 	}
-	c = serve(t, path, &station{})
+	c = serve(t, path, &fakeNode{})
 	if _, err := c.Status(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestFileInTheWay(t *testing.T) {
+func TestRegularFileIsNotReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)

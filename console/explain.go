@@ -53,8 +53,8 @@ func (c *Client) Explain(ctx context.Context, d message.Destination) (Explanatio
 func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 	d, err := message.ParseDestination(r.URL.Query().Get("destination"))
 	if err != nil {
-		answer(w, http.StatusBadRequest, problem{err.Error()})
+		writeJSON(w, http.StatusBadRequest, errorResponse{err.Error()})
 		return
 	}
-	answer(w, http.StatusOK, s.node.Explain(d))
+	writeJSON(w, http.StatusOK, s.node.Explain(d))
 }

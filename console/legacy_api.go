@@ -39,7 +39,7 @@ type Operation struct {
 }
 
 // jobsPage is how many jobs one answer has at most.
-const jobsPage = 1000
+const jobsPageSize = 1000
 
 func (s *Server) messagingRoutes(mux *http.ServeMux, m Messaging) {
 	mux.HandleFunc("GET /destinations", func(w http.ResponseWriter, _ *http.Request) {
@@ -51,28 +51,28 @@ func (s *Server) messagingRoutes(mux *http.ServeMux, m Messaging) {
 		reply(w, list, err)
 	})
 	mux.HandleFunc("GET /jobs", func(w http.ResponseWriter, r *http.Request) {
-		due, err := number(r, "due")
-		id, errID := number(r, "id")
+		due, err := queryNumber(r, "due")
+		id, errID := queryNumber(r, "id")
 		if err = errors.Join(err, errID); err != nil {
-			answer(w, http.StatusBadRequest, problem{err.Error()})
+			writeJSON(w, http.StatusBadRequest, errorResponse{err.Error()})
 			return
 		}
-		list, err := m.Jobs(JobPlace{due, uint64(id)}, jobsPage)
+		list, err := m.Jobs(JobPlace{due, uint64(id)}, jobsPageSize)
 		reply(w, list, err)
 	})
 	mux.HandleFunc("POST /operate", func(w http.ResponseWriter, r *http.Request) {
 		var o Operation
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&o); err != nil {
-			answer(w, http.StatusBadRequest, problem{"body of /operate: " + err.Error()})
+			writeJSON(w, http.StatusBadRequest, errorResponse{"body of /operate: " + err.Error()})
 			return
 		}
-		said, err := m.Operate(r.Context(), o)
-		reply(w, done{said}, err)
+		summary, err := m.Operate(r.Context(), o)
+		reply(w, operationResult{summary}, err)
 	})
 }
 
 // number reads a number of a query, 0 if it is not there.
-func number(r *http.Request, name string) (int64, error) {
+func queryNumber(r *http.Request, name string) (int64, error) {
 	text := r.FormValue(name)
 	if text == "" {
 		return 0, nil
@@ -85,16 +85,16 @@ func number(r *http.Request, name string) (int64, error) {
 }
 
 // done is the answer to an Operation.
-type done struct {
+type operationResult struct {
 	Done string `json:"done"`
 }
 
 func reply(w http.ResponseWriter, body any, err error) {
 	if err != nil {
-		answer(w, http.StatusConflict, problem{err.Error()})
+		writeJSON(w, http.StatusConflict, errorResponse{err.Error()})
 		return
 	}
-	answer(w, http.StatusOK, body)
+	writeJSON(w, http.StatusOK, body)
 }
 
 // Destinations asks the master for all its destinations.
@@ -120,7 +120,7 @@ func (c *Client) Jobs(ctx context.Context, after JobPlace) ([]Job, error) {
 
 // Operate has something done and returns, in a line, what has become of it.
 func (c *Client) Operate(ctx context.Context, o Operation) (string, error) {
-	var d done
+	var d operationResult
 	_, err := c.call(ctx, http.MethodPost, "/operate", o, &d)
 	return d.Done, err
 }

@@ -8,27 +8,27 @@ import (
 )
 
 // managed is a station that also answers the requests of the first release.
-type managed struct{ station }
+type fakeManagedNode struct{ fakeNode }
 
-func (s *managed) Destinations() ([]Destination, error) {
+func (s *fakeManagedNode) Destinations() ([]Destination, error) {
 	return []Destination{{Name: "queue://q", Pending: 3}}, s.err
 }
 
-func (s *managed) Groups(_ context.Context, queue string) ([]Group, error) {
+func (s *fakeManagedNode) Groups(_ context.Context, queue string) ([]Group, error) {
 	return []Group{{Name: "g of " + queue}}, s.err
 }
 
-func (s *managed) Jobs(after JobPlace, n int) ([]Job, error) {
+func (s *fakeManagedNode) Jobs(after JobPlace, n int) ([]Job, error) {
 	return []Job{{JobPlace: JobPlace{after.Due + 1, after.ID + uint64(n)}}}, s.err
 }
 
-func (s *managed) Operate(_ context.Context, o Operation) (string, error) {
+func (s *fakeManagedNode) Operate(_ context.Context, o Operation) (string, error) {
 	return o.Do + " " + o.Queue, s.err
 }
 
 // TestReleasedRequests asks as programs do that were written for the first release.
-func TestReleasedRequests(t *testing.T) {
-	n := &managed{}
+func TestLegacyRequests(t *testing.T) {
+	n := &fakeManagedNode{}
 	c := serve(t, filepath.Join(t.TempDir(), "s"), n)
 	ctx := t.Context()
 	if list, err := c.Destinations(ctx); err != nil || len(list) != 1 || list[0].Pending != 3 {
@@ -37,11 +37,11 @@ func TestReleasedRequests(t *testing.T) {
 	if list, err := c.Groups(ctx, "a b&c"); err != nil || len(list) != 1 || list[0].Name != "g of a b&c" {
 		t.Errorf("groups %+v, %v", list, err)
 	}
-	if list, err := c.Jobs(ctx, JobPlace{Due: 7, ID: 1}); err != nil || len(list) != 1 || list[0].JobPlace != (JobPlace{8, 1 + jobsPage}) {
+	if list, err := c.Jobs(ctx, JobPlace{Due: 7, ID: 1}); err != nil || len(list) != 1 || list[0].JobPlace != (JobPlace{8, 1 + jobsPageSize}) {
 		t.Errorf("jobs %+v, %v", list, err)
 	}
-	if said, err := c.Operate(ctx, Operation{Do: "purge", Queue: "q"}); err != nil || said != "purge q" {
-		t.Errorf("operation %q, %v", said, err)
+	if summary, err := c.Operate(ctx, Operation{Do: "purge", Queue: "q"}); err != nil || summary != "purge q" {
+		t.Errorf("operation %q, %v", summary, err)
 	}
 	n.err = errors.New("q is not there")
 	if _, err := c.Operate(ctx, Operation{Do: "purge", Queue: "q"}); err == nil || err.Error() != n.err.Error() {

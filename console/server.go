@@ -27,9 +27,9 @@ type Node interface {
 
 // Server answers on the local management endpoint.
 type Server struct {
-	node Node
-	log  *slog.Logger
-	more map[string]http.Handler
+	node   Node
+	log    *slog.Logger
+	mounts map[string]http.Handler
 }
 
 // New gives a server for a node.
@@ -37,14 +37,14 @@ func New(node Node, log *slog.Logger) *Server { return &Server{node: node, log: 
 
 // Mount adds what answers below a path. It is called before Run. Caller tells the handler who asks.
 func (s *Server) Mount(path string, h http.Handler) {
-	if s.more == nil {
-		s.more = map[string]http.Handler{}
+	if s.mounts == nil {
+		s.mounts = map[string]http.Handler{}
 	}
-	s.more[path] = h
+	s.mounts[path] = h
 }
 
 // Caller returns the user whose process has sent a request to the socket, and which process that is.
-func Caller(ctx context.Context) (name, source string) { return whose(ctx) }
+func Caller(ctx context.Context) (name, source string) { return peerIdentity(ctx) }
 
 // Run serves until ctx ends, then lets requests finish for a second. It closes
 // the listener.
@@ -79,7 +79,7 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, http.StatusOK, s.node.Status())
+		writeJSON(w, http.StatusOK, s.node.Status())
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
 		st := s.node.Status()
@@ -87,23 +87,23 @@ func (s *Server) Handler() http.Handler {
 		if !st.Ready {
 			code = http.StatusServiceUnavailable
 		}
-		answer(w, code, Health{Ready: st.Ready, Role: st.Role, Reason: st.Reason})
+		writeJSON(w, code, Health{Ready: st.Ready, Role: st.Role, Reason: st.Reason})
 	})
 	mux.HandleFunc("GET /explain", s.explain)
 	mux.HandleFunc("POST /transfer", s.transfer)
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, r *http.Request) {
 		s.log.Info("stop was asked for at the local socket")
-		s.changed(r, "stop", "", nil)
+		s.audit(r, "stop", "", nil)
 		s.node.Stop()
-		answer(w, http.StatusAccepted, struct{}{})
+		writeJSON(w, http.StatusAccepted, struct{}{})
 	})
 	if m, ok := s.node.(Messaging); ok {
 		s.messagingRoutes(mux, m)
 	}
-	for path, h := range s.more {
+	for path, h := range s.mounts {
 		mux.Handle(path, h)
 	}
-	profiles(mux)
+	registerProfiles(mux)
 	return mux
 }
 
@@ -113,7 +113,7 @@ type transferRequest struct {
 }
 
 // problem is the body of an answer that is not a success.
-type problem struct {
+type errorResponse struct {
 	Error string `json:"error"`
 }
 
@@ -121,20 +121,20 @@ func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
 	var req transferRequest
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4<<10)).Decode(&req)
 	if err != nil && !errors.Is(err, io.EOF) {
-		answer(w, http.StatusBadRequest, problem{"body of /transfer: " + err.Error()})
+		writeJSON(w, http.StatusBadRequest, errorResponse{"body of /transfer: " + err.Error()})
 		return
 	}
 	s.log.Info("a hand-over was asked for at the local socket", "to", req.To)
 	err = s.node.Transfer(r.Context(), req.To)
-	s.changed(r, "transfer", req.To, err)
+	s.audit(r, "transfer", req.To, err)
 	if err != nil {
-		answer(w, http.StatusConflict, problem{err.Error()})
+		writeJSON(w, http.StatusConflict, errorResponse{err.Error()})
 		return
 	}
-	answer(w, http.StatusOK, s.node.Status())
+	writeJSON(w, http.StatusOK, s.node.Status())
 }
 
-func answer(w http.ResponseWriter, code int, body any) {
+func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	enc := json.NewEncoder(w)

@@ -13,32 +13,32 @@ import (
 )
 
 // A single is a listener with one connection.
-type single struct {
+type singleConnListener struct {
 	conns chan net.Conn
 	once  sync.Once
 }
 
-func (s *single) Accept() (net.Conn, error) {
+func (s *singleConnListener) Accept() (net.Conn, error) {
 	if c, ok := <-s.conns; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (s *single) Close() error {
+func (s *singleConnListener) Close() error {
 	s.once.Do(func() { close(s.conns) })
 	return nil
 }
 
-func (s *single) Addr() net.Addr { return &net.UnixAddr{} }
+func (s *singleConnListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // What an operator asks for may take long, and is not given up in between.
 func TestLongRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		ln := &single{conns: make(chan net.Conn, 1)}
-		ln.conns <- far
-		s := New(&station{}, slog.New(slog.DiscardHandler))
+		clientEnd, serverEnd := net.Pipe()
+		ln := &singleConnListener{conns: make(chan net.Conn, 1)}
+		ln.conns <- serverEnd
+		s := New(&fakeNode{}, slog.New(slog.DiscardHandler))
 		s.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			select {
 			case <-time.After(time.Hour):
@@ -51,12 +51,12 @@ func TestLongRequest(t *testing.T) {
 		go func() { done <- s.Run(ctx, ln) }()
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node/api/v1/copies", nil)
 		if err == nil {
-			err = req.Write(near)
+			err = req.Write(clientEnd)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := http.ReadResponse(bufio.NewReader(near), req)
+		resp, err := http.ReadResponse(bufio.NewReader(clientEnd), req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestLongRequest(t *testing.T) {
 		if resp.StatusCode != http.StatusOK {
 			t.Errorf("it was given up: %s", resp.Status)
 		}
-		near.Close()
+		clientEnd.Close()
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)

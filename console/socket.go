@@ -94,12 +94,12 @@ func listenPrivately(path string) (net.Listener, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(private)
-	made := filepath.Join(private, "s")
-	ln, err := listenAt(made)
+	tempPath := filepath.Join(private, "s")
+	ln, err := listenAt(tempPath)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.Chmod(made, 0o600), os.Rename(made, path)); err != nil {
+	if err := errors.Join(os.Chmod(tempPath, 0o600), os.Rename(tempPath, path)); err != nil {
 		ln.Close()
 		return nil, err
 	}

@@ -22,21 +22,21 @@ import (
 )
 
 const (
-	prefix       = "/api/v1"
-	mostBody     = 100 << 20 // a message
-	maxOtherBody = 4 << 20   // any other request
+	prefix         = "/api/v1"
+	maxMessageBody = 100 << 20 // a message
+	maxOtherBody   = 4 << 20   // any other request
 )
 
 // A route is one thing that the API does.
 type route struct {
-	method, path, about string
-	role                model.Role
-	query               []parameter
-	in, out             any // examples of the types, for the document; nil: there is no body
-	do                  func(*call) (any, error)
+	method, path, summary string
+	role                  model.Role
+	query                 []parameter
+	in, out               any // examples of the types, for the document; nil: there is no body
+	do                    func(*call) (any, error)
 }
 
-type parameter struct{ name, kind, about string }
+type parameter struct{ name, kind, description string }
 
 // Handler answers requests.
 func Handler() http.Handler {
@@ -45,9 +45,9 @@ func Handler() http.Handler {
 		r := &routes[i]
 		mux.HandleFunc(r.method+" "+prefix+r.path, func(w http.ResponseWriter, req *http.Request) { r.serve(w, req) })
 	}
-	mux.HandleFunc("GET "+prefix+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, document()) })
+	mux.HandleFunc("GET "+prefix+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, document()) })
 	mux.HandleFunc(prefix+"/", func(w http.ResponseWriter, req *http.Request) {
-		answer(w, http.StatusNotFound, Problem{fmt.Sprintf("there is no %s %s: see %s/openapi.json", req.Method, req.URL.Path, prefix)})
+		writeJSON(w, http.StatusNotFound, Problem{fmt.Sprintf("there is no %s %s: see %s/openapi.json", req.Method, req.URL.Path, prefix)})
 	})
 	return mux
 }
@@ -69,7 +69,7 @@ func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 	var out any
 	e := r.equivalent(req)
 	run := func() error {
-		err := c.s.May(r.role, r.about)
+		err := c.s.May(r.role, r.summary)
 		if err != nil {
 			return err
 		}
@@ -87,22 +87,22 @@ func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 	}
 	switch {
 	case err != nil && out != nil: // it was done in part
-		answer(w, model.Status(err), struct {
+		writeJSON(w, model.Status(err), struct {
 			Problem
 			Done any `json:"done"`
 		}{Problem{err.Error()}, out})
 	case err != nil:
-		answer(w, model.Status(err), Problem{err.Error()})
+		writeJSON(w, model.Status(err), Problem{err.Error()})
 	case out == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case r.out == raw:
-		pour(w, out.(io.ReadCloser))
+	case r.out == rawBody:
+		streamBody(w, out.(io.ReadCloser))
 	default:
-		answer(w, http.StatusOK, out)
+		writeJSON(w, http.StatusOK, out)
 	}
 }
 
-func answer(w http.ResponseWriter, code int, body any) {
+func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body) // the client is gone; nobody is left to tell
@@ -115,7 +115,7 @@ func (c *call) read(v any) error {
 	}
 	limit := int64(maxOtherBody)
 	if _, isMessage := v.(*NewMessage); isMessage {
-		limit = mostBody
+		limit = maxMessageBody
 	}
 	if c.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
@@ -138,14 +138,14 @@ func (c *call) search() (s model.Search, err error) {
 	return s, err
 }
 
-func (c *call) number(name string, most int) (int, error) {
+func (c *call) number(name string, maxValue int) (int, error) {
 	text := c.FormValue(name)
 	if text == "" {
 		return 0, nil
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 || n > most {
-		return 0, fmt.Errorf("%w: %s=%q: want a number from 0 to %d", model.ErrBad, name, text, most)
+	if err != nil || n < 0 || n > maxValue {
+		return 0, fmt.Errorf("%w: %s=%q: want a number from 0 to %d", model.ErrBad, name, text, maxValue)
 	}
 	return n, nil
 }

@@ -168,7 +168,7 @@ func TestOddNames(t *testing.T) {
 }
 
 // TestCopyInPart: who copies again has to know that some copies are there.
-func TestCopyInPart(t *testing.T) {
+func TestPartialCopy(t *testing.T) {
 	u := newUser(t)
 	u.Send(t, "a", "x")
 	u.want(200, "POST", "/queues/a/messages", fmt.Sprintf(`{"properties":{"long":%q}}`, strings.Repeat("x", store.MaxHeader-store.MaxName)))
@@ -250,7 +250,7 @@ func TestDocument(t *testing.T) {
 }
 
 // TestNumbersOfClients: a whole number stays one, which a delay has to be, and a time that no calendar has does not hide the others.
-func TestNumbersOfClients(t *testing.T) {
+func TestClientNumbers(t *testing.T) {
 	u := newUser(t)
 	u.want(200, "POST", "/queues/q/messages", `{"text":"later","properties":{"AMQ_SCHEDULED_DELAY":3600000}}`)
 	var jobs []console.Job

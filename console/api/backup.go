@@ -12,14 +12,14 @@ import (
 )
 
 // raw stands in the table of routes for an answer that is no JSON.
-var raw any = new(struct{ _ int })
+var rawBody any = new(struct{ _ int })
 
 // copying has the routes by which a node is copied. Package backup says what the answers mean.
-var copying = []route{
+var backupRoutes = []route{
 	{"POST", "/copies", "copy the store: make a checkpoint, which stays until it is deleted or a minute after it was read last", model.Admin, nil, nil, backup.Shot{}, beginCopy},
-	{"GET", "/copies/{id}/{file}", "read a file of a checkpoint", model.Admin, nil, nil, raw, readCopy},
+	{"GET", "/copies/{id}/{file}", "read a file of a checkpoint", model.Admin, nil, nil, rawBody, readCopy},
 	{"DELETE", "/copies/{id}", "give up a checkpoint", model.Admin, nil, nil, nil, endCopy},
-	{"GET", "/log", "read committed entries of the log", model.Admin, []parameter{{"from", "integer", "the first of them"}, {"reader", "string", "who will come for the next ones, which are kept for a day as far as the log may grow"}}, nil, raw, readLog},
+	{"GET", "/log", "read committed entries of the log", model.Admin, []parameter{{"from", "integer", "the first of them"}, {"reader", "string", "who will come for the next ones, which are kept for a day as far as the log may grow"}}, nil, rawBody, readLog},
 }
 
 func beginCopy(c *call) (any, error) {
@@ -39,11 +39,11 @@ func readCopy(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return opened(from.Read(c.Context(), c.PathValue("id"), c.PathValue("file")))
+	return readerResult(from.Read(c.Context(), c.PathValue("id"), c.PathValue("file")))
 }
 
 // opened keeps a nil of a type from being an answer.
-func opened(r io.ReadCloser, err error) (any, error) {
+func readerResult(r io.ReadCloser, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -76,24 +76,24 @@ func readLog(c *call) (any, error) {
 
 // pour answers with the bytes of r. Where they end too early the connection breaks, so that
 // nobody takes them for all.
-func pour(w http.ResponseWriter, r io.ReadCloser) {
+func streamBody(w http.ResponseWriter, r io.ReadCloser) {
 	defer r.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if _, err := io.Copy(&patient{w, http.NewResponseController(w)}, struct{ io.Reader }{r}); err != nil {
+	if _, err := io.Copy(&deadlineWriter{w, http.NewResponseController(w)}, struct{ io.Reader }{r}); err != nil {
 		panic(http.ErrAbortHandler)
 	}
 }
 
 // patience is how long a client may read nothing of a file. It may take all of it as long as it likes.
-const patience = 5 * time.Minute
+const writeIdleTimeout = 5 * time.Minute
 
-type patient struct {
+type deadlineWriter struct {
 	to io.Writer
 	c  *http.ResponseController
 }
 
 // Write implements io.Writer.
-func (p *patient) Write(b []byte) (int, error) {
-	_ = p.c.SetWriteDeadline(time.Now().Add(patience)) // which each connection of a node has
+func (p *deadlineWriter) Write(b []byte) (int, error) {
+	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // which each connection of a node has
 	return p.to.Write(b)
 }

@@ -9,19 +9,19 @@ import (
 )
 
 // timed notes until when each part of an answer has to be written.
-type timed struct {
+type deadlineRecorder struct {
 	*httptest.ResponseRecorder
 	until time.Time
 	parts int
 }
 
-func (w *timed) SetWriteDeadline(t time.Time) error {
+func (w *deadlineRecorder) SetWriteDeadline(t time.Time) error {
 	w.until = t
 	return nil
 }
 
-func (w *timed) Write(b []byte) (int, error) {
-	if time.Until(w.until) > patience/2 {
+func (w *deadlineRecorder) Write(b []byte) (int, error) {
+	if time.Until(w.until) > writeIdleTimeout/2 {
 		w.parts++
 	}
 	w.until = time.Time{}
@@ -29,9 +29,9 @@ func (w *timed) Write(b []byte) (int, error) {
 }
 
 // A big file may take as long as a slow line needs: only a client that reads nothing has to end.
-func TestPour(t *testing.T) {
-	w := &timed{ResponseRecorder: httptest.NewRecorder()}
-	pour(w, io.NopCloser(strings.NewReader(strings.Repeat("x", 1<<20))))
+func TestStreamBodyExtendsDeadline(t *testing.T) {
+	w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
+	streamBody(w, io.NopCloser(strings.NewReader(strings.Repeat("x", 1<<20))))
 	if w.Body.Len() != 1<<20 || w.parts < 2 {
 		t.Errorf("%d bytes, of which %d parts had time of their own", w.Body.Len(), w.parts)
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // handle does something with some messages of a queue: here, or with those that have somewhere to go, there.
-func (c *call) handle(goes bool, here func(context.Context, string, broker.Selection) (broker.Change, error),
-	there ...func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (any, error) {
+func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, broker.Selection) (broker.Change, error),
+	withTarget ...func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (any, error) {
 	var s Selection
 	if err := c.read(&s); err != nil {
 		return nil, err
@@ -21,18 +21,18 @@ func (c *call) handle(goes bool, here func(context.Context, string, broker.Selec
 		return nil, err
 	}
 	var done broker.Change
-	if goes {
+	if hasTarget {
 		to, err := message.ParseDestination(s.To)
 		if err != nil {
 			return nil, fmt.Errorf("%w: to: %w", model.ErrBad, err)
 		}
-		done, err = there[0](c.Context(), c.PathValue("name"), sel, to)
+		done, err = withTarget[0](c.Context(), c.PathValue("name"), sel, to)
 		return Change(done), err
 	}
 	if s.To != "" {
 		return nil, fmt.Errorf("%w: to is for move and copy", model.ErrBad)
 	}
-	done, err = here(c.Context(), c.PathValue("name"), sel)
+	done, err = inPlace(c.Context(), c.PathValue("name"), sel)
 	return Change(done), err
 }
 

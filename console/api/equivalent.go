@@ -83,7 +83,7 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 	}
 	e, listed := equivalents[r.method+" "+r.path]
 	if !listed { // the strictest treatment
-		e = Equivalent{Do: r.about, Own: true}
+		e = Equivalent{Do: r.summary, Own: true}
 	}
 	if e.Page == "" {
 		e.Page = "other.action"

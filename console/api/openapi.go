@@ -16,10 +16,10 @@ func document() any {
 	for i := range routes {
 		r := &routes[i]
 		o := dict{
-			"summary": strings.ToUpper(r.about[:1]) + r.about[1:], "operationId": operationID(r), "description": "Takes the role " + r.role.String() + ".",
+			"summary": strings.ToUpper(r.summary[:1]) + r.summary[1:], "operationId": operationID(r), "description": "Takes the role " + r.role.String() + ".",
 			"parameters": r.parameters(), "responses": dict{"200": dict{"description": "done"}, "default": problem},
 		}
-		if r.out == raw {
+		if r.out == rawBody {
 			o["responses"] = dict{"200": dict{"description": "done", "content": dict{"application/octet-stream": dict{}}}, "default": problem}
 		} else if r.out == nil {
 			o["responses"] = dict{"204": dict{"description": "done"}, "default": problem}
@@ -41,8 +41,8 @@ func document() any {
 	}
 }
 
-func response(about string, schema any) dict {
-	return dict{"description": about, "content": dict{"application/json": dict{"schema": schema}}}
+func response(description string, schema any) dict {
+	return dict{"description": description, "content": dict{"application/json": dict{"schema": schema}}}
 }
 
 // operationID makes a name of method and path: getQueuesNameWhy.
@@ -62,7 +62,7 @@ func (r *route) parameters() []any {
 		}
 	}
 	for _, p := range r.query {
-		all = append(all, dict{"name": p.name, "in": "query", "description": p.about, "schema": dict{"type": p.kind}})
+		all = append(all, dict{"name": p.name, "in": "query", "description": p.description, "schema": dict{"type": p.kind}})
 	}
 	return all
 }

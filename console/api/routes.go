@@ -16,9 +16,9 @@ import (
 )
 
 var (
-	part = []parameter{{"search", "string", "text that a name has in it, in any case; * is any text"}, {"offset", "integer", "where the part begins"}, {"limit", "integer", "its length, 100 unless told otherwise, at most 1000"}}
-	sort = parameter{"sort", "string", "a column, with - before it from the greatest down"}
-	look = []parameter{{"after", "string", "the place behind which it goes on, as an earlier answer had it in next"}, {"limit", "integer", "messages, 100 unless told otherwise, at most 1000"},
+	listParameters   = []parameter{{"search", "string", "text that a name has in it, in any case; * is any text"}, {"offset", "integer", "where the part begins"}, {"limit", "integer", "its length, 100 unless told otherwise, at most 1000"}}
+	sortParameter    = parameter{"sort", "string", "a column, with - before it from the greatest down"}
+	browseParameters = []parameter{{"after", "string", "the place behind which it goes on, as an earlier answer had it in next"}, {"limit", "integer", "messages, 100 unless told otherwise, at most 1000"},
 		{"selector", "string", "a selector of JMS"}, {"text", "string", "text that a body has in it"}}
 )
 
@@ -35,10 +35,10 @@ func init() { // the document is made of them
 		{"GET", "/explain", "tell what holds for a destination, and where that is configured", model.Monitor, []parameter{{"destination", "string", "queue://NAME or topic://NAME"}}, nil, console.Explanation{}, explain},
 
 		{"GET", "/destinations", "list all queues, topics and durable subscriptions at once", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
-		{"GET", "/queues", "list queues", model.Monitor, append(part[:3:3], sort, parameter{"oldest", "boolean", "whether to look for the first message of each"}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
+		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, parameter{"oldest", "boolean", "whether to look for the first message of each"}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
 		{"POST", "/queues", "create a queue", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Queue) }},
-		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, one},
-		{"DELETE", "/queues/{name}", "delete a queue with all that is in it", model.Admin, nil, nil, nil, remove},
+		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, showDestination},
+		{"DELETE", "/queues/{name}", "delete a queue with all that is in it", model.Admin, nil, nil, nil, deleteDestination},
 		{"GET", "/queues/{name}/why", "tell why the messages of a queue do not move", model.Monitor, nil, nil, []model.Reason{}, func(c *call) (any, error) { return c.s.Why(c.Context(), c.PathValue("name")) }},
 		{"GET", "/queues/{name}/groups", "list the message groups of a queue", model.Monitor, nil, nil, []console.Group{}, func(c *call) (any, error) { return c.s.Groups(c.Context(), c.PathValue("name")) }},
 		{"GET", "/queues/{name}/consumers", "list the consumers of a queue", model.Monitor, nil, nil, []Consumer{}, consumersOf},
@@ -55,37 +55,37 @@ func init() { // the document is made of them
 		{"POST", "/queues/{name}/resume", "let the deliveries of a queue go on", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
 		{"POST", "/queues/{name}/purge", "remove all messages of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},
 
-		{"GET", "/queues/{name}/messages", "look at the messages of a queue", model.Monitor, look, nil, Messages{}, browse},
-		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, show},
-		{"GET", "/queues/{name}/count", "count the messages that an operation would mean", model.Monitor, look, nil, Count{}, count},
+		{"GET", "/queues/{name}/messages", "look at the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
+		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, showMessage},
+		{"GET", "/queues/{name}/count", "count the messages that an operation would mean", model.Monitor, browseParameters, nil, Count{}, count},
 		{"POST", "/queues/{name}/messages", "send a message to a queue", model.Operator, nil, NewMessage{}, Sent{}, send},
-		{"POST", "/queues/{name}/remove", "remove messages", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.handle(false, c.s.Remove) }},
-		{"POST", "/queues/{name}/retry", "send dead letters back to where they died", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.handle(false, c.s.Retry) }},
-		{"POST", "/queues/{name}/move", "move messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.handle(true, nil, c.s.Move) }},
-		{"POST", "/queues/{name}/copy", "copy messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.handle(true, nil, c.s.Copy) }},
+		{"POST", "/queues/{name}/remove", "remove messages", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Remove) }},
+		{"POST", "/queues/{name}/retry", "send dead letters back to where they died", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Retry) }},
+		{"POST", "/queues/{name}/move", "move messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Move) }},
+		{"POST", "/queues/{name}/copy", "copy messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Copy) }},
 
-		{"GET", "/topics", "list topics", model.Monitor, append(part[:3:3], sort), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Topic) }},
+		{"GET", "/topics", "list topics", model.Monitor, append(listParameters[:3:3], sortParameter), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Topic) }},
 		{"POST", "/topics", "create a topic", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Topic) }},
-		{"GET", "/topics/{name}", "show a topic", model.Monitor, nil, nil, Destination{}, one},
-		{"DELETE", "/topics/{name}", "delete a topic", model.Admin, nil, nil, nil, remove},
+		{"GET", "/topics/{name}", "show a topic", model.Monitor, nil, nil, Destination{}, showDestination},
+		{"DELETE", "/topics/{name}", "delete a topic", model.Admin, nil, nil, nil, deleteDestination},
 		{"GET", "/topics/{name}/consumers", "list the subscribers of a topic that are there", model.Monitor, nil, nil, []Consumer{}, consumersOf},
 		{"POST", "/topics/{name}/messages", "send a message to a topic", model.Operator, nil, NewMessage{}, Sent{}, send},
 
-		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, part, nil, List[Subscription]{}, subscriptions},
+		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, subscriptions},
 		{"POST", "/subscriptions", "create a durable subscription", model.Admin, nil, NewSubscription{}, nil, subscribe},
 		{"DELETE", "/subscriptions", "delete a durable subscription with all that waits for it", model.Admin, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, nil,
 			func(c *call) (any, error) {
 				return nil, c.s.Unsubscribe(c.Context(), c.FormValue("client"), c.FormValue("name"))
 			}},
-		{"GET", "/consumers", "list all consumers", model.Monitor, part, nil, List[Consumer]{}, consumers},
-		{"GET", "/connections", "list connections", model.Monitor, part, nil, List[Connection]{}, connections},
+		{"GET", "/consumers", "list all consumers", model.Monitor, listParameters, nil, List[Consumer]{}, consumers},
+		{"GET", "/connections", "list connections", model.Monitor, listParameters, nil, List[Connection]{}, connections},
 		{"DELETE", "/connections/{id}", "end a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
 
 		{"GET", "/scheduled", "list messages that wait for their time", model.Monitor, []parameter{{"due", "integer", "the due of the last one seen, in milliseconds since 1970"}, {"id", "integer", "and its number"}, {"limit", "integer", "at most 1000"}}, nil, []console.Job{}, scheduled},
 		{"PUT", "/scheduled/{id}", "have a scheduled message delivered at another time", model.Operator, nil, Time{}, nil, reschedule},
 		{"DELETE", "/scheduled/{id}", "remove a scheduled message", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.RemoveJob(c.Context(), c.PathValue("id")) }},
 
-		{"GET", "/bin", "list what was purged, removed or deleted and can be brought back, the latest first", model.Monitor, part, nil, List[Discard]{}, bin},
+		{"GET", "/bin", "list what was purged, removed or deleted and can be brought back, the latest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
 		{"POST", "/bin/{id}/restore", "bring back what is in the bin", model.Operator, nil, nil, Change{}, func(c *call) (any, error) {
 			done, err := c.s.BringBack(c.Context(), c.PathValue("id"))
 			return Change(done), err
@@ -98,7 +98,7 @@ func init() { // the document is made of them
 		{"POST", "/transactions/{name}/commit", "commit a prepared transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll a prepared transaction back", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, accounting, copying, sites)
+	routes = slices.Concat(routes, traceRoutes, backupRoutes, siteRoutes)
 }
 
 func transfer(c *call) (any, error) {
@@ -149,24 +149,24 @@ func (c *call) list(k message.Kind) (any, error) {
 		l.Items[i] = destinationOf(&all[i])
 	}
 	if c.FormValue("oldest") == "true" {
-		c.oldest(all, l.Items)
+		c.addOldest(all, l.Items)
 	}
 	return l, err
 }
 
 // oldest adds since when the first message of each destination waits.
-func (c *call) oldest(all []broker.DestinationStats, items []Destination) {
-	var looks sync.WaitGroup
+func (c *call) addOldest(all []broker.DestinationStats, items []Destination) {
+	var lookups sync.WaitGroup
 	for i := range all {
 		if all[i].Pending > 0 {
-			looks.Go(func() {
+			lookups.Go(func() {
 				if t := c.s.Oldest(c.Context(), all[i].Destination); !t.IsZero() {
 					items[i].Oldest = &t
 				}
 			})
 		}
 	}
-	looks.Wait()
+	lookups.Wait()
 }
 
 func (c *call) create(k message.Kind) (any, error) {
@@ -177,19 +177,19 @@ func (c *call) create(k message.Kind) (any, error) {
 	return nil, c.s.Create(c.Context(), message.Destination{Kind: k, Name: n.Name})
 }
 
-func remove(c *call) (any, error) { return nil, c.s.Delete(c.Context(), c.destination()) }
+func deleteDestination(c *call) (any, error) { return nil, c.s.Delete(c.Context(), c.destination()) }
 
-func one(c *call) (any, error) {
+func showDestination(c *call) (any, error) {
 	b, err := c.broker()
 	if err != nil {
 		return nil, err
 	}
-	d, there := b.Destination(c.destination())
-	if !there {
+	d, exists := b.Destination(c.destination())
+	if !exists {
 		return nil, fmt.Errorf("%w: there is no %s", model.ErrMissing, c.destination())
 	}
 	o := destinationOf(&d)
-	o.Oldest = moment(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
+	o.Oldest = timeFromMillis(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
 	return o, nil
 }
 
@@ -206,7 +206,7 @@ func consumersOf(c *call) (any, error) {
 }
 
 // question reads what a look at a queue is to find.
-func (c *call) question() (q broker.Question, err error) {
+func (c *call) browseQuery() (q broker.Question, err error) {
 	q.After, q.Selector = broker.Place(c.FormValue("after")), c.FormValue("selector")
 	if text := c.FormValue("text"); text != "" {
 		q.Match = func(m *message.Message) bool { return model.Contains(m, text) }
@@ -216,7 +216,7 @@ func (c *call) question() (q broker.Question, err error) {
 }
 
 func browse(c *call) (any, error) {
-	q, err := c.question()
+	q, err := c.browseQuery()
 	if err != nil {
 		return nil, err
 	}
@@ -227,12 +227,12 @@ func browse(c *call) (any, error) {
 	page, err := b.Browse(c.Context(), c.PathValue("name"), q)
 	out := Messages{Items: make([]Message, len(page.Messages)), Next: string(page.Next), UpTo: string(page.UpTo)}
 	for i := range page.Messages {
-		out.Items[i] = messageOf(c.s, &page.Messages[i], previewed)
+		out.Items[i] = messageOf(c.s, &page.Messages[i], previewBytes)
 	}
 	return out, err
 }
 
-func show(c *call) (any, error) {
+func showMessage(c *call) (any, error) {
 	b, err := c.broker()
 	if err != nil {
 		return nil, err
@@ -253,7 +253,7 @@ func show(c *call) (any, error) {
 }
 
 func count(c *call) (any, error) {
-	q, err := c.question()
+	q, err := c.browseQuery()
 	if err != nil {
 		return nil, err
 	}
@@ -293,7 +293,7 @@ func send(c *call) (any, error) {
 		}
 	}
 	for name, v := range n.Properties {
-		if err := model.SetHeader(m, name, plain(v)); err != nil {
+		if err := model.SetHeader(m, name, javaNumber(v)); err != nil {
 			return nil, err
 		}
 	}
@@ -302,7 +302,7 @@ func send(c *call) (any, error) {
 }
 
 // plain gives a number of JSON as one of Java: a whole one as that, which delays and selectors want.
-func plain(v any) any {
+func javaNumber(v any) any {
 	n, ok := v.(json.Number)
 	if !ok {
 		return v
@@ -323,14 +323,14 @@ func scheduled(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	most, err := c.number("limit", model.LongestPage)
+	limit, err := c.number("limit", model.LongestPage)
 	if err != nil {
 		return nil, err
 	}
-	if most == 0 {
-		most = model.StandardPage
+	if limit == 0 {
+		limit = model.StandardPage
 	}
-	return c.s.Jobs(console.JobPlace{Due: int64(due), ID: uint64(id)}, most)
+	return c.s.Jobs(console.JobPlace{Due: int64(due), ID: uint64(id)}, limit)
 }
 
 func reschedule(c *call) (any, error) {

@@ -26,7 +26,7 @@ type Promotion struct {
 	Force bool `json:"force,omitempty"` // also while the other cluster serves clients
 }
 
-var sites = []route{
+var siteRoutes = []route{
 	{"GET", "/site", "tell which cluster this one follows, or has succeeded", model.Monitor, nil, nil, Site{}, showSite},
 	{"POST", "/site/promote", "make a node that follows another cluster lead", model.Admin, nil, Promotion{}, nil, func(c *call) (any, error) {
 		var p Promotion

@@ -12,10 +12,10 @@ import (
 )
 
 // accounting has the routes that show what happened to messages. They need the same role as browsing.
-var accounting = []route{
+var traceRoutes = []route{
 	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "the JMSMessageID, or the message-id of an AMQP message"}}, nil, Trace{}, trace},
 	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
-	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, Subscription{}, oneSubscription},
+	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, Subscription{}, showSubscription},
 }
 
 // A Trace shows what happened to the messages with one id. An empty trace does not prove
@@ -85,7 +85,7 @@ func exitReasons(*call) (any, error) {
 	return all, nil
 }
 
-func oneSubscription(c *call) (any, error) {
+func showSubscription(c *call) (any, error) {
 	b, err := c.broker()
 	if err != nil {
 		return nil, err
@@ -173,10 +173,10 @@ func traceEventOf(e *broker.TraceEvent) TraceEvent {
 
 func storedCopyOf(c *broker.StoredCopy) StoredCopy {
 	out := StoredCopy{Location: locationOf(c.Destination, c.Durable), State: "pending", Original: c.Message.Original.String(),
-		Sent: moment(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
+		Sent: timeFromMillis(c.Message.Timestamp), Cause: c.DeadLetter, Failures: c.Failures}
 	switch {
 	case c.Job != "":
-		out.State, out.Job, out.Due = "scheduled", c.Job, moment(c.Due.UnixMilli())
+		out.State, out.Job, out.Due = "scheduled", c.Job, timeFromMillis(c.Due.UnixMilli())
 	case c.Bin != 0:
 		out.State, out.Bin = "bin", strconv.FormatUint(c.Bin, 10)
 	case c.Locked:

@@ -130,14 +130,14 @@ type Body struct {
 }
 
 // previewed is how much of a body a list of messages has, in bytes.
-const previewed = 1000
+const previewBytes = 1000
 
-func messageOf(m *model.Session, s *broker.Seen, most int) Message {
+func messageOf(m *model.Session, s *broker.Seen, maxBytes int) Message {
 	o := Message{
 		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
-		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: moment(s.Message.Timestamp), Expires: moment(s.Message.Expiration),
+		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: timeFromMillis(s.Message.Timestamp), Expires: timeFromMillis(s.Message.Expiration),
 		Priority: int(s.Message.Priority), Persistent: s.Message.Persistent, Redelivered: s.Redelivered, Failures: s.Count,
-		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: bodyOf(s.Message, most),
+		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: bodyOf(s.Message, maxBytes),
 	}
 	if s.Consumer != nil {
 		o.Consumer = m.Client(s.Consumer.Conn().ID())
@@ -149,31 +149,31 @@ func messageOf(m *model.Session, s *broker.Seen, most int) Message {
 }
 
 // farthest is the last day that JSON can say, in any time zone. Clients may write later ones.
-var farthest = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
+var maxJSONTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-func moment(millis int64) *time.Time {
+func timeFromMillis(millis int64) *time.Time {
 	if millis <= 0 {
 		return nil
 	}
-	t := time.UnixMilli(min(millis, farthest))
+	t := time.UnixMilli(min(millis, maxJSONTime))
 	return &t
 }
 
 func properties(all []message.Property) map[string]any {
 	o := make(map[string]any, len(all))
 	for _, p := range all {
-		o[p.Name] = value(p.Value)
+		o[p.Name] = jsonValue(p.Value)
 	}
 	return o
 }
 
 // value gives what JSON can say of a property.
-func value(v any) any {
+func jsonValue(v any) any {
 	switch v := v.(type) {
 	case nil, bool, string, int8, int16, int32, int64, []byte:
 		return v
 	case float32:
-		return value(float64(v))
+		return jsonValue(float64(v))
 	case float64:
 		if !math.IsNaN(v) && !math.IsInf(v, 0) { // which JSON cannot say
 			return v
@@ -185,36 +185,36 @@ func value(v any) any {
 	case []any:
 		all := make([]any, len(v))
 		for i := range v {
-			all[i] = value(v[i])
+			all[i] = jsonValue(v[i])
 		}
 		return all
 	}
 	return fmt.Sprint(v)
 }
 
-func bodyOf(m *message.Message, most int) Body {
-	r := model.Read(payload.Preview(m, most))
+func bodyOf(m *message.Message, maxBytes int) Body {
+	r := model.Read(payload.Preview(m, maxBytes))
 	b := Body{Kind: r.Kind, Text: r.Text}
 	switch {
 	case r.Map != nil:
 		b.Map = properties(r.Map)
 	case r.List != nil:
-		b.List = value(r.List).([]any)
+		b.List = jsonValue(r.List).([]any)
 	case r.Text == "" && len(r.Raw) > 0:
-		raw := r.Raw[:min(len(r.Raw), most)]
+		raw := r.Raw[:min(len(r.Raw), maxBytes)]
 		b.Base64, b.Cut = base64.StdEncoding.EncodeToString(raw), len(raw) < len(r.Raw)
-	case len(r.Text) > most:
-		b.Text, b.Cut = strings.Clone(cut(r.Text, most)), true // do not keep the rest in memory
+	case len(r.Text) > maxBytes:
+		b.Text, b.Cut = strings.Clone(truncate(r.Text, maxBytes)), true // do not keep the rest in memory
 	}
 	return b
 }
 
 // cut shortens text at the end of a character.
-func cut(text string, most int) string {
-	for most > 0 && text[most]&0xC0 == 0x80 {
-		most--
+func truncate(text string, maxBytes int) string {
+	for maxBytes > 0 && text[maxBytes]&0xC0 == 0x80 {
+		maxBytes--
 	}
-	return text[:most]
+	return text[:maxBytes]
 }
 
 // Messages are a part of a queue.

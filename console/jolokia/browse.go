@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	mostRows   = 400      // messages that a browse answers: ActiveMQ's maxBrowsePageSize
-	mostBytes  = 32 << 20 // of their bodies, about: the message that exceeds it is the last
-	mostLooked = 250_000  // messages that a selector is tried on, which takes most of a second. ActiveMQ tries it on 400
+	maxBrowseRows    = 400      // messages that a browse answers: ActiveMQ's maxBrowsePageSize
+	maxBrowseBytes   = 32 << 20 // of their bodies, about: the message that exceeds it is the last
+	maxBrowseScanned = 250_000  // messages that a selector is tried on, which takes most of a second. ActiveMQ tries it on 400
 )
 
 // browse returns the first messages of a queue, as ActiveMQ shows them.
 func (v *view) browse(d message.Destination, selector string) (any, error) {
-	rows, err := v.rows(d, broker.Question{Most: mostRows, Selector: selector})
+	rows, err := v.rows(d, broker.Question{Most: maxBrowseRows, Selector: selector})
 	if err != nil {
 		return nil, err
 	}
@@ -44,19 +44,19 @@ func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Pag
 		return nil, v.s.Elsewhere(errSlave)
 	}
 	rows := []any{}
-	for size, looked := 0, 0; ; {
+	for size, scanned := 0, 0; ; {
 		page, err := browse(q)
 		if err != nil {
 			return nil, err
 		}
 		for _, s := range page.Messages {
-			s.Message = payload.Preview(s.Message, max(mostBytes-size, 0))
+			s.Message = payload.Preview(s.Message, max(maxBrowseBytes-size, 0))
 			rows = append(rows, row(&s))
 			size += len(s.Message.Body)
 		}
 		q.After = page.Next
-		looked += page.Looked
-		if q.Most -= len(page.Messages); page.Next == "" || q.Most <= 0 || size >= mostBytes || q.Selector != "" && looked >= mostLooked {
+		scanned += page.Looked
+		if q.Most -= len(page.Messages); page.Next == "" || q.Most <= 0 || size >= maxBrowseBytes || q.Selector != "" && scanned >= maxBrowseScanned {
 			return rows, nil
 		}
 	}
@@ -181,7 +181,7 @@ func signed(raw []byte) []any {
 }
 
 // previewed is how many bytes of a body are shown.
-const previewed = 255
+const previewBytes = 255
 
 func body(m *message.Message) object {
 	b := model.Read(m)
@@ -189,7 +189,7 @@ func body(m *message.Message) object {
 	case "text":
 		return object{{"Text", b.Text}}
 	case "bytes":
-		return object{{"BodyLength", len(b.Raw)}, {"BodyPreview", signed(b.Raw[:min(len(b.Raw), previewed)])}}
+		return object{{"BodyLength", len(b.Raw)}, {"BodyPreview", signed(b.Raw[:min(len(b.Raw), previewBytes)])}}
 	case "map":
 		return object{{"ContentMap", propertiesText(b.Map)}}
 	}

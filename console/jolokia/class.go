@@ -19,58 +19,58 @@ type class struct {
 
 // An attribute is one value of an MBean.
 type attribute struct {
-	name  string
-	kind  string // of Java
-	about string
-	value func(v *view, of any) (any, error)
+	name        string
+	kind        string // of Java
+	description string
+	value       func(v *view, of any) (any, error)
 }
 
 // An operation is something that an MBean does. Its arguments have been converted.
 type operation struct {
-	name   string
-	args   []argument
-	result string
-	about  string
-	do     func(v *view, of any, args []any) (any, error)
+	name        string
+	args        []argument
+	result      string
+	description string
+	do          func(v *view, of any, args []any) (any, error)
 }
 
 type argument struct{ name, kind string }
 
 // The types of Java that are used most.
 const (
-	kindText    = "java.lang.String"
-	kindLong    = "long"
-	kindInt     = "int"
-	kindBool    = "boolean"
-	kindDouble  = "double"
-	kindBytes   = "[B"
-	kindName    = "javax.management.ObjectName"
-	kindNames   = "[Ljavax.management.ObjectName;"
-	kindMap     = "java.util.Map"
-	kindRow     = "javax.management.openmbean.CompositeData"
-	kindRows    = "[Ljavax.management.openmbean.CompositeData;"
-	kindTable   = "javax.management.openmbean.TabularData"
-	kindNothing = "void"
+	kindText   = "java.lang.String"
+	kindLong   = "long"
+	kindInt    = "int"
+	kindBool   = "boolean"
+	kindDouble = "double"
+	kindBytes  = "[B"
+	kindName   = "javax.management.ObjectName"
+	kindNames  = "[Ljavax.management.ObjectName;"
+	kindMap    = "java.util.Map"
+	kindRow    = "javax.management.openmbean.CompositeData"
+	kindRows   = "[Ljavax.management.openmbean.CompositeData;"
+	kindTable  = "javax.management.openmbean.TabularData"
+	kindVoid   = "void"
 )
 
 // A bean is one MBean.
 type bean struct {
-	name  name
-	class *class
-	of    any // what its attributes are read from
+	name    name
+	class   *class
+	subject any // what its attributes are read from
 }
 
 // seen returns what attributes are read from, looked at now if nobody has before.
-func (b *bean) seen() any {
-	if l, ok := b.of.(*lazyStats); ok {
-		return l.look()
+func (b *bean) load() any {
+	if l, ok := b.subject.(*lazyStats); ok {
+		return l.load()
 	}
-	return b.of
+	return b.subject
 }
 
 // is makes an attribute that never fails.
-func is[T any](name, kind, about string, value func(T) any) attribute {
-	return attribute{name, kind, about, func(_ *view, of any) (any, error) { return value(of.(T)), nil }}
+func attrOf[T any](name, kind, description string, value func(T) any) attribute {
+	return attribute{name, kind, description, func(_ *view, of any) (any, error) { return value(of.(T)), nil }}
 }
 
 // find returns the attribute of a name.
@@ -84,19 +84,19 @@ func (c *class) find(name string) *attribute {
 }
 
 // read reads one attribute.
-func (a *answerer) get(b *bean, name string) (any, error) {
+func (a *responder) get(b *bean, name string) (any, error) {
 	attr := b.class.find(name)
 	if attr == nil {
-		return nil, &problem{"javax.management.AttributeNotFoundException", "No such attribute: " + name, http.StatusNotFound}
+		return nil, &javaError{"javax.management.AttributeNotFoundException", "No such attribute: " + name, http.StatusNotFound}
 	}
 	if rules := a.rulesFor(b); !rules.Allows("read", name) {
 		return nil, forbiddenAttribute(b, "Reading", name)
 	}
-	return attr.value(&a.view, b.seen())
+	return attr.value(&a.view, b.load())
 }
 
 // read answers a request of that type: one value, several by name, or all of a bean; for a pattern, those by bean.
-func (a *answerer) read(r *request) (any, error) {
+func (a *responder) read(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "read"); err != nil {
 		return nil, err
 	}
@@ -108,31 +108,31 @@ func (a *answerer) read(r *request) (any, error) {
 		return nil, forbidden("Command type read not allowed due to policy used")
 	}
 	if !n.pattern() {
-		b := a.one(&n)
+		b := a.findBean(&n)
 		switch {
 		case b == nil:
-			return nil, missingBean(a.named(&n))
-		case r.attributes == nil && !a.readable(b, b.class.some(nil)):
+			return nil, missingBean(a.formatName(&n))
+		case r.attributes == nil && !a.readable(b, b.class.selectAttributes(nil)):
 			return nil, forbiddenAttribute(b, "Reading", "*")
 		case r.single:
 			return a.get(b, r.attributes[0])
 		}
-		return a.several(b, r.attributes, r.Config.text("ignoreErrors") == "true" || a.options.text("ignoreErrors") == "true")
+		return a.readNamed(b, r.attributes, r.Config.text("ignoreErrors") == "true" || a.options.text("ignoreErrors") == "true")
 	}
 	return a.readAll(&n, r)
 }
 
 // readAll reads all beans that a pattern matches. There may be 100,000: what nobody looks into is written at once.
-func (a *answerer) readAll(n *name, r *request) (any, error) {
+func (a *responder) readAll(n *name, r *request) (any, error) {
 	var all object
-	var text written
+	var text rawJSON
 	var of *class // whose attributes are in list
 	var list []*attribute
 	var values object
 	whole := a.maxDepth == 0 && a.maxSize == 0 && len(r.path) == 0
 	for b := range a.matching(n) {
 		if of != b.class {
-			of, list = b.class, b.class.some(r.attributes)
+			of, list = b.class, b.class.selectAttributes(r.attributes)
 		}
 		switch {
 		case len(list) == 0, !a.readable(&b, list):
@@ -140,11 +140,11 @@ func (a *answerer) readAll(n *name, r *request) (any, error) {
 			if cap(text)-len(text) < 4<<10 { // append alone would copy a large answer five times
 				text = slices.Grow(text, len(text)+64<<10)
 			}
-			values = a.lenient(values[:0], &b, list)
-			text = append(appendString(append(text, ','), a.named(&b.name)), ':')
+			values = a.readLenient(values[:0], &b, list)
+			text = append(appendString(append(text, ','), a.formatName(&b.name)), ':')
 			text = a.appendObject(text, values, 0)
 		default:
-			all = append(all, field{a.named(&b.name), a.lenient(nil, &b, list)})
+			all = append(all, field{a.formatName(&b.name), a.readLenient(nil, &b, list)})
 		}
 	}
 	switch {
@@ -154,11 +154,11 @@ func (a *answerer) readAll(n *name, r *request) (any, error) {
 	case all != nil:
 		return all, nil
 	}
-	return nil, &problem{"javax.management.InstanceNotFoundException", fmt.Sprintf("No MBean with pattern %s found for reading attributes", a.named(n)), http.StatusNotFound}
+	return nil, &javaError{"javax.management.InstanceNotFoundException", fmt.Sprintf("No MBean with pattern %s found for reading attributes", a.formatName(n)), http.StatusNotFound}
 }
 
 // some returns the attributes of some names that the class has, all for nil.
-func (c *class) some(names []string) (list []*attribute) {
+func (c *class) selectAttributes(names []string) (list []*attribute) {
 	for i := range c.attributes {
 		if names == nil {
 			list = append(list, &c.attributes[i])
@@ -174,8 +174,8 @@ func (c *class) some(names []string) (list []*attribute) {
 
 // lenient reads the attributes that the policy allows, and appends them to o.
 // Where one cannot be read text stands in its place.
-func (a *answerer) lenient(o object, b *bean, list []*attribute) object {
-	of := b.seen()
+func (a *responder) readLenient(o object, b *bean, list []*attribute) object {
+	of := b.load()
 	o = slices.Grow(o, len(list))
 	rules := a.rulesFor(b)
 	for _, attr := range list {
@@ -192,9 +192,9 @@ func (a *answerer) lenient(o object, b *bean, list []*attribute) object {
 }
 
 // several reads some attributes of a bean, or all. One that cannot be read is an error, if it was asked for by name.
-func (a *answerer) several(b *bean, names []string, lenient bool) (any, error) {
+func (a *responder) readNamed(b *bean, names []string, lenient bool) (any, error) {
 	if names == nil {
-		return a.lenient(nil, b, b.class.some(nil)), nil
+		return a.readLenient(nil, b, b.class.selectAttributes(nil)), nil
 	}
 	o := make(object, 0, len(names))
 	for _, name := range names {
@@ -218,7 +218,7 @@ func singleStars(pattern string) string {
 func parseBean(text string) (name, error) {
 	n, err := parseName(text)
 	if err != nil {
-		return n, &problem{"java.lang.IllegalArgumentException", "Invalid object name. " + err.Error(), http.StatusBadRequest}
+		return n, &javaError{"java.lang.IllegalArgumentException", "Invalid object name. " + err.Error(), http.StatusBadRequest}
 	}
 	n.domain = singleStars(n.domain)
 	for i := range n.keys {
@@ -228,21 +228,21 @@ func parseBean(text string) (name, error) {
 }
 
 // target returns the MBean that a request is to change. A pattern names none, as in Java: it must not hit the first that matches.
-func (a *answerer) target(r *request) (*bean, error) {
+func (a *responder) target(r *request) (*bean, error) {
 	n, err := parseBean(r.MBean)
 	if err != nil {
 		return nil, err
 	}
 	if !n.pattern() {
-		if b := a.one(&n); b != nil {
+		if b := a.findBean(&n); b != nil {
 			return b, nil
 		}
 	}
-	return nil, missingBean(a.named(&n))
+	return nil, missingBean(a.formatName(&n))
 }
 
 // write sets an attribute: none can be, since the configuration does that for all nodes.
-func (a *answerer) write(r *request) (any, error) {
+func (a *responder) write(r *request) (any, error) {
 	b, err := a.target(r)
 	if err != nil {
 		return nil, err
@@ -254,13 +254,13 @@ func (a *answerer) write(r *request) (any, error) {
 		return nil, forbiddenAttribute(b, "Writing", r.attributes[0])
 	}
 	if len(r.attributes) != 1 || b.class.find(r.attributes[0]) == nil {
-		return nil, &problem{"javax.management.AttributeNotFoundException", fmt.Sprintf("No such attribute: %s", strings.Join(r.attributes, ",")), http.StatusNotFound}
+		return nil, &javaError{"javax.management.AttributeNotFoundException", fmt.Sprintf("No such attribute: %s", strings.Join(r.attributes, ",")), http.StatusNotFound}
 	}
-	return nil, &problem{"javax.management.AttributeNotFoundException", "No setter for attribute " + r.attributes[0] + ": change it in the configuration, which holds for all nodes", http.StatusNotFound}
+	return nil, &javaError{"javax.management.AttributeNotFoundException", "No setter for attribute " + r.attributes[0] + ": change it in the configuration, which holds for all nodes", http.StatusNotFound}
 }
 
 // exec calls an operation.
-func (a *answerer) exec(r *request) (any, error) {
+func (a *responder) exec(r *request) (any, error) {
 	b, err := a.target(r)
 	if err != nil {
 		return nil, err
@@ -279,10 +279,10 @@ func (a *answerer) exec(r *request) (any, error) {
 	args := make([]any, len(op.args))
 	for i, raw := range r.Arguments {
 		if args[i], err = convert(raw, op.args[i].kind); err != nil {
-			return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("argument %d of %s (%s): %v", i+1, op.name, op.args[i].kind, err), http.StatusBadRequest}
+			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("argument %d of %s (%s): %v", i+1, op.name, op.args[i].kind, err), http.StatusBadRequest}
 		}
 	}
-	v, err := op.do(&a.view, b.seen(), args)
+	v, err := op.do(&a.view, b.load(), args)
 	a.refresh() // what follows in the same list is to see it
 	return v, err
 }
@@ -297,15 +297,15 @@ func (o *operation) signature() string {
 }
 
 // operation finds one by its name or signature. Without a signature the number of arguments decides.
-func (c *class) operation(called string, args int) (*operation, error) {
-	bare, _, signed := strings.Cut(strings.ReplaceAll(called, " ", ""), "(")
+func (c *class) operation(requested string, args int) (*operation, error) {
+	bare, _, signed := strings.Cut(strings.ReplaceAll(requested, " ", ""), "(")
 	var named, fitting []*operation
 	for i := range c.operations {
 		o := &c.operations[i]
 		switch {
 		case o.name != bare:
 			continue
-		case signed && o.signature() != strings.ReplaceAll(called, " ", ""):
+		case signed && o.signature() != strings.ReplaceAll(requested, " ", ""):
 			continue
 		case len(o.args) == args:
 			fitting = append(fitting, o)
@@ -316,11 +316,11 @@ func (c *class) operation(called string, args int) (*operation, error) {
 	case len(fitting) == 1:
 		return fitting[0], nil
 	case len(named) == 0:
-		return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("No operation %s on MBean %s exists. Known signatures: %s", called, c.java, signatures(c.operations)), http.StatusBadRequest}
+		return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("No operation %s on MBean %s exists. Known signatures: %s", requested, c.java, signatures(c.operations)), http.StatusBadRequest}
 	case len(fitting) > 1:
-		return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("Operation %s is overloaded: use a signature", called), http.StatusBadRequest}
+		return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("Operation %s is overloaded: use a signature", requested), http.StatusBadRequest}
 	}
-	return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("Invalid number of operation arguments. Operation %s requires %d parameters, not %d as given", named[0].signature(), len(named[0].args), args), http.StatusBadRequest}
+	return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("Invalid number of operation arguments. Operation %s requires %d parameters, not %d as given", named[0].signature(), len(named[0].args), args), http.StatusBadRequest}
 }
 
 func signatures(all []operation) string {
@@ -333,7 +333,7 @@ func signatures(all []operation) string {
 
 // convert makes an argument of a type of Java. Numbers may be text, which those of a URL always are.
 func convert(raw json.RawMessage, kind string) (any, error) {
-	v := plain(raw)
+	v := decodeValue(raw)
 	if v == nil || v == "[null]" {
 		return nil, nil
 	}
@@ -349,7 +349,7 @@ func convert(raw json.RawMessage, kind string) (any, error) {
 		return string(raw), nil
 	case kindMap:
 		if isText {
-			v = plain(json.RawMessage(text))
+			v = decodeValue(json.RawMessage(text))
 		}
 		if o, ok := v.(object); ok {
 			return o, nil
@@ -357,7 +357,7 @@ func convert(raw json.RawMessage, kind string) (any, error) {
 		return nil, fmt.Errorf("want an object, it was %.100s", raw)
 	case kindInt, kindLong:
 		if isText {
-			v = plain(json.RawMessage(text))
+			v = decodeValue(json.RawMessage(text))
 		}
 		if n, ok := v.(int64); ok {
 			return n, nil

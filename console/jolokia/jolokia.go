@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	prefix   = "/api/jolokia"
-	mostBody = 1 << 20
-	mostBulk = 1000 // requests of one list
+	prefix          = "/api/jolokia"
+	maxBody         = 1 << 20
+	maxBulkRequests = 1000 // requests of one list
 )
 
 // Handler answers requests.
@@ -35,7 +35,7 @@ func Handler() http.Handler { return Restricted(nil, false) }
 // Restricted answers the requests that a policy allows. secure says that clients connect with TLS.
 func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		a := newAnswerer(r)
+		a := newResponder(r)
 		a.client, a.policy, a.refusal = w, policy, checkTransport(policy, r, secure)
 		kind := "text/plain"
 		if a.options.text("mimeType") == "application/json" {
@@ -53,13 +53,13 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 				if i > 0 {
 					body = append(body, ',')
 				}
-				body = a.pour(a.answer(body, &list[i]))
+				body = a.flushIfLarge(a.respond(body, &list[i]))
 			}
 			body = append(body, ']')
 		default:
-			body = a.answer(nil, &list[0])
+			body = a.respond(nil, &list[0])
 		}
-		if !a.poured {
+		if !a.flushed {
 			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 		}
 		_, _ = w.Write(body)
@@ -80,7 +80,7 @@ func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool,
 		one, err := parsePath(path)
 		return []request{one}, false, err
 	case http.MethodPost:
-		body, err := io.ReadAll(model.LimitJSON(http.MaxBytesReader(w, r.Body, mostBody)))
+		body, err := io.ReadAll(model.LimitJSON(http.MaxBytesReader(w, r.Body, maxBody)))
 		if err != nil {
 			return nil, false, err
 		}
@@ -90,7 +90,7 @@ func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool,
 }
 
 // An answerer answers the requests of one HTTP request.
-type answerer struct {
+type responder struct {
 	view
 	options           options // of the URL
 	sorted            bool    // names have their keys in alphabetical order
@@ -99,26 +99,26 @@ type answerer struct {
 	policy  *webaccess.Jolokia // nil: everything is allowed
 	refusal error              // of the whole HTTP request by the policy
 
-	client io.Writer
-	poured bool // the client has got the beginning of the answer
+	client  io.Writer
+	flushed bool // the client has got the beginning of the answer
 }
 
 // pour sends what is written of the answer, if that is much, so that a long one takes little memory.
-func (a *answerer) pour(b []byte) []byte {
+func (a *responder) flushIfLarge(b []byte) []byte {
 	if len(b) < 1<<20 {
 		return b
 	}
-	a.poured = true
+	a.flushed = true
 	_, _ = a.client.Write(b) // it may have gone
 	return b[:0]
 }
 
-func newAnswerer(r *http.Request) *answerer {
-	return &answerer{view: newView(r.Context()), options: parseQuery(r.URL.Query()), sorted: true}
+func newResponder(r *http.Request) *responder {
+	return &responder{view: newView(r.Context()), options: parseQuery(r.URL.Query()), sorted: true}
 }
 
 // set takes the options that hold for a request: its own, else those of the URL.
-func (a *answerer) set(r *request) {
+func (a *responder) applyOptions(r *request) {
 	get := func(name string) string {
 		if v := r.Config.text(name); v != "" {
 			return v
@@ -131,7 +131,7 @@ func (a *answerer) set(r *request) {
 }
 
 // named writes a name as the client wants it.
-func (a *answerer) named(n *name) string {
+func (a *responder) formatName(n *name) string {
 	if a.sorted {
 		return n.canonical()
 	}
@@ -139,8 +139,8 @@ func (a *answerer) named(n *name) string {
 }
 
 // answer appends the answer to one request.
-func (a *answerer) answer(b []byte, r *request) []byte {
-	a.set(r)
+func (a *responder) respond(b []byte, r *request) []byte {
+	a.applyOptions(r)
 	echo := r.echo()
 	value, err := a.audited(r)
 	if err == nil && r.Type != "list" {
@@ -163,7 +163,7 @@ func (a *answerer) answer(b []byte, r *request) []byte {
 }
 
 // audited runs a request, and has a refused change written to the audit log.
-func (a *answerer) audited(r *request) (value any, err error) {
+func (a *responder) audited(r *request) (value any, err error) {
 	if r.Type != "exec" && r.Type != "write" {
 		return a.do(r)
 	}
@@ -175,7 +175,7 @@ func (a *answerer) audited(r *request) (value any, err error) {
 }
 
 // do finds what is asked for.
-func (a *answerer) do(r *request) (any, error) {
+func (a *responder) do(r *request) (any, error) {
 	if a.refusal != nil {
 		return nil, a.refusal
 	}
@@ -183,7 +183,7 @@ func (a *answerer) do(r *request) (any, error) {
 		return nil, forbidden("Command type %s not allowed due to policy used", r.Type)
 	}
 	if len(r.Target) > 0 && string(r.Target) != "null" {
-		return nil, &problem{"java.lang.IllegalArgumentException", "this agent is no proxy for others", http.StatusBadRequest}
+		return nil, &javaError{"java.lang.IllegalArgumentException", "this agent is no proxy for others", http.StatusBadRequest}
 	}
 	switch r.Type {
 	case "version":
@@ -199,33 +199,33 @@ func (a *answerer) do(r *request) (any, error) {
 	case "list":
 		return a.list(r)
 	}
-	return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("No type with name '%s' exists", r.Type), http.StatusBadRequest}
+	return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("No type with name '%s' exists", r.Type), http.StatusBadRequest}
 }
 
 // said is an error in the words of Java, ActiveMQ or Jolokia.
-type said string
+type verbatimError string
 
 // Error returns the words.
-func (s said) Error() string { return string(s) }
+func (s verbatimError) Error() string { return string(s) }
 
 // A problem is an error as Java tells it.
-type problem struct {
+type javaError struct {
 	kind, text string
 	status     int
 }
 
 // Error gives the text.
-func (p *problem) Error() string { return p.kind + " : " + p.text }
+func (p *javaError) Error() string { return p.kind + " : " + p.text }
 
 func missingBean(n string) error {
-	return &problem{"javax.management.InstanceNotFoundException", n, http.StatusNotFound}
+	return &javaError{"javax.management.InstanceNotFoundException", n, http.StatusNotFound}
 }
 
 // failure is the answer to a request that came to nothing.
 func failure(echo object, err error, status int) object {
-	var p *problem
+	var p *javaError
 	if !errors.As(err, &p) {
-		p = &problem{"java.lang.Exception", err.Error(), status}
+		p = &javaError{"java.lang.Exception", err.Error(), status}
 		if status == 0 {
 			p.status = model.Status(err)
 		}
@@ -244,7 +244,7 @@ func failure(echo object, err error, status int) object {
 }
 
 // walk goes into a value; "*" goes into all that is there. Where nothing is, null is.
-func (a *answerer) walk(v any, path []string) (any, bool) {
+func (a *responder) walk(v any, path []string) (any, bool) {
 	for i, p := range path {
 		if p == "*" {
 			return a.walkAll(v, path[i+1:])
@@ -255,7 +255,7 @@ func (a *answerer) walk(v any, path []string) (any, bool) {
 		case object:
 			next, found = v.get(p)
 		case name:
-			next, found = a.named(&v), p == "objectName"
+			next, found = a.formatName(&v), p == "objectName"
 		case []any:
 			if i, err := strconv.Atoi(p); err == nil && i >= 0 && i < len(v) {
 				next, found = v[i], true
@@ -274,7 +274,7 @@ func (a *answerer) walk(v any, path []string) (any, bool) {
 }
 
 // walkAll goes into each part of a value, and leaves out those in which the path leads nowhere.
-func (a *answerer) walkAll(v any, path []string) (any, bool) {
+func (a *responder) walkAll(v any, path []string) (any, bool) {
 	switch v := v.(type) {
 	case object:
 		some := object{}

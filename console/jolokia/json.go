@@ -16,10 +16,10 @@ type field struct {
 }
 
 // Written is JSON already.
-type written []byte
+type rawJSON []byte
 
 // Long JSON appends itself to the answer, and may send what that has by then.
-type long func([]byte) []byte
+type streamedJSON func([]byte) []byte
 
 func (o object) get(name string) (any, bool) {
 	for i := range o {
@@ -32,7 +32,7 @@ func (o object) get(name string) (any, bool) {
 
 // appendJSON writes what attributes and operations return: object, []any, []string, []name, name, and
 // the simple types.
-func (a *answerer) appendJSON(b []byte, v any, depth int) []byte {
+func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 	if a.maxDepth > 0 && depth > a.maxDepth {
 		if _, simple := v.(string); !simple {
 			switch v.(type) {
@@ -58,12 +58,12 @@ func (a *answerer) appendJSON(b []byte, v any, depth int) []byte {
 		return appendFloat(b, v)
 	case string:
 		return appendString(b, v)
-	case written:
+	case rawJSON:
 		return append(b, v...)
-	case long:
+	case streamedJSON:
 		return v(b)
 	case name:
-		return a.appendJSON(b, object{{"objectName", a.named(&v)}}, depth)
+		return a.appendJSON(b, object{{"objectName", a.formatName(&v)}}, depth)
 	case []name:
 		return appendList(b, v, a.maxSize, func(b []byte, n name) []byte { return a.appendJSON(b, n, depth+1) })
 	case []string:
@@ -76,7 +76,7 @@ func (a *answerer) appendJSON(b []byte, v any, depth int) []byte {
 	return append(b, "null"...)
 }
 
-func (a *answerer) appendObject(b []byte, o object, depth int) []byte {
+func (a *responder) appendObject(b []byte, o object, depth int) []byte {
 	b = append(b, '{')
 	for i := range o {
 		if i > 0 {
@@ -88,9 +88,9 @@ func (a *answerer) appendObject(b []byte, o object, depth int) []byte {
 	return append(b, '}')
 }
 
-func appendList[T any](b []byte, list []T, most int, one func([]byte, T) []byte) []byte {
-	if most > 0 && len(list) > most {
-		list = list[:most]
+func appendList[T any](b []byte, list []T, limit int, one func([]byte, T) []byte) []byte {
+	if limit > 0 && len(list) > limit {
+		list = list[:limit]
 	}
 	b = append(b, '[')
 	for i, e := range list {
@@ -114,7 +114,7 @@ func appendFloat(b []byte, f float64) []byte {
 }
 
 // harmless are the bytes that stand for themselves in JSON, and mean nothing in a page.
-var harmless = func() (set [256]bool) {
+var safeBytes = func() (set [256]bool) {
 	for c := byte(' '); c < 0x7F; c++ {
 		set[c] = !strings.ContainsRune(`"\&<>`, rune(c))
 	}
@@ -126,7 +126,7 @@ func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for i := 0; i < len(s); {
 		from := i
-		for i < len(s) && harmless[s[i]] {
+		for i < len(s) && safeBytes[s[i]] {
 			i++
 		}
 		if b = append(b, s[from:i]...); i == len(s) {

@@ -10,7 +10,7 @@ import (
 // protocol is the version of Jolokia's protocol that is spoken.
 const protocol = "7.2"
 
-func (a *answerer) version() any {
+func (a *responder) version() any {
 	return object{
 		{"agent", "1.3.5"}, {"protocol", protocol},
 		{"info", object{{"product", "activemq"}, {"vendor", "Quorate"}, {"version", a.st.Version}}},
@@ -20,7 +20,7 @@ func (a *answerer) version() any {
 
 // list answers what MBeans there are: domain, keys, then attributes and operations. The path leads into
 // that, and maxDepth cuts it off, which keeps the answer small where there are many.
-func (a *answerer) list(r *request) (any, error) {
+func (a *responder) list(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "list"); err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (a *answerer) list(r *request) (any, error) {
 		}
 		all := name{domain: d, open: true}
 		if len(path) < 2 && depth > 2-len(path) {
-			domains = append(domains, field{d, a.described(&all)})
+			domains = append(domains, field{d, a.describeAll(&all)})
 			continue
 		}
 		beans := object{}
@@ -52,7 +52,7 @@ func (a *answerer) list(r *request) (any, error) {
 			all = n
 		}
 		for b := range a.matching(&all) {
-			own := a.named(&b.name)[len(d)+1:]
+			own := a.formatName(&b.name)[len(d)+1:]
 			if depth <= 2-len(path) {
 				beans = append(beans, field{own, "1"})
 			} else {
@@ -65,7 +65,7 @@ func (a *answerer) list(r *request) (any, error) {
 }
 
 // described tells what all beans of a domain are. That takes 10 KB for each, of which there may be 100,000.
-func (a *answerer) described(all *name) long {
+func (a *responder) describeAll(all *name) streamedJSON {
 	return func(b []byte) []byte {
 		texts, between := map[*class][]byte{}, byte('{')
 		for bean := range a.matching(all) {
@@ -77,8 +77,8 @@ func (a *answerer) described(all *name) long {
 				text = a.appendJSON(nil, bean.class.describe(false), 0)
 				texts[bean.class] = text
 			}
-			b = append(appendString(append(b, between), a.named(&bean.name)[len(all.domain)+1:]), ':')
-			b, between = a.pour(append(b, text...)), ','
+			b = append(appendString(append(b, between), a.formatName(&bean.name)[len(all.domain)+1:]), ':')
+			b, between = a.flushIfLarge(append(b, text...)), ','
 		}
 		if between == '{' {
 			b = append(b, between)
@@ -97,7 +97,7 @@ func intoList(domains object, path []string) (any, error) {
 			next, found = o[0].value, true
 		}
 		if !found {
-			return nil, &problem{"java.lang.IllegalArgumentException", fmt.Sprintf("No entry %q of the path in the list of MBeans", p), http.StatusNotFound}
+			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("No entry %q of the path in the list of MBeans", p), http.StatusNotFound}
 		}
 		v = next
 	}
@@ -108,7 +108,7 @@ func intoList(domains object, path []string) (any, error) {
 func (c *class) describe(whole bool) object {
 	attributes, operations := object{}, object{}
 	for _, attr := range c.attributes {
-		attributes = append(attributes, field{attr.name, object{{"rw", false}, {"type", attr.kind}, {"desc", attr.about}}})
+		attributes = append(attributes, field{attr.name, object{{"rw", false}, {"type", attr.kind}, {"desc", attr.description}}})
 	}
 	for i := range c.operations {
 		o := &c.operations[i]
@@ -116,26 +116,26 @@ func (c *class) describe(whole bool) object {
 		for k, arg := range o.args {
 			args[k] = object{{"name", arg.name}, {"type", arg.kind}, {"desc", arg.name}}
 		}
-		one := object{{"args", args}, {"ret", o.result}, {"desc", o.about}}
+		one := object{{"args", args}, {"ret", o.result}, {"desc", o.description}}
 		switch {
 		case whole && o.result == kindRow:
 			one = append(one, field{"openRet", rowType})
 		case whole && o.result == kindRows:
 			one = append(one, field{"openRet", listType(rowType)})
 		}
-		there := false
+		exists := false
 		for k := range operations {
 			if operations[k].name != o.name {
 				continue
 			}
-			there = true
+			exists = true
 			if several, ok := operations[k].value.([]any); ok { // one that is overloaded is a list
 				operations[k].value = append(several, one)
 			} else {
 				operations[k].value = []any{operations[k].value, one}
 			}
 		}
-		if !there {
+		if !exists {
 			operations = append(operations, field{o.name, one})
 		}
 	}

@@ -57,9 +57,9 @@ func (v *view) connectorName(n string) name {
 // connectorOf returns the port that a client has most likely come by: the first that speaks its protocol.
 func (v *view) connectorOf(c *broker.ConnStats) string {
 	protocol := c.Protocol
-	for _, spoken := range []struct{ begins, name string }{{"openwire", "tcp"}, {"stomp", "stomp"}, {"ws", "ws"}} {
-		if strings.HasPrefix(protocol, spoken.begins) {
-			protocol = spoken.name
+	for _, known := range []struct{ begins, name string }{{"openwire", "tcp"}, {"stomp", "stomp"}, {"ws", "ws"}} {
+		if strings.HasPrefix(protocol, known.begins) {
+			protocol = known.name
 		}
 	}
 	all := v.s.Facts().Connectors
@@ -180,10 +180,10 @@ func (v *view) subscriptionsOf(d *broker.DestinationStats) []name {
 }
 
 // there makes an attribute of a subscription: away is what it is while the client is away.
-func there(name, kind, about string, away any, value func(*subscriber) any) attribute {
-	return is(name, kind, about, func(s *subscriber) any {
+func activeAttr(name, kind, description string, inactiveValue any, value func(*subscriber) any) attribute {
+	return attrOf(name, kind, description, func(s *subscriber) any {
 		if s.ConsumerStats == nil {
-			return away
+			return inactiveValue
 		}
 		return value(s)
 	})
@@ -201,76 +201,76 @@ func ordinals(id string) (session, consumer int64) {
 }
 
 var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.SubscriptionView", attributes: []attribute{
-	is("ClientId", kindText, "Client id of the connection.", func(s *subscriber) any {
+	attrOf("ClientId", kindText, "Client id of the connection.", func(s *subscriber) any {
 		if s.conn == nil {
 			return s.durable.Durable.Client
 		}
 		return clientID(s.conn)
 	}),
-	there("ConnectionId", kindText, "ID of the connection.", "OFFLINE", func(s *subscriber) any { return s.Conn }),
-	there("SessionId", kindLong, "ID of the session.", 0, func(s *subscriber) any { n, _ := ordinals(s.ID); return n }),
-	there("SubscriptionId", kindLong, "ID of the subscription.", 0, func(s *subscriber) any { _, n := ordinals(s.ID); return n }),
-	is("SubscriptionName", kindText, "Name of a durable subscription.", func(s *subscriber) any {
+	activeAttr("ConnectionId", kindText, "ID of the connection.", "OFFLINE", func(s *subscriber) any { return s.Conn }),
+	activeAttr("SessionId", kindLong, "ID of the session.", 0, func(s *subscriber) any { n, _ := ordinals(s.ID); return n }),
+	activeAttr("SubscriptionId", kindLong, "ID of the subscription.", 0, func(s *subscriber) any { _, n := ordinals(s.ID); return n }),
+	attrOf("SubscriptionName", kindText, "Name of a durable subscription.", func(s *subscriber) any {
 		if s.durable == nil {
 			return nil
 		}
 		return s.durable.Durable.Name
 	}),
-	is("DestinationName", kindText, "What the subscription is to.", func(s *subscriber) any { return s.to().Name }),
-	is("DestinationQueue", kindBool, "It is to a queue.", func(s *subscriber) any { return !s.to().Kind.IsTopic() }),
-	is("DestinationTopic", kindBool, "It is to a topic.", func(s *subscriber) any { return s.to().Kind.IsTopic() }),
-	is("DestinationTemporary", kindBool, "It is to a temporary destination.", func(s *subscriber) any { return s.to().Kind.IsTemp() }),
-	is("Selector", kindText, "The selector.", func(s *subscriber) any {
+	attrOf("DestinationName", kindText, "What the subscription is to.", func(s *subscriber) any { return s.to().Name }),
+	attrOf("DestinationQueue", kindBool, "It is to a queue.", func(s *subscriber) any { return !s.to().Kind.IsTopic() }),
+	attrOf("DestinationTopic", kindBool, "It is to a topic.", func(s *subscriber) any { return s.to().Kind.IsTopic() }),
+	attrOf("DestinationTemporary", kindBool, "It is to a temporary destination.", func(s *subscriber) any { return s.to().Kind.IsTemp() }),
+	attrOf("Selector", kindText, "The selector.", func(s *subscriber) any {
 		if s.durable != nil {
 			return orNull(s.durable.Durable.Selector)
 		}
 		return orNull(s.Spec.Selector)
 	}),
-	is("Active", kindBool, "The client is there.", func(s *subscriber) any { return s.ConsumerStats != nil }),
-	is("Network", kindBool, "It belongs to another broker.", func(*subscriber) any { return false }),
-	is("Durable", kindBool, "It is durable.", func(s *subscriber) any { return s.durable != nil }),
-	is("PendingQueueSize", kindInt, "Messages that wait for it.", func(s *subscriber) any {
+	attrOf("Active", kindBool, "The client is there.", func(s *subscriber) any { return s.ConsumerStats != nil }),
+	attrOf("Network", kindBool, "It belongs to another broker.", func(*subscriber) any { return false }),
+	attrOf("Durable", kindBool, "It is durable.", func(s *subscriber) any { return s.durable != nil }),
+	attrOf("PendingQueueSize", kindInt, "Messages that wait for it.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Pending - min(uint64(s.durable.InFlight), s.durable.Pending)
 		}
 		return s.Waiting
 	}),
-	there("DispatchedQueueSize", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
-	there("MessageCountAwaitingAcknowledge", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
-	there("DispatchedCounter", kindLong, "Messages that it has got.", 0, func(s *subscriber) any { return s.Dispatched }),
-	is("EnqueueCounter", kindLong, "Messages that were meant for it.", func(s *subscriber) any {
+	activeAttr("DispatchedQueueSize", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
+	activeAttr("MessageCountAwaitingAcknowledge", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
+	activeAttr("DispatchedCounter", kindLong, "Messages that it has got.", 0, func(s *subscriber) any { return s.Dispatched }),
+	attrOf("EnqueueCounter", kindLong, "Messages that were meant for it.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Enqueued
 		}
 		return s.Dispatched + s.Waiting
 	}),
-	is("DequeueCounter", kindLong, "Messages that it has acknowledged.", func(s *subscriber) any {
+	attrOf("DequeueCounter", kindLong, "Messages that it has acknowledged.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Dequeued
 		}
 		return s.Dequeued
 	}),
-	there("ConsumedCount", kindLong, "Messages that it has acknowledged.", 0, func(s *subscriber) any { return s.Dequeued }),
-	is("CursorMemoryUsage", kindLong, "Memory that its messages take.", func(s *subscriber) any { return s.memory() }),
-	is("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(s *subscriber) any { return 0 }),
-	is("CursorFull", kindBool, "The memory for messages is used.", func(s *subscriber) any { return false }),
-	there("PrefetchSize", kindInt, "Messages that it may have.", 0, func(s *subscriber) any { return s.Prefetch }),
-	there("Retroactive", kindBool, "It wants earlier messages of its topic.", false, func(s *subscriber) any { return s.Spec.Retroactive }),
-	there("Exclusive", kindBool, "No other one gets messages while it is there.", false, func(s *subscriber) any { return s.Spec.Exclusive }),
-	is("NoLocal", kindBool, "It gets nothing from its own connection.", func(s *subscriber) any {
+	activeAttr("ConsumedCount", kindLong, "Messages that it has acknowledged.", 0, func(s *subscriber) any { return s.Dequeued }),
+	attrOf("CursorMemoryUsage", kindLong, "Memory that its messages take.", func(s *subscriber) any { return s.memory() }),
+	attrOf("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(s *subscriber) any { return 0 }),
+	attrOf("CursorFull", kindBool, "The memory for messages is used.", func(s *subscriber) any { return false }),
+	activeAttr("PrefetchSize", kindInt, "Messages that it may have.", 0, func(s *subscriber) any { return s.Prefetch }),
+	activeAttr("Retroactive", kindBool, "It wants earlier messages of its topic.", false, func(s *subscriber) any { return s.Spec.Retroactive }),
+	activeAttr("Exclusive", kindBool, "No other one gets messages while it is there.", false, func(s *subscriber) any { return s.Spec.Exclusive }),
+	attrOf("NoLocal", kindBool, "It gets nothing from its own connection.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Durable.NoLocal
 		}
 		return s.Spec.NoLocal
 	}),
-	there("DispatchAsync", kindBool, "Deliveries do not wait for each other.", true, func(*subscriber) any { return true }),
-	there("MaximumPendingMessageLimit", kindInt, "Messages that may wait for it.", 0, func(s *subscriber) any { return s.Spec.MaxWaiting }),
-	there("DiscardedCount", kindInt, "Messages of a topic that it was too slow for.", 0, func(s *subscriber) any { return s.Discarded }),
-	there("Priority", "byte", "Priority of the consumer.", 0, func(s *subscriber) any { return s.Spec.Priority }),
-	there("SlowConsumer", kindBool, "It has all that it may have, and does not acknowledge.", false, func(s *subscriber) any {
+	activeAttr("DispatchAsync", kindBool, "Deliveries do not wait for each other.", true, func(*subscriber) any { return true }),
+	activeAttr("MaximumPendingMessageLimit", kindInt, "Messages that may wait for it.", 0, func(s *subscriber) any { return s.Spec.MaxWaiting }),
+	activeAttr("DiscardedCount", kindInt, "Messages of a topic that it was too slow for.", 0, func(s *subscriber) any { return s.Discarded }),
+	activeAttr("Priority", "byte", "Priority of the consumer.", 0, func(s *subscriber) any { return s.Spec.Priority }),
+	activeAttr("SlowConsumer", kindBool, "It has all that it may have, and does not acknowledge.", false, func(s *subscriber) any {
 		return s.Prefetch > 0 && s.Outstanding >= s.Prefetch
 	}),
-	is("UserName", kindText, "The user who subscribes.", func(s *subscriber) any {
+	attrOf("UserName", kindText, "The user who subscribes.", func(s *subscriber) any {
 		if s.conn == nil {
 			return nil
 		}
@@ -285,45 +285,45 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 		return own.with("connectionViewType", "clientId", "connectionName", clientID(s.conn)), nil
 	}},
 }, operations: []operation{
-	durably("destroy", kindNothing, "Deletes it.", func(v *view, d stats) (any, error) {
+	durableOp("destroy", kindVoid, "Deletes it.", func(v *view, d stats) (any, error) {
 		return nil, v.s.Unsubscribe(v.ctx, d.Durable.Client, d.Durable.Name)
 	}),
-	durably("browse", kindRows, "The messages that wait for it.", func(v *view, d stats) (any, error) {
-		rows, err := v.waitingFor(d)
+	durableOp("browse", kindRows, "The messages that wait for it.", func(v *view, d stats) (any, error) {
+		rows, err := v.browseDurable(d)
 		return rows, err
 	}),
-	durably("browseAsTable", kindTable, "The messages that wait for it, by id.", func(v *view, d stats) (any, error) { return byID(v.waitingFor(d)) }),
-	durably("cursorSize", kindInt, "Messages that are not acknowledged.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
+	durableOp("browseAsTable", kindTable, "The messages that wait for it, by id.", func(v *view, d stats) (any, error) { return byID(v.browseDurable(d)) }),
+	durableOp("cursorSize", kindInt, "Messages that are not acknowledged.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
 	{"isMatchingQueue", []argument{{"queueName", kindText}}, kindBool, "It takes from a queue.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Queue && broker.Match(to.Name, words(args[0])), nil
+		return to.Kind == message.Queue && broker.Match(to.Name, stringArg(args[0])), nil
 	}},
 	{"isMatchingTopic", []argument{{"topicName", kindText}}, kindBool, "It takes from a topic.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
-		return to.Kind == message.Topic && broker.Match(to.Name, words(args[0])), nil
+		return to.Kind == message.Topic && broker.Match(to.Name, stringArg(args[0])), nil
 	}},
 }}
 
 // durably makes an operation on a durable subscription.
-func durably(name, result, about string, do func(*view, stats) (any, error)) operation {
-	return operation{name, nil, result, about, func(v *view, of any, _ []any) (any, error) {
+func durableOp(name, result, description string, do func(*view, stats) (any, error)) operation {
+	return operation{name, nil, result, description, func(v *view, of any, _ []any) (any, error) {
 		d := of.(*subscriber).durable
 		if d == nil {
-			return nil, &problem{"java.lang.UnsupportedOperationException", "the subscription is not durable", 400}
+			return nil, &javaError{"java.lang.UnsupportedOperationException", "the subscription is not durable", 400}
 		}
 		return do(v, d)
 	}}
 }
 
 // waitingFor returns the first messages of a durable subscription.
-func (v *view) waitingFor(d stats) ([]any, error) {
-	return v.pages(broker.Question{Most: mostRows}, func(q broker.Question) (broker.Page, error) {
+func (v *view) browseDurable(d stats) ([]any, error) {
+	return v.pages(broker.Question{Most: maxBrowseRows}, func(q broker.Question) (broker.Page, error) {
 		return v.b.BrowseDurable(v.ctx, d.Durable.Client, d.Durable.Name, q)
 	})
 }
 
 // A sender is a producer with its connection.
-type sender struct {
+type producer struct {
 	*broker.ProducerStats
 	conn *broker.ConnStats
 }
@@ -332,7 +332,7 @@ type sender struct {
 func (v *view) eachProducer(dynamic bool, yield func(bean) bool) {
 	for i := range v.producers() {
 		p := &v.producers()[i]
-		s := &sender{p, v.connection(p.Conn)}
+		s := &producer{p, v.connection(p.Conn)}
 		if s.conn == nil || p.Destination.IsZero() != dynamic {
 			continue
 		}
@@ -348,46 +348,46 @@ func (v *view) eachProducer(dynamic bool, yield func(bean) bool) {
 }
 
 var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", attributes: []attribute{
-	is("ClientId", kindText, "Client id of the connection.", func(s *sender) any { return clientID(s.conn) }),
-	is("ConnectionId", kindText, "ID of the connection.", func(s *sender) any { return s.Conn }),
-	is("SessionId", kindLong, "ID of the session.", func(s *sender) any { n, _ := ordinals(s.ID); return n }),
-	is("ProducerId", kindText, "ID of the producer.", func(s *sender) any { return s.ID }),
-	is("DestinationName", kindText, "Where its messages go.", func(s *sender) any { return orNull(s.Destination.Name) }),
-	is("DestinationQueue", kindBool, "They go to a queue.", func(s *sender) any { return !s.Destination.IsZero() && !s.Destination.Kind.IsTopic() }),
-	is("DestinationTopic", kindBool, "They go to a topic.", func(s *sender) any { return s.Destination.Kind.IsTopic() }),
-	is("DestinationTemporary", kindBool, "They go to a temporary destination.", func(s *sender) any { return s.Destination.Kind.IsTemp() }),
-	is("ProducerWindowSize", kindInt, "Not limited.", func(*sender) any { return 0 }),
-	is("DispatchAsync", kindBool, "Always.", func(*sender) any { return true }),
+	attrOf("ClientId", kindText, "Client id of the connection.", func(s *producer) any { return clientID(s.conn) }),
+	attrOf("ConnectionId", kindText, "ID of the connection.", func(s *producer) any { return s.Conn }),
+	attrOf("SessionId", kindLong, "ID of the session.", func(s *producer) any { n, _ := ordinals(s.ID); return n }),
+	attrOf("ProducerId", kindText, "ID of the producer.", func(s *producer) any { return s.ID }),
+	attrOf("DestinationName", kindText, "Where its messages go.", func(s *producer) any { return orNull(s.Destination.Name) }),
+	attrOf("DestinationQueue", kindBool, "They go to a queue.", func(s *producer) any { return !s.Destination.IsZero() && !s.Destination.Kind.IsTopic() }),
+	attrOf("DestinationTopic", kindBool, "They go to a topic.", func(s *producer) any { return s.Destination.Kind.IsTopic() }),
+	attrOf("DestinationTemporary", kindBool, "They go to a temporary destination.", func(s *producer) any { return s.Destination.Kind.IsTemp() }),
+	attrOf("ProducerWindowSize", kindInt, "Not limited.", func(*producer) any { return 0 }),
+	attrOf("DispatchAsync", kindBool, "Always.", func(*producer) any { return true }),
 	{"ProducerBlocked", kindBool, "It waits for room.", func(v *view, of any) (any, error) {
-		s := of.(*sender)
+		s := of.(*producer)
 		return slices.ContainsFunc(v.b.Blocked(), func(b broker.BlockedStats) bool {
 			return b.Conn == s.Conn && (s.Destination.IsZero() || b.Destination == s.Destination)
 		}), nil
 	}},
-	is("TotalTimeBlocked", kindLong, "Not measured.", func(*sender) any { return 0 }),
-	is("PercentageBlocked", kindInt, "Not measured.", func(*sender) any { return 0 }),
-	is("SentCount", kindLong, "Messages that it has sent; null if others of its connection send, too.", func(s *sender) any {
+	attrOf("TotalTimeBlocked", kindLong, "Not measured.", func(*producer) any { return 0 }),
+	attrOf("PercentageBlocked", kindInt, "Not measured.", func(*producer) any { return 0 }),
+	attrOf("SentCount", kindLong, "Messages that it has sent; null if others of its connection send, too.", func(s *producer) any {
 		if !s.Counted {
 			return nil
 		}
 		return s.Sent
 	}),
-	is("UserName", kindText, "The user who sends.", func(s *sender) any { return orNull(s.conn.User) }),
+	attrOf("UserName", kindText, "The user who sends.", func(s *producer) any { return orNull(s.conn.User) }),
 }}
 
 var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView", attributes: []attribute{
-	is("ClientId", kindText, "Client id.", func(c *broker.ConnStats) any { return clientID(c) }),
-	is("RemoteAddress", kindText, "Address of the client.", func(c *broker.ConnStats) any { return remote(c) }),
-	is("UserName", kindText, "The user.", func(c *broker.ConnStats) any { return orNull(c.User) }),
-	is("Connected", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
-	is("Active", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
-	is("Slow", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
-	is("Blocked", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
-	is("DispatchQueueSize", kindInt, "Messages that wait to be written.", func(*broker.ConnStats) any { return 0 }),
-	is("ActiveTransactionCount", kindInt, "Open transactions.", func(c *broker.ConnStats) any { return c.Transactions }),
-	is("OldestActiveTransactionDuration", "java.lang.Long", "Not measured.", func(*broker.ConnStats) any { return nil }),
-	is("ConnectedTimestamp", kindLong, "When the client came.", func(c *broker.ConnStats) any { return c.Since.UnixMilli() }),
-	is("WireFormatInfo", kindText, "The protocol.", func(c *broker.ConnStats) any { return c.Protocol }),
+	attrOf("ClientId", kindText, "Client id.", func(c *broker.ConnStats) any { return clientID(c) }),
+	attrOf("RemoteAddress", kindText, "Address of the client.", func(c *broker.ConnStats) any { return remote(c) }),
+	attrOf("UserName", kindText, "The user.", func(c *broker.ConnStats) any { return orNull(c.User) }),
+	attrOf("Connected", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
+	attrOf("Active", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
+	attrOf("Slow", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
+	attrOf("Blocked", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
+	attrOf("DispatchQueueSize", kindInt, "Messages that wait to be written.", func(*broker.ConnStats) any { return 0 }),
+	attrOf("ActiveTransactionCount", kindInt, "Open transactions.", func(c *broker.ConnStats) any { return c.Transactions }),
+	attrOf("OldestActiveTransactionDuration", "java.lang.Long", "Not measured.", func(*broker.ConnStats) any { return nil }),
+	attrOf("ConnectedTimestamp", kindLong, "When the client came.", func(c *broker.ConnStats) any { return c.Since.UnixMilli() }),
+	attrOf("WireFormatInfo", kindText, "The protocol.", func(c *broker.ConnStats) any { return c.Protocol }),
 	{"Consumers", kindNames, "The MBeans of its consumers.", func(v *view, of any) (any, error) {
 		return v.subscribers(func(s *subscriber) bool { return s.conn != nil && s.conn.ID == of.(*broker.ConnStats).ID }), nil
 	}},
@@ -395,7 +395,7 @@ var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView
 		out := []name{}
 		for _, dynamic := range []bool{false, true} {
 			v.eachProducer(dynamic, func(b bean) bool {
-				if b.of.(*sender).Conn == of.(*broker.ConnStats).ID {
+				if b.subject.(*producer).Conn == of.(*broker.ConnStats).ID {
 					out = append(out, b.name)
 				}
 				return true
@@ -404,7 +404,7 @@ var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView
 		return out, nil
 	}},
 }, operations: []operation{
-	{"stop", nil, kindNothing, "Ends the connection.", func(v *view, of any, _ []any) (any, error) {
+	{"stop", nil, kindVoid, "Ends the connection.", func(v *view, of any, _ []any) (any, error) {
 		return nil, v.s.Disconnect(of.(*broker.ConnStats).ID)
 	}},
 }}

@@ -20,13 +20,13 @@ type stats = *broker.DestinationStats
 // lazyStats are those of a destination in a list, of which often only the name is wanted.
 type lazyStats struct {
 	found  broker.Found
-	looked bool
+	loaded bool
 	stats  broker.DestinationStats
 }
 
-func (l *lazyStats) look() stats {
-	if !l.looked {
-		l.stats, l.looked = l.found.Stats(), true
+func (l *lazyStats) load() stats {
+	if !l.loaded {
+		l.stats, l.loaded = l.found.Stats(), true
 	}
 	return &l.stats
 }
@@ -46,45 +46,45 @@ func init() { // they refer to the views of others
 }
 
 var destinationAttributes = []attribute{
-	is("Name", kindText, "Name of this destination.", func(d stats) any { return d.Destination.Name }),
-	is("EnqueueCount", kindLong, "Messages that have been sent to the destination.", func(d stats) any { return d.Enqueued }),
-	is("DequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(d stats) any { return d.DequeueCount() }),
-	is("ForwardCount", kindLong, "Messages that went to another broker.", func(stats) any { return 0 }),
-	is("DispatchCount", kindLong, "Messages that have been delivered.", func(d stats) any { return d.Dispatched }),
-	is("InFlightCount", kindLong, "Messages that consumers have and have not acknowledged.", func(d stats) any { return d.InFlight }),
-	is("ExpiredCount", kindLong, "Messages that have expired.", func(d stats) any { return d.Expired }),
-	is("ConsumerCount", kindLong, "Consumers, durable subscribers that are away among them.", func(d stats) any { return d.Consumers + d.Durables }),
-	is("ProducerCount", kindLong, "Producers.", func(d stats) any { return d.Producers }),
-	is("QueueSize", kindLong, "Messages that are not acknowledged.", func(d stats) any { return d.Pending }),
-	is("StoreMessageSize", kindLong, "Bytes of the persistent messages.", func(d stats) any { return d.Bytes }),
-	is("MemoryPercentUsage", kindInt, "Percent of the memory limit that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.PendingBytes)) }),
-	is("MemoryUsageByteCount", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
-	is("MemoryLimit", kindLong, "Memory for non-persistent messages, in bytes.", func(d stats) any { return d.Policy.PendingBytes }),
-	is("MemoryUsagePortion", "float", "Portion of the broker's memory limit.", func(stats) any { return 1.0 }),
-	is("TempUsagePercentUsage", kindInt, "Percent of the temp limit that are used.", func(stats) any { return 0 }),
-	is("TempUsageLimit", kindLong, "Disk limit of its own for non-persistent messages: none.", func(stats) any { return 0 }),
-	is("AverageEnqueueTime", kindDouble, "Average time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Mean() }),
-	is("MaxEnqueueTime", kindLong, "Longest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Most }),
-	is("MinEnqueueTime", kindLong, "Shortest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Least }),
-	is("AverageMessageSize", kindLong, "Average size of a message.", func(d stats) any { return int64(d.Sizes.Mean()) }),
-	is("MaxMessageSize", kindLong, "Greatest size of a message.", func(d stats) any { return d.Sizes.Most }),
-	is("MinMessageSize", kindLong, "Least size of a message.", func(d stats) any { return d.Sizes.Least }),
-	is("ProducerFlowControl", kindBool, "Senders are held up when the destination is full.", func(d stats) any { return d.Policy.ProducerFlowControl }),
-	is("AlwaysRetroactive", kindBool, "All subscribers are retroactive.", func(d stats) any { return d.Policy.AlwaysRetroactive }),
-	is("PrioritizedMessages", kindBool, "Priorities of messages hold.", func(d stats) any { return d.Policy.Prioritized }),
-	is("BlockedProducerWarningInterval", kindLong, "Time between two warnings of blocked producers.", func(stats) any { return 30000 }),
+	attrOf("Name", kindText, "Name of this destination.", func(d stats) any { return d.Destination.Name }),
+	attrOf("EnqueueCount", kindLong, "Messages that have been sent to the destination.", func(d stats) any { return d.Enqueued }),
+	attrOf("DequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(d stats) any { return d.DequeueCount() }),
+	attrOf("ForwardCount", kindLong, "Messages that went to another broker.", func(stats) any { return 0 }),
+	attrOf("DispatchCount", kindLong, "Messages that have been delivered.", func(d stats) any { return d.Dispatched }),
+	attrOf("InFlightCount", kindLong, "Messages that consumers have and have not acknowledged.", func(d stats) any { return d.InFlight }),
+	attrOf("ExpiredCount", kindLong, "Messages that have expired.", func(d stats) any { return d.Expired }),
+	attrOf("ConsumerCount", kindLong, "Consumers, durable subscribers that are away among them.", func(d stats) any { return d.Consumers + d.Durables }),
+	attrOf("ProducerCount", kindLong, "Producers.", func(d stats) any { return d.Producers }),
+	attrOf("QueueSize", kindLong, "Messages that are not acknowledged.", func(d stats) any { return d.Pending }),
+	attrOf("StoreMessageSize", kindLong, "Bytes of the persistent messages.", func(d stats) any { return d.Bytes }),
+	attrOf("MemoryPercentUsage", kindInt, "Percent of the memory limit that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.PendingBytes)) }),
+	attrOf("MemoryUsageByteCount", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
+	attrOf("MemoryLimit", kindLong, "Memory for non-persistent messages, in bytes.", func(d stats) any { return d.Policy.PendingBytes }),
+	attrOf("MemoryUsagePortion", "float", "Portion of the broker's memory limit.", func(stats) any { return 1.0 }),
+	attrOf("TempUsagePercentUsage", kindInt, "Percent of the temp limit that are used.", func(stats) any { return 0 }),
+	attrOf("TempUsageLimit", kindLong, "Disk limit of its own for non-persistent messages: none.", func(stats) any { return 0 }),
+	attrOf("AverageEnqueueTime", kindDouble, "Average time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Mean() }),
+	attrOf("MaxEnqueueTime", kindLong, "Longest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Most }),
+	attrOf("MinEnqueueTime", kindLong, "Shortest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Least }),
+	attrOf("AverageMessageSize", kindLong, "Average size of a message.", func(d stats) any { return int64(d.Sizes.Mean()) }),
+	attrOf("MaxMessageSize", kindLong, "Greatest size of a message.", func(d stats) any { return d.Sizes.Most }),
+	attrOf("MinMessageSize", kindLong, "Least size of a message.", func(d stats) any { return d.Sizes.Least }),
+	attrOf("ProducerFlowControl", kindBool, "Senders are held up when the destination is full.", func(d stats) any { return d.Policy.ProducerFlowControl }),
+	attrOf("AlwaysRetroactive", kindBool, "All subscribers are retroactive.", func(d stats) any { return d.Policy.AlwaysRetroactive }),
+	attrOf("PrioritizedMessages", kindBool, "Priorities of messages hold.", func(d stats) any { return d.Policy.Prioritized }),
+	attrOf("BlockedProducerWarningInterval", kindLong, "Time between two warnings of blocked producers.", func(stats) any { return 30000 }),
 	{"BlockedSends", kindLong, "Senders that wait for room.", func(v *view, of any) (any, error) { return v.blocked(of.(stats)), nil }},
-	is("AverageBlockedTime", kindDouble, "Not measured.", func(stats) any { return 0.0 }),
-	is("TotalBlockedTime", kindLong, "Not measured.", func(stats) any { return 0 }),
-	is("MaxAuditDepth", kindInt, "Messages of a producer among which duplicates are found.", func(stats) any { return broker.ProducerWindow }),
-	is("MaxProducersToAudit", kindInt, "Producers whose duplicates are found.", func(stats) any { return 100_000 }),
-	is("EnableAudit", kindBool, "Duplicates are found.", func(stats) any { return true }),
-	is("MaxPageSize", kindInt, "Messages that are in memory at a time.", func(d stats) any { return d.Policy.WindowMessages }),
-	is("UseCache", kindBool, "Messages may be in memory.", func(stats) any { return true }),
-	is("Options", kindText, "Options of the destination.", func(stats) any { return "" }),
-	is("DLQ", kindBool, "Dead letters come here.", func(d stats) any { return d.DeadLetters }),
+	attrOf("AverageBlockedTime", kindDouble, "Not measured.", func(stats) any { return 0.0 }),
+	attrOf("TotalBlockedTime", kindLong, "Not measured.", func(stats) any { return 0 }),
+	attrOf("MaxAuditDepth", kindInt, "Messages of a producer among which duplicates are found.", func(stats) any { return broker.ProducerWindow }),
+	attrOf("MaxProducersToAudit", kindInt, "Producers whose duplicates are found.", func(stats) any { return 100_000 }),
+	attrOf("EnableAudit", kindBool, "Duplicates are found.", func(stats) any { return true }),
+	attrOf("MaxPageSize", kindInt, "Messages that are in memory at a time.", func(d stats) any { return d.Policy.WindowMessages }),
+	attrOf("UseCache", kindBool, "Messages may be in memory.", func(stats) any { return true }),
+	attrOf("Options", kindText, "Options of the destination.", func(stats) any { return "" }),
+	attrOf("DLQ", kindBool, "Dead letters come here.", func(d stats) any { return d.DeadLetters }),
 	{"Subscriptions", kindNames, "The MBeans of those who subscribe.", func(v *view, of any) (any, error) { return v.subscriptionsOf(of.(stats)), nil }},
-	is("SlowConsumerStrategy", kindName, "The MBean of the strategy for slow consumers: there is none.", func(stats) any { return nil }),
+	attrOf("SlowConsumerStrategy", kindName, "The MBean of the strategy for slow consumers: there is none.", func(stats) any { return nil }),
 }
 
 func (v *view) blocked(d stats) int {
@@ -98,12 +98,12 @@ func (v *view) blocked(d stats) int {
 }
 
 var queueAttributes = []attribute{
-	is("Paused", kindBool, "Nothing is delivered.", func(d stats) any { return d.Paused }),
-	is("CursorMemoryUsage", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
-	is("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.WindowBytes)) }),
-	is("CursorFull", kindBool, "The memory for messages is used: more of them are on disk.", func(d stats) any { return d.Memory >= int64(d.Policy.WindowBytes) }),
-	is("CacheEnabled", kindBool, "Messages are in memory.", func(stats) any { return true }),
-	is("MessageGroupType", kindText, "How groups are kept.", func(stats) any { return "cached" }),
+	attrOf("Paused", kindBool, "Nothing is delivered.", func(d stats) any { return d.Paused }),
+	attrOf("CursorMemoryUsage", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
+	attrOf("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.WindowBytes)) }),
+	attrOf("CursorFull", kindBool, "The memory for messages is used: more of them are on disk.", func(d stats) any { return d.Memory >= int64(d.Policy.WindowBytes) }),
+	attrOf("CacheEnabled", kindBool, "Messages are in memory.", func(stats) any { return true }),
+	attrOf("MessageGroupType", kindText, "How groups are kept.", func(stats) any { return "cached" }),
 	{"MessageGroups", kindMap, "The consumers of message groups, by group.", func(v *view, of any) (any, error) {
 		o := object{}
 		if of.(stats).Destination.Kind != message.Queue {
@@ -120,34 +120,38 @@ var queueAttributes = []attribute{
 }
 
 // doing makes an operation on a destination.
-func doing(name, result, about string, do func(v *view, d message.Destination, args []any) (any, error), args ...argument) operation {
-	return operation{name, args, result, about, func(v *view, of any, given []any) (any, error) { return do(v, of.(stats).Destination, given) }}
+func destinationOp(name, result, description string, do func(v *view, d message.Destination, args []any) (any, error), args ...argument) operation {
+	return operation{name, args, result, description, func(v *view, of any, given []any) (any, error) { return do(v, of.(stats).Destination, given) }}
 }
 
 var destinationOperations = []operation{
-	doing("resetStatistics", kindNothing, "Resets statistics.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.ResetStatistics(d) }),
-	doing("browse", kindRows, "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	doing("browse", kindRows, "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, words(args[0])) }, argument{"selector", kindText}),
-	doing("browseAsTable", kindTable, "The messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
-		return byID(v.rows(d, broker.Question{Most: mostRows}))
+	destinationOp("resetStatistics", kindVoid, "Resets statistics.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.ResetStatistics(d) }),
+	destinationOp("browse", kindRows, "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
+	destinationOp("browse", kindRows, "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("browseAsTable", kindTable, "The messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
+		return byID(v.rows(d, broker.Question{Most: maxBrowseRows}))
 	}),
-	doing("browseAsTable", kindTable, "The messages that a selector selects, by id.", func(v *view, d message.Destination, args []any) (any, error) {
-		return byID(v.rows(d, broker.Question{Most: mostRows, Selector: words(args[0])}))
+	destinationOp("browseAsTable", kindTable, "The messages that a selector selects, by id.", func(v *view, d message.Destination, args []any) (any, error) {
+		return byID(v.rows(d, broker.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}))
 	}, argument{"selector", kindText}),
-	doing("browseMessages", "java.util.List", "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	doing("browseMessages", "java.util.List", "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, words(args[0])) }, argument{"selector", kindText}),
-	doing("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) { return v.send(d, nil, words(args[0])) }, argument{"body", kindText}),
-	doing("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) {
-		return v.send(d, args[0], words(args[1]))
+	destinationOp("browseMessages", "java.util.List", "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
+	destinationOp("browseMessages", "java.util.List", "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.send(d, nil, stringArg(args[0]))
+	}, argument{"body", kindText}),
+	destinationOp("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.send(d, args[0], stringArg(args[1]))
 	}, argument{"headers", kindMap}, argument{"body", kindText}),
-	doing("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) { return v.send(d, nil, words(args[0])) }, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
-	doing("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) {
-		return v.send(d, args[0], words(args[1]))
+	destinationOp("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.send(d, nil, stringArg(args[0]))
+	}, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
+	destinationOp("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) {
+		return v.send(d, args[0], stringArg(args[1]))
 	}, argument{"headers", kindMap}, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
-	doing("sendTextMessageWithProperties", kindText, "Sends a text: body=TEXT,NAME=VALUE.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("sendTextMessageWithProperties", kindText, "Sends a text: body=TEXT,NAME=VALUE.", func(v *view, d message.Destination, args []any) (any, error) {
 		var headers object
 		body := ""
-		for part := range strings.SplitSeq(words(args[0]), ",") {
+		for part := range strings.SplitSeq(stringArg(args[0]), ",") {
 			switch name, value, ok := strings.Cut(part, "="); {
 			case !ok, name == "username", name == "password":
 			case name == "body":
@@ -164,16 +168,16 @@ var (
 	messageArg = argument{"messageId", kindText}
 	selectArg  = argument{"selector", kindText}
 	toArg      = argument{"destinationName", kindText}
-	mostArg    = argument{"maximumMessages", kindInt}
+	limitArg   = argument{"maximumMessages", kindInt}
 )
 
 // handling makes an operation on the messages of a queue that answers how many there were, or with one only, whether there was one.
-func handling(name, about string, one bool, do func(v *view, queue string, sel broker.Selection, to string) (broker.Change, error), args ...argument) operation {
+func bulkOp(name, description string, one bool, do func(v *view, queue string, sel broker.Selection, to string) (broker.Change, error), args ...argument) operation {
 	result := kindInt
 	if one {
 		result = kindBool
 	}
-	return doing(name, result, about, func(v *view, d message.Destination, given []any) (any, error) {
+	return destinationOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
 		if d.Kind != message.Queue {
 			return nil, errors.New("messages of temporary queues belong to their connections")
 		}
@@ -181,18 +185,18 @@ func handling(name, about string, one bool, do func(v *view, queue string, sel b
 		for i, a := range args {
 			switch a {
 			case messageArg:
-				sel.ID, sel.Most = words(given[i]), 1
+				sel.ID, sel.Most = stringArg(given[i]), 1
 			case selectArg:
-				sel.Selector = words(given[i])
+				sel.Selector = stringArg(given[i])
 			case toArg:
-				to = words(given[i])
-			case mostArg:
+				to = stringArg(given[i])
+			case limitArg:
 				n, _ := given[i].(int64)
 				sel.Most = int(max(n, 0))
 			}
 		}
 		if one && sel.ID == "" {
-			return nil, &problem{"java.lang.IllegalArgumentException", "no message id is given", http.StatusBadRequest}
+			return nil, &javaError{"java.lang.IllegalArgumentException", "no message id is given", http.StatusBadRequest}
 		}
 		c, err := do(v, d.Name, sel, to)
 		if one {
@@ -202,20 +206,20 @@ func handling(name, about string, one bool, do func(v *view, queue string, sel b
 	}, args...)
 }
 
-func removal(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
+func removeMessages(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
 	return v.s.Remove(v.ctx, queue, sel)
 }
 
-func moving(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
-	return elsewhere(v, queue, sel, to, v.s.Move)
+func moveMessages(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
+	return transferMessages(v, queue, sel, to, v.s.Move)
 }
 
-func copying(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
-	return elsewhere(v, queue, sel, to, v.s.Copy)
+func copyMessages(v *view, queue string, sel broker.Selection, to string) (broker.Change, error) {
+	return transferMessages(v, queue, sel, to, v.s.Copy)
 }
 
 // elsewhere does something with messages that have somewhere to go. From a queue to itself none go, as in ActiveMQ.
-func elsewhere(v *view, queue string, sel broker.Selection, to string, do func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (broker.Change, error) {
+func transferMessages(v *view, queue string, sel broker.Selection, to string, do func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (broker.Change, error) {
 	d, err := message.ParseDestination(to)
 	switch d.Name = strings.TrimSpace(d.Name); {
 	case err != nil:
@@ -226,56 +230,56 @@ func elsewhere(v *view, queue string, sel broker.Selection, to string, do func(c
 	return do(v.ctx, queue, sel, d)
 }
 
-func retrying(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
+func retryMessages(v *view, queue string, sel broker.Selection, _ string) (broker.Change, error) {
 	return v.s.Retry(v.ctx, queue, sel)
 }
 
 var queueOperations = []operation{
-	doing("getMessage", kindRow, "A message.", func(v *view, d message.Destination, args []any) (any, error) {
-		rows, err := v.rows(d, broker.Question{Most: 1, Patient: true, ID: words(args[0])})
+	destinationOp("getMessage", kindRow, "A message.", func(v *view, d message.Destination, args []any) (any, error) {
+		rows, err := v.rows(d, broker.Question{Most: 1, Patient: true, ID: stringArg(args[0])})
 		if err != nil || len(rows) == 0 {
 			return nil, err
 		}
 		return rows[0], nil
 	}, messageArg),
-	handling("removeMessage", "Removes a message. One that a consumer has stays, and the answer is false.", true, removal, messageArg),
-	handling("removeMatchingMessages", "Removes the messages that a selector selects.", false, removal, selectArg),
-	handling("removeMatchingMessages", "Removes the first messages that a selector selects.", false, removal, selectArg, mostArg),
-	handling("moveMessageTo", "Moves a message to another destination.", true, moving, messageArg, toArg),
-	handling("moveMatchingMessagesTo", "Moves the messages that a selector selects.", false, moving, selectArg, toArg),
-	handling("moveMatchingMessagesTo", "Moves the first messages that a selector selects.", false, moving, selectArg, toArg, mostArg),
-	handling("copyMessageTo", "Copies a message to another destination.", true, copying, messageArg, toArg),
-	handling("copyMatchingMessagesTo", "Copies the messages that a selector selects.", false, copying, selectArg, toArg),
-	handling("copyMatchingMessagesTo", "Copies the first messages that a selector selects.", false, copying, selectArg, toArg, mostArg),
-	handling("retryMessage", "Sends a dead letter back to where it died.", true, retrying, messageArg),
-	handling("retryMessages", "Sends all dead letters back to where they died.", false, retrying),
-	doing("purge", kindNothing, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
-	doing("pause", kindNothing, "Stops the deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
+	bulkOp("removeMessage", "Removes a message. One that a consumer has stays, and the answer is false.", true, removeMessages, messageArg),
+	bulkOp("removeMatchingMessages", "Removes the messages that a selector selects.", false, removeMessages, selectArg),
+	bulkOp("removeMatchingMessages", "Removes the first messages that a selector selects.", false, removeMessages, selectArg, limitArg),
+	bulkOp("moveMessageTo", "Moves a message to another destination.", true, moveMessages, messageArg, toArg),
+	bulkOp("moveMatchingMessagesTo", "Moves the messages that a selector selects.", false, moveMessages, selectArg, toArg),
+	bulkOp("moveMatchingMessagesTo", "Moves the first messages that a selector selects.", false, moveMessages, selectArg, toArg, limitArg),
+	bulkOp("copyMessageTo", "Copies a message to another destination.", true, copyMessages, messageArg, toArg),
+	bulkOp("copyMatchingMessagesTo", "Copies the messages that a selector selects.", false, copyMessages, selectArg, toArg),
+	bulkOp("copyMatchingMessagesTo", "Copies the first messages that a selector selects.", false, copyMessages, selectArg, toArg, limitArg),
+	bulkOp("retryMessage", "Sends a dead letter back to where it died.", true, retryMessages, messageArg),
+	bulkOp("retryMessages", "Sends all dead letters back to where they died.", false, retryMessages),
+	destinationOp("purge", kindVoid, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
+	destinationOp("pause", kindVoid, "Stops the deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, true)
 	}),
-	doing("resume", kindNothing, "Lets the deliveries go on.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("resume", kindVoid, "Lets the deliveries go on.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, false)
 	}),
-	doing("removeMessageGroup", kindNothing, "Takes a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
-		if words(args[0]) == "" {
+	destinationOp("removeMessageGroup", kindVoid, "Takes a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
+		if stringArg(args[0]) == "" {
 			return nil, nil
 		}
-		_, err := v.s.DropGroup(v.ctx, d.Name, words(args[0]))
+		_, err := v.s.DropGroup(v.ctx, d.Name, stringArg(args[0]))
 		return nil, err
 	}, argument{"groupName", kindText}),
-	doing("removeAllMessageGroups", kindNothing, "Takes all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("removeAllMessageGroups", kindVoid, "Takes all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
 		_, err := v.s.DropGroup(v.ctx, d.Name, "")
 		return nil, err
 	}),
-	doing("cursorSize", kindInt, "Messages that are not acknowledged.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("cursorSize", kindInt, "Messages that are not acknowledged.", func(v *view, d message.Destination, _ []any) (any, error) {
 		s, _ := v.b.Destination(d)
 		return s.Pending, nil
 	}),
-	doing("doesCursorHaveSpace", kindBool, "There is memory for more messages.", func(v *view, d message.Destination, _ []any) (any, error) {
-		s, there := v.b.Destination(d)
-		return there && s.Memory < int64(s.Policy.WindowBytes), nil
+	destinationOp("doesCursorHaveSpace", kindBool, "There is memory for more messages.", func(v *view, d message.Destination, _ []any) (any, error) {
+		s, exists := v.b.Destination(d)
+		return exists && s.Memory < int64(s.Policy.WindowBytes), nil
 	}),
-	doing("doesCursorHaveMessagesBuffered", kindBool, "There are messages in memory.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("doesCursorHaveMessagesBuffered", kindBool, "There are messages in memory.", func(v *view, d message.Destination, _ []any) (any, error) {
 		s, _ := v.b.Destination(d)
 		return s.Memory > 0, nil
 	}),
@@ -294,10 +298,10 @@ func (v *view) send(d message.Destination, headers any, body string) (any, error
 }
 
 // queried makes the operation that consoles page through destinations with.
-func queried(kind message.Kind) func(*view, any, []any) (any, error) {
+func queryOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
 		var q struct{ Name, Filter, SortColumn, SortOrder string }
-		if text := words(args[0]); text != "" {
+		if text := stringArg(args[0]); text != "" {
 			if err := json.Unmarshal([]byte(text), &q); err != nil {
 				return nil, fmt.Errorf("%w: the filter: %w", model.ErrBad, err)
 			}
@@ -305,7 +309,7 @@ func queried(kind message.Kind) func(*view, any, []any) (any, error) {
 		c := classOf(kind)
 		var found []stats
 		for i := range v.destinations() {
-			if d := &v.destinations()[i]; d.Durable == nil && d.Destination.Kind == kind && strings.Contains(d.Destination.Name, q.Name) && passes(d, q.Filter) {
+			if d := &v.destinations()[i]; d.Durable == nil && d.Destination.Kind == kind && strings.Contains(d.Destination.Name, q.Name) && matchesFilter(d, q.Filter) {
 				found = append(found, d)
 			}
 		}
@@ -335,12 +339,12 @@ func queried(kind message.Kind) func(*view, any, []any) (any, error) {
 			n := v.destinationName(d.Destination)
 			data = append(data, field{n.String(), row})
 		}
-		plain := answerer{}
+		plain := responder{}
 		return string(plain.appendJSON(nil, object{{"data", data}, {"count", len(found)}}, 0)), nil
 	}
 }
 
-func passes(d stats, filter string) bool {
+func matchesFilter(d stats, filter string) bool {
 	switch filter {
 	case "empty":
 		return d.Pending == 0
@@ -355,7 +359,7 @@ func passes(d stats, filter string) bool {
 }
 
 // sortBy sorts by an attribute: names as text, all others as numbers.
-func sortBy(v *view, list []stats, attr *attribute, down bool) {
+func sortBy(v *view, list []stats, attr *attribute, descending bool) {
 	type keyed struct {
 		d      stats
 		text   string
@@ -378,7 +382,7 @@ func sortBy(v *view, list []stats, attr *attribute, down bool) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b keyed) int {
-		if down {
+		if descending {
 			a, b = b, a
 		}
 		if c := strings.Compare(a.text, b.text); c != 0 {

@@ -34,36 +34,36 @@ func (v *view) networkName(n string) name {
 }
 
 var networkClass = class{java: "org.apache.activemq.broker.jmx.NetworkConnectorView", attributes: []attribute{
-	is("Name", kindText, "Name of the connector.", func(n *config.Network) any { return n.Name }),
-	is("Duplex", kindBool, "Messages come from there, too.", func(n *config.Network) any { return n.Duplex }),
-	is("MessageTTL", kindInt, "Brokers that a message may pass.", func(n *config.Network) any { return n.MessageTTL }),
-	is("ConsumerTTL", kindInt, "Brokers that the wishes of a consumer may pass.", func(n *config.Network) any { return n.ConsumerTTL }),
-	is("PrefetchSize", kindInt, "Messages under way for a destination.", func(n *config.Network) any { return n.Prefetch }),
-	is("AdvisoryPrefetchSize", kindInt, "Always 0: that of the connector.", func(*config.Network) any { return 0 }),
-	is("UserName", kindText, "The user at both brokers.", func(n *config.Network) any { return orNull(n.User) }),
-	is("Password", kindText, "Stars, if there is one.", func(n *config.Network) any {
+	attrOf("Name", kindText, "Name of the connector.", func(n *config.Network) any { return n.Name }),
+	attrOf("Duplex", kindBool, "Messages come from there, too.", func(n *config.Network) any { return n.Duplex }),
+	attrOf("MessageTTL", kindInt, "Brokers that a message may pass.", func(n *config.Network) any { return n.MessageTTL }),
+	attrOf("ConsumerTTL", kindInt, "Brokers that the wishes of a consumer may pass.", func(n *config.Network) any { return n.ConsumerTTL }),
+	attrOf("PrefetchSize", kindInt, "Messages under way for a destination.", func(n *config.Network) any { return n.Prefetch }),
+	attrOf("AdvisoryPrefetchSize", kindInt, "Always 0: that of the connector.", func(*config.Network) any { return 0 }),
+	attrOf("UserName", kindText, "The user at both brokers.", func(n *config.Network) any { return orNull(n.User) }),
+	attrOf("Password", kindText, "Stars, if there is one.", func(n *config.Network) any {
 		if n.Password == "" {
 			return nil
 		}
 		return "*****"
 	}),
-	is("BridgeTempDestinations", kindBool, "Temporary destinations are known on both sides.", func(n *config.Network) any { return n.Temporary }),
-	is("ConduitSubscriptions", kindBool, "Consumers of a destination over there count as one.", func(n *config.Network) any { return n.Conduit }),
-	is("DecreaseNetworkConsumerPriority", kindBool, "Consumers here come first.", func(n *config.Network) any { return n.LowPriority }),
-	is("DispatchAsync", kindBool, "Always true.", func(*config.Network) any { return true }),
-	is("DynamicOnly", kindBool, "Durable subscriptions wait for their consumer.", func(n *config.Network) any { return n.DynamicOnly }),
-	is("SuppressDuplicateQueueSubscriptions", kindBool, "A consumer that several bridges know of is served by one.", func(n *config.Network) any { return n.OnceQueues }),
-	is("SuppressDuplicateTopicSubscriptions", kindBool, "The same for topics.", func(n *config.Network) any { return n.OnceTopics }),
+	attrOf("BridgeTempDestinations", kindBool, "Temporary destinations are known on both sides.", func(n *config.Network) any { return n.Temporary }),
+	attrOf("ConduitSubscriptions", kindBool, "Consumers of a destination over there count as one.", func(n *config.Network) any { return n.Conduit }),
+	attrOf("DecreaseNetworkConsumerPriority", kindBool, "Consumers here come first.", func(n *config.Network) any { return n.LowPriority }),
+	attrOf("DispatchAsync", kindBool, "Always true.", func(*config.Network) any { return true }),
+	attrOf("DynamicOnly", kindBool, "Durable subscriptions wait for their consumer.", func(n *config.Network) any { return n.DynamicOnly }),
+	attrOf("SuppressDuplicateQueueSubscriptions", kindBool, "A consumer that several bridges know of is served by one.", func(n *config.Network) any { return n.OnceQueues }),
+	attrOf("SuppressDuplicateTopicSubscriptions", kindBool, "The same for topics.", func(n *config.Network) any { return n.OnceTopics }),
 }}
 
 var bridgeClass = class{java: "org.apache.activemq.broker.jmx.NetworkBridgeView", attributes: []attribute{
-	known("LocalAddress", kindText, "This broker.", func(v *view) any { return "vm://" + v.st.Broker }),
-	is("RemoteAddress", kindText, "The other broker.", func(b *console.Bridge) any { return b.URL }),
-	known("LocalBrokerName", kindText, "Name of this broker.", func(v *view) any { return v.st.Broker }),
-	is("RemoteBrokerName", kindText, "Name of the other broker.", func(b *console.Bridge) any { return b.Broker }),
-	is("RemoteBrokerId", kindText, "Not known.", func(*console.Bridge) any { return nil }),
-	is("EnqueueCounter", kindLong, "Messages that were forwarded.", func(b *console.Bridge) any { return b.Forwarded }),
-	is("DequeueCounter", kindLong, "Messages that the other broker has confirmed.", func(b *console.Bridge) any { return b.Forwarded }),
-	is("ReceivedCounter", kindLong, "Messages that came from there.", func(b *console.Bridge) any { return b.Fetched }),
-	is("CreatedByDuplex", kindBool, "Always false: this side has opened it.", func(*console.Bridge) any { return false }),
+	nodeAttr("LocalAddress", kindText, "This broker.", func(v *view) any { return "vm://" + v.st.Broker }),
+	attrOf("RemoteAddress", kindText, "The other broker.", func(b *console.Bridge) any { return b.URL }),
+	nodeAttr("LocalBrokerName", kindText, "Name of this broker.", func(v *view) any { return v.st.Broker }),
+	attrOf("RemoteBrokerName", kindText, "Name of the other broker.", func(b *console.Bridge) any { return b.Broker }),
+	attrOf("RemoteBrokerId", kindText, "Not known.", func(*console.Bridge) any { return nil }),
+	attrOf("EnqueueCounter", kindLong, "Messages that were forwarded.", func(b *console.Bridge) any { return b.Forwarded }),
+	attrOf("DequeueCounter", kindLong, "Messages that the other broker has confirmed.", func(b *console.Bridge) any { return b.Forwarded }),
+	attrOf("ReceivedCounter", kindLong, "Messages that came from there.", func(b *console.Bridge) any { return b.Fetched }),
+	attrOf("CreatedByDuplex", kindBool, "Always false: this side has opened it.", func(*console.Bridge) any { return false }),
 }}

@@ -48,16 +48,16 @@ func (v *view) adapterName() name {
 }
 
 var connectorClass = class{java: "org.apache.activemq.broker.jmx.ConnectorView", attributes: []attribute{
-	is("ConnectionCount", kindInt, "Connections.", func(c *console.Connector) any { return c.Connections }),
-	is("Started", kindBool, "The port is open.", func(c *console.Connector) any { return c.Open }),
-	is("StatisticsEnabled", kindBool, "Connections are counted.", func(*console.Connector) any { return true }),
-	is("UpdateClusterClients", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
-	is("RebalanceClusterClients", kindBool, "Clients are sent to other nodes: only the master serves.", func(*console.Connector) any { return false }),
-	is("UpdateClusterClientsOnRemove", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
-	is("UpdateClusterFilter", kindText, "Always empty.", func(*console.Connector) any { return nil }),
-	is("AllowLinkStealingEnabled", kindBool, "A client takes its id from an older connection.", func(*console.Connector) any { return false }),
+	attrOf("ConnectionCount", kindInt, "Connections.", func(c *console.Connector) any { return c.Connections }),
+	attrOf("Started", kindBool, "The port is open.", func(c *console.Connector) any { return c.Open }),
+	attrOf("StatisticsEnabled", kindBool, "Connections are counted.", func(*console.Connector) any { return true }),
+	attrOf("UpdateClusterClients", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
+	attrOf("RebalanceClusterClients", kindBool, "Clients are sent to other nodes: only the master serves.", func(*console.Connector) any { return false }),
+	attrOf("UpdateClusterClientsOnRemove", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
+	attrOf("UpdateClusterFilter", kindText, "Always empty.", func(*console.Connector) any { return nil }),
+	attrOf("AllowLinkStealingEnabled", kindBool, "A client takes its id from an older connection.", func(*console.Connector) any { return false }),
 }, operations: []operation{
-	{"resetStatistics", nil, kindNothing, "There are none to reset.", func(*view, any, []any) (any, error) { return nil, nil }},
+	{"resetStatistics", nil, kindVoid, "There are none to reset.", func(*view, any, []any) (any, error) { return nil, nil }},
 	{"connectionCount", nil, kindInt, "Connections.", func(_ *view, of any, _ []any) (any, error) { return of.(*console.Connector).Connections, nil }},
 }}
 
@@ -77,12 +77,12 @@ func (v *view) status() string {
 func (v *view) health() []any {
 	rows := []any{}
 	for _, w := range v.s.Warnings() {
-		rows = append(rows, worry(&w))
+		rows = append(rows, healthRow(&w))
 	}
 	return rows
 }
 
-func worry(w *model.Warning) object {
+func healthRow(w *model.Warning) object {
 	return object{{"healthId", w.ID}, {"level", "WARNING"}, {"message", w.Message}, {"resource", w.Resource}}
 }
 
@@ -95,13 +95,13 @@ func (v *view) healthTable() object {
 			table = append(table, field{w.ID, object{{"WARNING", object{}}}})
 		}
 		level := &table[len(table)-1].value.(object)[0]
-		level.value = append(level.value.(object), field{w.Message, object{{w.Resource, worry(&w)}}})
+		level.value = append(level.value.(object), field{w.Message, object{{w.Resource, healthRow(&w)}}})
 	}
 	return table
 }
 
 var healthClass = class{java: "org.apache.activemq.broker.jmx.HealthView", attributes: []attribute{
-	known("CurrentStatus", kindText, "Good, or what is wrong.", func(v *view) any { return v.status() }),
+	nodeAttr("CurrentStatus", kindText, "Good, or what is wrong.", func(v *view) any { return v.status() }),
 }, operations: []operation{
 	{"health", nil, kindTable, "What is wrong.", func(v *view, _ any, _ []any) (any, error) { return v.healthTable(), nil }},
 	{"healthList", nil, "java.util.List", "What is wrong.", func(v *view, _ any, _ []any) (any, error) { return v.health(), nil }},
@@ -109,13 +109,13 @@ var healthClass = class{java: "org.apache.activemq.broker.jmx.HealthView", attri
 }}
 
 var adapterClass = class{java: "org.apache.activemq.leveldb.LevelDBStoreView", attributes: []attribute{
-	known("IndexDirectory", kindText, "Directory of the index.", func(v *view) any { return v.st.Store.Directory }),
-	known("LogDirectory", kindText, "Directory of the log.", func(v *view) any { return v.st.Store.Directory }),
-	known("LogSize", kindLong, "Bytes of the log.", func(v *view) any { return v.st.Store.LogBytes }),
-	known("Size", kindLong, "Bytes of log and index.", func(v *view) any { return v.st.Store.LogBytes + v.st.Store.IndexBytes }),
-	known("Name", kindText, "Name of the store.", func(v *view) any { return "LevelDB[" + v.st.Store.Directory + "]" }),
-	known("Sync", kindBool, "A message is confirmed when it is on disk.", func(*view) any { return true }),
-	known("VerifyChecksums", kindBool, "Checksums are verified.", func(*view) any { return true }),
+	nodeAttr("IndexDirectory", kindText, "Directory of the index.", func(v *view) any { return v.st.Store.Directory }),
+	nodeAttr("LogDirectory", kindText, "Directory of the log.", func(v *view) any { return v.st.Store.Directory }),
+	nodeAttr("LogSize", kindLong, "Bytes of the log.", func(v *view) any { return v.st.Store.LogBytes }),
+	nodeAttr("Size", kindLong, "Bytes of log and index.", func(v *view) any { return v.st.Store.LogBytes + v.st.Store.IndexBytes }),
+	nodeAttr("Name", kindText, "Name of the store.", func(v *view) any { return "LevelDB[" + v.st.Store.Directory + "]" }),
+	nodeAttr("Sync", kindBool, "A message is confirmed when it is on disk.", func(*view) any { return true }),
+	nodeAttr("VerifyChecksums", kindBool, "Checksums are verified.", func(*view) any { return true }),
 }}
 
 // nodeRole is a role in the words of the replicated LevelDB store.
@@ -128,19 +128,19 @@ func nodeRole(r console.Role) string {
 }
 
 var replicationClass = class{java: "org.apache.activemq.leveldb.replicated.ReplicatedLevelDBStoreView", attributes: []attribute{
-	known("ZkAddress", kindText, "Where the nodes meet.", func(v *view) any { return v.s.Facts().ZKAddress }),
-	known("ZkPath", kindText, "Where in ZooKeeper's tree.", func(v *view) any { return v.s.Facts().ZKPath }),
-	known("ZkSessionTimeout", kindText, "Timeout of the session.", func(v *view) any { return v.s.Facts().ZKSession.String() }),
-	known("Bind", kindText, "Where links are accepted.", func(v *view) any { return "tcp://" + v.s.Facts().Bind }),
-	known("Replicas", kindInt, "Nodes of the cluster.", func(v *view) any { return v.st.Replicas }),
-	known("Sync", kindText, "When a message is confirmed.", func(v *view) any { return v.s.Facts().Sync }),
-	known("Directory", kindText, "Directory of the store.", func(v *view) any { return v.st.Store.Directory }),
-	known("NodeId", kindText, "This node.", func(v *view) any { return v.st.Node }),
-	known("NodeRole", kindText, "master, slave or electing.", func(v *view) any { return nodeRole(v.st.Role) }),
-	known("Status", kindText, "What it does.", func(v *view) any { return replicationStatus(&v.st) }),
-	known("Position", "java.lang.Long", "End of its log.", func(v *view) any { return v.st.Position }),
-	known("PositionDate", "java.lang.Long", "When that came: not known.", func(*view) any { return nil }),
-	known("Slaves", kindRows, "The slaves, as the master sees them.", func(v *view) any {
+	nodeAttr("ZkAddress", kindText, "Where the nodes meet.", func(v *view) any { return v.s.Facts().ZKAddress }),
+	nodeAttr("ZkPath", kindText, "Where in ZooKeeper's tree.", func(v *view) any { return v.s.Facts().ZKPath }),
+	nodeAttr("ZkSessionTimeout", kindText, "Timeout of the session.", func(v *view) any { return v.s.Facts().ZKSession.String() }),
+	nodeAttr("Bind", kindText, "Where links are accepted.", func(v *view) any { return "tcp://" + v.s.Facts().Bind }),
+	nodeAttr("Replicas", kindInt, "Nodes of the cluster.", func(v *view) any { return v.st.Replicas }),
+	nodeAttr("Sync", kindText, "When a message is confirmed.", func(v *view) any { return v.s.Facts().Sync }),
+	nodeAttr("Directory", kindText, "Directory of the store.", func(v *view) any { return v.st.Store.Directory }),
+	nodeAttr("NodeId", kindText, "This node.", func(v *view) any { return v.st.Node }),
+	nodeAttr("NodeRole", kindText, "master, slave or electing.", func(v *view) any { return nodeRole(v.st.Role) }),
+	nodeAttr("Status", kindText, "What it does.", func(v *view) any { return replicationStatus(&v.st) }),
+	nodeAttr("Position", "java.lang.Long", "End of its log.", func(v *view) any { return v.st.Position }),
+	nodeAttr("PositionDate", "java.lang.Long", "When that came: not known.", func(*view) any { return nil }),
+	nodeAttr("Slaves", kindRows, "The slaves, as the master sees them.", func(v *view) any {
 		rows := []any{}
 		if v.st.Role != console.Master {
 			return rows
@@ -179,17 +179,17 @@ func replicationStatus(st *console.Status) string {
 }
 
 // clock writes a time as the scheduler does, without the milliseconds.
-func clock(millis int64) string { return time.UnixMilli(millis).Format(time.DateTime) }
+func formatJobTime(millis int64) string { return time.UnixMilli(millis).Format(time.DateTime) }
 
 // jobs returns messages that wait for their time, as the scheduler shows them.
-func (v *view) jobs(from, to time.Time, most int) (object, error) {
+func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 	table := object{}
 	after := store.JobPos{}
 	if !from.IsZero() {
 		after = store.JobPos{Due: from.UnixMilli() - 1, ID: 1<<64 - 1}
 	}
-	for len(table) < most {
-		page, err := v.b.Jobs(after, min(most-len(table), 1000))
+	for len(table) < limit {
+		page, err := v.b.Jobs(after, min(limit-len(table), 1000))
 		if err != nil || len(page) == 0 {
 			return table, err
 		}
@@ -198,22 +198,22 @@ func (v *view) jobs(from, to time.Time, most int) (object, error) {
 			if !to.IsZero() && j.At.Due > to.UnixMilli() {
 				return table, nil
 			}
-			table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", clock(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
-				{"next", clock(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
+			table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", formatJobTime(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
+				{"next", formatJobTime(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
 			after = j.At
 		}
 	}
 	return table, nil
 }
 
-const mostJobs = 10_000
+const maxJobs = 10_000
 
 // times reads from when to when something is due. Neither may be missing: that would mean all. The last second belongs to it
 // as a whole, since a job that is due within it is shown with no more than that.
-func times(args []any) (from, to time.Time, err error) {
+func parseTimeRange(args []any) (from, to time.Time, err error) {
 	for i, at := range []*time.Time{&from, &to}[:len(args)] {
-		if *at, err = time.ParseInLocation(time.DateTime, words(args[i]), time.Local); err != nil {
-			return from, to, fmt.Errorf("%w: %q: want a time such as 2026-01-31 17:30:00", model.ErrBad, words(args[i]))
+		if *at, err = time.ParseInLocation(time.DateTime, stringArg(args[i]), time.Local); err != nil {
+			return from, to, fmt.Errorf("%w: %q: want a time such as 2026-01-31 17:30:00", model.ErrBad, stringArg(args[i]))
 		}
 	}
 	if len(args) > 0 {
@@ -224,7 +224,7 @@ func times(args []any) (from, to time.Time, err error) {
 
 // removeJobs removes those that are due in a time.
 func (v *view) removeJobs(args []any) (any, error) {
-	from, to, err := times(args)
+	from, to, err := parseTimeRange(args)
 	if err != nil {
 		return nil, err
 	}
@@ -257,27 +257,27 @@ var schedulerClass = class{java: "org.apache.activemq.broker.jmx.JobSchedulerVie
 		at, _ := next[0].value.(object).get("next")
 		return at, nil
 	}},
-	{"AllJobs", kindTable, "All of them.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, mostJobs) }},
+	{"AllJobs", kindTable, "All of them.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, maxJobs) }},
 	{"NextScheduleJobs", kindTable, "The next one.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, 1) }},
 }, operations: []operation{
-	{"removeJob", []argument{{"jobId", kindText}}, kindNothing, "Removes one.", func(v *view, _ any, args []any) (any, error) {
-		err := v.s.RemoveJob(v.ctx, words(args[0]))
+	{"removeJob", []argument{{"jobId", kindText}}, kindVoid, "Removes one.", func(v *view, _ any, args []any) (any, error) {
+		err := v.s.RemoveJob(v.ctx, stringArg(args[0]))
 		if broker.KindOf(err) == broker.KindNotFound { // it was delivered since the script has seen it
 			err = nil
 		}
 		return nil, err
 	}},
-	{"removeAllJobs", nil, kindNothing, "Removes all.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
-	{"removeAllJobs", []argument{startArg, endArg}, kindNothing, "Removes those that are due in a time.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
-	{"removeAllJobsAtScheduledTime", []argument{{"time", kindText}}, kindNothing, "Removes those that are due at a time.", func(v *view, _ any, args []any) (any, error) {
+	{"removeAllJobs", nil, kindVoid, "Removes all.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
+	{"removeAllJobs", []argument{startArg, endArg}, kindVoid, "Removes those that are due in a time.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
+	{"removeAllJobsAtScheduledTime", []argument{{"time", kindText}}, kindVoid, "Removes those that are due at a time.", func(v *view, _ any, args []any) (any, error) {
 		return v.removeJobs([]any{args[0], args[0]})
 	}},
 	{"getAllJobs", []argument{startArg, endArg}, kindTable, "Those that are due in a time.", func(v *view, _ any, args []any) (any, error) {
-		from, to, err := times(args)
+		from, to, err := parseTimeRange(args)
 		if err != nil {
 			return nil, err
 		}
-		return v.jobs(from, to, mostJobs)
+		return v.jobs(from, to, maxJobs)
 	}},
 }}
 
@@ -290,14 +290,14 @@ func unhex(text string) []any {
 }
 
 var transactionClass = class{java: "org.apache.activemq.broker.jmx.RecoveredXATransactionView", attributes: []attribute{
-	is("FormatId", kindInt, "Format of the names.", func(t *console.Transaction) any { n, _ := strconv.Atoi(xid(t)[0]); return n }),
-	is("GlobalTransactionId", kindBytes, "Name of the transaction.", func(t *console.Transaction) any { return unhex(xid(t)[1]) }),
-	is("BranchQualifier", kindBytes, "Name of the branch.", func(t *console.Transaction) any { return unhex(xid(t)[2]) }),
+	attrOf("FormatId", kindInt, "Format of the names.", func(t *console.Transaction) any { n, _ := strconv.Atoi(xid(t)[0]); return n }),
+	attrOf("GlobalTransactionId", kindBytes, "Name of the transaction.", func(t *console.Transaction) any { return unhex(xid(t)[1]) }),
+	attrOf("BranchQualifier", kindBytes, "Name of the branch.", func(t *console.Transaction) any { return unhex(xid(t)[2]) }),
 }, operations: []operation{
-	{"heuristicCommit", nil, kindNothing, "Commits the branch.", func(v *view, of any, _ []any) (any, error) {
+	{"heuristicCommit", nil, kindVoid, "Commits the branch.", func(v *view, of any, _ []any) (any, error) {
 		return nil, v.s.EndTransaction(v.ctx, of.(*console.Transaction).Name, true)
 	}},
-	{"heuristicRollback", nil, kindNothing, "Rolls the branch back.", func(v *view, of any, _ []any) (any, error) {
+	{"heuristicRollback", nil, kindVoid, "Rolls the branch back.", func(v *view, of any, _ []any) (any, error) {
 		return nil, v.s.EndTransaction(v.ctx, of.(*console.Transaction).Name, false)
 	}},
 }}

@@ -116,7 +116,7 @@ func TestBlankSelector(t *testing.T) {
 }
 
 // TestExpirationThatHasPassed: a message with one is there all the same, as in ActiveMQ.
-func TestExpirationThatHasPassed(t *testing.T) {
+func TestPastExpiration(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
 	status, _ := ask(`{"type":"exec","mbean":"` + bean + `,destinationType=Queue,destinationName=orders","operation":"sendTextMessage(java.util.Map,java.lang.String)","arguments":[{"JMSExpiration":"60000"},"x"]}`)
@@ -127,7 +127,7 @@ func TestExpirationThatHasPassed(t *testing.T) {
 }
 
 // TestWildPath: a path with * leads into each MBean of a pattern, and leaves out those that have nothing there.
-func TestWildPath(t *testing.T) {
+func TestWildcardPath(t *testing.T) {
 	_, ask := open(t)
 	_, value := ask("/read/java.lang:type=*/HeapMemoryUsage/*/*/used")
 	all, _ := value.(map[string]any)
@@ -181,10 +181,10 @@ func TestPatternChangesNothing(t *testing.T) {
 
 // TestRemoveWhatIsInUse: consumers keep nobody from removing their queue in ActiveMQ, and have it again with the next message. A
 // durable subscription is not lost with its topic.
-func TestRemoveWhatIsInUse(t *testing.T) {
+func TestRemoveDestinationInUse(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
-	c, err := s.Broker.Connect(broker.ConnInfo{}, deaf{})
+	c, err := s.Broker.Connect(broker.ConnInfo{}, idleClient{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,10 +209,10 @@ func TestRemoveWhatIsInUse(t *testing.T) {
 }
 
 // deaf is a client that wants no message yet.
-type deaf struct{}
+type idleClient struct{}
 
-func (deaf) Deliver(*broker.Delivery) {}
-func (deaf) Close(error)              {}
+func (idleClient) Deliver(*broker.Delivery) {}
+func (idleClient) Close(error)              {}
 
 // TestSubscribeAgain: a script that makes sure of a durable subscription has it once, however it writes the topic.
 func TestSubscribeAgain(t *testing.T) {
@@ -230,7 +230,7 @@ func TestSubscribeAgain(t *testing.T) {
 }
 
 // TestToItself: ActiveMQ neither moves nor copies messages of a queue to itself.
-func TestToItself(t *testing.T) {
+func TestMoveToSameQueue(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
 	for _, operation := range []string{"copyMatchingMessagesTo", "moveMatchingMessagesTo"} {

@@ -50,7 +50,7 @@ func (n *name) matches(o *name) bool {
 		return false
 	}
 	for _, p := range n.keys {
-		if v, there := o.value(p.key); !there || !webaccess.Glob(p.value, v) {
+		if v, exists := o.value(p.key); !exists || !webaccess.Glob(p.value, v) {
 			return false
 		}
 	}
@@ -62,8 +62,8 @@ func (n *name) String() string { return n.text(n.keys) }
 
 // canonical gives the name with its keys in alphabetical order.
 func (n *name) canonical() string {
-	var room [8]property // so that names, of which there may be 100,000, cost no memory but their text
-	keys := append(room[:0], n.keys...)
+	var buf [8]property // so that names, of which there may be 100,000, cost no memory but their text
+	keys := append(buf[:0], n.keys...)
 	slices.SortFunc(keys, func(a, b property) int { return cmp.Compare(a.key, b.key) })
 	return n.text(keys)
 }

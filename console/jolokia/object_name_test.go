@@ -68,7 +68,7 @@ func FuzzRequests(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		a := &answerer{}
+		a := &responder{}
 		list, _, _ := parseBody([]byte(text))
 		if one, err := parsePath(text); err == nil {
 			list = append(list, one)

@@ -29,7 +29,7 @@ func checkTransport(policy *webaccess.Jolokia, r *http.Request, secure bool) err
 }
 
 // rulesFor returns the part of the policy that concerns an MBean.
-func (a *answerer) rulesFor(b *bean) webaccess.MBeanPolicy {
+func (a *responder) rulesFor(b *bean) webaccess.MBeanPolicy {
 	if a.policy == nil {
 		return webaccess.MBeanPolicy{}
 	}
@@ -48,7 +48,7 @@ func forbiddenAttribute(b *bean, action, attribute string) error {
 }
 
 // readable reports whether the policy allows reading at least one of the attributes.
-func (a *answerer) readable(b *bean, list []*attribute) bool {
+func (a *responder) readable(b *bean, list []*attribute) bool {
 	if a.policy == nil {
 		return true
 	}

@@ -164,7 +164,7 @@ func differences(path string, want, got any) (all []string) {
 			if isLeftOut(k) {
 				continue
 			}
-			if _, there := got[k]; !there {
+			if _, exists := got[k]; !exists {
 				all = append(all, fmt.Sprintf("%s/%s is missing, it is %.200v", path, k, v))
 				continue
 			}

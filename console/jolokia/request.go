@@ -23,11 +23,11 @@ type request struct {
 	Config    options           `json:"config"`
 	Target    json.RawMessage   `json:"target"`
 
-	attributes []string
-	single     bool // one attribute was asked for, not a list
-	one        bool // there is one
-	path       []string
-	fromPath   bool // the arguments are text of a URL
+	attributes   []string
+	single       bool // one attribute was asked for, not a list
+	oneAttribute bool // there is one
+	path         []string
+	fromPath     bool // the arguments are text of a URL
 }
 
 // options say how the answer is to look. Clients write their values as they like.
@@ -81,16 +81,16 @@ func parsePath(path string) (request, error) {
 			return r, fmt.Errorf("%s: the name of an MBean is missing", r.Type)
 		}
 		r.MBean, parts = parts[0], parts[1:]
-		r.rest(parts)
+		r.parseRest(parts)
 	default:
-		return r, said(fmt.Sprintf("No type with name '%s' exists", r.Type))
+		return r, verbatimError(fmt.Sprintf("No type with name '%s' exists", r.Type))
 	}
 	err := r.checkAttributes()
 	return r, err
 }
 
 // rest takes what comes behind the name of an MBean.
-func (r *request) rest(parts []string) {
+func (r *request) parseRest(parts []string) {
 	switch {
 	case len(parts) == 0:
 	case r.Type == "read":
@@ -154,8 +154,8 @@ func parseBody(body []byte) (list []request, bulk bool, err error) {
 	body = bytes.TrimSpace(body)
 	if bytes.HasPrefix(body, []byte("[")) {
 		var texts []json.RawMessage // counted before the much larger requests are decoded
-		if bulk = true; json.Unmarshal(body, &texts) == nil && len(texts) > mostBulk {
-			return nil, bulk, fmt.Errorf("%d requests in one list: at most %d are answered", len(texts), mostBulk)
+		if bulk = true; json.Unmarshal(body, &texts) == nil && len(texts) > maxBulkRequests {
+			return nil, bulk, fmt.Errorf("%d requests in one list: at most %d are answered", len(texts), maxBulkRequests)
 		}
 		err = json.Unmarshal(body, &list)
 	} else {
@@ -163,10 +163,10 @@ func parseBody(body []byte) (list []request, bulk bool, err error) {
 		err = json.Unmarshal(body, &list[0])
 	}
 	if err != nil {
-		return nil, bulk, said(fmt.Sprintf("Invalid JSON request: %v", err))
+		return nil, bulk, verbatimError(fmt.Sprintf("Invalid JSON request: %v", err))
 	}
 	for i := range list {
-		if err := list[i].settle(); err != nil {
+		if err := list[i].normalize(); err != nil {
 			return nil, bulk, err
 		}
 	}
@@ -174,7 +174,7 @@ func parseBody(body []byte) (list []request, bulk bool, err error) {
 }
 
 // settle reads the fields that have several forms.
-func (r *request) settle() error {
+func (r *request) normalize() error {
 	r.Type = strings.ToLower(r.Type)
 	if len(r.Attribute) > 0 && string(r.Attribute) != "null" {
 		var one string
@@ -187,7 +187,7 @@ func (r *request) settle() error {
 		case len(r.attributes) == 0:
 			r.attributes = nil // all
 		}
-		r.one = len(r.attributes) == 1
+		r.oneAttribute = len(r.attributes) == 1
 	}
 	switch p := r.Path.(type) {
 	case nil:
@@ -219,7 +219,7 @@ func (r *request) echo() object {
 		o = append(o, field{"mbean", text})
 	}
 	switch {
-	case r.single, r.one:
+	case r.single, r.oneAttribute:
 		o = append(o, field{"attribute", r.attributes[0]})
 	case r.attributes != nil:
 		o = append(o, field{"attribute", r.attributes})
@@ -230,28 +230,28 @@ func (r *request) echo() object {
 	if len(r.Arguments) > 0 {
 		args := make([]any, len(r.Arguments))
 		for i, raw := range r.Arguments {
-			args[i] = plain(raw)
+			args[i] = decodeValue(raw)
 		}
 		o = append(o, field{"arguments", args})
 	}
 	if r.Type == "write" {
-		o = append(o, field{"value", plain(r.Value)})
+		o = append(o, field{"value", decodeValue(r.Value)})
 	}
 	return append(o, field{"type", r.Type})
 }
 
 // plain gives a value of a request as one of an answer.
-func plain(raw json.RawMessage) any {
+func decodeValue(raw json.RawMessage) any {
 	var v any
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
 	if d.Decode(&v) != nil {
 		return nil
 	}
-	return simple(v)
+	return simplify(v)
 }
 
-func simple(v any) any {
+func simplify(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
@@ -262,12 +262,12 @@ func simple(v any) any {
 	case map[string]any:
 		var o object
 		for _, k := range sortedKeys(v) {
-			o = append(o, field{k, simple(v[k])})
+			o = append(o, field{k, simplify(v[k])})
 		}
 		return o
 	case []any:
 		for i := range v {
-			v[i] = simple(v[i])
+			v[i] = simplify(v[i])
 		}
 	}
 	return v

@@ -52,7 +52,7 @@ func (v *view) refresh() {
 	v.lists = view{}.lists
 }
 
-func once[T any](v *view, list *[]T, read func(*broker.Broker) []T) []T {
+func cachedList[T any](v *view, list *[]T, read func(*broker.Broker) []T) []T {
 	if *list == nil && v.b != nil {
 		*list = read(v.b)
 	}
@@ -60,16 +60,16 @@ func once[T any](v *view, list *[]T, read func(*broker.Broker) []T) []T {
 }
 
 func (v *view) destinations() []broker.DestinationStats {
-	return once(v, &v.lists.destinations, (*broker.Broker).Destinations)
+	return cachedList(v, &v.lists.destinations, (*broker.Broker).Destinations)
 }
 func (v *view) consumers() []broker.ConsumerStats {
-	return once(v, &v.lists.consumers, (*broker.Broker).Consumers)
+	return cachedList(v, &v.lists.consumers, (*broker.Broker).Consumers)
 }
 func (v *view) connections() []broker.ConnStats {
-	return once(v, &v.lists.connections, (*broker.Broker).Connections)
+	return cachedList(v, &v.lists.connections, (*broker.Broker).Connections)
 }
 func (v *view) producers() []broker.ProducerStats {
-	return once(v, &v.lists.producers, (*broker.Broker).Producers)
+	return cachedList(v, &v.lists.producers, (*broker.Broker).Producers)
 }
 
 // connection returns the one of an id, nil if it is not there any more.
@@ -92,7 +92,7 @@ func (v *view) destinationName(d message.Destination) name {
 }
 
 // one returns the MBean of a name, nil if there is none.
-func (v *view) one(n *name) *bean {
+func (v *view) findBean(n *name) *bean {
 	if b := v.destination(n); b != nil {
 		return b
 	}
@@ -105,8 +105,8 @@ func (v *view) one(n *name) *bean {
 // destination finds a queue or a topic without a look at all of them.
 func (v *view) destination(n *name) *bean {
 	kind, _ := n.value("destinationType")
-	text, there := n.value("destinationName")
-	if !there || len(n.keys) != 4 || v.b == nil {
+	text, exists := n.value("destinationName")
+	if !exists || len(n.keys) != 4 || v.b == nil {
 		return nil
 	}
 	d := message.Destination{Name: strings.NewReplacer("&qe;", "?", "&amp;", "=", "&ast;", "*").Replace(text)}
@@ -119,8 +119,8 @@ func (v *view) destination(n *name) *bean {
 	if !n.matches(&own) {
 		return nil
 	}
-	s, there := v.b.Destination(d)
-	if !there {
+	s, exists := v.b.Destination(d)
+	if !exists {
 		return nil // one whose name was changed for the MBean is found in the list
 	}
 	return &bean{own, classOf(d.Kind), &s}
@@ -141,7 +141,7 @@ func init() { // they refer to each other
 }
 
 // possible reports whether a pattern may match beans of a source.
-func (s *source) possible(n *name) bool {
+func (s *source) mayMatch(n *name) bool {
 	if len(n.keys) > len(s.keys) || len(n.keys) < len(s.keys) && !n.open {
 		return false
 	}
@@ -156,7 +156,7 @@ func (v *view) matching(n *name) iter.Seq[bean] {
 	return func(yield func(bean) bool) {
 		seen := nameSet{}
 		for i := range sources {
-			if !sources[i].possible(n) {
+			if !sources[i].mayMatch(n) {
 				continue
 			}
 			more := true
@@ -184,7 +184,7 @@ func names(all iter.Seq[bean]) []name {
 }
 
 // search answers a request of that type.
-func (a *answerer) search(r *request) (any, error) {
+func (a *responder) search(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "search"); err != nil {
 		return nil, err
 	}
@@ -194,7 +194,7 @@ func (a *answerer) search(r *request) (any, error) {
 	}
 	out := []string{}
 	for b := range a.matching(&n) {
-		out = append(out, a.named(&b.name))
+		out = append(out, a.formatName(&b.name))
 	}
 	return out, nil
 }

@@ -28,24 +28,24 @@ func (p *page) totals(b *broker.Broker) {
 
 // subscriptions writes the balances of durable subscriptions: if there are more than most,
 // those with the most messages.
-func (p *page) subscriptions(all []broker.DestinationStats, most int) {
+func (p *page) subscriptions(all []broker.DestinationStats, maxObjects int) {
 	var list []*broker.DestinationStats
 	for i := range all {
 		if all[i].Durable != nil {
 			list = append(list, &all[i])
 		}
 	}
-	p.balances("activemq_subscription_", p.limit("activemq_subscription_", list, most))
+	p.balances("activemq_subscription_", p.limit("activemq_subscription_", list, maxObjects))
 }
 
 // limit returns the destinations that get series, and writes how many do not.
-func (p *page) limit(prefix string, list []*broker.DestinationStats, most int) []*broker.DestinationStats {
-	left := max(len(list)-most, 0)
-	if left > 0 {
+func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects int) []*broker.DestinationStats {
+	omitted := max(len(list)-maxObjects, 0)
+	if omitted > 0 {
 		slices.SortStableFunc(list, busiest)
-		list = list[:most]
+		list = list[:maxObjects]
 	}
-	p.one(prefix+"series_left_out", "Destinations without series of their own, see max_objects.", float64(left))
+	p.single(prefix+"series_left_out", "Destinations without series of their own, see max_objects.", float64(omitted))
 	return list
 }
 

@@ -11,16 +11,16 @@ import (
 )
 
 // reader is a client that does nothing.
-type reader struct{}
+type idleClient struct{}
 
-func (reader) Deliver(*broker.Delivery) {}
-func (reader) Close(error)              {}
+func (idleClient) Deliver(*broker.Delivery) {}
+func (idleClient) Close(error)              {}
 
 // TestDeployedNames: the alert rules and the dashboard ask for nothing that a scrape does not have.
 func TestDeployedNames(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, "orders", "1")
-	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, reader{}); err != nil {
+	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, idleClient{}); err != nil {
 		t.Fatal(err)
 	}
 	subscribe(t, s)

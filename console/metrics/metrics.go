@@ -25,7 +25,7 @@ import (
 
 // mostObjects is how many queues, and how many topics, have series of their own: a server of Prometheus
 // suffers from more. max_objects asks for another number, and at most for ten times as many.
-const mostObjects = 1000
+const defaultMaxObjects = 1000
 
 // Handler answers a scrape.
 func Handler() http.Handler {
@@ -36,24 +36,24 @@ func Handler() http.Handler {
 			return
 		}
 		q := r.URL.Query()
-		most := mostObjects
+		maxObjects := defaultMaxObjects
 		if n, err := strconv.Atoi(q.Get("max_objects")); err == nil && n >= 0 {
-			most = min(n, 10*mostObjects)
+			maxObjects = min(n, 10*defaultMaxObjects)
 		}
 		p := page{ctx: r.Context(), label: labels("broker", s.Status().Broker)}
 		p.node(s)
-		p.figures(s.Figures())
+		p.counters(s.Figures())
 		if b, err := s.Serving(); err == nil {
 			t := model.Sum(b)
 			p.broker(s, t)
 			p.totals(b)
 			p.protocols(b)
 			if q.Get("aliases") == "true" {
-				p.one("activemq_broker_uptime_milliseconds", "Time since this node became the master.", float64(s.Uptime().Milliseconds()))
+				p.single("activemq_broker_uptime_milliseconds", "Time since this node became the master.", float64(s.Uptime().Milliseconds()))
 				p.aliases(t)
 			}
 			if q.Get("per_object") == "true" {
-				p.objects(s, b.Destinations(), most, q.Get("aliases") == "true")
+				p.objects(s, b.Destinations(), maxObjects, q.Get("aliases") == "true")
 			}
 		}
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
@@ -124,7 +124,7 @@ func (p *page) sample(name, label string, v float64) {
 }
 
 // one writes a metric with a single sample.
-func (p *page) one(name, help string, v float64) {
+func (p *page) single(name, help string, v float64) {
 	p.begin(name, help)
 	p.sample(name, p.label, v)
 }
@@ -159,7 +159,7 @@ func (p *page) broker(s *model.Session, t model.Totals) {
 		{"queues", "Queues.", float64(t.Queues)},
 		{"topics", "Topics.", float64(t.Topics)},
 	} {
-		p.one("activemq_broker_"+m.name, m.help, m.value)
+		p.single("activemq_broker_"+m.name, m.help, m.value)
 	}
 }
 
@@ -182,15 +182,15 @@ func (p *page) protocols(b *broker.Broker) {
 // aliases are the names of the JMX exporter's sample configuration for ActiveMQ.
 func (p *page) aliases(t model.Totals) {
 	u := t.Usage
-	p.one("activemq_connections", "Connections of clients.", float64(t.Connections))
-	p.one("activemq_message_total", "Messages that are not acknowledged.", float64(t.Messages))
-	p.one("activemq_enqueue_total", "Messages that came to destinations.", float64(t.Enqueued))
-	p.one("activemq_dequeue_total", "Messages that were acknowledged, or left a queue in another way.", float64(t.DequeueCount))
-	p.one("activemq_consumer_total", "Consumers.", float64(t.Consumers))
-	p.one("activemq_producer_total", "Producers.", float64(t.Producers))
-	p.one("activemq_memory_usage_ratio", "Part of the memory limit that is used.", ratio(u.Memory, u.MemoryLimit))
-	p.one("activemq_store_usage_ratio", "Part of the store limit that is used.", ratio(u.Store, u.StoreLimit))
-	p.one("activemq_temp_usage_ratio", "Part of the limit for non-persistent messages on disk that is used.", ratio(u.Temp, u.TempLimit))
+	p.single("activemq_connections", "Connections of clients.", float64(t.Connections))
+	p.single("activemq_message_total", "Messages that are not acknowledged.", float64(t.Messages))
+	p.single("activemq_enqueue_total", "Messages that came to destinations.", float64(t.Enqueued))
+	p.single("activemq_dequeue_total", "Messages that were acknowledged, or left a queue in another way.", float64(t.DequeueCount))
+	p.single("activemq_consumer_total", "Consumers.", float64(t.Consumers))
+	p.single("activemq_producer_total", "Producers.", float64(t.Producers))
+	p.single("activemq_memory_usage_ratio", "Part of the memory limit that is used.", ratio(u.Memory, u.MemoryLimit))
+	p.single("activemq_store_usage_ratio", "Part of the store limit that is used.", ratio(u.Store, u.StoreLimit))
+	p.single("activemq_temp_usage_ratio", "Part of the limit for non-persistent messages on disk that is used.", ratio(u.Temp, u.TempLimit))
 }
 
 func ratio(used, limit int64) float64 {
@@ -227,7 +227,7 @@ var columns = []struct {
 }
 
 // objects writes the series of each queue and topic: of too many, those with the most messages.
-func (p *page) objects(s *model.Session, all []broker.DestinationStats, most int, aliases bool) {
+func (p *page) objects(s *model.Session, all []broker.DestinationStats, maxObjects int, aliases bool) {
 	for _, kind := range []message.Kind{message.Queue, message.Topic} {
 		list := make([]*broker.DestinationStats, 0, len(all))
 		for i := range all {
@@ -236,14 +236,14 @@ func (p *page) objects(s *model.Session, all []broker.DestinationStats, most int
 			}
 		}
 		prefix := "activemq_" + kind.String() + "_"
-		list = p.limit(prefix, list, most)
+		list = p.limit(prefix, list, maxObjects)
 		p.table(prefix, list, aliases)
 		p.balances(prefix, list)
 		if kind == message.Queue {
 			p.ages(s, list)
 		}
 	}
-	p.subscriptions(all, most)
+	p.subscriptions(all, maxObjects)
 }
 
 // ages writes how old the first message of each queue is that has any.

@@ -60,9 +60,9 @@ func properties(all []wire.Property) []message.Property {
 }
 
 // searched is how much of a compressed body Contains inflates at least, in bytes.
-const searched = 8 << 20
+const minSearchBytes = 8 << 20
 
 // Contains reports whether a message has a text in its body.
 func Contains(m *message.Message, text string) bool {
-	return bytes.Contains(payload.Preview(m, searched).Body, []byte(text))
+	return bytes.Contains(payload.Preview(m, minSearchBytes).Body, []byte(text))
 }

@@ -23,7 +23,7 @@ type Reason struct {
 }
 
 // sampled is how many of the first messages are looked at.
-const sampled = 50
+const sampleSize = 50
 
 // Why tells why the messages of a queue do not move: the reason that is to be removed first comes
 // first. Where nothing is in the way the only one has the code "moving" or "empty".
@@ -35,99 +35,101 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 	if err != nil {
 		return nil, m.Elsewhere(err)
 	}
-	d, there := b.Destination(queue(name))
-	if !there {
+	d, exists := b.Destination(queue(name))
+	if !exists {
 		return nil, fmt.Errorf("%w: there is no queue %q", ErrMissing, name)
 	}
-	q := inquiry{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}
+	q := diagnosis{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}
 	return q.reasons(ctx)
 }
 
 // An inquiry looks at one queue.
-type inquiry struct {
-	m         *Model
-	b         *broker.Broker
-	name      string
-	d         broker.DestinationStats
-	consumers []broker.ConsumerStats
-	waiting   []broker.Seen // the first messages that no consumer has …
-	taken     []broker.Seen // … and those among them that one has
-	groups    []broker.GroupStats
-	found     []Reason
+type diagnosis struct {
+	m           *Model
+	b           *broker.Broker
+	name        string
+	d           broker.DestinationStats
+	consumers   []broker.ConsumerStats
+	undelivered []broker.Seen // the first messages that no consumer has …
+	inFlight    []broker.Seen // … and those among them that one has
+	groups      []broker.GroupStats
+	found       []Reason
 }
 
 // blame adds to the last reason who is in the way.
-func (q *inquiry) blame(connections []string) { q.found[len(q.found)-1].Connections = connections }
+func (q *diagnosis) setConnections(connections []string) {
+	q.found[len(q.found)-1].Connections = connections
+}
 
-func (q *inquiry) say(code, remedy string, evidence []string, format string, args ...any) {
+func (q *diagnosis) addReason(code, remedy string, evidence []string, format string, args ...any) {
 	q.found = append(q.found, Reason{Code: code, Text: fmt.Sprintf(format, args...), Evidence: evidence, Remedy: remedy})
 }
 
-func (q *inquiry) reasons(ctx context.Context) ([]Reason, error) {
-	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampled})
+func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
+	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampleSize})
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range page.Messages {
 		if s.Consumer == nil {
-			q.waiting = append(q.waiting, s)
+			q.undelivered = append(q.undelivered, s)
 		} else {
-			q.taken = append(q.taken, s)
+			q.inFlight = append(q.inFlight, s)
 		}
 	}
 	if q.groups, err = q.b.Groups(ctx, q.name); err != nil {
 		return nil, err
 	}
-	q.blocked()
+	q.checkBlockedProducers()
 	if q.d.Pending > 0 {
-		q.stopped()
-		if err := q.locked(); err != nil {
+		q.checkDispatch()
+		if err := q.checkPreparedTransactions(); err != nil {
 			return nil, err
 		}
-		q.held()
-		q.open()
-		q.passed()
+		q.checkFullConsumers()
+		q.checkOpenTransactions()
+		q.checkFirstMessages()
 	}
 	switch {
 	case len(q.found) > 0:
 	case q.d.Pending == 0:
-		q.say("empty", "", nil, "nothing waits in the queue")
+		q.addReason("empty", "", nil, "nothing waits in the queue")
 	default:
-		q.say("moving", "", nil, "nothing is in the way: %d consumers have room for more", len(q.consumers))
+		q.addReason("moving", "", nil, "nothing is in the way: %d consumers have room for more", len(q.consumers))
 	}
 	return q.found, nil
 }
 
 // blocked looks for senders that wait for room.
-func (q *inquiry) blocked() {
-	var who []string
-	why := ""
+func (q *diagnosis) checkBlockedProducers() {
+	var evidence []string
+	cause := ""
 	for _, s := range q.b.Blocked() {
 		if s.Destination == q.d.Destination {
-			who, why = append(who, fmt.Sprintf("%s waits since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
+			evidence, cause = append(evidence, fmt.Sprintf("%s waits since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
 		}
 	}
-	if who != nil {
-		q.say("blockedProducers", "consume or remove messages, or raise the limit", who, "%d senders are held up: %s", len(who), why)
+	if evidence != nil {
+		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d senders are held up: %s", len(evidence), cause)
 	}
 }
 
 // stopped looks for what keeps the queue from delivering to anybody.
-func (q *inquiry) stopped() {
+func (q *diagnosis) checkDispatch() {
 	if q.d.Paused {
-		q.say("paused", "resume the queue", q.m.pausedBy(q.name), "the queue is paused")
+		q.addReason("paused", "resume the queue", q.m.pausedBy(q.name), "the queue is paused")
 	}
 	if len(q.consumers) == 0 {
-		q.say("noConsumer", "start a consumer", nil, "%d messages wait, and nobody consumes", q.d.Pending)
+		q.addReason("noConsumer", "start a consumer", nil, "%d messages wait, and nobody consumes", q.d.Pending)
 		return
 	}
 	if p := q.d.Policy; p.ConsumersBeforeDispatch > len(q.consumers) && q.d.Dispatched == 0 {
-		q.say("tooFewConsumers", "", nil, "its policy waits for %d consumers, and there are %d", p.ConsumersBeforeDispatch, len(q.consumers))
+		q.addReason("tooFewConsumers", "", nil, "its policy waits for %d consumers, and there are %d", p.ConsumersBeforeDispatch, len(q.consumers))
 	}
 }
 
 // held looks for consumers that have all that they may have.
-func (q *inquiry) held() {
+func (q *diagnosis) checkFullConsumers() {
 	var full, conns []string
 	for _, c := range q.consumers {
 		before := len(full)
@@ -141,65 +143,65 @@ func (q *inquiry) held() {
 			conns = append(conns, c.Conn)
 		}
 	}
-	said := len(q.found)
+	reasonCount := len(q.found)
 	defer func() {
-		if len(q.found) > said {
-			q.blame(slices.Compact(conns))
+		if len(q.found) > reasonCount {
+			q.setConnections(slices.Compact(conns))
 		}
 	}()
 	switch {
 	case len(full) == 0:
 	case len(full) == len(q.consumers):
-		q.say("held", "look at these clients: they have to acknowledge, or to be disconnected", full, "all consumers have as many messages as they may have, and do not acknowledge them")
+		q.addReason("held", "look at these clients: they have to acknowledge, or to be disconnected", full, "all consumers have as many messages as they may have, and do not acknowledge them")
 	case uint64(q.d.InFlight) >= q.d.Pending:
-		q.say("held", "look at these clients, or give them a smaller prefetch", full, "all messages are with consumers that have not acknowledged them")
+		q.addReason("held", "look at these clients, or give them a smaller prefetch", full, "all messages are with consumers that have not acknowledged them")
 	}
 }
 
 // open looks for consumers whose transactions have all that is left.
-func (q *inquiry) open() {
-	var who, conns []string
+func (q *diagnosis) checkOpenTransactions() {
+	var evidence, conns []string
 	staged := 0
 	for _, c := range q.consumers {
 		if c.Staged > 0 {
 			staged += c.Staged
-			who, conns = append(who, fmt.Sprintf("%s has acknowledged %d messages and not committed that", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
+			evidence, conns = append(evidence, fmt.Sprintf("%s has acknowledged %d messages and not committed that", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
 		}
 	}
 	if staged > 0 && uint64(staged+q.d.InFlight) >= q.d.Pending {
-		q.say("openTransaction", "have the clients commit, or end their connections: then the messages come back", who, "the messages are part of transactions that are still open")
-		q.blame(slices.Compact(conns))
+		q.addReason("openTransaction", "have the clients commit, or end their connections: then the messages come back", evidence, "the messages are part of transactions that are still open")
+		q.setConnections(slices.Compact(conns))
 	}
 }
 
 // passed looks for why the first waiting messages are for none of those who are there.
-func (q *inquiry) passed() {
-	if len(q.consumers) == 0 || len(q.waiting) == 0 {
+func (q *diagnosis) checkFirstMessages() {
+	if len(q.consumers) == 0 || len(q.undelivered) == 0 {
 		return
 	}
-	first := q.waiting[0]
+	first := q.undelivered[0]
 	if !first.Due.IsZero() {
-		q.say("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message waits for its redelivery at %s, after %d failures", first.Due.Format(time.RFC3339), first.Count)
+		q.addReason("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message waits for its redelivery at %s, after %d failures", first.Due.Format(time.RFC3339), first.Count)
 	}
 	if first.Parked {
-		who, conns := q.owner(first.Message.GroupID)
-		q.say("group", "let the owner go on, or end its connection: another consumer gets the group then", who, "the first message belongs to the group %q, whose consumer has to go on first", first.Message.GroupID)
-		q.blame(conns)
+		evidence, conns := q.groupOwner(first.Message.GroupID)
+		q.addReason("group", "let the owner go on, or end its connection: another consumer gets the group then", evidence, "the first message belongs to the group %q, whose consumer has to go on first", first.Message.GroupID)
+		q.setConnections(conns)
 	}
 	if i := slices.IndexFunc(q.consumers, func(c broker.ConsumerStats) bool { return c.Spec.Exclusive }); i >= 0 && len(q.consumers) > 1 {
-		q.say("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "an exclusive consumer is there: the others get nothing")
+		q.addReason("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "an exclusive consumer is there: the others get nothing")
 	}
-	q.unselected()
+	q.checkSelectors()
 }
 
-func (q *inquiry) owner(group string) (who, conns []string) {
+func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
 	for _, g := range q.groups {
 		if g.Name == group && g.Owner != nil {
 			id := g.Owner.Conn().ID()
 			return []string{fmt.Sprintf("%s has the group, and %d messages of it", q.m.Client(id), g.Outstanding)}, []string{id}
 		}
 	}
-	for _, t := range q.taken { // the group was taken from a consumer that still has some of it
+	for _, t := range q.inFlight { // the group was taken from a consumer that still has some of it
 		if t.Message.GroupID == group {
 			id := t.Consumer.Conn().ID()
 			return []string{fmt.Sprintf("%s still has message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
@@ -209,20 +211,20 @@ func (q *inquiry) owner(group string) (who, conns []string) {
 }
 
 // unselected looks whether a consumer's selector takes one of the first messages.
-func (q *inquiry) unselected() {
+func (q *diagnosis) checkSelectors() {
 	var all []string
 	for _, c := range q.consumers {
 		sel, err := selector.Parse(c.Spec.Selector)
-		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.waiting, func(s broker.Seen) bool { return sel.Match(s.Identifier) }) {
+		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return sel.Match(s.Identifier) }) {
 			return
 		}
 		all = append(all, fmt.Sprintf("%s selects %s", q.m.Client(c.Conn), c.Spec.Selector))
 	}
-	q.say("selector", "start a consumer that selects them, or move them", all, "no consumer selects any of the first %d messages", len(q.waiting))
+	q.addReason("selector", "start a consumer that selects them, or move them", all, "no consumer selects any of the first %d messages", len(q.undelivered))
 }
 
 // locked looks for prepared transactions.
-func (q *inquiry) locked() error {
+func (q *diagnosis) checkPreparedTransactions() error {
 	all, err := q.b.Holding(q.name)
 	if err != nil || len(all) == 0 {
 		return err
@@ -231,7 +233,7 @@ func (q *inquiry) locked() error {
 	for i, t := range all {
 		names[i] = fmt.Sprintf("%s, prepared %s", t.String(), time.UnixMilli(t.Wall).Format(time.RFC3339))
 	}
-	q.say("transaction", "commit or roll back the transactions", names, "prepared transactions hold messages of the queue")
+	q.addReason("transaction", "commit or roll back the transactions", names, "prepared transactions hold messages of the queue")
 	return nil
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // first waits until the first reason is the one that is wanted: clients and their messages come in their own time.
-func first(t *testing.T, m *model.Model, want string) model.Reason {
+func awaitReason(t *testing.T, m *model.Model, want string) model.Reason {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -41,7 +41,7 @@ func TestWhy(t *testing.T) {
 			s := st.Model.With(model.User{Name: "op", Role: model.Admin})
 			q := &stuck.Queue{TB: t, Station: st, Name: "q"}
 			q.Stop(w)
-			r := first(t, st.Model, w.Code)
+			r := awaitReason(t, st.Model, w.Code)
 			if len(r.Evidence) == 0 && w.Code != "paused" || r.Remedy == "" {
 				t.Errorf("%+v", r)
 			}
@@ -63,7 +63,7 @@ func TestWhy(t *testing.T) {
 				t.Fatal(err)
 			}
 			drain(q)
-			first(t, st.Model, "empty")
+			awaitReason(t, st.Model, "empty")
 		})
 	}
 }

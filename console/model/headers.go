@@ -39,7 +39,7 @@ func setField(m *message.Message, name, text string) (err error) {
 	case "JMSXGroupID":
 		m.GroupID = text
 	case "JMSXGroupSeq":
-		n, err := number(text, -1<<31, 1<<31-1)
+		n, err := parseInRange(text, -1<<31, 1<<31-1)
 		m.GroupSeq = int32(n)
 		return err
 	case "JMSReplyTo":
@@ -57,17 +57,17 @@ func setField(m *message.Message, name, text string) (err error) {
 			return errors.New("want PERSISTENT or NON_PERSISTENT")
 		}
 	case "JMSPriority":
-		n, err := number(text, 0, 9)
+		n, err := parseInRange(text, 0, 9)
 		m.Priority = uint8(n)
 		return err
 	case "JMSTimeToLive", "timeToLive":
-		n, err := number(text, 0, 1<<53)
+		n, err := parseInRange(text, 0, 1<<53)
 		if n > 0 {
 			m.Expiration = m.Timestamp + n
 		}
 		return err
 	case "JMSExpiration":
-		n, err := number(text, 0, 1<<53)
+		n, err := parseInRange(text, 0, 1<<53)
 		if n > m.Timestamp && m.Expiration == 0 { // in ActiveMQ one that has passed is none, too
 			m.Expiration = n
 		}
@@ -78,10 +78,10 @@ func setField(m *message.Message, name, text string) (err error) {
 	return err
 }
 
-func number(text string, least, most int64) (int64, error) {
+func parseInRange(text string, lowest, highest int64) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < least || n > most {
-		return 0, fmt.Errorf("want a number from %d to %d", least, most)
+	if err != nil || n < lowest || n > highest {
+		return 0, fmt.Errorf("want a number from %d to %d", lowest, highest)
 	}
 	return n, nil
 }

@@ -15,10 +15,10 @@ type Warning struct {
 }
 
 // mostWarnings bounds how many queues are named.
-const mostWarnings = 100
+const maxWarnings = 100
 
 // nearlyFull is from how many percent on a limit is worth a warning, as in ActiveMQ.
-const nearlyFull = 90
+const usageWarningPercent = 90
 
 // Warnings returns what is not as it should be, nothing if all is well.
 func (m *Model) Warnings() []Warning {
@@ -36,18 +36,18 @@ func (m *Model) Warnings() []Warning {
 	}
 	u := b.Usage()
 	for _, l := range []struct {
-		id, what    string
+		id, subject string
 		used, limit int64
 	}{{"org.apache.activemq.StoreLimit", "Message Store", u.Store, u.StoreLimit}, {"org.apache.activemq.TempStoreLimit", "TempMessage Store", u.Temp, u.TempLimit}} {
-		if p := Percent(l.used, l.limit); p > nearlyFull {
-			all = append(all, Warning{l.id, fmt.Sprintf("%s size is within %d%% of its limit", l.what, p), st.Store.Directory})
+		if p := Percent(l.used, l.limit); p > usageWarningPercent {
+			all = append(all, Warning{l.id, fmt.Sprintf("%s size is within %d%% of its limit", l.subject, p), st.Store.Directory})
 		}
 	}
 	if u.Blocked > 0 {
 		all = append(all, Warning{"quorate.blockedProducers", fmt.Sprintf("%d senders wait for room", u.Blocked), st.Node})
 	}
 	b.Each(func(d *broker.DestinationStats) {
-		if unheard(d) && len(all) < mostWarnings {
+		if lacksConsumers(d) && len(all) < maxWarnings {
 			all = append(all, Warning{"org.apache.activemq.noConsumer", fmt.Sprintf("Queue %s has no consumers", d.Destination.Name), d.Destination.String()})
 		}
 	})
@@ -55,7 +55,7 @@ func (m *Model) Warnings() []Warning {
 }
 
 // unheard reports whether somebody sends to a queue from which nobody takes.
-func unheard(d *broker.DestinationStats) bool {
+func lacksConsumers(d *broker.DestinationStats) bool {
 	return d.Destination.Kind == message.Queue && d.Consumers == 0 && d.Producers > 0
 }
 

@@ -51,12 +51,12 @@ func (m *Model) Groups(ctx context.Context, queue string) ([]console.Group, erro
 }
 
 // Jobs lists the next messages that wait for their time, at most so many.
-func (m *Model) Jobs(after console.JobPlace, most int) ([]console.Job, error) {
+func (m *Model) Jobs(after console.JobPlace, limit int) ([]console.Job, error) {
 	b, err := m.Serving()
 	if err != nil {
 		return nil, m.Elsewhere(err)
 	}
-	jobs, err := b.Jobs(store.JobPos{Due: after.Due, ID: store.JobID(after.ID)}, most)
+	jobs, err := b.Jobs(store.JobPos{Due: after.Due, ID: store.JobID(after.ID)}, limit)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type Process struct {
 }
 
 // samples are the names of what is read, in the order of their use.
-var samples = []string{
+var runtimeMetrics = []string{
 	"/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes", "/memory/classes/heap/released:bytes",
 	"/memory/classes/heap/free:bytes", "/memory/classes/heap/unused:bytes",
 	"/sched/goroutines:goroutines", "/gc/cycles/total:gc-cycles", "/cpu/classes/gc/total:cpu-seconds",
@@ -32,8 +32,8 @@ var samples = []string{
 
 // ReadProcess looks at this process. It stops nobody.
 func ReadProcess() Process {
-	list := make([]metrics.Sample, len(samples))
-	for i, name := range samples {
+	list := make([]metrics.Sample, len(runtimeMetrics))
+	for i, name := range runtimeMetrics {
 		list[i].Name = name
 	}
 	metrics.Read(list)
@@ -52,6 +52,6 @@ func ReadProcess() Process {
 		p.GCTime = time.Duration(v.Float64() * float64(time.Second))
 	}
 	p.CPU = platform.CPUTime()
-	p.machine()
+	p.readSystem()
 	return p
 }

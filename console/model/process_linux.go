@@ -7,7 +7,7 @@ import (
 )
 
 // machine fills in what only this system tells.
-func (p *Process) machine() {
+func (p *Process) readSystem() {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) == nil {
 		p.Load = float64(info.Loads[0]) / (1 << 16)

@@ -2,4 +2,4 @@
 
 package model
 
-func (p *Process) machine() {}
+func (p *Process) readSystem() {}

@@ -45,7 +45,7 @@ func Columns() []string { return slices.Sorted(maps.Keys(columns)) }
 // Destinations returns a part of those of some kinds, and how many there are in all. Those of equal
 // rank come in the order of their names.
 func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.DestinationStats, total int, err error) {
-	order, down := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
+	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
 	column, known := columns[order]
 	if !known {
 		return nil, 0, fmt.Errorf("%w: %q is no column to sort by: want one of %s", ErrBad, order, strings.Join(Columns(), ", "))
@@ -60,8 +60,8 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 	})
 	switch {
 	case column != nil:
-		found = sorted(found, column, down)
-	case down:
+		found = sorted(found, column, descending)
+	case descending:
 		slices.Reverse(found)
 	}
 	for _, f := range Part(found, s) {
@@ -84,7 +84,7 @@ func (m *Model) Written(d message.Destination) string {
 }
 
 // sorted orders by a column; those that are equal there stay in the order of their names.
-func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, down bool) []broker.Found {
+func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, descending bool) []broker.Found {
 	type row struct {
 		at    int
 		value uint64
@@ -95,7 +95,7 @@ func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, 
 		rows[i] = row{i, column(&d)}
 	}
 	slices.SortStableFunc(rows, func(a, b row) int {
-		if down {
+		if descending {
 			a, b = b, a
 		}
 		return cmp.Compare(a.value, b.value)

@@ -59,19 +59,19 @@ var ErrForeign = errors.New("the request may come from a page of another site")
 func (m *Model) With(u User) *Session { return &Session{Model: m, User: u} }
 
 // May returns an error if the request cannot be from the user, or if the user's role is not enough.
-func (s *Session) May(needed Role, what string) error {
+func (s *Session) May(required Role, action string) error {
 	switch {
-	case needed != Monitor && s.User.Foreign != nil:
+	case required != Monitor && s.User.Foreign != nil:
 		return s.User.Foreign
-	case s.User.Role >= needed:
+	case s.User.Role >= required:
 		return nil
 	}
-	return fmt.Errorf("%w: to %s takes the role %s, and %s has %s", ErrForbidden, what, needed, s.User.Name, s.User.Role)
+	return fmt.Errorf("%w: to %s takes the role %s, and %s has %s", ErrForbidden, action, required, s.User.Name, s.User.Role)
 }
 
 // change does something, if the user may, and notes it in the audit log, also if it came to nothing.
-func (s *Session) change(needed Role, do, on string, fn func() error) error {
-	err := s.May(needed, do)
+func (s *Session) change(required Role, do, on string, fn func() error) error {
+	err := s.May(required, do)
 	if err == nil {
 		err = fn()
 	}

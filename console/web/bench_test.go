@@ -13,9 +13,9 @@ import (
 func BenchmarkManyQueues(b *testing.B) {
 	const queues, creators = 100_000, 64
 	s := open(b, true)
-	var making sync.WaitGroup
+	var creating sync.WaitGroup
 	for c := range creators {
-		making.Go(func() {
+		creating.Go(func() {
 			for i := c; i < queues; i += creators {
 				if err := s.Broker.Create(b.Context(), message.Destination{Kind: message.Queue, Name: fmt.Sprintf("orders.%06d", i)}); err != nil {
 					b.Error(err)
@@ -24,7 +24,7 @@ func BenchmarkManyQueues(b *testing.B) {
 			}
 		})
 	}
-	making.Wait()
+	creating.Wait()
 	const beans = "/api/jolokia/read/org.apache.activemq:type=Broker,brokerName=localhost"
 	for name, path := range map[string]string{
 		"scrape": "/metrics", "scrape-per-object": "/metrics?per_object=true", "one-queue": beans + ",destinationType=Queue,destinationName=orders.000017/QueueSize",
@@ -34,7 +34,7 @@ func BenchmarkManyQueues(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			began := model.ReadProcess().CPU // the time on the wall says little on a busy machine
 			for b.Loop() {
-				if code, body := s.do(ask{path: path, user: "monitor"}); code != 200 {
+				if code, body := s.do(request{path: path, user: "monitor"}); code != 200 {
 					b.Fatalf("%d %.200s", code, body)
 				}
 			}

@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	messagesPath = "/api/message"
-	longestWait  = 20 * time.Second
-	longestBody  = 100 << 20
-	priority     = 5 // of a message whose sender says nothing: ActiveMQ's, for this way alone
+	messagesPath    = "/api/message"
+	maxReadTimeout  = 20 * time.Second
+	maxMessageBody  = 100 << 20
+	defaultPriority = 5 // of a message whose sender says nothing: ActiveMQ's, for this way alone
 )
 
 // forClients reports whether a request is for those who send and receive messages.
-func forClients(r *http.Request) bool {
+func isGatewayRequest(r *http.Request) bool {
 	return r.URL.Path == messagesPath || strings.HasPrefix(r.URL.Path, messagesPath+"/")
 }
 
 // gateway sends and receives messages by HTTP, as ActiveMQ's MessageServlet does.
 type gateway struct{ readers readers }
 
-func messages() http.Handler {
+func newGateway() http.Handler {
 	return &gateway{readers: readers{all: map[[2]string]*reader{}}}
 }
 
@@ -91,21 +91,21 @@ func destination(r *http.Request) (message.Destination, error) {
 
 // post sends a message, or ends a client id.
 func (g *gateway) post(w http.ResponseWriter, r *http.Request, s *model.Session) error {
-	r.Body = http.MaxBytesReader(w, r.Body, longestBody)
-	body, err := posted(r)
+	r.Body = http.MaxBytesReader(w, r.Body, maxMessageBody)
+	body, err := postedBody(r)
 	if err != nil {
 		return err
 	}
 	if r.FormValue("action") == "unsubscribe" && r.FormValue("clientId") != "" {
-		g.readers.forget(s.User.Name, r.FormValue("clientId"))
+		g.readers.unsubscribe(s.User.Name, r.FormValue("clientId"))
 		return nil
 	}
 	to, err := destination(r)
 	if err != nil {
 		return err
 	}
-	m := &message.Message{Destination: to, Format: message.Text, Body: body, Persistent: true, Priority: priority, Timestamp: s.Now().UnixMilli()}
-	if err := describe(m, r); err != nil {
+	m := &message.Message{Destination: to, Format: message.Text, Body: body, Persistent: true, Priority: defaultPriority, Timestamp: s.Now().UnixMilli()}
+	if err := setHeaders(m, r); err != nil {
 		return err
 	}
 	id, err := g.send(r, s, m)
@@ -114,11 +114,11 @@ func (g *gateway) post(w http.ResponseWriter, r *http.Request, s *model.Session)
 	}
 	w.Header()["messageID"] = []string{id}
 	_, err = io.WriteString(w, "Message sent")
-	return ignored(err)
+	return ignoreWriteError(err)
 }
 
 // ignored drops the error of an answer that nobody is there to read.
-func ignored(error) error { return nil }
+func ignoreWriteError(error) error { return nil }
 
 // send sends with the rights that a user of the broker has there.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
@@ -138,16 +138,16 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	select {
 	case err := <-confirmed:
 		return m.ID, err
-	case <-c.over:
+	case <-c.closed:
 		return "", broker.ErrUnknown
 	}
 }
 
 // posted reads the text of a message: the field "body" of a form or of the URL, else what was sent.
-func posted(r *http.Request) ([]byte, error) {
+func postedBody(r *http.Request) ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if kind == "application/x-www-form-urlencoded" || kind == "multipart/form-data" {
-		if err := r.ParseMultipartForm(longestBody); err != nil && !errors.Is(err, http.ErrNotMultipart) {
+		if err := r.ParseMultipartForm(maxMessageBody); err != nil && !errors.Is(err, http.ErrNotMultipart) {
 			return nil, fmt.Errorf("%w: the form: %w", model.ErrBad, err)
 		}
 		return []byte(r.FormValue("body")), nil
@@ -163,7 +163,7 @@ func posted(r *http.Request) ([]byte, error) {
 }
 
 // describe takes the headers and properties of a message from the parameters.
-func describe(m *message.Message, r *http.Request) error {
+func setHeaders(m *message.Message, r *http.Request) error {
 	if r.Form == nil {
 		if err := r.ParseForm(); err != nil {
 			return fmt.Errorf("%w: %w", model.ErrBad, err)
@@ -191,31 +191,31 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	if err != nil {
 		return err
 	}
-	wait := longestWait
+	wait := maxReadTimeout
 	if text := r.FormValue("readTimeout"); text != "" {
 		ms, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			return fmt.Errorf("%w: readTimeout=%q: want milliseconds", model.ErrBad, text)
 		}
-		if d := time.Duration(ms) * time.Millisecond; ms >= 0 && ms <= longestWait.Milliseconds() {
+		if d := time.Duration(ms) * time.Millisecond; ms >= 0 && ms <= maxReadTimeout.Milliseconds() {
 			wait = d
 		}
 	}
-	c, leave, err := g.readers.take(s, r.FormValue("clientId"))
+	c, release, err := g.readers.acquire(s, r.FormValue("clientId"))
 	if err != nil {
 		return err
 	}
 	served := false
-	defer func() { leave(served && !strings.EqualFold(r.FormValue("oneShot"), "true")) }()
-	what := subject{from, r.Header.Get("selector")}
-	d, err := c.receive(r.Context(), what, wait)
+	defer func() { release(served && !strings.EqualFold(r.FormValue("oneShot"), "true")) }()
+	subKey := subscriptionKey{from, r.Header.Get("selector")}
+	d, err := c.receive(r.Context(), subKey, wait)
 	if d != nil {
-		write(w, r, d)
+		writeMessage(w, r, d)
 		err = http.NewResponseController(w).Flush()
 	}
-	switch gone := r.Context().Err() != nil || d != nil && err != nil; {
-	case gone:
-		c.abandon(what, d)
+	switch disconnected := r.Context().Err() != nil || d != nil && err != nil; {
+	case disconnected:
+		c.abandon(subKey, d)
 		served = true
 		return nil
 	case err != nil:
@@ -230,13 +230,13 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	select {
 	case err := <-confirmed:
 		served = err == nil
-	case <-c.over:
+	case <-c.closed:
 	}
 	return nil
 }
 
 // write answers with a message.
-func write(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
+func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 	m, h := d.Message, w.Header()
 	body := model.Read(m)
 	text := body.Text
@@ -264,10 +264,10 @@ func write(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 }
 
 // meaningful are headers that a browser or a proxy would act on, of those that are names of properties.
-var meaningful = []string{"accept", "age", "allow", "authorization", "connection", "cookie", "date", "destination", "etag", "expect", "expires", "forwarded", "from", "host", "id",
+var reservedHeaders = []string{"accept", "age", "allow", "authorization", "connection", "cookie", "date", "destination", "etag", "expect", "expires", "forwarded", "from", "host", "id",
 	"link", "location", "origin", "pragma", "range", "referer", "refresh", "server", "sourcemap", "te", "trailer", "upgrade", "vary", "via", "warning"}
 
 // mayBeHeader reports whether a property, whose name its sender chose, may stand in the header of an answer.
 func mayBeHeader(name string) bool {
-	return !strings.Contains(name, "-") && !slices.Contains(meaningful, strings.ToLower(name))
+	return !strings.Contains(name, "-") && !slices.Contains(reservedHeaders, strings.ToLower(name))
 }

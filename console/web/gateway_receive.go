@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	idleReader  = 10 * time.Minute // after which a reader that has a client id ends
-	mostReaders = 1000
+	readerIdleTimeout = 10 * time.Minute // after which a reader that has a client id ends
+	maxReaders        = 1000
 )
 
 // errBusy says that another request uses the same client id at this moment.
@@ -22,8 +22,8 @@ var errBusy = errors.New("another request receives with the same client id")
 // A reader is a connection of the broker that receives messages for requests. With a client id it stays
 // between them, so that a topic's messages wait.
 type reader struct {
-	over chan struct{}
-	once sync.Once
+	closed chan struct{}
+	once   sync.Once
 
 	mu   sync.Mutex
 	conn *broker.Conn // nil while it logs in
@@ -31,33 +31,35 @@ type reader struct {
 	grant string // of the login that connected it, see grantOf
 
 	busy chan struct{} // holds a token while a request uses it
-	subs map[subject]*broker.Subscription
+	subs map[subscriptionKey]*broker.Subscription
 	idle *time.Timer
 }
 
-type subject struct {
+type subscriptionKey struct {
 	to       message.Destination
 	selector string
 }
 
 // box returns where the message of a subscription waits for a request: each has one at a time, and those
 // of one client id must not take the place from each other.
-func box(s *broker.Subscription) chan *broker.Delivery { return s.Value().(chan *broker.Delivery) }
+func deliverySlot(s *broker.Subscription) chan *broker.Delivery {
+	return s.Value().(chan *broker.Delivery)
+}
 
 // Deliver implements broker.Outlet: one message at a time is asked for.
 func (r *reader) Deliver(d *broker.Delivery) {
 	d.Written()
 	select {
-	case box(d.Sub) <- d:
+	case deliverySlot(d.Sub) <- d:
 	default: // nobody asked for it: it goes back with the connection
 	}
 }
 
 // Close implements broker.Outlet.
-func (r *reader) Close(error) { r.once.Do(func() { close(r.over) }) }
+func (r *reader) Close(error) { r.once.Do(func() { close(r.closed) }) }
 
 func newReader() *reader {
-	return &reader{over: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subject]*broker.Subscription{}}
+	return &reader{closed: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subscriptionKey]*broker.Subscription{}}
 }
 
 // connect logs in as the user of a request: one whom the broker knows has its own rights there. That may
@@ -74,7 +76,7 @@ func (r *reader) connect(s *model.Session) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	select {
-	case <-r.over: // somebody has ended it meanwhile
+	case <-r.closed: // somebody has ended it meanwhile
 		conn.Close()
 		return broker.ErrNotMaster
 	default:
@@ -84,17 +86,17 @@ func (r *reader) connect(s *model.Session) error {
 }
 
 // receive waits for a message, nil if none comes. The caller acknowledges it.
-func (r *reader) receive(ctx context.Context, what subject, wait time.Duration) (*broker.Delivery, error) {
-	sub := r.subs[what]
+func (r *reader) receive(ctx context.Context, subKey subscriptionKey, wait time.Duration) (*broker.Delivery, error) {
+	sub := r.subs[subKey]
 	if sub == nil {
 		var err error
-		spec := broker.Spec{Destination: what.to, Selector: what.selector, Pull: what.to.Kind == message.Queue, Prefetch: 1, Value: make(chan *broker.Delivery, 1)}
+		spec := broker.Spec{Destination: subKey.to, Selector: subKey.selector, Pull: subKey.to.Kind == message.Queue, Prefetch: 1, Value: make(chan *broker.Delivery, 1)}
 		if sub, err = r.conn.Subscribe(spec); err != nil {
 			return nil, err
 		}
-		r.subs[what] = sub
+		r.subs[subKey] = sub
 	}
-	got := box(sub)
+	got := deliverySlot(sub)
 	select {
 	case d := <-got: // it came after the last request
 		return d, nil
@@ -106,19 +108,19 @@ func (r *reader) receive(ctx context.Context, what subject, wait time.Duration) 
 			return nil, err
 		}
 	}
-	late := time.NewTimer(wait + time.Second)
-	defer late.Stop()
+	timer := time.NewTimer(wait + time.Second)
+	defer timer.Stop()
 	if !sub.Spec().Pull {
-		late.Reset(wait)
+		timer.Reset(wait)
 	}
 	select {
 	case d := <-got:
 		return d, nil
 	case <-none:
 		return nil, nil
-	case <-late.C:
+	case <-timer.C:
 		return nil, nil
-	case <-r.over:
+	case <-r.closed:
 		return nil, broker.ErrNotMaster
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -127,14 +129,14 @@ func (r *reader) receive(ctx context.Context, what subject, wait time.Duration) 
 
 // abandon is called when the client of a request has gone before it had its message, which is d if that came. A topic goes on gathering
 // for the next request of the client id; a message of a queue is for others.
-func (r *reader) abandon(what subject, d *broker.Delivery) {
-	switch sub := r.subs[what]; {
+func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
+	switch sub := r.subs[subKey]; {
 	case sub == nil: // it could not subscribe
 	case sub.Spec().Pull:
-		delete(r.subs, what)
+		delete(r.subs, subKey)
 		sub.Close(nil)
 	case d != nil:
-		box(sub) <- d // which is empty: one message at a time is not acknowledged
+		deliverySlot(sub) <- d // which is empty: one message at a time is not acknowledged
 	}
 }
 
@@ -145,7 +147,7 @@ type readers struct {
 }
 
 // take returns the reader of a request, and what to call at its end: keep says that the request was served.
-func (rs *readers) take(s *model.Session, client string) (r *reader, leave func(keep bool), err error) {
+func (rs *readers) acquire(s *model.Session, client string) (r *reader, release func(keep bool), err error) {
 	if client == "" {
 		r = newReader()
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
@@ -163,7 +165,7 @@ func (rs *readers) take(s *model.Session, client string) (r *reader, leave func(
 	}
 	return r, func(keep bool) {
 		if keep {
-			r.idle.Reset(idleReader)
+			r.idle.Reset(readerIdleTimeout)
 		} else {
 			rs.drop(key, r)
 		}
@@ -182,19 +184,19 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 			r.Close(nil)
 		}
 		select {
-		case <-r.over: // of an earlier master, or ended by somebody
+		case <-r.closed: // of an earlier master, or ended by somebody
 			r.end()
 			r = nil
 		default:
 		}
 	}
 	if r == nil {
-		if len(rs.all) >= mostReaders {
+		if len(rs.all) >= maxReaders {
 			return nil, false, errors.New("too many client ids are in use: end one with action=unsubscribe")
 		}
 		r, fresh = newReader(), true
 		r.grant = grant
-		r.idle = time.AfterFunc(idleReader, func() { rs.drop(key, r) })
+		r.idle = time.AfterFunc(readerIdleTimeout, func() { rs.drop(key, r) })
 		rs.all[key] = r
 	}
 	if r.grant != grant {
@@ -230,7 +232,7 @@ func (r *reader) end() {
 }
 
 // forget ends the reader of a client id.
-func (rs *readers) forget(user, client string) {
+func (rs *readers) unsubscribe(user, client string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	key := [2]string{user, client}

@@ -19,13 +19,13 @@ func TestSlowLogin(t *testing.T) {
 		t.Errorf("a second request while the first logs in: %v", err)
 	}
 	st := station.New(t, broker.Config{})
-	r, leave, err := rs.take(st.Model.With(model.User{Name: "bob"}), "quick")
+	r, release, err := rs.acquire(st.Model.With(model.User{Name: "bob"}), "quick")
 	if err != nil || r.conn == nil {
 		t.Fatal(err)
 	}
-	leave(true)
-	rs.forget("ann", "slow")
-	rs.forget("bob", "quick")
+	release(true)
+	rs.unsubscribe("ann", "slow")
+	rs.unsubscribe("bob", "quick")
 	if len(rs.all) != 0 {
 		t.Errorf("%d readers are left", len(rs.all))
 	}

@@ -8,14 +8,14 @@ import (
 )
 
 // A queue is the listener of an http.Server whose connections somebody else has accepted.
-type queue struct {
+type connQueue struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
 // Accept returns the next connection.
-func (q *queue) Accept() (net.Conn, error) {
+func (q *connQueue) Accept() (net.Conn, error) {
 	select {
 	case c := <-q.conns:
 		return c, nil
@@ -25,20 +25,20 @@ func (q *queue) Accept() (net.Conn, error) {
 }
 
 // Close ends Accept.
-func (q *queue) Close() error {
+func (q *connQueue) Close() error {
 	q.once.Do(func() { close(q.closed) })
 	return nil
 }
 
 // Addr is for net.Listener.
-func (q *queue) Addr() net.Addr { return &net.TCPAddr{} }
+func (q *connQueue) Addr() net.Addr { return &net.TCPAddr{} }
 
 // A served connection tells when the http.Server has closed it.
-type served struct {
+type servedConn struct {
 	net.Conn
-	over  chan struct{}
-	once  sync.Once
-	state atomic.Int32
+	closed chan struct{}
+	once   sync.Once
+	state  atomic.Int32
 }
 
 // The states of a served connection.
@@ -49,9 +49,9 @@ const (
 )
 
 // Close closes the connection.
-func (c *served) Close() error {
+func (c *servedConn) Close() error {
 	err := c.Conn.Close()
-	c.once.Do(func() { close(c.over) })
+	c.once.Do(func() { close(c.closed) })
 	return err
 }
 
@@ -64,7 +64,7 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 // establish tells the port that the peer has logged in. It reports false if the connection would take
 // a place that is reserved for health checks.
 func (s *Server) establish(ctx context.Context) bool {
-	c, _ := ctx.Value(connKey{}).(*served)
+	c, _ := ctx.Value(connKey{}).(*servedConn)
 	if c == nil || c.state.Load() != beforeLogin {
 		return true
 	}

@@ -18,39 +18,39 @@ import (
 )
 
 const (
-	provenFor = 30 * time.Second // a login is not proved again for so long: each request has one
-	toldFor   = time.Hour        // … and stands in the audit log once in so long
-	mostKnown = 1000
+	loginCacheTTL      = 30 * time.Second // a login is not proved again for so long: each request has one
+	loginAuditInterval = time.Hour        // … and stands in the audit log once in so long
+	maxCachedLogins    = 1000
 )
 
 type digest [sha256.Size]byte
 
 // logins remembers who has logged in, since each request does.
-type logins struct {
+type loginCache struct {
 	failures access.Failures
 
-	mu    sync.Mutex
-	known map[digest]*known
+	mu      sync.Mutex
+	entries map[digest]*cachedLogin
 }
 
 // A known login is one that was right.
-type known struct {
-	user         model.User    // without the password
-	groups       []string      // or roles, for the constraints of jetty.xml
-	by           *access.Guard // that it was right by
-	realm        *access.Guard // likewise
-	proven, told time.Time
-	expires      time.Time // of its token; zero for a password
+type cachedLogin struct {
+	user                  model.User    // without the password
+	groups                []string      // or roles, for the constraints of jetty.xml
+	guard                 *access.Guard // that it was right by
+	realm                 *access.Guard // likewise
+	verifiedAt, auditedAt time.Time
+	expires               time.Time // of its token; zero for a password
 }
 
-var key = func() []byte {
+var digestKey = func() []byte {
 	b := make([]byte, sha256.Size)
 	rand.Read(b) // which ends the process if the system has no random numbers
 	return b
 }()
 
 func digestOf(name, password, from string) (d digest) {
-	mac := hmac.New(sha256.New, key)
+	mac := hmac.New(sha256.New, digestKey)
 	fmt.Fprintf(mac, "%q %q %s", name, password, from)
 	mac.Sum(d[:0])
 	return d
@@ -69,24 +69,24 @@ func challenge(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 // enter returns who has sent a request. A wrong login is answered late, as at the ports for clients.
-func (s *Server) enter(r *http.Request) (known, error) {
+func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 	name, password, given := credentials(r)
 	if !given {
-		return known{}, errors.New("log in with user name and password")
+		return cachedLogin{}, errors.New("log in with user name and password")
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	now, guard, realm := time.Now(), s.guard(), s.cfg.Realm()
-	if isDefaultLogin(name, password) && !local(r) {
-		s.refuse(r, name, now, errDefaultLogin)
-		return known{}, errDefaultLogin
+	if isDefaultLogin(name, password) && !isLocalRequest(r) {
+		s.rejectLogin(r, name, now, errDefaultLogin)
+		return cachedLogin{}, errDefaultLogin
 	}
-	id := digestOf(name, password, fmt.Sprint(host, local(r)))
-	k, ok := s.logins.remember(id, guard, realm, now)
+	id := digestOf(name, password, fmt.Sprint(host, isLocalRequest(r)))
+	k, ok := s.logins.lookup(id, guard, realm, now)
 	if !ok {
-		var why error
-		if k, why = s.prove(r, name, password, guard, realm, now); why != nil {
-			s.refuse(r, name, now, why)
-			return known{}, errLogin
+		var cause error
+		if k, cause = s.verifyLogin(r, name, password, guard, realm, now); cause != nil {
+			s.rejectLogin(r, name, now, cause)
+			return cachedLogin{}, errLogin
 		}
 		if isDefaultLogin(name, password) { // a directory's passwords are not known at the start
 			s.warnOfDefault.Do(func() {
@@ -100,7 +100,7 @@ func (s *Server) enter(r *http.Request) (known, error) {
 		}
 	}
 	u := &k.user
-	u.Source, u.Foreign = r.RemoteAddr, foreign(r)
+	u.Source, u.Foreign = r.RemoteAddr, checkOrigin(r)
 	if u.OfBroker {
 		u.Password = password
 	}
@@ -115,30 +115,30 @@ func (s *Server) guard() *access.Guard {
 }
 
 // refuse notes a failed login, and waits.
-func (s *Server) refuse(r *http.Request, name string, asked time.Time, why error) {
+func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, cause error) {
 	const longest = 200
 	name = fmt.Sprintf("%.*s", longest, name)
 	text := "Login refused"
-	if errors.Is(why, errDefaultLogin) {
-		text += ": " + why.Error()
+	if errors.Is(cause, errDefaultLogin) {
+		text += ": " + cause.Error()
 	}
 	args := []any{"user", name, "remote", r.RemoteAddr, "protocol", s.cfg.Scheme}
-	if no, ok := errors.AsType[*access.Refusal](why); ok && no.By != "" {
+	if no, ok := errors.AsType[*access.Refusal](cause); ok && no.By != "" {
 		args = append(args, "error", no.By)
 	}
 	s.cfg.Logger.Warn(text, args...)
 	s.cfg.Model.Changed(console.Change{User: name, Source: r.RemoteAddr, Do: "login refused", On: "console"})
-	late := time.NewTimer(time.Until(asked.Add(s.logins.failures.Add(r.RemoteAddr, asked))))
-	defer late.Stop()
+	timer := time.NewTimer(time.Until(started.Add(s.logins.failures.Add(r.RemoteAddr, started))))
+	defer timer.Stop()
 	select {
-	case <-late.C:
+	case <-timer.C:
 	case <-r.Context().Done():
 	}
 }
 
 // prove asks the realm of the console, then the broker, who somebody is. The error is for the log only.
-func (s *Server) prove(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k known, why error) {
-	k.by, k.realm = guard, realm
+func (s *Server) verifyLogin(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k cachedLogin, cause error) {
+	k.guard, k.realm = guard, realm
 	if realm == nil && guard == nil { // nobody has set any up
 		k.user = model.User{Name: name, Role: model.Admin, Client: true}
 		k.groups = []string{"admin", "admins"}
@@ -148,7 +148,7 @@ func (s *Server) prove(r *http.Request, name, password string, guard, realm *acc
 		return k, nil
 	}
 	a := access.Attempt{User: name, Password: password, Suspect: s.logins.failures.Suspect(r.RemoteAddr, now), Gone: r.Context().Done()}
-	why = errLogin
+	cause = errLogin
 	if realm != nil {
 		id, err := realm.Enter(a)
 		if err == nil && id.Proven() {
@@ -156,14 +156,14 @@ func (s *Server) prove(r *http.Request, name, password string, guard, realm *acc
 			k.expires, _ = id.Expiry()
 			return k, nil
 		}
-		why = withReason(why, err)
+		cause = withReason(cause, err)
 	}
 	if guard == nil {
-		return k, why
+		return k, cause
 	}
 	id, err := guard.Enter(a)
 	if err != nil || !id.Proven() { // guests are not for the console
-		return k, withReason(why, err)
+		return k, withReason(cause, err)
 	}
 	k.user, k.groups = roleOf(id, groupRoles), id.Groups
 	k.expires, _ = id.Expiry()
@@ -203,27 +203,27 @@ func roleOf(id *access.Identity, roles map[string]model.Role) model.User {
 }
 
 // remember returns a login that was right a moment ago.
-func (l *logins) remember(id digest, by, realm *access.Guard, now time.Time) (known, bool) {
+func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (cachedLogin, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k := l.known[id]
-	if k == nil || k.by != by || k.realm != realm || now.Sub(k.proven) > provenFor || !k.expires.IsZero() && !now.Before(k.expires) {
-		return known{}, false
+	k := l.entries[id]
+	if k == nil || k.guard != by || k.realm != realm || now.Sub(k.verifiedAt) > loginCacheTTL || !k.expires.IsZero() && !now.Before(k.expires) {
+		return cachedLogin{}, false
 	}
 	return *k, true
 }
 
 // add remembers a login, and reports whether it was noted lately.
-func (l *logins) add(id digest, k known, now time.Time) (told bool) {
+func (l *loginCache) add(id digest, k cachedLogin, now time.Time) (audited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k.proven, k.told = now, now
-	if old := l.known[id]; old != nil && now.Sub(old.told) < toldFor {
-		k.told, told = old.told, true
+	k.verifiedAt, k.auditedAt = now, now
+	if old := l.entries[id]; old != nil && now.Sub(old.auditedAt) < loginAuditInterval {
+		k.auditedAt, audited = old.auditedAt, true
 	}
-	if len(l.known) >= mostKnown {
-		clear(l.known)
+	if len(l.entries) >= maxCachedLogins {
+		clear(l.entries)
 	}
-	l.known[id] = &k
-	return told
+	l.entries[id] = &k
+	return audited
 }

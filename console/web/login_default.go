@@ -11,12 +11,12 @@ import (
 // defaultLogins are the users that ActiveMQ comes with. The password of each one is its name.
 var defaultLogins = []string{"admin", "user"}
 
-const setPassword = "Set a password in conf/jetty-realm.properties (ActiveMQ 5) or conf/users.properties (ActiveMQ 6), " +
+const setPasswordHint = "Set a password in conf/jetty-realm.properties (ActiveMQ 5) or conf/users.properties (ActiveMQ 6), " +
 	"or add a user of the group admins to a simpleAuthenticationPlugin; `quorate password hash` prints a hash for it. " +
 	"In a container, set ACTIVEMQ_WEB_USER and ACTIVEMQ_WEB_PASSWORD"
 
 // errDefaultLogin does not depend on whether the password is right, so it reveals nothing.
-var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPassword)
+var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPasswordHint)
 
 // isDefaultLogin reports whether a login may be one of the defaults. An LDAP directory ignores case and
 // surrounding spaces, and maps some Unicode characters to ASCII letters or to nothing.
@@ -47,5 +47,5 @@ func DefaultLoginWarning(realm, guard *access.Guard) string {
 
 func defaultLoginWarning(users string) string {
 	return "The console accepts the default password of " + users + " from this machine. " +
-		"A proxy or tunnel on this machine can pass that login on for any remote client. " + setPassword
+		"A proxy or tunnel on this machine can pass that login on for any remote client. " + setPasswordHint
 }

@@ -16,7 +16,7 @@ import (
 // Sec-Fetch-Site, in Origin, which may be missing with GET, and in Referer. No page can change these, nor
 // User-Agent, without asking this server first, which does not agree. Programs that are no browsers have
 // no pages, so what they leave out does not matter.
-func foreign(r *http.Request) error {
+func checkOrigin(r *http.Request) error {
 	browser := strings.HasPrefix(r.UserAgent(), "Mozilla/") || r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Sec-Fetch-Mode") != ""
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" {
 		return fmt.Errorf("%w (Sec-Fetch-Site: %s)", model.ErrForeign, site)
@@ -40,7 +40,7 @@ func foreign(r *http.Request) error {
 
 // local reports whether a request seems to come directly from this machine. It recognizes DNS rebinding,
 // proxies that add a header, and nginx's default of HTTP/1.0. It cannot recognize every proxy.
-func local(r *http.Request) bool {
+func isLocalRequest(r *http.Request) bool {
 	for _, h := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
 		if r.Header.Get(h) != "" {
 			return false

@@ -51,7 +51,7 @@ func TestPages(t *testing.T) {
 }
 
 // TestPagesMeanWhatIsTicked has the ticked message go before a button is pressed. That must not come to mean all others.
-func TestPagesMeanWhatIsTicked(t *testing.T) {
+func TestPagesKeepToTheSelection(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
 		t.Skip("make compat runs this")
 	}
@@ -110,10 +110,10 @@ func everyPage(page *window.Window, address string) {
 		for _, width := range []int64{1180, 390} {
 			page.Do(emulation.SetDeviceMetricsOverride(width, 800, 1, width < 500),
 				emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}))
-			for view, there := range map[string]string{"cluster": "this node", "queues": "orders", "queues/elsewhere": "", "topics": "prices", "subscriptions": "ann", "connections": "", "scheduled": "later",
+			for view, ready := range map[string]string{"cluster": "this node", "queues": "orders", "queues/elsewhere": "", "topics": "prices", "subscriptions": "ann", "connections": "", "scheduled": "later",
 				"transactions": "committed", "bin": "purged", "queues/" + strings.Repeat("long", 60): "word"} {
 				page.Visit(address, "#/"+view)
-				page.See("main td, main .empty", there)
+				page.See("main td, main .empty", ready)
 				page.Until(`document.documentElement.scrollWidth <= innerWidth`)
 				page.Do(chromedp.KeyEvent("\t"), chromedp.KeyEvent("\t"))
 				page.Until(`document.activeElement !== document.body && document.activeElement.getBoundingClientRect().width > 0`)

@@ -60,7 +60,7 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 			r.URL.Query().Get("per_object") == "true" && !p.Jolokia.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these figures", model.ErrForbidden)
 		}
-	case forClients(r):
+	case isGatewayRequest(r):
 		re.do, re.on = messageAction(r), path
 		if own.method == http.MethodPut { // which sends like POST
 			equivalents = []target{{http.MethodPost, path}}
@@ -128,7 +128,7 @@ func (s *Server) allowsClient(r *http.Request, allows func(netip.Addr) bool) boo
 func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' }
 
 // admit returns why a user who has logged in may not send the request, or nil.
-func (re *restriction) admit(r *http.Request, k *known) error {
+func (re *restriction) admit(r *http.Request, k *cachedLogin) error {
 	if re.policyError != nil {
 		return re.policyError
 	}
@@ -140,7 +140,7 @@ func (re *restriction) admit(r *http.Request, k *known) error {
 			return fmt.Errorf("%w: jetty.xml limits this request to the roles %s, and %s has none of them", model.ErrForbidden, strings.Join(roles, ", "), k.user.Name)
 		}
 	}
-	if k.user.Role == model.Nobody && !forClients(r) {
+	if k.user.Role == model.Nobody && !isGatewayRequest(r) {
 		return fmt.Errorf("%w: user %s has no role here: the groups admins, operators and monitors give one", model.ErrForbidden, k.user.Name)
 	}
 	return nil
@@ -154,12 +154,12 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			closeWith(w, re.refusal, http.StatusForbidden)
 			return
 		}
-		k := known{user: anonymous}
+		k := cachedLogin{user: anonymous}
 		if re.open {
-			k.user.Source, k.user.Foreign = r.RemoteAddr, foreign(r)
+			k.user.Source, k.user.Foreign = r.RemoteAddr, checkOrigin(r)
 		} else {
 			var err error
-			if k, err = s.enter(r); err != nil {
+			if k, err = s.authenticate(r); err != nil {
 				challenge(w, r, err)
 				return
 			}

@@ -272,7 +272,7 @@ func TestJSONValuesAreLimited(t *testing.T) {
 		{"/api/jolokia", "[" + strings.Repeat("{},", 1000) + "{}]", "at most 1000"},
 		{"/api/jolokia", `{"type":"read","mbean":"*:*","attribute":"` + strings.Repeat("Name,", 1000) + `"}`, "at most 1000"},
 	} {
-		if _, body := s.do(ask{method: "POST", path: c.path, user: "admin", kind: "application/json", body: c.body}); !strings.Contains(body, c.want) {
+		if _, body := s.do(request{method: "POST", path: c.path, user: "admin", contentType: "application/json", body: c.body}); !strings.Contains(body, c.want) {
 			t.Errorf("%s %.40s: got %.200s, want %s", c.path, c.body, body, c.want)
 		}
 	}

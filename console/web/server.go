@@ -55,23 +55,23 @@ const HealthReserve = 12
 type Server struct {
 	cfg    Config
 	http   *http.Server
-	queue  *queue
-	logins logins
+	queue  *connQueue
+	logins loginCache
 
 	established   atomic.Int64 // connections that have passed the login
 	warnOfDefault sync.Once
 
 	busy struct { // held for reading by each request
 		sync.RWMutex
-		over bool
+		stopped bool
 	}
 }
 
 // New returns a server; Run starts it.
 func New(cfg Config) *Server {
 	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
-	s := &Server{cfg: cfg, queue: &queue{conns: make(chan net.Conn), closed: make(chan struct{})}}
-	s.logins.known = map[digest]*known{}
+	s := &Server{cfg: cfg, queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	s.logins.entries = map[digest]*cachedLogin{}
 	s.http = &http.Server{
 		Handler:           s.routes(),
 		ReadHeaderTimeout: 10 * time.Second,
@@ -100,13 +100,13 @@ func (s *Server) Run(ctx context.Context) {
 	}
 	serving.Wait()
 	s.busy.Lock()
-	s.busy.over = true
+	s.busy.stopped = true
 	s.busy.Unlock()
 }
 
 // Serve holds the conversation of one connection, until it is over or ctx ends.
 func (s *Server) Serve(ctx context.Context, conn net.Conn) {
-	c := &served{Conn: conn, over: make(chan struct{})}
+	c := &servedConn{Conn: conn, closed: make(chan struct{})}
 	defer func() {
 		if c.state.Swap(ended) == counted {
 			s.established.Add(-1)
@@ -120,43 +120,43 @@ func (s *Server) Serve(ctx context.Context, conn net.Conn) {
 		return
 	}
 	select {
-	case <-c.over:
+	case <-c.closed:
 	case <-ctx.Done():
 		_ = c.Close()
 	}
 }
 
 // Refusal is what a client is told for which there is no place.
-func Refusal(why string) []byte {
-	body := why + "\n"
+func Refusal(cause string) []byte {
+	body := cause + "\n"
 	return []byte("HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nRetry-After: 1\r\nConnection: close\r\n\r\n" + body)
 }
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	s.health(mux)
-	inside := http.NewServeMux()
-	inside.Handle("GET /metrics", metrics.Handler())
+	protected := http.NewServeMux()
+	protected.Handle("GET /metrics", metrics.Handler())
 	agent := jolokia.Restricted(s.cfg.Policy.Jolokia, s.cfg.Scheme == "https")
-	inside.Handle(jolokiaPath, agent)
-	inside.Handle(jolokiaPath+"/", agent)
-	gateway := messages()
-	inside.Handle("/api/message", gateway)
-	inside.Handle("/api/message/", gateway)
-	inside.Handle("/api/v1/", api.Handler())
-	inside.Handle("GET /admin/", pages.Handler())
-	feeds(inside)
-	mux.Handle("/", s.guarded(inside))
-	inside.HandleFunc("GET /{$}", s.index)
-	return s.plain(mux)
+	protected.Handle(jolokiaPath, agent)
+	protected.Handle(jolokiaPath+"/", agent)
+	gateway := newGateway()
+	protected.Handle("/api/message", gateway)
+	protected.Handle("/api/message/", gateway)
+	protected.Handle("/api/v1/", api.Handler())
+	protected.Handle("GET /admin/", pages.Handler())
+	registerFeeds(protected)
+	mux.Handle("/", s.guarded(protected))
+	protected.HandleFunc("GET /{$}", s.index)
+	return s.withSecurityHeaders(mux)
 }
 
 // plain says in each answer that it is no page, and for nobody else.
-func (s *Server) plain(next http.Handler) http.Handler {
+func (s *Server) withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.busy.RLock()
 		defer s.busy.RUnlock()
-		if s.busy.over {
+		if s.busy.stopped {
 			return
 		}
 		h := w.Header()

@@ -25,14 +25,14 @@ import (
 )
 
 // A site is a console with its node.
-type site struct {
+type testConsole struct {
 	*station.Station
 	t   testing.TB
 	url string
 }
 
 // open serves a console. The realm has a user for each role, whose password is the name with an s.
-func open(t testing.TB, realm bool) *site {
+func open(t testing.TB, realm bool) *testConsole {
 	t.Helper()
 	var users *access.Users
 	if realm {
@@ -45,7 +45,7 @@ func open(t testing.TB, realm bool) *site {
 }
 
 // openFor serves a console for users of its own, and for those of the broker.
-func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *site {
+func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *testConsole {
 	t.Helper()
 	var own *access.Guard
 	if realm != nil {
@@ -57,7 +57,7 @@ func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *site {
 		cfg.Guard = func() *access.Guard { return guard }
 		serving.Access = cfg.Guard
 	}
-	s := &site{Station: station.New(t, serving), t: t}
+	s := &testConsole{Station: station.New(t, serving), t: t}
 	cfg.Model = s.Model
 	server := web.New(cfg)
 	port, err := net.Listen("tcp", "127.0.0.1:0")
@@ -86,14 +86,14 @@ func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *site {
 }
 
 // An ask is a request.
-type ask struct {
+type request struct {
 	method, path, user string // user: empty, there is no login
-	body, kind         string
+	body, contentType  string
 	header             map[string]string
 	host               string
 }
 
-func (s *site) do(a ask) (int, string) {
+func (s *testConsole) do(a request) (int, string) {
 	s.t.Helper()
 	if a.method == "" {
 		a.method = http.MethodGet
@@ -107,8 +107,8 @@ func (s *site) do(a ask) (int, string) {
 	} else if a.user != "" {
 		r.SetBasicAuth(a.user, a.user+"s")
 	}
-	if a.kind != "" {
-		r.Header.Set("Content-Type", a.kind)
+	if a.contentType != "" {
+		r.Header.Set("Content-Type", a.contentType)
 	}
 	for k, v := range a.header {
 		r.Header.Set(k, v)
@@ -127,28 +127,28 @@ func (s *site) do(a ask) (int, string) {
 }
 
 // routes returns what the OpenAPI document has: method and path, by the role that it takes.
-func (s *site) routes() map[string][]ask {
+func (s *testConsole) routes() map[string][]request {
 	s.t.Helper()
-	_, text := s.do(ask{path: "/api/v1/openapi.json", user: "monitor"})
+	_, text := s.do(request{path: "/api/v1/openapi.json", user: "monitor"})
 	var doc struct {
 		Paths map[string]map[string]struct{ Description string }
 	}
 	if err := json.Unmarshal([]byte(text), &doc); err != nil {
 		s.t.Fatal(err)
 	}
-	all := map[string][]ask{}
+	all := map[string][]request{}
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
 			role := strings.TrimSuffix(strings.TrimPrefix(o.Description, "Takes the role "), ".")
 			path := strings.NewReplacer("{name}", "orders", "{id}", "x", "{place}", "0-1-0").Replace(path)
-			all[role] = append(all[role], ask{method: strings.ToUpper(method), path: "/api/v1" + path, kind: "application/json", body: "{}"})
+			all[role] = append(all[role], request{method: strings.ToUpper(method), path: "/api/v1" + path, contentType: "application/json", body: "{}"})
 		}
 	}
 	return all
 }
 
 // TestNothingWithoutLoginAndRole asks for everything without a login, without a role, and with too low a one.
-func TestNothingWithoutLoginAndRole(t *testing.T) {
+func TestLoginAndRoleAreRequired(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
 	byRole := s.routes()
@@ -156,9 +156,9 @@ func TestNothingWithoutLoginAndRole(t *testing.T) {
 		t.Fatalf("the document has %d, %d and %d routes", len(byRole["monitor"]), len(byRole["operator"]), len(byRole["admin"]))
 	}
 	const queue = "org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=orders"
-	byRole["monitor"] = append(byRole["monitor"], ask{path: "/metrics"}, ask{path: "/api/jolokia/read/" + queue}, ask{path: "/admin/xml/queues.jsp"}, ask{path: "/admin/xml/topics.jsp"}, ask{path: "/admin/xml/subscribers.jsp"},
-		ask{path: "/api/jolokia/list"}, ask{path: "/api/jolokia/search/*:*"}, ask{path: "/api/jolokia/exec/" + queue + "/browse()"})
-	byRole["operator"] = append(byRole["operator"], ask{path: "/api/message/orders?type=queue&readTimeout=0"}, ask{method: "POST", path: "/api/message/orders?type=queue", body: "x"})
+	byRole["monitor"] = append(byRole["monitor"], request{path: "/metrics"}, request{path: "/api/jolokia/read/" + queue}, request{path: "/admin/xml/queues.jsp"}, request{path: "/admin/xml/topics.jsp"}, request{path: "/admin/xml/subscribers.jsp"},
+		request{path: "/api/jolokia/list"}, request{path: "/api/jolokia/search/*:*"}, request{path: "/api/jolokia/exec/" + queue + "/browse()"})
+	byRole["operator"] = append(byRole["operator"], request{path: "/api/message/orders?type=queue&readTimeout=0"}, request{method: "POST", path: "/api/message/orders?type=queue", body: "x"})
 	refused := func(code int, body string) bool {
 		return code == http.StatusForbidden || strings.Contains(body, `"status":403`)
 	}
@@ -181,7 +181,7 @@ func TestNothingWithoutLoginAndRole(t *testing.T) {
 		}
 	}
 	for _, op := range []string{"purge", "pause", "removeMatchingMessages/TRUE", "sendTextMessage/x", "resetStatistics", "retryMessages"} {
-		if code, body := s.do(ask{path: "/api/jolokia/exec/" + queue + "/" + op, user: "monitor"}); !refused(code, body) {
+		if code, body := s.do(request{path: "/api/jolokia/exec/" + queue + "/" + op, user: "monitor"}); !refused(code, body) {
 			t.Errorf("%s by a monitor: %d %s", op, code, body)
 		}
 	}
@@ -196,18 +196,18 @@ func TestNothingWithoutLoginAndRole(t *testing.T) {
 }
 
 // TestWellKnownLogin: everybody knows admin/admin, so it is good on this machine alone.
-func TestWellKnownLogin(t *testing.T) {
+func TestDefaultLogin(t *testing.T) {
 	s := open(t, false)
 	for _, c := range []struct {
 		name string
-		ask  ask
+		ask  request
 		want int
 	}{
-		{"from here", ask{}, 200},
-		{"by a proxy", ask{header: map[string]string{"X-Forwarded-For": "10.0.0.1"}}, 401},
-		{"by a name that leads here", ask{host: "evil.example:8161"}, 401},
-		{"wrong", ask{user: "admin:x"}, 401},
-		{"another one", ask{user: "root:admin"}, 401},
+		{"from here", request{}, 200},
+		{"by a proxy", request{header: map[string]string{"X-Forwarded-For": "10.0.0.1"}}, 401},
+		{"by a name that leads here", request{host: "evil.example:8161"}, 401},
+		{"wrong", request{user: "admin:x"}, 401},
+		{"another one", request{user: "root:admin"}, 401},
 	} {
 		c.ask.path = "/api/v1/me"
 		if c.ask.user == "" {
@@ -220,7 +220,7 @@ func TestWellKnownLogin(t *testing.T) {
 }
 
 // TestOtherSitesChangeNothing sends what a browser sends for pages of other sites, and for our own.
-func TestOtherSitesChangeNothing(t *testing.T) {
+func TestCrossSiteRequestsChangeNothing(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
 	own, _ := url.Parse(s.url)
@@ -245,9 +245,9 @@ func TestOtherSitesChangeNothing(t *testing.T) {
 		{"a script for ActiveMQ", "GET", map[string]string{"Origin": "http://localhost"}, true},
 	} {
 		before := len(s.Changes())
-		a := ask{path: purge, user: "admin", header: c.header}
+		a := request{path: purge, user: "admin", header: c.header}
 		if c.method == "POST" {
-			a = ask{method: "POST", path: "/api/v1/queues/orders/pause", user: "admin", header: c.header}
+			a = request{method: "POST", path: "/api/v1/queues/orders/pause", user: "admin", header: c.header}
 		}
 		code, body := s.do(a)
 		done := code/100 == 2 && !strings.Contains(body, `"status":403`)
@@ -260,7 +260,7 @@ func TestOtherSitesChangeNothing(t *testing.T) {
 			}
 		}
 	}
-	if code, body := s.do(ask{path: "/api/message/orders?type=queue", user: "user", header: map[string]string{"User-Agent": browser}}); code != 403 {
+	if code, body := s.do(request{path: "/api/message/orders?type=queue", user: "user", header: map[string]string{"User-Agent": browser}}); code != 403 {
 		t.Errorf("an image of another site takes a message: %d %s", code, body)
 	}
 }
@@ -269,17 +269,17 @@ func TestOtherSitesChangeNothing(t *testing.T) {
 func TestHealth(t *testing.T) {
 	s := open(t, true)
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 200, "/leaderz": 200} {
-		if code, body := s.do(ask{path: path}); code != want || body != "master\n" {
+		if code, body := s.do(request{path: path}); code != want || body != "master\n" {
 			t.Errorf("%s of a master: %d %q", path, code, body)
 		}
 	}
 	s.Demote()
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 200, "/leaderz": 503} {
-		if code, body := s.do(ask{path: path}); code != want || body != "slave\n" {
+		if code, body := s.do(request{path: path}); code != want || body != "slave\n" {
 			t.Errorf("%s of a slave: %d %q", path, code, body)
 		}
 	}
-	if code, body := s.do(ask{path: "/api/v1/queues", user: "monitor"}); code != 503 || !strings.Contains(body, "node1:61619 is") {
+	if code, body := s.do(request{path: "/api/v1/queues", user: "monitor"}); code != 503 || !strings.Contains(body, "node1:61619 is") {
 		t.Errorf("a slave does not say who the master is: %d %s", code, body)
 	}
 }
@@ -288,7 +288,7 @@ func TestHealth(t *testing.T) {
 func TestFeeds(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, `a<b>&"c"`, "1")
-	_, body := s.do(ask{path: "/admin/xml/queues.jsp", user: "monitor"})
+	_, body := s.do(request{path: "/admin/xml/queues.jsp", user: "monitor"})
 	for _, want := range []string{"<queues>", `<queue name="a&lt;b&gt;&amp;&#34;c&#34;">`, `<stats size="1" consumerCount="0" enqueueCount="1" dequeueCount="0">`} {
 		if !strings.Contains(body, want) {
 			t.Errorf("%s is not in %s", want, body)
@@ -297,7 +297,7 @@ func TestFeeds(t *testing.T) {
 	if err := s.Broker.CreateDurable(t.Context(), store.Subscription{Client: "app", Name: "sub", Topic: "news"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, body := s.do(ask{path: "/admin/xml/topics.jsp", user: "monitor"}); !strings.Contains(body, `consumerCount="1"`) { // as in ActiveMQ, also while it is away
+	if _, body := s.do(request{path: "/admin/xml/topics.jsp", user: "monitor"}); !strings.Contains(body, `consumerCount="1"`) { // as in ActiveMQ, also while it is away
 		t.Errorf("a durable subscriber is not among the consumers: %s", body)
 	}
 }
@@ -310,7 +310,7 @@ func TestBinaryMessageByHTTP(t *testing.T) {
 		if _, err := s.Broker.Post(t.Context(), &m); err != nil {
 			t.Fatal(err)
 		}
-		if code, body := s.do(ask{path: "/api/message/binary?type=queue&readTimeout=20000", user: "user"}); code != 200 || body != string(m.Body) {
+		if code, body := s.do(request{path: "/api/message/binary?type=queue&readTimeout=20000", user: "user"}); code != 200 || body != string(m.Body) {
 			t.Errorf("format %d: %d %q, want %q", m.Format, code, body, m.Body)
 		}
 	}
@@ -320,44 +320,44 @@ func TestBinaryMessageByHTTP(t *testing.T) {
 func TestMessages(t *testing.T) {
 	s := open(t, true)
 	form := "application/x-www-form-urlencoded"
-	if code, body := s.do(ask{method: "POST", path: "/api/message/orders?type=queue&JMSPriority=7&colour=red", body: "body=hello", kind: form, user: "user"}); code != 200 || body != "Message sent" {
+	if code, body := s.do(request{method: "POST", path: "/api/message/orders?type=queue&JMSPriority=7&colour=red", body: "body=hello", contentType: form, user: "user"}); code != 200 || body != "Message sent" {
 		t.Fatalf("%d %s", code, body)
 	}
-	if code, body := s.do(ask{method: "POST", path: "/api/message?destination=queue://orders", body: "<a/>", kind: "text/xml", user: "admin"}); code != 200 {
+	if code, body := s.do(request{method: "POST", path: "/api/message?destination=queue://orders", body: "<a/>", contentType: "text/xml", user: "admin"}); code != 200 {
 		t.Fatalf("%d %s", code, body)
 	}
 	for _, want := range []string{"hello", "<a/>"} {
-		if code, body := s.do(ask{path: "/api/message/orders?type=queue&readTimeout=20000", user: "user"}); code != 200 || body != want {
+		if code, body := s.do(request{path: "/api/message/orders?type=queue&readTimeout=20000", user: "user"}); code != 200 || body != want {
 			t.Errorf("%d %q, want %q", code, body, want)
 		}
 	}
-	if code, _ := s.do(ask{path: "/api/message/orders?type=queue&readTimeout=1", user: "user"}); code != 204 {
+	if code, _ := s.do(request{path: "/api/message/orders?type=queue&readTimeout=1", user: "user"}); code != 204 {
 		t.Errorf("an empty queue: %d", code)
 	}
 	if d, _ := s.Broker.Destination(destination("orders")); d.Pending != 0 {
 		t.Errorf("%d messages are left", d.Pending)
 	}
 	for _, wrong := range []string{"/api/message", "/api/message/orders?type=queue&JMSPriority=x", "/api/message?destination=ftp://x"} {
-		if code, body := s.do(ask{method: "POST", path: wrong, user: "user"}); code != 400 {
+		if code, body := s.do(request{method: "POST", path: wrong, user: "user"}); code != 400 {
 			t.Errorf("%s: %d %s", wrong, code, body)
 		}
 	}
 }
 
 // TestMessageOfAClientThatHasGone: who goes before the answer has not taken the message.
-func TestMessageOfAClientThatHasGone(t *testing.T) {
+func TestUnsubscribeKeepsNextMessage(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
 	s.Send(t, "orders", "2")
-	if code, body := s.do(ask{path: "/api/message/orders?type=queue&clientId=c", user: "user"}); code != 200 || body != "1" {
+	if code, body := s.do(request{path: "/api/message/orders?type=queue&clientId=c", user: "user"}); code != 200 || body != "1" {
 		t.Fatalf("%d %s", code, body)
 	}
-	if code, _ := s.do(ask{method: "POST", path: "/api/message?action=unsubscribe&clientId=c", user: "user"}); code != 200 {
+	if code, _ := s.do(request{method: "POST", path: "/api/message?action=unsubscribe&clientId=c", user: "user"}); code != 200 {
 		t.Fatalf("unsubscribe: %d", code)
 	}
 	deadline := time.Now().Add(5 * time.Minute)
 	for {
-		if code, body := s.do(ask{path: "/api/message/orders?type=queue&readTimeout=1000", user: "user"}); code == 200 {
+		if code, body := s.do(request{path: "/api/message/orders?type=queue&readTimeout=1000", user: "user"}); code == 200 {
 			if body != "2" {
 				t.Errorf("got %q", body)
 			}
@@ -372,8 +372,8 @@ func TestMessageOfAClientThatHasGone(t *testing.T) {
 // TestTopicsOfOneClient: each topic that a client id has asked for keeps its message until the next request for it.
 func TestTopicsOfOneClient(t *testing.T) {
 	s := open(t, true)
-	from := func(topic string, wait time.Duration) ask {
-		return ask{path: fmt.Sprintf("/api/message/%s?clientId=c&readTimeout=%d", topic, wait.Milliseconds()), user: "user"}
+	from := func(topic string, wait time.Duration) request {
+		return request{path: fmt.Sprintf("/api/message/%s?clientId=c&readTimeout=%d", topic, wait.Milliseconds()), user: "user"}
 	}
 	topics := []string{"a", "b", "c"}
 	for _, topic := range topics {
@@ -392,7 +392,7 @@ func TestTopicsOfOneClient(t *testing.T) {
 			t.Errorf("%s: %d %q", topic, code, body)
 		}
 	}
-	if code, _ := s.do(ask{method: "POST", path: "/api/message?action=unsubscribe&clientId=c", user: "user"}); code != 200 || s.Broker.ConnectionCount() != 0 {
+	if code, _ := s.do(request{method: "POST", path: "/api/message?action=unsubscribe&clientId=c", user: "user"}); code != 200 || s.Broker.ConnectionCount() != 0 {
 		t.Errorf("unsubscribe: %d, and %d connections are left", code, s.Broker.ConnectionCount())
 	}
 }
@@ -414,10 +414,10 @@ func TestTopicOfAClientThatHangsUp(t *testing.T) {
 			t.Errorf("an answer without a message: %s", resp.Status)
 		}
 	}()
-	until := func(what string, there func() bool) {
-		for deadline := time.Now().Add(5 * time.Minute); !there(); runtime.Gosched() {
+	until := func(subKey string, ready func() bool) {
+		for deadline := time.Now().Add(5 * time.Minute); !ready(); runtime.Gosched() {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s does not come", what)
+				t.Fatalf("%s does not come", subKey)
 			}
 		}
 	}
@@ -426,29 +426,29 @@ func TestTopicOfAClientThatHangsUp(t *testing.T) {
 	hangUp()
 	<-ended
 	until("the end of the request", func() bool { // then the client id may be used again
-		code, _ := s.do(ask{path: "/api/message/other?clientId=c&readTimeout=0", user: "user"})
+		code, _ := s.do(request{path: "/api/message/other?clientId=c&readTimeout=0", user: "user"})
 		return code == http.StatusNoContent
 	})
 	if _, err := s.Broker.Post(t.Context(), &message.Message{Destination: news, Format: message.Text, Body: []byte("hello")}); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := s.do(ask{path: "/api/message/news?clientId=c&readTimeout=5000", user: "user"}); code != 200 || body != "hello" {
+	if code, body := s.do(request{path: "/api/message/news?clientId=c&readTimeout=5000", user: "user"}); code != 200 || body != "hello" {
 		t.Errorf("%d %q", code, body)
 	}
 }
 
 // TestRightsOfUsersOfTheBroker: who may see everything, and send nothing, sends nothing in any way. An empty password is one, too.
-func TestRightsOfUsersOfTheBroker(t *testing.T) {
+func TestBrokerUserPermissions(t *testing.T) {
 	users := access.NewUsers()
 	users.Add("ann", "secret", "monitors")
 	users.Add("guest", "", "monitors")
 	s := openFor(t, nil, &access.Guard{Login: users, Permissions: &access.Permissions{}})
 	s.Send(t, "orders", "1")
 	for _, user := range []string{"ann:secret", "guest:"} {
-		if code, body := s.do(ask{path: "/api/v1/queues/orders", user: user}); code != 200 {
+		if code, body := s.do(request{path: "/api/v1/queues/orders", user: user}); code != 200 {
 			t.Errorf("%s sees nothing: %d %s", user, code, body)
 		}
-		for _, a := range []ask{
+		for _, a := range []request{
 			{method: "POST", path: "/api/message/orders?type=queue", body: "x"},
 			{path: "/api/message/orders?type=queue&readTimeout=0"},
 			{path: "/api/jolokia/exec/org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=orders/sendTextMessage/x"},

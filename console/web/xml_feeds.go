@@ -12,25 +12,25 @@ import (
 )
 
 // feeds serves the lists that monitors read from ActiveMQ's web console.
-func feeds(mux *http.ServeMux) {
-	mux.HandleFunc("GET /admin/xml/queues.jsp", func(w http.ResponseWriter, r *http.Request) { destinations(w, r, message.Queue) })
-	mux.HandleFunc("GET /admin/xml/topics.jsp", func(w http.ResponseWriter, r *http.Request) { destinations(w, r, message.Topic) })
-	mux.HandleFunc("GET /admin/xml/subscribers.jsp", subscribers)
+func registerFeeds(mux *http.ServeMux) {
+	mux.HandleFunc("GET /admin/xml/queues.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Queue) })
+	mux.HandleFunc("GET /admin/xml/topics.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Topic) })
+	mux.HandleFunc("GET /admin/xml/subscribers.jsp", subscribersFeed)
 }
 
 // An element is one of the feed. Its values are escaped where it is written. A feed goes out as it is made: it may have
 // 100,000 queues.
-type element struct {
+type xmlWriter struct {
 	*bufio.Writer
 }
 
-func begin(w http.ResponseWriter) element {
+func newXMLWriter(w http.ResponseWriter) xmlWriter {
 	w.Header().Set("Content-Type", "text/xml; charset=utf-8")
-	return element{bufio.NewWriterSize(w, 64<<10)}
+	return xmlWriter{bufio.NewWriterSize(w, 64<<10)}
 }
 
 // escape writes text. What XML means something by is rare in names.
-func (e element) escape(text string) {
+func (e xmlWriter) escape(text string) {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\'' || c == '&' || c == '<' || c == '>' {
 			_ = xml.EscapeText(e, []byte(text)) // the client may have gone
@@ -41,7 +41,7 @@ func (e element) escape(text string) {
 }
 
 // open begins an element with attributes, by name and value: text or a number.
-func (e element) open(name string, attrs ...any) {
+func (e xmlWriter) open(name string, attrs ...any) {
 	e.WriteByte('<')
 	e.WriteString(name)
 	for i := 0; i < len(attrs); i += 2 {
@@ -61,18 +61,18 @@ func (e element) open(name string, attrs ...any) {
 	e.WriteString(">\n")
 }
 
-func (e element) close(name string) {
+func (e xmlWriter) close(name string) {
 	e.WriteString("</")
 	e.WriteString(name)
 	e.WriteString(">\n")
 }
 
-func (e element) empty(name string, attrs ...any) {
+func (e xmlWriter) empty(name string, attrs ...any) {
 	e.open(name, attrs...)
 	e.close(name)
 }
 
-func (e element) text(name string, text ...string) {
+func (e xmlWriter) text(name string, text ...string) {
 	e.WriteByte('<')
 	e.WriteString(name)
 	e.WriteByte('>')
@@ -82,14 +82,14 @@ func (e element) text(name string, text ...string) {
 	e.close(name)
 }
 
-func destinations(w http.ResponseWriter, r *http.Request, kind message.Kind) {
+func destinationsFeed(w http.ResponseWriter, r *http.Request, kind message.Kind) {
 	s := model.From(r.Context())
 	b, err := s.Serving()
 	if err != nil {
-		refuse(w, s.Elsewhere(err))
+		writeError(w, s.Elsewhere(err))
 		return
 	}
-	e := begin(w)
+	e := newXMLWriter(w)
 	e.open(kind.String() + "s")
 	b.Each(func(d *broker.DestinationStats) {
 		if d.Destination.Kind != kind || d.Durable != nil {
@@ -109,14 +109,14 @@ func destinations(w http.ResponseWriter, r *http.Request, kind message.Kind) {
 	_ = e.Flush()
 }
 
-func subscribers(w http.ResponseWriter, r *http.Request) {
+func subscribersFeed(w http.ResponseWriter, r *http.Request) {
 	s := model.From(r.Context())
 	b, err := s.Serving()
 	if err != nil {
-		refuse(w, s.Elsewhere(err))
+		writeError(w, s.Elsewhere(err))
 		return
 	}
-	e := begin(w)
+	e := newXMLWriter(w)
 	e.open("subscribers")
 	for _, d := range b.Destinations() {
 		if d.Durable == nil {
@@ -136,4 +136,4 @@ func subscribers(w http.ResponseWriter, r *http.Request) {
 	_ = e.Flush()
 }
 
-func refuse(w http.ResponseWriter, err error) { http.Error(w, err.Error(), model.Status(err)) }
+func writeError(w http.ResponseWriter, err error) { http.Error(w, err.Error(), model.Status(err)) }
