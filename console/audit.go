@@ -11,18 +11,18 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A Change is what somebody has done to a node, or has tried to do.
+// A Change is an audit record: an operation that a user performed or attempted on a node.
 type Change struct {
 	User, Source string
 	Do           string // purge, transfer, stop, …
-	On           string // the queue, the job, the transaction or the node
-	Err          error  // why it was not done
+	On           string // the target: a queue, scheduled message, transaction or node
+	Err          error  // why the operation failed; nil on success
 }
 
-// A Witness is a node that is told who changes it.
+// A Witness is a node that receives audit records.
 type Witness interface{ Changed(Change) }
 
-// changed tells the node what a request has done.
+// audit reports the outcome of a request to the node, if the node is a Witness.
 func (s *Server) audit(r *http.Request, do, on string, err error) {
 	if w, ok := s.node.(Witness); ok {
 		userName, source := peerIdentity(r.Context())
@@ -32,12 +32,12 @@ func (s *Server) audit(r *http.Request, do, on string, err error) {
 
 type socketKey struct{}
 
-// withSocket keeps the connection of a request, to find out whose it is.
+// withSocket stores the connection in the context, so that peerIdentity can identify the caller.
 func withSocket(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, socketKey{}, c)
 }
 
-// whose returns the user at the other end of a request's socket, and where that is.
+// peerIdentity returns the user and the process at the other end of a request's socket connection.
 func peerIdentity(ctx context.Context) (name, source string) {
 	const socketSource = "local socket"
 	conn, _ := ctx.Value(socketKey{}).(net.Conn)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// witnessed is a station that remembers who changed it.
+// auditedNode is a fakeNode that keeps its audit records.
 type auditedNode struct {
 	fakeNode
 	changes []Change
@@ -17,7 +17,7 @@ type auditedNode struct {
 
 func (w *auditedNode) Changed(c Change) { w.changes = append(w.changes, c) }
 
-// TestChanges: the node is told who has done what, also if it came to nothing.
+// TestChanges checks that the node gets an audit record for each operation, including a failed one.
 func TestChanges(t *testing.T) {
 	me, err := user.Current()
 	if err != nil {
@@ -30,7 +30,7 @@ func TestChanges(t *testing.T) {
 	}
 	n.err = errors.New("no")
 	if _, err := c.Transfer(t.Context(), "h1:1"); err == nil {
-		t.Fatal("it is done")
+		t.Fatal("Transfer succeeded, want an error")
 	}
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)

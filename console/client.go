@@ -15,16 +15,17 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// ErrNotRunning says that no node answers at a socket.
+// ErrNotRunning is returned when no node is listening on the management socket.
 var ErrNotRunning = errors.New("no node is running here")
 
-// Client talks to the node behind a management socket.
+// Client sends requests to a node over its management socket.
 type Client struct {
 	path string
 	http *http.Client
 }
 
-// NewClient gives a client; nothing is connected before the first call.
+// NewClient returns a client for the socket at path. The client does not connect until the first
+// request.
 func NewClient(path string) *Client {
 	return &Client{path: path, http: &http.Client{Transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, path) },
@@ -32,14 +33,14 @@ func NewClient(path string) *Client {
 	}}}
 }
 
-// Status asks for the node's status.
+// Status returns the node's status.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	var st Status
 	_, err := c.call(ctx, http.MethodGet, "/status", nil, &st)
 	return st, err
 }
 
-// Health asks whether the node is ready; that it is not is no error.
+// Health reports whether the node is ready. A node that is not ready does not cause an error.
 func (c *Client) Health(ctx context.Context) (Health, error) {
 	var h Health
 	code, err := c.call(ctx, http.MethodGet, "/health", nil, &h)
@@ -49,28 +50,29 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 	return h, err
 }
 
-// Transfer asks the master to hand over to a seat, or to the best slave when
-// to is empty, and returns its status afterwards.
+// Transfer asks the master to transfer leadership to the named member, or to the best slave if to
+// is empty. It returns the node's status after the transfer.
 func (c *Client) Transfer(ctx context.Context, to string) (Status, error) {
 	var st Status
 	_, err := c.call(ctx, http.MethodPost, "/transfer", transferRequest{to}, &st)
 	return st, err
 }
 
-// Stop asks the node to stop gracefully, and does not wait for it.
+// Stop asks the node to shut down gracefully. It does not wait for the shutdown.
 func (c *Client) Stop(ctx context.Context) error {
 	_, err := c.call(ctx, http.MethodPost, "/stop", nil, nil)
 	return err
 }
 
-// Ask sends a request to the JSON API or to Jolokia behind the socket, with a body if in is not nil, and
-// reads the answer into out.
+// Ask sends a request to the JSON API or to Jolokia over the socket. If in is not nil, it is sent
+// as the JSON body. The response is decoded into out.
 func (c *Client) Ask(ctx context.Context, method, path string, in, out any) error {
 	_, err := c.call(ctx, method, path, in, out)
 	return err
 }
 
-// HTTP returns the client that the socket is reached by, whatever host a request names.
+// HTTP returns an HTTP client that sends every request to the socket, regardless of the host in the
+// URL.
 func (c *Client) HTTP() *http.Client { return c.http }
 
 func (c *Client) call(ctx context.Context, method, path string, in, out any) (int, error) {
@@ -106,13 +108,13 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (in
 		return resp.StatusCode, errors.New(p.Error)
 	}
 	if resp.StatusCode == http.StatusNotFound && !json.Valid(raw) {
-		return resp.StatusCode, fmt.Errorf("%s: the node runs an earlier version, which does not know this command: restart the node, or use the program that it runs", c.path)
+		return resp.StatusCode, fmt.Errorf("%s: the node runs an earlier version that does not support this command: restart the node with this version, or use the binary that the node runs", c.path)
 	}
 	if out != nil {
 		d := json.NewDecoder(bytes.NewReader(raw))
-		d.UseNumber() // a property may be a number that no float64 holds
+		d.UseNumber() // a message property may be an integer too large for a float64
 		if err := d.Decode(out); err != nil {
-			return resp.StatusCode, fmt.Errorf("%s: answer to %s: %w", c.path, path, err)
+			return resp.StatusCode, fmt.Errorf("%s: decode response to %s: %w", c.path, path, err)
 		}
 	}
 	if resp.StatusCode/100 == 2 {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A node of an earlier version does not know what today's commands ask for.
+// TestEarlierVersion checks the error when a node of an earlier version does not support a request.
 func TestEarlierVersion(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
@@ -20,7 +20,7 @@ func TestEarlierVersion(t *testing.T) {
 	go func() { ended <- node.Serve(ln) }()
 	err = NewClient(socket).Ask(t.Context(), http.MethodGet, "/api/v1/destinations", nil, new([]string))
 	if err == nil || !strings.Contains(err.Error(), "earlier version") {
-		t.Errorf("the error is %v", err)
+		t.Errorf("got error %v", err)
 	}
 	node.Close()
 	<-ended

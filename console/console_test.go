@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// station is a node that remembers what it was told.
+// fakeNode is a Node that records the requests it receives.
 type fakeNode struct {
 	status  Status
 	to      string
@@ -48,7 +48,7 @@ func serve(t *testing.T, path string, n Node) *Client {
 			t.Errorf("Run: %v", err)
 		}
 		if _, err := os.Lstat(path); err == nil {
-			t.Errorf("the socket is left behind")
+			t.Errorf("the socket file was not removed")
 		}
 	})
 	return NewClient(path)
@@ -56,7 +56,7 @@ func serve(t *testing.T, path string, n Node) *Client {
 
 func TestClientRequests(t *testing.T) {
 	n := &fakeNode{status: Status{Broker: "b", Role: Slave, Reason: "catching up", Members: []Member{{Seat: "h1:1", Up: true}}}}
-	// A directory deep enough that the path does not fit into an address.
+	// Use a directory so deep that the path does not fit into a socket address.
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 90), strings.Repeat("e", 90))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -84,14 +84,14 @@ func TestClientRequests(t *testing.T) {
 		t.Errorf("explanation %+v, %v", x, err)
 	}
 	if _, err := c.Explain(ctx, message.Destination{Kind: message.Queue}); err == nil || !strings.Contains(err.Error(), "has no name") {
-		t.Errorf("explanation of nothing: %v", err)
+		t.Errorf("Explain of an empty name: %v", err)
 	}
 	if err := c.Stop(ctx); err != nil || !n.stopped.Load() {
 		t.Errorf("stop: %v", err)
 	}
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("rights %v, %v", info.Mode(), err)
+		t.Errorf("permissions %v, %v", info.Mode(), err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestStaleSocketIsReplaced(t *testing.T) {
 	dead.Close()
 	c := NewClient(path)
 	if _, err := c.Status(t.Context()); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("a dead socket gives %v", err)
+		t.Errorf("Status on a stale socket: %v", err)
 	}
 	c = serve(t, path, &fakeNode{})
 	if _, err := c.Status(t.Context()); err != nil {
@@ -127,9 +127,9 @@ func TestRegularFileIsNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Listen(path); err == nil {
-		t.Error("a file was taken for a socket")
+		t.Error("Listen accepted a path that is a regular file")
 	}
 	if raw, _ := os.ReadFile(path); string(raw) != "precious" {
-		t.Error("the file is gone")
+		t.Error("Listen removed the file")
 	}
 }

@@ -8,26 +8,27 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// An Explanation tells what holds for a destination, and which lines of the
-// configuration say so. Where From is empty, the value is the default.
+// An Explanation lists the settings that apply to a destination, and the configuration lines that
+// set them. An empty From field means that the value is the default.
 type Explanation struct {
 	Destination string             `json:"destination"`
-	File        string             `json:"file,omitempty"` // that was read
+	File        string             `json:"file,omitempty"` // the configuration file that was loaded
 	Policy      ExplainedEntry     `json:"policy"`
-	Others      []ExplainedEntry   `json:"otherPolicies,omitempty"` // that match as well and do not hold
+	Others      []ExplainedEntry   `json:"otherPolicies,omitempty"` // entries that also match but do not apply
 	Redelivery  ExplainedEntry     `json:"redeliveryPolicy"`
 	Settings    []ExplainedSetting `json:"settings"`
 	Routing     []ExplainedWay     `json:"routing,omitempty"`
-	Limits      []ExplainedSetting `json:"limits"` // that all destinations share
+	Limits      []ExplainedSetting `json:"limits"` // limits shared by all destinations
 }
 
-// An ExplainedEntry is one of a policy map. The zero value is none.
+// An ExplainedEntry identifies an entry of a policy map. The zero value means that no entry
+// matches.
 type ExplainedEntry struct {
-	Pattern string `json:"pattern,omitempty"` // empty in the default entry
+	Pattern string `json:"pattern,omitempty"` // empty for the default entry
 	From    string `json:"from,omitempty"`
 }
 
-// An ExplainedSetting is a value.
+// An ExplainedSetting is one setting with its effective value, its default and its source.
 type ExplainedSetting struct {
 	Name    string `json:"name"`
 	Value   string `json:"value"`
@@ -35,15 +36,15 @@ type ExplainedSetting struct {
 	From    string `json:"from,omitempty"`
 }
 
-// An ExplainedWay is a way that messages go to or from another destination.
+// An ExplainedWay is a route that carries messages to or from another destination.
 type ExplainedWay struct {
 	Verb  string `json:"verb"`
 	Other string `json:"other"`
-	When  string `json:"when,omitempty"` // empty: always
+	When  string `json:"when,omitempty"` // the condition; empty if the route always applies
 	From  string `json:"from,omitempty"`
 }
 
-// Explain asks what holds for a destination.
+// Explain returns the settings and routes that apply to a destination.
 func (c *Client) Explain(ctx context.Context, d message.Destination) (Explanation, error) {
 	var x Explanation
 	_, err := c.call(ctx, http.MethodGet, "/explain?destination="+url.QueryEscape(d.String()), nil, &x)

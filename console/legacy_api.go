@@ -10,35 +10,35 @@ import (
 	"time"
 )
 
-// This file has the requests of the first release at the local socket, for programs that were
-// written for it. The JSON API has all of them, and more.
+// This file implements the socket requests of the first release, for programs that still use them.
+// The JSON API offers the same operations and more.
 
-// Messaging is what the master tells of its destinations, and does to them. Its errors say what was
-// asked and why it was not done; ErrNotMaster on a slave.
+// Messaging lists and modifies the master's destinations. Its errors name the operation and the
+// reason for the failure. On a slave, the methods return ErrNotMaster.
 type Messaging interface {
 	Destinations() ([]Destination, error)
 	Groups(ctx context.Context, queue string) ([]Group, error)
 	Jobs(after JobPlace, n int) ([]Job, error)
-	// Operate does one thing and tells, in a line, what has become of it.
+	// Operate performs one operation and returns a one-line summary of the result.
 	Operate(ctx context.Context, o Operation) (string, error)
 }
 
-// Managed is a Node that answers all requests of the first release.
+// Managed is a Node that supports all requests of the first release.
 type Managed interface {
 	Node
 	Messaging
 }
 
-// An Operation is one thing to be done to a queue or a job.
+// An Operation is one action on a queue or a scheduled message.
 type Operation struct {
 	Do    string    `json:"do"` // purge, delete, pause, resume, retry, drop-group, remove-job, move-job
 	Queue string    `json:"queue,omitempty"`
-	Group string    `json:"group,omitempty"` // of drop-group; empty: all
+	Group string    `json:"group,omitempty"` // for drop-group; empty means all groups
 	Job   string    `json:"job,omitempty"`
-	At    time.Time `json:"at,omitzero"` // of move-job
+	At    time.Time `json:"at,omitzero"` // for move-job
 }
 
-// jobsPage is how many jobs one answer has at most.
+// jobsPageSize is the maximum number of scheduled messages in one response.
 const jobsPageSize = 1000
 
 func (s *Server) messagingRoutes(mux *http.ServeMux, m Messaging) {
@@ -63,7 +63,7 @@ func (s *Server) messagingRoutes(mux *http.ServeMux, m Messaging) {
 	mux.HandleFunc("POST /operate", func(w http.ResponseWriter, r *http.Request) {
 		var o Operation
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(&o); err != nil {
-			writeJSON(w, http.StatusBadRequest, errorResponse{"body of /operate: " + err.Error()})
+			writeJSON(w, http.StatusBadRequest, errorResponse{"invalid request body for /operate: " + err.Error()})
 			return
 		}
 		summary, err := m.Operate(r.Context(), o)
@@ -71,7 +71,7 @@ func (s *Server) messagingRoutes(mux *http.ServeMux, m Messaging) {
 	})
 }
 
-// number reads a number of a query, 0 if it is not there.
+// queryNumber parses a non-negative query parameter. It returns 0 if the parameter is absent.
 func queryNumber(r *http.Request, name string) (int64, error) {
 	text := r.FormValue(name)
 	if text == "" {
@@ -79,12 +79,12 @@ func queryNumber(r *http.Request, name string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {
-		return 0, errors.New(name + " must be a number from 0, it was " + strconv.Quote(text))
+		return 0, errors.New(name + " must be a non-negative integer, got " + strconv.Quote(text))
 	}
 	return n, nil
 }
 
-// done is the answer to an Operation.
+// operationResult is the response to an Operation.
 type operationResult struct {
 	Done string `json:"done"`
 }
@@ -97,28 +97,29 @@ func reply(w http.ResponseWriter, body any, err error) {
 	writeJSON(w, http.StatusOK, body)
 }
 
-// Destinations asks the master for all its destinations.
+// Destinations returns all destinations of the master.
 func (c *Client) Destinations(ctx context.Context) ([]Destination, error) {
 	var list []Destination
 	_, err := c.call(ctx, http.MethodGet, "/destinations", nil, &list)
 	return list, err
 }
 
-// Groups asks for the message groups of a queue.
+// Groups returns the message groups of a queue.
 func (c *Client) Groups(ctx context.Context, queue string) ([]Group, error) {
 	var list []Group
 	_, err := c.call(ctx, http.MethodGet, "/groups?queue="+url.QueryEscape(queue), nil, &list)
 	return list, err
 }
 
-// Jobs asks for the next jobs behind a place, in the order of their times; an empty answer is the end.
+// Jobs returns the next page of scheduled messages after the cursor, ordered by due time. An empty
+// page marks the end of the list.
 func (c *Client) Jobs(ctx context.Context, after JobPlace) ([]Job, error) {
 	var list []Job
 	_, err := c.call(ctx, http.MethodGet, "/jobs?due="+strconv.FormatInt(after.Due, 10)+"&id="+strconv.FormatUint(after.ID, 10), nil, &list)
 	return list, err
 }
 
-// Operate has something done and returns, in a line, what has become of it.
+// Operate performs an operation and returns a one-line summary of the result.
 func (c *Client) Operate(ctx context.Context, o Operation) (string, error) {
 	var d operationResult
 	_, err := c.call(ctx, http.MethodPost, "/operate", o, &d)

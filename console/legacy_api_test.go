@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// managed is a station that also answers the requests of the first release.
+// fakeManagedNode is a fakeNode that also supports the requests of the first release.
 type fakeManagedNode struct{ fakeNode }
 
 func (s *fakeManagedNode) Destinations() ([]Destination, error) {
@@ -26,7 +26,7 @@ func (s *fakeManagedNode) Operate(_ context.Context, o Operation) (string, error
 	return o.Do + " " + o.Queue, s.err
 }
 
-// TestReleasedRequests asks as programs do that were written for the first release.
+// TestLegacyRequests sends the requests that programs written for the first release use.
 func TestLegacyRequests(t *testing.T) {
 	n := &fakeManagedNode{}
 	c := serve(t, filepath.Join(t.TempDir(), "s"), n)

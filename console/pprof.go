@@ -5,8 +5,8 @@ import (
 	"net/http/pprof"
 )
 
-// profiles lets the owner of the socket see where a node spends its time and
-// memory. Nothing is recorded, and nothing paid, until somebody asks.
+// registerProfiles adds the pprof routes, which show the socket's owner where the node spends time
+// and memory. The routes cost nothing until a profile is requested.
 func registerProfiles(mux *http.ServeMux) {
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)

@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// Process returns the id of the node's process as the caller's kernel counts, whatever the
-// node itself takes it for: in a container it has another one. It is 0 if the caller cannot
-// see the process. A node that hangs is found, too, since the kernel answers for it.
+// Process returns the node's process id in the caller's PID namespace. A node in a container sees a
+// different id for itself. The result is 0 if the process is not visible to the caller. The kernel
+// supplies the id, so Process also works if the node hangs.
 func (c *Client) Process(ctx context.Context) (int, error) {
 	conn, err := dial(ctx, c.path)
 	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {
@@ -24,7 +24,7 @@ func (c *Client) Process(ctx context.Context) (int, error) {
 	defer conn.Close()
 	peer, err := platform.PeerOf(conn)
 	if err != nil {
-		return 0, fmt.Errorf("%s: whose socket it is: %w", c.path, err)
+		return 0, fmt.Errorf("%s: identify the process that owns the socket: %w", c.path, err)
 	}
 	return peer.PID, nil
 }

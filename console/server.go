@@ -13,29 +13,30 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Node is the node that is looked at and operated.
+// Node is the node that a Server inspects and controls.
 type Node interface {
 	Status() Status
-	// Transfer hands the leadership to the named seat, or to the best slave
-	// when to is empty. It returns when the other one leads.
+	// Transfer transfers leadership to the named member, or to the best slave if to is empty. It
+	// returns when the new node leads.
 	Transfer(ctx context.Context, to string) error
-	// Stop begins a graceful stop and returns at once.
+	// Stop starts a graceful shutdown and returns immediately.
 	Stop()
-	// Explain tells what holds for a destination.
+	// Explain returns the settings and routes that apply to a destination.
 	Explain(message.Destination) Explanation
 }
 
-// Server answers on the local management endpoint.
+// Server serves the local management endpoint.
 type Server struct {
 	node   Node
 	log    *slog.Logger
 	mounts map[string]http.Handler
 }
 
-// New gives a server for a node.
+// New returns a server for a node.
 func New(node Node, log *slog.Logger) *Server { return &Server{node: node, log: log} }
 
-// Mount adds what answers below a path. It is called before Run. Caller tells the handler who asks.
+// Mount registers a handler for a path prefix. It must be called before Run. The handler can
+// identify the requesting user with [Caller].
 func (s *Server) Mount(path string, h http.Handler) {
 	if s.mounts == nil {
 		s.mounts = map[string]http.Handler{}
@@ -43,15 +44,16 @@ func (s *Server) Mount(path string, h http.Handler) {
 	s.mounts[path] = h
 }
 
-// Caller returns the user whose process has sent a request to the socket, and which process that is.
+// Caller returns the operating system user that sent a request to the socket, and a description of
+// the sending process.
 func Caller(ctx context.Context) (name, source string) { return peerIdentity(ctx) }
 
-// Run serves until ctx ends, then lets requests finish for a second. It closes
-// the listener.
+// Run serves requests until ctx is done, and then gives running requests one second to finish. It
+// closes the listener.
 func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 	srv := &http.Server{
 		Handler:           s.Handler(),
-		ReadHeaderTimeout: 5 * time.Second, // ReadTimeout would cancel whatever takes longer
+		ReadHeaderTimeout: 5 * time.Second, // no ReadTimeout: it would cancel long-running requests
 		IdleTimeout:       time.Minute,
 		ConnContext:       withSocket,
 		MaxHeaderBytes:    16 << 10,
@@ -75,7 +77,7 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 	return nil
 }
 
-// Handler gives the endpoint's routes.
+// Handler returns the handler for all routes of the endpoint.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
@@ -92,7 +94,7 @@ func (s *Server) Handler() http.Handler {
 	mux.HandleFunc("GET /explain", s.explain)
 	mux.HandleFunc("POST /transfer", s.transfer)
 	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, r *http.Request) {
-		s.log.Info("stop was asked for at the local socket")
+		s.log.Info("Shutdown requested on the local socket")
 		s.audit(r, "stop", "", nil)
 		s.node.Stop()
 		writeJSON(w, http.StatusAccepted, struct{}{})
@@ -112,7 +114,7 @@ type transferRequest struct {
 	To string `json:"to"`
 }
 
-// problem is the body of an answer that is not a success.
+// errorResponse is the body of a failed request's response.
 type errorResponse struct {
 	Error string `json:"error"`
 }
@@ -121,10 +123,10 @@ func (s *Server) transfer(w http.ResponseWriter, r *http.Request) {
 	var req transferRequest
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4<<10)).Decode(&req)
 	if err != nil && !errors.Is(err, io.EOF) {
-		writeJSON(w, http.StatusBadRequest, errorResponse{"body of /transfer: " + err.Error()})
+		writeJSON(w, http.StatusBadRequest, errorResponse{"invalid request body for /transfer: " + err.Error()})
 		return
 	}
-	s.log.Info("a hand-over was asked for at the local socket", "to", req.To)
+	s.log.Info("Leadership transfer requested on the local socket", "to", req.To)
 	err = s.node.Transfer(r.Context(), req.To)
 	s.audit(r, "transfer", req.To, err)
 	if err != nil {
@@ -139,5 +141,5 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.WriteHeader(code)
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
-	_ = enc.Encode(body) // the client is gone; nobody is left to tell
+	_ = enc.Encode(body) // an error means that the client has disconnected
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A single is a listener with one connection.
+// A singleConnListener is a listener that accepts one connection.
 type singleConnListener struct {
 	conns chan net.Conn
 	once  sync.Once
@@ -32,7 +32,7 @@ func (s *singleConnListener) Close() error {
 
 func (s *singleConnListener) Addr() net.Addr { return &net.UnixAddr{} }
 
-// What an operator asks for may take long, and is not given up in between.
+// TestLongRequest checks that the server does not cancel a long-running request.
 func TestLongRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clientEnd, serverEnd := net.Pipe()
@@ -62,7 +62,7 @@ func TestLongRequest(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			t.Errorf("it was given up: %s", resp.Status)
+			t.Errorf("the request was canceled: %s", resp.Status)
 		}
 		clientEnd.Close()
 		cancel()

@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// ErrInUse says that another live process answers at the socket.
+// ErrInUse is returned when another running process owns the management socket.
 var ErrInUse = errors.New("another node is running here")
 
-// maxSocketPath is what fits into a socket's address on every system.
+// maxSocketPath is the longest path, in bytes, that fits into a socket address on every platform.
 const maxSocketPath = 100
 
-// Listen opens the management socket with rights for its owner only. A socket
-// left by a process that died is replaced; one at which somebody answers gives
-// ErrInUse. Closing the listener removes the file.
+// Listen creates the management socket, accessible only to its owner. It replaces a stale socket
+// left by a dead process. It returns ErrInUse if another process is listening on the socket.
+// Closing the listener removes the socket file.
 func Listen(path string) (net.Listener, error) {
 	lock, err := lock(path + ".lock")
 	if err != nil {
@@ -36,8 +36,9 @@ func Listen(path string) (net.Listener, error) {
 	return &listener{Listener: ln, path: path, lock: lock}, nil
 }
 
-// lock makes sure that of two processes only one goes on: who finds a socket
-// dead and removes it must not remove one that was made in between.
+// lock takes an exclusive lock, so that only one of two starting processes continues. Without the
+// lock, a process that found a stale socket could remove a socket that the other process has just
+// created.
 func lock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -56,7 +57,7 @@ func lock(path string) (*os.File, error) {
 func listen(path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode()&fs.ModeSocket == 0 {
-			return nil, errors.New("there is a file of that name that is no socket")
+			return nil, errors.New("the path exists and is not a socket")
 		}
 		if conn, err := dial(context.Background(), path); err == nil {
 			conn.Close()
@@ -86,8 +87,8 @@ func listenAt(path string) (net.Listener, error) {
 	return ln, nil
 }
 
-// listenPrivately makes the socket where nobody else can reach it, and gives it
-// its name when its rights are right.
+// listenPrivately creates the socket in a private directory, restricts its permissions, and then
+// renames it to path. Other users therefore never have access to the socket.
 func listenPrivately(path string) (net.Listener, error) {
 	private, err := os.MkdirTemp(filepath.Dir(path), ".socket-")
 	if err != nil {
@@ -110,7 +111,7 @@ func listenPrivately(path string) (net.Listener, error) {
 func dial(ctx context.Context, path string) (net.Conn, error) {
 	var conn net.Conn
 	err := withShortPath(path, func(short string) (err error) {
-		d := net.Dialer{Timeout: 10 * time.Second} // more than a busy machine keeps a command of low priority waiting
+		d := net.Dialer{Timeout: 10 * time.Second} // long enough for a low-priority command on a busy machine
 		conn, err = d.DialContext(ctx, "unix", short)
 		return err
 	})
@@ -125,7 +126,7 @@ func withShortPath(path string, do func(string) error) error {
 	return platform.WithShortPath(path, do)
 }
 
-// listener removes the socket when it is closed, and gives up the lock after.
+// A listener removes the socket file when it is closed, and then releases the lock.
 type listener struct {
 	net.Listener
 	path string
@@ -137,7 +138,7 @@ func (l *listener) Close() error {
 	err := l.Listener.Close()
 	if err == nil {
 		os.Remove(l.path)
-		l.lock.Close() // the lock's file stays: removing it would open a gap
+		l.lock.Close() // keep the lock file: removing it would let two processes lock different files
 	}
 	return err
 }

@@ -1,136 +1,137 @@
-// Package console is what a person or a monitor sees of a node over HTTP. So
-// far it is the local management endpoint: HTTP and JSON on a unix socket in the
-// data directory, which only the user that runs the node can open.
+// Package console implements a node's local management endpoint and defines the status types that
+// all management interfaces share. The endpoint speaks HTTP and JSON on a Unix socket in the data
+// directory. Only the user that runs the node can open the socket.
 //
 //	GET  /status    Status
-//	GET  /health    Health; 200 when ready, 503 when not
+//	GET  /health    Health; 200 when ready, 503 otherwise
 //	GET  /explain?destination=queue://NAME  Explanation
-//	POST /transfer  {"to": "SEAT"}; empty: the best slave. 200, or 409 with {"error": …}
-//	POST /stop      202; the node stops gracefully
+//	POST /transfer  {"to": "MEMBER"}; empty selects the best slave. 200, or 409 with {"error": …}
+//	POST /stop      202; the node shuts down gracefully
 //
-//	/api/v1/…       the JSON API of package api, which does everything else
+//	/api/v1/…       the JSON API of package api, for all other operations
 package console
 
 import "time"
 
-// Role is what a node is at the moment, in an operator's words.
+// Role is a node's current role, as shown to operators.
 type Role string
 
 // The roles.
 const (
 	Master   Role = "master"   // leads and serves clients
 	Slave    Role = "slave"    // follows a master
-	Electing Role = "electing" // knows of no master
-	Founding Role = "founding" // waits for the others: it is empty, or has the only copy of its messages
-	Failed   Role = "failed"   // its disk failed; it is up to tell so
-	Stopping Role = "stopping" // hands over and ends
+	Electing Role = "electing" // knows no master
+	Founding Role = "founding" // bootstrapping: waits for the other nodes, because it is empty or has the only copy of its messages
+	Failed   Role = "failed"   // the disk failed; the process stays up to report the failure
+	Stopping Role = "stopping" // is transferring leadership and shutting down
 
-	Following Role = "following" // follows another cluster, and serves nobody
+	Following Role = "following" // is a standby site: replicates from another cluster and serves no clients
 )
 
-// Status is what a node knows of itself and of its cluster. Nodes may differ
-// for a moment.
+// Status is a node's view of itself and its cluster. The views of different nodes may differ
+// briefly.
 type Status struct {
 	Broker   string    `json:"broker"`
 	Version  string    `json:"version"`
 	PID      int       `json:"pid"`
 	Started  time.Time `json:"started"`
-	Node     string    `json:"node"` // the seat of this node
+	Node     string    `json:"node"` // this node's member name
 	Role     Role      `json:"role"`
-	Ready    bool      `json:"ready"`             // a master that serves, or a slave that follows
-	Reason   string    `json:"reason,omitempty"`  // why it is not ready, or why it failed
-	Fault    bool      `json:"fault,omitempty"`   // the reason is one that a person has to look at: it is not only that others are away
-	Master   string    `json:"master,omitempty"`  // the seat of the master, if one is known
-	Clients  []string  `json:"clients,omitempty"` // URLs by which clients reach the master
+	Ready    bool      `json:"ready"`             // the node is a serving master, or a slave that follows one
+	Reason   string    `json:"reason,omitempty"`  // why the node is not ready, or why it failed
+	Fault    bool      `json:"fault,omitempty"`   // Reason needs an operator's attention; the node is not merely waiting for other nodes
+	Master   string    `json:"master,omitempty"`  // the master's member name, if known
+	Clients  []string  `json:"clients,omitempty"` // URLs at which clients reach the master
 	Console  string    `json:"console,omitempty"` // URL of this node's console
 	Election string    `json:"election"`          // zookeeper, peers or none
 	Replicas int       `json:"replicas"`
 	// ConfiguredReplicas is the number of nodes in this node's configuration. Replicas is lower after a restore, until the others have joined.
 	ConfiguredReplicas int    `json:"configuredReplicas,omitempty"`
 	Quorum             int    `json:"quorum"`
-	Guarantee          string `json:"guarantee"` // what a confirmation means
+	Guarantee          string `json:"guarantee"` // the durability guarantee of a confirmed message
 
 	Term      uint64 `json:"term"`
 	Position  uint64 `json:"position"`  // last entry of this node's log
-	Committed uint64 `json:"committed"` // last entry that a majority holds, as far as it knows
+	Committed uint64 `json:"committed"` // last entry known to be stored on a majority
 	Applied   uint64 `json:"applied"`
 
-	Members    []Member    `json:"members"` // all seats, this node's among them
+	Members    []Member    `json:"members"` // all members, including this node
 	Connectors []Connector `json:"connectors"`
-	Bridges    []Bridge    `json:"bridges,omitempty"` // to other brokers, only on the master
+	Bridges    []Bridge    `json:"bridges,omitempty"` // bridges to other brokers; only on the master
 	Store      Store       `json:"store"`
-	Failovers  []Failover  `json:"failovers,omitempty"` // that this node has seen, the newest first
-	Notes      []string    `json:"notes,omitempty"`     // what an operator should look at
-	Site       *Site       `json:"site,omitempty"`      // with the role following
+	Failovers  []Failover  `json:"failovers,omitempty"` // failovers that this node has seen, newest first
+	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
+	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 }
 
-// A Site is the cluster that a node follows.
+// A Site describes the primary cluster that a standby site replicates from.
 type Site struct {
-	Leader       string `json:"leader,omitempty"`   // URL of its node that is read
-	Last         uint64 `json:"last"`               // last entry that it had committed, as far as is known
-	Behind       uint64 `json:"behind"`             // entries that are missing here
-	BehindMillis int64  `json:"behindMillis"`       // since it had committed what is here
-	Fetching     bool   `json:"fetching,omitempty"` // a checkpoint of it is on its way
-	Problem      string `json:"problem,omitempty"`  // why nothing comes
-	Unknown      bool   `json:"unknown,omitempty"`  // the cluster does not answer, so more entries than Behind may be missing
+	Leader       string `json:"leader,omitempty"`   // URL of the node that the standby site reads from
+	Last         uint64 `json:"last"`               // last entry that the primary cluster is known to have committed
+	Behind       uint64 `json:"behind"`             // number of entries that the standby site lacks
+	BehindMillis int64  `json:"behindMillis"`       // time since the primary cluster committed the last entry that the standby site has
+	Fetching     bool   `json:"fetching,omitempty"` // a checkpoint is being downloaded
+	Problem      string `json:"problem,omitempty"`  // why replication is stalled
+	Unknown      bool   `json:"unknown,omitempty"`  // the primary cluster is unreachable, so more than Behind entries may be missing
 }
 
-// A Failover is a change of the master.
+// A Failover records a change of master.
 type Failover struct {
 	At     time.Time `json:"at"`
 	Term   uint64    `json:"term"`
-	Master string    `json:"master,omitempty"` // the new one
-	Gap    int64     `json:"gapMillis"`        // without a master; on the new master itself, until it served clients
+	Master string    `json:"master,omitempty"` // the new master
+	Gap    int64     `json:"gapMillis"`        // time without a master; on the new master, the time until it served clients
 }
 
-// A Member is a seat of the cluster, as this node sees it.
+// A Member is a member of the cluster, as seen by this node.
 type Member struct {
 	Seat      string `json:"seat"`
-	Address   string `json:"address,omitempty"`   // of its replication links
-	Role      Role   `json:"role,omitempty"`      // as it says itself; empty if it does not answer
-	Up        bool   `json:"up"`                  // its links are up
-	Encrypted bool   `json:"encrypted,omitempty"` // … and over TLS
-	Vacant    bool   `json:"vacant,omitempty"`    // nobody has taken the seat yet
+	Address   string `json:"address,omitempty"`   // replication address
+	Role      Role   `json:"role,omitempty"`      // as reported by the member; empty if it is unreachable
+	Up        bool   `json:"up"`                  // the replication connections are up
+	Encrypted bool   `json:"encrypted,omitempty"` // the replication connections use TLS
+	Vacant    bool   `json:"vacant,omitempty"`    // no node has joined as this member yet
 	Learning  bool   `json:"learning,omitempty"`
-	Position  uint64 `json:"position"`             // last entry that it is known to hold
-	Lag       uint64 `json:"lag"`                  // entries behind the master, on the master only
-	Late      int64  `json:"lateMillis,omitempty"` // since it had all that the master had, likewise
+	Position  uint64 `json:"position"`             // last entry that the member is known to have
+	Lag       uint64 `json:"lag"`                  // entries behind the master; only on the master
+	Late      int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master
 	SilentFor int64  `json:"silentForMillis,omitempty"`
 	Weight    int    `json:"weight,omitempty"`
-	Unfit     string `json:"unfit,omitempty"` // why it does not stand for master
+	Unfit     string `json:"unfit,omitempty"` // why the member is not eligible for election
 }
 
-// Missing reports whether the member ought to be there and is not.
+// Missing reports whether the member is down or unreachable.
 func (m Member) Missing() bool { return !m.Up }
 
-// A Connector is a port for clients.
+// A Connector is a transport connector: a port that accepts clients.
 type Connector struct {
 	Name        string `json:"name"`
 	Address     string `json:"address"`
 	Open        bool   `json:"open"` // only on the master
 	Connections int    `json:"connections"`
-	Refused     uint64 `json:"refused,omitempty"` // connections that found no place
-	Faults      uint64 `json:"faults,omitempty"`  // connections that ended because of what the client sent
+	Refused     uint64 `json:"refused,omitempty"` // connections rejected by the connection limit
+	Faults      uint64 `json:"faults,omitempty"`  // connections closed because the client sent invalid data
 	TLS         bool   `json:"tls,omitempty"`
-	// Speaks has the protocols: stomp, tcp for OpenWire, ws.
+	// Speaks lists the connector's protocols, such as stomp, ws, or tcp for OpenWire.
 	Speaks []string `json:"speaks,omitempty"`
 }
 
-// A Bridge forwards messages to another broker, and with Duplex from there.
+// A Bridge forwards messages to a remote broker. A duplex bridge also fetches messages from the
+// remote broker.
 type Bridge struct {
 	Connector string    `json:"connector"`
 	URL       string    `json:"url"`
-	Broker    string    `json:"broker,omitempty"` // name of the other one, if it was ever connected
+	Broker    string    `json:"broker,omitempty"` // the remote broker's name, if the bridge has ever connected
 	Connected bool      `json:"connected"`
-	Since     time.Time `json:"since"` // it is connected, or is not
+	Since     time.Time `json:"since"` // when Connected last changed
 	Duplex    bool      `json:"duplex,omitempty"`
-	Forwarded uint64    `json:"forwarded"` // messages that the other side has confirmed, since this node is the master
+	Forwarded uint64    `json:"forwarded"` // messages confirmed by the remote broker since this node became master
 	Fetched   uint64    `json:"fetched,omitempty"`
-	UnderWay  int       `json:"underWay"`          // not confirmed yet
-	Trouble   string    `json:"trouble,omitempty"` // why it is not connected, or what is not forwarded
+	UnderWay  int       `json:"underWay"`          // messages forwarded and not yet confirmed
+	Trouble   string    `json:"trouble,omitempty"` // why the bridge is disconnected, or which messages it cannot forward
 }
 
-// Store tells how much is kept.
+// Store describes the size of a node's store.
 type Store struct {
 	Directory  string `json:"directory"`
 	LogBytes   int64  `json:"logBytes"`
@@ -139,7 +140,7 @@ type Store struct {
 	Messages   int64  `json:"messages"`
 }
 
-// Health is the short answer for a monitor.
+// Health is the short status that monitoring tools request.
 type Health struct {
 	Ready  bool   `json:"ready"`
 	Role   Role   `json:"role"`

@@ -1,7 +1,8 @@
-// Package api is the JSON API of a node, at /api/v1. A web console and commands need nothing else.
+// Package api implements a node's JSON API at /api/v1. The web console and the commands use only
+// this API.
 //
-// One table has all routes (routes.go): the server, the check of the role and the OpenAPI document, which
-// stands at /api/v1/openapi.json, are made of it.
+// The route table in routes.go drives the server, the role checks, the OpenAPI document at
+// /api/v1/openapi.json, and the reference in docs/http-api.md.
 package api
 
 import (
@@ -23,22 +24,22 @@ import (
 
 const (
 	prefix         = "/api/v1"
-	maxMessageBody = 100 << 20 // a message
+	maxMessageBody = 100 << 20 // a request that sends a message
 	maxOtherBody   = 4 << 20   // any other request
 )
 
-// A route is one thing that the API does.
+// A route is one operation of the API.
 type route struct {
 	method, path, summary string
 	role                  model.Role
 	query                 []parameter
-	in, out               any // examples of the types, for the document; nil: there is no body
+	in, out               any // values of the request and response types, for the OpenAPI document; nil means no body
 	do                    func(*call) (any, error)
 }
 
 type parameter struct{ name, kind, description string }
 
-// Handler answers requests.
+// Handler returns the handler for the API. The request's context must carry a model.Session.
 func Handler() http.Handler {
 	mux := http.NewServeMux()
 	for i := range routes {
@@ -47,17 +48,17 @@ func Handler() http.Handler {
 	}
 	mux.HandleFunc("GET "+prefix+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, document()) })
 	mux.HandleFunc(prefix+"/", func(w http.ResponseWriter, req *http.Request) {
-		writeJSON(w, http.StatusNotFound, Problem{fmt.Sprintf("there is no %s %s: see %s/openapi.json", req.Method, req.URL.Path, prefix)})
+		writeJSON(w, http.StatusNotFound, Problem{fmt.Sprintf("no route for %s %s: see %s/openapi.json", req.Method, req.URL.Path, prefix)})
 	})
 	return mux
 }
 
-// A Problem is the answer to a request that came to nothing.
+// A Problem is the response to a failed request.
 type Problem struct {
 	Error string `json:"error"`
 }
 
-// A call is a request on its way.
+// A call is a request that is being handled.
 type call struct {
 	*http.Request
 	s *model.Session
@@ -86,7 +87,7 @@ func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 		err = c.s.Attempt(e.Do, e.On, run)
 	}
 	switch {
-	case err != nil && out != nil: // it was done in part
+	case err != nil && out != nil: // the operation partly succeeded
 		writeJSON(w, model.Status(err), struct {
 			Problem
 			Done any `json:"done"`
@@ -105,13 +106,14 @@ func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // the client is gone; nobody is left to tell
+	_ = json.NewEncoder(w).Encode(body) // an error means that the client has disconnected
 }
 
-// read reads the body of a request. A page of another site can send a form, and no JSON.
+// read decodes the JSON request body into v. It requires the JSON content type, which a cross-site
+// form cannot send.
 func (c *call) read(v any) error {
 	if kind, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")); kind != "application/json" {
-		return fmt.Errorf("%w: Content-Type is %q: want application/json", model.ErrBad, c.Header.Get("Content-Type"))
+		return fmt.Errorf("%w: Content-Type is %q, but must be application/json", model.ErrBad, c.Header.Get("Content-Type"))
 	}
 	limit := int64(maxOtherBody)
 	if _, isMessage := v.(*NewMessage); isMessage {
@@ -124,12 +126,12 @@ func (c *call) read(v any) error {
 	d.DisallowUnknownFields()
 	d.UseNumber()
 	if err := d.Decode(v); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: the body: %w", model.ErrBad, err)
+		return fmt.Errorf("%w: invalid request body: %w", model.ErrBad, err)
 	}
 	return nil
 }
 
-// search reads which part of a list is wanted.
+// search parses the filter, sort and paging parameters of a list request.
 func (c *call) search() (s model.Search, err error) {
 	s.Text, s.Sort = c.FormValue("search"), c.FormValue("sort")
 	if s.Offset, err = c.number("offset", 1<<31-1); err == nil {
@@ -145,7 +147,7 @@ func (c *call) number(name string, maxValue int) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || n > maxValue {
-		return 0, fmt.Errorf("%w: %s=%q: want a number from 0 to %d", model.ErrBad, name, text, maxValue)
+		return 0, fmt.Errorf("%w: %s=%q must be an integer from 0 to %d", model.ErrBad, name, text, maxValue)
 	}
 	return n, nil
 }
@@ -159,7 +161,7 @@ func (c *call) broker() (*broker.Broker, error) {
 	return b, err
 }
 
-// destination returns what a path is about.
+// destination returns the queue or topic that the request's path names.
 func (c *call) destination() message.Destination {
 	d := message.Destination{Kind: message.Queue, Name: c.PathValue("name")}
 	if strings.HasPrefix(c.URL.Path, prefix+"/topics/") {
@@ -168,13 +170,14 @@ func (c *call) destination() message.Destination {
 	return d
 }
 
-// A List is a part of a list.
+// A List is one page of a list.
 type List[T any] struct {
-	Total int `json:"total"` // in all, of those that are searched for
+	Total int `json:"total"` // the number of matching items on all pages
 	Items []T `json:"items"`
 }
 
-// listOf makes the part of a list that is asked for.
+// listOf filters all by the search text and returns the requested page. show converts an item, and
+// text returns the item's searchable text.
 func listOf[T, U any](all []T, s model.Search, show func(*T) U, text func(*T) string) List[U] {
 	found := make([]*T, 0, len(all))
 	wanted := strings.ToLower(s.Text)

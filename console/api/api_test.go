@@ -18,13 +18,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A user of the API.
+// A user sends requests to the API in a test.
 type user struct {
 	*station.Station
 	t *testing.T
 }
 
-// call sends a request as an administrator, and reads the answer into out.
+// call sends a request as an administrator, decodes the response into out, and returns the status
+// code.
 func (u *user) call(method, path, body string, out any) int {
 	u.t.Helper()
 	r := httptest.NewRequest(method, "/api/v1"+path, strings.NewReader(body))
@@ -52,13 +53,13 @@ func (u *user) want(code int, method, path, body string) {
 
 func newUser(t *testing.T) *user { return &user{station.New(t, broker.Config{}), t} }
 
-// TestDestinations creates, finds, sorts, pages and deletes them.
+// TestDestinations creates, searches, sorts, pages and deletes destinations.
 func TestDestinations(t *testing.T) {
 	u := newUser(t)
 	for i := range 5 {
 		u.want(204, "POST", "/queues", fmt.Sprintf(`{"name":"orders/%d"}`, i))
 	}
-	u.want(204, "POST", "/queues", `{"name":" bills "}`) // as it was pasted
+	u.want(204, "POST", "/queues", `{"name":" bills "}`) // a pasted name with surrounding spaces
 	u.want(200, "GET", "/queues/bills", "")
 	u.want(400, "DELETE", "/queues/bills/groups?group=", "")
 	u.Send(t, "orders/3", "x")
@@ -79,7 +80,8 @@ func TestDestinations(t *testing.T) {
 	u.want(404, "GET", "/nothing", "")
 }
 
-// TestMessages sends, finds and handles messages, and sees that a slip does not mean a whole queue.
+// TestMessages sends, browses, moves and removes messages. It checks that an invalid selection does
+// not select the whole queue.
 func TestMessages(t *testing.T) {
 	u := newUser(t)
 	for i := range 5 {
@@ -117,8 +119,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestNamesAsShown: "queue://orders" is what the console shows, and what people copy from there. Messages in a queue of that name would
-// be found by nobody.
+// TestNamesAsShown checks that "queue://orders", the form that users copy from the console, names
+// the queue "orders". No consumer would find messages in a queue with the literal name.
 func TestNamesAsShown(t *testing.T) {
 	u := newUser(t)
 	u.Send(t, "a", "x")
@@ -135,7 +137,7 @@ func TestNamesAsShown(t *testing.T) {
 	if u.call("GET", "/queues", "", &l); l.Total != 3 || l.Items[1].Name != "b" || l.Items[1].Messages != 2 || l.Items[2].Name != "c" {
 		t.Errorf("got %+v", l)
 	}
-	u.Send(t, "queue://b", "x") // by a client that made it so
+	u.Send(t, "queue://b", "x") // a client created a queue with this literal name
 	u.want(200, "POST", "/queues/a/copy", `{"all":true,"to":"queue://queue://b"}`)
 	var d api.Destination
 	if u.call("GET", "/queues/"+url.PathEscape("queue://b"), "", &d); d.Messages != 2 {
@@ -143,7 +145,7 @@ func TestNamesAsShown(t *testing.T) {
 	}
 }
 
-// TestOddNames: whatever name a client has given a queue, as a list shows it it leads there.
+// TestOddNames checks that any queue can be addressed by the name that the list shows for it.
 func TestOddNames(t *testing.T) {
 	u := newUser(t)
 	names := []string{"a b", `"a'b"`, "100%", "a/b/../c", "K\xf6\xe4ln", "K\xf6ln", "Köln", "Кёльн\n", "a?b=c#d;e+f&g", "\\", strings.Repeat("ж", 1000)}
@@ -167,19 +169,20 @@ func TestOddNames(t *testing.T) {
 	}
 }
 
-// TestCopyInPart: who copies again has to know that some copies are there.
+// TestPartialCopy checks that a failed copy reports how many messages it copied, because repeating
+// it would duplicate them.
 func TestPartialCopy(t *testing.T) {
 	u := newUser(t)
 	u.Send(t, "a", "x")
 	u.want(200, "POST", "/queues/a/messages", fmt.Sprintf(`{"properties":{"long":%q}}`, strings.Repeat("x", store.MaxHeader-store.MaxName)))
 	var p api.Problem
-	if code := u.call("POST", "/queues/a/copy", fmt.Sprintf(`{"all":true,"to":"queue://%s"}`, strings.Repeat("b", store.MaxName)), &p); code == 200 || !strings.Contains(p.Error, "done before that: 1") {
+	if code := u.call("POST", "/queues/a/copy", fmt.Sprintf(`{"all":true,"to":"queue://%s"}`, strings.Repeat("b", store.MaxName)), &p); code == 200 || !strings.Contains(p.Error, "messages processed before the error: 1") {
 		t.Errorf("%d %s", code, p.Error)
 	}
 	u.want(400, "POST", "/queues/a/copy", `{"all":true,"to":"queue://a"}`)
 }
 
-// TestWhy finds the reasons that an operator is to be told.
+// TestWhy checks the diagnosis of a stalled queue.
 func TestWhy(t *testing.T) {
 	u := newUser(t)
 	why := func(want ...string) {
@@ -229,7 +232,7 @@ func (o outlet) Deliver(d *broker.Delivery) {
 }
 func (o outlet) Close(error) {}
 
-// TestDocument sees that the document describes each type that it refers to.
+// TestDocument checks that the OpenAPI document defines every type that it refers to.
 func TestDocument(t *testing.T) {
 	u := newUser(t)
 	var doc struct {
@@ -249,13 +252,14 @@ func TestDocument(t *testing.T) {
 	}
 }
 
-// TestNumbersOfClients: a whole number stays one, which a delay has to be, and a time that no calendar has does not hide the others.
+// TestClientNumbers checks that an integer property stays an integer, which a scheduling delay
+// requires. It also checks that an out-of-range timestamp does not break the response.
 func TestClientNumbers(t *testing.T) {
 	u := newUser(t)
 	u.want(200, "POST", "/queues/q/messages", `{"text":"later","properties":{"AMQ_SCHEDULED_DELAY":3600000}}`)
 	var jobs []console.Job
 	if u.call("GET", "/scheduled", "", &jobs); len(jobs) != 1 {
-		t.Errorf("%d messages wait for their time", len(jobs))
+		t.Errorf("got %d scheduled messages, want 1", len(jobs))
 	}
 	m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Timestamp: math.MaxInt64, Expiration: math.MaxInt64}
 	if _, err := u.Broker.Post(t.Context(), m); err != nil {

@@ -11,15 +11,16 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// raw stands in the table of routes for an answer that is no JSON.
+// rawBody marks a route whose response is a byte stream instead of JSON.
 var rawBody any = new(struct{ _ int })
 
-// copying has the routes by which a node is copied. Package backup says what the answers mean.
+// backupRoutes are the routes that backups and standby sites use. Package backup defines the
+// responses.
 var backupRoutes = []route{
-	{"POST", "/copies", "copy the store: make a checkpoint, which stays until it is deleted or a minute after it was read last", model.Admin, nil, nil, backup.Shot{}, beginCopy},
-	{"GET", "/copies/{id}/{file}", "read a file of a checkpoint", model.Admin, nil, nil, rawBody, readCopy},
-	{"DELETE", "/copies/{id}", "give up a checkpoint", model.Admin, nil, nil, nil, endCopy},
-	{"GET", "/log", "read committed entries of the log", model.Admin, []parameter{{"from", "integer", "the first of them"}, {"reader", "string", "who will come for the next ones, which are kept for a day as far as the log may grow"}}, nil, rawBody, readLog},
+	{"POST", "/copies", "create a backup checkpoint, which is kept until it is deleted or has not been read for a minute", model.Admin, nil, nil, backup.Shot{}, beginCopy},
+	{"GET", "/copies/{id}/{file}", "download a file of a checkpoint", model.Admin, nil, nil, rawBody, readCopy},
+	{"DELETE", "/copies/{id}", "delete a checkpoint", model.Admin, nil, nil, nil, endCopy},
+	{"GET", "/log", "read committed log entries", model.Admin, []parameter{{"from", "integer", "Index of the first entry."}, {"reader", "string", "Name of the reader. The node keeps the following entries for this reader for a day, within the size limit of the log."}}, nil, rawBody, readLog},
 }
 
 func beginCopy(c *call) (any, error) {
@@ -42,7 +43,8 @@ func readCopy(c *call) (any, error) {
 	return readerResult(from.Read(c.Context(), c.PathValue("id"), c.PathValue("file")))
 }
 
-// opened keeps a nil of a type from being an answer.
+// readerResult converts a reader and an error to a route's result. On error it returns an untyped
+// nil, so that the result is not treated as a partial success.
 func readerResult(r io.ReadCloser, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -74,8 +76,8 @@ func readLog(c *call) (any, error) {
 	return io.NopCloser(bytes.NewReader(part.Append(nil))), nil
 }
 
-// pour answers with the bytes of r. Where they end too early the connection breaks, so that
-// nobody takes them for all.
+// streamBody copies r to the response. If the copy fails, it aborts the connection, so that the
+// client cannot mistake a truncated body for a complete one.
 func streamBody(w http.ResponseWriter, r io.ReadCloser) {
 	defer r.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
@@ -84,7 +86,8 @@ func streamBody(w http.ResponseWriter, r io.ReadCloser) {
 	}
 }
 
-// patience is how long a client may read nothing of a file. It may take all of it as long as it likes.
+// writeIdleTimeout is how long a client may stall while it downloads a file. The total time is
+// unlimited.
 const writeIdleTimeout = 5 * time.Minute
 
 type deadlineWriter struct {
@@ -94,6 +97,6 @@ type deadlineWriter struct {
 
 // Write implements io.Writer.
 func (p *deadlineWriter) Write(b []byte) (int, error) {
-	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // which each connection of a node has
+	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // every connection of a node supports deadlines
 	return p.to.Write(b)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// timed notes until when each part of an answer has to be written.
+// deadlineRecorder counts the writes that were preceded by a fresh write deadline.
 type deadlineRecorder struct {
 	*httptest.ResponseRecorder
 	until time.Time
@@ -28,11 +28,12 @@ func (w *deadlineRecorder) Write(b []byte) (int, error) {
 	return w.ResponseRecorder.Write(b)
 }
 
-// A big file may take as long as a slow line needs: only a client that reads nothing has to end.
+// TestStreamBodyExtendsDeadline checks that each write gets a new deadline. A large file may then
+// take any time on a slow network, and only a stalled client is disconnected.
 func TestStreamBodyExtendsDeadline(t *testing.T) {
 	w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	streamBody(w, io.NopCloser(strings.NewReader(strings.Repeat("x", 1<<20))))
 	if w.Body.Len() != 1<<20 || w.parts < 2 {
-		t.Errorf("%d bytes, of which %d parts had time of their own", w.Body.Len(), w.parts)
+		t.Errorf("got %d bytes, and %d writes with a fresh deadline", w.Body.Len(), w.parts)
 	}
 }

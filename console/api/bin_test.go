@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
-// TestBin brings back what an operator may, and leaves to an administrator what makes a queue anew.
+// TestBin checks that an operator can restore purged messages, and that only an administrator can
+// restore or permanently delete a deleted queue.
 func TestBin(t *testing.T) {
 	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
 	u.Send(t, "orders", "1")
@@ -21,17 +22,17 @@ func TestBin(t *testing.T) {
 	u.want(204, "DELETE", "/queues/bills", "")
 	var l api.List[api.Discard]
 	u.call("GET", "/bin", "", &l)
-	slices.SortFunc(l.Items, func(a, b api.Discard) int { return strings.Compare(a.How, b.How) }) // both may be of one moment
+	slices.SortFunc(l.Items, func(a, b api.Discard) int { return strings.Compare(a.How, b.How) }) // both entries may have the same timestamp
 	if l.Total != 2 || l.Items[0].How != "deleted" || l.Items[1].How != "purged" || l.Items[1].User != "ann" || l.Items[1].Messages != 1 {
 		t.Fatalf("%+v", l)
 	}
 	bills, orders := l.Items[0].ID, l.Items[1].ID
 	operator := u.Model.With(model.User{Name: "bob", Role: model.Operator})
 	if _, err := operator.BringBack(t.Context(), bills); model.Status(err) != 403 {
-		t.Errorf("an operator makes a queue: %v", err)
+		t.Errorf("restoring a deleted queue as operator: got %v, want status 403", err)
 	}
 	if err := operator.Forget(t.Context(), bills); model.Status(err) != 403 {
-		t.Errorf("an operator deletes a queue: %v", err)
+		t.Errorf("permanently deleting a queue as operator: got %v, want status 403", err)
 	}
 	if c, err := operator.BringBack(t.Context(), orders); c.Done != 1 || err != nil {
 		t.Errorf("%+v, %v", c, err)
@@ -47,6 +48,6 @@ func TestBin(t *testing.T) {
 		}
 	}
 	if done["bring back"] != 1 || done["empty the bin"] != 1 || done["purge"] != 1 || done["delete"] != 1 {
-		t.Errorf("noted: %v", done)
+		t.Errorf("audited operations: %v", done)
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// handle does something with some messages of a queue: here, or with those that have somewhere to go, there.
+// runBulkOp applies an operation to the selected messages of a queue. If hasTarget is set, it calls
+// withTarget[0] with the target destination (move and copy). Otherwise it calls inPlace.
 func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, broker.Selection) (broker.Change, error),
 	withTarget ...func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (any, error) {
 	var s Selection
@@ -24,26 +25,27 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, b
 	if hasTarget {
 		to, err := message.ParseDestination(s.To)
 		if err != nil {
-			return nil, fmt.Errorf("%w: to: %w", model.ErrBad, err)
+			return nil, fmt.Errorf("%w: invalid field \"to\": %w", model.ErrBad, err)
 		}
 		done, err = withTarget[0](c.Context(), c.PathValue("name"), sel, to)
 		return Change(done), err
 	}
 	if s.To != "" {
-		return nil, fmt.Errorf("%w: to is for move and copy", model.ErrBad)
+		return nil, fmt.Errorf("%w: the field \"to\" is allowed only for move and copy", model.ErrBad)
 	}
 	done, err = inPlace(c.Context(), c.PathValue("name"), sel)
 	return Change(done), err
 }
 
-// selection refuses one that says nothing: a slip must not mean a whole queue.
+// selection validates and converts s. It rejects an empty selection, so that a mistake cannot
+// select the whole queue.
 func (s *Selection) selection() (broker.Selection, error) {
 	some := s.Places != nil || s.ID != "" || s.Selector != ""
 	if some == s.All {
-		return broker.Selection{}, fmt.Errorf("%w: want places, id or selector, or else all: true", model.ErrBad)
+		return broker.Selection{}, fmt.Errorf("%w: specify either places, id or selector, or \"all\": true", model.ErrBad)
 	}
 	if s.Most < 0 {
-		return broker.Selection{}, fmt.Errorf("%w: most: want a number from 0", model.ErrBad)
+		return broker.Selection{}, fmt.Errorf("%w: the field \"most\" must not be negative", model.ErrBad)
 	}
 	sel := broker.Selection{ID: s.ID, Selector: s.Selector, UpTo: broker.Place(s.UpTo), Most: s.Most}
 	for _, p := range s.Places {

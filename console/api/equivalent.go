@@ -10,14 +10,14 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// An Equivalent says how the effect of a request is reached in ActiveMQ. The restrictions of
-// jetty.xml and jolokia-access.xml on that route apply to the request.
+// An Equivalent identifies the ActiveMQ route that has the same effect as a request. The
+// restrictions of jetty.xml and jolokia-access.xml on that route apply to the request.
 type Equivalent struct {
 	Do, On string // for the audit log; Do is empty for a request that only reads
 
-	Page      string // of ActiveMQ's web console, below /admin/
-	Operation string // of an MBean, if ActiveMQ's web console has no such page
-	MBean     string // the keys of that MBean after brokerName; an empty value is unknown
+	Page      string // the page of ActiveMQ's web console, below /admin/
+	Operation string // the MBean operation, if ActiveMQ's web console has no such page
+	MBean     string // the MBean's keys after brokerName; an empty value means unknown
 	Own       bool   // ActiveMQ has no such operation, so it always needs a login
 }
 
@@ -63,7 +63,8 @@ var equivalents = map[string]Equivalent{
 	"GET /log":                {Do: "read the log", Own: true},
 }
 
-// readPages gives the page for the routes that only read, by the first element of the path.
+// readPages maps read-only routes to ActiveMQ's pages. The key is a route's path or the first
+// element of the path.
 var readPages = map[string]string{
 	"queues": "queues.jsp", "destinations": "queues.jsp", "bin": "queues.jsp", "topics": "topics.jsp", "trace": "message.jsp", "scheduled": "scheduled.jsp",
 	"subscriptions": "subscribers.jsp", "subscription": "subscribers.jsp", "connections": "connections.jsp", "consumers": "queueConsumers.jsp",
@@ -125,7 +126,7 @@ func EquivalentOf(req *http.Request) Equivalent {
 	return e
 }
 
-// discard is a response that nobody receives.
+// discard is an http.ResponseWriter that discards the response.
 type discard struct{}
 
 // Header implements http.ResponseWriter.

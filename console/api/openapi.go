@@ -8,23 +8,23 @@ import (
 
 type dict = map[string]any
 
-// document describes the API in the terms of OpenAPI 3.1, from the table of routes and the types of Go.
+// document builds the OpenAPI 3.1 document from the route table and the Go types.
 func document() any {
 	d := &schemas{all: dict{}}
 	paths := dict{}
-	problem := response("what is wrong", d.of(reflect.TypeFor[Problem]()))
+	problem := response("The request failed.", d.of(reflect.TypeFor[Problem]()))
 	for i := range routes {
 		r := &routes[i]
 		o := dict{
-			"summary": strings.ToUpper(r.summary[:1]) + r.summary[1:], "operationId": operationID(r), "description": "Takes the role " + r.role.String() + ".",
-			"parameters": r.parameters(), "responses": dict{"200": dict{"description": "done"}, "default": problem},
+			"summary": strings.ToUpper(r.summary[:1]) + r.summary[1:], "operationId": operationID(r), "description": "Requires the role " + r.role.String() + ".",
+			"parameters": r.parameters(), "responses": dict{"200": dict{"description": "The request succeeded."}, "default": problem},
 		}
 		if r.out == rawBody {
-			o["responses"] = dict{"200": dict{"description": "done", "content": dict{"application/octet-stream": dict{}}}, "default": problem}
+			o["responses"] = dict{"200": dict{"description": "The request succeeded.", "content": dict{"application/octet-stream": dict{}}}, "default": problem}
 		} else if r.out == nil {
-			o["responses"] = dict{"204": dict{"description": "done"}, "default": problem}
+			o["responses"] = dict{"204": dict{"description": "The request succeeded."}, "default": problem}
 		} else {
-			o["responses"].(dict)["200"] = response("done", d.of(reflect.TypeOf(r.out)))
+			o["responses"].(dict)["200"] = response("The request succeeded.", d.of(reflect.TypeOf(r.out)))
 		}
 		if r.in != nil {
 			o["requestBody"] = dict{"required": true, "content": dict{"application/json": dict{"schema": d.of(reflect.TypeOf(r.in))}}}
@@ -35,7 +35,7 @@ func document() any {
 		paths[r.path].(dict)[strings.ToLower(r.method)] = o
 	}
 	return dict{
-		"openapi": "3.1.0", "info": dict{"title": "Quorate", "version": "1", "description": "Manages a node and its cluster. A slave answers what concerns the cluster, and says for all else who the master is."},
+		"openapi": "3.1.0", "info": dict{"title": "Quorate", "version": "1", "description": "Manages a node and its cluster. A slave answers requests about the cluster. For all other requests, it returns status 503 and names the master."},
 		"servers": []any{dict{"url": prefix}}, "paths": paths, "security": []any{dict{"login": []any{}}},
 		"components": dict{"schemas": d.all, "securitySchemes": dict{"login": dict{"type": "http", "scheme": "basic"}}},
 	}
@@ -45,7 +45,7 @@ func response(description string, schema any) dict {
 	return dict{"description": description, "content": dict{"application/json": dict{"schema": schema}}}
 }
 
-// operationID makes a name of method and path: getQueuesNameWhy.
+// operationID derives an id from a route's method and path, such as getQueuesNameWhy.
 func operationID(r *route) string {
 	id := strings.ToLower(r.method)
 	for _, p := range strings.FieldsFunc(r.path, func(c rune) bool { return strings.ContainsRune("/{}", c) }) {
@@ -67,7 +67,7 @@ func (r *route) parameters() []any {
 	return all
 }
 
-// schemas are those of the types that the API speaks of.
+// schemas collects the schemas of the types that the API uses.
 type schemas struct{ all dict }
 
 func (d *schemas) of(t reflect.Type) any {
@@ -96,10 +96,11 @@ func (d *schemas) of(t reflect.Type) any {
 	return dict{"type": "integer"}
 }
 
-// object notes a type under its name, and refers to it.
+// object registers the schema of a struct type under the type's name, and returns a reference to
+// it.
 func (d *schemas) object(t reflect.Type) any {
 	name := t.Name()
-	if _, of, generic := strings.Cut(name, "["); generic { // a list of something
+	if _, of, generic := strings.Cut(name, "["); generic { // List[T] becomes TList
 		name = strings.TrimSuffix(of[strings.LastIndexByte(of, '.')+1:], "]") + "List"
 	}
 	if t == reflect.TypeFor[Destination]() { // console.Destination has the same name and other fields

@@ -16,51 +16,51 @@ import (
 )
 
 var (
-	listParameters   = []parameter{{"search", "string", "text that a name has in it, in any case; * is any text"}, {"offset", "integer", "where the part begins"}, {"limit", "integer", "its length, 100 unless told otherwise, at most 1000"}}
-	sortParameter    = parameter{"sort", "string", "a column, with - before it from the greatest down"}
-	browseParameters = []parameter{{"after", "string", "the place behind which it goes on, as an earlier answer had it in next"}, {"limit", "integer", "messages, 100 unless told otherwise, at most 1000"},
-		{"selector", "string", "a selector of JMS"}, {"text", "string", "text that a body has in it"}}
+	listParameters   = []parameter{{"search", "string", "Returns only names that contain this text, ignoring case. Text with `*` is a pattern for the whole name."}, {"offset", "integer", "Number of items to skip."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}
+	sortParameter    = parameter{"sort", "string", "Column to sort by. The prefix `-` selects descending order."}
+	browseParameters = []parameter{{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."},
+		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}}
 )
 
 var routes []route
 
-func init() { // the document is made of them
+func init() { // an init function avoids an initialization cycle
 	routes = []route{
-		{"GET", "/me", "tell who has logged in", model.Monitor, nil, nil, Me{}, func(c *call) (any, error) {
+		{"GET", "/me", "show the current user and role", model.Monitor, nil, nil, Me{}, func(c *call) (any, error) {
 			return Me{c.s.User.Name, c.s.User.Role.String()}, nil
 		}},
-		{"GET", "/cluster", "show the nodes", model.Monitor, nil, nil, console.Status{}, func(c *call) (any, error) { return c.s.Status(), nil }},
-		{"POST", "/cluster/transfer", "hand the mastership over", model.Admin, nil, Target{}, console.Status{}, transfer},
-		{"GET", "/overview", "show the master at a glance", model.Monitor, nil, nil, Overview{}, overview},
-		{"GET", "/explain", "tell what holds for a destination, and where that is configured", model.Monitor, []parameter{{"destination", "string", "queue://NAME or topic://NAME"}}, nil, console.Explanation{}, explain},
+		{"GET", "/cluster", "show the cluster status", model.Monitor, nil, nil, console.Status{}, func(c *call) (any, error) { return c.s.Status(), nil }},
+		{"POST", "/cluster/transfer", "transfer leadership to another node", model.Admin, nil, Target{}, console.Status{}, transfer},
+		{"GET", "/overview", "show the broker's totals, usage and warnings", model.Monitor, nil, nil, Overview{}, overview},
+		{"GET", "/explain", "show the settings that apply to a destination and where they are configured", model.Monitor, []parameter{{"destination", "string", "`queue://NAME` or `topic://NAME`."}}, nil, console.Explanation{}, explain},
 
-		{"GET", "/destinations", "list all queues, topics and durable subscriptions at once", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
-		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, parameter{"oldest", "boolean", "whether to look for the first message of each"}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
+		{"GET", "/destinations", "list all queues, topics and durable subscriptions without paging", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
+		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, parameter{"oldest", "boolean", "If `true`, includes the send time of each queue's first message."}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
 		{"POST", "/queues", "create a queue", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Queue) }},
 		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, showDestination},
-		{"DELETE", "/queues/{name}", "delete a queue with all that is in it", model.Admin, nil, nil, nil, deleteDestination},
-		{"GET", "/queues/{name}/why", "tell why the messages of a queue do not move", model.Monitor, nil, nil, []model.Reason{}, func(c *call) (any, error) { return c.s.Why(c.Context(), c.PathValue("name")) }},
+		{"DELETE", "/queues/{name}", "delete a queue and its messages", model.Admin, nil, nil, nil, deleteDestination},
+		{"GET", "/queues/{name}/why", "diagnose why a queue is stalled", model.Monitor, nil, nil, []model.Reason{}, func(c *call) (any, error) { return c.s.Why(c.Context(), c.PathValue("name")) }},
 		{"GET", "/queues/{name}/groups", "list the message groups of a queue", model.Monitor, nil, nil, []console.Group{}, func(c *call) (any, error) { return c.s.Groups(c.Context(), c.PathValue("name")) }},
 		{"GET", "/queues/{name}/consumers", "list the consumers of a queue", model.Monitor, nil, nil, []Consumer{}, consumersOf},
-		{"DELETE", "/queues/{name}/groups", "take message groups from their consumers", model.Operator, []parameter{{"group", "string", "a group; without this parameter: all"}}, nil, Groups{}, func(c *call) (any, error) {
+		{"DELETE", "/queues/{name}/groups", "release message groups from their consumers", model.Operator, []parameter{{"group", "string", "The group to release. Omit the parameter to release all groups."}}, nil, Groups{}, func(c *call) (any, error) {
 			if c.URL.Query().Has("group") && c.FormValue("group") == "" {
-				return nil, fmt.Errorf("%w: the group has no name", model.ErrBad)
+				return nil, fmt.Errorf("%w: the group name is empty; omit the parameter to release all groups", model.ErrBad)
 			}
 			n, err := c.s.DropGroup(c.Context(), c.PathValue("name"), c.FormValue("group"))
 			return Groups{n}, err
 		}},
 		{"GET", "/queues/{name}/selectors", "list the cached selectors of a virtual topic's queue", model.Monitor, nil, nil, []string{}, cachedSelectors},
-		{"DELETE", "/queues/{name}/selectors", "delete cached selectors", model.Admin, []parameter{{"selector", "string", "a selector; without this parameter: all"}}, nil, DeletedSelectors{}, deleteCachedSelectors},
-		{"POST", "/queues/{name}/pause", "stop the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), true) }},
-		{"POST", "/queues/{name}/resume", "let the deliveries of a queue go on", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
-		{"POST", "/queues/{name}/purge", "remove all messages of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},
+		{"DELETE", "/queues/{name}/selectors", "delete cached selectors", model.Admin, []parameter{{"selector", "string", "The selector to delete. Omit the parameter to delete all selectors."}}, nil, DeletedSelectors{}, deleteCachedSelectors},
+		{"POST", "/queues/{name}/pause", "pause the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), true) }},
+		{"POST", "/queues/{name}/resume", "resume the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
+		{"POST", "/queues/{name}/purge", "purge all messages from a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},
 
-		{"GET", "/queues/{name}/messages", "look at the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
+		{"GET", "/queues/{name}/messages", "browse the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
 		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, showMessage},
-		{"GET", "/queues/{name}/count", "count the messages that an operation would mean", model.Monitor, browseParameters, nil, Count{}, count},
+		{"GET", "/queues/{name}/count", "count the matching messages of a queue", model.Monitor, browseParameters, nil, Count{}, count},
 		{"POST", "/queues/{name}/messages", "send a message to a queue", model.Operator, nil, NewMessage{}, Sent{}, send},
-		{"POST", "/queues/{name}/remove", "remove messages", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Remove) }},
-		{"POST", "/queues/{name}/retry", "send dead letters back to where they died", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Retry) }},
+		{"POST", "/queues/{name}/remove", "remove messages from a queue", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Remove) }},
+		{"POST", "/queues/{name}/retry", "move messages from a dead letter queue back to their original destinations", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Retry) }},
 		{"POST", "/queues/{name}/move", "move messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Move) }},
 		{"POST", "/queues/{name}/copy", "copy messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Copy) }},
 
@@ -68,35 +68,35 @@ func init() { // the document is made of them
 		{"POST", "/topics", "create a topic", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Topic) }},
 		{"GET", "/topics/{name}", "show a topic", model.Monitor, nil, nil, Destination{}, showDestination},
 		{"DELETE", "/topics/{name}", "delete a topic", model.Admin, nil, nil, nil, deleteDestination},
-		{"GET", "/topics/{name}/consumers", "list the subscribers of a topic that are there", model.Monitor, nil, nil, []Consumer{}, consumersOf},
+		{"GET", "/topics/{name}/consumers", "list the connected subscribers of a topic", model.Monitor, nil, nil, []Consumer{}, consumersOf},
 		{"POST", "/topics/{name}/messages", "send a message to a topic", model.Operator, nil, NewMessage{}, Sent{}, send},
 
 		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, subscriptions},
 		{"POST", "/subscriptions", "create a durable subscription", model.Admin, nil, NewSubscription{}, nil, subscribe},
-		{"DELETE", "/subscriptions", "delete a durable subscription with all that waits for it", model.Admin, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, nil,
+		{"DELETE", "/subscriptions", "delete a durable subscription and its pending messages", model.Admin, []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}, nil, nil,
 			func(c *call) (any, error) {
 				return nil, c.s.Unsubscribe(c.Context(), c.FormValue("client"), c.FormValue("name"))
 			}},
 		{"GET", "/consumers", "list all consumers", model.Monitor, listParameters, nil, List[Consumer]{}, consumers},
 		{"GET", "/connections", "list connections", model.Monitor, listParameters, nil, List[Connection]{}, connections},
-		{"DELETE", "/connections/{id}", "end a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
+		{"DELETE", "/connections/{id}", "close a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
 
-		{"GET", "/scheduled", "list messages that wait for their time", model.Monitor, []parameter{{"due", "integer", "the due of the last one seen, in milliseconds since 1970"}, {"id", "integer", "and its number"}, {"limit", "integer", "at most 1000"}}, nil, []console.Job{}, scheduled},
-		{"PUT", "/scheduled/{id}", "have a scheduled message delivered at another time", model.Operator, nil, Time{}, nil, reschedule},
+		{"GET", "/scheduled", "list scheduled messages", model.Monitor, []parameter{{"due", "integer", "The field `due` of the last item of the previous page, in milliseconds since 1970."}, {"id", "integer", "The field `id` of the last item of the previous page."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}, nil, []console.Job{}, scheduled},
+		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, nil, Time{}, nil, reschedule},
 		{"DELETE", "/scheduled/{id}", "remove a scheduled message", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.RemoveJob(c.Context(), c.PathValue("id")) }},
 
-		{"GET", "/bin", "list what was purged, removed or deleted and can be brought back, the latest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
-		{"POST", "/bin/{id}/restore", "bring back what is in the bin", model.Operator, nil, nil, Change{}, func(c *call) (any, error) {
+		{"GET", "/bin", "list the entries of the bin, newest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
+		{"POST", "/bin/{id}/restore", "restore an entry of the bin", model.Operator, nil, nil, Change{}, func(c *call) (any, error) {
 			done, err := c.s.BringBack(c.Context(), c.PathValue("id"))
 			return Change(done), err
 		}},
-		{"DELETE", "/bin/{id}", "delete what is in the bin for good", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Forget(c.Context(), c.PathValue("id")) }},
+		{"DELETE", "/bin/{id}", "permanently delete an entry of the bin", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Forget(c.Context(), c.PathValue("id")) }},
 
-		{"GET", "/transactions", "list prepared transactions", model.Monitor, nil, nil, []console.Transaction{}, func(c *call) (any, error) {
+		{"GET", "/transactions", "list prepared XA transactions", model.Monitor, nil, nil, []console.Transaction{}, func(c *call) (any, error) {
 			return c.s.Transactions()
 		}},
-		{"POST", "/transactions/{name}/commit", "commit a prepared transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
-		{"POST", "/transactions/{name}/rollback", "roll a prepared transaction back", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
+		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
+		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
 	routes = slices.Concat(routes, traceRoutes, backupRoutes, siteRoutes)
 }
@@ -154,7 +154,7 @@ func (c *call) list(k message.Kind) (any, error) {
 	return l, err
 }
 
-// oldest adds since when the first message of each destination waits.
+// addOldest sets each item's Oldest field to the send time of the destination's first message.
 func (c *call) addOldest(all []broker.DestinationStats, items []Destination) {
 	var lookups sync.WaitGroup
 	for i := range all {
@@ -205,7 +205,7 @@ func consumersOf(c *call) (any, error) {
 	return out, nil
 }
 
-// question reads what a look at a queue is to find.
+// browseQuery parses the parameters of a browse or count request.
 func (c *call) browseQuery() (q broker.Question, err error) {
 	q.After, q.Selector = broker.Place(c.FormValue("after")), c.FormValue("selector")
 	if text := c.FormValue("text"); text != "" {
@@ -247,7 +247,7 @@ func showMessage(c *call) (any, error) {
 		return nil, err
 	}
 	if len(page.Messages) == 0 || page.Messages[0].Place != place {
-		return nil, fmt.Errorf("%w: there is no message at %s any more", model.ErrMissing, place)
+		return nil, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
 	}
 	return messageOf(c.s, &page.Messages[0], math.MaxInt32), nil
 }
@@ -275,7 +275,7 @@ func send(c *call) (any, error) {
 	if n.Base64 != "" {
 		raw, err := base64.StdEncoding.DecodeString(n.Base64)
 		if err != nil || n.Text != "" {
-			return nil, fmt.Errorf("%w: base64: want bytes in Base64, and no text beside them", model.ErrBad)
+			return nil, fmt.Errorf("%w: the field \"base64\" must be valid Base64, and cannot be combined with \"text\"", model.ErrBad)
 		}
 		m.Format, m.Body = message.Bytes, raw
 	}
@@ -301,7 +301,8 @@ func send(c *call) (any, error) {
 	return Sent{id}, err
 }
 
-// plain gives a number of JSON as one of Java: a whole one as that, which delays and selectors want.
+// javaNumber converts a JSON number to an int64 if it is an integer, and otherwise to a float64.
+// Scheduling delays and selectors need integers. Other values are returned unchanged.
 func javaNumber(v any) any {
 	n, ok := v.(json.Number)
 	if !ok {
@@ -310,7 +311,7 @@ func javaNumber(v any) any {
 	if whole, err := n.Int64(); err == nil {
 		return whole
 	}
-	f, _ := n.Float64() // out of range it is infinite
+	f, _ := n.Float64() // an out-of-range number becomes infinity
 	return f
 }
 
@@ -339,7 +340,7 @@ func reschedule(c *call) (any, error) {
 		return nil, err
 	}
 	if t.At.IsZero() {
-		return nil, fmt.Errorf("%w: no time is given", model.ErrBad)
+		return nil, fmt.Errorf("%w: the field \"at\" is required", model.ErrBad)
 	}
 	return nil, c.s.Reschedule(c.Context(), c.PathValue("id"), t.At)
 }

@@ -8,27 +8,27 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// A Site tells how this cluster stands to that of another site.
+// A Site describes this cluster's relation to the cluster at another site.
 type Site struct {
 	Follows   *console.Site `json:"follows,omitempty"`
 	Succeeded *Succession   `json:"succeeded,omitempty"`
 }
 
-// A Succession says where this cluster took the place of another one.
+// A Succession records the point at which this cluster was promoted to replace another cluster.
 type Succession struct {
-	Cluster  string    `json:"cluster"`  // the other one, in hexadecimal digits
-	Position uint64    `json:"position"` // its last entry that is here
+	Cluster  string    `json:"cluster"`  // the replaced cluster's id, in hex
+	Position uint64    `json:"position"` // the last entry replicated from the replaced cluster
 	Time     time.Time `json:"time"`
 }
 
-// A Promotion asks for a node that follows to lead.
+// A Promotion is a request to promote a standby site.
 type Promotion struct {
-	Force bool `json:"force,omitempty"` // also while the other cluster serves clients
+	Force bool `json:"force,omitempty"` // promote even if the other cluster still serves clients
 }
 
 var siteRoutes = []route{
-	{"GET", "/site", "tell which cluster this one follows, or has succeeded", model.Monitor, nil, nil, Site{}, showSite},
-	{"POST", "/site/promote", "make a node that follows another cluster lead", model.Admin, nil, Promotion{}, nil, func(c *call) (any, error) {
+	{"GET", "/site", "show which cluster this site replicates from or has replaced", model.Monitor, nil, nil, Site{}, showSite},
+	{"POST", "/site/promote", "promote a standby site", model.Admin, nil, Promotion{}, nil, func(c *call) (any, error) {
 		var p Promotion
 		if err := c.read(&p); err != nil {
 			return nil, err

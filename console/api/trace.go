@@ -11,28 +11,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// accounting has the routes that show what happened to messages. They need the same role as browsing.
+// traceRoutes are the routes that show what happened to messages. They require the same role as
+// browsing.
 var traceRoutes = []route{
-	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "the JMSMessageID, or the message-id of an AMQP message"}}, nil, Trace{}, trace},
+	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, or the message-id of an AMQP message."}}, nil, Trace{}, trace},
 	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
-	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "its client id"}, {"name", "string", "its name"}}, nil, Subscription{}, showSubscription},
+	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}, nil, Subscription{}, showSubscription},
 }
 
 // A Trace shows what happened to the messages with one id. An empty trace does not prove
 // that no such message existed: see Notes.
 type Trace struct {
 	ID             string       `json:"id"`
-	Events         []TraceEvent `json:"events"`          // from the memory of the master, the oldest first
+	Events         []TraceEvent `json:"events"`          // from the master's memory, oldest first
 	Since          *time.Time   `json:"since,omitempty"` // the start of the history; nil if the history is disabled
 	Omitted        int          `json:"omitted"`         // events that were left out of the middle of Events
 	Copies         []StoredCopy `json:"copies"`          // in the replicated store now
 	SearchComplete bool         `json:"searchComplete"`  // false: Copies may be incomplete
-	Notes          []string     `json:"notes"`           // the limits of this answer, for a person to read
+	Notes          []string     `json:"notes"`           // the limitations of this trace, as readable text
 }
 
 // A Location is a queue, a topic or a durable subscription.
 type Location struct {
-	Destination        string `json:"destination"` // of a durable subscription, its topic
+	Destination        string `json:"destination"` // for a durable subscription, its topic
 	Subscription       string `json:"subscription,omitempty"`
 	SubscriptionClient string `json:"subscriptionClient,omitempty"`
 }
@@ -43,7 +44,7 @@ type TraceEvent struct {
 	Kind string    `json:"kind"` // published, scheduled, enqueued, not_enqueued, delivered, redelivered or left
 	Location
 	Client      *TraceClient `json:"client,omitempty"` // the producer, consumer or operator; nil if the broker acted itself
-	Reason      string       `json:"reason,omitempty"` // of not_enqueued and left
+	Reason      string       `json:"reason,omitempty"` // for not_enqueued and left
 	Description string       `json:"description,omitempty"`
 	Cause       string       `json:"cause,omitempty"` // why the message was dead-lettered or skipped, or the job id of a scheduled message
 }
@@ -63,7 +64,7 @@ type StoredCopy struct {
 	State    string     `json:"state"`              // pending, dead_letter, prepared (acknowledged in a prepared XA transaction), bin or scheduled
 	Original string     `json:"original,omitempty"` // the destination that the message was first sent to
 	Sent     *time.Time `json:"sent,omitempty"`
-	Cause    string     `json:"cause,omitempty"` // of a dead letter
+	Cause    string     `json:"cause,omitempty"` // why the message was dead-lettered
 	Failures uint32     `json:"failures"`        // failed deliveries
 	Bin      string     `json:"bin,omitempty"`   // the id of the bin entry
 	Job      string     `json:"job,omitempty"`   // the job id of a scheduled message

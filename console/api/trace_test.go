@@ -76,7 +76,8 @@ func TestTrace(t *testing.T) {
 	u.want(503, "GET", "/trace?id=x", "")
 }
 
-// TestTraceNeedsTheRoleOfBrowsing: a trace shows names of destinations and clients.
+// TestTraceNeedsTheRoleOfBrowsing checks the role for a trace, which reveals the names of
+// destinations and clients.
 func TestTraceNeedsTheRoleOfBrowsing(t *testing.T) {
 	u := newUser(t)
 	u.Send(t, "q", "x")

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Me is who has logged in.
+// Me identifies the authenticated user.
 type Me struct {
 	User string `json:"user"`
 	Role string `json:"role"`
 }
 
-// An Overview is the master at a glance.
+// An Overview summarizes the state of the master.
 type Overview struct {
 	Broker      string          `json:"broker"`
 	Version     string          `json:"version"`
@@ -41,20 +41,20 @@ type Overview struct {
 	Memory      Limit           `json:"memory"`
 	Store       Limit           `json:"store"`
 	Temp        Limit           `json:"temp"`
-	Bin         Limit           `json:"bin"` // what was purged, removed or deleted, beside store
+	Bin         Limit           `json:"bin"` // the bin's usage, which does not count against Store
 	Blocked     []Blocked       `json:"blocked"`
 	Warnings    []model.Warning `json:"warnings"`
 
 	Totals console.ReasonCounts `json:"totals"` // of all destinations since the node became master, including deleted ones
 }
 
-// A Limit is what is used of one, in bytes.
+// A Limit is the usage and the limit of a resource, in bytes.
 type Limit struct {
 	Used  int64 `json:"used"`
 	Limit int64 `json:"limit"`
 }
 
-// Blocked is a sender that waits for room.
+// Blocked describes a producer that is blocked by flow control.
 type Blocked struct {
 	Connection  string    `json:"connection"`
 	Client      string    `json:"client"`
@@ -66,22 +66,22 @@ type Blocked struct {
 // A Destination is a queue or a topic.
 type Destination struct {
 	Name        string     `json:"name"`
-	Messages    uint64     `json:"messages"` // not acknowledged
-	InFlight    int        `json:"inFlight"` // with consumers
+	Messages    uint64     `json:"messages"` // pending messages, including those in flight
+	InFlight    int        `json:"inFlight"` // delivered and not yet acknowledged
 	Bytes       uint64     `json:"bytes"`    // in the store
 	Memory      int64      `json:"memory"`
 	Consumers   int        `json:"consumers"`
 	Producers   int        `json:"producers"`
-	Enqueued    uint64     `json:"enqueued"` // since this master began
+	Enqueued    uint64     `json:"enqueued"` // since this node became master
 	Dispatched  uint64     `json:"dispatched"`
 	Dequeued    uint64     `json:"dequeued"`
 	Expired     uint64     `json:"expired"`
-	Dead        uint64     `json:"dead"`        // that went to a dead letter queue
+	Dead        uint64     `json:"dead"`        // messages moved to a dead letter queue
 	AverageSize float64    `json:"averageSize"` // bytes
 	AverageWait float64    `json:"averageWaitMillis"`
 	Paused      bool       `json:"paused"`
-	DeadLetters bool       `json:"deadLetters"`      // it is a dead letter queue
-	Oldest      *time.Time `json:"oldest,omitempty"` // sending of the first message; only where one destination is asked for, or with oldest=true
+	DeadLetters bool       `json:"deadLetters"`      // the destination is a dead letter queue
+	Oldest      *time.Time `json:"oldest,omitempty"` // send time of the first message; set for a single destination, and in lists with oldest=true
 
 	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
 }
@@ -95,12 +95,12 @@ func destinationOf(d *broker.DestinationStats) Destination {
 	}
 }
 
-// A Message is one that stands in a queue.
+// A Message is a message in a queue.
 type Message struct {
-	Place         string         `json:"place"` // in its queue, for the operations on messages
+	Place         string         `json:"place"` // position in the queue; identifies the message in a Selection
 	ID            string         `json:"id"`
 	Destination   string         `json:"destination"`
-	Original      string         `json:"original,omitempty"` // where it was sent first
+	Original      string         `json:"original,omitempty"` // the original destination
 	ReplyTo       string         `json:"replyTo,omitempty"`
 	CorrelationID string         `json:"correlationId,omitempty"`
 	Type          string         `json:"type,omitempty"`
@@ -112,24 +112,25 @@ type Message struct {
 	Persistent    bool           `json:"persistent"`
 	Redelivered   bool           `json:"redelivered"`
 	Failures      int            `json:"failures"`           // failed deliveries
-	Consumer      string         `json:"consumer,omitempty"` // that has it
-	RetryAt       *time.Time     `json:"retryAt,omitempty"`  // it waits for its redelivery
+	Consumer      string         `json:"consumer,omitempty"` // the consumer that holds the message
+	RetryAt       *time.Time     `json:"retryAt,omitempty"`  // the time of the next redelivery, if it is delayed
 	Properties    map[string]any `json:"properties"`
-	Size          int            `json:"size"` // of the body, in bytes
+	Size          int            `json:"size"` // body size in bytes
 	Body          Body           `json:"body"`
 }
 
-// A Body is what a message says: in Text if that is text, else in Base64. Of a list only the beginning is shown.
+// A Body is a message body. Text is in the field Text, and binary data is in Base64. In a list of
+// messages, long bodies are truncated.
 type Body struct {
 	Kind   string         `json:"kind"` // text, bytes, map, stream, object or none
 	Text   string         `json:"text,omitempty"`
 	Map    map[string]any `json:"map,omitempty"`
 	List   []any          `json:"list,omitempty"`
 	Base64 string         `json:"base64,omitempty"`
-	Cut    bool           `json:"cut,omitempty"` // there is more of it
+	Cut    bool           `json:"cut,omitempty"` // the body is truncated
 }
 
-// previewed is how much of a body a list of messages has, in bytes.
+// previewBytes is the number of bytes of each body that a list of messages includes.
 const previewBytes = 1000
 
 func messageOf(m *model.Session, s *broker.Seen, maxBytes int) Message {
@@ -148,7 +149,8 @@ func messageOf(m *model.Session, s *broker.Seen, maxBytes int) Message {
 	return o
 }
 
-// farthest is the last day that JSON can say, in any time zone. Clients may write later ones.
+// maxJSONTime is the last day that encoding/json can encode in every time zone. Clients may set
+// later timestamps.
 var maxJSONTime = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 func timeFromMillis(millis int64) *time.Time {
@@ -167,7 +169,7 @@ func properties(all []message.Property) map[string]any {
 	return o
 }
 
-// value gives what JSON can say of a property.
+// jsonValue converts a property value to a type that JSON can represent.
 func jsonValue(v any) any {
 	switch v := v.(type) {
 	case nil, bool, string, int8, int16, int32, int64, []byte:
@@ -175,7 +177,7 @@ func jsonValue(v any) any {
 	case float32:
 		return jsonValue(float64(v))
 	case float64:
-		if !math.IsNaN(v) && !math.IsInf(v, 0) { // which JSON cannot say
+		if !math.IsNaN(v) && !math.IsInf(v, 0) { // JSON has no NaN or infinity
 			return v
 		}
 	case message.Char:
@@ -209,7 +211,8 @@ func bodyOf(m *message.Message, maxBytes int) Body {
 	return b
 }
 
-// cut shortens text at the end of a character.
+// truncate shortens text to at most maxBytes without splitting a UTF-8 sequence. The text must be
+// longer than maxBytes.
 func truncate(text string, maxBytes int) string {
 	for maxBytes > 0 && text[maxBytes]&0xC0 == 0x80 {
 		maxBytes--
@@ -217,61 +220,61 @@ func truncate(text string, maxBytes int) string {
 	return text[:maxBytes]
 }
 
-// Messages are a part of a queue.
+// Messages is one page of a queue's messages.
 type Messages struct {
 	Items []Message `json:"items"`
-	Next  string    `json:"next,omitempty"` // the value of "after" for what follows; empty: that was all
-	UpTo  string    `json:"upTo"`           // for an operation that is to mean what was there by now, and nothing that came later
+	Next  string    `json:"next,omitempty"` // the value of "after" for the next page; empty on the last page
+	UpTo  string    `json:"upTo"`           // pass this in a Selection to exclude messages that arrive later
 }
 
-// A Count says how many messages an operation would mean.
+// A Count is the number of messages that match a query.
 type Count struct {
 	Messages int    `json:"messages"`
-	Next     string `json:"next,omitempty"` // it is not over: the value of "after" for the rest
+	Next     string `json:"next,omitempty"` // if the count is incomplete, the value of "after" to continue with
 	UpTo     string `json:"upTo"`
 }
 
-// A NewMessage is one to be sent.
+// A NewMessage is a message to send.
 type NewMessage struct {
 	Text          string         `json:"text,omitempty"`
-	Base64        string         `json:"base64,omitempty"` // instead of text
+	Base64        string         `json:"base64,omitempty"` // a binary body, instead of Text
 	CorrelationID string         `json:"correlationId,omitempty"`
 	ReplyTo       string         `json:"replyTo,omitempty"`
 	Type          string         `json:"type,omitempty"`
 	Group         string         `json:"group,omitempty"`
-	Priority      *int           `json:"priority,omitempty"`   // 4
-	Persistent    *bool          `json:"persistent,omitempty"` // true
+	Priority      *int           `json:"priority,omitempty"`   // the default is 4
+	Persistent    *bool          `json:"persistent,omitempty"` // the default is true
 	TimeToLive    int64          `json:"timeToLiveMillis,omitempty"`
 	Properties    map[string]any `json:"properties,omitempty"`
 }
 
-// Sent says which message was sent.
+// Sent is the response to a send request.
 type Sent struct {
 	ID string `json:"id"`
 }
 
-// A Selection says which messages of a queue are meant: those that all fields hold for.
+// A Selection selects the messages of a queue that match all of its fields.
 type Selection struct {
 	Places   []string `json:"places,omitempty"`
 	ID       string   `json:"id,omitempty"`
 	Selector string   `json:"selector,omitempty"`
 	UpTo     string   `json:"upTo,omitempty"` // see Messages
-	Most     int      `json:"most,omitempty"` // messages at most; 0: no bound
-	All      bool     `json:"all,omitempty"`  // says that no other field is meant to be there
-	To       string   `json:"to,omitempty"`   // where they go, of move and copy: queue://NAME or topic://NAME
+	Most     int      `json:"most,omitempty"` // maximum number of messages; 0 means unlimited
+	All      bool     `json:"all,omitempty"`  // selects all messages; excludes Places, ID and Selector
+	To       string   `json:"to,omitempty"`   // the target of move and copy: queue://NAME or topic://NAME
 }
 
-// A Change says what was done.
+// A Change is the result of an operation on messages.
 type Change struct {
 	Done int `json:"done"`
-	Busy int `json:"busy"` // that are meant and stay, because consumers have them
-	Left int `json:"left"` // that stay because nothing would keep them where they were to go
+	Busy int `json:"busy"` // selected messages that were skipped because consumers hold them
+	Left int `json:"left"` // selected messages that were skipped because the target would not have stored them
 }
 
-// A Connection is a client.
+// A Connection is a client connection.
 type Connection struct {
 	ID           string    `json:"id"`
-	Client       string    `json:"client,omitempty"` // its client id
+	Client       string    `json:"client,omitempty"` // the client id
 	User         string    `json:"user,omitempty"`
 	Address      string    `json:"address"`
 	Protocol     string    `json:"protocol"`
@@ -281,7 +284,7 @@ type Connection struct {
 	Transactions int       `json:"transactions"`
 	Sent         uint64    `json:"sent"`
 	Received     uint64    `json:"received"`
-	Unread       bool      `json:"unread"` // it does not read what it gets
+	Unread       bool      `json:"unread"` // the client is not reading from the connection
 }
 
 func connectionOf(c *broker.ConnStats) Connection {
@@ -289,7 +292,7 @@ func connectionOf(c *broker.ConnStats) Connection {
 		Transactions: c.Transactions, Sent: c.Enqueued, Received: c.Dispatched, Unread: c.Unread}
 }
 
-// A Consumer is a subscription that is there.
+// A Consumer is a connected consumer of a queue or topic.
 type Consumer struct {
 	ID          string     `json:"id"`
 	Connection  string     `json:"connection"`
@@ -297,11 +300,11 @@ type Consumer struct {
 	Selector    string     `json:"selector,omitempty"`
 	Prefetch    int        `json:"prefetch"`
 	InFlight    int        `json:"inFlight"`
-	Waiting     uint64     `json:"waiting"` // for it alone
+	Waiting     uint64     `json:"waiting"` // messages pending for this consumer only
 	Dispatched  uint64     `json:"dispatched"`
 	Dequeued    uint64     `json:"dequeued"`
 	Exclusive   bool       `json:"exclusive"`
-	Oldest      *time.Time `json:"oldest,omitempty"` // delivery that is not acknowledged
+	Oldest      *time.Time `json:"oldest,omitempty"` // time of the oldest unacknowledged delivery
 }
 
 func consumerOf(c *broker.ConsumerStats) Consumer {
@@ -313,7 +316,7 @@ func consumerOf(c *broker.ConsumerStats) Consumer {
 	return o
 }
 
-// A Subscription is a durable one.
+// A Subscription is a durable subscription.
 type Subscription struct {
 	Client   string `json:"client"`
 	Name     string `json:"name"`
@@ -333,16 +336,16 @@ func subscriptionOf(d *broker.DestinationStats) Subscription {
 		Balance: model.BalanceOf(d.Balance)}
 }
 
-// A Discard is what went into the bin with one operation.
+// A Discard is an entry of the bin: the messages that one operation purged, removed or deleted.
 type Discard struct {
 	ID           string    `json:"id"`
 	Destination  string    `json:"destination"`            // a queue, or the topic of a subscription
-	Client       string    `json:"client,omitempty"`       // of a durable subscription
-	Subscription string    `json:"subscription,omitempty"` // its name
+	Client       string    `json:"client,omitempty"`       // the client id of a durable subscription
+	Subscription string    `json:"subscription,omitempty"` // the name of a durable subscription
 	How          string    `json:"how"`                    // purged, deleted or removed
 	User         string    `json:"user,omitempty"`
 	At           time.Time `json:"at"`
-	Until        time.Time `json:"until"` // it can be brought back, if its room is not wanted before
+	Until        time.Time `json:"until"` // when the entry expires; it is deleted earlier if its space is needed
 	Messages     uint64    `json:"messages"`
 	Bytes        uint64    `json:"bytes"`
 }
@@ -355,7 +358,7 @@ func discardOf(d *broker.Discard) Discard {
 	return o
 }
 
-// A NewSubscription is a durable one that is to be made.
+// A NewSubscription is a durable subscription to create.
 type NewSubscription struct {
 	Client   string `json:"client"`
 	Name     string `json:"name"`
@@ -363,22 +366,22 @@ type NewSubscription struct {
 	Selector string `json:"selector,omitempty"`
 }
 
-// A Name is that of something to be created.
+// A Name is the name of a queue or topic to create.
 type Name struct {
 	Name string `json:"name"`
 }
 
-// A Time is when something is to happen.
+// A Time is the new due time of a scheduled message.
 type Time struct {
 	At time.Time `json:"at"`
 }
 
-// A Target is a node: empty, the best slave.
+// A Target names the node to transfer leadership to. An empty name selects the best slave.
 type Target struct {
 	To string `json:"to"`
 }
 
-// Groups says how many message groups were taken from their consumers.
+// Groups is the number of message groups that were released from their consumers.
 type Groups struct {
 	Dropped int `json:"dropped"`
 }

@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxBrowseRows    = 400      // messages that a browse answers: ActiveMQ's maxBrowsePageSize
-	maxBrowseBytes   = 32 << 20 // of their bodies, about: the message that exceeds it is the last
-	maxBrowseScanned = 250_000  // messages that a selector is tried on, which takes most of a second. ActiveMQ tries it on 400
+	maxBrowseRows    = 400      // messages that browse returns; ActiveMQ's maxBrowsePageSize
+	maxBrowseBytes   = 32 << 20 // approximate total body size; the message that exceeds it is the last one
+	maxBrowseScanned = 250_000  // messages tested against a selector, which takes almost a second; ActiveMQ tests 400
 )
 
-// browse returns the first messages of a queue, as ActiveMQ shows them.
+// browse returns the first messages of a queue in ActiveMQ's format.
 func (v *view) browse(d message.Destination, selector string) (any, error) {
 	rows, err := v.rows(d, broker.Question{Most: maxBrowseRows, Selector: selector})
 	if err != nil {
@@ -29,13 +29,14 @@ func (v *view) browse(d message.Destination, selector string) (any, error) {
 func (v *view) rows(d message.Destination, q broker.Question) ([]any, error) {
 	return v.pages(q, func(q broker.Question) (broker.Page, error) {
 		if d.Kind != message.Queue {
-			return broker.Page{}, nil // a topic keeps none for browsing
+			return broker.Page{}, nil // a topic has no messages to browse
 		}
 		return v.b.Browse(v.ctx, d.Name, q)
 	})
 }
 
-// pages gathers the messages of a question, whose pages browse returns.
+// pages calls browse for successive pages of a query, and collects the messages until a limit is
+// reached.
 func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Page, error)) ([]any, error) {
 	if err := v.s.May(model.Monitor, "browse"); err != nil {
 		return nil, err
@@ -62,7 +63,8 @@ func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Pag
 	}
 }
 
-// byID puts messages into a table by their ids, as Jolokia writes tables of Java.
+// byID converts messages to a table keyed by message id, which is Jolokia's encoding of
+// TabularData.
 func byID(rows []any, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -75,7 +77,7 @@ func byID(rows []any, err error) (any, error) {
 	return o, nil
 }
 
-// orNull gives null for a text that is not there.
+// orNull returns nil for the empty string, and s otherwise.
 func orNull(s string) any {
 	if s == "" {
 		return nil
@@ -83,7 +85,7 @@ func orNull(s string) any {
 	return s
 }
 
-// address writes a destination as ActiveMQ does.
+// address formats a destination as ActiveMQ does.
 func address(d message.Destination) any {
 	if d.IsZero() {
 		return nil
@@ -91,7 +93,7 @@ func address(d message.Destination) any {
 	return d.String()
 }
 
-// row is a message as CompositeData.
+// row converts a message to CompositeData.
 func row(s *broker.Seen) object {
 	m := s.Message
 	mode := "NON-PERSISTENT"
@@ -118,7 +120,7 @@ func row(s *broker.Seen) object {
 	return append(o, body(m)...)
 }
 
-// propertyTables are the properties by the types of Java.
+// propertyTables lists the fields of a row that group the properties by Java type.
 var propertyTables = []struct {
 	name  string
 	takes func(any) (any, bool)
@@ -133,8 +135,8 @@ var propertyTables = []struct {
 	{"DoubleProperties", func(v any) (any, bool) { f, ok := v.(float64); return f, ok }},
 }
 
-// rowType says of which types of Java the fields of a message are. ActiveMQ's MBeans do not tell, and Jolokia's client for
-// Java cannot make CompositeData without.
+// rowType declares the Java types of a message's fields. ActiveMQ's MBeans omit this information,
+// but Jolokia's Java client needs it to build CompositeData.
 var rowType = func() object {
 	items := object{}
 	for _, f := range []struct{ kind, names string }{
@@ -154,7 +156,7 @@ var rowType = func() object {
 	return openType("composite", kindRow, field{"items", items})
 }()
 
-// openType is a type of javax.management.openmbean as Jolokia writes it.
+// openType returns a javax.management.openmbean type in Jolokia's encoding.
 func openType(kind, class string, more ...field) object {
 	return append(object{{"kind", kind}, {"class", class}, {"type", class}, {"desc", kind}}, more...)
 }
@@ -171,7 +173,7 @@ func propertiesText(all []message.Property) string {
 	return "{" + strings.Join(list, ", ") + "}"
 }
 
-// signed gives bytes as Java has them, from -128 to 127.
+// signed converts bytes to Java's signed bytes, from -128 to 127.
 func signed(raw []byte) []any {
 	list := make([]any, len(raw))
 	for i, b := range raw {
@@ -180,7 +182,7 @@ func signed(raw []byte) []any {
 	return list
 }
 
-// previewed is how many bytes of a body are shown.
+// previewBytes is the number of bytes in the BodyPreview of a bytes message.
 const previewBytes = 255
 
 func body(m *message.Message) object {

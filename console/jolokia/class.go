@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// A class is a kind of MBean: what it shows, and what it does.
+// A class is a type of MBean, with its attributes and operations.
 type class struct {
 	java       string
 	attributes []attribute
@@ -20,12 +20,13 @@ type class struct {
 // An attribute is one value of an MBean.
 type attribute struct {
 	name        string
-	kind        string // of Java
+	kind        string // the Java type
 	description string
 	value       func(v *view, of any) (any, error)
 }
 
-// An operation is something that an MBean does. Its arguments have been converted.
+// An operation is a method of an MBean. The function do receives arguments that are already
+// converted to their declared types.
 type operation struct {
 	name        string
 	args        []argument
@@ -36,7 +37,7 @@ type operation struct {
 
 type argument struct{ name, kind string }
 
-// The types of Java that are used most.
+// Common Java type names.
 const (
 	kindText   = "java.lang.String"
 	kindLong   = "long"
@@ -57,10 +58,11 @@ const (
 type bean struct {
 	name    name
 	class   *class
-	subject any // what its attributes are read from
+	subject any // the value that the attributes are read from
 }
 
-// seen returns what attributes are read from, looked at now if nobody has before.
+// load returns the value that the bean's attributes are read from. It loads lazy statistics on
+// first use.
 func (b *bean) load() any {
 	if l, ok := b.subject.(*lazyStats); ok {
 		return l.load()
@@ -68,12 +70,12 @@ func (b *bean) load() any {
 	return b.subject
 }
 
-// is makes an attribute that never fails.
+// attrOf returns an attribute that is read from a bean's subject of type T and cannot fail.
 func attrOf[T any](name, kind, description string, value func(T) any) attribute {
 	return attribute{name, kind, description, func(_ *view, of any) (any, error) { return value(of.(T)), nil }}
 }
 
-// find returns the attribute of a name.
+// find returns the named attribute, or nil.
 func (c *class) find(name string) *attribute {
 	for i := range c.attributes {
 		if c.attributes[i].name == name {
@@ -83,7 +85,7 @@ func (c *class) find(name string) *attribute {
 	return nil
 }
 
-// read reads one attribute.
+// get reads one attribute of a bean.
 func (a *responder) get(b *bean, name string) (any, error) {
 	attr := b.class.find(name)
 	if attr == nil {
@@ -95,7 +97,8 @@ func (a *responder) get(b *bean, name string) (any, error) {
 	return attr.value(&a.view, b.load())
 }
 
-// read answers a request of that type: one value, several by name, or all of a bean; for a pattern, those by bean.
+// read handles a read request for one, several or all attributes. For a pattern, the result is
+// grouped by MBean name.
 func (a *responder) read(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "read"); err != nil {
 		return nil, err
@@ -122,11 +125,12 @@ func (a *responder) read(r *request) (any, error) {
 	return a.readAll(&n, r)
 }
 
-// readAll reads all beans that a pattern matches. There may be 100,000: what nobody looks into is written at once.
+// readAll reads all beans that match a pattern. There may be 100,000 matches, so each bean is
+// encoded immediately unless the request has a path or a size or depth limit.
 func (a *responder) readAll(n *name, r *request) (any, error) {
 	var all object
 	var text rawJSON
-	var of *class // whose attributes are in list
+	var of *class // the class whose attributes are in list
 	var list []*attribute
 	var values object
 	whole := a.maxDepth == 0 && a.maxSize == 0 && len(r.path) == 0
@@ -157,7 +161,8 @@ func (a *responder) readAll(n *name, r *request) (any, error) {
 	return nil, &javaError{"javax.management.InstanceNotFoundException", fmt.Sprintf("No MBean with pattern %s found for reading attributes", a.formatName(n)), http.StatusNotFound}
 }
 
-// some returns the attributes of some names that the class has, all for nil.
+// selectAttributes returns those of the named attributes that the class has. If names is nil, it
+// returns all attributes.
 func (c *class) selectAttributes(names []string) (list []*attribute) {
 	for i := range c.attributes {
 		if names == nil {
@@ -172,8 +177,8 @@ func (c *class) selectAttributes(names []string) (list []*attribute) {
 	return list
 }
 
-// lenient reads the attributes that the policy allows, and appends them to o.
-// Where one cannot be read text stands in its place.
+// readLenient reads the attributes that the policy allows, and appends them to o. If reading an
+// attribute fails, its value is the error text.
 func (a *responder) readLenient(o object, b *bean, list []*attribute) object {
 	of := b.load()
 	o = slices.Grow(o, len(list))
@@ -191,7 +196,8 @@ func (a *responder) readLenient(o object, b *bean, list []*attribute) object {
 	return o
 }
 
-// several reads some attributes of a bean, or all. One that cannot be read is an error, if it was asked for by name.
+// readNamed reads the named attributes of a bean, or all attributes if names is nil. Unless lenient
+// is set, a named attribute that cannot be read fails the request.
 func (a *responder) readNamed(b *bean, names []string, lenient bool) (any, error) {
 	if names == nil {
 		return a.readLenient(nil, b, b.class.selectAttributes(nil)), nil
@@ -210,7 +216,8 @@ func (a *responder) readNamed(b *bean, names []string, lenient bool) (any, error
 	return o, nil
 }
 
-// singleStars shortens each run of * in a pattern to one, so that a match costs no more than the name is long.
+// singleStars collapses each run of * in a pattern, so that the cost of a match is bounded by the
+// length of the name.
 func singleStars(pattern string) string {
 	return string(slices.CompactFunc([]byte(pattern), func(a, b byte) bool { return a == '*' && b == '*' }))
 }
@@ -227,7 +234,8 @@ func parseBean(text string) (name, error) {
 	return n, nil
 }
 
-// target returns the MBean that a request is to change. A pattern names none, as in Java: it must not hit the first that matches.
+// target returns the MBean that a write or exec request addresses. As in Java, a pattern addresses
+// no MBean. Otherwise the request would change an arbitrary match.
 func (a *responder) target(r *request) (*bean, error) {
 	n, err := parseBean(r.MBean)
 	if err != nil {
@@ -241,7 +249,8 @@ func (a *responder) target(r *request) (*bean, error) {
 	return nil, missingBean(a.formatName(&n))
 }
 
-// write sets an attribute: none can be, since the configuration does that for all nodes.
+// write handles a write request, which always fails. Attributes are set in the configuration, so
+// that they are the same on all nodes.
 func (a *responder) write(r *request) (any, error) {
 	b, err := a.target(r)
 	if err != nil {
@@ -256,7 +265,7 @@ func (a *responder) write(r *request) (any, error) {
 	if len(r.attributes) != 1 || b.class.find(r.attributes[0]) == nil {
 		return nil, &javaError{"javax.management.AttributeNotFoundException", fmt.Sprintf("No such attribute: %s", strings.Join(r.attributes, ",")), http.StatusNotFound}
 	}
-	return nil, &javaError{"javax.management.AttributeNotFoundException", "No setter for attribute " + r.attributes[0] + ": change it in the configuration, which holds for all nodes", http.StatusNotFound}
+	return nil, &javaError{"javax.management.AttributeNotFoundException", "No setter for attribute " + r.attributes[0] + ": change the setting in the configuration of all nodes", http.StatusNotFound}
 }
 
 // exec calls an operation.
@@ -283,11 +292,11 @@ func (a *responder) exec(r *request) (any, error) {
 		}
 	}
 	v, err := op.do(&a.view, b.load(), args)
-	a.refresh() // what follows in the same list is to see it
+	a.refresh() // later requests of a bulk request must see the change
 	return v, err
 }
 
-// signature writes an operation as requests name one of several: name(type,type).
+// signature returns the form that selects an overloaded operation: name(type,type).
 func (o *operation) signature() string {
 	kinds := make([]string, len(o.args))
 	for i, arg := range o.args {
@@ -296,7 +305,8 @@ func (o *operation) signature() string {
 	return o.name + "(" + strings.Join(kinds, ",") + ")"
 }
 
-// operation finds one by its name or signature. Without a signature the number of arguments decides.
+// operation finds an operation by name or signature. Without a signature, the number of arguments
+// selects the overload.
 func (c *class) operation(requested string, args int) (*operation, error) {
 	bare, _, signed := strings.Cut(strings.ReplaceAll(requested, " ", ""), "(")
 	var named, fitting []*operation
@@ -331,7 +341,8 @@ func signatures(all []operation) string {
 	return strings.Join(list, ", ")
 }
 
-// convert makes an argument of a type of Java. Numbers may be text, which those of a URL always are.
+// convert converts an argument to a Java type. A number may be given as a string, because all
+// arguments in a URL are strings.
 func convert(raw json.RawMessage, kind string) (any, error) {
 	v := decodeValue(raw)
 	if v == nil || v == "[null]" {
@@ -354,7 +365,7 @@ func convert(raw json.RawMessage, kind string) (any, error) {
 		if o, ok := v.(object); ok {
 			return o, nil
 		}
-		return nil, fmt.Errorf("want an object, it was %.100s", raw)
+		return nil, fmt.Errorf("expected an object, got %.100s", raw)
 	case kindInt, kindLong:
 		if isText {
 			v = decodeValue(json.RawMessage(text))
@@ -362,7 +373,7 @@ func convert(raw json.RawMessage, kind string) (any, error) {
 		if n, ok := v.(int64); ok {
 			return n, nil
 		}
-		return nil, fmt.Errorf("want a whole number, it was %.100s", raw)
+		return nil, fmt.Errorf("expected an integer, got %.100s", raw)
 	case kindBool:
 		if isText {
 			return strings.EqualFold(text, "true"), nil

@@ -1,11 +1,12 @@
-// Package jolokia answers in the protocol of Jolokia, as ActiveMQ does at /api/jolokia, with the MBeans that
-// ActiveMQ has. Monitors, autoscalers and consoles ask there; nothing of Java is behind it.
+// Package jolokia implements the Jolokia protocol and ActiveMQ's MBeans at /api/jolokia. Monitoring
+// tools, autoscalers and consoles written for ActiveMQ use this endpoint. No JVM is involved.
 //
 //	GET  /api/jolokia/read/MBEAN/ATTRIBUTE/PATH     also exec, write, list, search, version
-//	POST /api/jolokia                               the same as JSON, one request or a list of them
+//	POST /api/jolokia                               the same as JSON: one request or a bulk request
 //
-// MBeans are projections of the model: a class has a table of attributes and one of operations. What would
-// load code, open connectors or end the process is in neither.
+// The MBeans are views of package model. Each MBean class has a table of attributes and a table of
+// operations. Operations that would load code, open connectors or stop the process are deliberately
+// missing.
 package jolokia
 
 import (
@@ -26,13 +27,14 @@ import (
 const (
 	prefix          = "/api/jolokia"
 	maxBody         = 1 << 20
-	maxBulkRequests = 1000 // requests of one list
+	maxBulkRequests = 1000 // requests in one bulk request
 )
 
-// Handler answers requests.
+// Handler returns a Jolokia handler without an access policy.
 func Handler() http.Handler { return Restricted(nil, false) }
 
-// Restricted answers the requests that a policy allows. secure says that clients connect with TLS.
+// Restricted returns a Jolokia handler that enforces a policy. Set secure if clients connect with
+// TLS.
 func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := newResponder(r)
@@ -66,12 +68,12 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 	})
 }
 
-// receive reads the requests of an HTTP request.
+// receive parses the Jolokia requests in an HTTP request.
 func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool, err error) {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		path, err := url.PathUnescape(strings.TrimPrefix(r.URL.EscapedPath(), prefix))
-		if p := r.URL.Query().Get("p"); p != "" { // for servers that do not like some characters in paths
+		if p := r.URL.Query().Get("p"); p != "" { // Jolokia's workaround for servers that reject some characters in paths
 			path = p
 		}
 		if err != nil {
@@ -89,27 +91,28 @@ func receive(w http.ResponseWriter, r *http.Request) (list []request, bulk bool,
 	return nil, false, errors.New("HTTP Method " + r.Method + " is not supported.")
 }
 
-// An answerer answers the requests of one HTTP request.
+// A responder handles the Jolokia requests of one HTTP request.
 type responder struct {
 	view
-	options           options // of the URL
-	sorted            bool    // names have their keys in alphabetical order
-	maxDepth, maxSize int     // of the request that is answered; 0: no bound
+	options           options // from the URL
+	sorted            bool    // format MBean names with their keys in alphabetical order
+	maxDepth, maxSize int     // limits of the current request; 0 means unlimited
 
-	policy  *webaccess.Jolokia // nil: everything is allowed
-	refusal error              // of the whole HTTP request by the policy
+	policy  *webaccess.Jolokia // nil allows everything
+	refusal error              // set if the policy refuses the whole HTTP request
 
 	client  io.Writer
-	flushed bool // the client has got the beginning of the answer
+	flushed bool // part of the response has already been sent
 }
 
-// pour sends what is written of the answer, if that is much, so that a long one takes little memory.
+// flushIfLarge sends b to the client once it reaches 1 MiB, so that a long response needs little
+// memory. It returns the buffer to continue with.
 func (a *responder) flushIfLarge(b []byte) []byte {
 	if len(b) < 1<<20 {
 		return b
 	}
 	a.flushed = true
-	_, _ = a.client.Write(b) // it may have gone
+	_, _ = a.client.Write(b) // the client may have disconnected
 	return b[:0]
 }
 
@@ -117,7 +120,8 @@ func newResponder(r *http.Request) *responder {
 	return &responder{view: newView(r.Context()), options: parseQuery(r.URL.Query()), sorted: true}
 }
 
-// set takes the options that hold for a request: its own, else those of the URL.
+// applyOptions sets the processing options for a request. The request's own options override those
+// in the URL.
 func (a *responder) applyOptions(r *request) {
 	get := func(name string) string {
 		if v := r.Config.text(name); v != "" {
@@ -130,7 +134,7 @@ func (a *responder) applyOptions(r *request) {
 	a.maxDepth, a.maxSize = both.number("depth"), both.number("size")
 }
 
-// named writes a name as the client wants it.
+// formatName formats an MBean name in the key order that the client requested.
 func (a *responder) formatName(n *name) string {
 	if a.sorted {
 		return n.canonical()
@@ -138,7 +142,7 @@ func (a *responder) formatName(n *name) string {
 	return n.String()
 }
 
-// answer appends the answer to one request.
+// respond runs one request and appends its response to b.
 func (a *responder) respond(b []byte, r *request) []byte {
 	a.applyOptions(r)
 	echo := r.echo()
@@ -147,13 +151,13 @@ func (a *responder) respond(b []byte, r *request) []byte {
 		value, _ = a.walk(value, slices.DeleteFunc(slices.Clone(r.path), func(p string) bool { return p == "" }))
 	}
 	depth := a.maxDepth
-	a.maxDepth = 0 // the frame of the answer has no bound
+	a.maxDepth = 0 // the depth limit does not apply to the response envelope
 	if err != nil {
 		return a.appendJSON(b, failure(echo, err, 0), 0)
 	}
 	b = append(b, `{"request":`...)
 	b = append(a.appendJSON(b, echo, 0), `,"value":`...)
-	if a.maxDepth = depth; r.Type == "list" { // which has seen to that
+	if a.maxDepth = depth; r.Type == "list" { // list has already applied the depth limit
 		a.maxDepth = 0
 	}
 	b = a.appendJSON(b, value, 0)
@@ -162,7 +166,7 @@ func (a *responder) respond(b []byte, r *request) []byte {
 	return append(b, `,"status":200}`...)
 }
 
-// audited runs a request, and has a refused change written to the audit log.
+// audited runs a request, and writes an audit record if a change is refused.
 func (a *responder) audited(r *request) (value any, err error) {
 	if r.Type != "exec" && r.Type != "write" {
 		return a.do(r)
@@ -174,7 +178,7 @@ func (a *responder) audited(r *request) (value any, err error) {
 	return value, err
 }
 
-// do finds what is asked for.
+// do dispatches a request by its type.
 func (a *responder) do(r *request) (any, error) {
 	if a.refusal != nil {
 		return nil, a.refusal
@@ -183,7 +187,7 @@ func (a *responder) do(r *request) (any, error) {
 		return nil, forbidden("Command type %s not allowed due to policy used", r.Type)
 	}
 	if len(r.Target) > 0 && string(r.Target) != "null" {
-		return nil, &javaError{"java.lang.IllegalArgumentException", "this agent is no proxy for others", http.StatusBadRequest}
+		return nil, &javaError{"java.lang.IllegalArgumentException", "proxy requests with a target are not supported", http.StatusBadRequest}
 	}
 	switch r.Type {
 	case "version":
@@ -202,26 +206,26 @@ func (a *responder) do(r *request) (any, error) {
 	return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("No type with name '%s' exists", r.Type), http.StatusBadRequest}
 }
 
-// said is an error in the words of Java, ActiveMQ or Jolokia.
+// A verbatimError has the exact text of an error of Java, ActiveMQ or Jolokia.
 type verbatimError string
 
-// Error returns the words.
+// Error implements error.
 func (s verbatimError) Error() string { return string(s) }
 
-// A problem is an error as Java tells it.
+// A javaError is an error with a Java exception class and a Jolokia status.
 type javaError struct {
 	kind, text string
 	status     int
 }
 
-// Error gives the text.
+// Error returns the exception class and the message, in Jolokia's format.
 func (p *javaError) Error() string { return p.kind + " : " + p.text }
 
 func missingBean(n string) error {
 	return &javaError{"javax.management.InstanceNotFoundException", n, http.StatusNotFound}
 }
 
-// failure is the answer to a request that came to nothing.
+// failure builds the response to a failed request.
 func failure(echo object, err error, status int) object {
 	var p *javaError
 	if !errors.As(err, &p) {
@@ -243,7 +247,8 @@ func failure(echo object, err error, status int) object {
 	return o
 }
 
-// walk goes into a value; "*" goes into all that is there. Where nothing is, null is.
+// walk follows a Jolokia inner path into a value. The element "*" matches every child. walk returns
+// nil and false if the path does not exist.
 func (a *responder) walk(v any, path []string) (any, bool) {
 	for i, p := range path {
 		if p == "*" {
@@ -273,7 +278,8 @@ func (a *responder) walk(v any, path []string) (any, bool) {
 	return v, true
 }
 
-// walkAll goes into each part of a value, and leaves out those in which the path leads nowhere.
+// walkAll follows a path into each child of a value, and omits the children in which the path does
+// not exist.
 func (a *responder) walkAll(v any, path []string) (any, bool) {
 	switch v := v.(type) {
 	case object:

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// An object is one of JSON, whose fields keep their order.
+// An object is a JSON object that keeps the order of its fields.
 type object []field
 
 type field struct {
@@ -15,10 +15,11 @@ type field struct {
 	value any
 }
 
-// Written is JSON already.
+// rawJSON is already encoded JSON.
 type rawJSON []byte
 
-// Long JSON appends itself to the answer, and may send what that has by then.
+// A streamedJSON appends a large value to the response buffer, and may flush the buffer while doing
+// so.
 type streamedJSON func([]byte) []byte
 
 func (o object) get(name string) (any, bool) {
@@ -30,8 +31,8 @@ func (o object) get(name string) (any, bool) {
 	return nil, false
 }
 
-// appendJSON writes what attributes and operations return: object, []any, []string, []name, name, and
-// the simple types.
+// appendJSON encodes a value that an attribute or operation returned: an object, []any, []string,
+// []name, name or scalar.
 func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 	if a.maxDepth > 0 && depth > a.maxDepth {
 		if _, simple := v.(string); !simple {
@@ -102,7 +103,8 @@ func appendList[T any](b []byte, list []T, limit int, one func([]byte, T) []byte
 	return append(b, ']')
 }
 
-// appendFloat writes a double so that everybody takes it for one.
+// appendFloat encodes a double. A whole number gets a decimal point, so that clients do not decode
+// it as an integer.
 func appendFloat(b []byte, f float64) []byte {
 	switch {
 	case math.IsNaN(f), math.IsInf(f, 0):
@@ -113,7 +115,7 @@ func appendFloat(b []byte, f float64) []byte {
 	return strconv.AppendFloat(b, f, 'g', -1, 64)
 }
 
-// harmless are the bytes that stand for themselves in JSON, and mean nothing in a page.
+// safeBytes marks the bytes that need no escaping in JSON and have no meaning in HTML.
 var safeBytes = func() (set [256]bool) {
 	for c := byte(' '); c < 0x7F; c++ {
 		set[c] = !strings.ContainsRune(`"\&<>`, rune(c))
@@ -121,7 +123,8 @@ var safeBytes = func() (set [256]bool) {
 	return set
 }()
 
-// appendString writes text. What a browser could take for a page is escaped.
+// appendString encodes a JSON string. It also escapes the characters that a browser could interpret
+// as HTML.
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for i := 0; i < len(s); {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// protocol is the version of Jolokia's protocol that is spoken.
+// protocol is the supported version of the Jolokia protocol.
 const protocol = "7.2"
 
 func (a *responder) version() any {
@@ -18,8 +18,9 @@ func (a *responder) version() any {
 	}
 }
 
-// list answers what MBeans there are: domain, keys, then attributes and operations. The path leads into
-// that, and maxDepth cuts it off, which keeps the answer small where there are many.
+// list handles a list request. The result is a tree of domains, MBean keys, and attributes and
+// operations. The request's path selects a subtree and maxDepth truncates it, which keeps the
+// response small if there are many MBeans.
 func (a *responder) list(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "list"); err != nil {
 		return nil, err
@@ -64,13 +65,14 @@ func (a *responder) list(r *request) (any, error) {
 	return intoList(domains, path)
 }
 
-// described tells what all beans of a domain are. That takes 10 KB for each, of which there may be 100,000.
+// describeAll streams the descriptions of all beans of a domain. A description takes about 10 KB,
+// and there may be 100,000 beans.
 func (a *responder) describeAll(all *name) streamedJSON {
 	return func(b []byte) []byte {
 		texts, between := map[*class][]byte{}, byte('{')
 		for bean := range a.matching(all) {
 			if a.ctx.Err() != nil {
-				break // nobody is there any more
+				break // the client has disconnected
 			}
 			text := texts[bean.class]
 			if text == nil {
@@ -87,7 +89,7 @@ func (a *responder) describeAll(all *name) streamedJSON {
 	}
 }
 
-// intoList follows the path of a list. The keys of an MBean may stand there in any order.
+// intoList follows the path of a list request. The path may give an MBean's keys in any order.
 func intoList(domains object, path []string) (any, error) {
 	var v any = domains
 	for i, p := range path {
@@ -97,14 +99,15 @@ func intoList(domains object, path []string) (any, error) {
 			next, found = o[0].value, true
 		}
 		if !found {
-			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("No entry %q of the path in the list of MBeans", p), http.StatusNotFound}
+			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("Path element %q not found in the list of MBeans", p), http.StatusNotFound}
 		}
 		v = next
 	}
 	return v, nil
 }
 
-// describe gives the attributes and operations of a class, for one that is asked for with the types of messages.
+// describe returns the attributes and operations of a class. If whole is set, it includes the open
+// types of returned messages.
 func (c *class) describe(whole bool) object {
 	attributes, operations := object{}, object{}
 	for _, attr := range c.attributes {
@@ -129,7 +132,7 @@ func (c *class) describe(whole bool) object {
 				continue
 			}
 			exists = true
-			if several, ok := operations[k].value.([]any); ok { // one that is overloaded is a list
+			if several, ok := operations[k].value.([]any); ok { // Jolokia describes an overloaded operation as a list
 				operations[k].value = append(several, one)
 			} else {
 				operations[k].value = []any{operations[k].value, one}

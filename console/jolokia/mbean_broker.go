@@ -21,7 +21,8 @@ var brokerSources = []source{
 	destinationsOf(message.Queue), destinationsOf(message.TempQueue), destinationsOf(message.TempTopic), destinationsOf(message.Topic),
 }
 
-// destinationsOf is the source of all destinations of a kind. There may be 100,000, so they share one bean.
+// destinationsOf returns the source for all destinations of a kind. There may be 100,000
+// destinations, so the source reuses one bean for all of them.
 func destinationsOf(kind message.Kind) source {
 	return source{keys: []property{{"type", "Broker"}, {"brokerName", ""}, {"destinationType", kinds[kind]}, {"destinationName", ""}}, beans: func(v *view, yield func(bean) bool) {
 		if v.b == nil {
@@ -39,7 +40,8 @@ func destinationsOf(kind message.Kind) source {
 	}}
 }
 
-// totals are the sums that the attributes of the broker show, made when the first of them is read.
+// totals returns the sums behind the broker's attributes. They are computed when the first such
+// attribute is read.
 func (v *view) totals() *lazyTotals { return &lazyTotals{v: v} }
 
 type lazyTotals struct {
@@ -47,10 +49,11 @@ type lazyTotals struct {
 	sums *model.Totals
 }
 
-// errSlave is what ActiveMQ says of a broker that waits for the lock.
+// errSlave is ActiveMQ's error for a broker that is waiting for the store lock.
 var errSlave = verbatimError("Broker is not yet started.")
 
-// sum makes an attribute of the sums, which a slave does not have.
+// totalAttr returns an attribute that is computed from the broker's totals. Reading it fails on a
+// slave.
 func totalAttr(name, kind, description string, value func(*model.Totals) any) attribute {
 	return attribute{name, kind, description, func(v *view, of any) (any, error) {
 		t := of.(*lazyTotals)
@@ -65,12 +68,12 @@ func totalAttr(name, kind, description string, value func(*model.Totals) any) at
 	}}
 }
 
-// known makes an attribute that every node has.
+// nodeAttr returns an attribute that is available on every node.
 func nodeAttr(name, kind, description string, value func(*view) any) attribute {
 	return attribute{name, kind, description, func(v *view, _ any) (any, error) { return value(v), nil }}
 }
 
-// listed makes an attribute with the names of other MBeans.
+// namesAttr returns an attribute that lists the names of the MBeans that match keys.
 func namesAttr(name, description string, keys ...string) attribute {
 	return attribute{name, kindNames, description, func(v *view, _ any) (any, error) {
 		p := v.self
@@ -113,34 +116,34 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	nodeAttr("StompSslURL", kindText, "The URL for STOMP with TLS.", func(v *view) any { return v.connector("stomp+ssl") }),
 	nodeAttr("JMSJobScheduler", kindName, "The scheduler.", func(v *view) any { return v.self.with("service", "JobScheduler", "name", "JMS") }),
 
-	totalAttr("CurrentConnectionsCount", kindInt, "Connections.", func(t *model.Totals) any { return t.Connections }),
-	totalAttr("TotalConnectionsCount", kindLong, "Connections since the broker began.", func(t *model.Totals) any { return t.Usage.Accepted }),
+	totalAttr("CurrentConnectionsCount", kindInt, "Number of open connections.", func(t *model.Totals) any { return t.Connections }),
+	totalAttr("TotalConnectionsCount", kindLong, "Connections accepted since this node became master.", func(t *model.Totals) any { return t.Usage.Accepted }),
 	totalAttr("TotalEnqueueCount", kindLong, "Messages that have been sent to the broker.", func(t *model.Totals) any { return t.Enqueued }),
-	totalAttr("TotalDequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(t *model.Totals) any { return t.DequeueCount }),
-	totalAttr("TotalConsumerCount", kindLong, "Consumers, durable subscribers that are away among them.", func(t *model.Totals) any { return t.Consumers + t.Away }),
-	totalAttr("TotalProducerCount", kindLong, "Producers.", func(t *model.Totals) any { return t.Producers }),
-	totalAttr("TotalMessageCount", kindLong, "Messages that are not acknowledged.", func(t *model.Totals) any { return t.Messages }),
-	totalAttr("TotalQueuesCount", kindInt, "Queues.", func(t *model.Totals) any { return t.Queues }),
-	totalAttr("TotalTopicsCount", kindInt, "Topics.", func(t *model.Totals) any { return t.Topics }),
+	totalAttr("TotalDequeueCount", kindLong, "Messages that were acknowledged or otherwise left a queue.", func(t *model.Totals) any { return t.DequeueCount }),
+	totalAttr("TotalConsumerCount", kindLong, "Number of consumers, including inactive durable subscribers.", func(t *model.Totals) any { return t.Consumers + t.Away }),
+	totalAttr("TotalProducerCount", kindLong, "Number of producers.", func(t *model.Totals) any { return t.Producers }),
+	totalAttr("TotalMessageCount", kindLong, "Pending messages, including those in flight.", func(t *model.Totals) any { return t.Messages }),
+	totalAttr("TotalQueuesCount", kindInt, "Number of queues.", func(t *model.Totals) any { return t.Queues }),
+	totalAttr("TotalTopicsCount", kindInt, "Number of topics.", func(t *model.Totals) any { return t.Topics }),
 	totalAttr("AverageMessageSize", kindLong, "Average size of a message.", func(t *model.Totals) any { return int64(t.Sizes.Mean()) }),
-	totalAttr("MaxMessageSize", kindLong, "Greatest size of a message.", func(t *model.Totals) any { return t.Sizes.Most }),
-	totalAttr("MinMessageSize", kindLong, "Least size of a message.", func(t *model.Totals) any { return t.Sizes.Least }),
-	totalAttr("MemoryPercentUsage", kindInt, "Percent of the memory limit that are used.", func(t *model.Totals) any { return model.Percent(t.Usage.Memory, t.Usage.MemoryLimit) }),
+	totalAttr("MaxMessageSize", kindLong, "Maximum message size.", func(t *model.Totals) any { return t.Sizes.Most }),
+	totalAttr("MinMessageSize", kindLong, "Minimum message size.", func(t *model.Totals) any { return t.Sizes.Least }),
+	totalAttr("MemoryPercentUsage", kindInt, "Percentage of the memory limit in use.", func(t *model.Totals) any { return model.Percent(t.Usage.Memory, t.Usage.MemoryLimit) }),
 	totalAttr("MemoryLimit", kindLong, "Memory limit, in bytes.", func(t *model.Totals) any { return t.Usage.MemoryLimit }),
-	totalAttr("StorePercentUsage", kindInt, "Percent of the store limit that are used.", func(t *model.Totals) any { return model.Percent(t.Usage.Store, t.Usage.StoreLimit) }),
+	totalAttr("StorePercentUsage", kindInt, "Percentage of the store limit in use.", func(t *model.Totals) any { return model.Percent(t.Usage.Store, t.Usage.StoreLimit) }),
 	totalAttr("StoreLimit", kindLong, "Disk limit for persistent messages, in bytes.", func(t *model.Totals) any { return t.Usage.StoreLimit }),
-	totalAttr("TempPercentUsage", kindInt, "Percent of the temp limit that are used.", func(t *model.Totals) any { return model.Percent(t.Usage.Temp, t.Usage.TempLimit) }),
+	totalAttr("TempPercentUsage", kindInt, "Percentage of the temp limit in use.", func(t *model.Totals) any { return model.Percent(t.Usage.Temp, t.Usage.TempLimit) }),
 	totalAttr("TempLimit", kindLong, "Disk limit for non-persistent messages, in bytes.", func(t *model.Totals) any { return t.Usage.TempLimit }),
-	totalAttr("JobSchedulerStorePercentUsage", kindInt, "Percent of the store limit that scheduled messages use.", func(t *model.Totals) any { return model.Percent(int64(t.Usage.JobBytes), t.Usage.StoreLimit) }),
-	totalAttr("JobSchedulerStoreLimit", kindLong, "Disk limit for scheduled messages, in bytes: that of all persistent ones.", func(t *model.Totals) any { return t.Usage.StoreLimit }),
+	totalAttr("JobSchedulerStorePercentUsage", kindInt, "Percentage of the store limit used by scheduled messages.", func(t *model.Totals) any { return model.Percent(int64(t.Usage.JobBytes), t.Usage.StoreLimit) }),
+	totalAttr("JobSchedulerStoreLimit", kindLong, "Disk limit for scheduled messages, in bytes. Equal to StoreLimit.", func(t *model.Totals) any { return t.Usage.StoreLimit }),
 
 	namesAttr("Queues", "Queues.", "destinationType", "Queue", "destinationName", "*"),
 	namesAttr("Topics", "Topics.", "destinationType", "Topic", "destinationName", "*"),
 	namesAttr("TemporaryQueues", "Temporary queues.", "destinationType", "TempQueue", "destinationName", "*"),
 	namesAttr("TemporaryTopics", "Temporary topics.", "destinationType", "TempTopic", "destinationName", "*"),
-	{"TopicSubscribers", kindNames, "Subscribers of topics that are not durable.", func(v *view, _ any) (any, error) { return v.subscribers(live), nil }},
-	{"DurableTopicSubscribers", kindNames, "Durable subscribers that are there.", func(v *view, _ any) (any, error) { return v.subscribers(active), nil }},
-	{"InactiveDurableTopicSubscribers", kindNames, "Durable subscribers that are away.", func(v *view, _ any) (any, error) { return v.subscribers(inactive), nil }},
+	{"TopicSubscribers", kindNames, "Non-durable topic subscribers.", func(v *view, _ any) (any, error) { return v.subscribers(live), nil }},
+	{"DurableTopicSubscribers", kindNames, "Active durable subscribers.", func(v *view, _ any) (any, error) { return v.subscribers(active), nil }},
+	{"InactiveDurableTopicSubscribers", kindNames, "Inactive durable subscribers.", func(v *view, _ any) (any, error) { return v.subscribers(inactive), nil }},
 	namesAttr("QueueSubscribers", "Consumers of queues.", consumersOf("Queue")...),
 	namesAttr("TemporaryQueueSubscribers", "Consumers of temporary queues.", consumersOf("TempQueue")...),
 	namesAttr("TemporaryTopicSubscribers", "Consumers of temporary topics.", consumersOf("TempTopic")...),
@@ -148,7 +151,7 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	namesAttr("TopicProducers", "Producers of topics.", producersOf("Topic")...),
 	namesAttr("TemporaryQueueProducers", "Producers of temporary queues.", producersOf("TempQueue")...),
 	namesAttr("TemporaryTopicProducers", "Producers of temporary topics.", producersOf("TempTopic")...),
-	namesAttr("DynamicDestinationProducers", "Producers whose messages say where they go.", "endpoint", "dynamicProducer", "clientId", "*", "producerId", "*"),
+	namesAttr("DynamicDestinationProducers", "Anonymous producers, which name a destination in each message.", "endpoint", "dynamicProducer", "clientId", "*", "producerId", "*"),
 }, operations: []operation{
 	{"gc", nil, kindVoid, "Runs the garbage collector.", func(v *view, _ any, _ []any) (any, error) {
 		err := v.s.May(model.Operator, "run the garbage collector")
@@ -183,12 +186,12 @@ var brokerClass = class{java: "org.apache.activemq.broker.jmx.BrokerView", attri
 	{"browseQueue", []argument{{"queueName", kindText}}, kindRows, "Browses a queue.", func(v *view, _ any, args []any) (any, error) {
 		return v.browse(message.Destination{Kind: message.Queue, Name: stringArg(args[0])}, "")
 	}},
-	{"getTransportConnectorByType", []argument{{"type", kindText}}, kindText, "The URL of a connector by its type.", func(v *view, _ any, args []any) (any, error) {
+	{"getTransportConnectorByType", []argument{{"type", kindText}}, kindText, "Returns the URL of the connector of a type.", func(v *view, _ any, args []any) (any, error) {
 		return v.connector(stringArg(args[0])), nil
 	}},
 }}
 
-// words gives an argument that is text; null is the empty one.
+// stringArg returns a string argument. Null becomes the empty string.
 func stringArg(v any) string {
 	s, _ := v.(string)
 	return s
@@ -200,12 +203,13 @@ func createOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	}
 }
 
-// deleted deletes a destination. One that is not there is no error: scripts for ActiveMQ clean up like that.
+// deleteOp returns the operation that deletes a destination. Deleting a missing destination
+// succeeds, because cleanup scripts for ActiveMQ rely on that.
 func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
 		d := message.Destination{Kind: kind, Name: stringArg(args[0])}
 		if v.b != nil {
-			if _, exists := v.b.Destination(d); !exists { // ActiveMQ has no names with blanks around them
+			if _, exists := v.b.Destination(d); !exists { // ActiveMQ trims spaces from destination names
 				d.Name = strings.TrimSpace(d.Name)
 			}
 		}
@@ -220,8 +224,10 @@ func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	}
 }
 
-// emptied has a destination that is in use as its consumers find it in ActiveMQ after it was deleted there: they have it made anew by
-// the next message. A durable subscription to a topic would lose what waits for it, so that such a topic stays as it is.
+// resetInUse emulates the deletion of a destination that has consumers. ActiveMQ deletes such a
+// destination and recreates it with the next message, so resetInUse purges a queue and resets the
+// statistics. It refuses a topic with durable subscriptions, which would lose their pending
+// messages.
 func (v *view) resetInUse(d message.Destination, inUse error) error {
 	if d.Kind == message.Queue {
 		if err := v.s.Purge(v.ctx, d.Name); err != nil {
@@ -230,13 +236,14 @@ func (v *view) resetInUse(d message.Destination, inUse error) error {
 	}
 	for _, o := range v.destinations() {
 		if o.Durable != nil && d.Kind == message.Topic && slices.Contains(strings.Split(o.Durable.Topic, ","), d.Name) {
-			return fmt.Errorf("%w: destroy %q of client %q first", inUse, o.Durable.Name, o.Durable.Client)
+			return fmt.Errorf("%w: first destroy the durable subscription %q of client %q", inUse, o.Durable.Name, o.Durable.Client)
 		}
 	}
 	return v.s.ResetStatistics(d)
 }
 
-// waits reports whether the same durable subscription is there, and waits for its client: ActiveMQ creates it again without an error.
+// hasInactiveDurable reports whether an identical durable subscription exists and is inactive.
+// ActiveMQ returns no error when such a subscription is created again.
 func (v *view) hasInactiveDurable(sub *store.Subscription) bool {
 	return slices.ContainsFunc(v.destinations(), func(d broker.DestinationStats) bool {
 		return d.Durable != nil && !d.Active && d.Durable.Client == sub.Client && d.Durable.Name == sub.Name && d.Durable.Topic == sub.Topic && d.Durable.Selector == sub.Selector
@@ -253,7 +260,7 @@ func (v *view) connector(scheme string) any {
 	return nil
 }
 
-// duration writes a time as ActiveMQ does.
+// duration formats a duration as ActiveMQ does.
 func duration(d time.Duration) string {
 	days, hours, minutes := int(d.Hours())/24, int(d.Hours())%24, int(d.Minutes())%60
 	count := func(n int, unit string) string {

@@ -54,7 +54,8 @@ func (v *view) connectorName(n string) name {
 	return v.self.with("connector", "clientConnectors", "connectorName", n)
 }
 
-// connectorOf returns the port that a client has most likely come by: the first that speaks its protocol.
+// connectorOf guesses the connector of a connection: the first connector that supports the
+// connection's protocol.
 func (v *view) connectorOf(c *broker.ConnStats) string {
 	protocol := c.Protocol
 	for _, known := range []struct{ begins, name string }{{"openwire", "tcp"}, {"stomp", "stomp"}, {"ws", "ws"}} {
@@ -71,16 +72,16 @@ func (v *view) connectorOf(c *broker.ConnStats) string {
 	return protocol
 }
 
-// clientID returns how a client is called: one without a name of its own is called as its connection.
+// clientID returns a connection's client id, or the connection id if the client has set none.
 func clientID(c *broker.ConnStats) string { return cmp.Or(c.ClientID, c.ID) }
 
 func remote(c *broker.ConnStats) string { return "tcp://" + c.Remote }
 
-// A subscriber is a subscription that is there, or a durable one whose client is away.
+// A subscriber is a connected consumer or an inactive durable subscription.
 type subscriber struct {
-	*broker.ConsumerStats                          // nil: it is away
-	conn                  *broker.ConnStats        // likewise
-	durable               *broker.DestinationStats // nil: it is not durable
+	*broker.ConsumerStats                          // nil if inactive
+	conn                  *broker.ConnStats        // nil if inactive
+	durable               *broker.DestinationStats // nil if not durable
 }
 
 func (s *subscriber) to() message.Destination {
@@ -97,7 +98,7 @@ func (s *subscriber) memory() int64 {
 	return s.durable.Memory
 }
 
-// subscriptions returns all of them.
+// subscriptions returns all subscribers. The result is cached in the view.
 func (v *view) subscriptions() []*subscriber {
 	l := &v.lists
 	if l.subscribersTo == nil {
@@ -129,7 +130,7 @@ func (v *view) findSubscriptions() []*subscriber {
 		c := &v.consumers()[i]
 		s := &subscriber{ConsumerStats: c, conn: v.connection(c.Conn)}
 		if s.conn == nil {
-			continue // it went between two looks
+			continue // the connection closed between the two listings
 		}
 		if c.Spec.DurableName != "" {
 			s.durable = durables[store.Subscription{Client: cmp.Or(c.Spec.Group, s.conn.ClientID), Name: c.Spec.DurableName}]
@@ -144,14 +145,15 @@ func (v *view) durableName(sub *store.Subscription) name {
 }
 
 func (v *view) subscriptionName(s *subscriber) name {
-	if s.durable != nil && (s.ConsumerStats == nil || s.Spec.Group == "") { // the consumers of a shared one have names of their own
+	if s.durable != nil && (s.ConsumerStats == nil || s.Spec.Group == "") { // each consumer of a shared subscription has its own name
 		return v.durableName(s.durable.Durable)
 	}
 	d := v.destinationName(s.Spec.Destination)
 	return d.with("endpoint", "Consumer", "clientId", clientID(s.conn), "consumerId", s.ID)
 }
 
-// Which subscribers of topics are meant.
+// live, active and inactive select non-durable, active durable and inactive durable topic
+// subscribers.
 func live(s *subscriber) bool     { return s.durable == nil && s.Spec.Destination.Kind == message.Topic }
 func active(s *subscriber) bool   { return s.durable != nil && s.ConsumerStats != nil }
 func inactive(s *subscriber) bool { return s.ConsumerStats == nil }
@@ -166,8 +168,8 @@ func (v *view) subscribers(which func(*subscriber) bool) []name {
 	return out
 }
 
-// subscriptionsOf returns the names of those that take from a destination, with wildcards, too. It does not
-// look at all of them, since all of 100,000 queues may be asked for theirs.
+// subscriptionsOf returns the MBean names of a destination's subscribers, including wildcard
+// subscribers. It uses an index, because one request may ask for the subscribers of 100,000 queues.
 func (v *view) subscriptionsOf(d *broker.DestinationStats) []name {
 	v.subscriptions()
 	out := []name{}
@@ -179,7 +181,8 @@ func (v *view) subscriptionsOf(d *broker.DestinationStats) []name {
 	return out
 }
 
-// there makes an attribute of a subscription: away is what it is while the client is away.
+// activeAttr returns an attribute of a subscription that has the value inactiveValue while the
+// subscription is inactive.
 func activeAttr(name, kind, description string, inactiveValue any, value func(*subscriber) any) attribute {
 	return attrOf(name, kind, description, func(s *subscriber) any {
 		if s.ConsumerStats == nil {
@@ -189,7 +192,7 @@ func activeAttr(name, kind, description string, inactiveValue any, value func(*s
 	})
 }
 
-// ordinals returns the numbers of session and consumer at the end of a consumer's id, as ActiveMQ makes them.
+// ordinals parses the session and consumer numbers at the end of an ActiveMQ consumer id.
 func ordinals(id string) (session, consumer int64) {
 	parts := strings.Split(id, ":")
 	if len(parts) < 2 {
@@ -216,61 +219,61 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 		}
 		return s.durable.Durable.Name
 	}),
-	attrOf("DestinationName", kindText, "What the subscription is to.", func(s *subscriber) any { return s.to().Name }),
-	attrOf("DestinationQueue", kindBool, "It is to a queue.", func(s *subscriber) any { return !s.to().Kind.IsTopic() }),
-	attrOf("DestinationTopic", kindBool, "It is to a topic.", func(s *subscriber) any { return s.to().Kind.IsTopic() }),
-	attrOf("DestinationTemporary", kindBool, "It is to a temporary destination.", func(s *subscriber) any { return s.to().Kind.IsTemp() }),
-	attrOf("Selector", kindText, "The selector.", func(s *subscriber) any {
+	attrOf("DestinationName", kindText, "Name of the destination.", func(s *subscriber) any { return s.to().Name }),
+	attrOf("DestinationQueue", kindBool, "Whether the destination is a queue.", func(s *subscriber) any { return !s.to().Kind.IsTopic() }),
+	attrOf("DestinationTopic", kindBool, "Whether the destination is a topic.", func(s *subscriber) any { return s.to().Kind.IsTopic() }),
+	attrOf("DestinationTemporary", kindBool, "Whether the destination is temporary.", func(s *subscriber) any { return s.to().Kind.IsTemp() }),
+	attrOf("Selector", kindText, "Message selector.", func(s *subscriber) any {
 		if s.durable != nil {
 			return orNull(s.durable.Durable.Selector)
 		}
 		return orNull(s.Spec.Selector)
 	}),
-	attrOf("Active", kindBool, "The client is there.", func(s *subscriber) any { return s.ConsumerStats != nil }),
-	attrOf("Network", kindBool, "It belongs to another broker.", func(*subscriber) any { return false }),
-	attrOf("Durable", kindBool, "It is durable.", func(s *subscriber) any { return s.durable != nil }),
-	attrOf("PendingQueueSize", kindInt, "Messages that wait for it.", func(s *subscriber) any {
+	attrOf("Active", kindBool, "Whether a consumer is connected.", func(s *subscriber) any { return s.ConsumerStats != nil }),
+	attrOf("Network", kindBool, "Whether the subscription belongs to a network bridge. Always false.", func(*subscriber) any { return false }),
+	attrOf("Durable", kindBool, "Whether the subscription is durable.", func(s *subscriber) any { return s.durable != nil }),
+	attrOf("PendingQueueSize", kindInt, "Messages pending delivery.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Pending - min(uint64(s.durable.InFlight), s.durable.Pending)
 		}
 		return s.Waiting
 	}),
-	activeAttr("DispatchedQueueSize", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
-	activeAttr("MessageCountAwaitingAcknowledge", kindInt, "Messages that it has and has not acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
-	activeAttr("DispatchedCounter", kindLong, "Messages that it has got.", 0, func(s *subscriber) any { return s.Dispatched }),
-	attrOf("EnqueueCounter", kindLong, "Messages that were meant for it.", func(s *subscriber) any {
+	activeAttr("DispatchedQueueSize", kindInt, "Messages delivered and not yet acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
+	activeAttr("MessageCountAwaitingAcknowledge", kindInt, "Messages delivered and not yet acknowledged.", 0, func(s *subscriber) any { return s.Outstanding }),
+	activeAttr("DispatchedCounter", kindLong, "Messages delivered.", 0, func(s *subscriber) any { return s.Dispatched }),
+	attrOf("EnqueueCounter", kindLong, "Messages that matched the subscription.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Enqueued
 		}
 		return s.Dispatched + s.Waiting
 	}),
-	attrOf("DequeueCounter", kindLong, "Messages that it has acknowledged.", func(s *subscriber) any {
+	attrOf("DequeueCounter", kindLong, "Messages acknowledged.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Dequeued
 		}
 		return s.Dequeued
 	}),
-	activeAttr("ConsumedCount", kindLong, "Messages that it has acknowledged.", 0, func(s *subscriber) any { return s.Dequeued }),
-	attrOf("CursorMemoryUsage", kindLong, "Memory that its messages take.", func(s *subscriber) any { return s.memory() }),
-	attrOf("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(s *subscriber) any { return 0 }),
-	attrOf("CursorFull", kindBool, "The memory for messages is used.", func(s *subscriber) any { return false }),
-	activeAttr("PrefetchSize", kindInt, "Messages that it may have.", 0, func(s *subscriber) any { return s.Prefetch }),
-	activeAttr("Retroactive", kindBool, "It wants earlier messages of its topic.", false, func(s *subscriber) any { return s.Spec.Retroactive }),
-	activeAttr("Exclusive", kindBool, "No other one gets messages while it is there.", false, func(s *subscriber) any { return s.Spec.Exclusive }),
-	attrOf("NoLocal", kindBool, "It gets nothing from its own connection.", func(s *subscriber) any {
+	activeAttr("ConsumedCount", kindLong, "Messages acknowledged by the connected consumer.", 0, func(s *subscriber) any { return s.Dequeued }),
+	attrOf("CursorMemoryUsage", kindLong, "Memory used by a durable subscription's messages, in bytes.", func(s *subscriber) any { return s.memory() }),
+	attrOf("CursorPercentUsage", kindInt, "Always 0.", func(s *subscriber) any { return 0 }),
+	attrOf("CursorFull", kindBool, "Always false.", func(s *subscriber) any { return false }),
+	activeAttr("PrefetchSize", kindInt, "Maximum number of unacknowledged messages.", 0, func(s *subscriber) any { return s.Prefetch }),
+	activeAttr("Retroactive", kindBool, "Whether the subscriber receives topic messages from before it subscribed.", false, func(s *subscriber) any { return s.Spec.Retroactive }),
+	activeAttr("Exclusive", kindBool, "Whether the consumer is exclusive.", false, func(s *subscriber) any { return s.Spec.Exclusive }),
+	attrOf("NoLocal", kindBool, "Whether messages from the subscriber's own connection are excluded.", func(s *subscriber) any {
 		if s.durable != nil {
 			return s.durable.Durable.NoLocal
 		}
 		return s.Spec.NoLocal
 	}),
-	activeAttr("DispatchAsync", kindBool, "Deliveries do not wait for each other.", true, func(*subscriber) any { return true }),
-	activeAttr("MaximumPendingMessageLimit", kindInt, "Messages that may wait for it.", 0, func(s *subscriber) any { return s.Spec.MaxWaiting }),
-	activeAttr("DiscardedCount", kindInt, "Messages of a topic that it was too slow for.", 0, func(s *subscriber) any { return s.Discarded }),
+	activeAttr("DispatchAsync", kindBool, "Whether dispatch is asynchronous. Always true.", true, func(*subscriber) any { return true }),
+	activeAttr("MaximumPendingMessageLimit", kindInt, "Maximum number of pending messages.", 0, func(s *subscriber) any { return s.Spec.MaxWaiting }),
+	activeAttr("DiscardedCount", kindInt, "Topic messages discarded because the subscriber was too slow.", 0, func(s *subscriber) any { return s.Discarded }),
 	activeAttr("Priority", "byte", "Priority of the consumer.", 0, func(s *subscriber) any { return s.Spec.Priority }),
-	activeAttr("SlowConsumer", kindBool, "It has all that it may have, and does not acknowledge.", false, func(s *subscriber) any {
+	activeAttr("SlowConsumer", kindBool, "Whether the consumer has reached its prefetch limit.", false, func(s *subscriber) any {
 		return s.Prefetch > 0 && s.Outstanding >= s.Prefetch
 	}),
-	attrOf("UserName", kindText, "The user who subscribes.", func(s *subscriber) any {
+	attrOf("UserName", kindText, "User name of the connection.", func(s *subscriber) any {
 		if s.conn == nil {
 			return nil
 		}
@@ -285,26 +288,26 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 		return own.with("connectionViewType", "clientId", "connectionName", clientID(s.conn)), nil
 	}},
 }, operations: []operation{
-	durableOp("destroy", kindVoid, "Deletes it.", func(v *view, d stats) (any, error) {
+	durableOp("destroy", kindVoid, "Deletes the durable subscription.", func(v *view, d stats) (any, error) {
 		return nil, v.s.Unsubscribe(v.ctx, d.Durable.Client, d.Durable.Name)
 	}),
-	durableOp("browse", kindRows, "The messages that wait for it.", func(v *view, d stats) (any, error) {
+	durableOp("browse", kindRows, "Returns the pending messages.", func(v *view, d stats) (any, error) {
 		rows, err := v.browseDurable(d)
 		return rows, err
 	}),
-	durableOp("browseAsTable", kindTable, "The messages that wait for it, by id.", func(v *view, d stats) (any, error) { return byID(v.browseDurable(d)) }),
-	durableOp("cursorSize", kindInt, "Messages that are not acknowledged.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
-	{"isMatchingQueue", []argument{{"queueName", kindText}}, kindBool, "It takes from a queue.", func(_ *view, of any, args []any) (any, error) {
+	durableOp("browseAsTable", kindTable, "Returns the pending messages, by id.", func(v *view, d stats) (any, error) { return byID(v.browseDurable(d)) }),
+	durableOp("cursorSize", kindInt, "Returns the number of pending messages, including those in flight.", func(_ *view, d stats) (any, error) { return d.Pending, nil }),
+	{"isMatchingQueue", []argument{{"queueName", kindText}}, kindBool, "Reports whether the subscription matches a queue.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
 		return to.Kind == message.Queue && broker.Match(to.Name, stringArg(args[0])), nil
 	}},
-	{"isMatchingTopic", []argument{{"topicName", kindText}}, kindBool, "It takes from a topic.", func(_ *view, of any, args []any) (any, error) {
+	{"isMatchingTopic", []argument{{"topicName", kindText}}, kindBool, "Reports whether the subscription matches a topic.", func(_ *view, of any, args []any) (any, error) {
 		to := of.(*subscriber).to()
 		return to.Kind == message.Topic && broker.Match(to.Name, stringArg(args[0])), nil
 	}},
 }}
 
-// durably makes an operation on a durable subscription.
+// durableOp returns an operation that works only on a durable subscription.
 func durableOp(name, result, description string, do func(*view, stats) (any, error)) operation {
 	return operation{name, nil, result, description, func(v *view, of any, _ []any) (any, error) {
 		d := of.(*subscriber).durable
@@ -315,20 +318,21 @@ func durableOp(name, result, description string, do func(*view, stats) (any, err
 	}}
 }
 
-// waitingFor returns the first messages of a durable subscription.
+// browseDurable returns the first pending messages of a durable subscription.
 func (v *view) browseDurable(d stats) ([]any, error) {
 	return v.pages(broker.Question{Most: maxBrowseRows}, func(q broker.Question) (broker.Page, error) {
 		return v.b.BrowseDurable(v.ctx, d.Durable.Client, d.Durable.Name, q)
 	})
 }
 
-// A sender is a producer with its connection.
+// A producer combines a producer's statistics with those of its connection.
 type producer struct {
 	*broker.ProducerStats
 	conn *broker.ConnStats
 }
 
-// eachProducer goes through those whose messages say where they go, or through the others.
+// eachProducer yields the anonymous producers if dynamic is set, and otherwise the producers with a
+// fixed destination.
 func (v *view) eachProducer(dynamic bool, yield func(bean) bool) {
 	for i := range v.producers() {
 		p := &v.producers()[i]
@@ -352,13 +356,13 @@ var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", a
 	attrOf("ConnectionId", kindText, "ID of the connection.", func(s *producer) any { return s.Conn }),
 	attrOf("SessionId", kindLong, "ID of the session.", func(s *producer) any { n, _ := ordinals(s.ID); return n }),
 	attrOf("ProducerId", kindText, "ID of the producer.", func(s *producer) any { return s.ID }),
-	attrOf("DestinationName", kindText, "Where its messages go.", func(s *producer) any { return orNull(s.Destination.Name) }),
-	attrOf("DestinationQueue", kindBool, "They go to a queue.", func(s *producer) any { return !s.Destination.IsZero() && !s.Destination.Kind.IsTopic() }),
-	attrOf("DestinationTopic", kindBool, "They go to a topic.", func(s *producer) any { return s.Destination.Kind.IsTopic() }),
-	attrOf("DestinationTemporary", kindBool, "They go to a temporary destination.", func(s *producer) any { return s.Destination.Kind.IsTemp() }),
-	attrOf("ProducerWindowSize", kindInt, "Not limited.", func(*producer) any { return 0 }),
-	attrOf("DispatchAsync", kindBool, "Always.", func(*producer) any { return true }),
-	{"ProducerBlocked", kindBool, "It waits for room.", func(v *view, of any) (any, error) {
+	attrOf("DestinationName", kindText, "Name of the destination.", func(s *producer) any { return orNull(s.Destination.Name) }),
+	attrOf("DestinationQueue", kindBool, "Whether the destination is a queue.", func(s *producer) any { return !s.Destination.IsZero() && !s.Destination.Kind.IsTopic() }),
+	attrOf("DestinationTopic", kindBool, "Whether the destination is a topic.", func(s *producer) any { return s.Destination.Kind.IsTopic() }),
+	attrOf("DestinationTemporary", kindBool, "Whether the destination is temporary.", func(s *producer) any { return s.Destination.Kind.IsTemp() }),
+	attrOf("ProducerWindowSize", kindInt, "Always 0 (unlimited).", func(*producer) any { return 0 }),
+	attrOf("DispatchAsync", kindBool, "Always true.", func(*producer) any { return true }),
+	{"ProducerBlocked", kindBool, "Whether the producer is blocked by flow control.", func(v *view, of any) (any, error) {
 		s := of.(*producer)
 		return slices.ContainsFunc(v.b.Blocked(), func(b broker.BlockedStats) bool {
 			return b.Conn == s.Conn && (s.Destination.IsZero() || b.Destination == s.Destination)
@@ -366,32 +370,32 @@ var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", a
 	}},
 	attrOf("TotalTimeBlocked", kindLong, "Not measured.", func(*producer) any { return 0 }),
 	attrOf("PercentageBlocked", kindInt, "Not measured.", func(*producer) any { return 0 }),
-	attrOf("SentCount", kindLong, "Messages that it has sent; null if others of its connection send, too.", func(s *producer) any {
+	attrOf("SentCount", kindLong, "Messages sent; null if other producers on the connection also send.", func(s *producer) any {
 		if !s.Counted {
 			return nil
 		}
 		return s.Sent
 	}),
-	attrOf("UserName", kindText, "The user who sends.", func(s *producer) any { return orNull(s.conn.User) }),
+	attrOf("UserName", kindText, "User name of the connection.", func(s *producer) any { return orNull(s.conn.User) }),
 }}
 
 var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView", attributes: []attribute{
 	attrOf("ClientId", kindText, "Client id.", func(c *broker.ConnStats) any { return clientID(c) }),
 	attrOf("RemoteAddress", kindText, "Address of the client.", func(c *broker.ConnStats) any { return remote(c) }),
-	attrOf("UserName", kindText, "The user.", func(c *broker.ConnStats) any { return orNull(c.User) }),
-	attrOf("Connected", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
-	attrOf("Active", kindBool, "It is there.", func(*broker.ConnStats) any { return true }),
-	attrOf("Slow", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
-	attrOf("Blocked", kindBool, "Its client does not read.", func(c *broker.ConnStats) any { return c.Unread }),
-	attrOf("DispatchQueueSize", kindInt, "Messages that wait to be written.", func(*broker.ConnStats) any { return 0 }),
+	attrOf("UserName", kindText, "User name of the connection.", func(c *broker.ConnStats) any { return orNull(c.User) }),
+	attrOf("Connected", kindBool, "Whether the connection is open. Always true.", func(*broker.ConnStats) any { return true }),
+	attrOf("Active", kindBool, "Whether the connection is active. Always true.", func(*broker.ConnStats) any { return true }),
+	attrOf("Slow", kindBool, "Whether the client has stopped reading from the connection.", func(c *broker.ConnStats) any { return c.Unread }),
+	attrOf("Blocked", kindBool, "Whether the client has stopped reading from the connection.", func(c *broker.ConnStats) any { return c.Unread }),
+	attrOf("DispatchQueueSize", kindInt, "Always 0.", func(*broker.ConnStats) any { return 0 }),
 	attrOf("ActiveTransactionCount", kindInt, "Open transactions.", func(c *broker.ConnStats) any { return c.Transactions }),
 	attrOf("OldestActiveTransactionDuration", "java.lang.Long", "Not measured.", func(*broker.ConnStats) any { return nil }),
-	attrOf("ConnectedTimestamp", kindLong, "When the client came.", func(c *broker.ConnStats) any { return c.Since.UnixMilli() }),
-	attrOf("WireFormatInfo", kindText, "The protocol.", func(c *broker.ConnStats) any { return c.Protocol }),
-	{"Consumers", kindNames, "The MBeans of its consumers.", func(v *view, of any) (any, error) {
+	attrOf("ConnectedTimestamp", kindLong, "Time of connection, in milliseconds since 1970.", func(c *broker.ConnStats) any { return c.Since.UnixMilli() }),
+	attrOf("WireFormatInfo", kindText, "Protocol of the connection.", func(c *broker.ConnStats) any { return c.Protocol }),
+	{"Consumers", kindNames, "MBeans of the connection's consumers.", func(v *view, of any) (any, error) {
 		return v.subscribers(func(s *subscriber) bool { return s.conn != nil && s.conn.ID == of.(*broker.ConnStats).ID }), nil
 	}},
-	{"Producers", kindNames, "The MBeans of its producers.", func(v *view, of any) (any, error) {
+	{"Producers", kindNames, "MBeans of the connection's producers.", func(v *view, of any) (any, error) {
 		out := []name{}
 		for _, dynamic := range []bool{false, true} {
 			v.eachProducer(dynamic, func(b bean) bool {
@@ -404,7 +408,7 @@ var connectionClass = class{java: "org.apache.activemq.broker.jmx.ConnectionView
 		return out, nil
 	}},
 }, operations: []operation{
-	{"stop", nil, kindVoid, "Ends the connection.", func(v *view, of any, _ []any) (any, error) {
+	{"stop", nil, kindVoid, "Closes the connection.", func(v *view, of any, _ []any) (any, error) {
 		return nil, v.s.Disconnect(of.(*broker.ConnStats).ID)
 	}},
 }}

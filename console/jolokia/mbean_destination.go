@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// stats is what the attributes of a destination are read from.
+// stats is the subject of a destination's MBean.
 type stats = *broker.DestinationStats
 
-// lazyStats are those of a destination in a list, of which often only the name is wanted.
+// lazyStats loads the statistics of a destination on first use. Many listings need only the name.
 type lazyStats struct {
 	found  broker.Found
 	loaded bool
@@ -40,7 +40,7 @@ func classOf(k message.Kind) *class {
 
 var queueClass, topicClass class
 
-func init() { // they refer to the views of others
+func init() { // an init function avoids an initialization cycle
 	queueClass = class{java: "org.apache.activemq.broker.jmx.QueueView", attributes: slices.Concat(destinationAttributes, queueAttributes), operations: slices.Concat(destinationOperations, queueOperations)}
 	topicClass = class{java: "org.apache.activemq.broker.jmx.TopicView", attributes: destinationAttributes, operations: destinationOperations}
 }
@@ -48,43 +48,43 @@ func init() { // they refer to the views of others
 var destinationAttributes = []attribute{
 	attrOf("Name", kindText, "Name of this destination.", func(d stats) any { return d.Destination.Name }),
 	attrOf("EnqueueCount", kindLong, "Messages that have been sent to the destination.", func(d stats) any { return d.Enqueued }),
-	attrOf("DequeueCount", kindLong, "Messages that have been acknowledged, or have left a queue in another way.", func(d stats) any { return d.DequeueCount() }),
-	attrOf("ForwardCount", kindLong, "Messages that went to another broker.", func(stats) any { return 0 }),
+	attrOf("DequeueCount", kindLong, "Messages that were acknowledged or otherwise left a queue.", func(d stats) any { return d.DequeueCount() }),
+	attrOf("ForwardCount", kindLong, "Messages forwarded to another broker. Always 0.", func(stats) any { return 0 }),
 	attrOf("DispatchCount", kindLong, "Messages that have been delivered.", func(d stats) any { return d.Dispatched }),
-	attrOf("InFlightCount", kindLong, "Messages that consumers have and have not acknowledged.", func(d stats) any { return d.InFlight }),
+	attrOf("InFlightCount", kindLong, "Messages delivered and not yet acknowledged.", func(d stats) any { return d.InFlight }),
 	attrOf("ExpiredCount", kindLong, "Messages that have expired.", func(d stats) any { return d.Expired }),
-	attrOf("ConsumerCount", kindLong, "Consumers, durable subscribers that are away among them.", func(d stats) any { return d.Consumers + d.Durables }),
-	attrOf("ProducerCount", kindLong, "Producers.", func(d stats) any { return d.Producers }),
-	attrOf("QueueSize", kindLong, "Messages that are not acknowledged.", func(d stats) any { return d.Pending }),
-	attrOf("StoreMessageSize", kindLong, "Bytes of the persistent messages.", func(d stats) any { return d.Bytes }),
-	attrOf("MemoryPercentUsage", kindInt, "Percent of the memory limit that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.PendingBytes)) }),
-	attrOf("MemoryUsageByteCount", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
-	attrOf("MemoryLimit", kindLong, "Memory for non-persistent messages, in bytes.", func(d stats) any { return d.Policy.PendingBytes }),
+	attrOf("ConsumerCount", kindLong, "Number of consumers, including inactive durable subscribers.", func(d stats) any { return d.Consumers + d.Durables }),
+	attrOf("ProducerCount", kindLong, "Number of producers.", func(d stats) any { return d.Producers }),
+	attrOf("QueueSize", kindLong, "Pending messages, including those in flight.", func(d stats) any { return d.Pending }),
+	attrOf("StoreMessageSize", kindLong, "Size of the persistent messages, in bytes.", func(d stats) any { return d.Bytes }),
+	attrOf("MemoryPercentUsage", kindInt, "Percentage of the memory limit in use.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.PendingBytes)) }),
+	attrOf("MemoryUsageByteCount", kindLong, "Memory used by messages, in bytes.", func(d stats) any { return d.Memory }),
+	attrOf("MemoryLimit", kindLong, "Memory limit for non-persistent messages, in bytes.", func(d stats) any { return d.Policy.PendingBytes }),
 	attrOf("MemoryUsagePortion", "float", "Portion of the broker's memory limit.", func(stats) any { return 1.0 }),
-	attrOf("TempUsagePercentUsage", kindInt, "Percent of the temp limit that are used.", func(stats) any { return 0 }),
-	attrOf("TempUsageLimit", kindLong, "Disk limit of its own for non-persistent messages: none.", func(stats) any { return 0 }),
+	attrOf("TempUsagePercentUsage", kindInt, "Always 0: a destination has no temp limit of its own.", func(stats) any { return 0 }),
+	attrOf("TempUsageLimit", kindLong, "Always 0: a destination has no temp limit of its own.", func(stats) any { return 0 }),
 	attrOf("AverageEnqueueTime", kindDouble, "Average time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Mean() }),
 	attrOf("MaxEnqueueTime", kindLong, "Longest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Most }),
 	attrOf("MinEnqueueTime", kindLong, "Shortest time from sending to delivery, in milliseconds.", func(d stats) any { return d.Waits.Least }),
 	attrOf("AverageMessageSize", kindLong, "Average size of a message.", func(d stats) any { return int64(d.Sizes.Mean()) }),
-	attrOf("MaxMessageSize", kindLong, "Greatest size of a message.", func(d stats) any { return d.Sizes.Most }),
-	attrOf("MinMessageSize", kindLong, "Least size of a message.", func(d stats) any { return d.Sizes.Least }),
-	attrOf("ProducerFlowControl", kindBool, "Senders are held up when the destination is full.", func(d stats) any { return d.Policy.ProducerFlowControl }),
-	attrOf("AlwaysRetroactive", kindBool, "All subscribers are retroactive.", func(d stats) any { return d.Policy.AlwaysRetroactive }),
-	attrOf("PrioritizedMessages", kindBool, "Priorities of messages hold.", func(d stats) any { return d.Policy.Prioritized }),
-	attrOf("BlockedProducerWarningInterval", kindLong, "Time between two warnings of blocked producers.", func(stats) any { return 30000 }),
-	{"BlockedSends", kindLong, "Senders that wait for room.", func(v *view, of any) (any, error) { return v.blocked(of.(stats)), nil }},
+	attrOf("MaxMessageSize", kindLong, "Maximum message size.", func(d stats) any { return d.Sizes.Most }),
+	attrOf("MinMessageSize", kindLong, "Minimum message size.", func(d stats) any { return d.Sizes.Least }),
+	attrOf("ProducerFlowControl", kindBool, "Whether producers are blocked when the destination is full.", func(d stats) any { return d.Policy.ProducerFlowControl }),
+	attrOf("AlwaysRetroactive", kindBool, "Whether all subscribers are retroactive.", func(d stats) any { return d.Policy.AlwaysRetroactive }),
+	attrOf("PrioritizedMessages", kindBool, "Whether messages are delivered in priority order.", func(d stats) any { return d.Policy.Prioritized }),
+	attrOf("BlockedProducerWarningInterval", kindLong, "Interval between warnings about blocked producers, in milliseconds.", func(stats) any { return 30000 }),
+	{"BlockedSends", kindLong, "Producers currently blocked by flow control.", func(v *view, of any) (any, error) { return v.blocked(of.(stats)), nil }},
 	attrOf("AverageBlockedTime", kindDouble, "Not measured.", func(stats) any { return 0.0 }),
 	attrOf("TotalBlockedTime", kindLong, "Not measured.", func(stats) any { return 0 }),
-	attrOf("MaxAuditDepth", kindInt, "Messages of a producer among which duplicates are found.", func(stats) any { return broker.ProducerWindow }),
-	attrOf("MaxProducersToAudit", kindInt, "Producers whose duplicates are found.", func(stats) any { return 100_000 }),
-	attrOf("EnableAudit", kindBool, "Duplicates are found.", func(stats) any { return true }),
-	attrOf("MaxPageSize", kindInt, "Messages that are in memory at a time.", func(d stats) any { return d.Policy.WindowMessages }),
-	attrOf("UseCache", kindBool, "Messages may be in memory.", func(stats) any { return true }),
+	attrOf("MaxAuditDepth", kindInt, "Number of recent messages per producer that are checked for duplicates.", func(stats) any { return broker.ProducerWindow }),
+	attrOf("MaxProducersToAudit", kindInt, "Maximum number of producers tracked for duplicate detection.", func(stats) any { return 100_000 }),
+	attrOf("EnableAudit", kindBool, "Whether duplicate detection is enabled. Always true.", func(stats) any { return true }),
+	attrOf("MaxPageSize", kindInt, "Maximum number of messages paged into memory.", func(d stats) any { return d.Policy.WindowMessages }),
+	attrOf("UseCache", kindBool, "Whether messages are cached in memory. Always true.", func(stats) any { return true }),
 	attrOf("Options", kindText, "Options of the destination.", func(stats) any { return "" }),
-	attrOf("DLQ", kindBool, "Dead letters come here.", func(d stats) any { return d.DeadLetters }),
-	{"Subscriptions", kindNames, "The MBeans of those who subscribe.", func(v *view, of any) (any, error) { return v.subscriptionsOf(of.(stats)), nil }},
-	attrOf("SlowConsumerStrategy", kindName, "The MBean of the strategy for slow consumers: there is none.", func(stats) any { return nil }),
+	attrOf("DLQ", kindBool, "Whether the destination is a dead letter queue.", func(d stats) any { return d.DeadLetters }),
+	{"Subscriptions", kindNames, "MBeans of the destination's subscriptions.", func(v *view, of any) (any, error) { return v.subscriptionsOf(of.(stats)), nil }},
+	attrOf("SlowConsumerStrategy", kindName, "MBean of the slow consumer strategy. Always null.", func(stats) any { return nil }),
 }
 
 func (v *view) blocked(d stats) int {
@@ -98,13 +98,13 @@ func (v *view) blocked(d stats) int {
 }
 
 var queueAttributes = []attribute{
-	attrOf("Paused", kindBool, "Nothing is delivered.", func(d stats) any { return d.Paused }),
-	attrOf("CursorMemoryUsage", kindLong, "Memory, in bytes.", func(d stats) any { return d.Memory }),
-	attrOf("CursorPercentUsage", kindInt, "Percent of the memory for messages that are used.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.WindowBytes)) }),
-	attrOf("CursorFull", kindBool, "The memory for messages is used: more of them are on disk.", func(d stats) any { return d.Memory >= int64(d.Policy.WindowBytes) }),
-	attrOf("CacheEnabled", kindBool, "Messages are in memory.", func(stats) any { return true }),
-	attrOf("MessageGroupType", kindText, "How groups are kept.", func(stats) any { return "cached" }),
-	{"MessageGroups", kindMap, "The consumers of message groups, by group.", func(v *view, of any) (any, error) {
+	attrOf("Paused", kindBool, "Whether deliveries are paused.", func(d stats) any { return d.Paused }),
+	attrOf("CursorMemoryUsage", kindLong, "Memory used by messages, in bytes.", func(d stats) any { return d.Memory }),
+	attrOf("CursorPercentUsage", kindInt, "Percentage of the cursor's memory limit in use.", func(d stats) any { return model.Percent(d.Memory, int64(d.Policy.WindowBytes)) }),
+	attrOf("CursorFull", kindBool, "Whether the cursor's memory is full, so that further messages stay on disk.", func(d stats) any { return d.Memory >= int64(d.Policy.WindowBytes) }),
+	attrOf("CacheEnabled", kindBool, "Whether messages are cached in memory. Always true.", func(stats) any { return true }),
+	attrOf("MessageGroupType", kindText, "Type of the message group map.", func(stats) any { return "cached" }),
+	{"MessageGroups", kindMap, "The consumer of each message group.", func(v *view, of any) (any, error) {
 		o := object{}
 		if of.(stats).Destination.Kind != message.Queue {
 			return o, nil
@@ -119,36 +119,36 @@ var queueAttributes = []attribute{
 	}},
 }
 
-// doing makes an operation on a destination.
+// destinationOp returns an operation on a destination.
 func destinationOp(name, result, description string, do func(v *view, d message.Destination, args []any) (any, error), args ...argument) operation {
 	return operation{name, args, result, description, func(v *view, of any, given []any) (any, error) { return do(v, of.(stats).Destination, given) }}
 }
 
 var destinationOperations = []operation{
 	destinationOp("resetStatistics", kindVoid, "Resets statistics.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.ResetStatistics(d) }),
-	destinationOp("browse", kindRows, "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	destinationOp("browse", kindRows, "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
-	destinationOp("browseAsTable", kindTable, "The messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("browse", kindRows, "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
+	destinationOp("browse", kindRows, "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("browseAsTable", kindTable, "Returns the pending messages, by id.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return byID(v.rows(d, broker.Question{Most: maxBrowseRows}))
 	}),
-	destinationOp("browseAsTable", kindTable, "The messages that a selector selects, by id.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("browseAsTable", kindTable, "Returns the messages that match a selector, by id.", func(v *view, d message.Destination, args []any) (any, error) {
 		return byID(v.rows(d, broker.Question{Most: maxBrowseRows, Selector: stringArg(args[0])}))
 	}, argument{"selector", kindText}),
-	destinationOp("browseMessages", "java.util.List", "The messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
-	destinationOp("browseMessages", "java.util.List", "The messages that a selector selects.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
-	destinationOp("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("browseMessages", "java.util.List", "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
+	destinationOp("browseMessages", "java.util.List", "Returns the messages that match a selector.", func(v *view, d message.Destination, args []any) (any, error) { return v.browse(d, stringArg(args[0])) }, argument{"selector", kindText}),
+	destinationOp("sendTextMessage", kindText, "Sends a text message.", func(v *view, d message.Destination, args []any) (any, error) {
 		return v.send(d, nil, stringArg(args[0]))
 	}, argument{"body", kindText}),
-	destinationOp("sendTextMessage", kindText, "Sends a text.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("sendTextMessage", kindText, "Sends a text message with headers.", func(v *view, d message.Destination, args []any) (any, error) {
 		return v.send(d, args[0], stringArg(args[1]))
 	}, argument{"headers", kindMap}, argument{"body", kindText}),
-	destinationOp("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("sendTextMessage", kindText, "Sends a text message as the console user. The user and password arguments are ignored.", func(v *view, d message.Destination, args []any) (any, error) {
 		return v.send(d, nil, stringArg(args[0]))
 	}, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
-	destinationOp("sendTextMessage", kindText, "Sends a text, in the name of who has logged in here.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("sendTextMessage", kindText, "Sends a text message with headers as the console user. The user and password arguments are ignored.", func(v *view, d message.Destination, args []any) (any, error) {
 		return v.send(d, args[0], stringArg(args[1]))
 	}, argument{"headers", kindMap}, argument{"body", kindText}, argument{"user", kindText}, argument{"password", kindText}),
-	destinationOp("sendTextMessageWithProperties", kindText, "Sends a text: body=TEXT,NAME=VALUE.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("sendTextMessageWithProperties", kindText, "Sends a text message given as body=TEXT,NAME=VALUE.", func(v *view, d message.Destination, args []any) (any, error) {
 		var headers object
 		body := ""
 		for part := range strings.SplitSeq(stringArg(args[0]), ",") {
@@ -171,7 +171,9 @@ var (
 	limitArg   = argument{"maximumMessages", kindInt}
 )
 
-// handling makes an operation on the messages of a queue that answers how many there were, or with one only, whether there was one.
+// bulkOp returns an operation on selected messages of a queue. The operation returns the number of
+// processed messages. If one is set, it addresses a single message and returns whether that message
+// was processed.
 func bulkOp(name, description string, one bool, do func(v *view, queue string, sel broker.Selection, to string) (broker.Change, error), args ...argument) operation {
 	result := kindInt
 	if one {
@@ -179,7 +181,7 @@ func bulkOp(name, description string, one bool, do func(v *view, queue string, s
 	}
 	return destinationOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
 		if d.Kind != message.Queue {
-			return nil, errors.New("messages of temporary queues belong to their connections")
+			return nil, errors.New("this operation is not supported on temporary queues")
 		}
 		sel, to := broker.Selection{}, ""
 		for i, a := range args {
@@ -196,7 +198,7 @@ func bulkOp(name, description string, one bool, do func(v *view, queue string, s
 			}
 		}
 		if one && sel.ID == "" {
-			return nil, &javaError{"java.lang.IllegalArgumentException", "no message id is given", http.StatusBadRequest}
+			return nil, &javaError{"java.lang.IllegalArgumentException", "the message id is missing", http.StatusBadRequest}
 		}
 		c, err := do(v, d.Name, sel, to)
 		if one {
@@ -218,7 +220,8 @@ func copyMessages(v *view, queue string, sel broker.Selection, to string) (broke
 	return transferMessages(v, queue, sel, to, v.s.Copy)
 }
 
-// elsewhere does something with messages that have somewhere to go. From a queue to itself none go, as in ActiveMQ.
+// transferMessages moves or copies messages to another destination. As in ActiveMQ, it does nothing
+// if the target is the source queue.
 func transferMessages(v *view, queue string, sel broker.Selection, to string, do func(context.Context, string, broker.Selection, message.Destination) (broker.Change, error)) (broker.Change, error) {
 	d, err := message.ParseDestination(to)
 	switch d.Name = strings.TrimSpace(d.Name); {
@@ -235,57 +238,57 @@ func retryMessages(v *view, queue string, sel broker.Selection, _ string) (broke
 }
 
 var queueOperations = []operation{
-	destinationOp("getMessage", kindRow, "A message.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("getMessage", kindRow, "Returns the message with an id.", func(v *view, d message.Destination, args []any) (any, error) {
 		rows, err := v.rows(d, broker.Question{Most: 1, Patient: true, ID: stringArg(args[0])})
 		if err != nil || len(rows) == 0 {
 			return nil, err
 		}
 		return rows[0], nil
 	}, messageArg),
-	bulkOp("removeMessage", "Removes a message. One that a consumer has stays, and the answer is false.", true, removeMessages, messageArg),
-	bulkOp("removeMatchingMessages", "Removes the messages that a selector selects.", false, removeMessages, selectArg),
-	bulkOp("removeMatchingMessages", "Removes the first messages that a selector selects.", false, removeMessages, selectArg, limitArg),
+	bulkOp("removeMessage", "Removes a message. Returns false if a consumer holds the message.", true, removeMessages, messageArg),
+	bulkOp("removeMatchingMessages", "Removes the messages that match a selector.", false, removeMessages, selectArg),
+	bulkOp("removeMatchingMessages", "Removes up to maximumMessages messages that match a selector.", false, removeMessages, selectArg, limitArg),
 	bulkOp("moveMessageTo", "Moves a message to another destination.", true, moveMessages, messageArg, toArg),
-	bulkOp("moveMatchingMessagesTo", "Moves the messages that a selector selects.", false, moveMessages, selectArg, toArg),
-	bulkOp("moveMatchingMessagesTo", "Moves the first messages that a selector selects.", false, moveMessages, selectArg, toArg, limitArg),
+	bulkOp("moveMatchingMessagesTo", "Moves the messages that match a selector.", false, moveMessages, selectArg, toArg),
+	bulkOp("moveMatchingMessagesTo", "Moves up to maximumMessages messages that match a selector.", false, moveMessages, selectArg, toArg, limitArg),
 	bulkOp("copyMessageTo", "Copies a message to another destination.", true, copyMessages, messageArg, toArg),
-	bulkOp("copyMatchingMessagesTo", "Copies the messages that a selector selects.", false, copyMessages, selectArg, toArg),
-	bulkOp("copyMatchingMessagesTo", "Copies the first messages that a selector selects.", false, copyMessages, selectArg, toArg, limitArg),
-	bulkOp("retryMessage", "Sends a dead letter back to where it died.", true, retryMessages, messageArg),
-	bulkOp("retryMessages", "Sends all dead letters back to where they died.", false, retryMessages),
+	bulkOp("copyMatchingMessagesTo", "Copies the messages that match a selector.", false, copyMessages, selectArg, toArg),
+	bulkOp("copyMatchingMessagesTo", "Copies up to maximumMessages messages that match a selector.", false, copyMessages, selectArg, toArg, limitArg),
+	bulkOp("retryMessage", "Moves a dead-lettered message back to its original destination.", true, retryMessages, messageArg),
+	bulkOp("retryMessages", "Moves all dead-lettered messages back to their original destinations.", false, retryMessages),
 	destinationOp("purge", kindVoid, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
-	destinationOp("pause", kindVoid, "Stops the deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("pause", kindVoid, "Pauses deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, true)
 	}),
-	destinationOp("resume", kindVoid, "Lets the deliveries go on.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("resume", kindVoid, "Resumes deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, false)
 	}),
-	destinationOp("removeMessageGroup", kindVoid, "Takes a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
+	destinationOp("removeMessageGroup", kindVoid, "Releases a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
 		if stringArg(args[0]) == "" {
 			return nil, nil
 		}
 		_, err := v.s.DropGroup(v.ctx, d.Name, stringArg(args[0]))
 		return nil, err
 	}, argument{"groupName", kindText}),
-	destinationOp("removeAllMessageGroups", kindVoid, "Takes all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("removeAllMessageGroups", kindVoid, "Releases all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
 		_, err := v.s.DropGroup(v.ctx, d.Name, "")
 		return nil, err
 	}),
-	destinationOp("cursorSize", kindInt, "Messages that are not acknowledged.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("cursorSize", kindInt, "Returns the number of pending messages, including those in flight.", func(v *view, d message.Destination, _ []any) (any, error) {
 		s, _ := v.b.Destination(d)
 		return s.Pending, nil
 	}),
-	destinationOp("doesCursorHaveSpace", kindBool, "There is memory for more messages.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("doesCursorHaveSpace", kindBool, "Reports whether the cursor has memory for more messages.", func(v *view, d message.Destination, _ []any) (any, error) {
 		s, exists := v.b.Destination(d)
 		return exists && s.Memory < int64(s.Policy.WindowBytes), nil
 	}),
-	destinationOp("doesCursorHaveMessagesBuffered", kindBool, "There are messages in memory.", func(v *view, d message.Destination, _ []any) (any, error) {
+	destinationOp("doesCursorHaveMessagesBuffered", kindBool, "Reports whether any messages are in memory.", func(v *view, d message.Destination, _ []any) (any, error) {
 		s, _ := v.b.Destination(d)
 		return s.Memory > 0, nil
 	}),
 }
 
-// send sends a text with headers, which may be nil, and returns its id.
+// send sends a text message and returns its id. headers may be nil.
 func (v *view) send(d message.Destination, headers any, body string) (any, error) {
 	m := &message.Message{Destination: d, Format: message.Text, Body: []byte(body), Persistent: true, Priority: 4, Timestamp: v.s.Now().UnixMilli()}
 	o, _ := headers.(object)
@@ -297,13 +300,13 @@ func (v *view) send(d message.Destination, headers any, body string) (any, error
 	return v.s.Send(v.ctx, m)
 }
 
-// queried makes the operation that consoles page through destinations with.
+// queryOp returns the operation with which web consoles filter, sort and page through destinations.
 func queryOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
 		var q struct{ Name, Filter, SortColumn, SortOrder string }
 		if text := stringArg(args[0]); text != "" {
 			if err := json.Unmarshal([]byte(text), &q); err != nil {
-				return nil, fmt.Errorf("%w: the filter: %w", model.ErrBad, err)
+				return nil, fmt.Errorf("%w: invalid filter: %w", model.ErrBad, err)
 			}
 		}
 		c := classOf(kind)
@@ -324,7 +327,7 @@ func queryOp(kind message.Kind) func(*view, any, []any) (any, error) {
 			row := object{}
 			for _, a := range c.attributes {
 				if a.name == "Subscriptions" || a.name == "MessageGroups" {
-					continue // costly, and nobody's column
+					continue // expensive, and no console shows these columns
 				}
 				value, err := a.value(v, d)
 				if err != nil {
@@ -358,7 +361,8 @@ func matchesFilter(d stats, filter string) bool {
 	return true
 }
 
-// sortBy sorts by an attribute: names as text, all others as numbers.
+// sortBy sorts destinations by an attribute. Strings compare as text, and all other values as
+// numbers.
 func sortBy(v *view, list []stats, attr *attribute, descending bool) {
 	type keyed struct {
 		d      stats

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// javaSources are the beans of the virtual machine that monitors of ActiveMQ read beside it. There is none: the
-// figures are those of the Go runtime that are nearest to what the names mean.
+// javaSources provides the JVM MBeans that monitoring tools read together with ActiveMQ's. There is
+// no JVM, so each attribute has the closest value from the Go runtime.
 var javaSources = []source{
 	jvmSource("Memory", "", &memoryClass),
 	jvmSource("Runtime", "", &runtimeClass),
@@ -35,7 +35,7 @@ func jvmSource(kind, requested string, c *class) source {
 
 type process = *model.Process
 
-// most is the memory that the process should keep below, -1 without a limit.
+// memoryLimit returns the soft memory limit of the process in bytes, or -1 if there is none.
 func memoryLimit() int64 {
 	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 {
 		return limit
@@ -48,8 +48,8 @@ func usage(used, committed uint64) object {
 }
 
 var memoryClass = class{java: "sun.management.MemoryImpl", attributes: []attribute{
-	attrOf("HeapMemoryUsage", kindRow, "The heap.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
-	attrOf("NonHeapMemoryUsage", kindRow, "All other memory.", func(p process) any { return usage(p.OtherUsed, p.OtherUsed) }),
+	attrOf("HeapMemoryUsage", kindRow, "Heap memory usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
+	attrOf("NonHeapMemoryUsage", kindRow, "Non-heap memory usage.", func(p process) any { return usage(p.OtherUsed, p.OtherUsed) }),
 	attrOf("ObjectPendingFinalizationCount", kindInt, "Always 0.", func(process) any { return 0 }),
 	attrOf("Verbose", kindBool, "Always false.", func(process) any { return false }),
 }, operations: []operation{
@@ -63,25 +63,25 @@ var memoryClass = class{java: "sun.management.MemoryImpl", attributes: []attribu
 }}
 
 var runtimeClass = class{java: "sun.management.RuntimeImpl", attributes: []attribute{
-	{"Uptime", kindLong, "Since the process began, in milliseconds.", func(v *view, _ any) (any, error) { return v.s.Now().Sub(v.st.Started).Milliseconds(), nil }},
-	{"StartTime", kindLong, "When the process began.", func(v *view, _ any) (any, error) { return v.st.Started.UnixMilli(), nil }},
-	attrOf("Name", kindText, "Process and machine.", func(process) any {
+	{"Uptime", kindLong, "Time since the process started, in milliseconds.", func(v *view, _ any) (any, error) { return v.s.Now().Sub(v.st.Started).Milliseconds(), nil }},
+	{"StartTime", kindLong, "Start time of the process, in milliseconds since 1970.", func(v *view, _ any) (any, error) { return v.st.Started.UnixMilli(), nil }},
+	attrOf("Name", kindText, "Process id and host name.", func(process) any {
 		host, _ := os.Hostname()
 		return fmt.Sprintf("%d@%s", os.Getpid(), host)
 	}),
-	attrOf("VmName", kindText, "The runtime.", func(process) any { return "Go" }),
-	attrOf("VmVendor", kindText, "The runtime.", func(process) any { return "Go" }),
-	attrOf("VmVersion", kindText, "Its version.", func(process) any { return runtime.Version() }),
-	attrOf("SpecVersion", kindText, "Its version.", func(process) any { return runtime.Version() }),
+	attrOf("VmName", kindText, "Name of the runtime.", func(process) any { return "Go" }),
+	attrOf("VmVendor", kindText, "Vendor of the runtime.", func(process) any { return "Go" }),
+	attrOf("VmVersion", kindText, "Version of the Go runtime.", func(process) any { return runtime.Version() }),
+	attrOf("SpecVersion", kindText, "Version of the Go runtime.", func(process) any { return runtime.Version() }),
 }}
 
 var systemClass = class{java: "sun.management.OperatingSystemImpl", attributes: []attribute{
-	attrOf("Name", kindText, "The system.", func(process) any { return runtime.GOOS }),
-	attrOf("Arch", kindText, "The processor.", func(process) any { return runtime.GOARCH }),
+	attrOf("Name", kindText, "Name of the operating system.", func(process) any { return runtime.GOOS }),
+	attrOf("Arch", kindText, "Processor architecture.", func(process) any { return runtime.GOARCH }),
 	attrOf("AvailableProcessors", kindInt, "Processors that the process may use.", func(p process) any { return p.Processors }),
-	attrOf("SystemLoadAverage", kindDouble, "Load of the machine over one minute.", func(p process) any { return p.Load }),
+	attrOf("SystemLoadAverage", kindDouble, "One-minute load average of the machine.", func(p process) any { return p.Load }),
 	attrOf("SystemCpuLoad", kindDouble, "Load of the machine, from 0 to 1.", func(p process) any { return min(max(p.Load, 0)/float64(runtime.NumCPU()), 1) }),
-	{"ProcessCpuLoad", kindDouble, "Part of the processors that the process has used since it began.", func(v *view, of any) (any, error) {
+	{"ProcessCpuLoad", kindDouble, "Average CPU usage of the process since it started, from 0 to 1.", func(v *view, of any) (any, error) {
 		p := of.(process)
 		age := v.s.Now().Sub(v.st.Started).Seconds() * float64(p.Processors)
 		if age <= 0 {
@@ -90,42 +90,42 @@ var systemClass = class{java: "sun.management.OperatingSystemImpl", attributes: 
 		return min(p.CPU.Seconds()/age, 1), nil
 	}},
 	attrOf("ProcessCpuTime", kindLong, "Processor time of the process, in nanoseconds.", func(p process) any { return p.CPU.Nanoseconds() }),
-	attrOf("TotalPhysicalMemorySize", kindLong, "Memory of the machine.", func(p process) any { return p.Memory }),
-	attrOf("FreePhysicalMemorySize", kindLong, "Memory of the machine that nothing uses.", func(p process) any { return p.FreeMemory }),
-	attrOf("TotalSwapSpaceSize", kindLong, "Swap space of the machine.", func(p process) any { return p.Swap }),
-	attrOf("FreeSwapSpaceSize", kindLong, "Swap space that nothing uses.", func(p process) any { return p.FreeSwap }),
-	attrOf("CommittedVirtualMemorySize", kindLong, "Memory that the process has from the system.", func(p process) any { return p.HeapSystem + p.OtherUsed }),
-	attrOf("OpenFileDescriptorCount", kindLong, "Open files.", func(p process) any { return p.OpenFiles }),
-	attrOf("MaxFileDescriptorCount", kindLong, "Files that may be open.", func(p process) any { return p.MaxFiles }),
+	attrOf("TotalPhysicalMemorySize", kindLong, "Physical memory of the machine, in bytes.", func(p process) any { return p.Memory }),
+	attrOf("FreePhysicalMemorySize", kindLong, "Free physical memory, in bytes.", func(p process) any { return p.FreeMemory }),
+	attrOf("TotalSwapSpaceSize", kindLong, "Swap space of the machine, in bytes.", func(p process) any { return p.Swap }),
+	attrOf("FreeSwapSpaceSize", kindLong, "Free swap space, in bytes.", func(p process) any { return p.FreeSwap }),
+	attrOf("CommittedVirtualMemorySize", kindLong, "Memory obtained from the operating system, in bytes.", func(p process) any { return p.HeapSystem + p.OtherUsed }),
+	attrOf("OpenFileDescriptorCount", kindLong, "Open file descriptors.", func(p process) any { return p.OpenFiles }),
+	attrOf("MaxFileDescriptorCount", kindLong, "Maximum number of open file descriptors.", func(p process) any { return p.MaxFiles }),
 }}
 
 var threadingClass = class{java: "sun.management.ThreadImpl", attributes: []attribute{
-	attrOf("ThreadCount", kindInt, "Goroutines.", func(p process) any { return p.Goroutines }),
-	attrOf("DaemonThreadCount", kindInt, "Goroutines.", func(p process) any { return p.Goroutines }),
-	attrOf("PeakThreadCount", kindInt, "Goroutines now.", func(p process) any { return p.Goroutines }),
-	attrOf("TotalStartedThreadCount", kindLong, "Goroutines now.", func(p process) any { return p.Goroutines }),
+	attrOf("ThreadCount", kindInt, "Number of goroutines.", func(p process) any { return p.Goroutines }),
+	attrOf("DaemonThreadCount", kindInt, "Number of goroutines.", func(p process) any { return p.Goroutines }),
+	attrOf("PeakThreadCount", kindInt, "Current number of goroutines.", func(p process) any { return p.Goroutines }),
+	attrOf("TotalStartedThreadCount", kindLong, "Current number of goroutines.", func(p process) any { return p.Goroutines }),
 }}
 
 var loadingClass = class{java: "sun.management.ClassLoadingImpl", attributes: []attribute{
-	attrOf("LoadedClassCount", kindInt, "There are no classes.", func(process) any { return 0 }),
-	attrOf("TotalLoadedClassCount", kindLong, "There are no classes.", func(process) any { return 0 }),
-	attrOf("UnloadedClassCount", kindLong, "There are no classes.", func(process) any { return 0 }),
+	attrOf("LoadedClassCount", kindInt, "Always 0: Go loads no classes.", func(process) any { return 0 }),
+	attrOf("TotalLoadedClassCount", kindLong, "Always 0: Go loads no classes.", func(process) any { return 0 }),
+	attrOf("UnloadedClassCount", kindLong, "Always 0: Go loads no classes.", func(process) any { return 0 }),
 	attrOf("Verbose", kindBool, "Always false.", func(process) any { return false }),
 }}
 
 var collectorClass = class{java: "sun.management.GarbageCollectorImpl", attributes: []attribute{
-	attrOf("Name", kindText, "The collector.", func(process) any { return "Go" }),
+	attrOf("Name", kindText, "Name of the garbage collector.", func(process) any { return "Go" }),
 	attrOf("Valid", kindBool, "Always true.", func(process) any { return true }),
-	attrOf("CollectionCount", kindLong, "Collections.", func(p process) any { return p.GCs }),
-	attrOf("CollectionTime", kindLong, "Processor time that they took, in milliseconds.", func(p process) any { return p.GCTime.Milliseconds() }),
-	attrOf("MemoryPoolNames", "[Ljava.lang.String;", "What it collects.", func(process) any { return []string{"Heap"} }),
+	attrOf("CollectionCount", kindLong, "Number of garbage collections.", func(p process) any { return p.GCs }),
+	attrOf("CollectionTime", kindLong, "CPU time spent in garbage collection, in milliseconds.", func(p process) any { return p.GCTime.Milliseconds() }),
+	attrOf("MemoryPoolNames", "[Ljava.lang.String;", "Names of the collected memory pools.", func(process) any { return []string{"Heap"} }),
 }}
 
 var poolClass = class{java: "sun.management.MemoryPoolImpl", attributes: []attribute{
-	attrOf("Name", kindText, "The pool.", func(process) any { return "Heap" }),
-	attrOf("Type", kindText, "Its kind.", func(process) any { return "HEAP" }),
+	attrOf("Name", kindText, "Name of the memory pool.", func(process) any { return "Heap" }),
+	attrOf("Type", kindText, "Type of the memory pool.", func(process) any { return "HEAP" }),
 	attrOf("Valid", kindBool, "Always true.", func(process) any { return true }),
-	attrOf("Usage", kindRow, "What is used.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
-	attrOf("PeakUsage", kindRow, "What is used now.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
-	attrOf("CollectionUsage", kindRow, "What is used now.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
+	attrOf("Usage", kindRow, "Current memory usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
+	attrOf("PeakUsage", kindRow, "Same as Usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
+	attrOf("CollectionUsage", kindRow, "Same as Usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
 }}

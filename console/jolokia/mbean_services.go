@@ -28,13 +28,13 @@ var serviceSources = []source{
 		}
 	}},
 	{keys: keys(property{"service", "PersistenceAdapter"}, property{"instanceName", ""}, property{"view", "Replication"}), beans: func(v *view, yield func(bean) bool) {
-		if v.s.Facts().Replicated { // also while it is a slave
+		if v.s.Facts().Replicated { // a slave has this MBean too
 			n := v.adapterName()
 			yield(bean{n.with("view", "Replication"), &replicationClass, nil})
 		}
 	}},
 	{keys: keys(property{"transactionType", "RecoveredXaTransaction"}, property{"xid", ""}), beans: func(v *view, yield func(bean) bool) {
-		all, _ := v.s.Transactions() // none on a slave
+		all, _ := v.s.Transactions() // empty on a slave
 		for i := range all {
 			if t := &all[i]; t.State == "" && !yield(bean{v.self.with("transactionType", "RecoveredXaTransaction", "xid", t.Name), &transactionClass, t}) {
 				return
@@ -48,20 +48,20 @@ func (v *view) adapterName() name {
 }
 
 var connectorClass = class{java: "org.apache.activemq.broker.jmx.ConnectorView", attributes: []attribute{
-	attrOf("ConnectionCount", kindInt, "Connections.", func(c *console.Connector) any { return c.Connections }),
-	attrOf("Started", kindBool, "The port is open.", func(c *console.Connector) any { return c.Open }),
-	attrOf("StatisticsEnabled", kindBool, "Connections are counted.", func(*console.Connector) any { return true }),
-	attrOf("UpdateClusterClients", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
-	attrOf("RebalanceClusterClients", kindBool, "Clients are sent to other nodes: only the master serves.", func(*console.Connector) any { return false }),
-	attrOf("UpdateClusterClientsOnRemove", kindBool, "Clients are told where the nodes are.", func(*console.Connector) any { return true }),
+	attrOf("ConnectionCount", kindInt, "Number of open connections.", func(c *console.Connector) any { return c.Connections }),
+	attrOf("Started", kindBool, "Whether the port is open.", func(c *console.Connector) any { return c.Open }),
+	attrOf("StatisticsEnabled", kindBool, "Whether connections are counted. Always true.", func(*console.Connector) any { return true }),
+	attrOf("UpdateClusterClients", kindBool, "Whether clients receive the addresses of the nodes. Always true.", func(*console.Connector) any { return true }),
+	attrOf("RebalanceClusterClients", kindBool, "Always false: only the master serves clients.", func(*console.Connector) any { return false }),
+	attrOf("UpdateClusterClientsOnRemove", kindBool, "Whether clients receive the addresses of the nodes when one is removed. Always true.", func(*console.Connector) any { return true }),
 	attrOf("UpdateClusterFilter", kindText, "Always empty.", func(*console.Connector) any { return nil }),
-	attrOf("AllowLinkStealingEnabled", kindBool, "A client takes its id from an older connection.", func(*console.Connector) any { return false }),
+	attrOf("AllowLinkStealingEnabled", kindBool, "Whether a new connection can take over the client id of an existing connection.", func(*console.Connector) any { return false }),
 }, operations: []operation{
-	{"resetStatistics", nil, kindVoid, "There are none to reset.", func(*view, any, []any) (any, error) { return nil, nil }},
-	{"connectionCount", nil, kindInt, "Connections.", func(_ *view, of any, _ []any) (any, error) { return of.(*console.Connector).Connections, nil }},
+	{"resetStatistics", nil, kindVoid, "Does nothing.", func(*view, any, []any) (any, error) { return nil, nil }},
+	{"connectionCount", nil, kindInt, "Number of open connections.", func(_ *view, of any, _ []any) (any, error) { return of.(*console.Connector).Connections, nil }},
 }}
 
-// status is what health checks look for: "Good".
+// status returns the health status in ActiveMQ's format. Health checks expect "Good".
 func (v *view) status() string {
 	all := v.s.Warnings()
 	if len(all) == 0 {
@@ -86,8 +86,8 @@ func healthRow(w *model.Warning) object {
 	return object{{"healthId", w.ID}, {"level", "WARNING"}, {"message", w.Message}, {"resource", w.Resource}}
 }
 
-// healthTable has the same by id, level, message and resource, as Jolokia writes a table with these keys. Warnings of one id
-// follow each other.
+// healthTable returns the warnings nested by id, level, message and resource, which is Jolokia's
+// encoding of a table with these keys. It relies on warnings with the same id being adjacent.
 func (v *view) healthTable() object {
 	table := object{}
 	for _, w := range v.s.Warnings() {
@@ -101,24 +101,24 @@ func (v *view) healthTable() object {
 }
 
 var healthClass = class{java: "org.apache.activemq.broker.jmx.HealthView", attributes: []attribute{
-	nodeAttr("CurrentStatus", kindText, "Good, or what is wrong.", func(v *view) any { return v.status() }),
+	nodeAttr("CurrentStatus", kindText, "Good, or a list of the warnings.", func(v *view) any { return v.status() }),
 }, operations: []operation{
-	{"health", nil, kindTable, "What is wrong.", func(v *view, _ any, _ []any) (any, error) { return v.healthTable(), nil }},
-	{"healthList", nil, "java.util.List", "What is wrong.", func(v *view, _ any, _ []any) (any, error) { return v.health(), nil }},
-	{"healthStatus", nil, kindText, "Good, or what is wrong.", func(v *view, _ any, _ []any) (any, error) { return v.status(), nil }},
+	{"health", nil, kindTable, "Returns the warnings as a table.", func(v *view, _ any, _ []any) (any, error) { return v.healthTable(), nil }},
+	{"healthList", nil, "java.util.List", "Returns the warnings as a list.", func(v *view, _ any, _ []any) (any, error) { return v.health(), nil }},
+	{"healthStatus", nil, kindText, "Returns Good, or a list of the warnings.", func(v *view, _ any, _ []any) (any, error) { return v.status(), nil }},
 }}
 
 var adapterClass = class{java: "org.apache.activemq.leveldb.LevelDBStoreView", attributes: []attribute{
 	nodeAttr("IndexDirectory", kindText, "Directory of the index.", func(v *view) any { return v.st.Store.Directory }),
 	nodeAttr("LogDirectory", kindText, "Directory of the log.", func(v *view) any { return v.st.Store.Directory }),
-	nodeAttr("LogSize", kindLong, "Bytes of the log.", func(v *view) any { return v.st.Store.LogBytes }),
-	nodeAttr("Size", kindLong, "Bytes of log and index.", func(v *view) any { return v.st.Store.LogBytes + v.st.Store.IndexBytes }),
+	nodeAttr("LogSize", kindLong, "Size of the log, in bytes.", func(v *view) any { return v.st.Store.LogBytes }),
+	nodeAttr("Size", kindLong, "Size of the log and the index, in bytes.", func(v *view) any { return v.st.Store.LogBytes + v.st.Store.IndexBytes }),
 	nodeAttr("Name", kindText, "Name of the store.", func(v *view) any { return "LevelDB[" + v.st.Store.Directory + "]" }),
-	nodeAttr("Sync", kindBool, "A message is confirmed when it is on disk.", func(*view) any { return true }),
-	nodeAttr("VerifyChecksums", kindBool, "Checksums are verified.", func(*view) any { return true }),
+	nodeAttr("Sync", kindBool, "Whether messages are flushed to disk before they are confirmed. Always true.", func(*view) any { return true }),
+	nodeAttr("VerifyChecksums", kindBool, "Whether checksums are verified. Always true.", func(*view) any { return true }),
 }}
 
-// nodeRole is a role in the words of the replicated LevelDB store.
+// nodeRole maps a role to the names that ActiveMQ's replicated LevelDB store uses.
 func nodeRole(r console.Role) string {
 	switch r {
 	case console.Master, console.Slave:
@@ -128,18 +128,18 @@ func nodeRole(r console.Role) string {
 }
 
 var replicationClass = class{java: "org.apache.activemq.leveldb.replicated.ReplicatedLevelDBStoreView", attributes: []attribute{
-	nodeAttr("ZkAddress", kindText, "Where the nodes meet.", func(v *view) any { return v.s.Facts().ZKAddress }),
-	nodeAttr("ZkPath", kindText, "Where in ZooKeeper's tree.", func(v *view) any { return v.s.Facts().ZKPath }),
-	nodeAttr("ZkSessionTimeout", kindText, "Timeout of the session.", func(v *view) any { return v.s.Facts().ZKSession.String() }),
-	nodeAttr("Bind", kindText, "Where links are accepted.", func(v *view) any { return "tcp://" + v.s.Facts().Bind }),
-	nodeAttr("Replicas", kindInt, "Nodes of the cluster.", func(v *view) any { return v.st.Replicas }),
-	nodeAttr("Sync", kindText, "When a message is confirmed.", func(v *view) any { return v.s.Facts().Sync }),
+	nodeAttr("ZkAddress", kindText, "Address of the ZooKeeper ensemble.", func(v *view) any { return v.s.Facts().ZKAddress }),
+	nodeAttr("ZkPath", kindText, "ZooKeeper path of the cluster.", func(v *view) any { return v.s.Facts().ZKPath }),
+	nodeAttr("ZkSessionTimeout", kindText, "ZooKeeper session timeout.", func(v *view) any { return v.s.Facts().ZKSession.String() }),
+	nodeAttr("Bind", kindText, "Listen address for replication connections.", func(v *view) any { return "tcp://" + v.s.Facts().Bind }),
+	nodeAttr("Replicas", kindInt, "Number of nodes in the cluster.", func(v *view) any { return v.st.Replicas }),
+	nodeAttr("Sync", kindText, "Durability level at which a message is confirmed.", func(v *view) any { return v.s.Facts().Sync }),
 	nodeAttr("Directory", kindText, "Directory of the store.", func(v *view) any { return v.st.Store.Directory }),
-	nodeAttr("NodeId", kindText, "This node.", func(v *view) any { return v.st.Node }),
-	nodeAttr("NodeRole", kindText, "master, slave or electing.", func(v *view) any { return nodeRole(v.st.Role) }),
-	nodeAttr("Status", kindText, "What it does.", func(v *view) any { return replicationStatus(&v.st) }),
-	nodeAttr("Position", "java.lang.Long", "End of its log.", func(v *view) any { return v.st.Position }),
-	nodeAttr("PositionDate", "java.lang.Long", "When that came: not known.", func(*view) any { return nil }),
+	nodeAttr("NodeId", kindText, "Name of this node.", func(v *view) any { return v.st.Node }),
+	nodeAttr("NodeRole", kindText, "Role of this node: master, slave or electing.", func(v *view) any { return nodeRole(v.st.Role) }),
+	nodeAttr("Status", kindText, "Replication status.", func(v *view) any { return replicationStatus(&v.st) }),
+	nodeAttr("Position", "java.lang.Long", "Index of the last entry in this node's log.", func(v *view) any { return v.st.Position }),
+	nodeAttr("PositionDate", "java.lang.Long", "Always null.", func(*view) any { return nil }),
 	nodeAttr("Slaves", kindRows, "The slaves, as the master sees them.", func(v *view) any {
 		rows := []any{}
 		if v.st.Role != console.Master {
@@ -154,7 +154,7 @@ var replicationClass = class{java: "org.apache.activemq.leveldb.replicated.Repli
 	}),
 }}
 
-// replicationStatus tells in the old store's manner what a node does.
+// replicationStatus describes a node's state in the style of ActiveMQ's replicated LevelDB store.
 func replicationStatus(st *console.Status) string {
 	switch st.Role {
 	case console.Master:
@@ -178,10 +178,11 @@ func replicationStatus(st *console.Status) string {
 	return st.Reason
 }
 
-// clock writes a time as the scheduler does, without the milliseconds.
+// formatJobTime formats a time as ActiveMQ's scheduler does, without milliseconds.
 func formatJobTime(millis int64) string { return time.UnixMilli(millis).Format(time.DateTime) }
 
-// jobs returns messages that wait for their time, as the scheduler shows them.
+// jobs returns up to limit scheduled messages that are due between from and to, in the format of
+// ActiveMQ's scheduler. A zero time means no bound.
 func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 	table := object{}
 	after := store.JobPos{}
@@ -208,12 +209,13 @@ func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 
 const maxJobs = 10_000
 
-// times reads from when to when something is due. Neither may be missing: that would mean all. The last second belongs to it
-// as a whole, since a job that is due within it is shown with no more than that.
+// parseTimeRange parses a range of due times. If args is not empty, both times are required,
+// because an empty time would select all jobs. The range includes the whole last second, because
+// due times are displayed without milliseconds.
 func parseTimeRange(args []any) (from, to time.Time, err error) {
 	for i, at := range []*time.Time{&from, &to}[:len(args)] {
 		if *at, err = time.ParseInLocation(time.DateTime, stringArg(args[i]), time.Local); err != nil {
-			return from, to, fmt.Errorf("%w: %q: want a time such as 2026-01-31 17:30:00", model.ErrBad, stringArg(args[i]))
+			return from, to, fmt.Errorf("%w: %q must be a time such as 2026-01-31 17:30:00", model.ErrBad, stringArg(args[i]))
 		}
 	}
 	if len(args) > 0 {
@@ -222,7 +224,8 @@ func parseTimeRange(args []any) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// removeJobs removes those that are due in a time.
+// removeJobs removes the scheduled messages that are due in a time range, or all of them if args is
+// empty.
 func (v *view) removeJobs(args []any) (any, error) {
 	from, to, err := parseTimeRange(args)
 	if err != nil {
@@ -247,9 +250,9 @@ var (
 )
 
 var schedulerClass = class{java: "org.apache.activemq.broker.jmx.JobSchedulerView", attributes: []attribute{
-	{"ScheduledMessageCount", kindInt, "Messages that wait for their time.", func(v *view, _ any) (any, error) { return v.b.Usage().Jobs, nil }},
-	{"DelayedMessageCount", kindInt, "Messages that wait for their time.", func(v *view, _ any) (any, error) { return v.b.Usage().Jobs, nil }},
-	{"NextScheduleTime", kindText, "When the next one is due.", func(v *view, _ any) (any, error) {
+	{"ScheduledMessageCount", kindInt, "Number of scheduled messages.", func(v *view, _ any) (any, error) { return v.b.Usage().Jobs, nil }},
+	{"DelayedMessageCount", kindInt, "Number of scheduled messages.", func(v *view, _ any) (any, error) { return v.b.Usage().Jobs, nil }},
+	{"NextScheduleTime", kindText, "Due time of the next scheduled message.", func(v *view, _ any) (any, error) {
 		next, err := v.jobs(time.Time{}, time.Time{}, 1)
 		if err != nil || len(next) == 0 {
 			return nil, err
@@ -257,22 +260,22 @@ var schedulerClass = class{java: "org.apache.activemq.broker.jmx.JobSchedulerVie
 		at, _ := next[0].value.(object).get("next")
 		return at, nil
 	}},
-	{"AllJobs", kindTable, "All of them.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, maxJobs) }},
-	{"NextScheduleJobs", kindTable, "The next one.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, 1) }},
+	{"AllJobs", kindTable, "All scheduled messages.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, maxJobs) }},
+	{"NextScheduleJobs", kindTable, "The next scheduled message.", func(v *view, _ any) (any, error) { return v.jobs(time.Time{}, time.Time{}, 1) }},
 }, operations: []operation{
-	{"removeJob", []argument{{"jobId", kindText}}, kindVoid, "Removes one.", func(v *view, _ any, args []any) (any, error) {
+	{"removeJob", []argument{{"jobId", kindText}}, kindVoid, "Removes a scheduled message.", func(v *view, _ any, args []any) (any, error) {
 		err := v.s.RemoveJob(v.ctx, stringArg(args[0]))
-		if broker.KindOf(err) == broker.KindNotFound { // it was delivered since the script has seen it
+		if broker.KindOf(err) == broker.KindNotFound { // the job may have been delivered after the script listed it
 			err = nil
 		}
 		return nil, err
 	}},
-	{"removeAllJobs", nil, kindVoid, "Removes all.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
-	{"removeAllJobs", []argument{startArg, endArg}, kindVoid, "Removes those that are due in a time.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
-	{"removeAllJobsAtScheduledTime", []argument{{"time", kindText}}, kindVoid, "Removes those that are due at a time.", func(v *view, _ any, args []any) (any, error) {
+	{"removeAllJobs", nil, kindVoid, "Removes all scheduled messages.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
+	{"removeAllJobs", []argument{startArg, endArg}, kindVoid, "Removes the scheduled messages that are due in a time range.", func(v *view, _ any, args []any) (any, error) { return v.removeJobs(args) }},
+	{"removeAllJobsAtScheduledTime", []argument{{"time", kindText}}, kindVoid, "Removes the scheduled messages that are due at a time.", func(v *view, _ any, args []any) (any, error) {
 		return v.removeJobs([]any{args[0], args[0]})
 	}},
-	{"getAllJobs", []argument{startArg, endArg}, kindTable, "Those that are due in a time.", func(v *view, _ any, args []any) (any, error) {
+	{"getAllJobs", []argument{startArg, endArg}, kindTable, "Returns the scheduled messages that are due in a time range.", func(v *view, _ any, args []any) (any, error) {
 		from, to, err := parseTimeRange(args)
 		if err != nil {
 			return nil, err
@@ -281,18 +284,19 @@ var schedulerClass = class{java: "org.apache.activemq.broker.jmx.JobSchedulerVie
 	}},
 }}
 
-// xid returns the parts of a branch's name: format, global and branch identifier, the last two in hex.
+// xid splits an XA branch name into format id, global id and branch qualifier. The last two are in
+// hex.
 func xid(t *console.Transaction) []string { return strings.SplitN(t.Name+"::", ":", 4) }
 
 func unhex(text string) []any {
-	raw, _ := hex.DecodeString(text) // the model has written it
+	raw, _ := hex.DecodeString(text) // package model produced the text, so it is valid
 	return signed(raw)
 }
 
 var transactionClass = class{java: "org.apache.activemq.broker.jmx.RecoveredXATransactionView", attributes: []attribute{
-	attrOf("FormatId", kindInt, "Format of the names.", func(t *console.Transaction) any { n, _ := strconv.Atoi(xid(t)[0]); return n }),
-	attrOf("GlobalTransactionId", kindBytes, "Name of the transaction.", func(t *console.Transaction) any { return unhex(xid(t)[1]) }),
-	attrOf("BranchQualifier", kindBytes, "Name of the branch.", func(t *console.Transaction) any { return unhex(xid(t)[2]) }),
+	attrOf("FormatId", kindInt, "Format id of the XID.", func(t *console.Transaction) any { n, _ := strconv.Atoi(xid(t)[0]); return n }),
+	attrOf("GlobalTransactionId", kindBytes, "Global transaction id of the XID.", func(t *console.Transaction) any { return unhex(xid(t)[1]) }),
+	attrOf("BranchQualifier", kindBytes, "Branch qualifier of the XID.", func(t *console.Transaction) any { return unhex(xid(t)[2]) }),
 }, operations: []operation{
 	{"heuristicCommit", nil, kindVoid, "Commits the branch.", func(v *view, of any, _ []any) (any, error) {
 		return nil, v.s.EndTransaction(v.ctx, of.(*console.Transaction).Name, true)

@@ -18,7 +18,7 @@ import (
 
 const bean = "org.apache.activemq:type=Broker,brokerName=localhost"
 
-// open returns a node, and a function that asks its agent.
+// open returns a node and a function that sends a request to its Jolokia handler.
 func open(t *testing.T) (*station.Station, func(line string) (status int, value any)) {
 	t.Helper()
 	s := station.New(t, broker.Config{Name: "localhost"})
@@ -37,7 +37,7 @@ func open(t *testing.T) (*station.Station, func(line string) (status int, value 
 	}
 }
 
-// TestNetworks: connectors to other brokers have their MBeans, and bridges while they are connected.
+// TestNetworks checks the MBeans of network connectors and of connected bridges.
 func TestNetworks(t *testing.T) {
 	s, ask := open(t)
 	_, value := ask("/read/" + bean + ",connector=networkConnectors,*/Name,Password,PrefetchSize,RemoteAddress,EnqueueCounter")
@@ -56,7 +56,8 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// TestRemoveJobsByTime: the time that the scheduler shows for a message is good to remove it. Without a time nothing is removed.
+// TestRemoveJobsByTime checks that a scheduled message can be removed by its displayed due time,
+// and that a missing time removes nothing.
 func TestRemoveJobsByTime(t *testing.T) {
 	s, ask := open(t)
 	const scheduler = bean + ",service=JobScheduler,name=JMS"
@@ -88,7 +89,7 @@ func TestRemoveJobsByTime(t *testing.T) {
 	}
 }
 
-// TestBrowseSubscription shows what waits for a durable subscription.
+// TestBrowseSubscription browses the pending messages of a durable subscription.
 func TestBrowseSubscription(t *testing.T) {
 	s, ask := open(t)
 	if err := s.Broker.CreateDurable(t.Context(), store.Subscription{Client: "app", Name: "sub", Topic: "news"}); err != nil {
@@ -99,11 +100,12 @@ func TestBrowseSubscription(t *testing.T) {
 	}
 	_, value := ask("/exec/" + bean + ",destinationType=Topic,destinationName=news,endpoint=Consumer,clientId=app,consumerId=Durable(app_sub)/browse")
 	if list, _ := value.([]any); len(list) != 1 || !strings.Contains(fmt.Sprint(list[0]), "Text:hello") {
-		t.Errorf("it has %v", value)
+		t.Errorf("got %v", value)
 	}
 }
 
-// TestBlankSelector: ActiveMQ refuses a selector of blanks. To take it for none removes the whole queue.
+// TestBlankSelector checks that a selector of spaces is refused, as in ActiveMQ. Treating it as no
+// selector would remove every message.
 func TestBlankSelector(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
@@ -115,7 +117,7 @@ func TestBlankSelector(t *testing.T) {
 	}
 }
 
-// TestExpirationThatHasPassed: a message with one is there all the same, as in ActiveMQ.
+// TestPastExpiration checks that an expiration time in the past is ignored, as in ActiveMQ.
 func TestPastExpiration(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
@@ -126,7 +128,8 @@ func TestPastExpiration(t *testing.T) {
 	}
 }
 
-// TestWildPath: a path with * leads into each MBean of a pattern, and leaves out those that have nothing there.
+// TestWildcardPath checks that a path with * applies to each matching MBean, and omits the MBeans
+// in which the path does not exist.
 func TestWildcardPath(t *testing.T) {
 	_, ask := open(t)
 	_, value := ask("/read/java.lang:type=*/HeapMemoryUsage/*/*/used")
@@ -137,7 +140,7 @@ func TestWildcardPath(t *testing.T) {
 	}
 }
 
-// TestLongList: a list that is sent in parts is whole, also among others.
+// TestLongList checks that a streamed list response is complete, even within a bulk request.
 func TestLongList(t *testing.T) {
 	s, _ := open(t)
 	const queues = 150
@@ -163,11 +166,12 @@ func TestLongList(t *testing.T) {
 		}
 	}
 	if string(answers[1].Value) != `"localhost"` {
-		t.Errorf("the second answer has %s", answers[1].Value)
+		t.Errorf("the second response is %s", answers[1].Value)
 	}
 }
 
-// TestPatternChangesNothing: a pattern is good for reading. Who purges "*" does not lose the messages of one queue of many.
+// TestPatternChangesNothing checks that exec refuses a pattern. Purging "*" must not purge an
+// arbitrary queue.
 func TestPatternChangesNothing(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
@@ -179,8 +183,8 @@ func TestPatternChangesNothing(t *testing.T) {
 	}
 }
 
-// TestRemoveWhatIsInUse: consumers keep nobody from removing their queue in ActiveMQ, and have it again with the next message. A
-// durable subscription is not lost with its topic.
+// TestRemoveDestinationInUse checks that removing a destination with consumers succeeds and leaves
+// them subscribed, as in ActiveMQ. Removing a topic with a durable subscription must fail.
 func TestRemoveDestinationInUse(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
@@ -208,13 +212,14 @@ func TestRemoveDestinationInUse(t *testing.T) {
 	}
 }
 
-// deaf is a client that wants no message yet.
+// idleClient is a client that ignores deliveries.
 type idleClient struct{}
 
 func (idleClient) Deliver(*broker.Delivery) {}
 func (idleClient) Close(error)              {}
 
-// TestSubscribeAgain: a script that makes sure of a durable subscription has it once, however it writes the topic.
+// TestSubscribeAgain checks that creating a durable subscription is idempotent for every spelling
+// of the topic.
 func TestSubscribeAgain(t *testing.T) {
 	_, ask := open(t)
 	for _, topic := range []string{"news", " news", "topic://news"} {
@@ -229,7 +234,8 @@ func TestSubscribeAgain(t *testing.T) {
 	}
 }
 
-// TestToItself: ActiveMQ neither moves nor copies messages of a queue to itself.
+// TestMoveToSameQueue checks that moving or copying messages to their own queue does nothing, as in
+// ActiveMQ.
 func TestMoveToSameQueue(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
@@ -240,6 +246,6 @@ func TestMoveToSameQueue(t *testing.T) {
 		}
 	}
 	if _, n := ask("/read/" + bean + ",destinationType=Queue,destinationName=orders/QueueSize"); n != 1.0 {
-		t.Errorf("%v messages are there", n)
+		t.Errorf("the queue has %v messages, want 1", n)
 	}
 }

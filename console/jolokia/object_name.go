@@ -9,17 +9,17 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// A name is that of an MBean, or a pattern for several: "domain:key=value,key=value". The keys stand in
-// the order in which they were written.
+// A name is a JMX object name or pattern: "domain:key=value,key=value". The keys keep their
+// original order.
 type name struct {
 	domain string
 	keys   []property
-	open   bool // of a pattern: there may be more keys
+	open   bool // the pattern ends in * and allows additional keys
 }
 
 type property struct{ key, value string }
 
-// parseName reads a name or a pattern.
+// parseName parses an object name or pattern.
 func parseName(text string) (name, error) {
 	m, err := webaccess.ParseMBean(text)
 	n := name{domain: m.Domain, open: m.Open, keys: make([]property, len(m.Keys))}
@@ -38,13 +38,13 @@ func (n *name) value(key string) (string, bool) {
 	return "", false
 }
 
-// pattern reports whether a name may be that of several.
+// pattern reports whether the name has wildcards.
 func (n *name) pattern() bool {
 	wild := func(s string) bool { return strings.ContainsAny(s, "*?") }
 	return n.open || wild(n.domain) || slices.ContainsFunc(n.keys, func(p property) bool { return wild(p.value) })
 }
 
-// matches reports whether a pattern, or the same name in another order, matches o.
+// matches reports whether n, a name or a pattern, matches o. The order of the keys is irrelevant.
 func (n *name) matches(o *name) bool {
 	if len(n.keys) > len(o.keys) || len(n.keys) < len(o.keys) && !n.open || !webaccess.Glob(n.domain, o.domain) {
 		return false
@@ -57,12 +57,12 @@ func (n *name) matches(o *name) bool {
 	return true
 }
 
-// String gives the name as it was made.
+// String returns the name with its keys in their original order.
 func (n *name) String() string { return n.text(n.keys) }
 
-// canonical gives the name with its keys in alphabetical order.
+// canonical returns the name with its keys in alphabetical order.
 func (n *name) canonical() string {
-	var buf [8]property // so that names, of which there may be 100,000, cost no memory but their text
+	var buf [8]property // avoids an allocation; one request may format 100,000 names
 	keys := append(buf[:0], n.keys...)
 	slices.SortFunc(keys, func(a, b property) int { return cmp.Compare(a.key, b.key) })
 	return n.text(keys)
@@ -94,20 +94,21 @@ func (n *name) text(keys []property) string {
 	return b.String()
 }
 
-// encoding makes text fit for a name, as ActiveMQ does. It cannot be undone.
+// encoding replaces the characters that an object name cannot contain, as ActiveMQ does. The
+// encoding is not reversible.
 var encoding = strings.NewReplacer(":", "_", ",", "_", "'", "_", `"`, "_", "\n", "_", "?", "&qe;", "=", "&amp;", "*", "&ast;")
 
 func encode(part string) string {
 	if !utf8.ValidString(part) {
-		part = string([]rune(part)) // as JSON has it
+		part = string([]rune(part)) // replace invalid bytes with U+FFFD, as the JSON output does
 	}
-	if !strings.ContainsAny(part, ":,'\"\n?=*") { // nearly always, and there may be 100,000
+	if !strings.ContainsAny(part, ":,'\"\n?=*") { // fast path for nearly all names
 		return part
 	}
 	return encoding.Replace(part)
 }
 
-// with gives the name with more keys, whose values are encoded.
+// with returns a copy of the name with additional keys. It encodes their values.
 func (n *name) with(pairs ...string) name {
 	o := name{domain: n.domain, keys: slices.Grow(slices.Clone(n.keys), len(pairs)/2)}
 	for i := 0; i < len(pairs); i += 2 {

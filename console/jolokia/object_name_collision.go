@@ -11,9 +11,9 @@ import (
 
 // destinationKey returns the value of destinationName for a destination.
 //
-// ActiveMQ's encoding gives the queues a:b and a_b the same value. If several destinations collide, the one
-// whose name needs no encoding keeps the value, and each other one gets "~" and a checksum of its name
-// appended. An operation therefore never reaches another destination than the one that was listed.
+// ActiveMQ's encoding gives the queues a:b and a_b the same value. If several destinations collide,
+// the destination whose name needs no encoding keeps the value. The others get "~" and a checksum
+// of their name appended. An operation therefore always reaches the destination that was listed.
 func (v *view) destinationKey(d message.Destination) string {
 	key := encode(d.Name)
 	if key == d.Name || v.b == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// TestPatterns tries how names and patterns match, as in Java: the number of keys counts, unless there is a "*".
+// TestPatterns checks that names and patterns match as in Java. The number of keys must be equal
+// unless the pattern ends in "*".
 func TestPatterns(t *testing.T) {
 	const queue = "org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=a.b"
 	for pattern, want := range map[string]bool{
@@ -40,12 +41,12 @@ func TestPatterns(t *testing.T) {
 	}
 	for _, wrong := range []string{"", "type=Broker", "d:", "d:a", "d:=b", "d:a=1,a=2"} {
 		if n, err := parseName(wrong); err == nil {
-			t.Errorf("%q is taken for %v", wrong, n)
+			t.Errorf("invalid name %q was parsed as %v", wrong, n)
 		}
 	}
 }
 
-// TestPaths tries how a path is cut into parts [Jolokia reference, "GET request"].
+// TestPaths checks how a path is split [Jolokia reference, "GET request"].
 func TestPaths(t *testing.T) {
 	for path, want := range map[string][]string{
 		"read/java.lang:type=Memory/HeapMemoryUsage/used": {"read", "java.lang:type=Memory", "HeapMemoryUsage", "used"},
@@ -59,7 +60,8 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// FuzzRequests reads whatever comes, as a path and as JSON, and writes it again.
+// FuzzRequests parses arbitrary input as a path and as JSON, and checks the encoding of the echoed
+// request.
 func FuzzRequests(f *testing.F) {
 	for _, seed := range []string{
 		"read/java.lang:type=Memory/HeapMemoryUsage", "exec/d:a=b/op(java.lang.String)/!/x", `{"type":"read","mbean":"d:a=b","attribute":["A"],"path":"x/y"}`,
@@ -76,10 +78,10 @@ func FuzzRequests(f *testing.F) {
 		for i := range list {
 			out := a.appendJSON(nil, list[i].echo(), 0)
 			if !json.Valid(out) {
-				t.Errorf("%q is answered with %s", text, out)
+				t.Errorf("%q is echoed as invalid JSON: %s", text, out)
 			}
 			if strings.ContainsAny(string(out), "<>") {
-				t.Errorf("%s could be a page", out)
+				t.Errorf("%s has unescaped HTML characters", out)
 			}
 		}
 		if n, err := parseName(text); err == nil && !n.matches(&n) {
@@ -88,7 +90,7 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// TestTransactionAttributes shows the names of a branch as Java has them.
+// TestTransactionAttributes checks that the parts of an XID have their Java representation.
 func TestTransactionAttributes(t *testing.T) {
 	of := &console.Transaction{Name: "4660:01ff:02"}
 	for name, want := range map[string]any{"FormatId": 4660, "GlobalTransactionId": []any{1, -1}, "BranchQualifier": []any{2}} {

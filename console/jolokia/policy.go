@@ -36,7 +36,7 @@ func (a *responder) rulesFor(b *bean) webaccess.MBeanPolicy {
 	m := webaccess.MBean{Domain: b.name.domain, Keys: make([]webaccess.Key, len(b.name.keys))}
 	for i, p := range b.name.keys {
 		m.Keys[i] = webaccess.Key{Name: p.key, Value: p.value}
-		if d, renamed := a.lists.byUniqueName[p.value]; renamed { // the policy has ActiveMQ's name
+		if d, renamed := a.lists.byUniqueName[p.value]; renamed { // the policy uses ActiveMQ's name, without the checksum
 			m.Keys[i].Value = encode(d.Name)
 		}
 	}

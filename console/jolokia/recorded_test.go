@@ -20,7 +20,7 @@ import (
 
 const answers = "testdata/answers.txt"
 
-// requests reads the lines that are requests.
+// requests returns the requests in testdata/requests.txt, without comments and blank lines.
 func requests(t *testing.T) []string {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/requests.txt")
@@ -36,7 +36,7 @@ func requests(t *testing.T) []string {
 	return all
 }
 
-// ask sends a line to an agent, and returns the answer.
+// ask sends one request line to a Jolokia agent and returns the response.
 func ask(t *testing.T, base, line string) []byte {
 	t.Helper()
 	method, path, body := http.MethodGet, line, ""
@@ -59,11 +59,11 @@ func ask(t *testing.T, base, line string) []byte {
 	return answer
 }
 
-// TestRecord writes the answers of a real ActiveMQ: see testdata/record.sh.
+// TestRecord records the responses of a real ActiveMQ. See testdata/record.sh.
 func TestRecord(t *testing.T) {
 	base := os.Getenv("QUORATE_JOLOKIA")
 	if base == "" {
-		t.Skip("QUORATE_JOLOKIA says no agent")
+		t.Skip("QUORATE_JOLOKIA is not set")
 	}
 	var out bytes.Buffer
 	for _, line := range requests(t) {
@@ -86,8 +86,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestAnswers holds our answers to those that ActiveMQ gave: the same fields of the same types, and where the scene
-// decides, the same values.
+// TestAnswers compares the responses with those recorded from ActiveMQ. The fields and their types
+// must match. The values must match where the scenario determines them.
 func TestAnswers(t *testing.T) {
 	raw, err := os.ReadFile(answers)
 	if err != nil {
@@ -101,7 +101,7 @@ func TestAnswers(t *testing.T) {
 		var want, got any
 		answer := ask(t, server.URL+"/api/jolokia", line)
 		if err := json.Unmarshal([]byte(recorded[i]), &want); err != nil {
-			t.Fatalf("the answer to %s: %v", line, err)
+			t.Fatalf("recorded response to %s: %v", line, err)
 		}
 		if err := json.Unmarshal(answer, &got); err != nil {
 			t.Errorf("%s: %s: %v", line, answer, err)
@@ -113,17 +113,17 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// exact are the fields whose values the scene decides.
+// exact lists the fields whose values the scenario determines.
 var exact = []string{"status", "error_type", "QueueSize", "TotalConsumerCount", "EnqueueCount", "DequeueCount", "ConsumerCount", "DispatchCount", "InFlightCount", "Name", "BrokerName", "Paused", "Text", "JMSCorrelationID", "JMSDestination", "JMSRedelivered", "colour", "CurrentStatus", "objectName", "mbean", "Active", "SubscriptionName", "ClientId", "DestinationName", "type", "operation"}
 
-// leftOut are fields that are not here, and why.
+// leftOut lists ActiveMQ's fields that Quorate omits, with the reason.
 var leftOut = map[string]string{
 	"addConnector": "opens connectors", "addNetworkConnector": "opens connectors", "removeConnector": "closes connectors", "removeNetworkConnector": "closes connectors",
-	"terminateJVM": "ends the process", "start": "nodes do that", "stop": "ends the process", "restart": "ends the process", "stopGracefully": "ends the process",
-	"reloadLog4jProperties": "loads code", "enableStatistics": "they always are", "disableStatistics": "they always are", "getExecutionCount": "not counted",
-	"config": "of an agent that is not here", "service=Log4JConfiguration": "likewise", "instanceName=Kaha": "another store", "ActiveMQ.Advisory": "topics come when somebody listens",
-	"JMImplementation": "Java's own", "jdk.": "likewise", "jmx4perl": "likewise", "jolokia": "likewise", "com.sun": "likewise", "java.nio": "likewise", "java.util": "likewise", "type=Memory": "Go has other pools",
-	"type=GarbageCollector": "and another collector", "type=Compilation": "and compiles before",
+	"terminateJVM": "ends the process", "start": "the node starts the broker", "stop": "ends the process", "restart": "ends the process", "stopGracefully": "ends the process",
+	"reloadLog4jProperties": "loads code", "enableStatistics": "statistics are always on", "disableStatistics": "statistics are always on", "getExecutionCount": "not counted",
+	"config": "settings of the Java agent", "service=Log4JConfiguration": "likewise", "instanceName=Kaha": "a different store", "ActiveMQ.Advisory": "advisory topics exist only with subscribers",
+	"JMImplementation": "specific to Java", "jdk.": "likewise", "jmx4perl": "likewise", "jolokia": "likewise", "com.sun": "likewise", "java.nio": "likewise", "java.util": "likewise", "type=Memory": "Go has other pools",
+	"type=GarbageCollector": "Go has a different collector", "type=Compilation": "Go has no JIT compiler",
 }
 
 func isLeftOut(field string) bool {
@@ -135,7 +135,7 @@ func isLeftOut(field string) bool {
 	return false
 }
 
-// order sorts what has no order: names of MBeans, and operations of one name.
+// order sorts lists whose order is unspecified: MBean names, and the overloads of an operation.
 func order(list []any) {
 	slices.SortFunc(list, func(a, b any) int { return strings.Compare(rank(a), rank(b)) })
 }
@@ -165,7 +165,7 @@ func differences(path string, want, got any) (all []string) {
 				continue
 			}
 			if _, exists := got[k]; !exists {
-				all = append(all, fmt.Sprintf("%s/%s is missing, it is %.200v", path, k, v))
+				all = append(all, fmt.Sprintf("%s/%s is missing, want %.200v", path, k, v))
 				continue
 			}
 			all = append(all, differences(path+"/"+k, v, got[k])...)
@@ -192,7 +192,7 @@ func differences(path string, want, got any) (all []string) {
 	return all
 }
 
-// TestBrowse: a browse answers as many messages as ActiveMQ's, but not more than fits into memory.
+// TestBrowse checks that browse returns as many messages as ActiveMQ does, up to the size limit.
 func TestBrowse(t *testing.T) {
 	s := station.New(t, broker.Config{Name: "localhost"})
 	server := httptest.NewServer(s.As(model.User{Name: "monitor", Role: model.Monitor}, jolokia.Handler()))
@@ -208,7 +208,7 @@ func TestBrowse(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(answer.Value) != c.seen || answer.Value[0].Text != body {
-			t.Errorf("%d of %d messages of %d bytes are seen, want %d", len(answer.Value), c.sent, c.size, c.seen)
+			t.Errorf("got %d of %d messages of %d bytes, want %d", len(answer.Value), c.sent, c.size, c.seen)
 		}
 	}
 }

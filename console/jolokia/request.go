@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// A request is one of Jolokia's protocol, whichever way it came.
+// A request is one Jolokia request, parsed from a URL or from JSON.
 type request struct {
 	Type      string            `json:"type"`
 	MBean     string            `json:"mbean"`
@@ -19,18 +19,18 @@ type request struct {
 	Operation string            `json:"operation"`
 	Arguments []json.RawMessage `json:"arguments"`
 	Value     json.RawMessage   `json:"value"`
-	Path      any               `json:"path"` // into the value: a text with slashes, or a list
+	Path      any               `json:"path"` // inner path into the value: a slash-separated string, or a list
 	Config    options           `json:"config"`
 	Target    json.RawMessage   `json:"target"`
 
 	attributes   []string
-	single       bool // one attribute was asked for, not a list
-	oneAttribute bool // there is one
+	single       bool // the request names one attribute, and not as a list
+	oneAttribute bool // the JSON request names exactly one attribute, possibly as a list
 	path         []string
-	fromPath     bool // the arguments are text of a URL
+	fromPath     bool // the request came from a URL, so its arguments are strings
 }
 
-// options say how the answer is to look. Clients write their values as they like.
+// options holds Jolokia's processing parameters. Clients send the values as any JSON type.
 type options map[string]any
 
 func (o options) text(name string) string {
@@ -52,7 +52,7 @@ func (o options) number(name string) int {
 	return int(n)
 }
 
-// parseQuery takes the options of a URL.
+// parseQuery returns the options in a URL's query.
 func parseQuery(q url.Values) options {
 	o := options{}
 	for name, values := range q {
@@ -63,8 +63,8 @@ func parseQuery(q url.Values) options {
 	return o
 }
 
-// parsePath reads a request of the kind type/part/part. Slashes and exclamation marks within a part have
-// an exclamation mark before them.
+// parsePath parses a GET request of the form type/part/part. Within a part, "!" escapes a slash or
+// an exclamation mark.
 func parsePath(path string) (request, error) {
 	parts := split(strings.Trim(path, "/"))
 	r := request{Type: parts[0], fromPath: true}
@@ -78,7 +78,7 @@ func parsePath(path string) (request, error) {
 		r.path = parts
 	case "search", "read", "write", "exec":
 		if len(parts) == 0 {
-			return r, fmt.Errorf("%s: the name of an MBean is missing", r.Type)
+			return r, fmt.Errorf("%s: the MBean name is missing", r.Type)
 		}
 		r.MBean, parts = parts[0], parts[1:]
 		r.parseRest(parts)
@@ -89,7 +89,7 @@ func parsePath(path string) (request, error) {
 	return r, err
 }
 
-// rest takes what comes behind the name of an MBean.
+// parseRest parses the path elements after the MBean name.
 func (r *request) parseRest(parts []string) {
 	switch {
 	case len(parts) == 0:
@@ -102,19 +102,19 @@ func (r *request) parseRest(parts []string) {
 	case r.Type == "write":
 		r.attributes, r.single = parts[:1], true
 		if len(parts) > 1 {
-			r.Value, _ = json.Marshal(parts[1]) // of a string
+			r.Value, _ = json.Marshal(parts[1]) // encoding a string cannot fail
 			r.path = parts[2:]
 		}
 	case r.Type == "exec":
 		r.Operation = parts[0]
 		for _, p := range parts[1:] {
-			arg, _ := json.Marshal(p) // likewise
+			arg, _ := json.Marshal(p) // encoding a string cannot fail
 			r.Arguments = append(r.Arguments, arg)
 		}
 	}
 }
 
-// split cuts a path at its slashes.
+// split splits a path at its unescaped slashes.
 func split(path string) []string {
 	var parts []string
 	part := make([]byte, 0, len(path))
@@ -149,13 +149,13 @@ func (r *request) checkAttributes() error {
 	return nil
 }
 
-// parseBody reads one request or a list of them.
+// parseBody parses a single request or a bulk request.
 func parseBody(body []byte) (list []request, bulk bool, err error) {
 	body = bytes.TrimSpace(body)
 	if bytes.HasPrefix(body, []byte("[")) {
 		var texts []json.RawMessage // counted before the much larger requests are decoded
 		if bulk = true; json.Unmarshal(body, &texts) == nil && len(texts) > maxBulkRequests {
-			return nil, bulk, fmt.Errorf("%d requests in one list: at most %d are answered", len(texts), maxBulkRequests)
+			return nil, bulk, fmt.Errorf("%d requests in one bulk request: at most %d are allowed", len(texts), maxBulkRequests)
 		}
 		err = json.Unmarshal(body, &list)
 	} else {
@@ -173,7 +173,7 @@ func parseBody(body []byte) (list []request, bulk bool, err error) {
 	return list, bulk, nil
 }
 
-// settle reads the fields that have several forms.
+// normalize parses the fields that can have several JSON types.
 func (r *request) normalize() error {
 	r.Type = strings.ToLower(r.Type)
 	if len(r.Attribute) > 0 && string(r.Attribute) != "null" {
@@ -183,9 +183,9 @@ func (r *request) normalize() error {
 			r.attributes = strings.Split(one, ",")
 			r.single = len(r.attributes) == 1
 		case json.Unmarshal(r.Attribute, &r.attributes) != nil:
-			return errors.New("attribute: want a name or a list of names")
+			return errors.New("attribute must be a name or a list of names")
 		case len(r.attributes) == 0:
-			r.attributes = nil // all
+			r.attributes = nil // an empty list selects all attributes
 		}
 		r.oneAttribute = len(r.attributes) == 1
 	}
@@ -200,12 +200,12 @@ func (r *request) normalize() error {
 			r.path = append(r.path, fmt.Sprint(e))
 		}
 	default:
-		return errors.New("path: want a text with slashes")
+		return errors.New("path must be a slash-separated string or a list")
 	}
 	return r.checkAttributes()
 }
 
-// echo gives the request as it stands in the answer.
+// echo returns the request in the form that the response repeats.
 func (r *request) echo() object {
 	var o object
 	if len(r.path) > 0 {
@@ -240,7 +240,8 @@ func (r *request) echo() object {
 	return append(o, field{"type", r.Type})
 }
 
-// plain gives a value of a request as one of an answer.
+// decodeValue decodes a JSON value from a request into the types that appendJSON accepts. It
+// returns nil for invalid JSON.
 func decodeValue(raw json.RawMessage) any {
 	var v any
 	d := json.NewDecoder(bytes.NewReader(raw))
@@ -257,7 +258,7 @@ func simplify(v any) any {
 		if n, err := v.Int64(); err == nil {
 			return n
 		}
-		f, _ := v.Float64() // out of range it is infinite
+		f, _ := v.Float64() // an out-of-range number becomes infinity
 		return f
 	case map[string]any:
 		var o object

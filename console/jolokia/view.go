@@ -15,25 +15,26 @@ import (
 
 const domain = "org.apache.activemq"
 
-// A view is what all requests of one list look at: each list of the broker is made once for them, if at all.
+// A view is the broker state that the requests of one bulk request share. Each list is loaded from
+// the broker on first use and then cached.
 type view struct {
 	ctx  context.Context
 	s    *model.Session
-	b    *broker.Broker // nil: this node is not the master
+	b    *broker.Broker // nil if this node is not the master
 	st   console.Status
-	self name // of the broker's MBean
+	self name // the name of the broker's MBean
 
 	lists struct {
 		destinations []broker.DestinationStats
 		consumers    []broker.ConsumerStats
 		connections  []broker.ConnStats
 		producers    []broker.ProducerStats
-		byID         map[string]*broker.ConnStats // connections
+		byID         map[string]*broker.ConnStats // connections by id
 
 		subscribers   []*subscriber
-		subscribersTo map[message.Destination][]*subscriber // those to several destinations by the zero one
+		subscribersTo map[message.Destination][]*subscriber // wildcard and composite subscribers are under the zero destination
 
-		uniqueNames  map[message.Destination]string // of destinations whose encoded names collide
+		uniqueNames  map[message.Destination]string // for destinations whose encoded names collide
 		byUniqueName map[string]message.Destination
 	}
 }
@@ -45,10 +46,10 @@ func newView(ctx context.Context) view {
 	return v
 }
 
-// refresh forgets what was read.
+// refresh discards the cached state.
 func (v *view) refresh() {
 	v.st = v.s.Status()
-	v.b, _ = v.s.Serving() // without an error
+	v.b, _ = v.s.Serving() // nil on a slave
 	v.lists = view{}.lists
 }
 
@@ -72,7 +73,7 @@ func (v *view) producers() []broker.ProducerStats {
 	return cachedList(v, &v.lists.producers, (*broker.Broker).Producers)
 }
 
-// connection returns the one of an id, nil if it is not there any more.
+// connection returns the connection with an id, or nil if it has closed.
 func (v *view) connection(id string) *broker.ConnStats {
 	if v.lists.byID == nil {
 		all := v.connections()
@@ -84,14 +85,14 @@ func (v *view) connection(id string) *broker.ConnStats {
 	return v.lists.byID[id]
 }
 
-// kinds are ActiveMQ's words for those of destinations.
+// kinds maps destination kinds to ActiveMQ's values of destinationType.
 var kinds = map[message.Kind]string{message.Queue: "Queue", message.Topic: "Topic", message.TempQueue: "TempQueue", message.TempTopic: "TempTopic"}
 
 func (v *view) destinationName(d message.Destination) name {
 	return v.self.with("destinationType", kinds[d.Kind], "destinationName", v.destinationKey(d))
 }
 
-// one returns the MBean of a name, nil if there is none.
+// findBean returns the named MBean, or nil.
 func (v *view) findBean(n *name) *bean {
 	if b := v.destination(n); b != nil {
 		return b
@@ -102,7 +103,7 @@ func (v *view) findBean(n *name) *bean {
 	return nil
 }
 
-// destination finds a queue or a topic without a look at all of them.
+// destination looks up the MBean of a queue or topic directly, without scanning all destinations.
 func (v *view) destination(n *name) *bean {
 	kind, _ := n.value("destinationType")
 	text, exists := n.value("destinationName")
@@ -121,26 +122,26 @@ func (v *view) destination(n *name) *bean {
 	}
 	s, exists := v.b.Destination(d)
 	if !exists {
-		return nil // one whose name was changed for the MBean is found in the list
+		return nil // if the encoding changed the name, the caller's scan finds the destination
 	}
 	return &bean{own, classOf(d.Kind), &s}
 }
 
-// A source gives the MBeans of one kind. Its keys are those that all of them have, so that a pattern which
-// cannot match costs nothing.
+// A source yields the MBeans of one kind. All of them have the source's keys, so a pattern that
+// cannot match those keys skips the source.
 type source struct {
-	keys  []property // with an empty value: any
+	keys  []property // an empty value stands for any value
 	beans func(v *view, yield func(bean) bool)
 }
 
-// sources are all kinds, in the order in which they are listed.
+// sources holds all sources in listing order.
 var sources []source
 
-func init() { // they refer to each other
+func init() { // an init function avoids an initialization cycle
 	sources = slices.Concat(brokerSources, clientSources, networkSources, serviceSources, javaSources)
 }
 
-// possible reports whether a pattern may match beans of a source.
+// mayMatch reports whether a pattern can match any bean of the source.
 func (s *source) mayMatch(n *name) bool {
 	if len(n.keys) > len(s.keys) || len(n.keys) < len(s.keys) && !n.open {
 		return false
@@ -151,7 +152,8 @@ func (s *source) mayMatch(n *name) bool {
 	})
 }
 
-// matching returns the MBeans that a pattern matches. Each is good until the next one.
+// matching yields the MBeans that match a pattern. Each bean is valid only until the next one is
+// yielded.
 func (v *view) matching(n *name) iter.Seq[bean] {
 	return func(yield func(bean) bool) {
 		seen := nameSet{}
@@ -173,7 +175,7 @@ func (v *view) matching(n *name) iter.Seq[bean] {
 	}
 }
 
-// names returns the names of beans.
+// names collects the names of beans.
 func names(all iter.Seq[bean]) []name {
 	out := []name{}
 	for b := range all {
@@ -183,7 +185,7 @@ func names(all iter.Seq[bean]) []name {
 	return out
 }
 
-// search answers a request of that type.
+// search handles a search request.
 func (a *responder) search(r *request) (any, error) {
 	if err := a.s.May(model.Monitor, "search"); err != nil {
 		return nil, err

@@ -22,12 +22,12 @@ func (p *page) totals(b *broker.Broker) {
 	sample := func(r *broker.Reason) (string, float64) {
 		return labels("reason", r.String()), float64(totals.Count(*r))
 	}
-	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became the master.", exits, sample)
-	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became the master.", others, sample)
+	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, sample)
+	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became master, by reason.", others, sample)
 }
 
-// subscriptions writes the balances of durable subscriptions: if there are more than most,
-// those with the most messages.
+// subscriptions writes the balances of durable subscriptions. If there are more than maxObjects, it
+// writes those with the most pending messages.
 func (p *page) subscriptions(all []broker.DestinationStats, maxObjects int) {
 	var list []*broker.DestinationStats
 	for i := range all {
@@ -38,14 +38,15 @@ func (p *page) subscriptions(all []broker.DestinationStats, maxObjects int) {
 	p.balances("activemq_subscription_", p.limit("activemq_subscription_", list, maxObjects))
 }
 
-// limit returns the destinations that get series, and writes how many do not.
+// limit returns the destinations that get their own series, and writes the number of omitted
+// destinations.
 func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects int) []*broker.DestinationStats {
 	omitted := max(len(list)-maxObjects, 0)
 	if omitted > 0 {
 		slices.SortStableFunc(list, busiest)
 		list = list[:maxObjects]
 	}
-	p.single(prefix+"series_left_out", "Destinations without series of their own, see max_objects.", float64(omitted))
+	p.single(prefix+"series_left_out", "Destinations that are omitted because there are more than max_objects.", float64(omitted))
 	return list
 }
 
@@ -64,9 +65,9 @@ func (p *page) balances(prefix string, list []*broker.DestinationStats) {
 			all[i].labels += "," + labels("client", s.Client, "subscription", s.Name)
 		}
 	}
-	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, or were pending when this node became the master.", all,
+	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, including those that were pending when this node became master.", all,
 		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Enqueued) })
-	each(p, prefix+"balance_pending", "Messages that have not left.", all,
+	each(p, prefix+"balance_pending", "Messages that were enqueued and have not left.", all,
 		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Pending) })
 	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
 		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Unaccounted()) })

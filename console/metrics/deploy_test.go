@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
-// reader is a client that does nothing.
+// idleClient is a client that ignores deliveries.
 type idleClient struct{}
 
 func (idleClient) Deliver(*broker.Delivery) {}
 func (idleClient) Close(error)              {}
 
-// TestDeployedNames: the alert rules and the dashboard ask for nothing that a scrape does not have.
+// TestDeployedNames checks that the alert rules and the dashboard use only metrics that a node
+// exports.
 func TestDeployedNames(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, "orders", "1")
@@ -32,11 +33,11 @@ func TestDeployedNames(t *testing.T) {
 		}
 		names := regexp.MustCompile(`\b(activemq|quorate|process|go)_[a-z_]+`).FindAllString(string(data), -1)
 		if len(names) < 10 {
-			t.Errorf("%s asks for %d metrics only", file, len(names))
+			t.Errorf("%s uses only %d metrics", file, len(names))
 		}
 		for _, name := range names {
-			if !strings.Contains(text, "\n"+name+"{") && name != "quorate_site_behind_seconds" { // only a second site has that one
-				t.Errorf("%s asks for %s, which a scrape does not have", file, name)
+			if !strings.Contains(text, "\n"+name+"{") && name != "quorate_site_behind_seconds" { // only a standby site exports this metric
+				t.Errorf("%s uses %s, which is not exported", file, name)
 			}
 		}
 	}

@@ -1,11 +1,12 @@
-// Package metrics shows the model to Prometheus, in its text format.
+// Package metrics exports the model in the Prometheus text format.
 //
 //	GET /metrics                     the broker, the cluster and the process
-//	GET /metrics?per_object=true     each queue and topic, too, up to a bound
-//	GET /metrics?aliases=true        under the names that other exporters have, too
+//	GET /metrics?per_object=true     also each queue, topic and durable subscription, up to a limit
+//	GET /metrics?aliases=true        also the names that other exporters use
 //
-// The names are those that ActiveMQ is about to have, where Prometheus approves of them: it wants
-// seconds for milliseconds. The others are aliases, beside those of the JMX exporter's sample.
+// The names follow the exporter proposed for ActiveMQ, except where they break Prometheus
+// conventions, such as milliseconds instead of seconds. Those names, and the names from the JMX
+// exporter's sample configuration, are available as aliases. docs/metrics.md lists all metrics.
 package metrics
 
 import (
@@ -23,11 +24,12 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// mostObjects is how many queues, and how many topics, have series of their own: a server of Prometheus
-// suffers from more. max_objects asks for another number, and at most for ten times as many.
+// defaultMaxObjects is the number of queues, of topics and of durable subscriptions that get their
+// own series. More series would overload a Prometheus server. The parameter max_objects can raise
+// the limit up to tenfold.
 const defaultMaxObjects = 1000
 
-// Handler answers a scrape.
+// Handler returns the handler for /metrics. The request's context must carry a model.Session.
 func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := model.From(r.Context())
@@ -49,7 +51,7 @@ func Handler() http.Handler {
 			p.totals(b)
 			p.protocols(b)
 			if q.Get("aliases") == "true" {
-				p.single("activemq_broker_uptime_milliseconds", "Time since this node became the master.", float64(s.Uptime().Milliseconds()))
+				p.single("activemq_broker_uptime_milliseconds", "Time since this node became master.", float64(s.Uptime().Milliseconds()))
 				p.aliases(t)
 			}
 			if q.Get("per_object") == "true" {
@@ -61,14 +63,14 @@ func Handler() http.Handler {
 	})
 }
 
-// A page is what a scrape gets.
+// A page is the response to one scrape.
 type page struct {
 	bytes.Buffer
 	ctx   context.Context
-	label string // that all have
+	label string // the broker label, which every sample has
 }
 
-// labels writes labels, by name and value.
+// labels formats alternating label names and values.
 func labels(pairs ...string) string {
 	escape := strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 	var b strings.Builder
@@ -101,13 +103,14 @@ func validUTF8(s string) string {
 	return b.String()
 }
 
-// begin writes what a metric is. The type follows from the name: what ends in _total only rises.
+// begin writes the HELP and TYPE lines of a metric. The type follows from the name: a name that
+// ends in _total is a counter.
 func (p *page) begin(name, help string) {
 	kind := "gauge"
 	switch {
 	case strings.HasSuffix(name, "_total"):
 		kind = "counter"
-	case strings.HasSuffix(name, "_count"): // which Prometheus keeps for histograms
+	case strings.HasSuffix(name, "_count"): // Prometheus reserves this suffix for histograms
 		kind = "untyped"
 	}
 	p.head(name, help, kind)
@@ -123,7 +126,7 @@ func (p *page) sample(name, label string, v float64) {
 	p.WriteByte('\n')
 }
 
-// one writes a metric with a single sample.
+// single writes a metric that has one sample.
 func (p *page) single(name, help string, v float64) {
 	p.begin(name, help)
 	p.sample(name, p.label, v)
@@ -135,62 +138,63 @@ func (p *page) broker(s *model.Session, t model.Totals) {
 		name, help string
 		value      float64
 	}{
-		{"connections", "Connections of clients.", float64(t.Connections)},
-		{"connections_total", "Connections of clients since this node became the master.", float64(t.Usage.Accepted)},
-		{"messages_enqueued_total", "Messages that came to destinations since this node became the master.", float64(t.Enqueued)},
-		{"messages_dequeued_total", "Messages that were acknowledged since this node became the master.", float64(t.Dequeued)},
-		{"messages_redirected_to_dlq_total", "Messages that went to dead letter queues since this node became the master.", float64(t.Dead)},
-		{"messages_redelivered_total", "Deliveries, since this node became the master, of messages that may have been delivered before.", float64(t.Redelivered)},
-		{"messages_expired_total", "Messages that expired since this node became the master.", float64(t.Expired)},
-		{"consumers", "Consumers.", float64(t.Consumers)},
-		{"producers", "Producers.", float64(t.Producers)},
-		{"messages", "Messages that are not acknowledged.", float64(t.Messages)},
-		{"messages_inflight", "Messages that consumers have and have not acknowledged.", float64(t.InFlight)},
-		{"blocked_producers", "Senders that wait for room.", float64(u.Blocked)},
-		{"memory_percent_usage", "Percent of the memory limit that are used.", float64(model.Percent(u.Memory, u.MemoryLimit))},
-		{"memory_limit_bytes", "Memory for messages that wait for dispatch.", float64(u.MemoryLimit)},
-		{"store_percent_usage", "Percent of the store limit that are used.", float64(model.Percent(u.Store, u.StoreLimit))},
-		{"store_limit_bytes", "Disk for persistent messages.", float64(u.StoreLimit)},
-		{"temp_percent_usage", "Percent of the limit for non-persistent messages on disk that are used.", float64(model.Percent(u.Temp, u.TempLimit))},
-		{"temp_limit_bytes", "Disk for non-persistent messages.", float64(u.TempLimit)},
-		{"job_scheduler_store_percent_usage", "Percent of the store limit that messages for later use.", float64(model.Percent(int64(t.Usage.JobBytes), u.StoreLimit))},
-		{"job_scheduler_store_limit_bytes", "Disk for messages for later, which is that of all persistent messages.", float64(u.StoreLimit)},
-		{"uptime_seconds", "Time since this node became the master.", s.Uptime().Seconds()},
-		{"queues", "Queues.", float64(t.Queues)},
-		{"topics", "Topics.", float64(t.Topics)},
+		{"connections", "Open client connections.", float64(t.Connections)},
+		{"connections_total", "Client connections accepted since this node became master.", float64(t.Usage.Accepted)},
+		{"messages_enqueued_total", "Messages enqueued since this node became master.", float64(t.Enqueued)},
+		{"messages_dequeued_total", "Messages acknowledged since this node became master.", float64(t.Dequeued)},
+		{"messages_redirected_to_dlq_total", "Messages moved to a dead letter queue since this node became master.", float64(t.Dead)},
+		{"messages_redelivered_total", "Deliveries with the redelivered flag since this node became master.", float64(t.Redelivered)},
+		{"messages_expired_total", "Messages expired since this node became master.", float64(t.Expired)},
+		{"consumers", "Number of consumers.", float64(t.Consumers)},
+		{"producers", "Number of producers.", float64(t.Producers)},
+		{"messages", "Pending messages, including those in flight.", float64(t.Messages)},
+		{"messages_inflight", "Messages delivered and not yet acknowledged.", float64(t.InFlight)},
+		{"blocked_producers", "Producers blocked by flow control.", float64(u.Blocked)},
+		{"memory_percent_usage", "Memory usage as a percentage of the memory limit.", float64(model.Percent(u.Memory, u.MemoryLimit))},
+		{"memory_limit_bytes", "Memory limit for messages that await dispatch.", float64(u.MemoryLimit)},
+		{"store_percent_usage", "Store usage as a percentage of the store limit.", float64(model.Percent(u.Store, u.StoreLimit))},
+		{"store_limit_bytes", "Disk limit for persistent messages.", float64(u.StoreLimit)},
+		{"temp_percent_usage", "Disk usage of non-persistent messages as a percentage of the temp limit.", float64(model.Percent(u.Temp, u.TempLimit))},
+		{"temp_limit_bytes", "Disk limit for non-persistent messages.", float64(u.TempLimit)},
+		{"job_scheduler_store_percent_usage", "Disk usage of scheduled messages as a percentage of the store limit.", float64(model.Percent(int64(t.Usage.JobBytes), u.StoreLimit))},
+		{"job_scheduler_store_limit_bytes", "Disk limit for scheduled messages. They share the store limit with all persistent messages.", float64(u.StoreLimit)},
+		{"uptime_seconds", "Time since this node became master.", s.Uptime().Seconds()},
+		{"queues", "Number of queues.", float64(t.Queues)},
+		{"topics", "Number of topics.", float64(t.Topics)},
 	} {
 		p.single("activemq_broker_"+m.name, m.help, m.value)
 	}
 }
 
-// protocols writes what goes over each protocol that a client has spoken to this master.
+// protocols writes the traffic of each protocol that a client has used on this master.
 func (p *page) protocols(b *broker.Broker) {
 	all := b.Protocols()
 	for _, c := range []struct {
 		name, help string
 		value      func(*broker.ProtocolStats) float64
 	}{
-		{"connections", "Connections by protocol.", func(s *broker.ProtocolStats) float64 { return float64(s.Connections) }},
-		{"messages_received_total", "Messages that came from clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Sent) }},
-		{"messages_delivered_total", "Messages that went to clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Delivered) }},
-		{"messages_acknowledged_total", "Messages that clients acknowledged.", func(s *broker.ProtocolStats) float64 { return float64(s.Dequeued) }},
+		{"connections", "Open client connections, by protocol.", func(s *broker.ProtocolStats) float64 { return float64(s.Connections) }},
+		{"messages_received_total", "Messages received from clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Sent) }},
+		{"messages_delivered_total", "Messages delivered to clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Delivered) }},
+		{"messages_acknowledged_total", "Messages acknowledged by clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Dequeued) }},
 	} {
 		each(p, "quorate_protocol_"+c.name, c.help, all, func(s *broker.ProtocolStats) (string, float64) { return labels("protocol", s.Protocol), c.value(s) })
 	}
 }
 
-// aliases are the names of the JMX exporter's sample configuration for ActiveMQ.
+// aliases writes the broker's totals under the names from the JMX exporter's sample configuration
+// for ActiveMQ.
 func (p *page) aliases(t model.Totals) {
 	u := t.Usage
-	p.single("activemq_connections", "Connections of clients.", float64(t.Connections))
-	p.single("activemq_message_total", "Messages that are not acknowledged.", float64(t.Messages))
-	p.single("activemq_enqueue_total", "Messages that came to destinations.", float64(t.Enqueued))
-	p.single("activemq_dequeue_total", "Messages that were acknowledged, or left a queue in another way.", float64(t.DequeueCount))
-	p.single("activemq_consumer_total", "Consumers.", float64(t.Consumers))
-	p.single("activemq_producer_total", "Producers.", float64(t.Producers))
-	p.single("activemq_memory_usage_ratio", "Part of the memory limit that is used.", ratio(u.Memory, u.MemoryLimit))
-	p.single("activemq_store_usage_ratio", "Part of the store limit that is used.", ratio(u.Store, u.StoreLimit))
-	p.single("activemq_temp_usage_ratio", "Part of the limit for non-persistent messages on disk that is used.", ratio(u.Temp, u.TempLimit))
+	p.single("activemq_connections", "Open client connections.", float64(t.Connections))
+	p.single("activemq_message_total", "Pending messages, including those in flight.", float64(t.Messages))
+	p.single("activemq_enqueue_total", "Messages enqueued.", float64(t.Enqueued))
+	p.single("activemq_dequeue_total", "Messages that were acknowledged or otherwise left a queue.", float64(t.DequeueCount))
+	p.single("activemq_consumer_total", "Number of consumers.", float64(t.Consumers))
+	p.single("activemq_producer_total", "Number of producers.", float64(t.Producers))
+	p.single("activemq_memory_usage_ratio", "Memory usage as a fraction of the memory limit.", ratio(u.Memory, u.MemoryLimit))
+	p.single("activemq_store_usage_ratio", "Store usage as a fraction of the store limit.", ratio(u.Store, u.StoreLimit))
+	p.single("activemq_temp_usage_ratio", "Disk usage of non-persistent messages as a fraction of the temp limit.", ratio(u.Temp, u.TempLimit))
 }
 
 func ratio(used, limit int64) float64 {
@@ -200,33 +204,35 @@ func ratio(used, limit int64) float64 {
 	return float64(used) / float64(limit)
 }
 
-// columns are the metrics of a destination. One without a name has an alias only.
+// columns lists the metrics of a destination. An entry without a name is exported only under its
+// alias.
 var columns = []struct {
 	name, alias, help string
 	value             func(*broker.DestinationStats) float64
 }{
-	{"messages", "queue_size", "Messages that are not acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Pending) }},
-	{"enqueued_total", "enqueue_count", "Messages that came.", func(d *broker.DestinationStats) float64 { return float64(d.Enqueued) }},
-	{"dequeued_total", "", "Messages that were acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Dequeued) }},
-	{"", "dequeue_count", "Messages that were acknowledged, or left a queue in another way.", func(d *broker.DestinationStats) float64 { return float64(d.DequeueCount()) }},
+	{"messages", "queue_size", "Pending messages, including those in flight.", func(d *broker.DestinationStats) float64 { return float64(d.Pending) }},
+	{"enqueued_total", "enqueue_count", "Messages enqueued.", func(d *broker.DestinationStats) float64 { return float64(d.Enqueued) }},
+	{"dequeued_total", "", "Messages acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.Dequeued) }},
+	{"", "dequeue_count", "Messages that were acknowledged or otherwise left a queue.", func(d *broker.DestinationStats) float64 { return float64(d.DequeueCount()) }},
 	{"dispatched_total", "dispatch_count", "Deliveries to consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Dispatched) }},
-	{"message_inflight_count", "", "Messages that consumers have and have not acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.InFlight) }},
-	{"expired_total", "expired_count", "Messages that expired.", func(d *broker.DestinationStats) float64 { return float64(d.Expired) }},
-	{"dead_total", "", "Messages that went to a dead letter queue.", func(d *broker.DestinationStats) float64 { return float64(d.Dead) }},
-	{"consumers", "consumer_count", "Consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Consumers) }},
-	{"producers", "producer_count", "Producers.", func(d *broker.DestinationStats) float64 { return float64(d.Producers) }},
-	{"memory_percent_usage", "", "Percent of the memory limit that are used.", func(d *broker.DestinationStats) float64 {
+	{"message_inflight_count", "", "Messages delivered and not yet acknowledged.", func(d *broker.DestinationStats) float64 { return float64(d.InFlight) }},
+	{"expired_total", "expired_count", "Messages expired.", func(d *broker.DestinationStats) float64 { return float64(d.Expired) }},
+	{"dead_total", "", "Messages moved to a dead letter queue.", func(d *broker.DestinationStats) float64 { return float64(d.Dead) }},
+	{"consumers", "consumer_count", "Number of consumers.", func(d *broker.DestinationStats) float64 { return float64(d.Consumers) }},
+	{"producers", "producer_count", "Number of producers.", func(d *broker.DestinationStats) float64 { return float64(d.Producers) }},
+	{"memory_percent_usage", "", "Memory usage as a percentage of the destination's memory limit.", func(d *broker.DestinationStats) float64 {
 		return float64(model.Percent(d.Memory, int64(d.Policy.PendingBytes)))
 	}},
-	{"memory_limit_bytes", "", "Memory for non-persistent messages.", func(d *broker.DestinationStats) float64 { return float64(d.Policy.PendingBytes) }},
-	{"memory_usage_bytes", "", "Memory that messages take.", func(d *broker.DestinationStats) float64 { return float64(d.Memory) }},
-	{"store_message_size_bytes", "", "Bytes of the persistent messages.", func(d *broker.DestinationStats) float64 { return float64(d.Bytes) }},
-	{"average_enqueue_time_seconds", "", "Average time from the sending of a message to its delivery.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() / 1000 }},
-	{"", "average_enqueue_time_milliseconds", "The same in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
-	{"", "average_enqueue_time", "The same in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
+	{"memory_limit_bytes", "", "Memory limit for the destination's non-persistent messages.", func(d *broker.DestinationStats) float64 { return float64(d.Policy.PendingBytes) }},
+	{"memory_usage_bytes", "", "Memory used by messages.", func(d *broker.DestinationStats) float64 { return float64(d.Memory) }},
+	{"store_message_size_bytes", "", "Size of the persistent messages in the store.", func(d *broker.DestinationStats) float64 { return float64(d.Bytes) }},
+	{"average_enqueue_time_seconds", "", "Average time from sending a message to delivering it.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() / 1000 }},
+	{"", "average_enqueue_time_milliseconds", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
+	{"", "average_enqueue_time", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
 }
 
-// objects writes the series of each queue and topic: of too many, those with the most messages.
+// objects writes the series of each queue, topic and durable subscription. If there are more than
+// maxObjects of a kind, it writes those with the most pending messages.
 func (p *page) objects(s *model.Session, all []broker.DestinationStats, maxObjects int, aliases bool) {
 	for _, kind := range []message.Kind{message.Queue, message.Topic} {
 		list := make([]*broker.DestinationStats, 0, len(all))
@@ -246,7 +252,7 @@ func (p *page) objects(s *model.Session, all []broker.DestinationStats, maxObjec
 	p.subscriptions(all, maxObjects)
 }
 
-// ages writes how old the first message of each queue is that has any.
+// ages writes the age of the first message of each non-empty queue.
 func (p *page) ages(s *model.Session, queues []*broker.DestinationStats) {
 	type age struct {
 		queue string

@@ -26,7 +26,7 @@ func scrape(t *testing.T, s *station.Station, query string) string {
 	return w.Body.String()
 }
 
-// TestLint holds the metrics to what promtool checks.
+// TestLint runs the checks of promtool on the metrics.
 func TestLint(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, `a "quoted" \ name`+"\n", "1")
@@ -41,11 +41,11 @@ func TestLint(t *testing.T) {
 	}
 	s.Demote()
 	if text := scrape(t, s, "?per_object=true"); strings.Contains(text, "activemq_") || !strings.Contains(text, `quorate_node_role{broker="localhost",role="slave"} 1`) {
-		t.Errorf("a slave tells %s", text)
+		t.Errorf("unexpected metrics on a slave: %s", text)
 	}
 }
 
-// TestNames looks for the names that dashboards have, and for what they tell.
+// TestNames checks the names and values of metrics that dashboards use.
 func TestNames(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, "orders", "1")
@@ -72,7 +72,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestAge tells how old the first message of a queue is, and nothing of an empty queue.
+// TestAge checks that the age of the first message is exported only for non-empty queues.
 func TestAge(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, "orders", "1")
@@ -85,7 +85,8 @@ func TestAge(t *testing.T) {
 	}
 }
 
-// TestSeriesAreBounded: the busiest queues have series, and how many have none is told.
+// TestSeriesAreBounded checks that only the busiest queues get series, and that the omitted queues
+// are counted.
 func TestSeriesAreBounded(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	for i := range 5 {
@@ -97,6 +98,6 @@ func TestSeriesAreBounded(t *testing.T) {
 		t.Errorf("%d queues have series:\n%s", n, text)
 	}
 	if !strings.Contains(text, `activemq_queue_series_left_out{broker="localhost"} 4`) {
-		t.Error("nothing is told of the others")
+		t.Error("the number of omitted queues is missing")
 	}
 }

@@ -6,22 +6,23 @@ import (
 	"github.com/quorate/quorate/backup"
 )
 
-// Copied is a Node of which copies can be made.
+// Copied is implemented by a Node that can be backed up.
 type Copied interface{ Copies() backup.Source }
 
-// Copies returns what is copied from, for a user who may see every message.
+// Copies returns the node's backup source. A backup contains every message, so the user needs the
+// role admin.
 func (s *Session) Copies() (backup.Source, error) {
 	var from backup.Source
 	if n, ok := s.Node.(Copied); ok {
 		from = n.Copies()
 	}
 	if from == nil {
-		return nil, errors.New("this node is no member of a cluster: copy one that is")
+		return nil, errors.New("this node is not a cluster member: back up a node that is a member")
 	}
 	return from, s.May(Admin, "copy the store")
 }
 
-// BeginCopy makes a checkpoint to copy, and notes it in the audit log.
+// BeginCopy creates a checkpoint for a backup, and records the operation in the audit log.
 func (s *Session) BeginCopy(begin func(backup.Source) error) error {
 	return s.change(Admin, "copy the store", s.Status().Node, func() error {
 		from, err := s.Copies()

@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// named returns a context in which the bin notes the user.
+// withUser returns a context that carries the user's name, which the broker records in bin entries.
 func (s *Session) withUser(ctx context.Context) context.Context {
 	return broker.WithUser(ctx, s.User.Name)
 }
 
-// BringBack brings back what was purged, removed or deleted. Where that makes a queue or a subscription
-// anew, it takes the role that may create one.
+// BringBack restores purged, removed or deleted messages from the bin. If that recreates a queue or
+// a subscription, the user needs the role admin.
 func (s *Session) BringBack(ctx context.Context, id string) (c broker.Change, err error) {
 	err = s.changeBinEntry("bring back", id, func(b *broker.Broker, n uint64) error {
 		c, err = b.BringBack(ctx, n)
@@ -24,7 +24,7 @@ func (s *Session) BringBack(ctx context.Context, id string) (c broker.Change, er
 	return c, err
 }
 
-// Forget deletes for good what is in the bin.
+// Forget permanently deletes an entry of the bin.
 func (s *Session) Forget(ctx context.Context, id string) error {
 	return s.changeBinEntry("empty the bin", id, func(b *broker.Broker, n uint64) error { return b.Forget(ctx, n) })
 }
@@ -40,7 +40,7 @@ func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) 
 	n, parseErr := strconv.ParseUint(id, 10, 64)
 	d, exists := b.Discarded(n)
 	if parseErr != nil || !exists {
-		return fmt.Errorf("%w: there is no %q in the bin (any more)", ErrMissing, id)
+		return fmt.Errorf("%w: the bin has no entry %q", ErrMissing, id)
 	}
 	required, subject := Operator, d.Destination.String()
 	if d.Durable != nil {

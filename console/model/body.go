@@ -9,16 +9,16 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Body is what a message says, in a form that people read.
+// A Body is a message body, decoded for display.
 type Body struct {
 	Kind string // text, bytes, map, stream, object or none
-	Text string // of a text, or of bytes that are one
+	Text string // for a text message, or a bytes message that is valid UTF-8
 	Map  []message.Property
-	List []any  // of a stream
-	Raw  []byte // uncompressed; not to be changed
+	List []any  // for a stream message
+	Raw  []byte // the uncompressed bytes; must not be modified
 }
 
-// Read returns the body of a message. One that cannot be read has only Raw.
+// Read decodes the body of a message. If the body cannot be decoded, the content is only in Raw.
 func Read(m *message.Message) Body {
 	m = payload.Portable(m)
 	b := Body{Raw: m.Body}
@@ -59,10 +59,10 @@ func properties(all []wire.Property) []message.Property {
 	return out
 }
 
-// searched is how much of a compressed body Contains inflates at least, in bytes.
+// minSearchBytes is the minimum number of bytes that Contains inflates from a compressed body.
 const minSearchBytes = 8 << 20
 
-// Contains reports whether a message has a text in its body.
+// Contains reports whether the body of a message contains text.
 func Contains(m *message.Message, text string) bool {
 	return bytes.Contains(payload.Preview(m, minSearchBytes).Body, []byte(text))
 }

@@ -6,31 +6,31 @@ import (
 	"github.com/quorate/quorate/histogram"
 )
 
-// Figures are what a node has counted since its process began, and what it knows of its machine.
+// Figures holds a node's counters since its process started, and measurements of its machine.
 type Figures struct {
-	Flushes histogram.Counts // of the log to this node's disk
-	Commits histogram.Counts // of what this node wrote as the master: until a majority had flushed it
+	Flushes histogram.Counts // durations of log flushes to this node's disk
+	Commits histogram.Counts // time until a majority had flushed the entries that this node wrote as master
 
-	Elections  uint64        // masters that this node has seen elected
-	Promotions uint64        // of this node
-	Failures   uint64        // promotions that came to nothing
-	Headless   time.Duration // without a master, in all
-	Failover   time.Duration // of the last promotion: from the loss of the master before until clients were accepted
+	Elections  uint64        // elections of a master that this node has seen
+	Promotions uint64        // times that this node became master
+	Failures   uint64        // promotions that failed
+	Headless   time.Duration // total time without a master
+	Failover   time.Duration // for the last promotion, the time from the loss of the previous master until clients were accepted
 
 	Logins []Logins // by protocol
 
-	DiskSize, DiskRoom int64 // bytes of the disk, and those that clients may still fill; -1: not known
+	DiskSize, DiskRoom int64 // size of the disk and free space available to clients, in bytes; -1 if unknown
 
 	Certificates []Certificate
 }
 
-// Logins are those of one protocol: "console" is one.
+// Logins counts the logins of one protocol. The console counts as the protocol "console".
 type Logins struct {
 	Protocol         string
 	Accepted, Failed uint64
 }
 
-// A Certificate is one that this node shows to others.
+// A Certificate describes a TLS certificate that this node presents.
 type Certificate struct {
 	Subject string
 	Expires time.Time

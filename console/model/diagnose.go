@@ -12,24 +12,24 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// A Reason is one why the messages of a queue do not move, with what it was found by.
+// A Reason is one cause of a stalled queue, with the evidence for it.
 type Reason struct {
 	Code     string   `json:"code"`
 	Text     string   `json:"text"`
 	Evidence []string `json:"evidence,omitempty"`
-	Remedy   string   `json:"remedy,omitempty"` // what an operator can do about it
+	Remedy   string   `json:"remedy,omitempty"` // what an operator can do
 
-	Connections []string `json:"connections,omitempty"` // of clients that are in the way
+	Connections []string `json:"connections,omitempty"` // ids of the connections that block the queue
 }
 
-// sampled is how many of the first messages are looked at.
+// sampleSize is the number of messages at the head of the queue that a diagnosis examines.
 const sampleSize = 50
 
-// Why tells why the messages of a queue do not move: the reason that is to be removed first comes
-// first. Where nothing is in the way the only one has the code "moving" or "empty".
+// Why diagnoses a stalled queue. The reasons are ordered so that the one to fix first comes first.
+// If nothing blocks the queue, the only reason has the code "moving" or "empty".
 func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 	if st := m.Status(); !st.Ready {
-		return []Reason{{Code: "notReady", Text: "the cluster does not serve: " + st.Reason, Evidence: st.Notes}}, nil
+		return []Reason{{Code: "notReady", Text: "the cluster is not serving clients: " + st.Reason, Evidence: st.Notes}}, nil
 	}
 	b, err := m.Serving()
 	if err != nil {
@@ -37,26 +37,26 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 	}
 	d, exists := b.Destination(queue(name))
 	if !exists {
-		return nil, fmt.Errorf("%w: there is no queue %q", ErrMissing, name)
+		return nil, fmt.Errorf("%w: queue %q does not exist", ErrMissing, name)
 	}
 	q := diagnosis{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}
 	return q.reasons(ctx)
 }
 
-// An inquiry looks at one queue.
+// A diagnosis collects the reasons why one queue is stalled.
 type diagnosis struct {
 	m           *Model
 	b           *broker.Broker
 	name        string
 	d           broker.DestinationStats
 	consumers   []broker.ConsumerStats
-	undelivered []broker.Seen // the first messages that no consumer has …
-	inFlight    []broker.Seen // … and those among them that one has
+	undelivered []broker.Seen // sampled messages that no consumer holds
+	inFlight    []broker.Seen // sampled messages that a consumer holds
 	groups      []broker.GroupStats
 	found       []Reason
 }
 
-// blame adds to the last reason who is in the way.
+// setConnections attaches the blocking connections to the most recent reason.
 func (q *diagnosis) setConnections(connections []string) {
 	q.found[len(q.found)-1].Connections = connections
 }
@@ -93,51 +93,51 @@ func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
 	switch {
 	case len(q.found) > 0:
 	case q.d.Pending == 0:
-		q.addReason("empty", "", nil, "nothing waits in the queue")
+		q.addReason("empty", "", nil, "the queue has no pending messages")
 	default:
-		q.addReason("moving", "", nil, "nothing is in the way: %d consumers have room for more", len(q.consumers))
+		q.addReason("moving", "", nil, "nothing blocks the queue: %d consumers can receive more messages", len(q.consumers))
 	}
 	return q.found, nil
 }
 
-// blocked looks for senders that wait for room.
+// checkBlockedProducers reports producers that are blocked by flow control.
 func (q *diagnosis) checkBlockedProducers() {
 	var evidence []string
 	cause := ""
 	for _, s := range q.b.Blocked() {
 		if s.Destination == q.d.Destination {
-			evidence, cause = append(evidence, fmt.Sprintf("%s waits since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
+			evidence, cause = append(evidence, fmt.Sprintf("%s has been blocked since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
 		}
 	}
 	if evidence != nil {
-		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d senders are held up: %s", len(evidence), cause)
+		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d producers are blocked by flow control: %s", len(evidence), cause)
 	}
 }
 
-// stopped looks for what keeps the queue from delivering to anybody.
+// checkDispatch reports conditions that stop all deliveries: a pause, or too few consumers.
 func (q *diagnosis) checkDispatch() {
 	if q.d.Paused {
 		q.addReason("paused", "resume the queue", q.m.pausedBy(q.name), "the queue is paused")
 	}
 	if len(q.consumers) == 0 {
-		q.addReason("noConsumer", "start a consumer", nil, "%d messages wait, and nobody consumes", q.d.Pending)
+		q.addReason("noConsumer", "start a consumer", nil, "%d messages are pending, and the queue has no consumers", q.d.Pending)
 		return
 	}
 	if p := q.d.Policy; p.ConsumersBeforeDispatch > len(q.consumers) && q.d.Dispatched == 0 {
-		q.addReason("tooFewConsumers", "", nil, "its policy waits for %d consumers, and there are %d", p.ConsumersBeforeDispatch, len(q.consumers))
+		q.addReason("tooFewConsumers", "", nil, "the queue's policy delays dispatch until there are %d consumers, and there are only %d", p.ConsumersBeforeDispatch, len(q.consumers))
 	}
 }
 
-// held looks for consumers that have all that they may have.
+// checkFullConsumers reports consumers that have stopped reading or acknowledging.
 func (q *diagnosis) checkFullConsumers() {
 	var full, conns []string
 	for _, c := range q.consumers {
 		before := len(full)
 		switch {
 		case c.Unread:
-			full = append(full, fmt.Sprintf("%s does not read what it was sent; it has %d messages", q.m.Client(c.Conn), c.Outstanding))
+			full = append(full, fmt.Sprintf("%s is not reading from its connection and has %d unacknowledged messages", q.m.Client(c.Conn), c.Outstanding))
 		case c.Outstanding > 0 && c.Outstanding >= c.Prefetch, uint64(c.Outstanding) >= q.d.Pending && c.Outstanding > 0:
-			full = append(full, fmt.Sprintf("%s has %d messages, prefetch %d, the first since %s", q.m.Client(c.Conn), c.Outstanding, c.Prefetch, c.Oldest.Format(time.RFC3339)))
+			full = append(full, fmt.Sprintf("%s has %d unacknowledged messages (prefetch %d); the oldest was delivered at %s", q.m.Client(c.Conn), c.Outstanding, c.Prefetch, c.Oldest.Format(time.RFC3339)))
 		}
 		if len(full) > before {
 			conns = append(conns, c.Conn)
@@ -152,44 +152,45 @@ func (q *diagnosis) checkFullConsumers() {
 	switch {
 	case len(full) == 0:
 	case len(full) == len(q.consumers):
-		q.addReason("held", "look at these clients: they have to acknowledge, or to be disconnected", full, "all consumers have as many messages as they may have, and do not acknowledge them")
+		q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", full, "all consumers hold unacknowledged messages and cannot receive more")
 	case uint64(q.d.InFlight) >= q.d.Pending:
-		q.addReason("held", "look at these clients, or give them a smaller prefetch", full, "all messages are with consumers that have not acknowledged them")
+		q.addReason("held", "check these clients, or reduce their prefetch", full, "all messages have been delivered and are not yet acknowledged")
 	}
 }
 
-// open looks for consumers whose transactions have all that is left.
+// checkOpenTransactions reports consumers whose open transactions hold all remaining messages.
 func (q *diagnosis) checkOpenTransactions() {
 	var evidence, conns []string
 	staged := 0
 	for _, c := range q.consumers {
 		if c.Staged > 0 {
 			staged += c.Staged
-			evidence, conns = append(evidence, fmt.Sprintf("%s has acknowledged %d messages and not committed that", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
+			evidence, conns = append(evidence, fmt.Sprintf("%s has acknowledged %d messages in an uncommitted transaction", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
 		}
 	}
 	if staged > 0 && uint64(staged+q.d.InFlight) >= q.d.Pending {
-		q.addReason("openTransaction", "have the clients commit, or end their connections: then the messages come back", evidence, "the messages are part of transactions that are still open")
+		q.addReason("openTransaction", "make the clients commit, or close their connections to return the messages to the queue", evidence, "open transactions hold the messages")
 		q.setConnections(slices.Compact(conns))
 	}
 }
 
-// passed looks for why the first waiting messages are for none of those who are there.
+// checkFirstMessages reports why the messages at the head of the queue are not delivered to any of
+// its consumers.
 func (q *diagnosis) checkFirstMessages() {
 	if len(q.consumers) == 0 || len(q.undelivered) == 0 {
 		return
 	}
 	first := q.undelivered[0]
 	if !first.Due.IsZero() {
-		q.addReason("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message waits for its redelivery at %s, after %d failures", first.Due.Format(time.RFC3339), first.Count)
+		q.addReason("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message is scheduled for redelivery at %s, after %d failed deliveries", first.Due.Format(time.RFC3339), first.Count)
 	}
 	if first.Parked {
 		evidence, conns := q.groupOwner(first.Message.GroupID)
-		q.addReason("group", "let the owner go on, or end its connection: another consumer gets the group then", evidence, "the first message belongs to the group %q, whose consumer has to go on first", first.Message.GroupID)
+		q.addReason("group", "check the consumer that owns the group, or close its connection to reassign the group", evidence, "the first message belongs to the message group %q, whose consumer cannot receive it yet", first.Message.GroupID)
 		q.setConnections(conns)
 	}
 	if i := slices.IndexFunc(q.consumers, func(c broker.ConsumerStats) bool { return c.Spec.Exclusive }); i >= 0 && len(q.consumers) > 1 {
-		q.addReason("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "an exclusive consumer is there: the others get nothing")
+		q.addReason("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "the queue has an exclusive consumer, so the other consumers receive no messages")
 	}
 	q.checkSelectors()
 }
@@ -198,19 +199,20 @@ func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
 	for _, g := range q.groups {
 		if g.Name == group && g.Owner != nil {
 			id := g.Owner.Conn().ID()
-			return []string{fmt.Sprintf("%s has the group, and %d messages of it", q.m.Client(id), g.Outstanding)}, []string{id}
+			return []string{fmt.Sprintf("%s owns the group and holds %d of its messages", q.m.Client(id), g.Outstanding)}, []string{id}
 		}
 	}
-	for _, t := range q.inFlight { // the group was taken from a consumer that still has some of it
+	for _, t := range q.inFlight { // the group was released from a consumer that still holds some of its messages
 		if t.Message.GroupID == group {
 			id := t.Consumer.Conn().ID()
-			return []string{fmt.Sprintf("%s still has message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
+			return []string{fmt.Sprintf("%s still holds message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
 		}
 	}
 	return nil, nil
 }
 
-// unselected looks whether a consumer's selector takes one of the first messages.
+// checkSelectors reports a queue in which no consumer's selector matches any of the sampled
+// messages.
 func (q *diagnosis) checkSelectors() {
 	var all []string
 	for _, c := range q.consumers {
@@ -218,12 +220,12 @@ func (q *diagnosis) checkSelectors() {
 		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return sel.Match(s.Identifier) }) {
 			return
 		}
-		all = append(all, fmt.Sprintf("%s selects %s", q.m.Client(c.Conn), c.Spec.Selector))
+		all = append(all, fmt.Sprintf("%s has the selector %s", q.m.Client(c.Conn), c.Spec.Selector))
 	}
-	q.addReason("selector", "start a consumer that selects them, or move them", all, "no consumer selects any of the first %d messages", len(q.undelivered))
+	q.addReason("selector", "start a consumer whose selector matches the messages, or move them", all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))
 }
 
-// locked looks for prepared transactions.
+// checkPreparedTransactions reports prepared XA transactions that lock messages of the queue.
 func (q *diagnosis) checkPreparedTransactions() error {
 	all, err := q.b.Holding(q.name)
 	if err != nil || len(all) == 0 {
@@ -231,13 +233,13 @@ func (q *diagnosis) checkPreparedTransactions() error {
 	}
 	names := make([]string, len(all))
 	for i, t := range all {
-		names[i] = fmt.Sprintf("%s, prepared %s", t.String(), time.UnixMilli(t.Wall).Format(time.RFC3339))
+		names[i] = fmt.Sprintf("%s, prepared at %s", t.String(), time.UnixMilli(t.Wall).Format(time.RFC3339))
 	}
 	q.addReason("transaction", "commit or roll back the transactions", names, "prepared transactions hold messages of the queue")
 	return nil
 }
 
-// Client names a connection to a person.
+// Client returns a readable description of a connection, or the id if the connection is unknown.
 func (m *Model) Client(id string) string {
 	b, err := m.Serving()
 	if err != nil {
@@ -253,7 +255,8 @@ func (m *Model) Client(id string) string {
 	return "the client at " + info.Remote
 }
 
-// Oldest returns when the first message of a queue was sent; zero if nothing waits, or it did not say.
+// Oldest returns the send time of the first message of a queue. It returns the zero time if the
+// queue is empty or the message has no timestamp.
 func (m *Model) Oldest(ctx context.Context, d message.Destination) time.Time {
 	b, err := m.Serving()
 	if err != nil || d.Kind.IsTopic() {

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// first waits until the first reason is the one that is wanted: clients and their messages come in their own time.
+// awaitReason polls until the first reason has the wanted code. Clients and their messages arrive
+// asynchronously.
 func awaitReason(t *testing.T, m *model.Model, want string) model.Reason {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -26,13 +27,13 @@ func awaitReason(t *testing.T, m *model.Model, want string) model.Reason {
 			return all[0]
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the reason is %+v, not %s", all, want)
+			t.Fatalf("got reasons %+v, want %s first", all, want)
 		}
 	}
 }
 
-// TestWhy stops a queue in each way that there is, and has the reason found, and removed with what the
-// console offers.
+// TestWhy stalls a queue in every known way. It checks that Why finds the cause, and that a console
+// operation removes it.
 func TestWhy(t *testing.T) {
 	for i := range stuck.Ways {
 		w := &stuck.Ways[i]
@@ -55,7 +56,7 @@ func TestWhy(t *testing.T) {
 				err = s.EndTransaction(t.Context(), "1:71:", true)
 			default:
 				if len(r.Connections) != 1 {
-					t.Fatalf("which connections are in the way? %+v", r)
+					t.Fatalf("want exactly one blocking connection: %+v", r)
 				}
 				err = s.Disconnect(r.Connections[0])
 			}
@@ -68,7 +69,8 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// drain takes what is there by now, also from those who got it when the queue went on.
+// drain consumes all messages of the queue. It first disconnects the existing clients, which may
+// have received messages when the queue resumed.
 func drain(q *stuck.Queue) {
 	for _, c := range q.Broker.Connections() {
 		_ = q.Broker.Disconnect(c.ID)

@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// ErrBad says that a request makes no sense as it is.
+// ErrBad is returned for an invalid request.
 var ErrBad = errors.New("bad request")
 
-// ErrMissing says that there is nothing of a name.
+// ErrMissing is returned when the named object does not exist.
 var ErrMissing = errors.New("not found")
 
-// Status returns the code of HTTP for an error.
+// Status returns the HTTP status code for an error.
 func Status(err error) int {
 	switch {
 	case err == nil:

@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// SetHeader sets what a name stands for in a message that is being written: a field of its header, else a
-// property. A time to live counts from the message's Timestamp. The value is text, a number or a truth value.
+// SetHeader sets a JMS header field of a new message, or a property if name is not a header field.
+// A time to live is relative to the message's Timestamp. The value must be a string, a number or a
+// boolean.
 func SetHeader(m *message.Message, name string, value any) error {
 	text := strings.TrimSpace(fmt.Sprint(value))
 	err := setField(m, name, text)
@@ -19,7 +20,7 @@ func SetHeader(m *message.Message, name string, value any) error {
 		switch value.(type) {
 		case nil, bool, string, int32, int64, float64:
 		default:
-			return fmt.Errorf("%w: the property %s: want text, a number or a truth value", ErrBad, name)
+			return fmt.Errorf("%w: property %s must be a string, a number or a boolean", ErrBad, name)
 		}
 		m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
 	case err != nil:
@@ -28,7 +29,7 @@ func SetHeader(m *message.Message, name string, value any) error {
 	return nil
 }
 
-var errProperty = errors.New("it is no field of the header")
+var errProperty = errors.New("not a header field")
 
 func setField(m *message.Message, name, text string) (err error) {
 	switch name {
@@ -54,7 +55,7 @@ func setField(m *message.Message, name, text string) (err error) {
 		case "1", "nonpersistent":
 			m.Persistent = false
 		default:
-			return errors.New("want PERSISTENT or NON_PERSISTENT")
+			return errors.New("must be PERSISTENT or NON_PERSISTENT")
 		}
 	case "JMSPriority":
 		n, err := parseInRange(text, 0, 9)
@@ -68,7 +69,7 @@ func setField(m *message.Message, name, text string) (err error) {
 		return err
 	case "JMSExpiration":
 		n, err := parseInRange(text, 0, 1<<53)
-		if n > m.Timestamp && m.Expiration == 0 { // in ActiveMQ one that has passed is none, too
+		if n > m.Timestamp && m.Expiration == 0 { // like ActiveMQ, ignore an expiration time in the past
 			m.Expiration = n
 		}
 		return err
@@ -81,7 +82,7 @@ func setField(m *message.Message, name, text string) (err error) {
 func parseInRange(text string, lowest, highest int64) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < lowest || n > highest {
-		return 0, fmt.Errorf("want a number from %d to %d", lowest, highest)
+		return 0, fmt.Errorf("must be an integer from %d to %d", lowest, highest)
 	}
 	return n, nil
 }

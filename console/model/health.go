@@ -7,20 +7,21 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Warning is something that an operator should look at, with ActiveMQ's name where it has one.
+// A Warning is a condition that needs an operator's attention. It uses ActiveMQ's health id where
+// ActiveMQ has one.
 type Warning struct {
 	ID       string `json:"id"`
 	Message  string `json:"message"`
 	Resource string `json:"resource"` // a destination, the store or the node
 }
 
-// mostWarnings bounds how many queues are named.
+// maxWarnings is the number of warnings after which no further queues are reported.
 const maxWarnings = 100
 
-// nearlyFull is from how many percent on a limit is worth a warning, as in ActiveMQ.
+// usageWarningPercent is the usage above which a limit causes a warning, as in ActiveMQ.
 const usageWarningPercent = 90
 
-// Warnings returns what is not as it should be, nothing if all is well.
+// Warnings returns the node's current warnings. The result is empty if the node is healthy.
 func (m *Model) Warnings() []Warning {
 	var all []Warning
 	st := m.Status()
@@ -44,7 +45,7 @@ func (m *Model) Warnings() []Warning {
 		}
 	}
 	if u.Blocked > 0 {
-		all = append(all, Warning{"quorate.blockedProducers", fmt.Sprintf("%d senders wait for room", u.Blocked), st.Node})
+		all = append(all, Warning{"quorate.blockedProducers", fmt.Sprintf("%d producers are blocked by flow control", u.Blocked), st.Node})
 	}
 	b.Each(func(d *broker.DestinationStats) {
 		if lacksConsumers(d) && len(all) < maxWarnings {
@@ -54,12 +55,12 @@ func (m *Model) Warnings() []Warning {
 	return all
 }
 
-// unheard reports whether somebody sends to a queue from which nobody takes.
+// lacksConsumers reports whether d is a queue with producers and no consumers.
 func lacksConsumers(d *broker.DestinationStats) bool {
 	return d.Destination.Kind == message.Queue && d.Consumers == 0 && d.Producers > 0
 }
 
-// Percent returns how much of a limit is used.
+// Percent returns used as a percentage of limit, or 0 if there is no limit.
 func Percent(used, limit int64) int64 {
 	if limit <= 0 {
 		return 0

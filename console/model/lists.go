@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Everything lists all destinations and durable subscriptions, with what is pending.
+// Everything lists all destinations and durable subscriptions with their statistics.
 func (m *Model) Everything() ([]console.Destination, error) {
 	b, err := m.Serving()
 	if err != nil {
@@ -50,7 +50,7 @@ func (m *Model) Groups(ctx context.Context, queue string) ([]console.Group, erro
 	return out, nil
 }
 
-// Jobs lists the next messages that wait for their time, at most so many.
+// Jobs lists up to limit scheduled messages after the cursor.
 func (m *Model) Jobs(after console.JobPlace, limit int) ([]console.Job, error) {
 	b, err := m.Serving()
 	if err != nil {
@@ -73,8 +73,8 @@ func (m *Model) Jobs(after console.JobPlace, limit int) ([]console.Job, error) {
 	return out, nil
 }
 
-// Transactions lists the branches of distributed transactions that are prepared, or that an
-// operator ended.
+// Transactions lists the XA transaction branches that are prepared, or that an operator has
+// completed heuristically.
 func (m *Model) Transactions() ([]console.Transaction, error) {
 	b, err := m.Serving()
 	if err != nil {

@@ -1,15 +1,15 @@
-// Package model is what a node shows of itself, and what may be done to it. Everything that is
-// served on the console's port is a projection of it: Jolokia, the JSON API, the metrics, the feeds.
-// So they agree, and none of them can forget a role or the audit log.
+// Package model provides the management data and operations of a node. Every interface on the
+// console port is built on it: Jolokia, the JSON API, the metrics and the XML feeds. The interfaces
+// therefore agree with each other, and none can skip the role check or the audit log.
 //
-//	Jolokia   JSON API   metrics   feeds   messages by HTTP
+//	Jolokia   JSON API   metrics   feeds   messages over HTTP
 //	    └────────┴──────────┴────────┴─────────┘
-//	                     Session                 who asks, and what they may do
-//	                     Model                   destinations, clients, messages, health, reasons
+//	                     Session                 the user, role checks, the audit log
+//	                     Model                   destinations, clients, messages, health, diagnosis
 //	                       │
 //	              broker.Broker, Node            the master's broker; cluster and configuration
 //
-// The types of destinations, subscriptions, connections and producers are those of package broker.
+// Package broker defines the types for destinations, subscriptions, connections and producers.
 package model
 
 import (
@@ -24,7 +24,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Node is what the model is made from.
+// A Node supplies the model's data.
 type Node interface {
 	console.Node
 	console.Witness
@@ -35,14 +35,14 @@ type Node interface {
 	Figures() Figures
 }
 
-// Facts are what a node was configured with, as far as it is shown.
+// Facts holds the parts of a node's configuration and identity that the console shows.
 type Facts struct {
-	BrokerID string    // as in the log
-	Reign    time.Time // since when this node is the master; zero: it is not
+	BrokerID string    // as printed in the log
+	Reign    time.Time // when this node became master; zero if it is not the master
 	DataDir  string
-	Memory   int64 // bytes that the process should keep below
+	Memory   int64 // soft memory limit of the process, in bytes
 
-	Replicated bool // there are several nodes
+	Replicated bool // the cluster has more than one node
 	ZKAddress  string
 	ZKPath     string
 	ZKSession  time.Duration
@@ -50,29 +50,30 @@ type Facts struct {
 	Sync       string
 
 	Connectors []Connector
-	Networks   []config.Network // connectors to other brokers
+	Networks   []config.Network // network connectors to other brokers
 }
 
-// A Connector is a port for clients, with the URL that they use.
+// A Connector is a transport connector, with the URL that clients connect to.
 type Connector struct {
 	Name, URL string
 	Protocols []string
 }
 
-// Model answers for a node. Its methods may be called by several goroutines.
+// Model provides the management data of one node. It is safe for concurrent use.
 type Model struct {
 	Node
 	now    func() time.Time
-	pauses sync.Map // queue: pause
+	pauses sync.Map // queue name to pauseRecord
 }
 
-// New returns the model of a node. now is the clock on the wall.
+// New returns the model of a node. now returns the wall-clock time.
 func New(n Node, now func() time.Time) *Model { return &Model{Node: n, now: now} }
 
-// Now returns the time by the clock of the node.
+// Now returns the node's current time.
 func (m *Model) Now() time.Time { return m.now() }
 
-// Elsewhere returns why the master's affairs are not known here, in words that say who the master is.
+// Elsewhere adds the master's name to console.ErrNotMaster, or the reason why no master is known.
+// It returns other errors unchanged.
 func (m *Model) Elsewhere(err error) error {
 	if !errors.Is(err, console.ErrNotMaster) {
 		return err
@@ -81,13 +82,13 @@ func (m *Model) Elsewhere(err error) error {
 	if st.Master == "" {
 		return fmt.Errorf("%w, and no master is known: %s", err, st.Reason)
 	}
-	return fmt.Errorf("%w: %s is", err, st.Master)
+	return fmt.Errorf("%w: the master is %s", err, st.Master)
 }
 
 // Totals are the sums over all destinations and clients of the master.
 type Totals struct {
 	Queues, Topics, TempQueues, TempTopics int
-	Messages                               uint64 // that wait, in queues and durable subscriptions
+	Messages                               uint64 // pending in queues and durable subscriptions
 	InFlight                               int
 	Enqueued, Dispatched, Dequeued         uint64
 	DequeueCount                           uint64 // see broker.DestinationStats.DequeueCount
@@ -98,7 +99,7 @@ type Totals struct {
 	Usage                                  broker.UsageStats
 }
 
-// Totals returns the sums.
+// Totals returns the sums over all destinations. It fails on a slave.
 func (m *Model) Totals() (Totals, error) {
 	b, err := m.Serving()
 	if err != nil {
@@ -123,7 +124,7 @@ func (t *Totals) add(d *broker.DestinationStats) {
 	t.Messages += d.Pending
 	t.InFlight += d.InFlight
 	t.DequeueCount += d.DequeueCount()
-	if d.Durable != nil { // what is sent and received is the topic's, too
+	if d.Durable != nil { // the topic already counts the enqueued messages and the producers
 		t.Consumers += d.Consumers
 		if !d.Active {
 			t.Away++
@@ -156,7 +157,8 @@ func (t *Totals) add(d *broker.DestinationStats) {
 	t.Sizes = t.Sizes.With(d.Sizes)
 }
 
-// Uptime returns how long the master has been one, or how long the node runs.
+// Uptime returns the time since this node became master. On other nodes, it returns the time since
+// the process started.
 func (m *Model) Uptime() time.Duration {
 	since := m.Facts().Reign
 	if since.IsZero() {

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// master does something with the master's broker, in the name of the user.
+// onMaster checks the user's role, calls fn with the master's broker, and writes an audit record.
 func (s *Session) onMaster(required Role, do, on string, fn func(*broker.Broker) error) error {
 	return s.change(required, do, on, func() error {
 		b, err := s.Serving()
@@ -23,8 +23,9 @@ func (s *Session) onMaster(required Role, do, on string, fn func(*broker.Broker)
 	})
 }
 
-// Typed returns a destination that a person has named. Clients of ActiveMQ cannot reach one with blanks around its name, and
-// "queue://orders", which is copied from where it is shown, is the queue "orders", unless there is one of just that name.
+// Typed normalizes a destination name that a user typed. It trims surrounding spaces, because
+// ActiveMQ's clients cannot address such a name. It also treats "queue://orders", the form that
+// users copy from the console, as the queue "orders", unless a destination has that literal name.
 func (s *Session) Typed(d message.Destination) message.Destination {
 	d.Name = strings.TrimSpace(d.Name)
 	named, err := message.ParseDestination(d.Name)
@@ -43,13 +44,13 @@ func queue(name string) message.Destination {
 	return message.Destination{Kind: message.Queue, Name: name}
 }
 
-// Create makes a queue or a topic.
+// Create creates a queue or a topic.
 func (s *Session) Create(ctx context.Context, d message.Destination) error {
 	d = s.Typed(d)
 	return s.onMaster(Admin, "create", d.String(), func(b *broker.Broker) error { return b.Create(ctx, d) })
 }
 
-// Delete deletes a queue with all that is in it, or a topic. One that is in use is refused.
+// Delete deletes a topic, or a queue with all its messages. It fails if the destination is in use.
 func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 	return s.onMaster(Admin, "delete", d.String(), func(b *broker.Broker) error {
 		if d.Kind.IsTopic() {
@@ -59,12 +60,12 @@ func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 	})
 }
 
-// Purge removes all that waits in a queue.
+// Purge removes all pending messages from a queue.
 func (s *Session) Purge(ctx context.Context, name string) error {
 	return s.onMaster(Operator, "purge", queue(name).String(), func(b *broker.Broker) error { return b.Purge(s.withUser(ctx), name) })
 }
 
-// Pause stops the deliveries of a queue, or lets them go on.
+// Pause pauses or resumes the deliveries of a queue.
 func (s *Session) Pause(ctx context.Context, name string, paused bool) error {
 	do := "resume"
 	if paused {
@@ -83,7 +84,8 @@ func (s *Session) Pause(ctx context.Context, name string, paused bool) error {
 	})
 }
 
-// A pause is who has paused a queue, as far as this node knows: the audit log of another one may have it.
+// A pauseRecord says which user paused a queue, and when. It exists only on the node that handled
+// the request. After a failover, that node's audit log is the only record.
 type pauseRecord struct {
 	by string
 	at time.Time
@@ -91,56 +93,56 @@ type pauseRecord struct {
 
 func (m *Model) pausedBy(queue string) []string {
 	if p, ok := m.pauses.Load(queue); ok {
-		return []string{fmt.Sprintf("by %s, since %s", p.(pauseRecord).by, p.(pauseRecord).at.Format(time.RFC3339))}
+		return []string{fmt.Sprintf("paused by %s at %s", p.(pauseRecord).by, p.(pauseRecord).at.Format(time.RFC3339))}
 	}
 	return nil
 }
 
-// A handling is an operation on some messages of a queue.
+// A bulkOp is an operation on selected messages of a queue.
 type bulkOp func(*broker.Broker) (broker.Change, error)
 
 func (s *Session) runBulkOp(do, name string, sel *broker.Selection, to string, fn bulkOp) (c broker.Change, err error) {
 	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+to, func(b *broker.Broker) (err error) {
-		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a slip must not mean the whole queue
+		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
 			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
 		}
-		if c, err = fn(b); err != nil && c.Done > 0 { // who repeats a copy has these twice
-			err = fmt.Errorf("%w; done before that: %d", err, c.Done)
+		if c, err = fn(b); err != nil && c.Done > 0 { // report partial progress: repeating a copy would duplicate these messages
+			err = fmt.Errorf("%w; messages processed before the error: %d", err, c.Done)
 		}
 		return err
 	})
 	return c, err
 }
 
-// Remove removes messages of a queue.
+// Remove removes the selected messages from a queue.
 func (s *Session) Remove(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
 	return s.runBulkOp("remove messages", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.Remove(s.withUser(ctx), name, sel) })
 }
 
-// Move moves messages of a queue to another destination.
+// Move moves the selected messages of a queue to another destination.
 func (s *Session) Move(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
 	return s.runBulkOp("move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(s.withUser(ctx), name, sel, to) })
 }
 
-// Copy sends copies of messages to another destination.
+// Copy copies the selected messages of a queue to another destination.
 func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
 	return s.runBulkOp("copy messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) {
-		if to == queue(name) { // a slip would double the queue
-			return broker.Change{}, fmt.Errorf("%w: the messages are in %s already", ErrBad, to)
+		if to == queue(name) { // copying a queue to itself would duplicate its messages
+			return broker.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
 		}
 		n, err := b.Copy(ctx, name, sel, to)
 		return broker.Change{Done: n}, err
 	})
 }
 
-// Retry sends dead letters back to where they died.
+// Retry moves messages from a dead letter queue back to their original destinations.
 func (s *Session) Retry(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
 	return s.runBulkOp("retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(s.withUser(ctx), name, sel) })
 }
 
-// about says in the audit log which messages were meant.
+// describeSelection describes a message selection for the audit log.
 func describeSelection(sel *broker.Selection) string {
 	switch {
 	case sel.ID != "":
@@ -155,7 +157,7 @@ func describeSelection(sel *broker.Selection) string {
 	return ""
 }
 
-// Send sends a message, and returns its id when it is confirmed.
+// Send sends a message and returns its id after the broker has confirmed it.
 func (s *Session) Send(ctx context.Context, m *message.Message) (id string, err error) {
 	return s.post(ctx, Operator, m)
 }
@@ -187,7 +189,8 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 	return id, err
 }
 
-// DropGroup takes a message group of a queue from its consumer; the empty name stands for all.
+// DropGroup releases a message group of a queue from its consumer. An empty group name releases all
+// groups. It returns the number of released groups.
 func (s *Session) DropGroup(ctx context.Context, name, group string) (n int, err error) {
 	err = s.onMaster(Operator, "drop-group", queue(name).String()+" "+group, func(b *broker.Broker) (err error) {
 		n, err = b.DropGroup(ctx, name, group)
@@ -196,13 +199,13 @@ func (s *Session) DropGroup(ctx context.Context, name, group string) (n int, err
 	return n, err
 }
 
-// Subscribe makes a durable subscription whose client has not come yet.
+// Subscribe creates an inactive durable subscription.
 func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
 	sub.Topic = s.Typed(message.Destination{Kind: message.Topic, Name: sub.Topic}).Name
 	return s.onMaster(Admin, "create subscription", describeSubscription(sub.Client, sub.Name), func(b *broker.Broker) error { return b.CreateDurable(ctx, sub) })
 }
 
-// Unsubscribe deletes a durable subscription with all that waits for it.
+// Unsubscribe deletes a durable subscription and its pending messages.
 func (s *Session) Unsubscribe(ctx context.Context, client, name string) error {
 	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name), func(b *broker.Broker) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
 }
@@ -211,22 +214,22 @@ func describeSubscription(client, name string) string {
 	return fmt.Sprintf("%q of client %q", name, client)
 }
 
-// Disconnect ends a connection.
+// Disconnect closes a client connection.
 func (s *Session) Disconnect(id string) error {
 	return s.onMaster(Admin, "disconnect", id, func(b *broker.Broker) error { return b.Disconnect(id) })
 }
 
-// RemoveJob removes a message that waits for its time.
+// RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
 	return s.onMaster(Operator, "remove-job", id, func(b *broker.Broker) error { return b.RemoveJob(ctx, id) })
 }
 
-// Reschedule has a message that waits for its time delivered at another one.
+// Reschedule changes the due time of a scheduled message.
 func (s *Session) Reschedule(ctx context.Context, id string, at time.Time) error {
 	return s.onMaster(Operator, "move-job", id, func(b *broker.Broker) error { return b.Reschedule(ctx, id, at) })
 }
 
-// EndTransaction commits a prepared branch of a distributed transaction, or rolls it back.
+// EndTransaction commits or rolls back a prepared XA transaction branch.
 func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) error {
 	do := "rollback-transaction"
 	if commit {
@@ -235,12 +238,13 @@ func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) 
 	return s.onMaster(Admin, do, name, func(b *broker.Broker) error { return b.EndBranch(ctx, name, commit) })
 }
 
-// HandOver hands the mastership to a node, or to the best slave.
+// HandOver transfers leadership to the named node, or to the best slave if to is empty.
 func (s *Session) HandOver(ctx context.Context, to string) error {
 	return s.change(Admin, "transfer", to, func() error { return s.Transfer(ctx, to) })
 }
 
-// ResetStatistics begins to count anew: for one destination, or for all with the zero one.
+// ResetStatistics resets the counters of one destination, or of all destinations if d is the zero
+// value.
 func (s *Session) ResetStatistics(d message.Destination) error {
 	return s.onMaster(Operator, "reset statistics", d.String(), func(b *broker.Broker) error {
 		b.ResetStatistics(d)

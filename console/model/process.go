@@ -8,29 +8,29 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A Process is what the Go runtime and the system tell of this one.
+// A Process holds statistics of this process from the Go runtime and the operating system.
 type Process struct {
-	HeapUsed, HeapSystem uint64 // bytes of objects, and what the heap has from the system
-	OtherUsed            uint64 // bytes of everything else: stacks, code, the runtime's own
+	HeapUsed, HeapSystem uint64 // bytes in heap objects, and bytes that the heap has obtained from the system
+	OtherUsed            uint64 // bytes outside the heap, such as stacks and runtime metadata
 	Goroutines           int
 	GCs                  uint64
-	GCTime               time.Duration // of all processors together
-	CPU                  time.Duration // user and system
+	GCTime               time.Duration // summed over all processors
+	CPU                  time.Duration // user and system time
 	Processors           int
-	Load                 float64 // of the machine, over one minute; -1: not known
+	Load                 float64 // the machine's one-minute load average; -1 if unknown
 	OpenFiles, MaxFiles  uint64
-	Memory, FreeMemory   uint64 // bytes of the machine; 0: not known
+	Memory, FreeMemory   uint64 // the machine's memory in bytes; 0 if unknown
 	Swap, FreeSwap       uint64
 }
 
-// samples are the names of what is read, in the order of their use.
+// runtimeMetrics names the metrics that ReadProcess reads. ReadProcess refers to them by index.
 var runtimeMetrics = []string{
 	"/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes", "/memory/classes/heap/released:bytes",
 	"/memory/classes/heap/free:bytes", "/memory/classes/heap/unused:bytes",
 	"/sched/goroutines:goroutines", "/gc/cycles/total:gc-cycles", "/cpu/classes/gc/total:cpu-seconds",
 }
 
-// ReadProcess looks at this process. It stops nobody.
+// ReadProcess returns statistics of this process. It does not stop the world.
 func ReadProcess() Process {
 	list := make([]metrics.Sample, len(runtimeMetrics))
 	for i, name := range runtimeMetrics {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// machine fills in what only this system tells.
+// readSystem fills in the fields that only Linux provides.
 func (p *Process) readSystem() {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) == nil {
@@ -20,7 +20,7 @@ func (p *Process) readSystem() {
 		p.MaxFiles = limit.Cur
 	}
 	if dir, err := os.Open("/proc/self/fd"); err == nil {
-		names, _ := dir.Readdirnames(-1) // what was read counts
+		names, _ := dir.Readdirnames(-1) // after an error, count the names read so far
 		p.OpenFiles = uint64(max(len(names)-1, 0))
 		dir.Close()
 	}

@@ -11,21 +11,22 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Search asks for a part of a list.
+// A Search selects one page of a filtered and sorted list.
 type Search struct {
-	Text   string // that the name has in it, in any case; with * for any text
-	Sort   string // a column, with "-" before it from the greatest down; empty: by name
+	Text   string // case-insensitive name filter; see Matches
+	Sort   string // a column name, prefixed with "-" for descending order; empty sorts by name
 	Offset int
-	Limit  int // 0: 100
+	Limit  int // 0 selects StandardPage
 }
 
-// Standard and greatest length of a part.
+// The default and the maximum page size.
 const (
 	StandardPage = 100
 	LongestPage  = 1000
 )
 
-// columns are what destinations can be sorted by, beside their names.
+// columns maps each sortable column of a destination list to its value. The name column needs no
+// function.
 var columns = map[string]func(*broker.DestinationStats) uint64{
 	"name":      nil,
 	"messages":  func(d *broker.DestinationStats) uint64 { return d.Pending },
@@ -39,16 +40,16 @@ var columns = map[string]func(*broker.DestinationStats) uint64{
 	"dead":      func(d *broker.DestinationStats) uint64 { return d.Dead },
 }
 
-// Columns returns what a list of destinations can be sorted by.
+// Columns returns the names of the columns by which destinations can be sorted.
 func Columns() []string { return slices.Sorted(maps.Keys(columns)) }
 
-// Destinations returns a part of those of some kinds, and how many there are in all. Those of equal
-// rank come in the order of their names.
+// Destinations returns one page of the destinations of the given kinds, and the total number of
+// matches. Destinations with equal sort values are ordered by name.
 func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.DestinationStats, total int, err error) {
 	order, descending := strings.CutPrefix(cmp.Or(s.Sort, "name"), "-")
 	column, known := columns[order]
 	if !known {
-		return nil, 0, fmt.Errorf("%w: %q is no column to sort by: want one of %s", ErrBad, order, strings.Join(Columns(), ", "))
+		return nil, 0, fmt.Errorf("%w: cannot sort by %q: the columns are %s", ErrBad, order, strings.Join(Columns(), ", "))
 	}
 	b, err := m.Serving()
 	if err != nil {
@@ -70,8 +71,8 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 	return part, len(found), nil
 }
 
-// Written returns the name of a destination as its client wrote it. Where that is no UTF-8 the console shows U+FFFD for each
-// wrong byte, and is asked for that.
+// Written returns the original name of a destination, as its client sent it. The console displays
+// each invalid UTF-8 byte of a name as U+FFFD, so requests contain that form. Written maps it back.
 func (m *Model) Written(d message.Destination) string {
 	if b, err := m.Serving(); err == nil {
 		for _, f := range b.Find(func(f *broker.Found) bool {
@@ -83,7 +84,7 @@ func (m *Model) Written(d message.Destination) string {
 	return d.Name
 }
 
-// sorted orders by a column; those that are equal there stay in the order of their names.
+// sorted orders destinations by a column. The sort is stable, so ties stay in name order.
 func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, descending bool) []broker.Found {
 	type row struct {
 		at    int
@@ -107,7 +108,7 @@ func sorted(found []broker.Found, column func(*broker.DestinationStats) uint64, 
 	return out
 }
 
-// Part returns the part of a list that is asked for.
+// Part returns the page of all that s selects.
 func Part[T any](all []T, s Search) []T {
 	limit := s.Limit
 	if limit <= 0 {
@@ -117,7 +118,8 @@ func Part[T any](all []T, s Search) []T {
 	return all[from:min(from+min(limit, LongestPage), len(all))]
 }
 
-// Matches reports whether a name has a text in it, in which * stands for any text.
+// Matches reports whether name contains text. If text has a *, it is a pattern for the whole name,
+// in which * matches any sequence of characters.
 func Matches(text, name string) bool {
 	parts := strings.Split(text, "*")
 	if len(parts) == 1 {

@@ -7,29 +7,31 @@ import (
 	"github.com/quorate/quorate/backup/site"
 )
 
-// A Follower is a Node that follows another cluster.
+// A Follower is a Node of a standby site, which replicates from another cluster.
 type Follower interface {
-	// Promote makes it lead. Unless forced it refuses while the other cluster serves clients.
+	// Promote turns the standby site into the primary cluster. Unless force is set, it fails while
+	// the other cluster serves clients.
 	Promote(ctx context.Context, force bool) error
 }
 
-// A Successor is a Node whose cluster may have taken the place of another one.
+// A Successor is a Node whose cluster may have been promoted to replace another cluster.
 type Successor interface {
 	Succeeded() (*site.Succession, error)
 }
 
-// Promote makes a node that follows another cluster lead.
+// Promote turns the standby site that this node belongs to into the primary cluster.
 func (s *Session) Promote(ctx context.Context, force bool) error {
 	return s.change(Admin, "promote the site", s.Status().Node, func() error {
 		f, ok := s.Node.(Follower)
 		if !ok {
-			return errors.New("this node follows no other cluster: there is nothing to promote")
+			return errors.New("cannot promote: this node is not a standby site")
 		}
 		return f.Promote(ctx, force)
 	})
 }
 
-// Succeeded returns where this cluster took the place of another one, nil if it did not.
+// Succeeded returns the point at which this cluster replaced another cluster, or nil if it was
+// never promoted.
 func (s *Session) Succeeded() (*site.Succession, error) {
 	n, ok := s.Node.(Successor)
 	if !ok {

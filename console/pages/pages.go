@@ -1,12 +1,12 @@
-// Package pages is the console that people see in a browser: files that need no build step and no
-// other host. They use the JSON API and nothing else, so whatever they do can be done by a script.
+// Package pages serves the web console. Its files need no build step and load nothing from other
+// hosts. The pages use only the JSON API, so a script can do everything that they do.
 //
-//	files/index.html   the frame
-//	files/main.js      which view is shown, and when it is asked again
+//	files/index.html   the page layout
+//	files/main.js      selects the view and refreshes it periodically
 //	files/views/       one file for each view
 //
-// Text that clients chose reaches the page as text nodes only: dom.js makes all elements, and the
-// policy in Handler lets no script run that is not a file of this package.
+// Text from clients enters the page only as text nodes, because dom.js creates all elements. The
+// content security policy set by Handler allows only this package's scripts.
 package pages
 
 import (
@@ -21,8 +21,9 @@ var files embed.FS
 
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'"
 
-// old are the pages of ActiveMQ's console that people have among their bookmarks.
-var old = map[string]string{
+// legacyPages maps the pages of ActiveMQ's web console, which users may have bookmarked, to the
+// corresponding views.
+var legacyPages = map[string]string{
 	"index.jsp": "/cluster", "queues.jsp": "/queues", "topics.jsp": "/topics", "subscribers.jsp": "/subscriptions",
 	"connections.jsp": "/connections", "network.jsp": "/cluster", "scheduled.jsp": "/scheduled", "send.jsp": "/queues",
 }
@@ -31,7 +32,7 @@ var old = map[string]string{
 func Handler() http.Handler {
 	root, err := fs.Sub(files, "files")
 	if err != nil {
-		panic(err) // the files are part of the program
+		panic(err) // cannot happen: the files are embedded
 	}
 	mux := http.NewServeMux()
 	served := http.StripPrefix("/admin/", http.FileServerFS(root))
@@ -39,7 +40,7 @@ func Handler() http.Handler {
 		w.Header().Set("Content-Security-Policy", policy)
 		served.ServeHTTP(w, r)
 	})
-	for page, view := range old {
+	for page, view := range legacyPages {
 		mux.Handle("GET /admin/"+page, http.RedirectHandler("/admin/#"+view, http.StatusFound))
 	}
 	mux.HandleFunc("GET /admin/browse.jsp", func(w http.ResponseWriter, r *http.Request) {

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// BenchmarkManyQueues asks a master with 100,000 queues for what monitors and consoles ask for.
+// BenchmarkManyQueues measures typical monitoring and console requests on a master with 100,000
+// queues.
 func BenchmarkManyQueues(b *testing.B) {
 	const queues, creators = 100_000, 64
 	s := open(b, true)
@@ -32,7 +33,7 @@ func BenchmarkManyQueues(b *testing.B) {
 		"feed":     "/admin/xml/queues.jsp", "first-page": "/api/v1/queues", "search": "/api/v1/queues?search=9*17&sort=-messages&limit=20", "overview": "/api/v1/overview", "broker": beans,
 	} {
 		b.Run(name, func(b *testing.B) {
-			began := model.ReadProcess().CPU // the time on the wall says little on a busy machine
+			began := model.ReadProcess().CPU // measure CPU time: wall-clock time is unreliable on a busy machine
 			for b.Loop() {
 				if code, body := s.do(request{path: path, user: "monitor"}); code != 200 {
 					b.Fatalf("%d %.200s", code, body)

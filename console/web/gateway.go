@@ -20,22 +20,22 @@ const (
 	messagesPath    = "/api/message"
 	maxReadTimeout  = 20 * time.Second
 	maxMessageBody  = 100 << 20
-	defaultPriority = 5 // of a message whose sender says nothing: ActiveMQ's, for this way alone
+	defaultPriority = 5 // ActiveMQ's default for messages sent over HTTP; other protocols use 4
 )
 
-// forClients reports whether a request is for those who send and receive messages.
+// isGatewayRequest reports whether a request is for /api/message.
 func isGatewayRequest(r *http.Request) bool {
 	return r.URL.Path == messagesPath || strings.HasPrefix(r.URL.Path, messagesPath+"/")
 }
 
-// gateway sends and receives messages by HTTP, as ActiveMQ's MessageServlet does.
+// A gateway sends and receives messages over HTTP, like ActiveMQ's MessageServlet.
 type gateway struct{ readers readers }
 
 func newGateway() http.Handler {
 	return &gateway{readers: readers{all: map[[2]string]*reader{}}}
 }
 
-// ServeHTTP answers a request.
+// ServeHTTP implements http.Handler.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := model.From(r.Context())
 	if err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); err != nil {
@@ -59,13 +59,13 @@ func (g *gateway) serve(w http.ResponseWriter, r *http.Request, s *model.Session
 			err = g.get(w, r, s)
 		default:
 			w.Header().Set("Allow", "GET, POST, PUT, DELETE")
-			http.Error(w, "want GET or DELETE to receive a message, POST to send one", http.StatusMethodNotAllowed)
+			http.Error(w, "method not allowed: use GET or DELETE to receive a message, and POST to send one", http.StatusMethodNotAllowed)
 		}
 	}
 	return err
 }
 
-// destination reads where a message goes to or comes from. Without a type it is a topic.
+// destination parses the destination of a request. A name without a type is a topic.
 func destination(r *http.Request) (message.Destination, error) {
 	name := r.FormValue("destination")
 	if name == "" {
@@ -79,17 +79,17 @@ func destination(r *http.Request) (message.Destination, error) {
 	case typed && prefix == "topic":
 		d.Name = rest
 	case typed:
-		return d, fmt.Errorf("%w: destination %q: want queue://NAME or topic://NAME", model.ErrBad, name)
+		return d, fmt.Errorf("%w: destination %q must have the form queue://NAME or topic://NAME", model.ErrBad, name)
 	case r.FormValue("type") != "" && !strings.EqualFold(r.FormValue("type"), "topic"):
 		d.Kind = message.Queue
 	}
 	if d.Name = strings.TrimSpace(d.Name); d.Name == "" {
-		return d, fmt.Errorf("%w: no destination is given: want %s/NAME?type=queue", model.ErrBad, messagesPath)
+		return d, fmt.Errorf("%w: missing destination: use %s/NAME?type=queue", model.ErrBad, messagesPath)
 	}
 	return d, nil
 }
 
-// post sends a message, or ends a client id.
+// post sends a message, or closes the reader of a client id if action=unsubscribe.
 func (g *gateway) post(w http.ResponseWriter, r *http.Request, s *model.Session) error {
 	r.Body = http.MaxBytesReader(w, r.Body, maxMessageBody)
 	body, err := postedBody(r)
@@ -117,10 +117,12 @@ func (g *gateway) post(w http.ResponseWriter, r *http.Request, s *model.Session)
 	return ignoreWriteError(err)
 }
 
-// ignored drops the error of an answer that nobody is there to read.
+// ignoreWriteError discards an error from writing a response. Such an error means that the client
+// has disconnected.
 func ignoreWriteError(error) error { return nil }
 
-// send sends with the rights that a user of the broker has there.
+// send sends a message. A user of the broker sends through an ordinary connection, so that the
+// user's permissions apply.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
 	if !s.User.OfBroker {
 		return s.SendAsClient(r.Context(), m)
@@ -143,12 +145,13 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	}
 }
 
-// posted reads the text of a message: the field "body" of a form or of the URL, else what was sent.
+// postedBody returns the message text: the field "body" of the form or URL if there is one, and
+// otherwise the request body.
 func postedBody(r *http.Request) ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if kind == "application/x-www-form-urlencoded" || kind == "multipart/form-data" {
 		if err := r.ParseMultipartForm(maxMessageBody); err != nil && !errors.Is(err, http.ErrNotMultipart) {
-			return nil, fmt.Errorf("%w: the form: %w", model.ErrBad, err)
+			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
 		}
 		return []byte(r.FormValue("body")), nil
 	}
@@ -157,12 +160,12 @@ func postedBody(r *http.Request) ([]byte, error) {
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the body: %w", model.ErrBad, err)
+		return nil, fmt.Errorf("%w: read request body: %w", model.ErrBad, err)
 	}
 	return body, nil
 }
 
-// describe takes the headers and properties of a message from the parameters.
+// setHeaders sets the headers and properties of a message from the request's parameters.
 func setHeaders(m *message.Message, r *http.Request) error {
 	if r.Form == nil {
 		if err := r.ParseForm(); err != nil {
@@ -185,7 +188,7 @@ func setHeaders(m *message.Message, r *http.Request) error {
 	return nil
 }
 
-// get receives one message. It is acknowledged when the client has been sent it.
+// get receives one message. It acknowledges the message only after writing it to the client.
 func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) error {
 	from, err := destination(r)
 	if err != nil {
@@ -195,7 +198,7 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	if text := r.FormValue("readTimeout"); text != "" {
 		ms, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%w: readTimeout=%q: want milliseconds", model.ErrBad, text)
+			return fmt.Errorf("%w: readTimeout=%q must be a number of milliseconds", model.ErrBad, text)
 		}
 		if d := time.Duration(ms) * time.Millisecond; ms >= 0 && ms <= maxReadTimeout.Milliseconds() {
 			wait = d
@@ -235,13 +238,13 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	return nil
 }
 
-// write answers with a message.
+// writeMessage writes a delivered message as the response.
 func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 	m, h := d.Message, w.Header()
 	body := model.Read(m)
 	text := body.Text
 	kind := "text/plain; charset=utf-8"
-	binary := text == "" && len(body.Raw) > 0 // the message is consumed, so the client gets its bytes
+	binary := text == "" && len(body.Raw) > 0 // the request consumes the message, so return its raw bytes
 	switch {
 	case binary:
 		kind, text = "application/octet-stream", string(body.Raw)
@@ -257,17 +260,19 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 			h[p.Name] = []string{fmt.Sprint(p.Value)}
 		}
 	}
-	if rest, ok := strings.CutPrefix(text, "<?"); ok && !binary { // its declaration says an encoding that is not that of the answer
+	if rest, ok := strings.CutPrefix(text, "<?"); ok && !binary { // drop the XML declaration, whose encoding may differ from the response's
 		_, text, _ = strings.Cut(rest, "?>")
 	}
 	_, _ = io.WriteString(w, text)
 }
 
-// meaningful are headers that a browser or a proxy would act on, of those that are names of properties.
+// reservedHeaders lists the header names without a hyphen that a property must not set. Browsers,
+// proxies or the gateway's clients act on them.
 var reservedHeaders = []string{"accept", "age", "allow", "authorization", "connection", "cookie", "date", "destination", "etag", "expect", "expires", "forwarded", "from", "host", "id",
 	"link", "location", "origin", "pragma", "range", "referer", "refresh", "server", "sourcemap", "te", "trailer", "upgrade", "vary", "via", "warning"}
 
-// mayBeHeader reports whether a property, whose name its sender chose, may stand in the header of an answer.
+// mayBeHeader reports whether a message property may be returned as a response header. The producer
+// chose the name, so it is untrusted.
 func mayBeHeader(name string) bool {
 	return !strings.Contains(name, "-") && !slices.Contains(reservedHeaders, strings.ToLower(name))
 }

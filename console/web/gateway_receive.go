@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	readerIdleTimeout = 10 * time.Minute // after which a reader that has a client id ends
+	readerIdleTimeout = 10 * time.Minute // an unused reader with a client id is closed after this time
 	maxReaders        = 1000
 )
 
-// errBusy says that another request uses the same client id at this moment.
-var errBusy = errors.New("another request receives with the same client id")
+// errBusy is returned when a concurrent request uses the same client id.
+var errBusy = errors.New("another request is already receiving with this client id")
 
-// A reader is a connection of the broker that receives messages for requests. With a client id it stays
-// between them, so that a topic's messages wait.
+// A reader is a broker connection that receives messages for HTTP requests. A reader with a client
+// id stays open between requests, so that its topic subscriptions keep collecting messages.
 type reader struct {
 	closed chan struct{}
 	once   sync.Once
 
 	mu   sync.Mutex
-	conn *broker.Conn // nil while it logs in
+	conn *broker.Conn // nil until the login completes
 
-	grant string // of the login that connected it, see grantOf
+	grant string // identifies the credentials that opened the connection; see grantOf
 
-	busy chan struct{} // holds a token while a request uses it
+	busy chan struct{} // holds a token while a request uses the reader
 	subs map[subscriptionKey]*broker.Subscription
 	idle *time.Timer
 }
@@ -40,18 +40,19 @@ type subscriptionKey struct {
 	selector string
 }
 
-// box returns where the message of a subscription waits for a request: each has one at a time, and those
-// of one client id must not take the place from each other.
+// deliverySlot returns the channel in which a subscription's next message waits for a request. A
+// subscription has at most one such message. Each subscription has its own channel, so that the
+// subscriptions of one client id cannot block each other.
 func deliverySlot(s *broker.Subscription) chan *broker.Delivery {
 	return s.Value().(chan *broker.Delivery)
 }
 
-// Deliver implements broker.Outlet: one message at a time is asked for.
+// Deliver implements broker.Outlet. A subscription requests one message at a time.
 func (r *reader) Deliver(d *broker.Delivery) {
 	d.Written()
 	select {
 	case deliverySlot(d.Sub) <- d:
-	default: // nobody asked for it: it goes back with the connection
+	default: // not requested; the broker takes it back when the connection closes
 	}
 }
 
@@ -62,8 +63,8 @@ func newReader() *reader {
 	return &reader{closed: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subscriptionKey]*broker.Subscription{}}
 }
 
-// connect logs in as the user of a request: one whom the broker knows has its own rights there. That may
-// take as long as a directory does.
+// connect opens a broker connection as the session's user. The broker's permissions apply to a user
+// of the broker. The login may block on an LDAP server.
 func (r *reader) connect(s *model.Session) error {
 	b, err := s.Serving()
 	if err != nil {
@@ -76,7 +77,7 @@ func (r *reader) connect(s *model.Session) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	select {
-	case <-r.closed: // somebody has ended it meanwhile
+	case <-r.closed: // the reader was closed during the login
 		conn.Close()
 		return broker.ErrNotMaster
 	default:
@@ -85,7 +86,8 @@ func (r *reader) connect(s *model.Session) error {
 	}
 }
 
-// receive waits for a message, nil if none comes. The caller acknowledges it.
+// receive waits for a message, and returns nil if none arrives in time. The caller must acknowledge
+// the message.
 func (r *reader) receive(ctx context.Context, subKey subscriptionKey, wait time.Duration) (*broker.Delivery, error) {
 	sub := r.subs[subKey]
 	if sub == nil {
@@ -98,7 +100,7 @@ func (r *reader) receive(ctx context.Context, subKey subscriptionKey, wait time.
 	}
 	got := deliverySlot(sub)
 	select {
-	case d := <-got: // it came after the last request
+	case d := <-got: // arrived after the previous request ended
 		return d, nil
 	default:
 	}
@@ -127,26 +129,28 @@ func (r *reader) receive(ctx context.Context, subKey subscriptionKey, wait time.
 	}
 }
 
-// abandon is called when the client of a request has gone before it had its message, which is d if that came. A topic goes on gathering
-// for the next request of the client id; a message of a queue is for others.
+// abandon cleans up after a client disconnected before it received its message. d is that message,
+// or nil if none arrived. A topic subscription keeps collecting messages for the client id's next
+// request. A queue subscription is closed, so that other consumers can receive the message.
 func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
 	switch sub := r.subs[subKey]; {
-	case sub == nil: // it could not subscribe
+	case sub == nil: // the subscription was never created
 	case sub.Spec().Pull:
 		delete(r.subs, subKey)
 		sub.Close(nil)
 	case d != nil:
-		deliverySlot(sub) <- d // which is empty: one message at a time is not acknowledged
+		deliverySlot(sub) <- d // the slot is empty, because at most one message is unacknowledged
 	}
 }
 
-// readers are those with client ids, by user and id.
+// readers holds the readers that have a client id, keyed by user name and client id.
 type readers struct {
 	mu  sync.Mutex
 	all map[[2]string]*reader
 }
 
-// take returns the reader of a request, and what to call at its end: keep says that the request was served.
+// acquire returns the reader for a request, and a function to call when the request ends. Pass
+// keep=true if the request succeeded and the reader should stay open.
 func (rs *readers) acquire(s *model.Session, client string) (r *reader, release func(keep bool), err error) {
 	if client == "" {
 		r = newReader()
@@ -173,8 +177,9 @@ func (rs *readers) acquire(s *model.Session, client string) (r *reader, release 
 	}, nil
 }
 
-// find returns the reader of a client id for one request. A fresh one has to connect, which others do not
-// wait for.
+// find reserves the reader of a client id for one request. If fresh is true, the caller must
+// connect the reader. The caller connects without the lock, so a slow login does not delay other
+// clients.
 func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -184,7 +189,7 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 			r.Close(nil)
 		}
 		select {
-		case <-r.closed: // of an earlier master, or ended by somebody
+		case <-r.closed: // closed by a failover, an operator or the check above
 			r.end()
 			r = nil
 		default:
@@ -192,7 +197,7 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 	}
 	if r == nil {
 		if len(rs.all) >= maxReaders {
-			return nil, false, errors.New("too many client ids are in use: end one with action=unsubscribe")
+			return nil, false, errors.New("too many client ids are in use: release one with action=unsubscribe")
 		}
 		r, fresh = newReader(), true
 		r.grant = grant
@@ -231,7 +236,7 @@ func (r *reader) end() {
 	}
 }
 
-// forget ends the reader of a client id.
+// unsubscribe closes the reader of a client id.
 func (rs *readers) unsubscribe(user, client string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
-// TestSlowLogin: a login that a directory does not answer keeps no other client from receiving.
+// TestSlowLogin checks that a login that hangs on an LDAP server does not block other clients.
 func TestSlowLogin(t *testing.T) {
 	rs := &readers{all: map[[2]string]*reader{}}
 	if _, fresh, err := rs.find([2]string{"ann", "slow"}, ""); !fresh || err != nil {

@@ -19,7 +19,7 @@ func (s *Server) health(mux *http.ServeMux) {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			st := s.cfg.Model.Status()
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			w.Header().Set("Connection", "close") // which frees the reserved connection
+			w.Header().Set("Connection", "close") // free the reserved connection
 			if !healthy(&st) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}

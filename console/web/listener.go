@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// A queue is the listener of an http.Server whose connections somebody else has accepted.
+// A connQueue is a net.Listener that passes already accepted connections to an http.Server.
 type connQueue struct {
 	conns  chan net.Conn
 	closed chan struct{}
@@ -24,16 +24,16 @@ func (q *connQueue) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept.
+// Close unblocks Accept.
 func (q *connQueue) Close() error {
 	q.once.Do(func() { close(q.closed) })
 	return nil
 }
 
-// Addr is for net.Listener.
+// Addr implements net.Listener.
 func (q *connQueue) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A served connection tells when the http.Server has closed it.
+// A servedConn is a connection that signals when the http.Server closes it.
 type servedConn struct {
 	net.Conn
 	closed chan struct{}
@@ -41,10 +41,10 @@ type servedConn struct {
 	state  atomic.Int32
 }
 
-// The states of a served connection.
+// The states of a servedConn.
 const (
 	beforeLogin = iota
-	counted     // in Server.established
+	counted     // included in Server.established
 	ended
 )
 
@@ -61,8 +61,8 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// establish tells the port that the peer has logged in. It reports false if the connection would take
-// a place that is reserved for health checks.
+// establish marks the request's connection as authenticated and notifies the transport. It returns
+// false if the connection would use a slot that is reserved for health checks.
 func (s *Server) establish(ctx context.Context) bool {
 	c, _ := ctx.Value(connKey{}).(*servedConn)
 	if c == nil || c.state.Load() != beforeLogin {

@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	loginCacheTTL      = 30 * time.Second // a login is not proved again for so long: each request has one
-	loginAuditInterval = time.Hour        // … and stands in the audit log once in so long
+	loginCacheTTL      = 30 * time.Second // how long a verified login is cached; every request carries credentials
+	loginAuditInterval = time.Hour        // a login is written to the audit log at most once in this interval
 	maxCachedLogins    = 1000
 )
 
 type digest [sha256.Size]byte
 
-// logins remembers who has logged in, since each request does.
+// A loginCache holds verified logins, so that not every request has to verify its password.
 type loginCache struct {
 	failures access.Failures
 
@@ -33,19 +33,19 @@ type loginCache struct {
 	entries map[digest]*cachedLogin
 }
 
-// A known login is one that was right.
+// A cachedLogin is a successfully verified login.
 type cachedLogin struct {
 	user                  model.User    // without the password
-	groups                []string      // or roles, for the constraints of jetty.xml
-	guard                 *access.Guard // that it was right by
-	realm                 *access.Guard // likewise
+	groups                []string      // groups or realm roles, for the constraints of jetty.xml
+	guard                 *access.Guard // the broker's users when the login was verified
+	realm                 *access.Guard // the console's users when the login was verified
 	verifiedAt, auditedAt time.Time
-	expires               time.Time // of its token; zero for a password
+	expires               time.Time // the token's expiry; zero for a password
 }
 
 var digestKey = func() []byte {
 	b := make([]byte, sha256.Size)
-	rand.Read(b) // which ends the process if the system has no random numbers
+	rand.Read(b) // crashes the process if the system cannot supply random numbers
 	return b
 }()
 
@@ -56,10 +56,10 @@ func digestOf(name, password, from string) (d digest) {
 	return d
 }
 
-// errLogin says that nobody has logged in, in the same words whatever is wrong.
+// errLogin is the response to a failed login. The text does not reveal the cause.
 var errLogin = errors.New("user name or password is invalid")
 
-// challenge asks the client for a login.
+// challenge responds with status 401 and asks the client to authenticate.
 func challenge(w http.ResponseWriter, r *http.Request, err error) {
 	w.Header().Set("WWW-Authenticate", `Basic realm="ActiveMQRealm", charset="UTF-8"`)
 	if _, given := bearer(r); given {
@@ -68,11 +68,12 @@ func challenge(w http.ResponseWriter, r *http.Request, err error) {
 	closeWith(w, err, http.StatusUnauthorized)
 }
 
-// enter returns who has sent a request. A wrong login is answered late, as at the ports for clients.
+// authenticate returns the user that sent a request. The response to a failed login is delayed, as
+// on the client ports.
 func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 	name, password, given := credentials(r)
 	if !given {
-		return cachedLogin{}, errors.New("log in with user name and password")
+		return cachedLogin{}, errors.New("authentication required: send a user name and password")
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	now, guard, realm := time.Now(), s.guard(), s.cfg.Realm()
@@ -88,7 +89,7 @@ func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 			s.rejectLogin(r, name, now, cause)
 			return cachedLogin{}, errLogin
 		}
-		if isDefaultLogin(name, password) { // a directory's passwords are not known at the start
+		if isDefaultLogin(name, password) { // passwords on an LDAP server cannot be checked at startup
 			s.warnOfDefault.Do(func() {
 				if DefaultLoginWarning(realm, guard) == "" {
 					s.cfg.Logger.Warn(defaultLoginWarning(password))
@@ -114,7 +115,7 @@ func (s *Server) guard() *access.Guard {
 	return s.cfg.Guard()
 }
 
-// refuse notes a failed login, and waits.
+// rejectLogin logs and audits a failed login, and then delays the response.
 func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, cause error) {
 	const longest = 200
 	name = fmt.Sprintf("%.*s", longest, name)
@@ -136,10 +137,11 @@ func (s *Server) rejectLogin(r *http.Request, name string, started time.Time, ca
 	}
 }
 
-// prove asks the realm of the console, then the broker, who somebody is. The error is for the log only.
+// verifyLogin checks credentials against the console's realm, and then against the broker's users.
+// The error is for the log and must not reach the client.
 func (s *Server) verifyLogin(r *http.Request, name, password string, guard, realm *access.Guard, now time.Time) (k cachedLogin, cause error) {
 	k.guard, k.realm = guard, realm
-	if realm == nil && guard == nil { // nobody has set any up
+	if realm == nil && guard == nil { // no users are configured
 		k.user = model.User{Name: name, Role: model.Admin, Client: true}
 		k.groups = []string{"admin", "admins"}
 		if name != "admin" || password != "admin" {
@@ -162,7 +164,7 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 		return k, cause
 	}
 	id, err := guard.Enter(a)
-	if err != nil || !id.Proven() { // guests are not for the console
+	if err != nil || !id.Proven() { // anonymous and guest logins cannot use the console
 		return k, withReason(cause, err)
 	}
 	k.user, k.groups = roleOf(id, groupRoles), id.Groups
@@ -171,7 +173,8 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 	return k, nil
 }
 
-// withReason returns err if it says why a login module refused, and otherwise the earlier error.
+// withReason returns err if it carries the reason why a login module refused the login. Otherwise
+// it returns the earlier error.
 func withReason(earlier, err error) error {
 	if no, ok := errors.AsType[*access.Refusal](err); ok && no.By != "" {
 		return err
@@ -179,14 +182,14 @@ func withReason(earlier, err error) error {
 	return earlier
 }
 
-// groupRoles are what groups of the broker's users mean here. All others give no role: who may use some queues is
-// not to see all of them.
+// groupRoles maps the groups of broker users to console roles. Other groups grant no role, because
+// a user with access to some queues must not see all queues.
 var groupRoles = map[string]model.Role{
 	"admin": model.Admin, "admins": model.Admin, "administrators": model.Admin,
 	"operator": model.Operator, "operators": model.Operator, "monitor": model.Monitor, "monitors": model.Monitor,
 }
 
-// realmRoles are what roles of the console's own users mean beside these.
+// realmRoles maps the roles of the console's own users to console roles. It extends groupRoles.
 var realmRoles = func() map[string]model.Role {
 	all := maps.Clone(groupRoles)
 	all["user"], all["users"] = model.Monitor, model.Monitor
@@ -202,7 +205,8 @@ func roleOf(id *access.Identity, roles map[string]model.Role) model.User {
 	return u
 }
 
-// remember returns a login that was right a moment ago.
+// lookup returns a cached login. It ignores an entry that has expired or that was verified against
+// other user definitions.
 func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (cachedLogin, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -213,7 +217,7 @@ func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (
 	return *k, true
 }
 
-// add remembers a login, and reports whether it was noted lately.
+// add caches a login, and reports whether the login was already audited within loginAuditInterval.
 func (l *loginCache) add(id digest, k cachedLogin, now time.Time) (audited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

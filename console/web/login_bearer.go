@@ -29,7 +29,7 @@ func bearer(r *http.Request) (text string, given bool) {
 // grantOf identifies the token of a request, and is empty for a password of the broker. Two tokens of one user may
 // have different groups, so a request must not use a connection that another token opened.
 func grantOf(s *model.Session) string {
-	if !s.User.OfBroker { // a user of the broker may have the same name, and must not get this unchecked connection
+	if !s.User.OfBroker { // a broker user may have the same name, and must not get this connection, which skips permission checks
 		return "realm"
 	}
 	if !oauth.IsToken(s.User.Password) {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// defaultLogins are the users that ActiveMQ comes with. The password of each one is its name.
+// defaultLogins are ActiveMQ's default users. Each user's password equals the user name.
 var defaultLogins = []string{"admin", "user"}
 
 const setPasswordHint = "Set a password in conf/jetty-realm.properties (ActiveMQ 5) or conf/users.properties (ActiveMQ 6), " +
@@ -18,8 +18,8 @@ const setPasswordHint = "Set a password in conf/jetty-realm.properties (ActiveMQ
 // errDefaultLogin does not depend on whether the password is right, so it reveals nothing.
 var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPasswordHint)
 
-// isDefaultLogin reports whether a login may be one of the defaults. An LDAP directory ignores case and
-// surrounding spaces, and maps some Unicode characters to ASCII letters or to nothing.
+// isDefaultLogin reports whether a login may be one of the defaults. An LDAP server ignores case
+// and surrounding spaces, and maps some Unicode characters to ASCII letters or to nothing.
 func isDefaultLogin(name, password string) bool {
 	unusual := strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII || unicode.IsControl(r) })
 	for _, login := range defaultLogins {
@@ -30,8 +30,8 @@ func isDefaultLogin(name, password string) bool {
 	return false
 }
 
-// DefaultLoginWarning returns the warning for the start if a default login is valid, and "" otherwise.
-// realm and guard are the users of the console and of the broker; either may be nil.
+// DefaultLoginWarning returns a startup warning if a default login is valid, and "" otherwise.
+// realm holds the console's users and guard holds the broker's users. Either may be nil.
 func DefaultLoginWarning(realm, guard *access.Guard) string {
 	var valid []string
 	for _, login := range defaultLogins {

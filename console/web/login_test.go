@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
-// TestRefusedTokenIsExplainedInTheLog: the log has the reason, and the client does not get it.
+// TestRefusedTokenIsExplainedInTheLog checks that the reason for a refused token is logged and is
+// not sent to the client.
 func TestRefusedTokenIsExplainedInTheLog(t *testing.T) {
 	const reason = "the token expired at"
 	dir, tokens := t.TempDir(), issuer.New(t)

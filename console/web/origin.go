@@ -10,12 +10,12 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// foreign returns why a request may come from a page of another site, nil if it cannot.
+// checkOrigin returns an error if a request may be a cross-site request forgery.
 //
-// A browser adds the user's login to whatever a page asks for. It also says where the page is from: in
-// Sec-Fetch-Site, in Origin, which may be missing with GET, and in Referer. No page can change these, nor
-// User-Agent, without asking this server first, which does not agree. Programs that are no browsers have
-// no pages, so what they leave out does not matter.
+// A browser attaches the user's credentials to any request that a page makes. It also reports the
+// page's origin in Sec-Fetch-Site, in Origin (which may be absent for GET) and in Referer. A page
+// cannot change these headers or User-Agent without a CORS preflight, which this server never
+// approves. Other programs do not run foreign pages, so they may omit the headers.
 func checkOrigin(r *http.Request) error {
 	browser := strings.HasPrefix(r.UserAgent(), "Mozilla/") || r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Sec-Fetch-Mode") != ""
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" {
@@ -29,17 +29,18 @@ func checkOrigin(r *http.Request) error {
 	case from == "" && !browser, r.Header.Get("Sec-Fetch-Site") == "same-origin":
 		return nil
 	case from == "":
-		return fmt.Errorf("%w: a browser that says nothing of its page changes nothing. Programs send the header Origin: http://%s", model.ErrForeign, r.Host)
+		return fmt.Errorf("%w: the User-Agent is a browser, but the request has no Origin or Referer header. To make changes, send the header Origin: http://%s", model.ErrForeign, r.Host)
 	case err == nil && u.Host != "" && (strings.EqualFold(u.Host, r.Host) || strings.EqualFold(u.Host, r.Header.Get("X-Forwarded-Host"))):
 		return nil
-	case err == nil && !browser && u.Host == "localhost": // what ActiveMQ's documentation has scripts send
+	case err == nil && !browser && u.Host == "localhost": // ActiveMQ's documentation recommends this origin for scripts
 		return nil
 	}
-	return fmt.Errorf("%w: Origin or Referer is %q, and this is %s", model.ErrForeign, from, r.Host)
+	return fmt.Errorf("%w: Origin or Referer is %q, which does not match the host %s", model.ErrForeign, from, r.Host)
 }
 
-// local reports whether a request seems to come directly from this machine. It recognizes DNS rebinding,
-// proxies that add a header, and nginx's default of HTTP/1.0. It cannot recognize every proxy.
+// isLocalRequest reports whether a request appears to come directly from this machine. It detects
+// DNS rebinding, proxies that add a header, and nginx's default of HTTP/1.0. It cannot detect every
+// proxy.
 func isLocalRequest(r *http.Request) bool {
 	for _, h := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
 		if r.Header.Get(h) != "" {

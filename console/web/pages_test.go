@@ -16,8 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/window"
 )
 
-// TestPages works with every page as somebody does who has never seen the console: queues stand still for
-// reasons in random order, and are found and repaired with what the pages offer.
+// TestPages uses the web console like a first-time user. It stalls queues for each known reason, in
+// random order, and fixes each queue using only the controls on the pages. It then visits every
+// page.
 func TestPages(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
 		t.Skip("make compat runs this")
@@ -38,7 +39,7 @@ func TestPages(t *testing.T) {
 		page.See(".reason."+w.Code, "")
 		repair(page, w.Code)
 		t.Logf("%s: repaired after %s", w.Code, time.Since(began).Round(time.Millisecond))
-		for _, c := range s.Broker.Connections() { // who waited has got something by now
+		for _, c := range s.Broker.Connections() { // these clients may have received messages by now
 			_ = s.Broker.Disconnect(c.ID)
 		}
 		good := q.Connect("good")
@@ -50,7 +51,8 @@ func TestPages(t *testing.T) {
 	everyPage(page, address)
 }
 
-// TestPagesMeanWhatIsTicked has the ticked message go before a button is pressed. That must not come to mean all others.
+// TestPagesKeepToTheSelection removes the selected message before a button is pressed. The button
+// must not then apply to all other messages.
 func TestPagesKeepToTheSelection(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
 		t.Skip("make compat runs this")
@@ -61,31 +63,31 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 	s.Send(t, "orders", "2")
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Click("td.tick input")
-	page.See(".meant", "the 1 ticked")
+	page.See(".meant", "1 selected")
 	if got, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{Most: 1}); got.Done != 1 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	page.See(".meant", "has gone")
+	page.See(".meant", "no longer available")
 	page.Press("Remove …")
-	page.See("dialog", "not here any more")
+	page.See("dialog", "no longer available")
 	page.Confirm()
-	page.See(".meant", "all that match")
+	page.See(".meant", "all matching")
 	page.Click("td.tick input")
 	page.Press("Remove …")
 	page.Confirm()
-	page.See("dialog h2", "1 done")
+	page.See("dialog h2", "1 processed")
 	page.Confirm()
-	page.See(".empty", "no message is here")
-	page.See(".meant", "all that match") // the page itself has taken it
+	page.See(".empty", "no messages found")
+	page.See(".meant", "all matching") // no warning, because the page itself removed the message
 }
 
-// repair does what the first reason offers.
+// repair applies the remedy that the page offers for the first reason.
 func repair(page *window.Window, code string) {
 	switch code {
 	case "selector":
 		page.Press("Move …")
 		page.Enter("name", "elsewhere")
-		page.See("dialog h2", "2 done")
+		page.See("dialog h2", "2 processed")
 		page.Confirm()
 	case "transaction":
 		page.Click(".reason a")
@@ -98,8 +100,8 @@ func repair(page *window.Window, code string) {
 	}
 }
 
-// everyPage looks at each view in both themes and on a phone: nothing stands out at the side, and Tab reaches
-// something that can be seen.
+// everyPage opens each view in both themes, at desktop and phone width. It checks that nothing
+// overflows horizontally, and that Tab moves the focus to a visible element.
 func everyPage(page *window.Window, address string) {
 	page.Call("/topics", `{"name":"prices"}`)
 	page.Call("/subscriptions", `{"client":"ann","name":"all","topic":"prices"}`)

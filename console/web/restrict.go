@@ -14,14 +14,14 @@ import (
 
 const jolokiaPath = "/api/jolokia"
 
-// anonymous is the user of a request for which jetty.xml turns the login off.
-// The constraints of the other paths still apply, since each request is judged alone.
+// anonymous is the user of a request for which jetty.xml disables authentication. The constraints
+// of other paths still apply, because each request is checked separately.
 var anonymous = model.User{Name: "anonymous", Role: model.Admin, Client: true}
 
-// A target is a request as the restrictions of jetty.xml see it.
+// A target is the method and path that the restrictions of jetty.xml match against.
 type target struct{ method, path string }
 
-// A restriction is what jetty.xml and jolokia-access.xml demand of one request.
+// A restriction holds the requirements of jetty.xml and jolokia-access.xml for one request.
 type restriction struct {
 	refusal      error // applies to every user
 	open         bool  // no login is needed
@@ -31,21 +31,22 @@ type restriction struct {
 	do, on string // for the audit log; do is empty if the request cannot change anything
 }
 
-// restrict judges a request. Quorate's own routes must pass the restrictions of their own path and those
-// of the ActiveMQ routes with the same effect, so that they are no way around a restriction.
+// restrict computes the restrictions for a request. A Quorate-only route must pass the restrictions
+// on its own path and on the equivalent ActiveMQ routes, so that it cannot be used to bypass a
+// restriction.
 func (s *Server) restrict(r *http.Request) (re restriction) {
 	p, own := s.cfg.Policy, target{r.Method, r.URL.Path}
 	if own.method == http.MethodHead {
-		own.method = http.MethodGet // which has the same handler
+		own.method = http.MethodGet // HEAD has the same handler as GET
 	}
-	var equivalents, alsoRestricted []target // a request is open without a login if its equivalents are
+	var equivalents, alsoRestricted []target // a request needs no login if its equivalents need none
 	deployed, usesJolokia, needsLogin := own.path, false, false
 	switch path := own.path; {
 	case strings.HasPrefix(path, "/api/v1/"):
 		e := api.EquivalentOf(r)
 		re.do, re.on, needsLogin, deployed = e.Do, e.On, e.Own, "/admin/"
 		equivalents = []target{{http.MethodGet, "/admin/" + e.Page}, {http.MethodGet, jolokiaPath + "/"}}
-		if e.Do != "" { // ActiveMQ takes changes by both methods
+		if e.Do != "" { // ActiveMQ accepts changes by both GET and POST
 			equivalents = append(equivalents, target{http.MethodPost, "/admin/" + e.Page}, target{http.MethodPost, jolokiaPath + "/"})
 		}
 		if e.Do == "send" {
@@ -58,11 +59,11 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 		equivalents, usesJolokia, deployed = []target{{http.MethodGet, jolokiaPath + "/"}}, true, jolokiaPath+"/"
 		if !p.Jolokia.AllowsOnBroker("read", "", "TotalMessageCount") ||
 			r.URL.Query().Get("per_object") == "true" && !p.Jolokia.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
-			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these figures", model.ErrForbidden)
+			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these metrics", model.ErrForbidden)
 		}
 	case isGatewayRequest(r):
 		re.do, re.on = messageAction(r), path
-		if own.method == http.MethodPut { // which sends like POST
+		if own.method == http.MethodPut { // PUT sends a message, like POST
 			equivalents = []target{{http.MethodPost, path}}
 		}
 	case strings.HasPrefix(path, jolokiaPath):
@@ -127,7 +128,7 @@ func (s *Server) allowsClient(r *http.Request, allows func(netip.Addr) bool) boo
 
 func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' }
 
-// admit returns why a user who has logged in may not send the request, or nil.
+// admit returns an error if the authenticated user may not send the request.
 func (re *restriction) admit(r *http.Request, k *cachedLogin) error {
 	if re.policyError != nil {
 		return re.policyError
@@ -141,12 +142,12 @@ func (re *restriction) admit(r *http.Request, k *cachedLogin) error {
 		}
 	}
 	if k.user.Role == model.Nobody && !isGatewayRequest(r) {
-		return fmt.Errorf("%w: user %s has no role here: the groups admins, operators and monitors give one", model.ErrForbidden, k.user.Name)
+		return fmt.Errorf("%w: user %s has no console role: add the user to the group admins, operators or monitors", model.ErrForbidden, k.user.Name)
 	}
 	return nil
 }
 
-// guarded serves the requests that pass the restrictions and the login.
+// guarded wraps a handler with the restrictions and with authentication.
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		re := s.restrict(r)

@@ -26,7 +26,7 @@ import (
 
 const queueMBean = "org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=orders"
 
-// A restricted site is a console that is configured by files.
+// restricted is a console whose restrictions come from configuration files.
 type restricted struct {
 	*station.Station
 	t      *testing.T
@@ -225,7 +225,7 @@ func TestDefaultLoginIsLocal(t *testing.T) {
 		}
 	}
 	if web.DefaultLoginWarning(nil, nil) == "" {
-		t.Error("there is no warning without any users")
+		t.Error("got no warning although no users are configured")
 	}
 }
 

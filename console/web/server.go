@@ -1,16 +1,16 @@
-// Package web is the HTTP server on the console's port. It knows who asks, and leaves the answers to
-// the packages beside it.
+// Package web is the HTTP server on the console port. It authenticates requests and routes them to
+// the other packages below console.
 //
-//	/livez /readyz /leaderz          for load balancers and orchestrators, without a login
+//	/livez /readyz /leaderz          health checks; no login
 //	/metrics                         Prometheus
 //	/api/jolokia                     ActiveMQ's MBeans
-//	/api/message/NAME                messages by HTTP
+//	/api/message/NAME                messages over HTTP
 //	/admin/xml/{queues,topics,subscribers}.jsp
-//	/api/v1                          JSON
-//	/admin/                          the console for people
+//	/api/v1                          the JSON API
+//	/admin/                          the web console
 //
-// Connections come from a transport.Server, so that strangers have the same limits here as at the
-// ports for clients.
+// A transport.Server accepts the connections, so unauthenticated peers have the same limits as on
+// the client ports.
 package web
 
 import (
@@ -34,15 +34,15 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// Config is what a Server needs.
+// Config configures a Server.
 type Config struct {
 	Model  *model.Model
-	Realm  func() *access.Guard // of the console itself at this moment, whose groups are roles; returning nil: there is none
-	Guard  func() *access.Guard // of the broker at this moment; nil, or returning nil: it has no logins
+	Realm  func() *access.Guard // returns the console's current users, whose groups are roles, or nil if there are none
+	Guard  func() *access.Guard // returns the broker's current users; nil, or a nil result, means no authentication
 	Scheme string               // http or https, as clients see it
 	Logger *slog.Logger
 
-	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil: there are none
+	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil means none
 	// MaxConnections bounds the connections that have passed the login; 0 is unlimited. The port must
 	// accept [HealthReserve] more, so that health checks always get a connection.
 	MaxConnections int
@@ -51,7 +51,7 @@ type Config struct {
 // HealthReserve is the number of connections that only health checks and pending logins may use.
 const HealthReserve = 12
 
-// Server answers requests on connections that it is given.
+// Server serves HTTP on the connections passed to [Server.Serve].
 type Server struct {
 	cfg    Config
 	http   *http.Server
@@ -61,7 +61,7 @@ type Server struct {
 	established   atomic.Int64 // connections that have passed the login
 	warnOfDefault sync.Once
 
-	busy struct { // held for reading by each request
+	busy struct { // read-locked by each running request
 		sync.RWMutex
 		stopped bool
 	}
@@ -76,7 +76,7 @@ func New(cfg Config) *Server {
 		Handler:           s.routes(),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       time.Minute,
-		WriteTimeout:      5 * time.Minute, // of a client that does not read
+		WriteTimeout:      5 * time.Minute, // disconnects a client that does not read
 		MaxHeaderBytes:    32 << 10,
 		ConnContext:       withConn,
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
@@ -84,7 +84,8 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// Run serves until ctx ends, then lets requests finish for a second. None is left when it returns.
+// Run serves requests until ctx is done, and then gives running requests one second to finish. No
+// request is running when Run returns.
 func (s *Server) Run(ctx context.Context) {
 	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
@@ -104,7 +105,7 @@ func (s *Server) Run(ctx context.Context) {
 	s.busy.Unlock()
 }
 
-// Serve holds the conversation of one connection, until it is over or ctx ends.
+// Serve serves one connection. It returns when the connection is closed or ctx is done.
 func (s *Server) Serve(ctx context.Context, conn net.Conn) {
 	c := &servedConn{Conn: conn, closed: make(chan struct{})}
 	defer func() {
@@ -126,9 +127,9 @@ func (s *Server) Serve(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// Refusal is what a client is told for which there is no place.
-func Refusal(cause string) []byte {
-	body := cause + "\n"
+// Refusal returns the HTTP response for a client that exceeds the connection limit.
+func Refusal(reason string) []byte {
+	body := reason + "\n"
 	return []byte("HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nRetry-After: 1\r\nConnection: close\r\n\r\n" + body)
 }
 
@@ -151,7 +152,8 @@ func (s *Server) routes() http.Handler {
 	return s.withSecurityHeaders(mux)
 }
 
-// plain says in each answer that it is no page, and for nobody else.
+// withSecurityHeaders adds headers that stop a browser from running, embedding or caching a
+// response, and the headers configured in jetty.xml. It also lets Run wait for running requests.
 func (s *Server) withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.busy.RLock()
@@ -173,7 +175,8 @@ func (s *Server) withSecurityHeaders(next http.Handler) http.Handler {
 	})
 }
 
-// index leads a browser to the console, and tells others where to look.
+// index redirects a browser to the web console. Other clients get the node's role and a list of the
+// main paths.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	if strings.Contains(r.Header.Get("Accept"), "text/html") {
 		http.Redirect(w, r, "/admin/", http.StatusFound)
@@ -182,5 +185,5 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	st := s.cfg.Model.Status()
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	fmt.Fprintf(w, "%s is the %s of broker %s. The master is %s.\n\n/api/v1/cluster\n/api/v1/overview\n/api/v1/queues\n/api/v1/openapi.json\n/api/jolokia\n/metrics\n",
-		st.Node, st.Role, st.Broker, cmp.Or(st.Master, "not known"))
+		st.Node, st.Role, st.Broker, cmp.Or(st.Master, "unknown"))
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// Local answers on the management socket: whoever may open it runs the node, and may do everything.
+// Local returns the handler for the management socket. Only the user that runs the node can open
+// the socket, so every request has the role admin.
 func Local(m *model.Model) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/api/v1/", api.Handler())

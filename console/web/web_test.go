@@ -24,14 +24,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A site is a console with its node.
+// A testConsole is a running console with its node.
 type testConsole struct {
 	*station.Station
 	t   testing.TB
 	url string
 }
 
-// open serves a console. The realm has a user for each role, whose password is the name with an s.
+// open starts a console. If realm is set, the realm has one user for each role. Each password is
+// the user name followed by "s".
 func open(t testing.TB, realm bool) *testConsole {
 	t.Helper()
 	var users *access.Users
@@ -44,7 +45,7 @@ func open(t testing.TB, realm bool) *testConsole {
 	return openFor(t, users, nil)
 }
 
-// openFor serves a console for users of its own, and for those of the broker.
+// openFor starts a console with the given realm users and broker users.
 func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *testConsole {
 	t.Helper()
 	var own *access.Guard
@@ -85,9 +86,9 @@ func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *testConsol
 	return s
 }
 
-// An ask is a request.
+// A request describes an HTTP request of a test.
 type request struct {
-	method, path, user string // user: empty, there is no login
+	method, path, user string // an empty user sends no credentials
 	body, contentType  string
 	header             map[string]string
 	host               string
@@ -126,7 +127,7 @@ func (s *testConsole) do(a request) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// routes returns what the OpenAPI document has: method and path, by the role that it takes.
+// routes returns a request for each route in the OpenAPI document, grouped by the required role.
 func (s *testConsole) routes() map[string][]request {
 	s.t.Helper()
 	_, text := s.do(request{path: "/api/v1/openapi.json", user: "monitor"})
@@ -139,7 +140,7 @@ func (s *testConsole) routes() map[string][]request {
 	all := map[string][]request{}
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
-			role := strings.TrimSuffix(strings.TrimPrefix(o.Description, "Takes the role "), ".")
+			role := strings.TrimSuffix(strings.TrimPrefix(o.Description, "Requires the role "), ".")
 			path := strings.NewReplacer("{name}", "orders", "{id}", "x", "{place}", "0-1-0").Replace(path)
 			all[role] = append(all[role], request{method: strings.ToUpper(method), path: "/api/v1" + path, contentType: "application/json", body: "{}"})
 		}
@@ -147,7 +148,8 @@ func (s *testConsole) routes() map[string][]request {
 	return all
 }
 
-// TestNothingWithoutLoginAndRole asks for everything without a login, without a role, and with too low a one.
+// TestLoginAndRoleAreRequired requests every route without a login, without a role, and with an
+// insufficient role.
 func TestLoginAndRoleAreRequired(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
@@ -190,12 +192,12 @@ func TestLoginAndRoleAreRequired(t *testing.T) {
 	}
 	for _, c := range s.Changes() {
 		if c.Err == nil && !strings.HasPrefix(c.Do, "login") {
-			t.Errorf("%+v was done", c)
+			t.Errorf("%+v succeeded", c)
 		}
 	}
 }
 
-// TestWellKnownLogin: everybody knows admin/admin, so it is good on this machine alone.
+// TestDefaultLogin checks that the well-known login admin/admin works only from the local machine.
 func TestDefaultLogin(t *testing.T) {
 	s := open(t, false)
 	for _, c := range []struct {
@@ -203,11 +205,11 @@ func TestDefaultLogin(t *testing.T) {
 		ask  request
 		want int
 	}{
-		{"from here", request{}, 200},
-		{"by a proxy", request{header: map[string]string{"X-Forwarded-For": "10.0.0.1"}}, 401},
-		{"by a name that leads here", request{host: "evil.example:8161"}, 401},
+		{"local request", request{}, 200},
+		{"through a proxy", request{header: map[string]string{"X-Forwarded-For": "10.0.0.1"}}, 401},
+		{"DNS rebinding", request{host: "evil.example:8161"}, 401},
 		{"wrong", request{user: "admin:x"}, 401},
-		{"another one", request{user: "root:admin"}, 401},
+		{"other user", request{user: "root:admin"}, 401},
 	} {
 		c.ask.path = "/api/v1/me"
 		if c.ask.user == "" {
@@ -219,7 +221,8 @@ func TestDefaultLogin(t *testing.T) {
 	}
 }
 
-// TestOtherSitesChangeNothing sends what a browser sends for pages of other sites, and for our own.
+// TestCrossSiteRequestsChangeNothing sends the headers that a browser sends for pages of other
+// sites and for the console's own pages.
 func TestCrossSiteRequestsChangeNothing(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
@@ -233,12 +236,12 @@ func TestCrossSiteRequestsChangeNothing(t *testing.T) {
 		ok     bool
 	}{
 		{"an image of another site", "GET", map[string]string{"User-Agent": browser, "Referer": "http://evil.example/"}, false},
-		{"an image of a site that hides", "GET", map[string]string{"User-Agent": browser}, false},
+		{"an image of a site that sends no Referer", "GET", map[string]string{"User-Agent": browser}, false},
 		{"a link in a mail", "GET", map[string]string{"User-Agent": browser, "Sec-Fetch-Site": "none"}, false},
 		{"a form of another site", "POST", map[string]string{"User-Agent": browser, "Origin": "http://evil.example"}, false},
 		{"a page in a sandbox", "POST", map[string]string{"User-Agent": browser, "Origin": "null"}, false},
 		{"another port of this host", "POST", map[string]string{"User-Agent": browser, "Origin": "http://" + own.Hostname() + ":1", "Sec-Fetch-Site": "same-site"}, false},
-		{"a program that says another site", "POST", map[string]string{"Origin": "http://evil.example"}, false},
+		{"a program with a foreign Origin", "POST", map[string]string{"Origin": "http://evil.example"}, false},
 		{"our own page", "POST", map[string]string{"User-Agent": browser, "Origin": s.url, "Sec-Fetch-Site": "same-origin"}, true},
 		{"our own page in an old browser", "POST", map[string]string{"User-Agent": browser, "Origin": s.url}, true},
 		{"a script", "GET", nil, true},
@@ -261,11 +264,11 @@ func TestCrossSiteRequestsChangeNothing(t *testing.T) {
 		}
 	}
 	if code, body := s.do(request{path: "/api/message/orders?type=queue", user: "user", header: map[string]string{"User-Agent": browser}}); code != 403 {
-		t.Errorf("an image of another site takes a message: %d %s", code, body)
+		t.Errorf("a cross-site image request consumed a message: %d %s", code, body)
 	}
 }
 
-// TestHealth asks as load balancers do, without a login.
+// TestHealth requests the health checks without a login, as a load balancer does.
 func TestHealth(t *testing.T) {
 	s := open(t, true)
 	for path, want := range map[string]int{"/livez": 200, "/readyz": 200, "/leaderz": 200} {
@@ -279,12 +282,12 @@ func TestHealth(t *testing.T) {
 			t.Errorf("%s of a slave: %d %q", path, code, body)
 		}
 	}
-	if code, body := s.do(request{path: "/api/v1/queues", user: "monitor"}); code != 503 || !strings.Contains(body, "node1:61619 is") {
-		t.Errorf("a slave does not say who the master is: %d %s", code, body)
+	if code, body := s.do(request{path: "/api/v1/queues", user: "monitor"}); code != 503 || !strings.Contains(body, "the master is node1:61619") {
+		t.Errorf("the slave's response does not name the master: %d %s", code, body)
 	}
 }
 
-// TestFeeds reads what Telegraf, Datadog and shell scripts read.
+// TestFeeds checks the XML feeds that Telegraf, Datadog and shell scripts read.
 func TestFeeds(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, `a<b>&"c"`, "1")
@@ -297,12 +300,13 @@ func TestFeeds(t *testing.T) {
 	if err := s.Broker.CreateDurable(t.Context(), store.Subscription{Client: "app", Name: "sub", Topic: "news"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, body := s.do(request{path: "/admin/xml/topics.jsp", user: "monitor"}); !strings.Contains(body, `consumerCount="1"`) { // as in ActiveMQ, also while it is away
+	if _, body := s.do(request{path: "/admin/xml/topics.jsp", user: "monitor"}); !strings.Contains(body, `consumerCount="1"`) { // as in ActiveMQ, an inactive subscriber counts too
 		t.Errorf("a durable subscriber is not among the consumers: %s", body)
 	}
 }
 
-// A message that is not text is consumed by the request, so the answer has its bytes.
+// TestBinaryMessageByHTTP checks that the response to a non-text message has its raw bytes, because
+// the request consumes the message.
 func TestBinaryMessageByHTTP(t *testing.T) {
 	s := open(t, true)
 	for _, m := range []message.Message{{Format: message.Bytes}, {Format: message.Object, Encoding: message.OpenWire}} {
@@ -344,7 +348,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestMessageOfAClientThatHasGone: who goes before the answer has not taken the message.
+// TestUnsubscribeKeepsNextMessage checks that a client that unsubscribes does not consume a message
+// it never received.
 func TestUnsubscribeKeepsNextMessage(t *testing.T) {
 	s := open(t, true)
 	s.Send(t, "orders", "1")
@@ -364,12 +369,13 @@ func TestUnsubscribeKeepsNextMessage(t *testing.T) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the second message does not come")
+			t.Fatal("timed out waiting for the second message")
 		}
 	}
 }
 
-// TestTopicsOfOneClient: each topic that a client id has asked for keeps its message until the next request for it.
+// TestTopicsOfOneClient checks that each topic subscription of a client id keeps its message until
+// the next request for that topic.
 func TestTopicsOfOneClient(t *testing.T) {
 	s := open(t, true)
 	from := func(topic string, wait time.Duration) request {
@@ -397,7 +403,8 @@ func TestTopicsOfOneClient(t *testing.T) {
 	}
 }
 
-// TestTopicOfAClientThatHangsUp: a client whose own timeout ends a request misses nothing of its topic until the next one.
+// TestTopicOfAClientThatHangsUp checks that a client that cancels a request does not miss topic
+// messages sent before its next request.
 func TestTopicOfAClientThatHangsUp(t *testing.T) {
 	s := open(t, true)
 	ctx, hangUp := context.WithCancel(t.Context())
@@ -411,13 +418,13 @@ func TestTopicOfAClientThatHangsUp(t *testing.T) {
 		defer close(ended)
 		if resp, err := http.DefaultClient.Do(r); err == nil {
 			resp.Body.Close()
-			t.Errorf("an answer without a message: %s", resp.Status)
+			t.Errorf("got a response although no message was sent: %s", resp.Status)
 		}
 	}()
-	until := func(subKey string, ready func() bool) {
+	until := func(event string, ready func() bool) {
 		for deadline := time.Now().Add(5 * time.Minute); !ready(); runtime.Gosched() {
 			if time.Now().After(deadline) {
-				t.Fatalf("%s does not come", subKey)
+				t.Fatalf("timed out waiting for %s", event)
 			}
 		}
 	}
@@ -425,7 +432,7 @@ func TestTopicOfAClientThatHangsUp(t *testing.T) {
 	until("the subscription", func() bool { d, _ := s.Broker.Destination(news); return d.Consumers == 1 })
 	hangUp()
 	<-ended
-	until("the end of the request", func() bool { // then the client id may be used again
+	until("the end of the request", func() bool { // after that, the client id can be used again
 		code, _ := s.do(request{path: "/api/message/other?clientId=c&readTimeout=0", user: "user"})
 		return code == http.StatusNoContent
 	})
@@ -437,7 +444,8 @@ func TestTopicOfAClientThatHangsUp(t *testing.T) {
 	}
 }
 
-// TestRightsOfUsersOfTheBroker: who may see everything, and send nothing, sends nothing in any way. An empty password is one, too.
+// TestBrokerUserPermissions checks that a monitor without broker permissions cannot send or receive
+// by any route. This includes a user with an empty password.
 func TestBrokerUserPermissions(t *testing.T) {
 	users := access.NewUsers()
 	users.Add("ann", "secret", "monitors")
@@ -446,7 +454,7 @@ func TestBrokerUserPermissions(t *testing.T) {
 	s.Send(t, "orders", "1")
 	for _, user := range []string{"ann:secret", "guest:"} {
 		if code, body := s.do(request{path: "/api/v1/queues/orders", user: user}); code != 200 {
-			t.Errorf("%s sees nothing: %d %s", user, code, body)
+			t.Errorf("%s cannot read the queue: %d %s", user, code, body)
 		}
 		for _, a := range []request{
 			{method: "POST", path: "/api/message/orders?type=queue", body: "x"},
@@ -460,6 +468,6 @@ func TestBrokerUserPermissions(t *testing.T) {
 		}
 	}
 	if d, _ := s.Broker.Destination(destination("orders")); d.Pending != 1 {
-		t.Errorf("%d messages are there", d.Pending)
+		t.Errorf("the queue has %d messages, want 1", d.Pending)
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// feeds serves the lists that monitors read from ActiveMQ's web console.
+// registerFeeds adds the XML feeds that monitoring tools read from ActiveMQ's web console.
 func registerFeeds(mux *http.ServeMux) {
 	mux.HandleFunc("GET /admin/xml/queues.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Queue) })
 	mux.HandleFunc("GET /admin/xml/topics.jsp", func(w http.ResponseWriter, r *http.Request) { destinationsFeed(w, r, message.Topic) })
 	mux.HandleFunc("GET /admin/xml/subscribers.jsp", subscribersFeed)
 }
 
-// An element is one of the feed. Its values are escaped where it is written. A feed goes out as it is made: it may have
+// An xmlWriter writes a feed and escapes its values. It streams the output, because a feed may list
 // 100,000 queues.
 type xmlWriter struct {
 	*bufio.Writer
@@ -29,18 +29,19 @@ func newXMLWriter(w http.ResponseWriter) xmlWriter {
 	return xmlWriter{bufio.NewWriterSize(w, 64<<10)}
 }
 
-// escape writes text. What XML means something by is rare in names.
+// escape writes XML-escaped text. Most names need no escaping and take the fast path.
 func (e xmlWriter) escape(text string) {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\'' || c == '&' || c == '<' || c == '>' {
-			_ = xml.EscapeText(e, []byte(text)) // the client may have gone
+			_ = xml.EscapeText(e, []byte(text)) // the client may have disconnected
 			return
 		}
 	}
 	_, _ = e.WriteString(text)
 }
 
-// open begins an element with attributes, by name and value: text or a number.
+// open writes a start tag. attrs alternates names and values; a value is a string, an int or a
+// uint64.
 func (e xmlWriter) open(name string, attrs ...any) {
 	e.WriteByte('<')
 	e.WriteString(name)
