@@ -1,8 +1,8 @@
-# Alert rules for Prometheus. The names of queues need per_object: see prometheus.yml beside this file.
+# Prometheus alert rules. The rules for individual destinations require per_object=true; see prometheus.yml.
 groups:
   - name: quorate-cluster
     rules:
-      # A master that only Prometheus does not reach has slaves that follow it. A second site proves nothing: it follows slaves, too.
+      # Ready slaves show that a master exists even if Prometheus cannot reach it. Standby sites are ignored, because they also replicate from slaves.
       - alert: QuorateNoMaster
         expr: |
           max by (broker) (quorate_node_role{role="master"} unless on (broker, instance) quorate_node_role{role="following"} == 1) == 0
@@ -13,21 +13,21 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.broker }} has no master: clients are not served"
-          description: "`quorate cluster status` on any node says which nodes are missing."
+          summary: "{{ $labels.broker }} has no master and is not serving clients"
+          description: "Run `quorate cluster status` on any node to see which nodes are down."
       - alert: QuorateNothingAnswers
         expr: max by (job) (up{job="quorate"}) == 0 or absent(up{job="quorate"})
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No node answers"
-          description: "All nodes are down, or Prometheus reaches none of them."
+          summary: "No node is reachable"
+          description: "All nodes are down, or Prometheus cannot reach any of them."
       - alert: QuorateNodeDown
         expr: up{job="quorate"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is unreachable"
           description: "The node is down, or its port 8161 cannot be reached."
       - alert: QuorateQuorumAtEdge
         expr: |
@@ -37,15 +37,15 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.broker }} serves with its last {{ $value }} nodes"
-          description: "If one more goes, clients are not served until it is back. Bring the missing nodes back first."
+          summary: "{{ $labels.broker }} has only {{ $value }} nodes up, the minimum for a quorum"
+          description: "If one more node fails, the cluster stops serving clients. Restart or replace the missing nodes."
       - alert: QuorateSlaveAway
         expr: quorate_member_up == 0 and on (broker, instance) quorate_node_role{role="master"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} has no links to the master of {{ $labels.broker }}"
-          description: "Its log says why. When it is back it catches up by itself."
+          summary: "{{ $labels.member }} is disconnected from the master of {{ $labels.broker }}"
+          description: "Check the slave's log. The slave catches up automatically when it reconnects."
       - alert: QuorateSlaveLags
         expr: |
           quorate_member_lag_seconds > 30
@@ -55,34 +55,34 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} is {{ $value | humanizeDuration }} behind the master of {{ $labels.broker }}"
-          description: "Its disk or its network is slower than what the clients send. It cannot take over until it has caught up."
+          description: "The slave's disk or network cannot keep up with the producers. The slave cannot become master until it has caught up."
       - alert: QuorateNodeNotReady
         expr: quorate_node_ready == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} neither serves nor follows a master"
-          description: "`quorate status` on the node says why."
+          summary: "{{ $labels.instance }} is not ready: it is neither the master nor following one"
+          description: "Run `quorate status` on the node to see the reason."
       - alert: QuorateSiteBehind
         expr: quorate_site_behind_seconds > 60
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The second site {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
-          description: "A promotion would lose the messages of that time. `quorate cluster status` on the node shows whether the first site answers."
+          summary: "The standby site {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: "Promoting the standby site now would lose the messages from that period. Run `quorate cluster status` on the node to check whether the primary cluster is reachable."
       - alert: QuorateBridgeDown
         expr: quorate_bridge_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.broker }} does not reach {{ $labels.remote }}"
-          description: "Messages for the other broker wait here. `quorate cluster status` on the master says why."
+          summary: "The bridge from {{ $labels.broker }} to {{ $labels.remote }} is down"
+          description: "Messages for the remote broker stay on the local broker. Run `quorate cluster status` on the master to see the reason."
       - alert: QuorateElectionsRepeat
         expr: max by (broker) (increase(quorate_elections_total[30m])) > 4
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.broker }} has changed its master {{ $value | humanize }} times in half an hour"
-          description: "Look for a network that fails now and then, a disk that hangs, or machines that stand still."
+          summary: "{{ $labels.broker }} has changed its master {{ $value | humanize }} times in 30 minutes"
+          description: "Check for intermittent network failures, hanging disks and paused machines."
 
   - name: quorate-resources
     rules:
@@ -92,7 +92,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left for messages"
-          description: "When nothing is left, senders wait. Consume or purge messages, or enlarge the disk."
+          description: "When the disk is full, producers block. Consume or purge messages, or enlarge the disk."
       - alert: QuorateDiskFillsSoon
         expr: |
           predict_linear(quorate_disk_room_bytes[1h], 4 * 3600) < 0
@@ -101,34 +101,34 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within four hours"
-          description: "Look for queues that grow."
+          description: "Check for growing queues."
       - alert: QuorateStoreNearlyFull
         expr: activemq_broker_store_percent_usage > 85 or activemq_broker_temp_percent_usage > 85
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.broker }} uses {{ $value }} % of a limit for messages on disk"
-          description: "At 100 % senders wait. The limits are those of systemUsage in activemq.xml."
+          summary: "{{ $labels.broker }} uses {{ $value }}% of its store or temp limit"
+          description: "Producers block at 100%. The limits are set by systemUsage in activemq.xml."
       - alert: QuorateFlushesSlow
         expr: histogram_quantile(0.99, sum by (broker, instance, le) (rate(quorate_log_flush_seconds_bucket[5m]))) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One flush in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "Every confirmed message waits for a flush by a majority. Look at the disk."
+          summary: "The 99th percentile of log flushes is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "Each confirmation waits until a majority has flushed the message. Check the node's disk."
       - alert: QuorateCertificateExpires
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The certificate {{ $labels.subject }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Replace the keyStore. The node reads it again without a restart."
+          description: "Replace the keyStore. The node reloads it without a restart."
       - alert: QuorateFilesNearlyUsed
         expr: process_open_fds{job="quorate"} / process_max_fds{job="quorate"} > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the files open that it may"
-          description: "Further clients will be refused. Raise LimitNOFILE, or look for clients that leave connections open."
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
+          description: "At the limit, new clients are refused. Raise LimitNOFILE, or check for clients that leak connections."
 
   - name: quorate-messages
     rules:
@@ -137,15 +137,15 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} senders of {{ $labels.broker }} wait for room"
-          description: "The web console says which limit holds them: a queue's page, under Why."
+          summary: "{{ $value }} producers on {{ $labels.broker }} are blocked by flow control"
+          description: "The Diagnosis section on a queue's page in the web console shows which limit blocks them."
       - alert: QuorateDeadLettersGrow
         expr: increase(activemq_broker_messages_redirected_to_dlq_total[15m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.broker }} has {{ $value | humanize }} more dead letters than a quarter of an hour ago"
-          description: "Each one says why it died. `quorate queue retry` sends them back when the cause is mended."
+          summary: "{{ $labels.broker }} dead-lettered {{ $value | humanize }} messages in 15 minutes"
+          description: "Each message records why it was dead-lettered. After fixing the cause, run `quorate queue retry` to move the messages back."
       - alert: QuorateMessagesDiscarded
         # Expired messages are not included: their producers asked for the expiry.
         expr: |
@@ -165,7 +165,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The message balance of {{ $labels.destination }} on {{ $labels.broker }} is wrong by {{ $value }}"
-          description: "Enqueued is not pending plus exits. This is a defect of the broker: keep the master's log and the output of `quorate queue list --json`, and report it."
+          description: "The enqueued count differs from pending plus exits. This is a bug in the broker: keep the master's log and the output of `quorate queue list --json`, and report it."
       - alert: QuorateQueueWithoutConsumers
         expr: |
           activemq_queue_consumers{destination!~"(ActiveMQ[.])?DLQ([.].*)?"} == 0
@@ -174,19 +174,19 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Queue {{ $labels.destination }} of {{ $labels.broker }} grows and has no consumer"
-          description: "An application that reads it is down, or has lost its subscription."
+          summary: "Queue {{ $labels.destination }} of {{ $labels.broker }} is growing and has no consumers"
+          description: "The consuming application is down or has lost its subscription."
       - alert: QuorateMessagesWait
         expr: activemq_queue_oldest_message_seconds{destination!~"(ActiveMQ[.])?DLQ([.].*)?"} > 3600
         for: 10m
         labels: {severity: info}
         annotations:
           summary: "A message has waited in {{ $labels.destination }} of {{ $labels.broker }} for {{ $value | humanizeDuration }}"
-          description: "`quorate queue why {{ $labels.destination }}` says what it waits for."
+          description: "Run `quorate queue why {{ $labels.destination }}` to see the cause."
       - alert: QuorateLoginsFail
         expr: sum by (broker, instance, protocol) (rate(quorate_login_failures_total[5m])) > 0.2
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} logins a second fail at {{ $labels.instance }} over {{ $labels.protocol }}"
-          description: "An application has an old password, or somebody guesses. The audit log has names and addresses."
+          summary: "{{ $value | humanize }} logins per second are failing on {{ $labels.instance }} over {{ $labels.protocol }}"
+          description: "An application uses an outdated password, or an attacker is guessing passwords. The audit log shows the user names and addresses."

@@ -2,7 +2,7 @@
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: a healthy cluster is silent
+  - name: a healthy cluster fires no alerts
     interval: 15s
     input_series:
       - {series: 'up{job="quorate", instance="n1"}', values: '1x240'}
@@ -26,7 +26,7 @@ tests:
     promql_expr_test:
       - {expr: 'ALERTS', eval_time: 1h, exp_samples: []}
 
-  - name: no master, and one that only Prometheus does not reach
+  - name: no master, and a master that only Prometheus cannot reach
     interval: 15s
     input_series:
       - {series: 'quorate_node_role{broker="lost", instance="n1", role="master"}', values: '1x10 0x30'}
@@ -48,21 +48,21 @@ tests:
         exp_alerts:
           - exp_labels: {job: quorate, severity: critical}
             exp_annotations:
-              summary: "No node answers"
-              description: "All nodes are down, or Prometheus reaches none of them."
+              summary: "No node is reachable"
+              description: "All nodes are down, or Prometheus cannot reach any of them."
       - eval_time: 5m
         alertname: QuorateNoMaster
         exp_alerts:
           - exp_labels: {broker: followed, severity: critical}
             exp_annotations:
-              summary: "followed has no master: clients are not served"
-              description: "`quorate cluster status` on any node says which nodes are missing."
+              summary: "followed has no master and is not serving clients"
+              description: "Run `quorate cluster status` on any node to see which nodes are down."
           - exp_labels: {broker: lost, severity: critical}
             exp_annotations:
-              summary: "lost has no master: clients are not served"
-              description: "`quorate cluster status` on any node says which nodes are missing."
+              summary: "lost has no master and is not serving clients"
+              description: "Run `quorate cluster status` on any node to see which nodes are down."
 
-  - name: quorum at its edge, a slave away, one that lags, and a broken bridge
+  - name: minimal quorum, a disconnected slave, a lagging slave and a broken bridge
     interval: 15s
     input_series:
       - {series: 'up{job="quorate", instance="n1"}', values: '1x200'}
@@ -84,7 +84,7 @@ tests:
           - {labels: '{alertname="QuorateSlaveAway", member="n3"}', value: 1}
           - {labels: '{alertname="QuorateSlaveLags", member="n2"}', value: 1}
 
-  - name: one node of three after a restore, a silent second site, and no scrape target
+  - name: one node of three after a restore, a stalled standby site, and no scrape target
     interval: 15s
     input_series:
       - {series: 'quorate_node_role{broker="b", instance="n1", role="master"}', values: '1x60'}
@@ -101,7 +101,7 @@ tests:
           - {labels: '{alertname="QuorateSiteBehind"}', value: 1}
           - {labels: '{alertname="QuorateNothingAnswers"}', value: 1}
 
-  - name: resources that come to their end
+  - name: resources that are nearly exhausted
     interval: 15s
     input_series:
       - {series: 'up{job="quorate", instance="n1"}', values: '1x400'}
@@ -125,7 +125,7 @@ tests:
           - {labels: '{alertname="QuorateCertificateExpires", instance="n1"}', value: 1}
           - {labels: '{alertname="QuorateFilesNearlyUsed", instance="n1"}', value: 1}
 
-  - name: messages that do not move
+  - name: stalled queues
     interval: 15s
     input_series:
       - {series: 'up{job="quorate", instance="n1"}', values: '1x200'}

@@ -1,4 +1,4 @@
-# A sample for Prometheus: put the three nodes and a user with the role monitor in.
+# Sample Prometheus configuration. Enter your nodes and a user with the role monitor.
 global:
   scrape_interval: 15s
 rule_files:
@@ -6,7 +6,7 @@ rule_files:
 scrape_configs:
   - job_name: quorate
     params:
-      per_object: ["true"] # each queue and topic, up to max_objects
+      per_object: ["true"] # export each queue and topic, up to max_objects
     basic_auth:
       username: monitor
       password_file: /etc/prometheus/quorate.password

@@ -11,6 +11,6 @@ export async function act(root, work, done) {
     root.dispatchEvent(new Event("now"));
     if (done || said) await ask(done ?? said);
   } catch (e) {
-    await ask("That was not done", { text: e.message });
+    await ask("The operation failed", { text: e.message });
   }
 }

@@ -39,7 +39,7 @@ async function reasonDescriptions() {
  */
 export function balanceSection() {
   const rows = table([
-    { label: "Count", value: (r) => r.name },
+    { label: "Counter", value: (r) => r.name },
     { label: "Messages", number: true, value: (r) => count(r.messages) },
     { label: "Meaning", value: (r) => r.meaning },
   ], { key: (r) => r.name, empty: "Loading …" });

@@ -40,7 +40,7 @@ export function visible(value, most = 20000) {
 /** A button; without the role that it takes it is there and cannot be pressed. */
 export function button(label, press, { role, danger, title } = {}) {
   const may = !role || allowed(role);
-  return el("button", { type: "button", class: danger && "danger", disabled: !may, title: may ? title : `This takes the role ${role}.`, onclick: press }, label);
+  return el("button", { type: "button", class: danger && "danger", disabled: !may, title: may ? title : `Requires the role ${role}.`, onclick: press }, label);
 }
 
 const roles = ["nobody", "monitor", "operator", "admin"];

@@ -15,7 +15,7 @@ const page = 50;
 export function list(path, query, { columns, key, empty, title, actions = [], sort = "", seen, more = {} }) {
   const state = { search: query.search ?? "", sort: query.sort ?? sort, offset: Number(query.offset ?? 0) };
   const heading = el("h1", {}, title);
-  const search = el("input", { type: "search", value: state.search, placeholder: "Search: part of a name, * is any text", "aria-label": "Search", title: "Press / to search" });
+  const search = el("input", { type: "search", value: state.search, placeholder: "Filter by name (* is a wildcard)", "aria-label": "Search", title: "Press / to search" });
   const pages = el("p", { class: "pages" });
   const t = table(columns, { key, empty, onsort: (c) => change({ sort: state.sort === "-" + c ? c : "-" + c, offset: 0 }), sorted: () => state.sort });
   const root = el("section", {}, el("div", { class: "bar" }, heading, search, ...actions), t.root, pages);

@@ -54,7 +54,7 @@ async function show() {
 
 /** Tells what is wrong with the last look, in a place of its own: what was seen before stays. */
 async function trouble(e) {
-  if (!(e instanceof Refused)) return say("This node does not answer. Trying again …");
+  if (!(e instanceof Refused)) return say("Cannot reach this node. Retrying …");
   if (e.status !== 503) return say(e.message);
   const s = await get(["cluster"]).catch(() => null);
   const master = s && s.role !== "master" && masterOf(s);

@@ -14,12 +14,12 @@ export function messages(path, query) {
   let places = [""]; // where the pages so far begin
   let next = "";
   const t = table([
-    { label: "Sent", value: (m) => m.place, cell: (m) => el("a", { href: to([...path, m.place]) }, moment(m.sent) || "open") },
-    { label: "Message", value: (m) => m.id },
+    { label: "Timestamp", value: (m) => m.place, cell: (m) => el("a", { href: to([...path, m.place]) }, moment(m.sent) || "view") },
+    { label: "Message ID", value: (m) => m.id },
     { label: "Body", value: (m) => preview(m.body), cell: (m) => el("span", { class: "preview" }, preview(m.body)) },
     { label: "Size", number: true, value: (m) => bytes(m.size) },
     { label: "State", value: (m) => state(m) },
-  ], { key: (m) => m.place, empty: "No message is here that you look for.", ticks: true });
+  ], { key: (m) => m.place, empty: "No messages found.", ticks: true });
   const input = (label, value, change) => el("input", { type: "search", value, placeholder: label, "aria-label": label, onchange: (e) => {
     change(e.target.value);
     places = [""];
@@ -27,19 +27,19 @@ export function messages(path, query) {
     look();
   } });
   const meant = el("span", { class: "meant" });
-  const back = button("Send back …", () => bulk("retry", "Send back", "back to where they died"), { role: "operator" });
+  const back = button("Retry …", () => bulk("retry", "Retry", "(move back to the original destination)"), { role: "operator" });
   const turn = { before: button("Previous", () => { places.pop(); look(); }), after: button("Next", () => { places.push(next); look(); }) };
   const root = el("div", {},
     el("h2", {}, "Messages"),
     el("div", { class: "bar" },
-      input("Selector, as color = 'red'", selector, (v) => (selector = v)), input("Text in the body", text, (v) => (text = v)),
+      input("Selector, e.g. color = 'red'", selector, (v) => (selector = v)), input("Body contains", text, (v) => (text = v)),
       meant, button("Move …", () => bulk("move", "Move"), { role: "operator" }), button("Copy …", () => bulk("copy", "Copy"), { role: "operator" }), back,
-      button("Remove …", () => bulk("remove", "Remove", "to the bin"), { role: "operator", danger: true })),
+      button("Remove …", () => bulk("remove", "Remove", "(move to the bin)"), { role: "operator", danger: true })),
     t.root, el("p", { class: "pages" }, turn.before, " ", turn.after));
   const look = () => root.dispatchEvent(new Event("now"));
   let gone = false; // the last message that was ticked is not shown any more: that must not come to mean all others …
   let taken = false; // … unless it was this page that took it
-  const tell = () => (meant.textContent = t.ticked.size ? `The ${count(t.ticked.size)} ticked:` : gone ? "What was ticked has gone." : "All that match:");
+  const tell = () => (meant.textContent = t.ticked.size ? `${count(t.ticked.size)} selected:` : gone ? "The selected messages are no longer available." : "All matching messages:");
   t.root.addEventListener("ticked", (e) => {
     taken &&= e.detail.gone;
     gone = e.detail.gone && !t.ticked.size && !taken;
@@ -53,14 +53,14 @@ export function messages(path, query) {
       if (gone) {
         gone = false;
         tell();
-        throw new Error("The ticked messages are not here any more. Now all that match are meant: tick some, or press again.");
+        throw new Error("The selected messages are no longer available. Select other messages, or press the button again to apply it to all matching messages.");
       }
       const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(say);
       const n = chosen.places?.length ?? chosen.count;
-      if (!n) throw new Error("No message is meant.");
+      if (!n) throw new Error("No messages match.");
       const there = what === "move" || what === "copy";
       const said = await ask(`${label} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`, {
-        fields: there ? [{ name: "kind", label: "To a", options: ["queue", "topic"] }, { name: "name", label: "Name", required: true }] : [],
+        fields: there ? [{ name: "kind", label: "Destination type", options: ["queue", "topic"] }, { name: "name", label: "Destination name", required: true }] : [],
         action: label, danger: what === "remove",
       });
       if (!said) return null;
@@ -71,18 +71,18 @@ export function messages(path, query) {
         taken = false;
         throw e;
       });
-      return `${count(done.done)} done${done.busy ? `, ${count(done.busy)} are with consumers and stay` : ""}${done.left ? `, ${count(done.left)} stay because nothing would keep them there` : ""}`;
+      return `${count(done.done)} processed${done.busy ? `, ${count(done.busy)} skipped because they are in flight` : ""}${done.left ? `, ${count(done.left)} skipped because the destination would not store them` : ""}`;
     });
   }
 
   async function matching(say) {
-    if (text) throw new Error("Tick the messages: a text in the body chooses what is shown, not what is done.");
+    if (text) throw new Error("Select the messages first. The body filter applies only to the list, not to operations.");
     let found = { next: "" }, n = 0, upTo;
     do {
       found = await get([...path, "count"], { selector, after: found.next });
       upTo ??= found.upTo;
       n += found.messages;
-      say(`${count(n)} messages so far …`);
+      say(`Counting: ${count(n)} messages so far …`);
     } while (found.next);
     return { ...(selector ? { selector } : { all: true }), upTo, count: n };
   }
@@ -93,7 +93,7 @@ export function messages(path, query) {
     let most = what === "copy" || selection.places ? undefined : portion;
     for (;;) {
       const part = await post([...path, what], { ...selection, most }).catch((e) => {
-        throw sum.done ? new Error(`${count(sum.done)} of ${count(n)} were done, and then: ${e.message}`) : e;
+        throw sum.done ? new Error(`Failed after ${count(sum.done)} of ${count(n)} messages: ${e.message}`) : e;
       });
       sum.done += part.done;
       Object.assign(sum, { busy: part.busy, left: part.left });
@@ -123,7 +123,7 @@ export function messages(path, query) {
 const preview = (b) => (b.text ?? (b.map || b.list ? JSON.stringify(b.map ?? b.list) : b.kind)).slice(0, 120);
 
 function state(m) {
-  if (m.consumer) return `with ${m.consumer}`;
-  if (m.retryAt) return `again in ${age(new Date(2 * Date.now() - Date.parse(m.retryAt)))}`;
-  return m.failures ? `${m.failures} failed` : m.redelivered ? "redelivered" : "";
+  if (m.consumer) return `in flight to ${m.consumer}`;
+  if (m.retryAt) return `redelivery in ${age(new Date(2 * Date.now() - Date.parse(m.retryAt)))}`;
+  return m.failures ? `failed deliveries: ${m.failures}` : m.redelivered ? "redelivered" : "";
 }

@@ -11,7 +11,7 @@ const longest = 300; // characters of a cell
 export function table(columns, { key, empty, ticks, onsort, sorted }) {
   const ticked = new Set();
   const changed = (gone = false) => root.dispatchEvent(new CustomEvent("ticked", { detail: { gone } }));
-  const all = ticks && el("input", { type: "checkbox", "aria-label": "Tick all that are shown", onchange: () => {
+  const all = ticks && el("input", { type: "checkbox", "aria-label": "Select all rows on this page", onchange: () => {
     for (const box of body.querySelectorAll("input[type=checkbox]")) {
       box.checked = all.checked;
       box.dispatchEvent(new Event("change"));
@@ -29,7 +29,7 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
   function row(item) {
     const id = key(item);
     const cells = columns.map((c) => el("td", { class: c.number && "number", "data-label": c.label }));
-    const box = ticks && el("input", { type: "checkbox", "aria-label": "Tick this row", onchange: () => {
+    const box = ticks && el("input", { type: "checkbox", "aria-label": "Select this row", onchange: () => {
       box.checked ? ticked.add(id) : ticked.delete(id);
       changed();
     } });

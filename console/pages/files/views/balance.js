@@ -35,5 +35,5 @@ export function topic([, name]) {
  * @returns {View}
  */
 export function subscription([, name], { client = "" }) {
-  return page(el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), client ? `${name} of ${client}` : name, () => get(["subscription"], { client, name }));
+  return page(el("a", { href: to(["subscriptions"]) }, "Durable subscribers"), client ? `${name} (client ${client})` : name, () => get(["subscription"], { client, name }));
 }

@@ -18,21 +18,21 @@ export default function cluster() {
   const members = table([
     { label: "Node", value: (m) => m.seat },
     { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (m.up ? m.role : "missing") }, state(m)) },
-    { label: "Position", value: (m) => count(m.position), number: true },
-    { label: "Behind", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
-    { label: "Link", value: (m) => (m.seat === here ? "this node" : !m.up ? "down" : m.encrypted ? "TLS" : "plain") },
-    { label: "Note", value: (m) => [m.unfit, m.silentFor > 2000 && `silent for ${duration(m.silentFor / 1000)}`].filter(Boolean).join("; ") },
-  ], { key: (m) => m.seat, empty: "This node stores alone." });
+    { label: "Log position", value: (m) => count(m.position), number: true },
+    { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
+    { label: "Connection", value: (m) => (m.seat === here ? "this node" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
+    { label: "Note", value: (m) => [m.unfit, m.silentFor > 2000 && `no contact for ${duration(m.silentFor / 1000)}`].filter(Boolean).join("; ") },
+  ], { key: (m) => m.seat, empty: "This is a standalone node without replication." });
   const failovers = table([
-    { label: "When", value: (f) => moment(f.at) },
+    { label: "Time", value: (f) => moment(f.at) },
     { label: "New master", value: (f) => f.master },
-    { label: "Without a master", number: true, value: (f) => (f.gapMillis ? gap(f.gapMillis) : "not noticeably") },
+    { label: "Downtime", number: true, value: (f) => (f.gapMillis ? gap(f.gapMillis) : "none measured") },
   ], { key: (f) => String(f.term), empty: "The master has not changed since this node started." });
   const root = el("section", {},
     el("h1", {}, "Cluster"), words, tiles,
     el("div", { class: "two" }, picture, el("div", {}, facts, members.root,
-      el("p", {}, button("Hand the mastership over …", () => handOver(root), { role: "admin" })))),
-    el("h2", {}, "Last changes of the master"), failovers.root);
+      el("p", {}, button("Transfer leadership …", () => handOver(root), { role: "admin" })))),
+    el("h2", {}, "Recent failovers"), failovers.root);
 
   async function refresh() {
     const s = await get(["cluster"]);
@@ -40,7 +40,7 @@ export default function cluster() {
       if (e instanceof Refused && e.status === 503) return null; // a slave
       throw e;
     });
-    facts.textContent = `${s.node} is the ${s.role} of ${s.broker}, term ${s.term}. ${s.guarantee}. Running for ${age(s.started)}, version ${s.version}.`;
+    facts.textContent = `Node ${s.node} of broker ${s.broker} has the role ${s.role} in term ${s.term}. ${s.guarantee}. Uptime ${age(s.started)}, version ${s.version}.`;
     here = s.node;
     members.fill(s.members ?? []);
     failovers.fill(s.failovers ?? []);
@@ -57,10 +57,10 @@ const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.learning ? "ca
 async function handOver(root) {
   const s = await get(["cluster"]);
   const others = (s.members ?? []).filter((m) => m.up && m.seat !== s.master).map((m) => m.seat);
-  if (!others.length) return ask("No other node can take the mastership over");
-  const said = await ask("Hand the mastership over", {
-    text: "The clients' connections end and come back at the new master within moments. Nothing that was confirmed is lost.",
-    fields: [{ name: "to", label: "To", options: ["the one with the most recent update", ...others] }], action: "Hand over",
+  if (!others.length) return ask("No other node is available to become master");
+  const said = await ask("Transfer leadership", {
+    text: "Clients are disconnected briefly and reconnect to the new master. No confirmed messages are lost.",
+    fields: [{ name: "to", label: "New master", options: ["the most up-to-date slave", ...others] }], action: "Transfer",
   });
   if (said) await act(root, async () => void (await post(["cluster", "transfer"], { to: others.includes(said.to) ? said.to : "" })));
 }
@@ -69,7 +69,7 @@ function worries(s, o) {
   return [
     ...(s.ready ? [] : [s.reason]), ...(s.notes ?? []),
     ...(o?.warnings ?? []).map((w) => w.message),
-    ...(o?.blocked ?? []).map((b) => `${b.client || b.connection} waits with a message for ${b.destination} since ${age(b.since)}: ${b.reason}`),
+    ...(o?.blocked ?? []).map((b) => `${b.client || b.connection} has been blocked for ${age(b.since)} while sending to ${b.destination}: ${b.reason}`),
   ].filter((w, i, all) => w && all.indexOf(w) === i);
 }
 
@@ -78,8 +78,8 @@ function overview(o) {
   const tile = (label, value, ...more) => el("div", { class: "tile" }, el("span", {}, label), el("strong", {}, value), ...more);
   const share = (l) => el("progress", { max: l.limit || 1, value: l.used, title: `${bytes(l.used)} of ${bytes(l.limit)}` });
   return [
-    tile("Messages", count(o.messages), el("small", {}, `${count(o.inFlight)} with consumers`)),
-    tile("In a second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line("all", "Messages in and out in the last minutes")),
+    tile("Pending messages", count(o.messages), el("small", {}, `${count(o.inFlight)} in flight`)),
+    tile("Messages per second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line("all", "Recent enqueue and dequeue rates")),
     tile("Queues, topics", `${count(o.queues)}, ${count(o.topics)}`),
     tile("Consumers, connections", `${count(o.consumers)}, ${count(o.connections)}`),
     tile("Store", bytes(o.store.used), share(o.store), o.bin.used > 0 && el("small", {}, `and ${bytes(o.bin.used)} in the bin`)),

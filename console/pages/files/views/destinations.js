@@ -16,15 +16,15 @@ export default function destinations([kind], query) {
   const queues = kind === "queues";
   const name = (d) => el("a", { href: to([kind, d.name]) }, d.name);
   const columns = [
-    { label: "Name", sort: "name", value: (d) => d.name + (d.paused ? " (paused)" : ""), cell: (d) => el("span", {}, name(d), d.paused && el("span", { class: "badge" }, "paused"), d.deadLetters && el("span", { class: "badge" }, "dead letters")) },
-    queues && { label: "Messages", sort: "messages", number: true, value: (d) => count(d.messages) },
+    { label: "Name", sort: "name", value: (d) => d.name + (d.paused ? " (paused)" : ""), cell: (d) => el("span", {}, name(d), d.paused && el("span", { class: "badge" }, "paused"), d.deadLetters && el("span", { class: "badge" }, "DLQ")) },
+    queues && { label: "Pending", sort: "messages", number: true, value: (d) => count(d.messages) },
     queues && { label: "Size", sort: "bytes", number: true, value: (d) => bytes(d.bytes) },
-    queues && { label: "Oldest", value: (d) => age(d.oldest) },
+    queues && { label: "Oldest message", value: (d) => age(d.oldest) },
     { label: "Consumers", sort: "consumers", number: true, value: (d) => count(d.consumers) },
     { label: "Enqueued", sort: "enqueued", number: true, value: (d) => count(d.enqueued) },
     { label: "Dequeued", sort: "dequeued", number: true, value: (d) => count(d.dequeued) },
     otherOutcomes,
-    { label: "In and out", value: (d) => d.tick, cell: (d) => rates.line(kind + d.name, `Messages in and out of ${d.name}`) },
+    { label: "Message rates", value: (d) => d.tick, cell: (d) => rates.line(kind + d.name, `Enqueue and dequeue rates of ${d.name}`) },
     !queues && { label: "", value: () => "", cell: (d) => el("span", { class: "actions" },
       button("Send …", () => sendTo(view.root, [kind, d.name]), { role: "operator" }), button("Delete …", () => drop(d.name), { role: "admin", danger: true })) },
   ].filter(Boolean);
@@ -36,7 +36,7 @@ export default function destinations([kind], query) {
     if (await ask(`Delete ${one} ${name}?`, { action: "Delete", danger: true })) await act(view.root, () => remove([kind, name]));
   };
   const view = list([kind], query, {
-    columns, key: (d) => d.name, title: queues ? "Queues" : "Topics", empty: `There is no such ${one}.`, actions: [create], sort: queues ? "-messages" : "name", more: queues ? { oldest: true } : {},
+    columns, key: (d) => d.name, title: queues ? "Queues" : "Topics", empty: `No ${one}s found.`, actions: [create], sort: queues ? "-messages" : "name", more: queues ? { oldest: true } : {},
     seen: (all) => all.forEach((d) => {
       d.tick = performance.now();
       rates.note(kind + d.name, [d.enqueued, d.dequeued]);

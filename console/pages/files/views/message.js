@@ -10,9 +10,9 @@ export default function message([, queue, place]) {
     if (root.childElementCount) return; // it does not change
     const m = await get([...path, "messages", place]);
     const row = ([name, value]) => el("tr", {}, el("th", { scope: "row" }, name), el("td", {}, typeof value === "object" ? JSON.stringify(value) : String(value)));
-    const headers = { JMSMessageID: m.id, JMSDestination: m.destination, "Sent first to": m.original, JMSTimestamp: moment(m.sent), JMSExpiration: moment(m.expires), JMSPriority: m.priority,
+    const headers = { JMSMessageID: m.id, JMSDestination: m.destination, "Original destination": m.original, JMSTimestamp: moment(m.sent), JMSExpiration: moment(m.expires), JMSPriority: m.priority,
       JMSDeliveryMode: m.persistent ? "PERSISTENT" : "NON_PERSISTENT", JMSReplyTo: m.replyTo, JMSCorrelationID: m.correlationId, JMSType: m.type, JMSXGroupID: m.group, JMSXUserID: m.user,
-      JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "With consumer": m.consumer, Size: bytes(m.size) };
+      JMSRedelivered: m.redelivered, "Failed deliveries": m.failures, "In flight to": m.consumer, Size: bytes(m.size) };
     root.replaceChildren(
       el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", el("a", { href: to(path) }, queue), " / message"),
       el("p", {}, el("a", { href: to(["trace"], { id: m.id }) }, "Trace this message")),
@@ -35,7 +35,7 @@ function body(b) {
     try {
       shown.textContent = make();
     } catch {
-      shown.textContent = `This body is no ${name}.`;
+      shown.textContent = `The body is not valid ${name}.`;
     }
   }
   const first = b.base64 ? "Hex" : /^\s*[[{]/.test(text) ? "JSON" : "Text";

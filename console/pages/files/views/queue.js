@@ -23,25 +23,25 @@ export default function queue([, name], query) {
     { label: "Consumer", value: (c) => c.id },
     { label: "Selector", value: (c) => c.selector },
     { label: "Prefetch", number: true, value: (c) => count(c.prefetch) },
-    { label: "With it", number: true, value: (c) => count(c.inFlight) },
-    { label: "For", value: (c) => age(c.oldest) },
+    { label: "In flight", number: true, value: (c) => count(c.inFlight) },
+    { label: "Held for", value: (c) => age(c.oldest) },
     { label: "Acknowledged", number: true, value: (c) => count(c.dequeued) },
-  ], { key: (c) => c.id, empty: "Nobody consumes from this queue." });
+  ], { key: (c) => c.id, empty: "This queue has no consumers." });
   const content = messages(path, query);
   const balance = balanceSection();
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", name, " ", badges),
       button("Send …", () => sendTo(root, path), { role: "operator" }), pause,
       button("Purge …", purge, { role: "operator", danger: true }), button("Delete …", drop, { role: "admin", danger: true })),
-    tiles, el("h2", {}, "Why is it not moving?"), why, balance.root, el("h2", {}, "Consumers"), consumers.root, content.root);
+    tiles, el("h2", {}, "Diagnosis"), why, balance.root, el("h2", {}, "Consumers"), consumers.root, content.root);
   content.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
 
   /** Says how many messages go, and whether the bin has room for them. */
   async function loss() {
     const [q, { bin }] = await Promise.all([get(path), get(["overview"])]);
     const kept = bin.limit > 0 && q.bytes <= bin.limit;
-    const room = bin.limit > 0 ? `The bin has room for ${bytes(bin.limit)} only` : "Nothing goes to the bin";
-    return `${count(q.messages)} messages. ${kept ? "They can be brought back from the bin for a while." : `${room}: they cannot be brought back.`}`;
+    const room = bin.limit > 0 ? `The bin holds only ${bytes(bin.limit)}` : "The bin is disabled";
+    return `${count(q.messages)} message(s). ${kept ? "You can restore them from the bin for a limited time." : `${room}, so they cannot be restored.`}`;
   }
   async function purge() {
     if (await ask(`Purge ${name}?`, { text: `This removes ${await loss()}`, action: "Purge", danger: true })) {
@@ -49,7 +49,7 @@ export default function queue([, name], query) {
     }
   }
   async function drop() {
-    if (await ask(`Delete ${name}?`, { text: `This deletes the queue with ${await loss()}`, action: "Delete", danger: true })) {
+    if (await ask(`Delete ${name}?`, { text: `This deletes the queue and its ${await loss()}`, action: "Delete", danger: true })) {
       await act(root, () => remove(path));
       location.hash = "#/queues";
     }
@@ -58,11 +58,11 @@ export default function queue([, name], query) {
   /** What helps against a reason, where the console can do it. */
   function remedies(r) {
     const press = (label, work, options) => button(label, () => act(root, work), options);
-    const end = (id) => press(`End the connection ${short(id)}`, () => remove(["connections", id]), { role: "admin", danger: true });
+    const end = (id) => press(`Close connection ${short(id)}`, () => remove(["connections", id]), { role: "admin", danger: true });
     return [
       r.code === "paused" && press("Resume the queue", async () => void (await post([...path, "resume"])), { role: "operator" }),
       ...(r.connections ?? []).map(end),
-      r.code === "transaction" && el("a", { href: "#/transactions" }, "Look at the transactions"),
+      r.code === "transaction" && el("a", { href: "#/transactions" }, "View transactions"),
     ].filter(Boolean);
   }
 
@@ -70,13 +70,13 @@ export default function queue([, name], query) {
     const [q, reasons, clients] = await Promise.all([get(path), get([...path, "why"]), get([...path, "consumers"])]);
     paused = q.paused;
     pause.textContent = paused ? "Resume" : "Pause";
-    badges.replaceChildren(...[q.paused && "paused", q.deadLetters && "dead letters"].filter(Boolean).map((b) => el("span", { class: "badge" }, b)));
+    badges.replaceChildren(...[q.paused && "paused", q.deadLetters && "DLQ"].filter(Boolean).map((b) => el("span", { class: "badge" }, b)));
     const [sent, taken] = rates.note(name, [q.enqueued, q.dequeued]);
     const tile = (label, value, ...more) => el("div", { class: "tile" }, el("span", {}, label), el("strong", {}, value), ...more);
     tiles.replaceChildren(
-      tile("Messages", count(q.messages), el("small", {}, `${count(q.inFlight)} with consumers`)),
-      tile("In a second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line(name, "Messages in and out in the last minutes")),
-      tile("Oldest", q.oldest ? age(q.oldest) : "–"),
+      tile("Pending messages", count(q.messages), el("small", {}, `${count(q.inFlight)} in flight`)),
+      tile("Messages per second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line(name, "Recent enqueue and dequeue rates")),
+      tile("Oldest message", q.oldest ? age(q.oldest) : "–"),
       tile("Size", bytes(q.bytes)));
     tell(reasons);
     consumers.fill(clients);

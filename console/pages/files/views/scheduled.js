@@ -15,14 +15,14 @@ export default function scheduled() {
     if (await ask(`Remove ${j.name}?`, { action: "Remove", danger: true })) await act(root, () => remove(["scheduled", j.name]));
   };
   const move = async (j) => {
-    const said = await ask(`Deliver ${j.name} at another time`, { fields: [{ name: "at", label: "Time, in your time zone", type: "datetime-local", value: moment(j.at).slice(0, 16).replace(" ", "T"), required: true }], action: "Change" });
+    const said = await ask(`Reschedule ${j.name}`, { fields: [{ name: "at", label: "Delivery time (your time zone)", type: "datetime-local", value: moment(j.at).slice(0, 16).replace(" ", "T"), required: true }], action: "Reschedule" });
     if (said) await act(root, async () => void (await call("PUT", ["scheduled", j.name], { body: { at: new Date(said.at).toISOString() } })));
   };
   const t = table([
-    { label: "Due", value: (j) => moment(j.at) }, { label: "Job", value: (j) => j.name }, { label: "To", value: (j) => j.destination }, { label: "Size", number: true, value: (j) => bytes(j.bytes) },
-    { label: "Again", value: (j) => (j.cron ? `cron ${j.cron}` : j.left ? `every ${j.period}, ${j.left < 0 ? "without end" : `${j.left} times`}` : "") },
-    { label: "", value: (j) => j.at, cell: (j) => el("span", { class: "actions" }, button("Change …", () => move(j), { role: "operator" }), button("Remove …", () => drop(j), { role: "operator", danger: true })) },
-  ], { key: (j) => j.name, empty: "No message waits for its time." });
+    { label: "Next scheduled time", value: (j) => moment(j.at) }, { label: "Job ID", value: (j) => j.name }, { label: "Destination", value: (j) => j.destination }, { label: "Size", number: true, value: (j) => bytes(j.bytes) },
+    { label: "Repeat", value: (j) => (j.cron ? `cron ${j.cron}` : j.left ? `every ${j.period}, ${j.left < 0 ? "indefinitely" : `${j.left} more time(s)`}` : "") },
+    { label: "", value: (j) => j.at, cell: (j) => el("span", { class: "actions" }, button("Reschedule …", () => move(j), { role: "operator" }), button("Remove …", () => drop(j), { role: "operator", danger: true })) },
+  ], { key: (j) => j.name, empty: "No scheduled messages." });
   const turn = (what) => () => { what(); root.dispatchEvent(new Event("now")); };
   const before = button("Previous", turn(() => places.pop())), after = button("Next", turn(() => places.push({ due: last.due, id: last.id })));
   const root = el("section", {}, el("h1", {}, "Scheduled messages"), t.root, el("p", { class: "pages" }, before, " ", after));

@@ -10,7 +10,7 @@ import { otherOutcomes } from "../balance.js";
 export default function subscribers(path, query) {
   const create = button("New subscription …", async () => {
     const said = await ask("Create a durable subscription", {
-      fields: [{ name: "client", label: "Client id", required: true }, { name: "name", label: "Name", required: true }, { name: "topic", label: "Topic", required: true }, { name: "selector", label: "Selector" }],
+      fields: [{ name: "client", label: "Client ID", required: true }, { name: "name", label: "Subscription name", required: true }, { name: "topic", label: "Topic", required: true }, { name: "selector", label: "Selector" }],
       action: "Create",
     });
     if (said) await act(view.root, async () => void (await post(["subscriptions"], said)));
@@ -18,16 +18,16 @@ export default function subscribers(path, query) {
   let latest = []; // a button is as old as its row
   const drop = async (old) => {
     const s = latest.find((x) => x.client === old.client && x.name === old.name) ?? old;
-    const text = `${count(s.messages)} messages wait for it, and go with it to the bin.`;
-    if (await ask(`Delete the subscription ${s.name} of ${s.client}?`, { text, action: "Delete", danger: true })) {
+    const text = `The subscription and its ${count(s.messages)} pending message(s) are moved to the bin.`;
+    if (await ask(`Delete the subscription ${s.name} of client ${s.client}?`, { text, action: "Delete", danger: true })) {
       await act(view.root, () => remove(["subscriptions"], { client: s.client, name: s.name }));
     }
   };
   const view = list(["subscriptions"], query, {
-    title: "Durable subscribers", empty: "There is no such subscription.", key: (s) => `${s.client}\n${s.name}`, actions: [create], seen: (all) => (latest = all),
+    title: "Durable subscribers", empty: "No durable subscriptions found.", key: (s) => `${s.client}\n${s.name}`, actions: [create], seen: (all) => (latest = all),
     columns: [
-      { label: "Client id", value: (s) => s.client }, { label: "Name", value: (s) => s.name, cell: (s) => el("a", { href: to(["subscriptions", s.name], { client: s.client }) }, s.name) }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector },
-      { label: "State", value: (s) => (s.active ? "connected" : "away") + (s.shared ? ", shared" : "") }, { label: "Waiting", number: true, value: (s) => count(s.messages) }, { label: "Dequeued", number: true, value: (s) => count(s.dequeued) },
+      { label: "Client ID", value: (s) => s.client }, { label: "Subscription name", value: (s) => s.name, cell: (s) => el("a", { href: to(["subscriptions", s.name], { client: s.client }) }, s.name) }, { label: "Topic", value: (s) => s.topic }, { label: "Selector", value: (s) => s.selector },
+      { label: "State", value: (s) => (s.active ? "active" : "offline") + (s.shared ? ", shared" : "") }, { label: "Pending", number: true, value: (s) => count(s.messages) }, { label: "Dequeued", number: true, value: (s) => count(s.dequeued) },
       otherOutcomes,
       { label: "", value: () => "", cell: (s) => el("span", { class: "actions" }, button("Delete …", () => drop(s), { role: "admin", danger: true })) },
     ],

@@ -69,7 +69,7 @@ function sections(t) {
  * @returns {{root: HTMLElement, refresh: () => Promise<void>}}
  */
 export default function trace(path, { id = "" }) {
-  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message id", "aria-label": "Message id" }));
+  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message ID", "aria-label": "Message ID" }));
   const result = el("div", { class: "trace" }, el("p", { class: "empty" }, id ? "Searching …" : "Enter a JMSMessageID, or the message-id of an AMQP message."));
   const root = el("section", {}, el("form", { class: "bar", onsubmit: search }, el("h1", {}, "Trace a message"), field, el("button", { type: "submit" }, "Trace")), result);
   let wanted = id !== ""; // a trace searches the whole store, so the page does not repeat it by itself

@@ -8,14 +8,14 @@ import { table } from "../table.js";
 /** Prepared branches of distributed transactions. */
 export default function transactions() {
   const end = async (t, how, label) => {
-    const text = "Only the transaction manager knows how the other parts ended. Ask it first: this branch then ends as you say, whatever they did.";
+    const text = "This is a heuristic decision: it applies regardless of the outcome of the other branches. Check that outcome in the transaction manager first.";
     if (await ask(`${label} ${t.name}?`, { text, action: label, danger: true })) await act(root, async () => void (await post(["transactions", t.name, how])));
   };
   const t = table([
-    { label: "Branch", value: (x) => x.name }, { label: "Prepared for", value: (x) => age(x.since) }, { label: "Sends", number: true, value: (x) => count(x.sends) }, { label: "Removes", number: true, value: (x) => count(x.removes) },
+    { label: "XID", value: (x) => x.name }, { label: "Age", value: (x) => age(x.since) }, { label: "Messages sent", number: true, value: (x) => count(x.sends) }, { label: "Messages acknowledged", number: true, value: (x) => count(x.removes) },
     { label: "State", value: (x) => x.state || "prepared" },
     { label: "", value: (x) => x.state, cell: (x) => !x.state ? el("span", { class: "actions" }, button("Commit …", () => end(x, "commit", "Commit"), { role: "admin" }), button("Roll back …", () => end(x, "rollback", "Roll back"), { role: "admin", danger: true })) : el("span") },
-  ], { key: (x) => x.name, empty: "No transaction is prepared." });
+  ], { key: (x) => x.name, empty: "No prepared transactions." });
   const root = el("section", {}, el("h1", {}, "Prepared transactions"), t.root);
   return { root, refresh: async () => t.fill((await get(["transactions"])) ?? []) };
 }
