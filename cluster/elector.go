@@ -13,34 +13,34 @@ import (
 const (
 	// silence is how long a leader may be silent before its followers look for
 	// another one [S19]. Its heartbeats come every 100 ms.
-	silence = time.Second
+	leaderTimeout = time.Second
 	// hinted is the silence that counts when the leader's member has gone as
 	// well: two heartbeats [M1].
-	hinted = 200 * time.Millisecond
+	hintedTimeout = 200 * time.Millisecond
 	// letGo is how long the first in rank waits for the others to let go of the
 	// leader too: until then they neither vote nor have said how far they are.
-	letGo = 30 * time.Millisecond
+	releaseWait = 30 * time.Millisecond
 	// comes is how long a node that hears of a leader waits for its heartbeat.
-	comes = 300 * time.Millisecond
+	heartbeatWait = 300 * time.Millisecond
 	// step is what each rank adds to the delay before a node stands.
-	step = 200 * time.Millisecond
+	rankDelay = 200 * time.Millisecond
 	// jitterMax keeps two nodes that think they have the same rank apart.
 	jitterMax = 20 * time.Millisecond
 	// soon bounds the random time after which a candidacy that nobody answered
 	// is repeated, once: somebody may have followed another leader for a moment.
-	soonMin, soonMax = 100 * time.Millisecond, 150 * time.Millisecond
+	firstRetryMin, firstRetryMax = 100 * time.Millisecond, 150 * time.Millisecond
 	// again bounds the random time after which a node without a leader stands
 	// once more.
-	againMin, againMax = 300 * time.Millisecond, 900 * time.Millisecond
+	retryMin, retryMax = 300 * time.Millisecond, 900 * time.Millisecond
 	// hasty is how often a node stands before it gives the others more time: each
 	// further candidacy waits twice as long for its votes, up to mostPatient times
 	// as long. Disks may be slow, and who stands anew forgets what was on its way.
-	hasty, mostPatient = 4, 8
+	attemptsBeforeBackoff, maxBackoff = 4, 8
 	// glance is how soon a node that may not stand looks at silence again, which
 	// nothing tells it.
-	glance = 200 * time.Millisecond
+	pollInterval = 200 * time.Millisecond
 	// lastResort is how long a node that is not fit leaves the place to others.
-	lastResort = 3 * time.Second
+	unfitDelay = 3 * time.Second
 )
 
 // An Elector decides when a node forgets its leader and when it stands. It has
@@ -50,21 +50,21 @@ type Elector struct {
 	Weight int
 	Random func(n int64) int64 // uniform in [0, n)
 
-	leaderless bool          // an episode without a leader that this node may end
-	since      time.Duration // when it began
-	jitter     time.Duration // of this episode
-	stood      int           // how often, in this episode
-	term       uint64        // in which it stood last
-	free       int           // voters that had let go of the leader: the fewest since then
-	soon, next time.Duration // when it stands again, without and with an answer
-	last       replica.ID    // the leader before this episode, this node itself included
-	voting     bool          // a vote of this node was on its way to the disk
-	asked      time.Duration // since when
-	room       time.Duration // until then whoever has that vote may win
-	outvoted   bool          // it is well, and yet gone: another node stands in a later term
+	leaderless            bool          // an episode without a leader that this node may end
+	since                 time.Duration // when it began
+	jitter                time.Duration // of this episode
+	attempts              int           // how often, in this episode
+	term                  uint64        // in which it stood last
+	released              int           // voters that had let go of the leader: the fewest since then
+	firstRetry, nextRetry time.Duration // when it stands again, without and with an answer
+	lastLeader            replica.ID    // the leader before this episode, this node itself included
+	voting                bool          // a vote of this node was on its way to the disk
+	voteStart             time.Duration // since when
+	voteDeadline          time.Duration // until then whoever has that vote may win
+	superseded            bool          // it is well, and yet gone: another node stands in a later term
 
-	yields  bool          // not fit, without a leader, and otherwise able to stand
-	yielded time.Duration // since when
+	yielding   bool          // not fit, without a leader, and otherwise able to stand
+	yieldStart time.Duration // since when
 }
 
 // Input is all that a decision depends on.
@@ -95,59 +95,59 @@ type Decision struct {
 func (e *Elector) Decide(in Input) Decision {
 	st := in.Status
 	if st.Role == replica.Leader {
-		e.led(st.ID)
+		e.setLeader(st.ID)
 		return Decision{}
 	}
 	var d Decision
 	lost := st.Leader != 0 && st.Leader != st.ID
 	if lost {
-		left, reason := judge(st, in.Gone)
+		left, reason := checkLeader(st, in.Gone)
 		if reason == "" {
-			e.led(st.Leader)
+			e.setLeader(st.Leader)
 			return Decision{Next: left}
 		}
-		e.last = 0
-		d.Forget, d.Reason, d.Next = true, reason, glance
+		e.lastLeader = 0
+		d.Forget, d.Reason, d.Next = true, reason, pollInterval
 	}
-	if d.Why, d.Few = barred(in); d.Why != "" || st.Unfit == "" {
-		e.yields = false
+	if d.Why, d.Few = ineligible(in); d.Why != "" || st.Unfit == "" {
+		e.yielding = false
 	} else {
 		d.Why = e.yield(in)
 	}
 	if d.Why != "" {
 		e.reset()
-		e.last = 0
+		e.lastLeader = 0
 		if st.Founded && st.Failed == nil {
-			d.Next = glance
+			d.Next = pollInterval
 		}
 		return d
 	}
 	if !e.leaderless {
-		e.outvoted = e.last != 0 && (e.last == st.ID || well(st, e.last))
-		e.last = 0
+		e.superseded = e.lastLeader != 0 && (e.lastLeader == st.ID || peerReachable(st, e.lastLeader))
+		e.lastLeader = 0
 	}
-	e.begin(in.Now)
+	e.beginLeaderless(in.Now)
 	if !lost { // it is forgotten first, which may have to wait for a promise to it
-		e.stand(in, &d)
+		e.decideCampaign(in, &d)
 	}
 	return d
 }
 
-func (e *Elector) reset() { e.leaderless, e.stood = false, 0 }
+func (e *Elector) reset() { e.leaderless, e.attempts = false, 0 }
 
 // led notes that there is a leader.
-func (e *Elector) led(by replica.ID) {
+func (e *Elector) setLeader(by replica.ID) {
 	e.reset()
-	e.yields, e.last = false, by
+	e.yielding, e.lastLeader = false, by
 }
 
 // judge tells for how long the leader is above suspicion, or what is wrong with
 // it.
-func judge(st *replica.Status, gone bool) (left time.Duration, reason string) {
+func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason string) {
 	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader })
-	limit := silence
+	limit := leaderTimeout
 	if gone {
-		limit = hinted
+		limit = hintedTimeout
 	}
 	switch {
 	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // of a link that just broke nothing was ever heard
@@ -160,7 +160,7 @@ func judge(st *replica.Status, gone bool) (left time.Duration, reason string) {
 
 // barred tells why this node must not stand, or that it would be pointless, and
 // whether that is because too few nodes are there.
-func barred(in Input) (why string, few bool) {
+func ineligible(in Input) (reason string, few bool) {
 	st := in.Status
 	switch {
 	case st.Failed != nil:
@@ -169,7 +169,7 @@ func barred(in Input) (why string, few bool) {
 		return "a person made another cluster out of this one: a node of it is there", false
 	case !st.Founded || st.Table == nil:
 		return "this node belongs to no cluster yet", false
-	case st.Role == replica.Learner || !voter(st, st.ID):
+	case st.Role == replica.Learner || !isVoter(st, st.ID):
 		return "this node has no vote yet", false
 	}
 	if linked, missing := Linked(st); linked < Quorum(st.Table.Replicas) {
@@ -184,62 +184,62 @@ func barred(in Input) (why string, few bool) {
 // fit one lacks entries that this one holds. Without an answer from its disk it
 // could neither win nor serve.
 func (e *Elector) yield(in Input) string {
-	if !e.yields {
-		e.yields, e.yielded = true, in.Now
+	if !e.yielding {
+		e.yielding, e.yieldStart = true, in.Now
 	}
-	if in.Now-e.yielded >= lastResort && !in.Status.Stuck {
+	if in.Now-e.yieldStart >= unfitDelay && !in.Status.Stuck {
 		return ""
 	}
 	return "this node is not fit to be master: " + in.Status.Unfit
 }
 
 // begin opens an episode without a leader, if none is open.
-func (e *Elector) begin(now time.Duration) {
+func (e *Elector) beginLeaderless(now time.Duration) {
 	if !e.leaderless {
-		e.leaderless, e.since, e.stood = true, now, 0
-		e.voting, e.room = false, 0
+		e.leaderless, e.since, e.attempts = true, now, 0
+		e.voting, e.voteDeadline = false, 0
 		e.jitter = time.Duration(e.Random(int64(jitterMax)))
 	}
 }
 
 // stand decides for a node that may stand.
-func (e *Elector) stand(in Input, d *Decision) {
+func (e *Elector) decideCampaign(in Input, d *Decision) {
 	st, now := in.Status, in.Now
-	if e.vote(st, now); e.voting {
+	if e.trackVote(st, now); e.voting {
 		return // a change tells when it is there
 	}
-	free, all := freed(st)
-	asking := e.stood > 0 && st.Term == e.term // no term of its own yet: it has not even heard that it could win
-	at := e.next
+	released, all := leaderlessVoters(st)
+	inPreVote := e.attempts > 0 && st.Term == e.term // no term of its own yet: it has not even heard that it could win
+	at := e.nextRetry
 	switch {
-	case asking && free > e.free:
+	case inPreVote && released > e.released:
 		at = now // who ignored this node then can vote now
-	case asking && e.stood == 1:
-		at = e.soon
-	case e.stood > 0:
+	case inPreVote && e.attempts == 1:
+		at = e.firstRetry
+	case e.attempts > 0:
 	default:
 		if r := e.rank(in); r > 0 {
-			at = e.since + time.Duration(r)*step + e.jitter
+			at = e.since + time.Duration(r)*rankDelay + e.jitter
 		} else if at = e.since; !all {
-			at += letGo
+			at += releaseWait
 			d.Waits = now < at
 		}
-		if e.outvoted || hearsay(st) {
-			at = max(at, e.since+comes)
+		if e.superseded || leaderReported(st) {
+			at = max(at, e.since+heartbeatWait)
 		}
 	}
-	at = max(at, e.room)
+	at = max(at, e.voteDeadline)
 	if now < at {
-		e.free = min(e.free, free)
+		e.released = min(e.released, released)
 		d.Next = at - now
 		return
 	}
-	e.stood, e.term, e.free = e.stood+1, st.Term, free
-	e.soon = now + e.between(soonMin, soonMax)
-	e.next = now + e.between(againMin, againMax)*e.patience()
-	d.Stand, d.Next = true, e.next-now
-	if e.stood == 1 {
-		d.Next = e.soon - now
+	e.attempts, e.term, e.released = e.attempts+1, st.Term, released
+	e.firstRetry = now + e.randomBetween(firstRetryMin, firstRetryMax)
+	e.nextRetry = now + e.randomBetween(retryMin, retryMax)*e.backoff()
+	d.Stand, d.Next = true, e.nextRetry-now
+	if e.attempts == 1 {
+		d.Next = e.firstRetry - now
 	}
 }
 
@@ -247,28 +247,28 @@ func (e *Elector) stand(in Input, d *Decision) {
 // Until it is there, and for as long again, because other disks may take longer,
 // whoever has it may win. A later term would make all votes on their way worthless.
 // A node that may not stand for a while, being unfit, keeps no note of it.
-func (e *Elector) vote(st *replica.Status, now time.Duration) {
+func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	switch {
 	case st.Voting && !e.voting:
-		e.asked = now
+		e.voteStart = now
 	case !st.Voting && e.voting:
-		e.room = now + min(now-e.asked, silence)
+		e.voteDeadline = now + min(now-e.voteStart, leaderTimeout)
 	}
 	e.voting = st.Voting
 }
 
 // patience gives how much longer than at first a node waits until it stands again.
-func (e *Elector) patience() time.Duration {
+func (e *Elector) backoff() time.Duration {
 	times := time.Duration(1)
-	for i := hasty; i < e.stood && times < mostPatient; i++ {
+	for i := attemptsBeforeBackoff; i < e.attempts && times < maxBackoff; i++ {
 		times *= 2
 	}
 	return times
 }
 
 // between gives a random time of at least least and less than most.
-func (e *Elector) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(e.Random(int64(most-least)))
+func (e *Elector) randomBetween(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(e.Random(int64(hi-lo)))
 }
 
 // rank counts the nodes that should stand before this one [M2]: those that hold
@@ -278,11 +278,11 @@ func (e *Elector) rank(in Input) int {
 	st, rank := in.Status, 0
 	for i := range st.Peers {
 		p := &st.Peers[i]
-		if !p.Reported || p.Unfit && st.Unfit == "" || !p.Founded || !reachable(p) || !voter(st, p.ID) {
+		if !p.Reported || p.Unfit && st.Unfit == "" || !p.Founded || !reachable(p) || !isVoter(st, p.ID) {
 			continue
 		}
 		if cmp.Or(cmp.Compare(p.LastTerm, st.LastTerm), cmp.Compare(p.LastIndex, st.LastIndex),
-			cmp.Compare(p.Weight, e.Weight), in.earlier(p.ID, st.ID), cmp.Compare(st.ID, p.ID)) > 0 {
+			cmp.Compare(p.Weight, e.Weight), in.compareJoinOrder(p.ID, st.ID), cmp.Compare(st.ID, p.ID)) > 0 {
 			rank++
 		}
 	}
@@ -290,7 +290,7 @@ func (e *Elector) rank(in Input) int {
 }
 
 // earlier is positive when a came before b. Who has no sequence came last.
-func (in *Input) earlier(a, b replica.ID) int {
+func (in *Input) compareJoinOrder(a, b replica.ID) int {
 	if in.Sequence == nil {
 		return 0
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // scene is one node's situation in a scenario. Nodes are letters: a is 1, b is 2.
-type scene struct {
+type scenario struct {
 	e  Elector
 	in Input
 	st replica.Status
@@ -30,7 +30,7 @@ func node(s string) replica.ID {
 	return replica.ID(s[0]-'a') + 1
 }
 
-func (s *scene) seats(names []string) {
+func (s *scenario) seats(names []string) {
 	t := &seat.Table{Replicas: len(names)}
 	for _, n := range names {
 		name, vacant := strings.CutSuffix(n, "(vacant)")
@@ -39,7 +39,7 @@ func (s *scene) seats(names []string) {
 	s.st.Table, s.st.Founded = t, true
 }
 
-func (s *scene) peer(id replica.ID) *replica.PeerStatus {
+func (s *scenario) peer(id replica.ID) *replica.PeerStatus {
 	i := slices.IndexFunc(s.st.Peers, func(p replica.PeerStatus) bool { return p.ID == id })
 	if i < 0 {
 		i = len(s.st.Peers)
@@ -59,7 +59,7 @@ func position(v string) (term uint64, index wal.Index) {
 	return term, wal.Index(i)
 }
 
-func (s *scene) self(a datadriven.CmdArg) {
+func (s *scenario) self(a datadriven.CmdArg) {
 	v := ""
 	if len(a.Vals) > 0 {
 		v = a.Vals[0]
@@ -94,7 +94,7 @@ func (s *scene) self(a datadriven.CmdArg) {
 	}
 }
 
-func (s *scene) change(p *replica.PeerStatus, a datadriven.CmdArg) {
+func (s *scenario) change(p *replica.PeerStatus, a datadriven.CmdArg) {
 	v := ""
 	if len(a.Vals) > 0 {
 		v = a.Vals[0]
@@ -118,7 +118,7 @@ func (s *scene) change(p *replica.PeerStatus, a datadriven.CmdArg) {
 }
 
 // run carries out one command: self and peer change the situation, decide asks.
-func (s *scene) run(t *testing.T, d *datadriven.TestData) string {
+func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "self":
 		for _, a := range d.CmdArgs {
@@ -159,7 +159,7 @@ func (s *scene) run(t *testing.T, d *datadriven.TestData) string {
 
 func TestElector(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &scene{e: Elector{Random: func(n int64) int64 { return n / 2 }}}
+		s := &scenario{e: Elector{Random: func(n int64) int64 { return n / 2 }}}
 		datadriven.RunTest(t, path, s.run)
 	})
 }

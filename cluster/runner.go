@@ -43,16 +43,16 @@ func Run(ctx context.Context, r Replica, v View, weight int, log *slog.Logger) e
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		changed, viewed := r.Changed(), v.Changed()
-		var late <-chan time.Time
-		if next := w.turn(); next > 0 {
+		changed, viewChanged := r.Changed(), v.Changed()
+		var timeout <-chan time.Time
+		if next := w.step(); next > 0 {
 			timer.Reset(next)
-			late = timer.C
+			timeout = timer.C
 		}
 		select {
 		case <-changed:
-		case <-viewed:
-		case <-late:
+		case <-viewChanged:
+		case <-timeout:
 		case <-ctx.Done():
 		}
 	}
@@ -60,19 +60,19 @@ func Run(ctx context.Context, r Replica, v View, weight int, log *slog.Logger) e
 }
 
 type runner struct {
-	r       Replica
-	v       View
-	log     *slog.Logger
-	elector Elector
-	start   time.Time
-	leader  replica.ID // forgotten last
-	why     string     // told last
-	few     bool       // too few nodes: told in this episode
-	waits   bool       // for positions: told in this episode
+	r             Replica
+	v             View
+	log           *slog.Logger
+	elector       Elector
+	start         time.Time
+	lostLeader    replica.ID // forgotten last
+	loggedReason  string     // told last
+	loggedTooFew  bool       // too few nodes: told in this episode
+	loggedWaiting bool       // for positions: told in this episode
 }
 
 // turn makes one decision and carries it out.
-func (w *runner) turn() time.Duration {
+func (w *runner) step() time.Duration {
 	st := w.r.Status()
 	gate := w.v.Gate()
 	d := w.elector.Decide(Input{
@@ -80,40 +80,40 @@ func (w *runner) turn() time.Duration {
 		Gone: st.Leader != 0 && w.v.Gone(st.Leader), Sequence: w.v.Sequence,
 	})
 	if d.Forget {
-		if w.leader != st.Leader {
-			w.leader = st.Leader
+		if w.lostLeader != st.Leader {
+			w.lostLeader = st.Leader
 			logline.NewElection.Log(w.log)
-			w.log.Info("The master is lost", "master", name(&st, st.Leader), "because", d.Reason)
+			w.log.Info("The master is lost", "master", nodeName(&st, st.Leader), "because", d.Reason)
 		}
 		w.r.Forget()
 	} else if st.Leader != 0 {
-		w.leader = 0
+		w.lostLeader = 0
 	}
 	if d.Stand {
 		w.log.Info("Standing for master", "term", st.LastTerm, "position", st.LastIndex)
 		w.r.Stand()
 	}
-	w.explain(&st, &d)
+	w.logReason(&st, &d)
 	return d.Next
 }
 
 // explain tells why there is no master, when the reason changes.
-func (w *runner) explain(st *replica.Status, d *Decision) {
-	if d.Few && !w.few {
+func (w *runner) logReason(st *replica.Status, d *Decision) {
+	if d.Few && !w.loggedTooFew {
 		logline.NotEnough.Log(w.log)
 	}
-	if d.Why != w.why && d.Why != "" && st.Founded {
+	if d.Why != w.loggedReason && d.Why != "" && st.Founded {
 		w.log.Info("No master, and this node does not stand: " + d.Why)
 	}
-	if d.Waits && !w.waits {
+	if d.Waits && !w.loggedWaiting {
 		logline.NoPositions.Log(w.log)
 	}
-	w.why, w.few = d.Why, d.Few
-	w.waits = d.Waits || w.waits && st.Leader == 0
+	w.loggedReason, w.loggedTooFew = d.Why, d.Few
+	w.loggedWaiting = d.Waits || w.loggedWaiting && st.Leader == 0
 }
 
 // name gives the seat that a node holds, or its identity.
-func name(st *replica.Status, id replica.ID) string {
+func nodeName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
 		for _, s := range st.Table.Seats {
 			if s.ID == uint64(id) {

@@ -16,34 +16,34 @@ import (
 // world is a few nodes with electors and just as much of raft as decides a vote:
 // a leader that is followed shields from votes, a pre-vote changes nothing, a
 // term has one vote. Messages take their time; time is a number.
-type world struct {
-	rng   *rand.Rand
-	now   time.Duration
-	queue events
-	order int
-	nodes []*simNode
-	slow  time.Duration // the longest that a message takes
-	flush time.Duration // how long a disk takes to keep what it was given
-	dead  map[replica.ID]bool
-	cut   map[[2]replica.ID]bool // broken links, lower identity first
+type simulation struct {
+	rng        *rand.Rand
+	now        time.Duration
+	queue      events
+	order      int
+	nodes      []*simNode
+	maxLatency time.Duration // the longest that a message takes
+	flush      time.Duration // how long a disk takes to keep what it was given
+	dead       map[replica.ID]bool
+	cut        map[[2]replica.ID]bool // broken links, lower identity first
 }
 
 type simNode struct {
-	st     replica.Status
-	e      Elector
-	vote   replica.ID
-	heard  map[replica.ID]time.Duration
-	votes  map[replica.ID]bool
-	stage  uint64 // of candidacy: answers to an earlier one do not count
-	real   bool   // it is past the pre-vote
-	wakeup int    // the last timer that was set
+	st        replica.Status
+	e         Elector
+	vote      replica.ID
+	heard     map[replica.ID]time.Duration
+	votes     map[replica.ID]bool
+	candidacy uint64 // of candidacy: answers to an earlier one do not count
+	real      bool   // it is past the pre-vote
+	wakeup    int    // the last timer that was set
 
 	busy    bool      // its disk keeps votes
-	waiting []simKept // votes that came meanwhile
+	waiting []simVote // votes that came meanwhile
 }
 
 // simKept is what to do with a vote once it is on disk.
-type simKept struct {
+type simVote struct {
 	real bool // not a pre-vote, of which there is nothing to keep
 	do   func()
 }
@@ -69,13 +69,13 @@ func (q *events) Pop() any {
 	return e
 }
 
-func (w *world) after(d time.Duration, do func()) {
+func (w *simulation) after(d time.Duration, do func()) {
 	w.order++
 	heap.Push(&w.queue, simEvent{w.now + d, w.order, do})
 }
 
 // run lets the world go on until it is the time or done says so.
-func (w *world) run(until time.Duration, done func() bool) bool {
+func (w *simulation) run(until time.Duration, done func() bool) bool {
 	for w.queue.Len() > 0 && w.queue[0].at <= until {
 		e := heap.Pop(&w.queue).(simEvent)
 		w.now = e.at
@@ -87,8 +87,8 @@ func (w *world) run(until time.Duration, done func() bool) bool {
 	return false
 }
 
-func newWorld(rng *rand.Rand, n int) *world {
-	w := &world{rng: rng, dead: map[replica.ID]bool{}, cut: map[[2]replica.ID]bool{}, slow: time.Duration(rng.Int64N(int64(20 * time.Millisecond)))}
+func newSimulation(rng *rand.Rand, n int) *simulation {
+	w := &simulation{rng: rng, dead: map[replica.ID]bool{}, cut: map[[2]replica.ID]bool{}, maxLatency: time.Duration(rng.Int64N(int64(20 * time.Millisecond)))}
 	table := &seat.Table{Replicas: n}
 	for i := range n {
 		table.Seats = append(table.Seats, seat.Seat{Name: string(rune('a' + i)), ID: uint64(i) + 1})
@@ -119,13 +119,13 @@ func (x *simNode) learn(y *simNode) {
 	}
 }
 
-func (w *world) linked(a, b replica.ID) bool {
+func (w *simulation) linked(a, b replica.ID) bool {
 	return !w.dead[a] && !w.dead[b] && !w.cut[[2]replica.ID{min(a, b), max(a, b)}]
 }
 
 // send delivers to y what x says, if the link is whole then.
-func (w *world) send(x, y *simNode, do func()) {
-	w.after(time.Duration(w.rng.Int64N(int64(w.slow)+1)), func() {
+func (w *simulation) send(x, y *simNode, do func()) {
+	w.after(time.Duration(w.rng.Int64N(int64(w.maxLatency)+1)), func() {
 		if w.linked(x.st.ID, y.st.ID) {
 			y.heard[x.st.ID] = w.now
 			do()
@@ -135,7 +135,7 @@ func (w *world) send(x, y *simNode, do func()) {
 }
 
 // tell reports x's state to everybody.
-func (w *world) tell(x *simNode) {
+func (w *simulation) broadcast(x *simNode) {
 	copied := *x
 	for _, y := range w.nodes {
 		if y != x {
@@ -143,7 +143,7 @@ func (w *world) tell(x *simNode) {
 				y.learn(&copied)
 				if copied.st.ID == y.st.Leader && copied.st.Role != replica.Leader && copied.st.Term >= y.st.Term {
 					y.st.Leader = 0 // taken at its word that it leads no more
-					w.tell(y)
+					w.broadcast(y)
 				}
 			})
 		}
@@ -151,7 +151,7 @@ func (w *world) tell(x *simNode) {
 }
 
 // wake lets a node decide.
-func (w *world) wake(x *simNode) {
+func (w *simulation) wake(x *simNode) {
 	if w.dead[x.st.ID] {
 		return
 	}
@@ -162,7 +162,7 @@ func (w *world) wake(x *simNode) {
 	d := x.e.Decide(Input{Now: w.now, Status: &x.st})
 	if d.Forget {
 		x.st.Leader = 0
-		w.tell(x)
+		w.broadcast(x)
 		w.after(0, func() { w.wake(x) })
 	}
 	if d.Stand {
@@ -170,9 +170,9 @@ func (w *world) wake(x *simNode) {
 	}
 	if d.Next > 0 {
 		x.wakeup++
-		mine := x.wakeup
+		timerID := x.wakeup
 		w.after(d.Next, func() {
-			if mine == x.wakeup {
+			if timerID == x.wakeup {
 				w.wake(x)
 			}
 		})
@@ -180,32 +180,32 @@ func (w *world) wake(x *simNode) {
 }
 
 // campaign asks for pre-votes, or votes.
-func (w *world) campaign(x *simNode, real bool) {
-	x.stage++
+func (w *simulation) campaign(x *simNode, real bool) {
+	x.candidacy++
 	x.real, x.st.Role, x.st.Leader = real, replica.Candidate, 0
 	x.votes = map[replica.ID]bool{}
 	if real {
 		x.st.Term++
 		x.vote = x.st.ID
-		w.tell(x)
+		w.broadcast(x)
 	}
-	stage, term := x.stage, x.st.Term
+	candidacy, term := x.candidacy, x.st.Term
 	if !real {
 		term++
 	}
-	w.keep(x, real, func() { w.voted(x, x, stage) })
+	w.persistVote(x, real, func() { w.receiveVote(x, x, candidacy) })
 	last, index := x.st.LastTerm, x.st.LastIndex
 	for _, y := range w.nodes {
 		if y != x {
-			w.send(x, y, func() { w.asked(y, x, stage, term, last, index, real) })
+			w.send(x, y, func() { w.receiveVoteRequest(y, x, candidacy, term, last, index, real) })
 		}
 	}
 }
 
 // keep does something when a vote of x is on its disk. A pre-vote is not kept, but
 // waits for what the disk is at, as raft's do.
-func (w *world) keep(x *simNode, real bool, do func()) {
-	x.waiting = append(x.waiting, simKept{real, do})
+func (w *simulation) persistVote(x *simNode, real bool, do func()) {
+	x.waiting = append(x.waiting, simVote{real, do})
 	x.st.Voting = true
 	if !x.busy {
 		w.write(x)
@@ -213,7 +213,7 @@ func (w *world) keep(x *simNode, real bool, do func()) {
 }
 
 // write has the disk keep all that waits at once.
-func (w *world) write(x *simNode) {
+func (w *simulation) write(x *simNode) {
 	for len(x.waiting) > 0 {
 		tasks := x.waiting
 		x.waiting = nil
@@ -223,7 +223,7 @@ func (w *world) write(x *simNode) {
 				t.do()
 			}
 		}
-		if w.flush > 0 && slices.ContainsFunc(tasks, func(t simKept) bool { return t.real }) {
+		if w.flush > 0 && slices.ContainsFunc(tasks, func(t simVote) bool { return t.real }) {
 			x.busy = true
 			w.after(w.flush, func() { x.busy = false; done(); w.write(x); w.wake(x) })
 			return
@@ -233,15 +233,15 @@ func (w *world) write(x *simNode) {
 }
 
 // voted brings y's vote to x. One for an earlier candidacy does not count.
-func (w *world) voted(x, y *simNode, stage uint64) {
-	if x.stage == stage && x.st.Role == replica.Candidate {
+func (w *simulation) receiveVote(x, y *simNode, candidacy uint64) {
+	if x.candidacy == candidacy && x.st.Role == replica.Candidate {
 		x.votes[y.st.ID] = true
 		w.count(x)
 	}
 }
 
 // asked is a request for a vote, at y.
-func (w *world) asked(y, x *simNode, stage, term, last uint64, index wal.Index, real bool) {
+func (w *simulation) receiveVoteRequest(y, x *simNode, candidacy, term, last uint64, index wal.Index, real bool) {
 	if y.st.Leader != 0 || term < y.st.Term || term == y.st.Term && !real {
 		return
 	}
@@ -255,11 +255,11 @@ func (w *world) asked(y, x *simNode, stage, term, last uint64, index wal.Index, 
 		}
 	}
 	if ok {
-		w.keep(y, real, func() { w.send(y, x, func() { w.voted(x, y, stage) }) })
+		w.persistVote(y, real, func() { w.send(y, x, func() { w.receiveVote(x, y, candidacy) }) })
 	}
 }
 
-func (w *world) count(x *simNode) {
+func (w *simulation) count(x *simNode) {
 	if len(x.votes) < Quorum(len(w.nodes)) {
 		return
 	}
@@ -273,7 +273,7 @@ func (w *world) count(x *simNode) {
 }
 
 // lead sends heartbeats for as long as x leads: it does not without a quorum.
-func (w *world) lead(x *simNode) {
+func (w *simulation) lead(x *simNode) {
 	if x.st.Role != replica.Leader || w.dead[x.st.ID] {
 		return
 	}
@@ -284,10 +284,10 @@ func (w *world) lead(x *simNode) {
 		}
 	}
 	if linked < Quorum(len(w.nodes)) {
-		w.depose(x, x.st.Term+1)
+		w.stepDown(x, x.st.Term+1)
 		return
 	}
-	w.tell(x)
+	w.broadcast(x)
 	term := x.st.Term
 	for _, y := range w.nodes {
 		if y != x {
@@ -297,7 +297,7 @@ func (w *world) lead(x *simNode) {
 					return
 				}
 				later := y.st.Term
-				w.send(y, x, func() { w.depose(x, later) })
+				w.send(y, x, func() { w.stepDown(x, later) })
 			})
 		}
 	}
@@ -305,25 +305,25 @@ func (w *world) lead(x *simNode) {
 }
 
 // depose ends a reign that a node of a later term cannot follow.
-func (w *world) depose(x *simNode, term uint64) {
+func (w *simulation) stepDown(x *simNode, term uint64) {
 	if term > x.st.Term {
 		x.st.Term, x.vote, x.st.Role, x.st.Leader = term, 0, replica.Follower, 0
-		w.tell(x)
+		w.broadcast(x)
 	}
 }
 
 // beat sends keep-alives for ever.
-func (w *world) beat(x *simNode) {
-	w.tell(x)
+func (w *simulation) keepAlive(x *simNode) {
+	w.broadcast(x)
 	w.after(100*time.Millisecond, func() {
 		if !w.dead[x.st.ID] {
-			w.beat(x)
+			w.keepAlive(x)
 		}
 	})
 }
 
 // settled reports whether a quorum of the living follows one leader.
-func (w *world) settled() bool {
+func (w *simulation) settled() bool {
 	follow := map[replica.ID]int{}
 	for _, x := range w.nodes {
 		if !w.dead[x.st.ID] && x.st.Leader != 0 && !w.dead[x.st.Leader] {
@@ -344,7 +344,7 @@ func TestConvergence(t *testing.T) {
 	const rounds = 300
 	var worst, sum time.Duration
 	seed.Each(t, rounds, func(t *testing.T, n uint64) {
-		took := round(t, n)
+		took := runFailover(t, n)
 		worst, sum = max(worst, took), sum+took
 	})
 	t.Logf("%v at most, %v on average", worst, sum/rounds)
@@ -355,10 +355,10 @@ func TestConvergence(t *testing.T) {
 func TestSlowDisks(t *testing.T) {
 	seed.Each(t, 100, func(t *testing.T, n uint64) {
 		rng := rand.New(rand.NewPCG(n, 0))
-		w := newWorld(rng, 3+2*rng.IntN(2))
+		w := newSimulation(rng, 3+2*rng.IntN(2))
 		w.flush = time.Duration(rng.Int64N(int64(2 * time.Second)))
 		for _, x := range w.nodes {
-			w.after(time.Duration(rng.Int64N(int64(50*time.Millisecond))), func() { w.beat(x); w.wake(x) })
+			w.after(time.Duration(rng.Int64N(int64(50*time.Millisecond))), func() { w.keepAlive(x); w.wake(x) })
 		}
 		if !w.run(w.flush+time.Second, w.settled) {
 			t.Errorf("no master within a second more than a vote takes, which is %v", w.flush)
@@ -366,17 +366,17 @@ func TestSlowDisks(t *testing.T) {
 	})
 }
 
-func round(t *testing.T, seed uint64) time.Duration {
+func runFailover(t *testing.T, seed uint64) time.Duration {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	w := newWorld(rng, 3+2*rng.IntN(2))
+	w := newSimulation(rng, 3+2*rng.IntN(2))
 	for _, x := range w.nodes {
-		w.after(time.Duration(rng.Int64N(int64(50*time.Millisecond))), func() { w.beat(x); w.wake(x) })
+		w.after(time.Duration(rng.Int64N(int64(50*time.Millisecond))), func() { w.keepAlive(x); w.wake(x) })
 	}
 	if !w.run(2*time.Second, w.settled) {
 		t.Fatal("no master within 2 s of a start")
 	}
 	w.run(w.now+500*time.Millisecond, func() bool { return false })
-	w.harm()
+	w.injectFaults()
 	began := w.now
 	if !w.run(began+2*time.Second, w.settled) {
 		t.Fatal("no master within 2 s after the loss of one")
@@ -385,7 +385,7 @@ func round(t *testing.T, seed uint64) time.Duration {
 }
 
 // harm kills the master and cuts one link of those that are left with five.
-func (w *world) harm() {
+func (w *simulation) injectFaults() {
 	for _, x := range w.nodes {
 		if x.st.Role == replica.Leader {
 			w.dead[x.st.ID] = true

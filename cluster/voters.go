@@ -7,14 +7,14 @@ import (
 )
 
 // well reports whether nothing is wrong with the links of a node.
-func well(st *replica.Status, id replica.ID) bool {
+func peerReachable(st *replica.Status, id replica.ID) bool {
 	return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == id && reachable(&p) })
 }
 
 // hearsay reports whether a reachable node leads, or is followed, as it says: it
 // is about to be heard of here, too. A node that has just been founded, or just
 // come back, is in this state.
-func hearsay(st *replica.Status) bool {
+func leaderReported(st *replica.Status) bool {
 	leads := func(id replica.ID) bool {
 		return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
 			return p.ID == id && reachable(&p) && p.Reported && p.Role == replica.Leader
@@ -27,12 +27,12 @@ func hearsay(st *replica.Status) bool {
 
 // freed counts the reachable voters that follow nobody, and tells whether that
 // is all of them.
-func freed(st *replica.Status) (n int, all bool) {
+func leaderlessVoters(st *replica.Status) (n int, all bool) {
 	all = true
 	for i := range st.Peers {
 		p := &st.Peers[i]
 		switch {
-		case !reachable(p) || !voter(st, p.ID):
+		case !reachable(p) || !isVoter(st, p.ID):
 		case p.Reported && p.Leader == 0:
 			n++
 		default:
@@ -43,9 +43,9 @@ func freed(st *replica.Status) (n int, all bool) {
 }
 
 // reachable reports whether a peer can answer: its link is whole and not dumb.
-func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < silence }
+func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < leaderTimeout }
 
-func voter(st *replica.Status, id replica.ID) bool {
+func isVoter(st *replica.Status, id replica.ID) bool {
 	for _, s := range st.Table.Seats {
 		if s.ID == uint64(id) {
 			return !s.Vacant

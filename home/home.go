@@ -49,7 +49,7 @@ func Find(s Search) (*Home, error) {
 	given := variables(s.Environ)
 	home := strings.TrimSuffix(given["ACTIVEMQ_HOME"], "/")
 	if home == "" {
-		home = installed(s.Program)
+		home = findInstallation(s.Program)
 	}
 	base := cmp.Or(given["ACTIVEMQ_BASE"], home)
 	preset := map[string]string{
@@ -59,7 +59,7 @@ func Find(s Search) (*Home, error) {
 		"ACTIVEMQ_DATA": cmp.Or(given["ACTIVEMQ_DATA"], given["ACTIVEMQ_DATA_DIR"], filepath.Join(base, "data")),
 	}
 	settings := settingsFile(s, home, given["HOME"])
-	environ, options, err := source(settings, with(s.Environ, preset))
+	environ, options, err := source(settings, withVariables(s.Environ, preset))
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func Find(s Search) (*Home, error) {
 		h.Config = file
 	}
 	for _, base := range []string{v["ACTIVEMQ_BASE"], v["ACTIVEMQ_HOME"]} { // where the settings name no more than the installation
-		if h.Config != "" || !complete(base) {
+		if h.Config != "" || !isInstallation(base) {
 			continue
 		}
 		v["ACTIVEMQ_BASE"], v["ACTIVEMQ_CONF"] = base, filepath.Join(base, "conf")
@@ -95,7 +95,7 @@ func Find(s Search) (*Home, error) {
 	if given["ACTIVEMQ_DATA"]+given["ACTIVEMQ_DATA_DIR"] == "" && v["ACTIVEMQ_DATA"] == filepath.Join(v["ACTIVEMQ_BASE"], "data") {
 		found["ACTIVEMQ_DATA"] = "" // nobody has moved it
 	}
-	h.Environ = with(environ, found)
+	h.Environ = withVariables(environ, found)
 	return h, nil
 }
 
@@ -108,7 +108,7 @@ func Options(environ []string) ([]string, error) {
 // installed returns the directory above the one of the program. A program may be linked
 // from elsewhere, and may be a link itself: the first of these places with a configuration
 // counts, then the working directory, and without any the place of the program itself.
-func installed(program string) string {
+func findInstallation(program string) string {
 	path, err := exec.LookPath(program)
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		path = program
@@ -136,14 +136,14 @@ func installed(program string) string {
 	if here, err := os.Getwd(); err == nil {
 		places = append(places, here)
 	}
-	if i := slices.IndexFunc(places, complete); i >= 0 {
+	if i := slices.IndexFunc(places, isInstallation); i >= 0 {
 		return places[i]
 	}
 	return last
 }
 
 // complete reports whether a directory is an installation.
-func complete(dir string) bool { return isFile(filepath.Join(dir, "conf", Configuration)) }
+func isInstallation(dir string) bool { return isFile(filepath.Join(dir, "conf", Configuration)) }
 
 func isFile(path string) bool {
 	info, err := os.Stat(path)
@@ -160,7 +160,7 @@ func variables(environ []string) map[string]string {
 }
 
 // with returns an environment with other values for some variables.
-func with(environ []string, values map[string]string) []string {
+func withVariables(environ []string, values map[string]string) []string {
 	out := slices.DeleteFunc(slices.Clone(environ), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
 		_, changed := values[name]

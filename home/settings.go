@@ -15,7 +15,7 @@ import (
 )
 
 // patience is how long a settings file may take.
-const patience = 10 * time.Second
+const sourceTimeout = 10 * time.Second
 
 // settingsFile returns the file that the start script reads, "" if there is none.
 func settingsFile(s Search, home, user string) string {
@@ -24,8 +24,8 @@ func settingsFile(s Search, home, user string) string {
 	}
 	name, rc := "activemq", ".activemqrc"
 	program := strings.TrimSuffix(filepath.Base(s.Program), ".sh")
-	instance, several := strings.CutPrefix(program, "activemq-instance-")
-	if several {
+	instance, isInstance := strings.CutPrefix(program, "activemq-instance-")
+	if isInstance {
 		name, rc = "activemq-instance-"+instance, ".activemqrc-instance-"+instance
 	}
 	defaults := s.Defaults
@@ -33,7 +33,7 @@ func settingsFile(s Search, home, user string) string {
 		defaults = "/etc/default"
 	}
 	files := []string{filepath.Join(defaults, name), filepath.Join(user, rc)}
-	if !several && complete(home) { // elsewhere bin/env is another program
+	if !isInstance && isInstallation(home) { // elsewhere bin/env is another program
 		files = append(files, filepath.Join(home, "bin", "env"), filepath.Join(home, "bin", "setenv"))
 	}
 	for _, f := range files {
@@ -46,7 +46,7 @@ func settingsFile(s Search, home, user string) string {
 
 // reader prints the number of options, the options, and the environment after a file was
 // read, each with a NUL behind it. The options are split as on the command line of Java.
-const reader = `
+const sourceScript = `
 if [ -n "$1" ]; then . "$1" >/dev/null </dev/null; fi
 export ACTIVEMQ_HOME ACTIVEMQ_BASE ACTIVEMQ_CONF ACTIVEMQ_DATA ACTIVEMQ_PIDFILE ACTIVEMQ_USER
 export ACTIVEMQ_OPTS ACTIVEMQ_OPTS_MEMORY ACTIVEMQ_SSL_OPTS ACTIVEMQ_ENCRYPTION_PASSWORD
@@ -61,13 +61,13 @@ func source(file string, environ []string) ([]string, []string, error) {
 	if file == "" && v["ACTIVEMQ_OPTS"]+v["ACTIVEMQ_OPTS_MEMORY"]+v["ACTIVEMQ_SUNJMX_START"]+v["ACTIVEMQ_SSL_OPTS"]+v["ACTIVEMQ_DEBUG_OPTS"] == "" {
 		return environ, nil, nil
 	}
-	what := file
+	origin := file
 	if file == "" {
-		what = "ACTIVEMQ_OPTS"
+		origin = "ACTIVEMQ_OPTS"
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), sourceTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", reader, "sh", file)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", sourceScript, "sh", file)
 	cmd.Env = environ
 	cmd.WaitDelay = time.Second // for what the file has left running
 	var out, errs bytes.Buffer
@@ -77,19 +77,19 @@ func source(file string, environ []string) ([]string, []string, error) {
 		return environ, strings.Fields(v["ACTIVEMQ_OPTS"] + " " + v["ACTIVEMQ_SSL_OPTS"]), nil
 	}
 	if ctx.Err() != nil {
-		return nil, nil, fmt.Errorf("%s: the shell has not read it within %v", what, patience)
+		return nil, nil, fmt.Errorf("%s: the shell has not read it within %v", origin, sourceTimeout)
 	}
 	words := strings.Split(strings.TrimSuffix(out.String(), "\x00"), "\x00")
 	n, countErr := strconv.Atoi(words[0])
 	if err != nil || countErr != nil || n >= len(words) {
-		return nil, nil, fmt.Errorf("%s: the shell cannot read it: %s", what, firstLine(errs.String(), err))
+		return nil, nil, fmt.Errorf("%s: the shell cannot read it: %s", origin, firstLine(errs.String(), err))
 	}
 	return words[n+1:], words[1 : n+1], nil
 }
 
 // firstLine returns what the shell complained about.
-func firstLine(complaint string, err error) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(complaint), "\n")
+func firstLine(stderr string, err error) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(stderr), "\n")
 	if line == "" && err != nil {
 		return err.Error()
 	}

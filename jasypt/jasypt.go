@@ -55,21 +55,21 @@ type Cipher struct {
 	password string
 	name     string           // of the algorithm
 	hash     func() hash.Hash // of an algorithm with AES; nil: the standard one
-	key      int              // bytes
+	keySize  int              // bytes
 }
 
-var modern = regexp.MustCompile(`^PBEWITHHMACSHA(1|224|256|384|512)ANDAES_(128|256)$`)
+var aesAlgorithm = regexp.MustCompile(`^PBEWITHHMACSHA(1|224|256|384|512)ANDAES_(128|256)$`)
 
 // New returns a cipher; the empty algorithm is the standard one. Case does not matter.
 func New(algorithm, password string) (*Cipher, error) {
 	c := &Cipher{password: password, name: algorithm}
-	m := modern.FindStringSubmatch(strings.ToUpper(algorithm))
+	m := aesAlgorithm.FindStringSubmatch(strings.ToUpper(algorithm))
 	switch {
 	case password == "":
 		return nil, errors.New("there is no password to decrypt with")
 	case m != nil:
 		c.hash = map[string]func() hash.Hash{"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New}[m[1]]
-		c.key = map[string]int{"128": 16, "256": 32}[m[2]]
+		c.keySize = map[string]int{"128": 16, "256": 32}[m[2]]
 	case algorithm != "" && !c.is(Standard) && !c.is(md5TripleDES) && !c.is(sha1TripleDES):
 		return nil, fmt.Errorf("unknown algorithm %q: want %s; or %s or %s", algorithm, Algorithms, md5TripleDES, sha1TripleDES)
 	case strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }):
@@ -149,7 +149,7 @@ func (c *Cipher) saltSize() int {
 // block returns the cipher for a salt, and its initial vector if that follows from the salt.
 func (c *Cipher) block(salt []byte) (b cipher.Block, iv []byte, err error) {
 	if c.hash != nil {
-		key, err := pbkdf2.Key(c.hash, c.password, salt, rounds, c.key)
+		key, err := pbkdf2.Key(c.hash, c.password, salt, rounds, c.keySize)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -19,7 +19,7 @@ import (
 )
 
 // mostRounds bounds how long a file can let us derive a key from a password. Java's own limit is the same.
-const mostRounds = 5_000_000
+const maxRounds = 5_000_000
 
 // Names of algorithms, as they stand in the files.
 const (
@@ -52,8 +52,8 @@ var ciphers = map[string]struct {
 	"1.2.840.113549.3.7":      {24, des.NewTripleDESCipher},
 }
 
-func unsupported(what string, a pkix.AlgorithmIdentifier) error {
-	return fmt.Errorf("it is protected with a %s that is not supported (%v): write it again with today's keytool or openssl", what, a.Algorithm)
+func unsupported(kind string, a pkix.AlgorithmIdentifier) error {
+	return fmt.Errorf("it is protected with a %s that is not supported (%v): write it again with today's keytool or openssl", kind, a.Algorithm)
 }
 
 // A decrypter is a block cipher as far as reading takes one.
@@ -94,7 +94,7 @@ func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, 
 func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv []byte, err error) {
 	name := a.Algorithm.String()
 	if name == pbes2 {
-		return newer(a, password)
+		return pbes2Decrypter(a, password)
 	}
 	size := map[string]int{pbe3DES: 24, pbeRC2: 16, pbeRC240: 5}[name]
 	if size == 0 {
@@ -107,7 +107,7 @@ func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv [
 	if err := parameters(a, &p); err != nil {
 		return nil, nil, err
 	}
-	if err := bounded(p.Rounds); err != nil {
+	if err := checkRounds(p.Rounds); err != nil {
 		return nil, nil, err
 	}
 	pw := pkcs12.Password(password)
@@ -121,7 +121,7 @@ func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv [
 }
 
 // newer is decrypterOf for PBES2.
-func newer(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, error) {
+func pbes2Decrypter(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, error) {
 	var p struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	if err := parameters(a, &p); err != nil {
 		return nil, nil, err
@@ -130,7 +130,7 @@ func newer(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, erro
 	if !ok {
 		return nil, nil, unsupported("cipher", p.Cipher)
 	}
-	key, err := derived(p.Derivation, password, c.size)
+	key, err := deriveKey(p.Derivation, password, c.size)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -139,7 +139,7 @@ func newer(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, erro
 }
 
 // derived makes a key by PBKDF2. size 0 leaves its length to the file.
-func derived(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, error) {
+func deriveKey(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, error) {
 	if a.Algorithm.String() != kdf2 {
 		return nil, unsupported("derivation of keys", a)
 	}
@@ -161,23 +161,23 @@ func derived(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, err
 	if size == 0 {
 		size = p.Size
 	}
-	const least, most = 5, 64
-	if size < least || size > most {
+	const minSize, maxSize = 5, 64
+	if size < minSize || size > maxSize {
 		return nil, fmt.Errorf("it is damaged: it wants a key of %d bytes", size)
 	}
-	if err := bounded(p.Rounds); err != nil {
+	if err := checkRounds(p.Rounds); err != nil {
 		return nil, err
 	}
 	return pbkdf2.Key(h, password, p.Salt, p.Rounds, size)
 }
 
 func parameters(a pkix.AlgorithmIdentifier, into any) error {
-	return whole(a.Parameters.FullBytes, into)
+	return unmarshalExact(a.Parameters.FullBytes, into)
 }
 
-func bounded(rounds int) error {
-	if rounds < 1 || rounds > mostRounds {
-		return fmt.Errorf("its password is hashed %d times: at most %d are supported", rounds, mostRounds)
+func checkRounds(rounds int) error {
+	if rounds < 1 || rounds > maxRounds {
+		return fmt.Errorf("its password is hashed %d times: at most %d are supported", rounds, maxRounds)
 	}
 	return nil
 }
@@ -196,13 +196,13 @@ type macData struct {
 func (m *macData) check(content []byte, password string) error {
 	a := m.Digest.Algorithm
 	if a.Algorithm.String() == pbmac1 {
-		return m.checkNewer(content, password)
+		return m.checkPBMAC1(content, password)
 	}
 	h := hashes[a.Algorithm.String()]
 	if h == nil {
 		return unsupported("checksum", a)
 	}
-	if err := bounded(m.Rounds); err != nil {
+	if err := checkRounds(m.Rounds); err != nil {
 		return err
 	}
 	forms := [][]byte{pkcs12.Password(password)}
@@ -218,7 +218,7 @@ func (m *macData) check(content []byte, password string) error {
 }
 
 // checkNewer is check for PBMAC1 [RFC 9579].
-func (m *macData) checkNewer(content []byte, password string) error {
+func (m *macData) checkPBMAC1(content []byte, password string) error {
 	var p struct{ Derivation, Mac pkix.AlgorithmIdentifier }
 	if err := parameters(m.Digest.Algorithm, &p); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (m *macData) checkNewer(content []byte, password string) error {
 	if h == nil {
 		return unsupported("checksum", p.Mac)
 	}
-	key, err := derived(p.Derivation, password, 0)
+	key, err := deriveKey(p.Derivation, password, 0)
 	if err != nil {
 		return err
 	}

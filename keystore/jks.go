@@ -17,12 +17,12 @@ func readJKS(data []byte, password string) (*store, error) {
 	if !ok || len(data) < sha1.Size {
 		return nil, ErrPassword
 	}
-	content, seal := data[:len(data)-sha1.Size], data[len(data)-sha1.Size:]
-	if password != "" && subtle.ConstantTimeCompare(seal, sealOf(content, pw)) == 0 {
+	content, checksum := data[:len(data)-sha1.Size], data[len(data)-sha1.Size:]
+	if password != "" && subtle.ConstantTimeCompare(checksum, jksChecksum(content, pw)) == 0 {
 		return nil, ErrPassword
 	}
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	if err := ks.Load(bytes.NewReader(append(bytes.Clone(content), sealOf(content, nil)...)), nil); err != nil {
+	if err := ks.Load(bytes.NewReader(append(bytes.Clone(content), jksChecksum(content, nil)...)), nil); err != nil {
 		return nil, fmt.Errorf("it is not a whole JKS store: %w", err)
 	}
 	s := &store{}
@@ -72,7 +72,7 @@ func openJKS(ks *keystore.KeyStore, alias, password string) (any, error) {
 
 // sealOf returns the checksum at the end of a store, which proves that somebody knows
 // the password.
-func sealOf(content, password []byte) []byte {
+func jksChecksum(content, password []byte) []byte {
 	h := sha1.New()
 	for _, b := range password {
 		h.Write([]byte{0, b})

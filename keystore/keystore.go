@@ -39,14 +39,14 @@ func Keys(data []byte, p Passwords) ([]Key, error) {
 		return nil, err
 	}
 	var keys []Key
-	var useless []string
+	var unusable []string
 	for _, e := range s.entries {
 		if e.open == nil {
 			continue
 		}
 		k, err := s.key(&e, p)
-		if _, ok := errors.AsType[*uselessError](err); ok {
-			useless = append(useless, err.Error())
+		if _, ok := errors.AsType[*unusableKeyError](err); ok {
+			unusable = append(unusable, err.Error())
 			continue
 		}
 		if err != nil {
@@ -57,18 +57,18 @@ func Keys(data []byte, p Passwords) ([]Key, error) {
 	switch {
 	case len(keys) > 0:
 		return keys, nil
-	case useless != nil:
-		return nil, errors.New(strings.Join(useless, "; "))
-	case s.instead == "" && len(s.entries) > 0:
+	case unusable != nil:
+		return nil, errors.New(strings.Join(unusable, "; "))
+	case s.hint == "" && len(s.entries) > 0:
 		return nil, fmt.Errorf("%w, only certificates", ErrNoKey)
 	}
-	return nil, fmt.Errorf("%w%s", ErrNoKey, s.instead)
+	return nil, fmt.Errorf("%w%s", ErrNoKey, s.hint)
 }
 
 // Trusted returns the certificates that a file says are to be trusted. As in Java those
 // are the ones that stand for themselves, and the own certificate of each key, but not its
 // issuers. In PEM all are. Certificates that cannot be read are left out, with the reason.
-func Trusted(data []byte, password string) (trusted []*x509.Certificate, left []error, err error) {
+func Trusted(data []byte, password string) (trusted []*x509.Certificate, unreadable []error, err error) {
 	s, err := read(data, password)
 	if err != nil {
 		return nil, nil, err
@@ -78,15 +78,15 @@ func Trusted(data []byte, password string) (trusted []*x509.Certificate, left []
 			trusted = append(trusted, e.chain[0])
 		}
 	}
-	return trusted, s.left, nil
+	return trusted, s.unreadable, nil
 }
 
 // A store is what a file has.
 type store struct {
-	entries []entry
-	certs   []*x509.Certificate // of which chains are made, where the entries have none
-	left    []error             // certificates that cannot be read
-	instead string              // what the file has in place of what is looked for
+	entries    []entry
+	certs      []*x509.Certificate // of which chains are made, where the entries have none
+	unreadable []error             // certificates that cannot be read
+	hint       string              // what the file has in place of what is looked for
 }
 
 // An entry is a certificate that is trusted, or a key.
@@ -115,16 +115,16 @@ func read(data []byte, password string) (*store, error) {
 }
 
 // A uselessError is why TLS cannot do with a key.
-type uselessError struct{ alias, why string }
+type unusableKeyError struct{ alias, reason string }
 
-func (e *uselessError) Error() string { return fmt.Sprintf("key %q %s", e.alias, e.why) }
+func (e *unusableKeyError) Error() string { return fmt.Sprintf("key %q %s", e.alias, e.reason) }
 
 // key opens the key of an entry, and finds its certificates.
 func (s *store) key(e *entry, p Passwords) (Key, error) {
 	k := Key{Alias: e.alias, Chain: e.chain}
 	if len(k.Chain) > 0 {
 		if k.Chain[0].PublicKeyAlgorithm == x509.DSA {
-			return k, &uselessError{e.alias, "is one of DSA, which TLS has given up: make one with keytool -genkeypair -keyalg RSA"}
+			return k, &unusableKeyError{e.alias, "is one of DSA, which TLS has given up: make one with keytool -genkeypair -keyalg RSA"}
 		}
 	}
 	private, err := e.open(p.Key)
@@ -136,32 +136,32 @@ func (s *store) key(e *entry, p Passwords) (Key, error) {
 	}
 	signer, ok := private.(crypto.Signer)
 	if !ok {
-		return k, &uselessError{e.alias, "cannot sign, and so it is not one for TLS"}
+		return k, &unusableKeyError{e.alias, "cannot sign, and so it is not one for TLS"}
 	}
 	k.Private = signer
-	if len(k.Chain) == 0 || !belongs(k.Chain[0], signer) {
-		i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool { return belongs(c, signer) })
+	if len(k.Chain) == 0 || !matchesKey(k.Chain[0], signer) {
+		i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool { return matchesKey(c, signer) })
 		if i < 0 {
-			return k, &uselessError{e.alias, "has no certificate in the file" + s.instead}
+			return k, &unusableKeyError{e.alias, "has no certificate in the file" + s.hint}
 		}
 		k.Chain = s.certs[i : i+1]
 	}
-	k.Chain = issuers(k.Chain, s.certs)
+	k.Chain = appendIssuers(k.Chain, s.certs)
 	return k, nil
 }
 
 // belongs reports whether a certificate is that of a private key.
-func belongs(c *x509.Certificate, private crypto.Signer) bool {
+func matchesKey(c *x509.Certificate, private crypto.Signer) bool {
 	public, ok := private.Public().(interface{ Equal(crypto.PublicKey) bool })
 	return ok && public.Equal(c.PublicKey)
 }
 
 // issuers adds to a chain who has issued its last certificate, and so on, as far as they
 // are among certs.
-func issuers(chain, certs []*x509.Certificate) []*x509.Certificate {
-	const longest = 10
+func appendIssuers(chain, certs []*x509.Certificate) []*x509.Certificate {
+	const maxChain = 10
 	chain = slices.Clone(chain)
-	for len(chain) < longest {
+	for len(chain) < maxChain {
 		last := chain[len(chain)-1]
 		i := slices.IndexFunc(certs, func(c *x509.Certificate) bool {
 			return bytes.Equal(c.RawSubject, last.RawIssuer) && !slices.ContainsFunc(chain, c.Equal) &&
@@ -179,7 +179,7 @@ func issuers(chain, certs []*x509.Certificate) []*x509.Certificate {
 func (s *store) certificate(alias string, der []byte) *x509.Certificate {
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
-		s.left = append(s.left, fmt.Errorf("certificate %q cannot be read: %w", alias, err))
+		s.unreadable = append(s.unreadable, fmt.Errorf("certificate %q cannot be read: %w", alias, err))
 		return nil
 	}
 	return c

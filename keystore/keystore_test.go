@@ -41,7 +41,7 @@ func TestFormats(t *testing.T) {
 			if err != nil || len(keys) != 1 {
 				t.Fatalf("got %d keys: %v", len(keys), err)
 			}
-			if k := keys[0]; !slices.EqualFunc(k.Chain, pair.Chain(), (*x509.Certificate).Equal) || !belongs(pair.Cert, k.Private) {
+			if k := keys[0]; !slices.EqualFunc(k.Chain, pair.Chain(), (*x509.Certificate).Equal) || !matchesKey(pair.Cert, k.Private) {
 				t.Errorf("got another key, or a chain of %d", len(k.Chain))
 			}
 			if name == "PEM" {
@@ -94,7 +94,7 @@ func script(t *testing.T, text string, files map[string][]byte) (dir string) {
 	return dir
 }
 
-func open(t *testing.T, dir, name string) []byte {
+func readFile(t *testing.T, dir, name string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
@@ -117,7 +117,7 @@ func TestKeytool(t *testing.T) {
 		map[string][]byte{"broker.pem": public.Issue(t, "broker").PEM(t), "clients.pem": ca.Certificates(clients.Cert)})
 	for _, kind := range []string{"JKS", "PKCS12"} {
 		t.Run(kind, func(t *testing.T) {
-			data := open(t, dir, kind)
+			data := readFile(t, dir, kind)
 			keys, err := Keys(data, Passwords{Store: "changeit"})
 			if err != nil || len(keys) != 1 || keys[0].Alias != "broker" || len(keys[0].Chain) != 2 {
 				t.Errorf("got %+v, %v", keys, err)
@@ -152,13 +152,13 @@ func TestOpenssl(t *testing.T) {
 		openssl pkcs12 -export -nokeys -in authority.pem -out trust -passout pass:changeit`,
 		map[string][]byte{"broker.pem": authority.Issue(t, "broker").PEM(t), "authority.pem": ca.Certificates(authority.Cert)})
 	for _, name := range []string{"usual", "plain", "old", "long", "sealed"} {
-		keys, err := Keys(open(t, dir, name), Passwords{Store: "changeit"})
+		keys, err := Keys(readFile(t, dir, name), Passwords{Store: "changeit"})
 		if err != nil || len(keys) == 0 || len(keys[0].Chain) != 2 {
 			t.Errorf("%s: got %+v, %v", name, keys, err)
 		}
 	}
-	if trusted, left, err := Trusted(open(t, dir, "trust"), "changeit"); err != nil || len(trusted) != 1 || left != nil {
-		t.Errorf("trust: got %d, %v, %v", len(trusted), left, err)
+	if trusted, unreadable, err := Trusted(readFile(t, dir, "trust"), "changeit"); err != nil || len(trusted) != 1 || unreadable != nil {
+		t.Errorf("trust: got %d, %v, %v", len(trusted), unreadable, err)
 	}
 }
 

@@ -22,14 +22,14 @@ func readPEM(data []byte) *store {
 			if _, err := asn1.Unmarshal(der, &first); err == nil {
 				der = first.FullBytes // what follows in a TRUSTED CERTIFICATE is for openssl
 			}
-			if c := s.certificate(fmt.Sprint("number ", len(s.certs)+len(s.left)+1), der); c != nil {
+			if c := s.certificate(fmt.Sprint("number ", len(s.certs)+len(s.unreadable)+1), der); c != nil {
 				s.certs = append(s.certs, c)
 				s.entries = append(s.entries, entry{chain: []*x509.Certificate{c}})
 			}
 		case strings.HasSuffix(block.Type, "CERTIFICATE REQUEST"):
-			s.instead = ", only a certificate request: its answer has to be there, too"
+			s.hint = ", only a certificate request: its answer has to be there, too"
 		case block.Type == "PKCS7":
-			s.instead = ", but certificates in PKCS #7: write them out with openssl pkcs7 -print_certs"
+			s.hint = ", but certificates in PKCS #7: write them out with openssl pkcs7 -print_certs"
 		}
 	}
 	return s
@@ -38,11 +38,11 @@ func readPEM(data []byte) *store {
 // openPEM reads a private key, which may need a password.
 func openPEM(block *pem.Block, password string) (any, error) {
 	if block.Type == "ENCRYPTED PRIVATE KEY" {
-		var sealed sealedKey
-		if _, err := asn1.Unmarshal(block.Bytes, &sealed); err != nil {
+		var encrypted encryptedKey
+		if _, err := asn1.Unmarshal(block.Bytes, &encrypted); err != nil {
 			return nil, fmt.Errorf("it is damaged: %w", err)
 		}
-		return sealed.open(password)
+		return encrypted.open(password)
 	}
 	der := block.Bytes
 	//lint:ignore SA1019 openssl wrote keys in this way for twenty years, and they are still there
@@ -57,12 +57,12 @@ func openPEM(block *pem.Block, password string) (any, error) {
 }
 
 // A sealedKey is an encrypted key: PKCS #8's EncryptedPrivateKeyInfo.
-type sealedKey struct {
+type encryptedKey struct {
 	Algorithm pkix.AlgorithmIdentifier
 	Data      []byte
 }
 
-func (k *sealedKey) open(password string) (any, error) {
+func (k *encryptedKey) open(password string) (any, error) {
 	der, err := decrypt(k.Algorithm, k.Data, password)
 	if err != nil {
 		return nil, err

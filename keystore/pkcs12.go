@@ -62,9 +62,9 @@ var (
 	oidData      = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
 	oidEncrypted = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 6}
 
-	oidKey         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 1}
-	oidSealedKey   = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
-	oidCertificate = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
+	oidKey          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 1}
+	oidEncryptedKey = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
+	oidCertificate  = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
 
 	oidAlias   = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 20}
 	oidKeyID   = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 21}
@@ -77,7 +77,7 @@ func readPKCS12(data []byte, password string) (*store, error) {
 		return nil, errors.New("it is neither a JKS or PKCS #12 store nor PEM")
 	}
 	var content []byte
-	if err := whole(file.Safes.Content.Bytes, &content); err != nil {
+	if err := unmarshalExact(file.Safes.Content.Bytes, &content); err != nil {
 		return nil, err
 	}
 	if len(file.Mac.Digest.Algorithm.Algorithm) > 0 {
@@ -86,7 +86,7 @@ func readPKCS12(data []byte, password string) (*store, error) {
 		}
 	}
 	var safes []contentInfo
-	if err := whole(content, &safes); err != nil {
+	if err := unmarshalExact(content, &safes); err != nil {
 		return nil, err
 	}
 	var bags []bag
@@ -101,7 +101,7 @@ func readPKCS12(data []byte, password string) (*store, error) {
 }
 
 // whole reads a value that has nothing behind it.
-func whole(der []byte, into any) error {
+func unmarshalExact(der []byte, into any) error {
 	rest, err := asn1.Unmarshal(der, into)
 	if err == nil && len(rest) > 0 {
 		err = errors.New("something follows its end")
@@ -117,10 +117,10 @@ func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	var data []byte
 	switch {
 	case c.Type.Equal(oidData):
-		err = whole(c.Content.Bytes, &data)
+		err = unmarshalExact(c.Content.Bytes, &data)
 	case c.Type.Equal(oidEncrypted):
 		var safe encryptedSafe
-		if err = whole(c.Content.Bytes, &safe); err == nil {
+		if err = unmarshalExact(c.Content.Bytes, &safe); err == nil {
 			data, err = decrypt(safe.Content.Algorithm, safe.Content.Data, password)
 		}
 	default:
@@ -129,11 +129,11 @@ func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return bags, whole(data, &bags)
+	return bags, unmarshalExact(data, &bags)
 }
 
 // A found certificate is one with its attributes.
-type found struct {
+type bagEntry struct {
 	entry
 	id      []byte
 	trusted bool
@@ -143,14 +143,14 @@ type found struct {
 // of Java's is one that openssl made to trust them.
 func unpack(bags []bag) (*store, error) {
 	s := &store{}
-	var keys, certs []found
+	var keys, certs []bagEntry
 	for i := range bags {
 		b := &bags[i]
-		f := b.found()
+		f := b.parseAttributes()
 		switch {
 		case b.Kind.Equal(oidCertificate):
 			var c certificateBag
-			if err := whole(b.Value.Bytes, &c); err != nil {
+			if err := unmarshalExact(b.Value.Bytes, &c); err != nil {
 				return nil, err
 			}
 			if cert := s.certificate(f.alias, c.Data); cert != nil {
@@ -158,21 +158,21 @@ func unpack(bags []bag) (*store, error) {
 				s.certs = append(s.certs, cert)
 				certs = append(certs, f)
 			}
-		case b.Kind.Equal(oidSealedKey):
-			var sealed sealedKey
-			if err := whole(b.Value.Bytes, &sealed); err != nil {
+		case b.Kind.Equal(oidEncryptedKey):
+			var encrypted encryptedKey
+			if err := unmarshalExact(b.Value.Bytes, &encrypted); err != nil {
 				return nil, err
 			}
-			f.open = sealed.open
+			f.open = encrypted.open
 			keys = append(keys, f)
 		case b.Kind.Equal(oidKey):
 			f.open = func(string) (any, error) { return parseKey(b.Value.Bytes) }
 			keys = append(keys, f)
 		}
 	}
-	marked := slices.ContainsFunc(certs, func(f found) bool { return f.trusted })
+	marked := slices.ContainsFunc(certs, func(f bagEntry) bool { return f.trusted })
 	for _, k := range keys {
-		i := slices.IndexFunc(certs, func(c found) bool { return !c.trusted && len(k.id) > 0 && bytes.Equal(c.id, k.id) })
+		i := slices.IndexFunc(certs, func(c bagEntry) bool { return !c.trusted && len(k.id) > 0 && bytes.Equal(c.id, k.id) })
 		if i >= 0 {
 			k.chain = certs[i].chain
 		}
@@ -187,7 +187,7 @@ func unpack(bags []bag) (*store, error) {
 }
 
 // found reads the attributes of a bag. Others than these do not matter.
-func (b *bag) found() (f found) {
+func (b *bag) parseAttributes() (f bagEntry) {
 	for _, a := range b.Attributes {
 		var value asn1.RawValue
 		if _, err := asn1.Unmarshal(a.Values.Bytes, &value); err != nil {

@@ -51,9 +51,9 @@ type output struct {
 // "text" or "json". It truncates long text and limits the rate of each log statement.
 func New(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	if format == "json" {
-		return newBounded(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
+		return newLimitHandler(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
 	}
-	return newBounded(&Handler{out: &output{w: w}, level: level})
+	return newLimitHandler(&Handler{out: &output{w: w}, level: level})
 }
 
 // Open gives a logger as configured: format text or json, level by name, file

@@ -17,13 +17,13 @@ const stackKey = "stack"
 
 // A bounded handler limits what clients can make a node log. It truncates long text, and limits the
 // rate of each log statement. The limits apply to all statements, so that a new one cannot be forgotten.
-type bounded struct {
+type limitHandler struct {
 	next  slog.Handler
 	rates *rates
 }
 
-func newBounded(next slog.Handler) slog.Handler {
-	return &bounded{next, &rates{out: next, of: map[uintptr]*rate{}}}
+func newLimitHandler(next slog.Handler) slog.Handler {
+	return &limitHandler{next, &rates{out: next, byPC: map[uintptr]*rate{}}}
 }
 
 type completeKey struct{}
@@ -33,9 +33,9 @@ func Complete(ctx context.Context) context.Context {
 	return context.WithValue(ctx, completeKey{}, true)
 }
 
-func (h *bounded) Enabled(ctx context.Context, l slog.Level) bool { return h.next.Enabled(ctx, l) }
+func (h *limitHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.next.Enabled(ctx, l) }
 
-func (h *bounded) Handle(ctx context.Context, r slog.Record) error {
+func (h *limitHandler) Handle(ctx context.Context, r slog.Record) error {
 	short := slog.NewRecord(r.Time, r.Level, truncate(r.Message, limits.LogMessage), r.PC)
 	if r.Level >= slog.LevelInfo && ctx.Value(completeKey{}) == nil && !h.rates.allow(&short) {
 		return nil
@@ -47,12 +47,12 @@ func (h *bounded) Handle(ctx context.Context, r slog.Record) error {
 	return h.next.Handle(ctx, short)
 }
 
-func (h *bounded) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &bounded{h.next.WithAttrs(truncateAttrs(attrs)), h.rates}
+func (h *limitHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &limitHandler{h.next.WithAttrs(truncateAttrs(attrs)), h.rates}
 }
 
-func (h *bounded) WithGroup(name string) slog.Handler {
-	return &bounded{h.next.WithGroup(name), h.rates}
+func (h *limitHandler) WithGroup(name string) slog.Handler {
+	return &limitHandler{h.next.WithGroup(name), h.rates}
 }
 
 func truncateAttrs(attrs []slog.Attr) []slog.Attr {
@@ -95,8 +95,8 @@ func truncate(s string, n int) string {
 type rates struct {
 	out slog.Handler
 
-	mu sync.Mutex
-	of map[uintptr]*rate
+	mu   sync.Mutex
+	byPC map[uintptr]*rate
 }
 
 type rate struct {
@@ -111,10 +111,10 @@ func (rs *rates) allow(r *slog.Record) bool {
 	now := time.Now()
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	b := rs.of[r.PC]
+	b := rs.byPC[r.PC]
 	if b == nil {
 		b = &rate{}
-		rs.of[r.PC] = b
+		rs.byPC[r.PC] = b
 	}
 	if b.full.Before(now) {
 		b.full = now

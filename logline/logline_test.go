@@ -10,13 +10,13 @@ import (
 )
 
 // stamp is the pattern that a log shipper for ActiveMQ parses.
-var stamp = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} \| (DEBUG|INFO |WARN |ERROR) \| (.*) \| (\S+) \| (.+)\n$`)
+var linePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} \| (DEBUG|INFO |WARN |ERROR) \| (.*) \| (\S+) \| (.+)\n$`)
 
 func print(t *testing.T, do func(*slog.Logger)) (level, message, component, thread string) {
 	t.Helper()
 	var b bytes.Buffer
 	do(slog.New(New(&b, "text", slog.LevelDebug)))
-	m := stamp.FindStringSubmatch(b.String())
+	m := linePattern.FindStringSubmatch(b.String())
 	if m == nil {
 		t.Fatalf("not ActiveMQ's pattern: %q", b.String())
 	}

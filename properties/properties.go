@@ -25,15 +25,15 @@ type Property struct {
 	Line        int // on which the entry begins, from 1
 }
 
-const blanks = " \t\f"
+const whitespace = " \t\f"
 
 // Parse reads a file by the rules of java.util.Properties. Java refuses a \u
 // without four digits; here it is a u.
 func Parse(data []byte) []Property {
 	var all []Property
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text(data)), "\n")
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(decodeText(data)), "\n")
 	for i := 0; i < len(lines); i++ {
-		line, at := strings.TrimLeft(lines[i], blanks), i+1
+		line, at := strings.TrimLeft(lines[i], whitespace), i+1
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
@@ -42,7 +42,7 @@ func Parse(data []byte) []Property {
 			whole.WriteString(line[:len(line)-1])
 			line = ""
 			if i++; i < len(lines) {
-				line = strings.TrimLeft(lines[i], blanks)
+				line = strings.TrimLeft(lines[i], whitespace)
 			}
 		}
 		whole.WriteString(line)
@@ -55,14 +55,14 @@ func Parse(data []byte) []Property {
 
 // text returns a file in UTF-8. Java takes it for ISO 8859-1, but many editors
 // write UTF-8, and some a byte order mark.
-func text(data []byte) string {
+func decodeText(data []byte) string {
 	switch {
 	case bytes.HasPrefix(data, []byte("\xef\xbb\xbf")):
 		return string(data[3:])
 	case bytes.HasPrefix(data, []byte("\xff\xfe")):
-		return wide(data[2:], binary.LittleEndian)
+		return decodeUTF16(data[2:], binary.LittleEndian)
 	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		return wide(data[2:], binary.BigEndian)
+		return decodeUTF16(data[2:], binary.BigEndian)
 	case utf8.Valid(data):
 		return string(data)
 	}
@@ -74,7 +74,7 @@ func text(data []byte) string {
 }
 
 // wide returns a text of UTF-16.
-func wide(data []byte, order binary.ByteOrder) string {
+func decodeUTF16(data []byte, order binary.ByteOrder) string {
 	units := make([]uint16, len(data)/2)
 	for i := range units {
 		units[i] = order.Uint16(data[2*i:])
@@ -97,9 +97,9 @@ func split(line string) Property {
 		end++
 	}
 	end = min(end, len(line))
-	value := strings.TrimLeft(line[end:], blanks)
+	value := strings.TrimLeft(line[end:], whitespace)
 	if value != "" && (value[0] == '=' || value[0] == ':') {
-		value = strings.TrimLeft(value[1:], blanks)
+		value = strings.TrimLeft(value[1:], whitespace)
 	}
 	return Property{Name: unescape(line[:end]), Value: unescape(value)}
 }
@@ -127,7 +127,7 @@ func unescape(s string) string {
 		case 'f':
 			b.WriteByte('\f')
 		case 'u':
-			r, n := character(s[i-1:])
+			r, n := parseUnicodeEscape(s[i-1:])
 			b.WriteRune(r)
 			i += n - 2
 		default:
@@ -139,12 +139,12 @@ func unescape(s string) string {
 
 // character returns the character of the \uXXXX that s begins with, or of the two
 // that Java writes for one beyond U+FFFF, and how many bytes they take.
-func character(s string) (rune, int) {
-	first, ok := unit(s)
+func parseUnicodeEscape(s string) (rune, int) {
+	first, ok := parseCodeUnit(s)
 	if !ok {
 		return 'u', 2
 	}
-	if second, ok := unit(s[6:]); ok && utf16.IsSurrogate(first) {
+	if second, ok := parseCodeUnit(s[6:]); ok && utf16.IsSurrogate(first) {
 		if r := utf16.DecodeRune(first, second); r != utf8.RuneError {
 			return r, 12
 		}
@@ -152,7 +152,7 @@ func character(s string) (rune, int) {
 	return first, 6
 }
 
-func unit(s string) (rune, bool) {
+func parseCodeUnit(s string) (rune, bool) {
 	if len(s) < 6 || s[:2] != `\u` {
 		return 0, false
 	}

@@ -36,13 +36,13 @@ func (c *Client) Apply(cfg *tls.Config) error {
 	if c.AnyHost {
 		cfg.InsecureSkipVerify = true // which VerifyConnection makes up for
 		roots := cfg.RootCAs
-		cfg.VerifyConnection = func(s tls.ConnectionState) error { return issued(s.PeerCertificates, roots) }
+		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyIssuer(s.PeerCertificates, roots) }
 	}
 	return nil
 }
 
 // issued checks everything about a broker's certificates but the host.
-func issued(chain []*x509.Certificate, roots *x509.CertPool) error {
+func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) error {
 	others := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		others.AddCert(c)

@@ -81,7 +81,7 @@ func (c *Context) Own() []*x509.Certificate { return c.material.Load().own() }
 // Remarks returns what should be known of the files at a time.
 func (c *Context) Remarks(now time.Time) []Remark {
 	m := c.material.Load()
-	all := append(m.aged(&c.settings, now), m.left...)
+	all := append(m.expiryWarnings(&c.settings, now), m.skipped...)
 	if c.host == "" {
 		return all
 	}
@@ -125,12 +125,12 @@ func (m *material) config(t *Terms) *tls.Config {
 
 // verify returns why a client's certificates are not enough, nil if they are.
 func (m *material) verify(chain []*x509.Certificate, now time.Time) error {
-	return m.vouch(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
+	return m.verifyChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
 }
 
 // vouch returns why certificates do not count for any of these uses, nil if they do. Nil roots
 // are this machine's authorities.
-func (m *material) vouch(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
+func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
 	leaf := chain[0]
 	if m.trusts(leaf) {
 		return m.revoked.listed(leaf)
@@ -141,7 +141,7 @@ func (m *material) vouch(chain []*x509.Certificate, roots *x509.CertPool, now ti
 	}
 	chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: others, CurrentTime: now, KeyUsages: uses})
 	if err != nil {
-		return fmt.Errorf("the certificate of %s: %w", leaf.Subject, timeless(err))
+		return fmt.Errorf("the certificate of %s: %w", leaf.Subject, withoutCurrentTime(err))
 	}
 	if m.revoked == nil {
 		return nil
@@ -156,11 +156,11 @@ func (m *material) vouch(chain []*x509.Certificate, roots *x509.CertPool, now ti
 
 // timeless takes the present time out of an error: the logs tell the same reason once, and it would be another
 // one with each attempt.
-func timeless(err error) error {
+func withoutCurrentTime(err error) error {
 	e, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if !ok || e.Reason != x509.Expired {
 		return err
 	}
-	e.Detail = fmt.Sprintf("that of %s is valid from %s to %s", name(e.Cert), e.Cert.NotBefore.Format(time.DateTime), e.Cert.NotAfter.Format(time.DateTime))
+	e.Detail = fmt.Sprintf("that of %s is valid from %s to %s", subjectName(e.Cert), e.Cert.NotBefore.Format(time.DateTime), e.Cert.NotAfter.Format(time.DateTime))
 	return e
 }

@@ -22,17 +22,17 @@ func (c *Context) Client() *tls.Config {
 			if m.trusted == nil {
 				roots = nil
 			}
-			return m.vouch(s.PeerCertificates, roots, time.Now(), x509.ExtKeyUsageServerAuth)
+			return m.verifyChain(s.PeerCertificates, roots, time.Now(), x509.ExtKeyUsageServerAuth)
 		},
 		GetClientCertificate: func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return c.material.Load().present(r), nil
+			return c.material.Load().clientCertificate(r), nil
 		},
 	}
 }
 
 // present chooses the certificate for a server. One that does not fit is better than none: the
 // server then says why it refuses it.
-func (m *material) present(r *tls.CertificateRequestInfo) *tls.Certificate {
+func (m *material) clientCertificate(r *tls.CertificateRequestInfo) *tls.Certificate {
 	for i := range m.certificates {
 		if r.SupportsCertificate(&m.certificates[i]) == nil {
 			return &m.certificates[i]
@@ -49,11 +49,11 @@ func (m *material) present(r *tls.CertificateRequestInfo) *tls.Certificate {
 func (c *Context) Mutual() *tls.Config {
 	conf := c.Client()
 	conf.MinVersion = tls.VersionTLS13 // both ends are this program
-	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().accepting(), nil }
+	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().nodeServerConfig(), nil }
 	return conf
 }
 
-func (m *material) accepting() *tls.Config {
+func (m *material) nodeServerConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		DynamicRecordSizingDisabled: true,
@@ -61,7 +61,7 @@ func (m *material) accepting() *tls.Config {
 		ClientAuth:                  tls.RequireAnyClientCert,
 		SessionTicketsDisabled:      true, // a ticket would outlive the certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
-			return m.vouch(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+			return m.verifyChain(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 		},
 	}
 }

@@ -38,11 +38,11 @@ func (c *Context) Linked(host string) { c.host = host }
 // be for host. It returns nil if it would not.
 func (c *Context) Alike(host string) error {
 	m := c.material.Load()
-	var why error
+	var cause error
 	for _, own := range m.certificates {
 		chain, err := x509.ParseCertificates(slices.Concat(own.Certificate...))
 		if err == nil {
-			err = m.vouch(chain, m.pool, time.Now(), x509.ExtKeyUsageServerAuth)
+			err = m.verifyChain(chain, m.pool, time.Now(), x509.ExtKeyUsageServerAuth)
 		}
 		if err == nil {
 			err = Named(own.Leaf, host)
@@ -50,7 +50,7 @@ func (c *Context) Alike(host string) error {
 		if err == nil {
 			return nil
 		}
-		why = err
+		cause = err
 	}
-	return why
+	return cause
 }

@@ -18,7 +18,7 @@ import (
 const maxFile = 64 << 20
 
 // soon is how long before its end a certificate is spoken of.
-const soon = 14 * 24 * time.Hour
+const expiryWarning = 14 * 24 * time.Hour
 
 // material is what the files said at one time. It does not change.
 type material struct {
@@ -26,7 +26,7 @@ type material struct {
 	trusted      []*x509.Certificate
 	pool         *x509.CertPool // of trusted
 	revoked      revocations    // nil: nobody asks
-	left         []Remark       // what could not be read and is not needed
+	skipped      []Remark       // what could not be read and is not needed
 }
 
 // load reads the files, all or none.
@@ -37,9 +37,9 @@ func load(s *Settings) (*material, error) {
 		take          func(data []byte) error
 	}{
 		{KeyStore, s.KeyStore.Path, func(data []byte) error {
-			return m.takeKeys(data, keystore.Passwords{Store: s.KeyStore.Password, Key: s.KeyPassword})
+			return m.loadKeys(data, keystore.Passwords{Store: s.KeyStore.Password, Key: s.KeyPassword})
 		}},
-		{TrustStore, s.TrustStore.Path, func(data []byte) error { return m.takeTrusted(data, s.TrustStore) }},
+		{TrustStore, s.TrustStore.Path, func(data []byte) error { return m.loadTrusted(data, s.TrustStore) }},
 		{CRLPath, s.Revoked, func(data []byte) (err error) { m.revoked, err = readLists(data); return err }},
 	} {
 		if f.path == "" {
@@ -59,12 +59,12 @@ func load(s *Settings) (*material, error) {
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, unnamed(err)
+		return nil, withoutPath(err)
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))
 	if err != nil {
-		return nil, unnamed(err)
+		return nil, withoutPath(err)
 	}
 	if len(data) > maxFile {
 		return nil, fmt.Errorf("it is larger than %d bytes", maxFile)
@@ -73,14 +73,14 @@ func readFile(path string) ([]byte, error) {
 }
 
 // unnamed returns an error without the name of the file, which a FileError has.
-func unnamed(err error) error {
+func withoutPath(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
 	return err
 }
 
-func (m *material) takeKeys(data []byte, p keystore.Passwords) error {
+func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 	keys, err := keystore.Keys(data, p)
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (m *material) takeKeys(data []byte, p keystore.Passwords) error {
 	return nil
 }
 
-func (m *material) takeTrusted(data []byte, f File) error {
+func (m *material) loadTrusted(data []byte, f File) error {
 	trusted, left, err := keystore.Trusted(data, f.Password)
 	if err != nil {
 		return err
@@ -104,13 +104,13 @@ func (m *material) takeTrusted(data []byte, f File) error {
 		return errors.Join(append([]error{errors.New("it has no certificate to trust")}, left...)...)
 	}
 	for _, err := range left {
-		m.left = append(m.left, Remark{TrustStore, f.Path, err.Error() + ": it is not trusted"})
+		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + ": it is not trusted"})
 	}
 	m.trusted = trusted
 	for _, c := range trusted {
-		lasting := *c // as in Java: who does not trust it any more takes it out of the store
-		lasting.NotBefore, lasting.NotAfter = time.Time{}, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
-		m.pool.AddCert(&lasting)
+		nonExpiring := *c // as in Java: who does not trust it any more takes it out of the store
+		nonExpiring.NotBefore, nonExpiring.NotAfter = time.Time{}, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+		m.pool.AddCert(&nonExpiring)
 	}
 	return nil
 }
@@ -118,35 +118,35 @@ func (m *material) takeTrusted(data []byte, f File) error {
 func (m *material) trusts(c *x509.Certificate) bool { return slices.ContainsFunc(m.trusted, c.Equal) }
 
 // aged tells of certificates and lists that have ended, or do so soon.
-func (m *material) aged(s *Settings, now time.Time) (out []Remark) {
+func (m *material) expiryWarnings(s *Settings, now time.Time) (out []Remark) {
 	for i := range m.certificates {
-		if text := age(m.certificates[i].Leaf, now); text != "" {
+		if text := validityWarning(m.certificates[i].Leaf, now); text != "" {
 			out = append(out, Remark{KeyStore, s.KeyStore.Path, text})
 		}
 	}
 	if m.revoked != nil {
-		for _, text := range m.revoked.aged(now) {
+		for _, text := range m.revoked.expiryWarnings(now) {
 			out = append(out, Remark{CRLPath, s.Revoked, text})
 		}
 	}
 	return out
 }
 
-func age(c *x509.Certificate, now time.Time) string {
+func validityWarning(c *x509.Certificate, now time.Time) string {
 	const day = "2006-01-02"
 	switch {
 	case now.After(c.NotAfter):
-		return fmt.Sprintf("the certificate of %s expired on %s: clients refuse it", name(c), c.NotAfter.Format(day))
+		return fmt.Sprintf("the certificate of %s expired on %s: clients refuse it", subjectName(c), c.NotAfter.Format(day))
 	case now.Before(c.NotBefore):
-		return fmt.Sprintf("the certificate of %s is valid from %s on: clients refuse it until then", name(c), c.NotBefore.Format(day))
-	case now.Add(soon).After(c.NotAfter):
-		return fmt.Sprintf("the certificate of %s expires on %s", name(c), c.NotAfter.Format(day))
+		return fmt.Sprintf("the certificate of %s is valid from %s on: clients refuse it until then", subjectName(c), c.NotBefore.Format(day))
+	case now.Add(expiryWarning).After(c.NotAfter):
+		return fmt.Sprintf("the certificate of %s expires on %s", subjectName(c), c.NotAfter.Format(day))
 	}
 	return ""
 }
 
 // name returns what a certificate is for.
-func name(c *x509.Certificate) string {
+func subjectName(c *x509.Certificate) string {
 	if text := c.Subject.String(); text != "" {
 		return text
 	}

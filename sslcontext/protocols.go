@@ -25,7 +25,7 @@ var protocols = map[string]uint16{"TLSV1": tls.VersionTLS10, "TLSV1.0": tls.Vers
 // not served as well. Protocols are served without a gap between them: what is below one is
 // left out.
 func Protocols(list string) (versions []uint16, others []string) {
-	versions, others = each(list, func(name string) (uint16, bool) {
+	versions, others = parseNames(list, func(name string) (uint16, bool) {
 		v, ok := protocols[name]
 		return v, ok
 	})
@@ -43,23 +43,23 @@ func Protocols(list string) (versions []uint16, others []string) {
 // Ciphers reads a list of Java's names, with commas between. It returns those that are not
 // served as well.
 func Ciphers(list string) (suites []uint16, others []string) {
-	return each(list, func(name string) (uint16, bool) {
+	return parseNames(list, func(name string) (uint16, bool) {
 		if rest, ok := strings.CutPrefix(name, "SSL_"); ok { // older names, and those of IBM
 			name = "TLS_" + rest
 		}
-		i := slices.IndexFunc(all, func(s *tls.CipherSuite) bool { return s.Name == name })
+		i := slices.IndexFunc(allSuites, func(s *tls.CipherSuite) bool { return s.Name == name })
 		if i < 0 {
 			return 0, false
 		}
-		return all[i].ID, true
+		return allSuites[i].ID, true
 	})
 }
 
-var all = append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
+var allSuites = append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
 
 // CipherNames returns the names of all ciphers that are served.
 func CipherNames() (names []string) {
-	for _, s := range all {
+	for _, s := range allSuites {
 		names = append(names, s.Name)
 	}
 	return names
@@ -75,7 +75,7 @@ func Weak(suites []uint16) (names []string) {
 	return names
 }
 
-func each(list string, find func(string) (uint16, bool)) (known []uint16, others []string) {
+func parseNames(list string, find func(string) (uint16, bool)) (known []uint16, others []string) {
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)
 		if name == "" {
@@ -98,16 +98,16 @@ func (t *Terms) versions() (lowest, highest uint16) {
 	if named == nil {
 		named = []uint16{tls.VersionTLS12, tls.VersionTLS13}
 	}
-	newer, older := t.Ciphers == nil, t.Ciphers == nil
+	hasTLS13, hasLegacy := t.Ciphers == nil, t.Ciphers == nil
 	for _, id := range t.Ciphers {
-		if isNewer(id) {
-			newer = true
+		if isTLS13Suite(id) {
+			hasTLS13 = true
 		} else {
-			older = true
+			hasLegacy = true
 		}
 	}
 	for _, v := range slices.Backward(named) {
-		if v == tls.VersionTLS13 && !newer || v < tls.VersionTLS13 && !older {
+		if v == tls.VersionTLS13 && !hasTLS13 || v < tls.VersionTLS13 && !hasLegacy {
 			continue
 		}
 		highest, lowest = max(highest, v), v
@@ -115,8 +115,8 @@ func (t *Terms) versions() (lowest, highest uint16) {
 	return lowest, highest
 }
 
-func isNewer(cipher uint16) bool {
-	return slices.ContainsFunc(all, func(s *tls.CipherSuite) bool {
+func isTLS13Suite(cipher uint16) bool {
+	return slices.ContainsFunc(allSuites, func(s *tls.CipherSuite) bool {
 		return s.ID == cipher && slices.Contains(s.SupportedVersions, tls.VersionTLS13)
 	})
 }
@@ -130,12 +130,12 @@ func (c *Context) Check(t Terms) error {
 	if highest == tls.VersionTLS13 {
 		return nil
 	}
-	for _, s := range all {
+	for _, s := range allSuites {
 		if t.Ciphers != nil && !slices.Contains(t.Ciphers, s.ID) || t.Ciphers == nil && s.Insecure {
 			continue
 		}
 		for _, v := range s.SupportedVersions {
-			if v >= lowest && v <= highest && c.signs(s.Name) {
+			if v >= lowest && v <= highest && c.hasKeyFor(s.Name) {
 				return nil
 			}
 		}
@@ -144,7 +144,7 @@ func (c *Context) Check(t Terms) error {
 }
 
 // signs reports whether a key goes with a cipher of TLS 1.2 or before.
-func (c *Context) signs(cipher string) bool {
+func (c *Context) hasKeyFor(cipher string) bool {
 	return slices.ContainsFunc(c.material.Load().certificates, func(cert tls.Certificate) bool {
 		switch cert.PrivateKey.(type) {
 		case *ecdsa.PrivateKey, ed25519.PrivateKey:

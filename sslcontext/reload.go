@@ -23,49 +23,49 @@ func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			w.look(time.Now())
+			w.poll(time.Now())
 		}
 	}
 }
 
 // A watcher looks at the files.
 type watcher struct {
-	c     *Context
-	log   *slog.Logger
-	files filewatch.Files
-	wrong string // why they could not be read
-	told  []Remark
+	c         *Context
+	log       *slog.Logger
+	files     filewatch.Files
+	lastError string // why they could not be read
+	logged    []Remark
 }
 
 func (c *Context) watcher(log *slog.Logger) *watcher {
-	return &watcher{c: c, log: log, files: c.files, told: c.Remarks(time.Now())}
+	return &watcher{c: c, log: log, files: c.files, logged: c.Remarks(time.Now())}
 }
 
 // look reads the files if they have changed. If one of them cannot be read, nothing changes
 // until it can.
-func (w *watcher) look(now time.Time) {
+func (w *watcher) poll(now time.Time) {
 	if w.files.Changed(w.c.settings.paths()) && w.read() {
 		w.files.Take()
 	}
 	remarks := w.c.Remarks(now)
 	for _, r := range remarks {
-		if !slices.Contains(w.told, r) {
+		if !slices.Contains(w.logged, r) {
 			w.log.Warn("Certificates need to be looked at", "remark", r)
 		}
 	}
-	w.told = remarks
+	w.logged = remarks
 }
 
 func (w *watcher) read() bool {
 	m, err := load(&w.c.settings)
 	if err != nil {
-		if text := err.Error(); text != w.wrong {
-			w.wrong = text
+		if text := err.Error(); text != w.lastError {
+			w.lastError = text
 			w.log.Error("Certificates have changed and cannot be read: those from before hold", "error", err)
 		}
 		return false
 	}
-	w.wrong = ""
+	w.lastError = ""
 	changes := m.changes(w.c.material.Swap(m))
 	const most = 10
 	switch {
@@ -85,20 +85,20 @@ func (s *Settings) paths() []string {
 
 // changes tells what is different from before.
 func (m *material) changes(before *material) (out []string) {
-	say := func(what string, now, then []*x509.Certificate) {
+	describe := func(label string, now, then []*x509.Certificate) {
 		for _, c := range now {
 			if !slices.ContainsFunc(then, c.Equal) {
-				out = append(out, fmt.Sprintf("%s %s, valid until %s, is new", what, name(c), c.NotAfter.Format(time.DateOnly)))
+				out = append(out, fmt.Sprintf("%s %s, valid until %s, is new", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
 			}
 		}
 		for _, c := range then {
 			if !slices.ContainsFunc(now, c.Equal) {
-				out = append(out, fmt.Sprintf("%s %s, valid until %s, is gone", what, name(c), c.NotAfter.Format(time.DateOnly)))
+				out = append(out, fmt.Sprintf("%s %s, valid until %s, is gone", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
 			}
 		}
 	}
-	say("the certificate of", m.own(), before.own())
-	say("the trust in", m.trusted, before.trusted)
+	describe("the certificate of", m.own(), before.own())
+	describe("the trust in", m.trusted, before.trusted)
 	if now, then := m.revoked.count(), before.revoked.count(); now != then {
 		out = append(out, fmt.Sprintf("%d certificates are revoked, and were %d", now, then))
 	}

@@ -91,7 +91,7 @@ func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
 			break
 		}
 		if err := r.covered(c, chain[i+1], now); err != nil {
-			return fmt.Errorf("the certificate of %s: %w", name(c), err)
+			return fmt.Errorf("the certificate of %s: %w", subjectName(c), err)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
 func (r revocations) listed(c *x509.Certificate) error {
 	for _, l := range r {
 		if when, ok := l.revoked[string(c.SerialNumber.Bytes())]; ok && bytes.Equal(l.RawIssuer, c.RawIssuer) {
-			return fmt.Errorf("the certificate of %s: it was revoked on %s", name(c), when.Format(time.DateOnly))
+			return fmt.Errorf("the certificate of %s: it was revoked on %s", subjectName(c), when.Format(time.DateOnly))
 		}
 	}
 	return nil
@@ -109,25 +109,25 @@ func (r revocations) listed(c *x509.Certificate) error {
 
 // covered returns an error unless a certificate's issuer has a complete list that is valid now.
 func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
-	why := errors.New("there is no list of revoked certificates of its issuer")
+	cause := errors.New("there is no list of revoked certificates of its issuer")
 	for _, l := range r {
 		if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.delta() {
 			continue
 		}
 		switch err := l.CheckSignatureFrom(issuer); {
 		case err != nil:
-			why = fmt.Errorf("the list of revoked certificates is not by its issuer: %w", err)
+			cause = fmt.Errorf("the list of revoked certificates is not by its issuer: %w", err)
 		case l.expired(now):
-			why = fmt.Errorf("the list of revoked certificates ended on %s", l.NextUpdate.Format(time.DateOnly))
+			cause = fmt.Errorf("the list of revoked certificates ended on %s", l.NextUpdate.Format(time.DateOnly))
 		default:
 			return nil
 		}
 	}
-	return why
+	return cause
 }
 
 // aged describes the expired lists that no valid list replaces.
-func (r revocations) aged(now time.Time) (out []string) {
+func (r revocations) expiryWarnings(now time.Time) (out []string) {
 	for _, l := range r {
 		replaces := func(o *revocationList) bool {
 			return bytes.Equal(o.RawIssuer, l.RawIssuer) && !o.expired(now) && !o.delta()

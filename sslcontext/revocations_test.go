@@ -56,7 +56,7 @@ func TestEveryRevocationListCounts(t *testing.T) {
 		m, err := load(&s)
 		if err == nil {
 			err = m.verify(c.client.Chain(), now)
-			if remarks := m.aged(&s, now); len(remarks) > 0 {
+			if remarks := m.expiryWarnings(&s, now); len(remarks) > 0 {
 				t.Errorf("%s: unexpected remarks %v", name, remarks)
 			}
 		}

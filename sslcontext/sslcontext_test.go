@@ -16,7 +16,7 @@ import (
 
 // meet has a client and a server of these configurations shake hands, and returns what both
 // say.
-func meet(t *testing.T, client, server *tls.Config) (state tls.ConnectionState, theirs, ours error) {
+func handshake(t *testing.T, client, server *tls.Config) (state tls.ConnectionState, clientErr, serverErr error) {
 	t.Helper()
 	a, b := net.Pipe()
 	defer a.Close()
@@ -31,11 +31,11 @@ func meet(t *testing.T, client, server *tls.Config) (state tls.ConnectionState, 
 		done <- err
 	}()
 	c := tls.Client(a, client)
-	if theirs = c.Handshake(); theirs == nil {
-		_, theirs = c.Read(make([]byte, 1))
+	if clientErr = c.Handshake(); clientErr == nil {
+		_, clientErr = c.Read(make([]byte, 1))
 	}
 	a.Close()
-	return c.ConnectionState(), theirs, <-done
+	return c.ConnectionState(), clientErr, <-done
 }
 
 // TestClientCertificates: who gets in where a certificate is needed, wanted, and not asked for.
@@ -80,9 +80,9 @@ func TestClientCertificates(t *testing.T) {
 				}
 				client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 			}
-			_, theirs, ours := meet(t, client, context.Config(c.terms))
-			if (theirs == nil) != (c.err == "") || (ours == nil) != (c.err == "") || ours != nil && !strings.Contains(ours.Error(), c.err) {
-				t.Errorf("the client: %v\nthe server: %v\nwant %q", theirs, ours, c.err)
+			_, clientErr, serverErr := handshake(t, client, context.Config(c.terms))
+			if (clientErr == nil) != (c.err == "") || (serverErr == nil) != (c.err == "") || serverErr != nil && !strings.Contains(serverErr.Error(), c.err) {
+				t.Errorf("the client: %v\nthe server: %v\nwant %q", clientErr, serverErr, c.err)
 			}
 		})
 	}
@@ -129,9 +129,9 @@ func TestTerms(t *testing.T) {
 		if c.version == 0 {
 			continue
 		}
-		state, theirs, ours := meet(t, &tls.Config{InsecureSkipVerify: true}, context.Config(terms))
-		if state.Version != c.version || theirs != nil || ours != nil {
-			t.Errorf("%s %s: %s, %v, %v", c.protocols, c.ciphers, tls.VersionName(state.Version), theirs, ours)
+		state, clientErr, serverErr := handshake(t, &tls.Config{InsecureSkipVerify: true}, context.Config(terms))
+		if state.Version != c.version || clientErr != nil || serverErr != nil {
+			t.Errorf("%s %s: %s, %v, %v", c.protocols, c.ciphers, tls.VersionName(state.Version), clientErr, serverErr)
 		}
 	}
 }
@@ -148,15 +148,15 @@ func TestFilesChange(t *testing.T) {
 	var log strings.Builder
 	w := context.watcher(slog.New(slog.NewTextHandler(&log, nil)))
 	shown := func() string {
-		state, _, _ := meet(t, &tls.Config{InsecureSkipVerify: true}, context.Config(Terms{}))
+		state, _, _ := handshake(t, &tls.Config{InsecureSkipVerify: true}, context.Config(Terms{}))
 		return state.PeerCertificates[0].Subject.CommonName
 	}
-	look := func(want, says string) {
+	look := func(want, wantLog string) {
 		t.Helper()
 		log.Reset()
-		w.look(time.Now())
-		if got := shown(); got != want || (says == "") != (log.Len() == 0) || !strings.Contains(log.String(), says) {
-			t.Errorf("%s is shown, want %s; the log has %q, want %q", got, want, log.String(), says)
+		w.poll(time.Now())
+		if got := shown(); got != want || (wantLog == "") != (log.Len() == 0) || !strings.Contains(log.String(), wantLog) {
+			t.Errorf("%s is shown, want %s; the log has %q, want %q", got, want, log.String(), wantLog)
 		}
 	}
 	look("first", "")
@@ -180,8 +180,8 @@ func TestFilesChange(t *testing.T) {
 	look("the third", "is new")
 
 	log.Reset()
-	w.look(time.Now().Add(2 * time.Hour))
-	w.look(time.Now().Add(2 * time.Hour))
+	w.poll(time.Now().Add(2 * time.Hour))
+	w.poll(time.Now().Add(2 * time.Hour))
 	if n := strings.Count(log.String(), "expired on"); n != 1 {
 		t.Errorf("the end of a certificate is told %d times: %s", n, log.String())
 	}
@@ -201,12 +201,12 @@ func TestRenewedForAnotherHost(t *testing.T) {
 	var log strings.Builder
 	w := context.watcher(slog.New(slog.NewTextHandler(&log, nil)))
 	const refused = "other nodes with the same trustStore will refuse this one"
-	if w.look(time.Now()); strings.Contains(log.String(), refused) {
+	if w.poll(time.Now()); strings.Contains(log.String(), refused) {
 		t.Errorf("the first one: %s", &log)
 	}
 	write("second, which is longer", "node2")
-	w.look(time.Now())
-	if w.look(time.Now()); strings.Count(log.String(), refused) != 1 {
+	w.poll(time.Now())
+	if w.poll(time.Now()); strings.Count(log.String(), refused) != 1 {
 		t.Errorf("the second one: %s", &log)
 	}
 }

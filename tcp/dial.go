@@ -23,10 +23,10 @@ const (
 	// two name servers and to ask a third one.
 	LookupTime = 15 * time.Second
 
-	headStart = 250 * time.Millisecond // of a look-up before the last answer is used, and of an address before the next one
-	retry     = time.Second            // between attempts with the last answer
-	doubt     = 10 * time.Second       // how long the last answer is not used again without a look-up
-	maxNames  = 1000
+	headStart       = 250 * time.Millisecond // of a look-up before the last answer is used, and of an address before the next one
+	retryInterval   = time.Second            // between attempts with the last answer
+	cacheReuseDelay = 10 * time.Second       // how long the last answer is not used again without a look-up
+	maxNames        = 1000
 )
 
 // A Dialer makes connections and remembers where names lead to. Its zero
@@ -38,7 +38,7 @@ type Dialer struct {
 
 	mu struct {
 		sync.Mutex
-		places map[string]place // by name
+		cache map[string]cacheEntry // by name
 	}
 
 	// Tests replace these two.
@@ -47,12 +47,12 @@ type Dialer struct {
 }
 
 // A place is where a name led to, as the resolver said last.
-type place struct {
-	addrs   []netip.Addr
-	assumed time.Time // when it was used without a new answer; zero after an answer
+type cacheEntry struct {
+	addrs  []netip.Addr
+	usedAt time.Time // when it was used without a new answer; zero after an answer
 }
 
-type answer struct {
+type lookupResult struct {
 	addrs []netip.Addr
 	err   error
 }
@@ -68,25 +68,25 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.
 	defer work.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answer, 1)
-	work.Go(func() { answers <- d.resolve(ctx, network, host) })
+	results := make(chan lookupResult, 1)
+	work.Go(func() { results <- d.resolve(ctx, network, host) })
 	slow := time.NewTimer(headStart)
 	defer slow.Stop()
 	for {
 		select {
-		case a := <-answers:
-			return d.follow(ctx, network, host, port, a)
+		case a := <-results:
+			return d.dialResult(ctx, network, host, port, a)
 		case <-slow.C:
-			if c := d.assume(ctx, network, host, port); c != nil {
+			if c := d.dialCached(ctx, network, host, port); c != nil {
 				return c, nil
 			}
-			slow.Reset(retry)
+			slow.Reset(retryInterval)
 		}
 	}
 }
 
 // resolve looks a name up.
-func (d *Dialer) resolve(ctx context.Context, network, host string) answer {
+func (d *Dialer) resolve(ctx context.Context, network, host string) lookupResult {
 	ctx, cancel := context.WithTimeout(ctx, LookupTime)
 	defer cancel()
 	lookup := d.lookup
@@ -100,15 +100,15 @@ func (d *Dialer) resolve(ctx context.Context, network, host string) answer {
 	if err != nil {
 		err = &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	return answer{addrs, err}
+	return lookupResult{addrs, err}
 }
 
 // follow connects to the addresses of a name. A look-up that failed leaves those
 // of the last one, unless it said that there is no such name.
-func (d *Dialer) follow(ctx context.Context, network, host, port string, a answer) (net.Conn, error) {
+func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a lookupResult) (net.Conn, error) {
 	if a.err != nil {
-		p, ok := d.place(host)
-		if gone := new(net.DNSError); !ok || ctx.Err() != nil || errors.As(a.err, &gone) && gone.IsNotFound {
+		p, ok := d.cached(host)
+		if dnsErr := new(net.DNSError); !ok || ctx.Err() != nil || errors.As(a.err, &dnsErr) && dnsErr.IsNotFound {
 			return nil, a.err
 		}
 		c, err := d.race(ctx, network, port, p.addrs)
@@ -117,40 +117,40 @@ func (d *Dialer) follow(ctx context.Context, network, host, port string, a answe
 		}
 		return c, nil
 	}
-	d.keep(host, place{addrs: a.addrs})
+	d.store(host, cacheEntry{addrs: a.addrs})
 	return d.race(ctx, network, port, a.addrs)
 }
 
 // assume connects to where the name led to last. It returns nil if that is not
 // known, or if it was done just now: the caller would not be back so soon if it
 // had found what it wanted there.
-func (d *Dialer) assume(ctx context.Context, network, host, port string) net.Conn {
-	p, ok := d.place(host)
-	if !ok || time.Since(p.assumed) < doubt {
+func (d *Dialer) dialCached(ctx context.Context, network, host, port string) net.Conn {
+	p, ok := d.cached(host)
+	if !ok || time.Since(p.usedAt) < cacheReuseDelay {
 		return nil
 	}
 	c, err := d.race(ctx, network, port, p.addrs)
 	if err != nil {
 		return nil
 	}
-	d.keep(host, place{p.addrs, time.Now()})
+	d.store(host, cacheEntry{p.addrs, time.Now()})
 	return c
 }
 
-func (d *Dialer) place(host string) (place, bool) {
+func (d *Dialer) cached(host string) (cacheEntry, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p, ok := d.mu.places[host]
+	p, ok := d.mu.cache[host]
 	return p, ok
 }
 
-func (d *Dialer) keep(host string, p place) {
+func (d *Dialer) store(host string, p cacheEntry) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.places == nil || len(d.mu.places) >= maxNames {
-		d.mu.places = make(map[string]place)
+	if d.mu.cache == nil || len(d.mu.cache) >= maxNames {
+		d.mu.cache = make(map[string]cacheEntry)
 	}
-	d.mu.places[host] = p
+	d.mu.cache[host] = p
 }
 
 type attempt struct {

@@ -17,7 +17,7 @@ import (
 
 // world is a network in which some addresses answer, and a resolver that takes
 // its time.
-type world struct {
+type fakeNetwork struct {
 	mu     sync.Mutex
 	names  map[string][]string
 	slow   time.Duration
@@ -26,9 +26,9 @@ type world struct {
 	tried  []string
 }
 
-func (w *world) dialer() *Dialer { return &Dialer{lookup: w.lookup, connect: w.connect} }
+func (w *fakeNetwork) dialer() *Dialer { return &Dialer{lookup: w.lookup, connect: w.connect} }
 
-func (w *world) lookup(ctx context.Context, _, host string) ([]netip.Addr, error) {
+func (w *fakeNetwork) lookup(ctx context.Context, _, host string) ([]netip.Addr, error) {
 	w.mu.Lock()
 	slow, broken := w.slow, w.broken
 	var found []netip.Addr
@@ -44,14 +44,14 @@ func (w *world) lookup(ctx context.Context, _, host string) ([]netip.Addr, error
 	return found, broken
 }
 
-func (w *world) connect(ctx context.Context, _, address string) (net.Conn, error) {
+func (w *fakeNetwork) connect(ctx context.Context, _, address string) (net.Conn, error) {
 	w.mu.Lock()
 	w.tried = append(w.tried, address)
 	alive := slices.Contains(w.alive, address)
 	w.mu.Unlock()
 	if alive {
 		c, _ := net.Pipe()
-		return end{c, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))}, nil
+		return fakeConn{c, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -59,21 +59,21 @@ func (w *world) connect(ctx context.Context, _, address string) (net.Conn, error
 	return nil, ctx.Err()
 }
 
-func (w *world) set(change func()) {
+func (w *fakeNetwork) set(change func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	change()
 }
 
-type end struct {
+type fakeConn struct {
 	net.Conn
 	to net.Addr
 }
 
-func (e end) RemoteAddr() net.Addr { return e.to }
+func (e fakeConn) RemoteAddr() net.Addr { return e.to }
 
 // reach dials and returns where the connection leads and how long it took.
-func reach(t *testing.T, d *Dialer, address string) (string, time.Duration) {
+func timedDial(t *testing.T, d *Dialer, address string) (string, time.Duration) {
 	t.Helper()
 	began := time.Now()
 	c, err := d.DialContext(t.Context(), "tcp", address)
@@ -98,9 +98,9 @@ func TestFirstNameServerIsDead(t *testing.T) {
 			servers.Go(func() { serveName(theirs, dead) })
 			return ours, nil
 		}}
-		w := &world{alive: []string{"10.0.0.2:61619"}}
+		w := &fakeNetwork{alive: []string{"10.0.0.2:61619"}}
 		d := &Dialer{lookup: r.LookupNetIP, connect: w.connect}
-		if to, took := reach(t, d, "node2.test.:61619"); to != "10.0.0.2:61619" || took < time.Second {
+		if to, took := timedDial(t, d, "node2.test.:61619"); to != "10.0.0.2:61619" || took < time.Second {
 			t.Errorf("%s after %v", to, took)
 		}
 		servers.Wait()
@@ -141,11 +141,11 @@ func serveName(c net.Conn, dead bool) {
 // something else may be there by now.
 func TestSlowLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
+		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
 		d := w.dialer()
 		check := func(want string, least, most time.Duration) {
 			t.Helper()
-			if to, took := reach(t, d, "b:1"); to != want || took < least || took > most {
+			if to, took := timedDial(t, d, "b:1"); to != want || took < least || took > most {
 				t.Errorf("%s after %v, want %s after %v to %v", to, took, want, least, most)
 			}
 		}
@@ -160,20 +160,20 @@ func TestSlowLookup(t *testing.T) {
 
 		// A node that starts is found as soon as it listens.
 		w.set(func() { w.alive = nil })
-		time.Sleep(doubt)
+		time.Sleep(cacheReuseDelay)
 		time.AfterFunc(2*time.Second, func() { w.set(func() { w.alive = []string{"10.0.0.2:1"} }) })
 		check("10.0.0.2:1", 2*time.Second, 4*time.Second)
 	})
 }
 
 // A slave refuses clients until it is master. Its address is known by then.
-func TestAddressOfARefusal(t *testing.T) {
+func TestAddressIsCachedAfterFailedDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{names: map[string][]string{"b": {"10.0.0.1"}}}
+		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}}
 		d := w.dialer()
-		reach(t, d, "b:1")
+		timedDial(t, d, "b:1")
 		w.set(func() { w.slow, w.alive = 5*time.Second, []string{"10.0.0.1:1"} })
-		if to, took := reach(t, d, "b:1"); to != "10.0.0.1:1" || took != headStart {
+		if to, took := timedDial(t, d, "b:1"); to != "10.0.0.1:1" || took != headStart {
 			t.Errorf("%s after %v", to, took)
 		}
 	})
@@ -183,19 +183,19 @@ func TestAddressOfARefusal(t *testing.T) {
 // an error.
 func TestFailedLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
+		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
 		d := w.dialer()
-		reach(t, d, "b:1")
+		timedDial(t, d, "b:1")
 		w.set(func() { w.broken = &net.DNSError{Err: "server misbehaving", Name: "b", IsTemporary: true} })
-		if to, _ := reach(t, d, "b:1"); to != "10.0.0.1:1" {
+		if to, _ := timedDial(t, d, "b:1"); to != "10.0.0.1:1" {
 			t.Error(to)
 		}
 		w.set(func() { w.broken = &net.DNSError{Err: "no such host", Name: "b", IsNotFound: true} })
-		if to, _ := reach(t, d, "b:1"); to != "dial tcp: lookup b: no such host" {
+		if to, _ := timedDial(t, d, "b:1"); to != "dial tcp: lookup b: no such host" {
 			t.Error(to)
 		}
 		w.set(func() { w.broken, w.slow = nil, time.Hour })
-		if _, took := reach(t, w.dialer(), "b:1"); took != LookupTime {
+		if _, took := timedDial(t, w.dialer(), "b:1"); took != LookupTime {
 			t.Errorf("a look-up without an end took %v", took)
 		}
 	})
@@ -204,12 +204,12 @@ func TestFailedLookup(t *testing.T) {
 // An address that nobody answers at does not hide the next one.
 func TestSeveralAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{names: map[string][]string{"b": {"fd00::1", "10.0.0.1", "10.0.0.2"}}, alive: []string{"10.0.0.2:1"}}
-		if to, took := reach(t, w.dialer(), "b:1"); to != "10.0.0.2:1" || took > time.Second {
+		w := &fakeNetwork{names: map[string][]string{"b": {"fd00::1", "10.0.0.1", "10.0.0.2"}}, alive: []string{"10.0.0.2:1"}}
+		if to, took := timedDial(t, w.dialer(), "b:1"); to != "10.0.0.2:1" || took > time.Second {
 			t.Errorf("%s after %v", to, took)
 		}
 		w.set(func() { w.alive = nil })
-		if to, took := reach(t, w.dialer(), "b:1"); to != context.DeadlineExceeded.Error() || took > 2*time.Second {
+		if to, took := timedDial(t, w.dialer(), "b:1"); to != context.DeadlineExceeded.Error() || took > 2*time.Second {
 			t.Errorf("%s after %v", to, took)
 		}
 	})
@@ -217,7 +217,7 @@ func TestSeveralAddresses(t *testing.T) {
 
 func TestDialIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{slow: time.Hour}
+		w := &fakeNetwork{slow: time.Hour}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		began := time.Now()

@@ -15,35 +15,35 @@ import (
 // calls Established, through an interface of its own, once it knows its peer.
 type Conn struct {
 	net.Conn
-	server *Server
-	below  *below // TLS; nil if there is none
-	came   time.Time
-	half   *list.Element // its place among the half-open; guarded by server.mu
-	login  *time.Timer   // closes it when it does not become established
-	ctx    context.Context
-	lose   context.CancelFunc // ends ctx: the handler may wait for something else than the peer
-	why    string             // it is turned away; set before away
-	away   atomic.Bool
+	server       *Server
+	raw          *rawConn // TLS; nil if there is none
+	acceptedAt   time.Time
+	halfOpenElem *list.Element // its place among the half-open; guarded by server.mu
+	loginTimer   *time.Timer   // closes it when it does not become established
+	ctx          context.Context
+	cancel       context.CancelFunc // ends ctx: the handler may wait for something else than the peer
+	rejectReason string             // it is turned away; set before away
+	rejected     atomic.Bool
 
 	proxy  net.Conn                    // the socket, until the PROXY header of a trusted proxy is read from it
 	client atomic.Pointer[net.TCPAddr] // from that header; nil: the peer is the client
 }
 
 // errAway ends the conversation of a connection whose place somebody else got.
-var errAway = errors.New("the connection is turned away: there is no room for it")
+var errRejected = errors.New("the connection is turned away: there is no room for it")
 
 // Read reads from the peer.
 func (c *Conn) Read(b []byte) (int, error) {
-	if c.away.Load() {
-		return 0, errAway
+	if c.rejected.Load() {
+		return 0, errRejected
 	}
 	return c.Conn.Read(b)
 }
 
 // Write writes to the peer.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.away.Load() {
-		return 0, errAway
+	if c.rejected.Load() {
+		return 0, errRejected
 	}
 	return c.Conn.Write(b)
 }
@@ -51,17 +51,17 @@ func (c *Conn) Write(b []byte) (int, error) {
 // Close closes the connection. One that is turned away is closed by its server,
 // which has a last word for it.
 func (c *Conn) Close() error {
-	if c.away.Load() {
+	if c.rejected.Load() {
 		return nil
 	}
-	return c.hangUp()
+	return c.closeWithAlert()
 }
 
 // CloseWrite ends what is sent, so that the peer sees the last frame and then
 // the end, and can still be listened to. Layers without it are closed whole.
 func (c *Conn) CloseWrite() error {
-	if c.away.Load() {
-		return errAway
+	if c.rejected.Load() {
+		return errRejected
 	}
 	return closeWrite(c.Conn)
 }
@@ -72,7 +72,7 @@ func (c *Conn) Established() {
 	s := c.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.settleLocked(c)
+	s.removeHalfOpenLocked(c)
 }
 
 // Negotiated says that the peer has completed a handshake after which its protocol lets it delay the
@@ -82,30 +82,30 @@ func (c *Conn) Negotiated() {
 	s := c.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.half != nil {
-		c.login.Stop()
+	if c.halfOpenElem != nil {
+		c.loginTimer.Stop()
 	}
 }
 
 // Refused logs why the peer was not served. However many there are, the lines are few.
-func (c *Conn) Refused(why error) {
-	c.server.refused.add("Could not accept connection: "+why.Error(), "remote", c.RemoteAddr())
+func (c *Conn) Refused(reason error) {
+	c.server.refused.add("Could not accept connection: "+reason.Error(), "remote", c.RemoteAddr())
 }
 
 // Fault logs that the conversation ended because of what the peer did. Of many such lines in a
 // minute there are two.
 func (c *Conn) Fault(err error) {
-	if !c.away.Load() {
+	if !c.rejected.Load() {
 		c.server.faults.add("Connection closed: "+err.Error(), "remote", c.RemoteAddr())
 	}
 }
 
 // settleLocked takes c from the half-open ones.
-func (s *Server) settleLocked(c *Conn) {
-	if c.half != nil {
-		s.mu.halfOpen.Remove(c.half)
-		c.half = nil
-		c.login.Stop()
+func (s *Server) removeHalfOpenLocked(c *Conn) {
+	if c.halfOpenElem != nil {
+		s.mu.halfOpen.Remove(c.halfOpenElem)
+		c.halfOpenElem = nil
+		c.loginTimer.Stop()
 	}
 }
 
@@ -120,14 +120,14 @@ func (s *Server) oldestLocked() *Conn {
 
 // start runs the handler on an accepted connection, if there is room for it.
 func (s *Server) start(nc net.Conn) {
-	s.tune(nc)
-	c := &Conn{Conn: nc, server: s, came: time.Now()}
-	c.ctx, c.lose = context.WithCancel(s.ctx)
+	s.setSocketOptions(nc)
+	c := &Conn{Conn: nc, server: s, acceptedAt: time.Now()}
+	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.expectProxy()
-	c.secure()
+	c.wrapTLS()
 	full, ok := s.admit(c)
 	if !ok {
-		c.lose()
+		c.cancel()
 		nc.Close()
 		return
 	}
@@ -136,18 +136,18 @@ func (s *Server) start(nc net.Conn) {
 	}
 	go func() {
 		defer s.handlers.Done()
-		if !c.away.Load() {
+		if !c.rejected.Load() {
 			s.handle(c)
 		}
-		if c.away.Load() {
-			c.farewell()
+		if c.rejected.Load() {
+			c.sendRejection()
 		}
 	}()
 }
 
 // handle holds the conversation of c, closes it and counts it out.
 func (s *Server) handle(c *Conn) {
-	defer s.forget(c)
+	defer s.release(c)
 	defer func() {
 		if p := recover(); p != nil {
 			s.log.Error("Connection closed: its handler panicked", "remote", c.RemoteAddr(), "panic", p, "stack", string(debug.Stack()))
@@ -168,29 +168,29 @@ func (s *Server) admit(c *Conn) (full string, ok bool) {
 		return "", false
 	}
 	s.handlers.Add(1)
-	full, oldest := s.fullLocked()
+	full, oldest := s.limitReachedLocked()
 	if full != "" {
 		if oldest == nil {
-			s.room.turnAwayLocked(c, full)
+			s.room.rejectLocked(c, full)
 			return full, true
 		}
-		s.room.turnAwayLocked(oldest, full)
+		s.room.rejectLocked(oldest, full)
 	}
 	s.mu.conns[c] = struct{}{}
 	s.room.open++
-	c.half = s.mu.halfOpen.PushBack(c)
-	c.login = time.AfterFunc(s.cfg.LoginTimeout, func() { s.tooSlow(c) })
+	c.halfOpenElem = s.mu.halfOpen.PushBack(c)
+	c.loginTimer = time.AfterFunc(s.cfg.LoginTimeout, func() { s.loginTimedOut(c) })
 	return full, true
 }
 
 // fullLocked returns which limit leaves no place for one more connection, ""
 // if none does, and who would make room.
-func (s *Server) fullLocked() (limit string, oldest *Conn) {
+func (s *Server) limitReachedLocked() (limit string, oldest *Conn) {
 	switch r := s.room; {
 	case s.cfg.MaxConnections > 0 && len(s.mu.conns) >= s.cfg.MaxConnections:
 		return fmt.Sprintf("connector %s serves at most %d connections at a time (maximumConnections)", s.cfg.Name, s.cfg.MaxConnections), s.oldestLocked()
 	case r.limit > 0 && r.open >= r.limit:
-		return r.full, r.oldestLocked()
+		return r.fullMessage, r.oldestLocked()
 	case s.mu.halfOpen.Len() >= s.cfg.MaxHalfOpen:
 		return fmt.Sprintf("connector %s waits for at most %d logins at a time", s.cfg.Name, s.cfg.MaxHalfOpen), s.oldestLocked()
 	}
@@ -198,29 +198,29 @@ func (s *Server) fullLocked() (limit string, oldest *Conn) {
 }
 
 // tooSlow closes a connection that is still half-open at its deadline.
-func (s *Server) tooSlow(c *Conn) {
+func (s *Server) loginTimedOut(c *Conn) {
 	s.mu.Lock()
-	late := c.half != nil
-	s.settleLocked(c)
+	late := c.halfOpenElem != nil
+	s.removeHalfOpenLocked(c)
 	s.mu.Unlock()
 	if late {
 		s.log.Debug("Connection closed: no login", "remote", c.RemoteAddr(), "after", s.cfg.LoginTimeout)
-		_ = c.hangUp()
-		c.lose()
+		_ = c.closeWithAlert()
+		c.cancel()
 	}
 }
 
 // forget closes c and counts it out.
-func (s *Server) forget(c *Conn) {
-	c.lose()
+func (s *Server) release(c *Conn) {
+	c.cancel()
 	_ = c.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forgetLocked(c)
+	s.releaseLocked(c)
 }
 
-func (s *Server) forgetLocked(c *Conn) {
-	s.settleLocked(c)
+func (s *Server) releaseLocked(c *Conn) {
+	s.removeHalfOpenLocked(c)
 	if _, ok := s.mu.conns[c]; ok {
 		delete(s.mu.conns, c)
 		s.room.open--
@@ -229,7 +229,7 @@ func (s *Server) forgetLocked(c *Conn) {
 
 // tune sets the socket options. One that the system refuses is not worth the
 // connection.
-func (s *Server) tune(nc net.Conn) {
+func (s *Server) setSocketOptions(nc net.Conn) {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {
 		return

@@ -15,7 +15,7 @@ import (
 // also ends clients that live and do not read for a while.
 
 // watch closes the connections of peers that vanished, until the server ends.
-func (s *Server) watch() {
+func (s *Server) closeDeadPeers() {
 	tick := time.NewTicker(max(s.cfg.KeepAlive/4, 100*time.Millisecond))
 	defer tick.Stop()
 	for {
@@ -32,7 +32,7 @@ func (s *Server) watch() {
 		s.mu.Unlock()
 		for _, c := range conns {
 			tcp := c.tcp()
-			if tcp == nil || !vanished(tcp, s.cfg.KeepAlive) {
+			if tcp == nil || !peerIsDead(tcp, s.cfg.KeepAlive) {
 				continue
 			}
 			s.log.Info("Connection closed: its peer has vanished", "remote", c.RemoteAddr(), "after", s.cfg.KeepAlive)
@@ -44,20 +44,20 @@ func (s *Server) watch() {
 
 // tcp gives the connection below the layers, nil if it is not TCP.
 func (c *Conn) tcp() *net.TCPConn {
-	below := c.Conn
+	inner := c.Conn
 	for {
-		layer, ok := below.(interface{ NetConn() net.Conn })
+		layer, ok := inner.(interface{ NetConn() net.Conn })
 		if !ok {
-			tcp, _ := below.(*net.TCPConn)
+			tcp, _ := inner.(*net.TCPConn)
 			return tcp
 		}
-		below = layer.NetConn()
+		inner = layer.NetConn()
 	}
 }
 
 // vanished reports whether a peer has left repeated packets without an answer
 // for so long. One that lives answers even while it takes nothing in.
-func vanished(c syscall.Conn, patience time.Duration) bool {
+func peerIsDead(c syscall.Conn, timeout time.Duration) bool {
 	raw, err := c.SyscallConn()
-	return err == nil && platform.Unresponsive(raw, patience)
+	return err == nil && platform.Unresponsive(raw, timeout)
 }

@@ -12,7 +12,7 @@ import (
 
 // TestVanished pulls the cable of a client's host. Its connection must end soon,
 // whether or not something was under way to it.
-func TestVanished(t *testing.T) {
+func TestDeadPeer(t *testing.T) {
 	for name, word := range map[string]string{"idle": "", "with messages under way": "more"} {
 		t.Run(name, func(t *testing.T) {
 			host := hosts.New(t, 1)

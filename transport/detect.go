@@ -16,32 +16,32 @@ type Dialect struct {
 }
 
 // mostUndetected is how many bytes are read of a client whose protocol is not known.
-const mostUndetected = 64
+const maxDetectBytes = 64
 
 // Detect returns a handler that finds out by a client's first bytes which dialect it
 // speaks, and leaves the connection to that handler, with these bytes. The connection of a
 // client that speaks none, or has not said enough within patience, is closed without a
 // word.
-func Detect(patience time.Duration, dialects ...Dialect) Handler {
+func Detect(timeout time.Duration, dialects ...Dialect) Handler {
 	return func(ctx context.Context, conn net.Conn) {
 		c := conn.(*Conn)
-		d, first, err := detect(c, patience, dialects)
+		d, first, err := detect(c, timeout, dialects)
 		switch {
 		case err == nil:
-			d.Handler(ctx, &detected{Conn: c, first: first})
+			d.Handler(ctx, &detectedConn{Conn: c, first: first})
 		case len(first) > 0: // others only look whether the port is open
 			c.Refused(err)
 		}
 	}
 }
 
-func detect(conn net.Conn, patience time.Duration, dialects []Dialect) (d *Dialect, first []byte, err error) {
-	if patience > 0 { // else until the login has to be over
-		if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+func detect(conn net.Conn, timeout time.Duration, dialects []Dialect) (d *Dialect, first []byte, err error) {
+	if timeout > 0 { // else until the login has to be over
+		if err := conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 			return nil, nil, err
 		}
 	}
-	first = make([]byte, 0, mostUndetected)
+	first = make([]byte, 0, maxDetectBytes)
 	for len(first) < cap(first) {
 		n, err := conn.Read(first[len(first):cap(first)])
 		first = first[:len(first)+n]
@@ -64,14 +64,14 @@ func detect(conn net.Conn, patience time.Duration, dialects []Dialect) (d *Diale
 }
 
 // detected is a connection whose first bytes were read already.
-type detected struct {
+type detectedConn struct {
 	*Conn
 	first []byte
 }
 
 // Read returns these bytes before what follows.
-func (c *detected) Read(b []byte) (int, error) {
-	if len(c.first) == 0 || c.away.Load() {
+func (c *detectedConn) Read(b []byte) (int, error) {
+	if len(c.first) == 0 || c.rejected.Load() {
 		return c.Conn.Read(b)
 	}
 	n := copy(b, c.first)

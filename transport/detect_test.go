@@ -12,7 +12,7 @@ import (
 
 // word is a dialect whose clients begin with a word. Its handler answers with its name
 // and everything that the client sent.
-func word(name string) Dialect {
+func prefixDialect(name string) Dialect {
 	return Dialect{
 		Begins: func(first []byte) (speaks, sure bool) {
 			speaks = strings.HasPrefix(string(first), name)
@@ -30,7 +30,7 @@ func word(name string) Dialect {
 
 func TestDetect(t *testing.T) {
 	var log buffer
-	s := serve(t, Config{Handler: Detect(time.Minute, word("HELLO"), word("HELP"), word("MOIN")), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s := serve(t, Config{Handler: Detect(time.Minute, prefixDialect("HELLO"), prefixDialect("HELP"), prefixDialect("MOIN")), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for _, c := range []struct {
 		pieces []string
 		want   string // nothing: the connection is closed
@@ -49,7 +49,7 @@ func TestDetect(t *testing.T) {
 			}
 		}
 		if c.want == "" {
-			closed(t, conn)
+			expectClosed(t, conn)
 			continue
 		}
 		got := make([]byte, len(c.want))
@@ -69,11 +69,11 @@ func TestDetectIsBounded(t *testing.T) {
 	undecided := Dialect{Begins: func([]byte) (bool, bool) { return false, false }}
 	s := serve(t, Config{Handler: Detect(50*time.Millisecond, undecided)})
 	silent := dial(t, s)
-	closed(t, silent)
+	expectClosed(t, silent)
 	s = serve(t, Config{Handler: Detect(time.Minute, undecided)})
 	chatty := dial(t, s)
-	if _, err := chatty.Write(make([]byte, mostUndetected)); err != nil {
+	if _, err := chatty.Write(make([]byte, maxDetectBytes)); err != nil {
 		t.Fatal(err)
 	}
-	closed(t, chatty)
+	expectClosed(t, chatty)
 }

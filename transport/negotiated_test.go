@@ -29,7 +29,7 @@ func TestNegotiatedConnectionStaysHalfOpen(t *testing.T) {
 			idle, answered = dial(t, s), 0
 		}
 	}
-	closed(t, dial(t, s)) // its deadline is later
+	expectClosed(t, dial(t, s)) // its deadline is later
 	if !echoes(idle) {
 		t.Error("the negotiated connection was closed at the login deadline")
 	}

@@ -16,13 +16,13 @@ import (
 func Try(name, bind string) error {
 	addr, err := net.ResolveTCPAddr("tcp", bind)
 	if err != nil {
-		return explain(name, bind, err)
+		return listenError(name, bind, err)
 	}
 	if addr.Port == 0 {
 		return nil
 	}
 	if err := platform.TryBind(addr); err != nil {
-		return explain(name, bind, err)
+		return listenError(name, bind, err)
 	}
 	return nil
 }
@@ -60,10 +60,10 @@ func Holder(port string) Process {
 		}
 		for line := range strings.Lines(string(raw)) {
 			f := strings.Fields(line) // number, local address, remote address, state, …, inode
-			if len(f) < 10 || !strings.HasSuffix(f[1], suffix) || f[3] != listening {
+			if len(f) < 10 || !strings.HasSuffix(f[1], suffix) || f[3] != tcpListenState {
 				continue
 			}
-			if p, ok := owner("socket:[" + f[9] + "]"); ok {
+			if p, ok := socketOwner("socket:[" + f[9] + "]"); ok {
 				return p
 			}
 		}
@@ -72,10 +72,10 @@ func Holder(port string) Process {
 }
 
 // listening is the state of a listener in the kernel's table.
-const listening = "0A"
+const tcpListenState = "0A"
 
 // owner returns the process that has a socket open.
-func owner(socket string) (Process, bool) {
+func socketOwner(socket string) (Process, bool) {
 	open, err := filepath.Glob("/proc/[0-9]*/fd/*")
 	if err != nil {
 		return Process{}, false

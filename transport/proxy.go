@@ -69,7 +69,7 @@ func (c *Conn) readProxy() bool {
 			}
 		}
 	}
-	if err != nil && len(header) > 0 && !c.away.Load() && c.server.ctx.Err() == nil { // a port check sends nothing
+	if err != nil && len(header) > 0 && !c.rejected.Load() && c.server.ctx.Err() == nil { // a port check sends nothing
 		c.Refused(err)
 	}
 	return err == nil

@@ -50,7 +50,7 @@ type Config struct {
 	Room *Room
 	// Refusal returns what a client is told, in its protocol, when there is no place
 	// for it; nil says nothing.
-	Refusal func(why string) []byte
+	Refusal func(reason string) []byte
 	// Wrap, if set, puts a layer around the listener.
 	Wrap func(net.Listener) net.Listener
 	// TLS is what is spoken below the protocol; nil is nothing. A handshake has to be over within
@@ -66,11 +66,11 @@ type Server struct {
 	cfg Config
 	log *slog.Logger
 
-	room    *Room
-	refused tally // connections that found no place
-	unsafe  tally // connections whose handshake failed
-	failed  tally // accepts
-	faults  tally // of clients
+	room              *Room
+	refused           limitedLog // connections that found no place
+	handshakeFailures limitedLog // connections whose handshake failed
+	acceptFailures    limitedLog // accepts
+	faults            limitedLog // of clients
 
 	mu struct {
 		*sync.Mutex // the room's
@@ -104,8 +104,8 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger.With("connector", cfg.Name), room: cfg.Room}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.refused.log, s.unsafe.log, s.failed.log, s.faults.log = s.log, s.log, s.log, s.log
-	s.unsafe.burst = 10 // clients may have different reasons
+	s.refused.log, s.handshakeFailures.log, s.acceptFailures.log, s.faults.log = s.log, s.log, s.log, s.log
+	s.handshakeFailures.burst = 10 // clients may have different reasons
 	s.mu.Mutex = &s.room.mu
 	s.mu.conns = make(map[*Conn]struct{})
 	s.mu.halfOpen = list.New()
@@ -119,7 +119,7 @@ func (s *Server) Listen() (net.Addr, error) {
 		Enable: s.cfg.KeepAlive > 0, Idle: s.cfg.KeepAlive, Interval: s.cfg.KeepAlive / 3, Count: 3}}
 	l, err := lc.Listen(s.ctx, "tcp", s.cfg.Bind)
 	if err != nil {
-		return nil, explain(s.cfg.Name, s.cfg.Bind, err)
+		return nil, listenError(s.cfg.Name, s.cfg.Bind, err)
 	}
 	if s.cfg.Wrap != nil {
 		l = s.cfg.Wrap(l)
@@ -171,14 +171,14 @@ func (s *Server) Serve(ctx context.Context) error {
 	defer stop()
 	if s.cfg.KeepAlive > 0 {
 		watching := make(chan struct{})
-		go func() { defer close(watching); s.watch() }()
+		go func() { defer close(watching); s.closeDeadPeers() }()
 		defer func() { <-watching }()
 	}
 	err := s.accept(l)
 	s.refused.close()
-	s.unsafe.close()
-	s.failed.close()
-	if s.ending() {
+	s.handshakeFailures.close()
+	s.acceptFailures.close()
+	if s.stopping() {
 		return nil
 	}
 	s.Close()
@@ -190,7 +190,7 @@ func (s *Server) Serve(ctx context.Context) error {
 func (s *Server) accept(l net.Listener) error {
 	pause := time.Duration(0)
 	for {
-		if !s.waitForLeaving() {
+		if !s.waitForRejections() {
 			return net.ErrClosed
 		}
 		c, err := l.Accept()
@@ -199,13 +199,13 @@ func (s *Server) accept(l net.Listener) error {
 			s.start(c)
 			continue
 		}
-		if errors.Is(err, net.ErrClosed) || s.ending() {
+		if errors.Is(err, net.ErrClosed) || s.stopping() {
 			return err
 		}
 		if pause = min(max(2*pause, 5*time.Millisecond), time.Second); !s.wait(pause) {
 			return err
 		}
-		s.failed.add("Could not accept connection", "error", err)
+		s.acceptFailures.add("Could not accept connection", "error", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func (s *Server) wait(d time.Duration) bool {
 	}
 }
 
-func (s *Server) ending() bool {
+func (s *Server) stopping() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.draining || s.mu.closed
@@ -232,7 +232,7 @@ func (s *Server) ending() bool {
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.draining = true
-	s.room.left.Broadcast()
+	s.room.rejectDone.Broadcast()
 	l := s.mu.listener
 	s.mu.Unlock()
 	if l != nil {
@@ -259,11 +259,11 @@ func (s *Server) Close() error {
 	s.mu.Lock()
 	s.mu.closed = true
 	delete(s.room.servers, s)
-	s.room.left.Broadcast()
+	s.room.rejectDone.Broadcast()
 	l := s.mu.listener
 	s.cancel() // first: what handlers do when a peer has gone differs from what they do when the server ends
 	for c := range s.mu.conns {
-		c.cut()
+		c.closeSocket()
 	}
 	s.mu.Unlock()
 	if l != nil {

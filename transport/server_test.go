@@ -60,7 +60,7 @@ func echo(_ context.Context, c net.Conn) {
 	io.Copy(c, c)
 }
 
-func say(t *testing.T, c net.Conn) {
+func roundTrip(t *testing.T, c net.Conn) {
 	t.Helper()
 	if _, err := c.Write([]byte("x")); err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func say(t *testing.T, c net.Conn) {
 }
 
 // closed waits until the server has closed c.
-func closed(t *testing.T, c net.Conn) {
+func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, syscall.ETIMEDOUT) || isTimeout(err) {
@@ -85,15 +85,15 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-func TestTheOldestHalfOpenMakesRoom(t *testing.T) {
+func TestOldestHalfOpenIsEvicted(t *testing.T) {
 	s := serve(t, Config{Handler: echo, MaxHalfOpen: 2})
 	in := dial(t, s)
-	say(t, in)
+	roundTrip(t, in)
 	first, second, third := dial(t, s), dial(t, s), dial(t, s)
-	closed(t, first)
-	say(t, second)
-	say(t, third)
-	say(t, in)
+	expectClosed(t, first)
+	roundTrip(t, second)
+	roundTrip(t, third)
+	roundTrip(t, in)
 	for open, half := s.Connections(); open != 3 || half != 0; open, half = s.Connections() {
 		runtime.Gosched() // until the first one is counted out
 	}
@@ -101,20 +101,20 @@ func TestTheOldestHalfOpenMakesRoom(t *testing.T) {
 
 // TestLoginInProgressMakesRoom: a handler that waits for something else than its client gives its
 // place up as well.
-func TestLoginInProgressMakesRoom(t *testing.T) {
+func TestLoginInProgressIsEvicted(t *testing.T) {
 	s := serve(t, Config{Handler: func(ctx context.Context, _ net.Conn) { <-ctx.Done() }, MaxHalfOpen: 1})
 	first := dial(t, s)
 	dial(t, s)
-	closed(t, first)
+	expectClosed(t, first)
 }
 
 func TestMaxConnections(t *testing.T) {
 	s := serve(t, Config{Handler: echo, MaxConnections: 2})
 	a, b := dial(t, s), dial(t, s)
-	say(t, a)
-	say(t, b)
-	closed(t, dial(t, s))
-	say(t, a)
+	roundTrip(t, a)
+	roundTrip(t, b)
+	expectClosed(t, dial(t, s))
+	roundTrip(t, a)
 }
 
 func TestLoginDeadline(t *testing.T) {
@@ -126,14 +126,14 @@ func TestLoginDeadline(t *testing.T) {
 			break
 		}
 	}
-	closed(t, dial(t, s))
-	say(t, in)
+	expectClosed(t, dial(t, s))
+	roundTrip(t, in)
 }
 
 func TestDrainWaitsThenCloses(t *testing.T) {
 	s := serve(t, Config{Handler: echo})
 	c := dial(t, s)
-	say(t, c)
+	roundTrip(t, c)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- s.Drain(ctx) }()
@@ -144,18 +144,18 @@ func TestDrainWaitsThenCloses(t *testing.T) {
 		}
 		n.Close()
 	}
-	say(t, c)
+	roundTrip(t, c)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	closed(t, c)
+	expectClosed(t, c)
 }
 
 func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	s := serve(t, Config{Handler: echo})
 	c := dial(t, s)
-	say(t, c)
+	roundTrip(t, c)
 	c.Close()
 	if err := s.Drain(context.Background()); err != nil {
 		t.Fatal(err)
@@ -187,8 +187,8 @@ func TestPanicClosesOneConnection(t *testing.T) {
 	}})
 	good, bad := dial(t, s), dial(t, s)
 	bad.Write([]byte("!"))
-	closed(t, bad)
-	say(t, good)
+	expectClosed(t, bad)
+	roundTrip(t, good)
 	out.Lock()
 	defer out.Unlock()
 	if log := out.String(); !strings.Contains(log, "on purpose") || !strings.Contains(log, "server_test.go") {
@@ -203,7 +203,7 @@ func TestFaults(t *testing.T) {
 		c.(interface{ Fault(error) }).Fault(errors.New("it said nonsense"))
 	}})
 	for range 50 {
-		closed(t, dial(t, s))
+		expectClosed(t, dial(t, s))
 	}
 	s.Close()
 	out.Lock()

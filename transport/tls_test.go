@@ -16,7 +16,7 @@ import (
 )
 
 // secured is serve with TLS, and what a client needs to trust the server.
-func secured(t *testing.T, cfg Config) (*Server, *tls.Config) {
+func serveTLS(t *testing.T, cfg Config) (*Server, *tls.Config) {
 	t.Helper()
 	pair := ca.New(t, "broker")
 	cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}}}
@@ -24,21 +24,21 @@ func secured(t *testing.T, cfg Config) (*Server, *tls.Config) {
 }
 
 // greeting begins a TLS record of 16 KiB.
-const greeting = "\x16\x03\x01\x40\x00"
+const recordHeader = "\x16\x03\x01\x40\x00"
 
 // TestFailedHandshakes: each leaves its reason in the log.
 func TestFailedHandshakes(t *testing.T) {
-	long := greeting + "\x01\x00\xff\xff" + strings.Repeat("x", 16<<10-4) // one of 64 KiB
+	long := recordHeader + "\x01\x00\xff\xff" + strings.Repeat("x", 16<<10-4) // one of 64 KiB
 	for name, c := range map[string]struct {
 		says string // the client
 		want string // in the log
 	}{
 		"STOMP":           {"CONNECT\naccept-version:1.2\n\n\x00", `does not speak TLS, it began with \"CONNE\"`},
-		"a long greeting": {long + strings.Repeat(greeting+strings.Repeat("x", 16<<10), 2), "sent more than 32768 bytes"},
+		"a long greeting": {long + strings.Repeat(recordHeader+strings.Repeat("x", 16<<10), 2), "sent more than 32768 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log buffer
-			s, _ := secured(t, Config{LoginTimeout: time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
+			s, _ := serveTLS(t, Config{LoginTimeout: time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
 			bad := dial(t, s)
 			if _, err := io.WriteString(bad, c.says); err != nil && name != "a long greeting" {
 				t.Fatal(err)
@@ -59,9 +59,9 @@ func TestFailedHandshakes(t *testing.T) {
 func TestHandshakeTakesTooLong(t *testing.T) {
 	for limit := 50 * time.Millisecond; ; limit *= 2 { // a busy machine may hear nothing of the client within the first ones
 		var log buffer
-		s, _ := secured(t, Config{LoginTimeout: limit, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
+		s, _ := serveTLS(t, Config{LoginTimeout: limit, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
 		bad := dial(t, s)
-		_, _ = io.WriteString(bad, greeting+"\x01") // or it is closed already
+		_, _ = io.WriteString(bad, recordHeader+"\x01") // or it is closed already
 		_, _ = io.Copy(io.Discard, bad)
 		for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
 			runtime.Gosched() // until it is counted out, behind its line in the log
@@ -76,18 +76,18 @@ func TestHandshakeTakesTooLong(t *testing.T) {
 }
 
 // TestHandshakeBesideAStalledOne: a client that stops in the middle holds up nobody.
-func TestHandshakeBesideAStalledOne(t *testing.T) {
-	s, trusting := secured(t, Config{LoginTimeout: time.Minute, Handler: echo})
-	if _, err := io.WriteString(dial(t, s), greeting+"\x01"); err != nil {
+func TestStalledHandshakeBlocksNoOther(t *testing.T) {
+	s, trusting := serveTLS(t, Config{LoginTimeout: time.Minute, Handler: echo})
+	if _, err := io.WriteString(dial(t, s), recordHeader+"\x01"); err != nil {
 		t.Fatal(err)
 	}
-	say(t, tls.Client(dial(t, s), trusting))
+	roundTrip(t, tls.Client(dial(t, s), trusting))
 }
 
 // TestSomebodyLooksAtThePort: that is no failure.
-func TestSomebodyLooksAtThePort(t *testing.T) {
+func TestPortProbeIsNotLogged(t *testing.T) {
 	var log buffer
-	s, _ := secured(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
+	s, _ := serveTLS(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
 	dial(t, s).Close()
 	for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
 	}
@@ -106,15 +106,15 @@ func TestClosingAStalledClient(t *testing.T) {
 		s := New(Config{TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}}}})
 		defer s.Close()
 		c := &Conn{Conn: ours, server: s}
-		c.secure()
+		c.wrapTLS()
 		client := tls.Client(theirs, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12})
 		go func() { _ = client.Handshake() }()
 		if !c.handshake() {
 			t.Fatal("no handshake")
 		}
 		begin := time.Now()
-		_ = c.hangUp()
-		if took := time.Since(begin); took > lastAlert {
+		_ = c.closeWithAlert()
+		if took := time.Since(begin); took > closeAlertTimeout {
 			t.Errorf("it took %v", took)
 		}
 	})

@@ -31,7 +31,7 @@ func (l *Log) Append(st *State, entries []Entry) error {
 	if err != nil {
 		return err
 	}
-	if w.synced > w.reach {
+	if w.synced > w.markedEnd {
 		l.mark(0)
 	}
 	if before := (State{next.Term, next.Vote, w.state.Commit}); before != w.state && len(entries) > 0 {
@@ -123,7 +123,7 @@ func (l *Log) publish(entries []Entry, at int64) {
 	s := l.w.active.seg
 	for k := range entries {
 		e := &entries[k]
-		s.note(e.Index, at)
+		s.addIndexPoint(e.Index, at)
 		at += int64(aligned(entryHead + len(e.Data)))
 		l.mu.terms.append(e.Index, e.Term)
 		l.mu.recent.push(*e)
@@ -134,9 +134,9 @@ func (l *Log) publish(entries []Entry, at int64) {
 // mark puts a mark into the buffer, which says how far the log is durable.
 func (l *Log) mark(flags byte) {
 	w := &l.w.active
-	m := mark{salt: w.seg.salt, offset: w.next(), reach: w.synced, front: l.mu.segments[0].seq, flags: flags}
+	m := mark{salt: w.seg.salt, offset: w.next(), durableEnd: w.synced, oldestSeq: l.mu.segments[0].seq, flags: flags}
 	w.buf = appendMark(w.buf, w.seed, m)
-	w.reach = w.synced
+	w.markedEnd = w.synced
 }
 
 // flush hands the buffer to the file system.

@@ -30,7 +30,7 @@ func BenchmarkSync(b *testing.B) {
 				l, err := Open(benchDir(b), Options{FS: vfs.Default, FillAhead: fill})
 				must(b, err)
 				defer l.Close()
-				es := made(1, batch, 1, 1024)
+				es := makeEntries(1, batch, 1, 1024)
 				b.ReportAllocs()
 				b.SetBytes(int64(batch) * 1024)
 				for b.Loop() {
@@ -77,7 +77,7 @@ func BenchmarkAppend(b *testing.B) {
 			l, err := Open(benchDir(b), Options{FS: vfs.Default})
 			must(b, err)
 			defer l.Close()
-			es := made(1, 64, 1, size)
+			es := makeEntries(1, 64, 1, size)
 			b.ReportAllocs()
 			b.SetBytes(64 * int64(size))
 			for b.Loop() {
@@ -102,7 +102,7 @@ func BenchmarkEntries(b *testing.B) {
 			l, err := Open(benchDir(b), Options{FS: vfs.Default, CacheBytes: c.cache})
 			must(b, err)
 			defer l.Close()
-			must(b, l.Append(nil, made(1, 100_000, 1, 1024)))
+			must(b, l.Append(nil, makeEntries(1, 100_000, 1, 1024)))
 			b.ReportAllocs()
 			b.SetBytes(64 * 1024)
 			var lo Index
@@ -123,7 +123,7 @@ func BenchmarkOpen(b *testing.B) {
 			l, err := Open(dir, Options{})
 			must(b, err)
 			const n = 1000
-			es := made(1, n, 1, 1024)
+			es := makeEntries(1, n, 1, 1024)
 			for l.Size() < 256<<20 {
 				must(b, l.Append(nil, es))
 				for k := range es {

@@ -17,15 +17,15 @@ import (
 )
 
 // possible is one content that the log may have after a crash.
-type possible struct {
+type logVersion struct {
 	base     Index // the entry before the log
 	baseTerm uint64
 	entries  []Entry
 }
 
-func (p possible) last() Index { return p.base + Index(len(p.entries)) }
+func (p logVersion) last() Index { return p.base + Index(len(p.entries)) }
 
-func (p possible) term(i Index) uint64 {
+func (p logVersion) term(i Index) uint64 {
 	if i == p.base {
 		return p.baseTerm
 	}
@@ -35,25 +35,25 @@ func (p possible) term(i Index) uint64 {
 // model knows what a crash at this moment may leave: the first of its contents
 // is durable, each further one came from one more record.
 type model struct {
-	contents []possible
+	versions []logVersion
 	states   []State
 }
 
-func (m *model) now() possible     { return m.contents[len(m.contents)-1] }
-func (m *model) state() State      { return m.states[len(m.states)-1] }
-func (m *model) durable()          { m.contents, m.states = []possible{m.now()}, []State{m.state()} }
-func (m *model) became(p possible) { m.contents = append(m.contents, p) }
+func (m *model) latest() logVersion      { return m.versions[len(m.versions)-1] }
+func (m *model) state() State            { return m.states[len(m.states)-1] }
+func (m *model) markDurable()            { m.versions, m.states = []logVersion{m.latest()}, []State{m.state()} }
+func (m *model) addVersion(p logVersion) { m.versions = append(m.versions, p) }
 
 func (m *model) append(st *State, entries []Entry) {
 	for _, e := range entries {
-		p := m.now()
+		p := m.latest()
 		p.entries = append(slices.Clone(p.entries[:e.Index-p.base-1]), e)
 		if e.Index == entries[0].Index {
 			cut := p
 			cut.entries = p.entries[:len(p.entries)-1]
-			m.became(cut)
+			m.addVersion(cut)
 		}
-		m.became(p)
+		m.addVersion(p)
 	}
 	if st != nil {
 		m.states = append(m.states, *st)
@@ -61,20 +61,20 @@ func (m *model) append(st *State, entries []Entry) {
 }
 
 // check compares what was recovered with what may be, and returns which it is.
-func (m *model) check(l *Log) (possible, error) {
+func (m *model) check(l *Log) (logVersion, error) {
 	first, last := l.FirstIndex(), l.LastIndex()
 	got, err := l.Entries(first, last+1, math.MaxInt)
 	if err != nil {
-		return possible{}, err
+		return logVersion{}, err
 	}
 	st := l.State()
 	low, high := m.states[0].Commit, m.state().Commit
 	known := slices.ContainsFunc(m.states, func(s State) bool { return s.Term == st.Term && s.Vote == st.Vote })
 	if !known || st.Commit < low || st.Commit > high || st.Commit > last {
-		return possible{}, fmt.Errorf("state %s of a log that ends with %d is none of %v", st, last, m.states)
+		return logVersion{}, fmt.Errorf("state %s of a log that ends with %d is none of %v", st, last, m.states)
 	}
-	var wrong error
-	for _, p := range slices.Backward(m.contents) {
+	var mismatch error
+	for _, p := range slices.Backward(m.versions) {
 		if p.last() != last || first <= p.base || first > p.last()+1 || !equal(got, p.entries[first-p.base-1:]) {
 			continue
 		}
@@ -83,13 +83,13 @@ func (m *model) check(l *Log) (possible, error) {
 		if err == nil && term == p.term(first-1) {
 			return p, nil
 		}
-		wrong = fmt.Errorf("term of entry %d is %d, %v, want %d", first-1, term, err, p.term(first-1))
+		mismatch = fmt.Errorf("term of entry %d is %d, %v, want %d", first-1, term, err, p.term(first-1))
 	}
-	if wrong != nil {
-		return possible{}, wrong
+	if mismatch != nil {
+		return logVersion{}, mismatch
 	}
-	return possible{}, fmt.Errorf("log [%d,%d] is none of the %d contents from [%d,%d] to [%d,%d]", first, last, len(m.contents),
-		m.contents[0].base+1, m.contents[0].last(), m.now().base+1, m.now().last())
+	return logVersion{}, fmt.Errorf("log [%d,%d] is none of the %d contents from [%d,%d] to [%d,%d]", first, last, len(m.versions),
+		m.versions[0].base+1, m.versions[0].last(), m.latest().base+1, m.latest().last())
 }
 
 // An event ends a life of the log, at a chosen operation of the file system.
@@ -100,24 +100,24 @@ const (
 	killed                // the process ends; the next one finds all that was written
 	failed                // the operation fails, and all behind it
 	failedOnce
-	events
+	numEvents
 )
 
 // chaos drives a log through random operations, life after life.
 type chaos struct {
-	t       *testing.T
-	rng     *rand.Rand
-	opts    Options
-	mem     *memdisk.FS
-	model   model
-	log     *Log
-	ops     int // file-system operations of this life
-	at      int // the operation at which the event happens
-	event   event
-	happens bool        // it has happened
-	calm    bool        // it must not happen just now
-	picture *memdisk.FS // the disk after a power cut
-	forks   int         // one of so many operations is examined; 0 for none
+	t             *testing.T
+	rng           *rand.Rand
+	opts          Options
+	mem           *memdisk.FS
+	model         model
+	log           *Log
+	ops           int // file-system operations of this life
+	at            int // the operation at which the event happens
+	event         event
+	triggered     bool        // it has happened
+	suspended     bool        // it must not happen just now
+	afterPowerCut *memdisk.FS // the disk after a power cut
+	examineEvery  int         // one of so many operations is examined; 0 for none
 }
 
 func newChaos(t *testing.T, seed uint64) *chaos {
@@ -129,28 +129,28 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 		FillAhead:   []int64{-1, 5000, 0}[rng.IntN(3)],
 		Recycle:     rng.IntN(2) == 0,
 	}
-	c.model = model{contents: []possible{{}}, states: []State{{}}}
+	c.model = model{versions: []logVersion{{}}, states: []State{{}}}
 	return c
 }
 
 // MaybeError is asked before each operation of the file system.
 func (c *chaos) MaybeError(op errorfs.Op) error {
-	if c.calm {
+	if c.suspended {
 		return nil
 	}
 	c.ops++
-	if c.forks > 0 && !c.happens && c.rng.IntN(c.forks) == 0 {
+	if c.examineEvery > 0 && !c.triggered && c.rng.IntN(c.examineEvery) == 0 {
 		c.examine()
 	}
 	if c.ops < c.at || op.Kind == errorfs.OpFileClose {
 		return nil
 	}
-	first := !c.happens
-	c.happens = true
+	first := !c.triggered
+	c.triggered = true
 	switch {
 	case c.event == powerCut:
 		if first {
-			c.picture = c.mem.Cut(memdisk.Any(c.rng))
+			c.afterPowerCut = c.mem.Cut(memdisk.Any(c.rng))
 		}
 		return nil
 	case c.event == killed:
@@ -173,7 +173,7 @@ func (c *chaos) open() (err error) {
 // step does one random operation on log and model.
 func (c *chaos) step() error {
 	m, rng := &c.model, c.rng
-	last, commit := m.now().last(), m.state().Commit
+	last, commit := m.latest().last(), m.state().Commit
 	switch k := rng.IntN(100); {
 	case k < 55:
 		first := last + 1
@@ -188,7 +188,7 @@ func (c *chaos) step() error {
 		if rng.IntN(8) == 0 { // a mark behind it may end with its page
 			size = blockSize - int(c.log.w.active.end)%blockSize - rng.IntN(3*markRecord)
 		}
-		es := made(first, rng.IntN(5), max(1, st.Term), max(size, 0))
+		es := makeEntries(first, rng.IntN(5), max(1, st.Term), max(size, 0))
 		for k := range es {
 			es[k].Data = strconv.AppendUint(es[k].Data, rng.Uint64(), 36)
 		}
@@ -203,8 +203,8 @@ func (c *chaos) step() error {
 		if err := c.log.Sync(); err != nil {
 			return err
 		}
-		if c.picture == nil {
-			m.durable()
+		if c.afterPowerCut == nil {
+			m.markDurable()
 		}
 		return nil
 	case k < 92:
@@ -216,21 +216,21 @@ func (c *chaos) step() error {
 		if rng.IntN(2) == 0 {
 			st.Term, st.Vote = st.Term+1, 0
 		}
-		m.became(possible{base: after, baseTerm: st.Term})
+		m.addVersion(logVersion{base: after, baseTerm: st.Term})
 		m.states = append(m.states, st)
 		if err := c.log.Reset(after, st.Term); err != nil {
 			return err
 		}
-		if c.picture == nil {
-			m.durable()
+		if c.afterPowerCut == nil {
+			m.markDurable()
 		}
 		return nil
 	case k < 97:
 		if err := c.log.Close(); err != nil {
 			return err
 		}
-		if c.picture == nil {
-			m.durable()
+		if c.afterPowerCut == nil {
+			m.markDurable()
 		}
 		return c.open()
 	default:
@@ -252,8 +252,8 @@ func (c *chaos) kill() error {
 		return fmt.Errorf("[%d,%d] %s became [%d,%d] %s by a kill", before.FirstIndex(), before.LastIndex(), before.State(),
 			now.FirstIndex(), now.LastIndex(), now.State())
 	}
-	if c.picture == nil {
-		c.model.durable()
+	if c.afterPowerCut == nil {
+		c.model.markDurable()
 	}
 	return nil
 }
@@ -261,8 +261,8 @@ func (c *chaos) kill() error {
 // examine kills a copy of the process, and looks at what the next one finds, and
 // at what is left if the power goes while that opens the log.
 func (c *chaos) examine() {
-	c.calm = true
-	defer func() { c.calm = false }()
+	c.suspended = true
+	defer func() { c.suspended = false }()
 	disk := c.mem.Kill()
 	cuts := []*memdisk.FS{disk.Cut(memdisk.Any(c.rng))}
 	o := c.opts
@@ -277,13 +277,13 @@ func (c *chaos) examine() {
 	}
 	for _, disk := range append(cuts, disk.Kill()) {
 		o.FS = disk
-		c.holds(o)
+		c.checkRecovery(o)
 	}
 }
 
 // holds opens what is left of the log, and checks that it is what the model says,
 // and that it keeps what is appended to it.
-func (c *chaos) holds(o Options) {
+func (c *chaos) checkRecovery(o Options) {
 	c.t.Helper()
 	disk := o.FS.(*memdisk.FS)
 	l, err := Open("wal", o)
@@ -294,7 +294,7 @@ func (c *chaos) holds(o Options) {
 		c.t.Fatal(err)
 	}
 	last := l.LastIndex() + 1
-	must(c.t, l.Append(nil, made(last, 1, 1<<40, 0)))
+	must(c.t, l.Append(nil, makeEntries(last, 1, 1<<40, 0)))
 	must(c.t, l.Sync())
 	o.FS = disk.Cut(memdisk.Loss{})
 	if l, err = Open("wal", o); err != nil || l.LastIndex() != last {
@@ -304,45 +304,45 @@ func (c *chaos) holds(o Options) {
 
 // live opens the log, which has to be what the model says, and lets things happen
 // until the event or the last step.
-func (c *chaos) live(steps int) {
+func (c *chaos) runProcess(steps int) {
 	t := c.t
-	c.ops, c.happens, c.picture, c.log = 0, false, nil, nil
+	c.ops, c.triggered, c.afterPowerCut, c.log = 0, false, nil, nil
 	if _, err := Verify(c.mem, "wal"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("verify: %v", err)
 	}
 	err := c.open()
-	if err == nil && c.picture == nil {
-		c.calm = true
-		p, wrong := c.model.check(c.log)
-		c.calm = false
-		if wrong != nil {
-			t.Fatalf("after the last event: %v", wrong)
+	if err == nil && c.afterPowerCut == nil {
+		c.suspended = true
+		p, mismatch := c.model.check(c.log)
+		c.suspended = false
+		if mismatch != nil {
+			t.Fatalf("after the last event: %v", mismatch)
 		}
-		c.model = model{contents: []possible{p}, states: []State{c.log.State()}}
+		c.model = model{versions: []logVersion{p}, states: []State{c.log.State()}}
 	}
-	for k := 0; err == nil && c.picture == nil && k < steps; k++ {
+	for k := 0; err == nil && c.afterPowerCut == nil && k < steps; k++ {
 		err = c.step()
 	}
-	if err != nil && !c.happens {
+	if err != nil && !c.triggered {
 		t.Fatal(err)
 	}
 	if c.log != nil {
 		if err != nil {
-			c.refuses(t, err)
+			c.checkStaysFailed(t, err)
 		}
-		if c.forks > 0 && !c.happens {
+		if c.examineEvery > 0 && !c.triggered {
 			c.event, c.at = failedOnce, c.ops+1+c.rng.IntN(8) // in Close, perhaps
 		}
 		c.log.Close()
 	}
-	if c.picture != nil {
-		c.mem = c.picture
+	if c.afterPowerCut != nil {
+		c.mem = c.afterPowerCut
 	}
 }
 
 // refuses checks that a log whose disk failed does nothing any more, though the
 // disk is well again.
-func (c *chaos) refuses(t *testing.T, err error) {
+func (c *chaos) checkStaysFailed(t *testing.T, err error) {
 	if !errors.Is(err, ErrFailed) {
 		return // a removal that is tried again, or an Open
 	}
@@ -352,7 +352,7 @@ func (c *chaos) refuses(t *testing.T, err error) {
 	if err := c.log.Sync(); !errors.Is(err, ErrFailed) {
 		t.Fatalf("sync after a failure: %v", err)
 	}
-	if err := c.log.Append(nil, made(c.log.LastIndex()+1, 1, 1<<40, 0)); !errors.Is(err, ErrFailed) {
+	if err := c.log.Append(nil, makeEntries(c.log.LastIndex()+1, 1, 1<<40, 0)); !errors.Is(err, ErrFailed) {
 		t.Fatalf("append after a failure: %v", err)
 	}
 	if err := c.log.Reset(1<<40, 1<<40); !errors.Is(err, ErrFailed) {
@@ -365,10 +365,10 @@ func (c *chaos) refuses(t *testing.T, err error) {
 func TestCrash(t *testing.T) {
 	testseed.Each(t, 5, func(t *testing.T, n uint64) {
 		c := newChaos(t, n)
-		c.forks = 50
+		c.examineEvery = 50
 		for range 15 {
-			c.event, c.at = event(c.rng.IntN(int(events))), 1+c.rng.IntN([]int{20, 300}[c.rng.IntN(2)])
-			c.live(100)
+			c.event, c.at = event(c.rng.IntN(int(numEvents))), 1+c.rng.IntN([]int{20, 300}[c.rng.IntN(2)])
+			c.runProcess(100)
 		}
 	})
 }
@@ -381,12 +381,12 @@ func TestFailedOperation(t *testing.T) {
 			for at := 1; ; at++ {
 				c := newChaos(t, n)
 				c.event, c.at = e, at
-				c.live(30)
-				if !c.happens {
+				c.runProcess(30)
+				if !c.triggered {
 					break // it went through without reaching the operation
 				}
 				c.event, c.at = powerCut, 1<<60
-				c.live(1)
+				c.runProcess(1)
 			}
 		}
 	})
@@ -398,9 +398,9 @@ func TestDropInterrupted(t *testing.T) {
 	o := Options{SegmentSize: 300, FillAhead: -1}
 	disk := memdisk.New()
 	l := open(t, disk, o)
-	must(t, l.Append(&State{Term: 1, Commit: 8}, made(1, 8, 1, 100)))
+	must(t, l.Append(&State{Term: 1, Commit: 8}, makeEntries(1, 8, 1, 100)))
 	must(t, l.Close())
-	holds := func(disk *memdisk.FS) {
+	checkLog := func(disk *memdisk.FS) {
 		o.FS = disk
 		l, err := Open("wal", o)
 		must(t, err)
@@ -411,10 +411,10 @@ func TestDropInterrupted(t *testing.T) {
 	cuts := 0
 	l = open(t, disk.WithFaults(errorfs.InjectorFunc(func(errorfs.Op) error {
 		dead := disk.Kill()
-		holds(dead.WithFaults(errorfs.InjectorFunc(func(errorfs.Op) error {
+		checkLog(dead.WithFaults(errorfs.InjectorFunc(func(errorfs.Op) error {
 			for _, journal := range []bool{true, false} {
 				cuts++
-				holds(dead.Cut(memdisk.Loss{Journal: journal}))
+				checkLog(dead.Cut(memdisk.Loss{Journal: journal}))
 			}
 			return nil
 		})))
@@ -437,14 +437,14 @@ func TestCloseFails(t *testing.T) {
 			}
 			return nil
 		})), Options{FillAhead: -1})
-		must(t, l.Append(nil, made(1, 1, 1, size)))
+		must(t, l.Append(nil, makeEntries(1, 1, 1, size)))
 		must(t, l.Sync())
 		failing = true
 		if err := l.Close(); !errors.Is(err, errorfs.ErrInjected) {
 			t.Fatal(err)
 		}
 		l = open(t, disk, Options{FillAhead: -1})
-		must(t, l.Append(nil, made(2, 1, 1, 10)))
+		must(t, l.Append(nil, makeEntries(2, 1, 1, 10)))
 		must(t, l.Sync())
 		if l = open(t, disk.Cut(memdisk.Loss{}), Options{}); l.LastIndex() != 2 {
 			t.Fatalf("entry 2 was synced behind one of %d bytes, and is gone", size)

@@ -12,7 +12,7 @@ import (
 )
 
 // content returns the bytes of each segment of the log.
-func content(t testing.TB, fs *vfs.MemFS) map[string][]byte {
+func segmentFiles(t testing.TB, fs *vfs.MemFS) map[string][]byte {
 	t.Helper()
 	names, err := fs.List("wal")
 	must(t, err)
@@ -28,7 +28,7 @@ func content(t testing.TB, fs *vfs.MemFS) map[string][]byte {
 }
 
 // disk makes a file system that holds the given segments.
-func disk(t testing.TB, segments map[string][]byte) *vfs.MemFS {
+func newDisk(t testing.TB, segments map[string][]byte) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
 	must(t, fs.MkdirAll("wal", 0o755))
@@ -45,7 +45,7 @@ func disk(t testing.TB, segments map[string][]byte) *vfs.MemFS {
 // damaged builds a log of several segments with a cut inside, whose process was
 // killed, and returns its files, its entries, and how many of them were durable
 // according to its last mark.
-func damaged(t *testing.T, closed bool) (files map[string][]byte, all []Entry, durable Index) {
+func buildSampleLog(t *testing.T, closed bool) (files map[string][]byte, all []Entry, durable Index) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs, Options{SegmentSize: 700, FillAhead: 200})
 	st := State{Term: 1, Vote: 2}
@@ -56,17 +56,17 @@ func damaged(t *testing.T, closed bool) (files map[string][]byte, all []Entry, d
 		must(t, l.Sync())
 		all = append(all[:es[0].Index-1:es[0].Index-1], es...)
 	}
-	step(made(1, 9, 1, 60))
-	step(made(10, 9, 1, 60))
-	step(made(15, 8, 2, 60)) // a cut
-	step(made(23, 3, 2, 60))
+	step(makeEntries(1, 9, 1, 60))
+	step(makeEntries(10, 9, 1, 60))
+	step(makeEntries(15, 8, 2, 60)) // a cut
+	step(makeEntries(23, 3, 2, 60))
 	durable = 25
-	step(made(26, 2, 2, 40))
+	step(makeEntries(26, 2, 2, 40))
 	if closed {
 		must(t, l.Close())
 		durable = l.LastIndex()
 	}
-	return content(t, fs), all, durable
+	return segmentFiles(t, fs), all, durable
 }
 
 // TestFlippedBits flips each bit of every file in turn. Damage to what was known
@@ -75,16 +75,16 @@ func damaged(t *testing.T, closed bool) (files map[string][]byte, all []Entry, d
 func TestFlippedBits(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("closed=%v", closed), func(t *testing.T) {
-			files, all, durable := damaged(t, closed)
+			files, all, durable := buildSampleLog(t, closed)
 			reported, cut, harmless := 0, 0, 0
 			for name, b := range files {
 				for at := range b {
 					b[at] ^= 1 << (at % 8)
-					l, err := Open("wal", Options{FS: disk(t, files), SegmentSize: 700, FillAhead: -1})
+					l, err := Open("wal", Options{FS: newDisk(t, files), SegmentSize: 700, FillAhead: -1})
 					b[at] ^= 1 << (at % 8)
-					var where *CorruptError
-					if errors.As(err, &where) {
-						if reported++; where.Offset > int64(at) || where.Segment != name {
+					var corruptErr *CorruptError
+					if errors.As(err, &corruptErr) {
+						if reported++; corruptErr.Offset > int64(at) || corruptErr.Segment != name {
 							t.Fatalf("flip at %d of %s reported as %v", at, name, err)
 						}
 						continue
@@ -114,18 +114,18 @@ func TestFlippedBits(t *testing.T) {
 }
 
 func TestMissingSegment(t *testing.T) {
-	files, _, _ := damaged(t, false)
-	var youngest string
+	files, _, _ := buildSampleLog(t, false)
+	var newest string
 	for name := range files {
-		youngest = max(youngest, name)
+		newest = max(newest, name)
 	}
 	for name := range files {
-		if name == youngest {
+		if name == newest {
 			continue // a log without it is an older log; nothing in its files can tell
 		}
 		b := files[name]
 		delete(files, name)
-		_, err := Open("wal", Options{FS: disk(t, files)})
+		_, err := Open("wal", Options{FS: newDisk(t, files)})
 		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), name) {
 			t.Fatalf("without %s: %v", name, err)
 		}
@@ -134,15 +134,15 @@ func TestMissingSegment(t *testing.T) {
 }
 
 func TestTornTail(t *testing.T) {
-	files, all, _ := damaged(t, false)
-	var youngest string
+	files, all, _ := buildSampleLog(t, false)
+	var newest string
 	for name := range files {
-		youngest = max(youngest, name)
+		newest = max(newest, name)
 	}
-	whole := files[youngest]
+	whole := files[newest]
 	for n := headerLen; n < len(whole); n++ {
-		files[youngest] = whole[:n]
-		l, err := Open("wal", Options{FS: disk(t, files), FillAhead: -1})
+		files[newest] = whole[:n]
+		l, err := Open("wal", Options{FS: newDisk(t, files), FillAhead: -1})
 		if err != nil {
 			// All marks behind are gone with the file's end; the commit index in the
 			// header still speaks.
@@ -161,11 +161,11 @@ func TestTornTail(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	h := header{seq: 1, first: 1, front: 1}
+	h := header{seq: 1, first: 1, oldestSeq: 1}
 	b := h.encode()
 	b[8] = 2
 	putHeaderChecksum(b)
-	_, err := Open("wal", Options{FS: disk(t, map[string][]byte{segmentName(1): b})})
+	_, err := Open("wal", Options{FS: newDisk(t, map[string][]byte{segmentName(1): b})})
 	if !errors.Is(err, ErrVersion) {
 		t.Fatal(err)
 	}
@@ -180,11 +180,11 @@ func TestForgedMark(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs, Options{})
 	at := l.w.active.end
-	forged := appendMark(nil, seed(0), mark{offset: at + 32, reach: at + 32})
+	forged := appendMark(nil, seed(0), mark{offset: at + 32, durableEnd: at + 32})
 	must(t, l.Append(nil, []Entry{{Index: 1, Term: 1, Data: append(make([]byte, 6), forged...)}}))
-	b := content(t, fs)[segmentName(1)]
+	b := segmentFiles(t, fs)[segmentName(1)]
 	b[at] ^= 1
-	l2, err := Open("wal", Options{FS: disk(t, map[string][]byte{segmentName(1): b})})
+	l2, err := Open("wal", Options{FS: newDisk(t, map[string][]byte{segmentName(1): b})})
 	must(t, err)
 	defer l2.Close()
 	if l2.LastIndex() != 0 {
@@ -200,21 +200,21 @@ func TestStaleBlock(t *testing.T) {
 	for k := range files {
 		fs := vfs.NewMem()
 		l := open(t, fs, Options{FillAhead: 4096})
-		must(t, l.Append(nil, made(1, 2, 1, 50)))
+		must(t, l.Append(nil, makeEntries(1, 2, 1, 50)))
 		ends[k] = l.w.active.end
-		must(t, l.Append(nil, made(3, 1, 1, 50)))
-		files[k] = content(t, fs)[segmentName(1)]
+		must(t, l.Append(nil, makeEntries(3, 1, 1, 50)))
+		files[k] = segmentFiles(t, fs)[segmentName(1)]
 	}
 	copy(files[0][ends[0]:], files[1][ends[1]:])
-	l := open(t, disk(t, map[string][]byte{segmentName(1): files[0]}), Options{})
+	l := open(t, newDisk(t, map[string][]byte{segmentName(1): files[0]}), Options{})
 	if l.LastIndex() != 2 {
 		t.Fatalf("the log ends with %d", l.LastIndex())
 	}
 }
 
 func TestVerifyAndDump(t *testing.T) {
-	files, all, _ := damaged(t, false)
-	fs := disk(t, files)
+	files, all, _ := buildSampleLog(t, false)
+	fs := newDisk(t, files)
 	r, err := Verify(fs, "wal")
 	must(t, err)
 	if r.Last != Index(len(all)) || r.First != 1 || r.Entries != uint64(len(all)) || r.Clean || r.Segments != len(files) {
@@ -228,7 +228,7 @@ func TestVerifyAndDump(t *testing.T) {
 		}
 	}
 	files[segmentName(1)][200] ^= 4
-	fs = disk(t, files)
+	fs = newDisk(t, files)
 	if _, err = Verify(fs, "wal"); !errors.Is(err, ErrCorrupt) {
 		t.Fatal(err)
 	}

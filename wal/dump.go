@@ -68,7 +68,7 @@ func (d *dumper) segment(name string, print bool) error {
 	}
 	before := "begins the log"
 	if s.prevSeq != 0 {
-		before = fmt.Sprintf("follows segment %d up to %d, log begins at segment %d", s.prevSeq, s.prevEnd, s.front)
+		before = fmt.Sprintf("follows segment %d up to %d, log begins at segment %d", s.prevSeq, s.prevEnd, s.oldestSeq)
 	}
 	fmt.Fprintf(d.out, "segment %s: %d bytes, version %d, salt %016x, first entry %d after term %d, %s, state %s\n",
 		name, s.size, version, s.salt, s.first, s.prevTerm, before, s.state)
@@ -112,7 +112,7 @@ func (d *dumper) record(rec rawRecord) {
 		fmt.Fprintf(d.out, "state %s", decodeState(rec.payload))
 	case kindMark:
 		m := decodeMark(rec.payload)
-		fmt.Fprintf(d.out, "mark durable up to %d, log begins at segment %d", m.reach, m.front)
+		fmt.Fprintf(d.out, "mark durable up to %d, log begins at segment %d", m.durableEnd, m.oldestSeq)
 		if m.flags&flagClean != 0 {
 			d.out.WriteString(", closed")
 		}
@@ -127,11 +127,11 @@ func (d *dumper) end(f vfs.File, s *segment, at int64, reason string) error {
 		return fmt.Errorf("segment %s: %w", s.name, err)
 	}
 	fmt.Fprintf(d.out, "%10d  %s", at, reason)
-	if t.written > at && !s.reused() {
-		fmt.Fprintf(d.out, ", %d bytes that are not zero follow", t.written-at)
+	if t.dataEnd > at && !s.reused() {
+		fmt.Fprintf(d.out, ", %d bytes that are not zero follow", t.dataEnd-at)
 	}
-	if reach := max(t.reach, d.durable[s.seq]); reach > at {
-		fmt.Fprintf(d.out, ", DAMAGED: bytes up to %d were durable", reach)
+	if durableEnd := max(t.durableEnd, d.durable[s.seq]); durableEnd > at {
+		fmt.Fprintf(d.out, ", DAMAGED: bytes up to %d were durable", durableEnd)
 	}
 	d.out.WriteByte('\n')
 	return nil

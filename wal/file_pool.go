@@ -61,8 +61,8 @@ func (p *pool) release(s *segment) {
 	if idle != nil {
 		idle.Close()
 	}
-	if last && p.log.isDoomed(s) {
-		p.log.removeDoomed(nil)
+	if last && p.log.isObsolete(s) {
+		p.log.removeObsolete(nil)
 	}
 }
 
@@ -74,7 +74,7 @@ func (s *segment) detach() vfs.File {
 }
 
 // take returns true when nobody reads s, and closes its file.
-func (p *pool) take(s *segment) bool {
+func (p *pool) closeIfUnused(s *segment) bool {
 	p.mu.Lock()
 	if s.refs > 0 {
 		p.mu.Unlock()
@@ -100,16 +100,16 @@ func (p *pool) close() {
 	p.idle = nil
 }
 
-func (l *Log) isDoomed(s *segment) bool {
+func (l *Log) isObsolete(s *segment) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return slices.Contains(l.mu.doomed, s)
+	return slices.Contains(l.mu.obsolete, s)
 }
 
 // sweep removes the doomed segments that nobody reads, or puts one aside, and
 // syncs the directory.
 func (l *Log) sweep() error {
-	removed, err := l.removeDoomed(l.keep)
+	removed, err := l.removeObsolete(l.keepAsSpare)
 	if removed {
 		if err := l.w.dirFD.Sync(); err != nil {
 			return l.fail("sync log directory", err)
@@ -122,27 +122,27 @@ func (l *Log) sweep() error {
 // removeDoomed is called by the writer and by the last reader of a segment. A
 // crash may bring the file back: the next Open sees that it is not needed. The
 // writer's keep may take a file instead.
-func (l *Log) removeDoomed(keep func(*segment) (bool, error)) (removed bool, err error) {
+func (l *Log) removeObsolete(keep func(*segment) (bool, error)) (removed bool, err error) {
 	l.mu.Lock()
-	doomed := l.mu.doomed
-	l.mu.doomed = nil
+	obsolete := l.mu.obsolete
+	l.mu.obsolete = nil
 	l.mu.Unlock()
-	var stay []*segment
-	for _, s := range doomed {
-		if !l.pool.take(s) {
-			stay = append(stay, s)
+	var remaining []*segment
+	for _, s := range obsolete {
+		if !l.pool.closeIfUnused(s) {
+			remaining = append(remaining, s)
 			continue
 		}
 		if rerr := l.dispose(s, keep); rerr != nil {
 			err = errors.Join(err, fmt.Errorf("remove segment %s: %w", s.name, rerr))
-			stay = append(stay, s)
+			remaining = append(remaining, s)
 			continue
 		}
 		removed = true
 	}
-	if len(stay) > 0 {
+	if len(remaining) > 0 {
 		l.mu.Lock()
-		l.mu.doomed = append(l.mu.doomed, stay...)
+		l.mu.obsolete = append(l.mu.obsolete, remaining...)
 		l.mu.Unlock()
 	}
 	return removed, err

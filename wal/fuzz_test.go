@@ -30,20 +30,20 @@ func FuzzRecord(f *testing.F) {
 			if reason != "" {
 				continue
 			}
-			var again []byte
+			var reencoded []byte
 			switch kind {
 			case kindEntry:
 				e := decodeEntry(payload)
-				again = appendEntry(nil, sum, &e)
+				reencoded = appendEntry(nil, sum, &e)
 			case kindState:
-				again = appendState(nil, sum, decodeState(payload))
+				reencoded = appendState(nil, sum, decodeState(payload))
 			case kindMark:
-				again = appendMark(nil, sum, decodeMark(payload))
+				reencoded = appendMark(nil, sum, decodeMark(payload))
 			default:
 				t.Fatalf("kind %d", kind)
 			}
-			if n := recordHead + len(payload); !bytes.Equal(again[:n], b[:n]) {
-				t.Fatalf("%x became %x", b[:n], again)
+			if n := recordHead + len(payload); !bytes.Equal(reencoded[:n], b[:n]) {
+				t.Fatalf("%x became %x", b[:n], reencoded)
 			}
 		}
 	})
@@ -75,23 +75,23 @@ func reseal(b []byte) {
 func FuzzOpen(f *testing.F) {
 	fs := vfs.NewMem()
 	l := open(f, fs, Options{FillAhead: 64})
-	must(f, l.Append(&State{Term: 1, Vote: 1}, made(1, 3, 1, 0)))
+	must(f, l.Append(&State{Term: 1, Vote: 1}, makeEntries(1, 3, 1, 0)))
 	must(f, l.Sync())
-	must(f, l.Append(&State{Term: 2, Commit: 3}, made(4, 1, 2, 0)))
-	torn := content(f, fs)[segmentName(1)]
+	must(f, l.Append(&State{Term: 2, Commit: 3}, makeEntries(4, 1, 2, 0)))
+	torn := segmentFiles(f, fs)[segmentName(1)]
 	must(f, l.Close())
-	for _, honest := range []bool{true, false} {
-		f.Add(torn, honest)
-		f.Add(content(f, fs)[segmentName(1)], honest)
+	for _, validChecksums := range []bool{true, false} {
+		f.Add(torn, validChecksums)
+		f.Add(segmentFiles(f, fs)[segmentName(1)], validChecksums)
 	}
-	f.Fuzz(func(t *testing.T, b []byte, honest bool) {
+	f.Fuzz(func(t *testing.T, b []byte, validChecksums bool) {
 		if len(b) > 1<<16 {
 			return
 		}
-		if honest {
+		if validChecksums {
 			reseal(b)
 		}
-		fs := disk(t, map[string][]byte{segmentName(1): b})
+		fs := newDisk(t, map[string][]byte{segmentName(1): b})
 		must(t, Dump(fs, "wal", &bytes.Buffer{}, DumpOptions{Records: true, Data: 8}))
 		report, verr := Verify(fs, "wal")
 		l, err := Open("wal", Options{FS: fs, CacheBytes: 1, FillAhead: 64})
@@ -104,16 +104,16 @@ func FuzzOpen(f *testing.F) {
 		if report.Last != l.LastIndex() || report.First != l.FirstIndex() || report.State != l.State() {
 			t.Fatalf("%+v of a log [%d,%d]", report, l.FirstIndex(), l.LastIndex())
 		}
-		goOn(t, fs, l)
+		checkAppendAndReopen(t, fs, l)
 	})
 }
 
-func goOn(t *testing.T, fs vfs.FS, l *Log) {
+func checkAppendAndReopen(t *testing.T, fs vfs.FS, l *Log) {
 	all, err := l.Entries(l.FirstIndex(), l.LastIndex()+1, math.MaxInt)
 	must(t, err)
 	term, err := l.Term(l.LastIndex())
 	must(t, err)
-	es := made(l.LastIndex()+1, 2, term, 0)
+	es := makeEntries(l.LastIndex()+1, 2, term, 0)
 	must(t, l.Append(nil, es))
 	all = append(all, es...)
 	st := l.State()
@@ -121,7 +121,7 @@ func goOn(t *testing.T, fs vfs.FS, l *Log) {
 	l, err = Open("wal", Options{FS: fs, FillAhead: -1})
 	must(t, err)
 	defer l.Close()
-	holds(t, l, all)
+	checkEntries(t, l, all)
 	if l.State() != st {
 		t.Fatalf("state %s became %s", st, l.State())
 	}

@@ -22,14 +22,14 @@ const (
 
 // header is what a segment begins with; doc.go draws it.
 type header struct {
-	seq      uint64
-	salt     uint64
-	first    Index
-	prevTerm uint64
-	prevSeq  uint64
-	prevEnd  int64
-	front    uint64
-	state    State
+	seq       uint64
+	salt      uint64
+	first     Index
+	prevTerm  uint64
+	prevSeq   uint64
+	prevEnd   int64
+	oldestSeq uint64
+	state     State
 }
 
 // newSalt draws a salt. Its lowest bit tells whether the segment's file held
@@ -48,7 +48,7 @@ func (h *header) encode() []byte {
 	b = append(b, magic...)
 	b = binary.LittleEndian.AppendUint32(b, version)
 	b = append(b, 0, 0, 0, 0)
-	for _, v := range []uint64{h.seq, h.salt, uint64(h.first), h.prevTerm, h.prevSeq, uint64(h.prevEnd), h.front} {
+	for _, v := range []uint64{h.seq, h.salt, uint64(h.first), h.prevTerm, h.prevSeq, uint64(h.prevEnd), h.oldestSeq} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
 	b = appendStateFields(b, h.state)
@@ -75,9 +75,9 @@ func decodeHeader(name string, b []byte) (header, error) {
 	sum := binary.LittleEndian.Uint32(b[12:])
 	if v := binary.LittleEndian.Uint32(b[8:]); v != version {
 		// A flipped bit in a header of ours must not pass for the future.
-		ours := append([]byte(nil), b[:headerLen]...)
-		binary.LittleEndian.PutUint32(ours[8:], version)
-		if headerChecksum(ours) == sum {
+		patched := append([]byte(nil), b[:headerLen]...)
+		binary.LittleEndian.PutUint32(patched[8:], version)
+		if headerChecksum(patched) == sum {
 			return bad(8, "version is damaged")
 		}
 		return header{}, fmt.Errorf("%w: segment %s has version %d, this program knows %d", ErrVersion, name, v, version)
@@ -88,25 +88,25 @@ func decodeHeader(name string, b []byte) (header, error) {
 	u := func(at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
 	h := header{
 		seq: u(16), salt: u(24), first: Index(u(32)), prevTerm: u(40),
-		prevSeq: u(48), prevEnd: int64(u(56)), front: u(64), state: decodeState(b[72:]),
+		prevSeq: u(48), prevEnd: int64(u(56)), oldestSeq: u(64), state: decodeState(b[72:]),
 	}
-	if reason := h.implausible(); reason != "" {
+	if reason := h.invalidReason(); reason != "" {
 		return bad(16, reason)
 	}
 	return h, nil
 }
 
-func (h *header) implausible() string {
+func (h *header) invalidReason() string {
 	switch {
 	case h.seq == 0 || h.first == 0:
 		return "sequence or first index is zero"
 	case h.first > maxIndex || h.seq > maxIndex:
 		return "sequence or first index is impossible"
-	case h.prevSeq >= h.seq || h.front > h.seq || h.front == 0:
+	case h.prevSeq >= h.seq || h.oldestSeq > h.seq || h.oldestSeq == 0:
 		return "refers to a younger segment"
-	case h.prevSeq != 0 && h.prevSeq < h.front:
+	case h.prevSeq != 0 && h.prevSeq < h.oldestSeq:
 		return "refers to a dropped segment"
-	case h.prevSeq == 0 && h.front != h.seq:
+	case h.prevSeq == 0 && h.oldestSeq != h.seq:
 		return "names no predecessor"
 	case h.prevSeq != 0 && (h.prevEnd < headerLen || h.prevEnd%recordAlign != 0):
 		return "end of the predecessor is impossible"

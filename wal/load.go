@@ -12,16 +12,16 @@ import (
 
 // image is a log as it lies on disk, read and judged, nothing changed.
 type image struct {
-	segments []*segment // oldest first; nil when there is no log yet
-	terms    terms
-	last     Index
-	entries  uint64
-	state    State
-	front    uint64
-	youngest contents
-	tail     tail
-	clean    bool     // the youngest segment ends with a clean close
-	leftover []string // files that are not needed any more
+	segments  []*segment // oldest first; nil when there is no log yet
+	terms     terms
+	last      Index
+	entries   uint64
+	state     State
+	oldestSeq uint64
+	newest    scanResult
+	tail      tail
+	clean     bool     // the youngest segment ends with a clean close
+	leftover  []string // files that are not needed any more
 }
 
 // load reads every segment that the log needs, the youngest first: it knows
@@ -33,26 +33,26 @@ func load(fs vfs.FS, dir string) (*image, error) {
 	}
 	img := &image{}
 	present := map[uint64]bool{}
-	var youngest uint64
+	var newest uint64
 	for _, name := range names {
 		if seq, ok := parseName(name); ok {
 			present[seq] = true
-			youngest = max(youngest, seq)
+			newest = max(newest, seq)
 		} else if strings.HasSuffix(name, tempExt) {
 			img.leftover = append(img.leftover, name)
 		}
 	}
-	if youngest == 0 {
+	if newest == 0 {
 		return img, nil
 	}
-	if err := img.loadChain(fs, dir, youngest, present); err != nil {
+	if err := img.loadChain(fs, dir, newest, present); err != nil {
 		return img, err
 	}
 	for seq := range present {
 		img.leftover = append(img.leftover, segmentName(seq))
 	}
 	slices.Sort(img.leftover)
-	return img, img.judge()
+	return img, img.checkCommit()
 }
 
 // leftovers returns the files that are not needed: segments in the making, and
@@ -70,10 +70,10 @@ func (img *image) leftovers() (unfinished, dropped []string) {
 
 // loadChain reads the youngest segment and those before it, down to the front.
 // What is left in present afterwards is not part of the log.
-func (img *image) loadChain(fs vfs.FS, dir string, youngest uint64, present map[uint64]bool) error {
+func (img *image) loadChain(fs vfs.FS, dir string, newest uint64, present map[uint64]bool) error {
 	var successor *segment
-	var parts []contents
-	for seq := youngest; ; {
+	var parts []scanResult
+	for seq := newest; ; {
 		if !present[seq] {
 			return &CorruptError{Segment: segmentName(seq), Reason: fmt.Sprintf("missing; segment %s needs it", successor.name)}
 		}
@@ -87,11 +87,11 @@ func (img *image) loadChain(fs vfs.FS, dir string, youngest uint64, present map[
 		}
 		parts = append(parts, c)
 		successor = s
-		if seq == img.front {
+		if seq == img.oldestSeq {
 			break
 		}
-		if seq = s.prevSeq; seq < img.front {
-			return s.corrupt(48, fmt.Sprintf("the log begins at segment %d, which is not before it", img.front))
+		if seq = s.prevSeq; seq < img.oldestSeq {
+			return s.corrupt(48, fmt.Sprintf("the log begins at segment %d, which is not before it", img.oldestSeq))
 		}
 	}
 	slices.Reverse(img.segments)
@@ -100,22 +100,22 @@ func (img *image) loadChain(fs vfs.FS, dir string, youngest uint64, present map[
 	return nil
 }
 
-func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segment) (*segment, contents, error) {
+func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segment) (*segment, scanResult, error) {
 	name := segmentName(seq)
 	f, err := fs.Open(fs.PathJoin(dir, name), vfs.SequentialReadsOption)
 	if err != nil {
-		return nil, contents{}, fmt.Errorf("open segment %s: %w", name, err)
+		return nil, scanResult{}, fmt.Errorf("open segment %s: %w", name, err)
 	}
 	defer f.Close()
 	s, err := readHeader(f, name)
 	if err != nil {
-		return nil, contents{}, err
+		return nil, scanResult{}, err
 	}
 	if s.seq != seq {
-		return s, contents{}, s.corrupt(16, fmt.Sprintf("the header says segment %d", s.seq))
+		return s, scanResult{}, s.corrupt(16, fmt.Sprintf("the header says segment %d", s.seq))
 	}
 	if successor == nil {
-		c, err := img.loadYoungest(f, s)
+		c, err := img.loadNewest(f, s)
 		return s, c, err
 	}
 	c, err := s.scan(f, min(s.size, successor.prevEnd), successor.first)
@@ -151,24 +151,24 @@ func readHeader(f vfs.File, name string) (*segment, error) {
 	return &segment{header: h, name: name, size: info.Size()}, nil
 }
 
-func (img *image) loadYoungest(f vfs.File, s *segment) (contents, error) {
+func (img *image) loadNewest(f vfs.File, s *segment) (scanResult, error) {
 	c, err := s.scan(f, s.size, ^Index(0))
 	if err != nil {
 		return c, err
 	}
-	img.youngest, img.state = c, c.state
-	img.front = max(s.front, c.mark.front)
+	img.newest, img.state = c, c.state
+	img.oldestSeq = max(s.oldestSeq, c.mark.oldestSeq)
 	if img.tail, err = readTail(f, s.salt, s.end, s.size); err != nil {
 		return c, fmt.Errorf("segment %s: %w", s.name, err)
 	}
-	if img.tail.reach > s.end {
-		return c, s.corrupt(s.end, fmt.Sprintf("%s, but bytes up to %d were durable", c.reason, img.tail.reach))
+	if img.tail.durableEnd > s.end {
+		return c, s.corrupt(s.end, fmt.Sprintf("%s, but bytes up to %d were durable", c.reason, img.tail.durableEnd))
 	}
-	img.clean = c.closed && img.tail.written == s.end
+	img.clean = c.closed && img.tail.dataEnd == s.end
 	return c, nil
 }
 
-func (img *image) assemble(parts []contents) {
+func (img *image) assemble(parts []scanResult) {
 	oldest := img.segments[0]
 	img.terms.reset(oldest.first-1, oldest.prevTerm)
 	img.last = oldest.first - 1
@@ -182,10 +182,10 @@ func (img *image) assemble(parts []contents) {
 }
 
 // judge compares the whole with the hard state.
-func (img *image) judge() error {
+func (img *image) checkCommit() error {
 	s := img.segments[len(img.segments)-1]
 	if img.state.Commit > img.last {
-		return s.corrupt(s.end, fmt.Sprintf("%s after entry %d, but entry %d is committed", img.youngest.reason, img.last, img.state.Commit))
+		return s.corrupt(s.end, fmt.Sprintf("%s after entry %d, but entry %d is committed", img.newest.reason, img.last, img.state.Commit))
 	}
 	return nil
 }

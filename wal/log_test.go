@@ -30,7 +30,7 @@ func must(t testing.TB, err error) {
 }
 
 // made returns n entries from first on, whose data tells index and term.
-func made(first Index, n int, term uint64, size int) []Entry {
+func makeEntries(first Index, n int, term uint64, size int) []Entry {
 	es := make([]Entry, n)
 	for k := range es {
 		i := first + Index(k)
@@ -50,7 +50,7 @@ func equal(a, b []Entry) bool {
 }
 
 // holds checks that the log has exactly the given entries, behind prevTerm.
-func holds(t testing.TB, l *Log, want []Entry) {
+func checkEntries(t testing.TB, l *Log, want []Entry) {
 	t.Helper()
 	got, err := l.Entries(l.FirstIndex(), l.LastIndex()+1, math.MaxInt)
 	must(t, err)
@@ -72,42 +72,42 @@ func TestAppendReopen(t *testing.T) {
 	}
 	var all []Entry
 	for k := range 50 {
-		es := made(Index(1+3*k), 3, uint64(1+k/10), 10*k)
+		es := makeEntries(Index(1+3*k), 3, uint64(1+k/10), 10*k)
 		all = append(all, es...)
 		must(t, l.Append(&State{Term: uint64(1 + k/10), Vote: 7, Commit: Index(3 * k)}, es))
 		must(t, l.Sync())
 	}
-	holds(t, l, all)
+	checkEntries(t, l, all)
 	st := l.State()
 	must(t, l.Close())
 	must(t, l.Close())
 	l = open(t, fs, Options{SegmentSize: 2048})
-	holds(t, l, all)
+	checkEntries(t, l, all)
 	if l.State() != st || st.Commit != 147 {
 		t.Fatalf("state %+v, want %+v", l.State(), st)
 	}
 }
 
-func TestCutsTheEnd(t *testing.T) {
+func TestTruncateTail(t *testing.T) {
 	for _, size := range []int64{256, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			fs := vfs.NewMem()
 			l := open(t, fs, Options{SegmentSize: size})
-			all := made(1, 30, 1, 20)
+			all := makeEntries(1, 30, 1, 20)
 			must(t, l.Append(&State{Term: 1}, all))
 			for k, at := range []Index{25, 25, 12, 20, 3, 1} {
-				es := made(at, 12, uint64(k+2), 20)
+				es := makeEntries(at, 12, uint64(k+2), 20)
 				all = append(slices.Clone(all[:at-1]), es...)
 				must(t, l.Append(&State{Term: uint64(k + 2)}, es))
-				holds(t, l, all)
+				checkEntries(t, l, all)
 			}
 			must(t, l.Append(&State{Term: 9, Commit: 5}, nil))
-			if err := l.Append(nil, made(5, 1, 9, 0)); !errors.Is(err, ErrInvalid) {
+			if err := l.Append(nil, makeEntries(5, 1, 9, 0)); !errors.Is(err, ErrInvalid) {
 				t.Fatalf("cut at the commit index: %v", err)
 			}
 			must(t, l.Close())
 			l = open(t, fs, Options{SegmentSize: size})
-			holds(t, l, all)
+			checkEntries(t, l, all)
 		})
 	}
 }
@@ -115,7 +115,7 @@ func TestCutsTheEnd(t *testing.T) {
 func TestTruncateFront(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 512})
-	all := made(1, 100, 4, 50)
+	all := makeEntries(1, 100, 4, 50)
 	must(t, l.Append(&State{Term: 4, Commit: 60}, all))
 	before := l.Size()
 	must(t, l.TruncateFront(90))
@@ -125,7 +125,7 @@ func TestTruncateFront(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		holds(t, l, all[first-1:])
+		checkEntries(t, l, all[first-1:])
 		if term, err := l.Term(first - 1); term != 4 || err != nil {
 			t.Fatalf("term before the first entry: %d, %v", term, err)
 		}
@@ -148,7 +148,7 @@ func TestTruncateFront(t *testing.T) {
 func TestReset(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 512})
-	must(t, l.Append(&State{Term: 4, Vote: 2, Commit: 60}, made(1, 100, 4, 50)))
+	must(t, l.Append(&State{Term: 4, Vote: 2, Commit: 60}, makeEntries(1, 100, 4, 50)))
 	if err := l.Reset(59, 4); !errors.Is(err, ErrInvalid) {
 		t.Fatal(err)
 	}
@@ -166,15 +166,15 @@ func TestReset(t *testing.T) {
 	must(t, l.Close())
 	l = open(t, fs, Options{SegmentSize: 512})
 	check()
-	es := made(501, 3, 6, 0)
+	es := makeEntries(501, 3, 6, 0)
 	must(t, l.Append(nil, es))
-	holds(t, l, es)
+	checkEntries(t, l, es)
 }
 
 func TestEntriesLimit(t *testing.T) {
 	for _, cache := range []int64{1, 3000, 1 << 20} {
 		l := open(t, vfs.NewMem(), Options{SegmentSize: 700, CacheBytes: cache})
-		all := made(1, 40, 1, 100)
+		all := makeEntries(1, 40, 1, 100)
 		must(t, l.Append(nil, all))
 		for lo := Index(1); lo <= 40; lo++ {
 			for _, limit := range []int{0, 1, 164, 327, 328, 2000, math.MaxInt} {
@@ -192,18 +192,18 @@ func TestEntriesLimit(t *testing.T) {
 
 func TestInvalidAppends(t *testing.T) {
 	l := open(t, vfs.NewMem(), Options{})
-	must(t, l.Append(&State{Term: 3, Vote: 1, Commit: 2}, made(1, 5, 3, 0)))
+	must(t, l.Append(&State{Term: 3, Vote: 1, Commit: 2}, makeEntries(1, 5, 3, 0)))
 	bad := func(name string, st *State, es []Entry) {
 		t.Helper()
 		if err := l.Append(st, es); !errors.Is(err, ErrInvalid) {
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	bad("gap", nil, made(7, 1, 3, 0))
-	bad("index 0", nil, made(0, 1, 3, 0))
-	bad("gap inside", nil, append(made(6, 1, 3, 0), made(8, 1, 3, 0)...))
-	bad("term goes back", nil, made(6, 1, 2, 0))
-	bad("committed", nil, made(2, 9, 3, 0))
+	bad("gap", nil, makeEntries(7, 1, 3, 0))
+	bad("index 0", nil, makeEntries(0, 1, 3, 0))
+	bad("gap inside", nil, append(makeEntries(6, 1, 3, 0), makeEntries(8, 1, 3, 0)...))
+	bad("term goes back", nil, makeEntries(6, 1, 2, 0))
+	bad("committed", nil, makeEntries(2, 9, 3, 0))
 	bad("too long", nil, []Entry{{Index: 6, Term: 3, Data: make([]byte, MaxData+1)}})
 	bad("state's term goes back", &State{Term: 2, Vote: 1, Commit: 2}, nil)
 	bad("second vote", &State{Term: 3, Vote: 2, Commit: 2}, nil)
@@ -212,7 +212,7 @@ func TestInvalidAppends(t *testing.T) {
 	if l.State().Commit != 2 {
 		t.Fatal("commit went back")
 	}
-	holds(t, l, made(1, 5, 3, 0))
+	checkEntries(t, l, makeEntries(1, 5, 3, 0))
 }
 
 // TestRecycle appends through many segments: files go round instead of being
@@ -224,7 +224,7 @@ func TestRecycle(t *testing.T) {
 	must(t, err)
 	next, reused := Index(1), 0
 	for range 60 {
-		es := made(next, 10, 1, 500)
+		es := makeEntries(next, 10, 1, 500)
 		must(t, l.Append(&State{Term: 1, Commit: next - 1}, es))
 		must(t, l.Sync())
 		next += 10
@@ -262,10 +262,10 @@ func TestRecycle(t *testing.T) {
 func TestRecycledFileGone(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 500, Recycle: true})
-	must(t, l.Append(&State{Term: 1, Commit: 100}, made(1, 100, 1, 100)))
+	must(t, l.Append(&State{Term: 1, Commit: 100}, makeEntries(1, 100, 1, 100)))
 	must(t, fs.Remove("wal/"+segmentName(1)))
 	must(t, l.TruncateFront(90))
-	if n := len(l.mu.doomed); n > 0 {
+	if n := len(l.mu.obsolete); n > 0 {
 		t.Errorf("%d segments wait for their removal", n)
 	}
 	must(t, l.TruncateFront(95))
@@ -277,7 +277,7 @@ func TestNewDirectoriesSurvive(t *testing.T) {
 		fs := vfs.NewCrashableMem()
 		l, err := Open(dir, Options{FS: fs})
 		must(t, err)
-		must(t, l.Append(&State{Term: 1}, made(1, 1, 1, 10)))
+		must(t, l.Append(&State{Term: 1}, makeEntries(1, 1, 1, 10)))
 		must(t, l.Sync())
 		after, err := Open(dir, Options{FS: fs.CrashClone(vfs.CrashCloneCfg{})})
 		must(t, err)
@@ -289,7 +289,7 @@ func TestNewDirectoriesSurvive(t *testing.T) {
 
 func TestTail(t *testing.T) {
 	l := open(t, vfs.NewMem(), Options{SegmentSize: 512})
-	must(t, l.Append(&State{Term: 4, Commit: 100}, made(1, 100, 4, 50)))
+	must(t, l.Append(&State{Term: 4, Commit: 100}, makeEntries(1, 100, 4, 50)))
 	for _, bytes := range []int64{l.Size(), l.Size() / 3, 0} {
 		first := l.Tail(bytes)
 		if first < l.FirstIndex() || first > l.LastIndex() {

@@ -51,7 +51,7 @@ func (l *Log) restore() error {
 	}
 	switch {
 	case img.segments == nil:
-		err = l.begin()
+		err = l.createFirstSegment()
 	case img.clean:
 		err = l.resume(img)
 	default:
@@ -81,8 +81,8 @@ func (l *Log) remove(leftover []string) error {
 }
 
 // begin makes the first segment of a new log.
-func (l *Log) begin() error {
-	h := header{seq: 1, salt: newSalt(false), first: 1, front: 1}
+func (l *Log) createFirstSegment() error {
+	h := header{seq: 1, salt: newSalt(false), first: 1, oldestSeq: 1}
 	w, err := l.create(h, nil, headerLen)
 	if err != nil {
 		return err
@@ -103,8 +103,8 @@ func (l *Log) resume(img *image) error {
 		return fmt.Errorf("open segment %s: %w", s.name, err)
 	}
 	l.w.active = writer{seg: s, file: f, seed: seed(s.salt), end: s.end, size: s.size,
-		synced: s.end, reach: s.end, state: img.state, clean: true}
-	m := img.youngest.mark
+		synced: s.end, markedEnd: s.end, state: img.state, clean: true}
+	m := img.newest.mark
 	if err := l.w.active.put(appendMark(nil, l.w.active.seed, m), m.offset); err != nil {
 		return fmt.Errorf("segment %s: %w", s.name, err)
 	}
@@ -126,7 +126,7 @@ func (l *Log) repair(img *image) error {
 	}
 	defer old.Close()
 	h := s.header
-	h.front = img.front
+	h.oldestSeq = img.oldestSeq
 	w, err := l.create(h, old, s.end)
 	if err != nil {
 		return err
@@ -150,8 +150,8 @@ func (l *Log) adopt(img *image) {
 // of old below end with a mark that says so.
 func (l *Log) create(h header, old io.ReaderAt, end int64) (w writer, err error) {
 	s := &segment{header: h, name: segmentName(h.seq), end: end}
-	temp, size := l.temp(h.seq)
-	w = writer{seg: s, seed: seed(h.salt), state: h.state, reach: headerLen, size: size}
+	temp, size := l.tempFile(h.seq)
+	w = writer{seg: s, seed: seed(h.salt), state: h.state, markedEnd: headerLen, size: size}
 	w.file, err = l.fs.OpenReadWrite(temp, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return writer{}, fmt.Errorf("create segment %s: %w", s.name, err)
@@ -163,7 +163,7 @@ func (l *Log) create(h header, old io.ReaderAt, end int64) (w writer, err error)
 		}
 	}()
 	if size > 0 {
-		forget(w.file)
+		dropPageCache(w.file)
 	}
 	if old == nil {
 		w.buf = append(w.buf, h.encode()...)
@@ -171,8 +171,8 @@ func (l *Log) create(h header, old io.ReaderAt, end int64) (w writer, err error)
 		if err = w.copyFrom(old, end); err != nil {
 			return w, err
 		}
-		m := mark{salt: h.salt, offset: end, reach: end, front: h.front}
-		w.buf, w.reach = appendMark(w.buf, w.seed, m), end
+		m := mark{salt: h.salt, offset: end, durableEnd: end, oldestSeq: h.oldestSeq}
+		w.buf, w.markedEnd = appendMark(w.buf, w.seed, m), end
 	}
 	if err = w.write(l.opts); err != nil {
 		return w, err

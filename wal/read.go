@@ -27,7 +27,7 @@ func (l *Log) Term(i Index) (uint64, error) {
 // append or a cut meanwhile may shorten the answer. lo = hi gives nothing.
 // Errors are ErrCompacted, ErrUnavailable, a CorruptError, or the file system's.
 func (l *Log) Entries(lo, hi Index, maxBytes int) ([]Entry, error) {
-	r := reading{lo: lo, hi: hi, left: int64(maxBytes)}
+	r := readRequest{lo: lo, hi: hi, bytesLeft: int64(maxBytes)}
 	l.mu.RLock()
 	if err := l.checkRange(lo, hi); err != nil || lo == hi {
 		l.mu.RUnlock()
@@ -67,27 +67,27 @@ func (l *Log) checkRange(lo, hi Index) error {
 }
 
 // reading is one call of Entries on its way.
-type reading struct {
-	lo, hi Index // what is still wanted
-	left   int64 // bytes that may still be taken
-	full   bool
-	out    []Entry
+type readRequest struct {
+	lo, hi    Index // what is still wanted
+	bytesLeft int64 // bytes that may still be taken
+	full      bool
+	out       []Entry
 }
 
 // want says whether one more entry of n data bytes may be taken.
-func (r *reading) want(n int) bool {
+func (r *readRequest) reserve(n int) bool {
 	size := int64(n) + entryOverhead
-	if len(r.out) > 0 && size > r.left {
+	if len(r.out) > 0 && size > r.bytesLeft {
 		r.full = true
 		return false
 	}
-	r.left -= min(size, r.left)
+	r.bytesLeft -= min(size, r.bytesLeft)
 	return true
 }
 
-func (r *reading) takeRecent(c *recent) {
+func (r *readRequest) takeRecent(c *entryCache) {
 	if r.out == nil {
-		n, left := 0, r.left
+		n, left := 0, r.bytesLeft
 		for i := r.lo; i < r.hi; i++ {
 			size := int64(len(c.at(i).Data)) + entryOverhead
 			if n > 0 && size > left {
@@ -99,7 +99,7 @@ func (r *reading) takeRecent(c *recent) {
 	}
 	for ; r.lo < r.hi; r.lo++ {
 		e := c.at(r.lo)
-		if !r.want(len(e.Data)) {
+		if !r.reserve(len(e.Data)) {
 			return
 		}
 		r.out = append(r.out, e)
@@ -121,7 +121,7 @@ func (l *Log) locateLocked(i Index) (s *segment, until Index, off, end int64) {
 var readBuffers = sync.Pool{New: func() any { b := make([]byte, 0, 64<<10); return &b }}
 
 // readSegment takes entries below until from the records between off and end.
-func (l *Log) readSegment(s *segment, r *reading, until Index, off, end int64) error {
+func (l *Log) readSegment(s *segment, r *readRequest, until Index, off, end int64) error {
 	f, err := l.pool.open(s)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (l *Log) readSegment(s *segment, r *reading, until Index, off, end int64) e
 		if e.Index > r.lo {
 			return s.corrupt(rec.off, fmt.Sprintf("entry %d where entry %d should be", e.Index, r.lo))
 		}
-		if !r.want(len(e.Data)) {
+		if !r.reserve(len(e.Data)) {
 			return nil
 		}
 		e.Data = append([]byte(nil), e.Data...)

@@ -13,17 +13,17 @@ import (
 
 // TestReadersBesideTheWriter reads at random places while the log grows, is cut
 // and is truncated, and while its files go round.
-func TestReadersBesideTheWriter(t *testing.T) {
+func TestConcurrentReaders(t *testing.T) {
 	for _, recycle := range []bool{false, true} {
 		t.Run(fmt.Sprintf("recycle=%t", recycle), func(t *testing.T) {
-			readersBesideTheWriter(t, Options{SegmentSize: 3000, CacheBytes: 4000, Recycle: recycle})
+			testConcurrentReaders(t, Options{SegmentSize: 3000, CacheBytes: 4000, Recycle: recycle})
 		})
 	}
 }
 
-func readersBesideTheWriter(t *testing.T, o Options) {
+func testConcurrentReaders(t *testing.T, o Options) {
 	l := open(t, vfs.NewMem(), o)
-	must(t, l.Append(&State{Term: 1}, made(1, 50, 1, 60)))
+	must(t, l.Append(&State{Term: 1}, makeEntries(1, 50, 1, 60)))
 	stop := make(chan struct{})
 	var readers sync.WaitGroup
 	for k := range 3 {
@@ -34,7 +34,7 @@ func readersBesideTheWriter(t *testing.T, o Options) {
 				case <-stop:
 					return
 				default:
-					readSomewhere(t, l, rng)
+					readRandomRange(t, l, rng)
 				}
 			}
 		})
@@ -47,7 +47,7 @@ func readersBesideTheWriter(t *testing.T, o Options) {
 			first -= Index(rng.IntN(int(min(20, first-st.Commit))))
 			st.Term++
 		}
-		es := made(first, 1+rng.IntN(8), st.Term, rng.IntN(200))
+		es := makeEntries(first, 1+rng.IntN(8), st.Term, rng.IntN(200))
 		st.Commit = max(st.Commit, es[0].Index-min(es[0].Index, 5))
 		must(t, l.Append(&st, es))
 		if rng.IntN(20) == 0 {
@@ -62,7 +62,7 @@ func readersBesideTheWriter(t *testing.T, o Options) {
 	readers.Wait()
 }
 
-func readSomewhere(t *testing.T, l *Log, rng *rand.Rand) {
+func readRandomRange(t *testing.T, l *Log, rng *rand.Rand) {
 	first, last := l.FirstIndex(), l.LastIndex()
 	if first > last {
 		return
@@ -79,7 +79,7 @@ func readSomewhere(t *testing.T, l *Log, rng *rand.Rand) {
 	}
 	var term uint64
 	for k, e := range es {
-		want := made(lo+Index(k), 1, e.Term, len(e.Data))
+		want := makeEntries(lo+Index(k), 1, e.Term, len(e.Data))
 		if e.Term < term || !equal(es[k:k+1], want) {
 			t.Errorf("Entries(%d,%d) gives a wrong entry %d of term %d after term %d", lo, hi, e.Index, e.Term, term)
 			return
@@ -95,7 +95,7 @@ func readSomewhere(t *testing.T, l *Log, rng *rand.Rand) {
 func TestSegmentBeingRead(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 500, CacheBytes: 1})
-	all := made(1, 100, 1, 100)
+	all := makeEntries(1, 100, 1, 100)
 	must(t, l.Append(&State{Term: 1, Commit: 100}, all))
 	l.mu.RLock()
 	s, until, off, end := l.locateLocked(2)
@@ -105,7 +105,7 @@ func TestSegmentBeingRead(t *testing.T) {
 	if _, err := fs.Stat("wal/" + s.name); err != nil {
 		t.Fatalf("the segment went under its reader: %v", err)
 	}
-	r := reading{lo: 2, hi: until, left: math.MaxInt64}
+	r := readRequest{lo: 2, hi: until, bytesLeft: math.MaxInt64}
 	must(t, l.readSegment(s, &r, until, off, end))
 	if !equal(r.out, all[1:until-1]) {
 		t.Fatalf("read %d entries", len(r.out))
@@ -124,7 +124,7 @@ func TestThousandsOfSegments(t *testing.T) {
 	const n = 3_000
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 128, CacheBytes: 1})
-	es := made(1, 1, 1, 40)
+	es := makeEntries(1, 1, 1, 40)
 	for i := Index(1); i <= n; i++ {
 		es[0].Index = i
 		must(t, l.Append(&State{Term: 1, Commit: i}, es))
@@ -150,7 +150,7 @@ func TestThousandsOfSegments(t *testing.T) {
 // TestTinyEntriesInMemory bounds what the log remembers of very many entries.
 func TestTinyEntriesInMemory(t *testing.T) {
 	l := open(t, vfs.NewMem(), Options{CacheBytes: 100_000, FillAhead: -1})
-	es := made(1, 1000, 1, 0)
+	es := makeEntries(1, 1000, 1, 0)
 	for k := range es {
 		es[k].Data = nil
 	}

@@ -41,7 +41,7 @@ func checksum(seed uint32, rec []byte) uint32 {
 func aligned(n int) int { return (recordHead + n + recordAlign - 1) &^ (recordAlign - 1) }
 
 // begin starts a record; the payload follows, then seal.
-func begin(b []byte, kind byte, length int) []byte {
+func beginRecord(b []byte, kind byte, length int) []byte {
 	b = binary.LittleEndian.AppendUint32(b, uint32(length))
 	return append(b, 0, 0, 0, 0, kind)
 }
@@ -49,7 +49,7 @@ func begin(b []byte, kind byte, length int) []byte {
 var padding [recordAlign]byte
 
 // seal writes the checksum of the record that begins at start, and pads it.
-func seal(b []byte, start int, seed uint32) []byte {
+func finishRecord(b []byte, start int, seed uint32) []byte {
 	binary.LittleEndian.PutUint32(b[start+4:], checksum(seed, b[start:]))
 	n := len(b) - start
 	return append(b, padding[:-n&(recordAlign-1)]...)
@@ -57,19 +57,19 @@ func seal(b []byte, start int, seed uint32) []byte {
 
 func appendEntry(b []byte, seed uint32, e *Entry) []byte {
 	start := len(b)
-	b = begin(b, kindEntry, entryHead+len(e.Data))
+	b = beginRecord(b, kindEntry, entryHead+len(e.Data))
 	b = append(b, e.Kind)
 	b = binary.LittleEndian.AppendUint64(b, uint64(e.Index))
 	b = binary.LittleEndian.AppendUint64(b, e.Term)
 	b = append(b, e.Data...)
-	return seal(b, start, seed)
+	return finishRecord(b, start, seed)
 }
 
 func appendState(b []byte, seed uint32, s State) []byte {
 	start := len(b)
-	b = begin(b, kindState, stateLen)
+	b = beginRecord(b, kindState, stateLen)
 	b = appendStateFields(b, s)
-	return seal(b, start, seed)
+	return finishRecord(b, start, seed)
 }
 
 func appendStateFields(b []byte, s State) []byte {
@@ -81,22 +81,22 @@ func appendStateFields(b []byte, s State) []byte {
 // A mark tells how far the log was durable when it was written. Salt and offset
 // make it impossible to forge one inside an entry's data.
 type mark struct {
-	salt   uint64
-	offset int64 // of the mark itself
-	reach  int64 // everything below is durable
-	front  uint64
-	flags  byte
+	salt       uint64
+	offset     int64 // of the mark itself
+	durableEnd int64 // everything below is durable
+	oldestSeq  uint64
+	flags      byte
 }
 
 func appendMark(b []byte, seed uint32, m mark) []byte {
 	start := len(b)
-	b = begin(b, kindMark, markLen)
+	b = beginRecord(b, kindMark, markLen)
 	b = binary.LittleEndian.AppendUint64(b, m.salt)
 	b = binary.LittleEndian.AppendUint64(b, uint64(m.offset))
-	b = binary.LittleEndian.AppendUint64(b, uint64(m.reach))
-	b = binary.LittleEndian.AppendUint64(b, m.front)
+	b = binary.LittleEndian.AppendUint64(b, uint64(m.durableEnd))
+	b = binary.LittleEndian.AppendUint64(b, m.oldestSeq)
 	b = append(b, m.flags)
-	return seal(b, start, seed)
+	return finishRecord(b, start, seed)
 }
 
 // payloadLen reads the length and kind of the record that b begins with
@@ -168,10 +168,10 @@ func decodeState(p []byte) State {
 
 func decodeMark(p []byte) mark {
 	return mark{
-		salt:   binary.LittleEndian.Uint64(p),
-		offset: int64(binary.LittleEndian.Uint64(p[8:])),
-		reach:  int64(binary.LittleEndian.Uint64(p[16:])),
-		front:  binary.LittleEndian.Uint64(p[24:]),
-		flags:  p[32],
+		salt:       binary.LittleEndian.Uint64(p),
+		offset:     int64(binary.LittleEndian.Uint64(p[8:])),
+		durableEnd: int64(binary.LittleEndian.Uint64(p[16:])),
+		oldestSeq:  binary.LittleEndian.Uint64(p[24:]),
+		flags:      p[32],
 	}
 }

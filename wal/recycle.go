@@ -26,7 +26,7 @@ func (s spare) salt() uint64 { return newSalt(s.ready) }
 
 // keep puts the file of a doomed segment that nobody reads aside, if it is a
 // whole one and none is there yet. It is called by the writer.
-func (l *Log) keep(s *segment) (bool, error) {
+func (l *Log) keepAsSpare(s *segment) (bool, error) {
 	if !l.opts.Recycle || l.w.closed || l.w.spare.size > 0 || s.size < l.opts.SegmentSize {
 		return false, nil
 	}
@@ -41,7 +41,7 @@ func (l *Log) keep(s *segment) (bool, error) {
 }
 
 // temp gives the name of the file to make a segment in, and how long it is.
-func (l *Log) temp(seq uint64) (path string, size int64) {
+func (l *Log) tempFile(seq uint64) (path string, size int64) {
 	if !l.w.spare.ready {
 		return l.path(tempName(seq)), 0
 	}
@@ -52,7 +52,7 @@ func (l *Log) temp(seq uint64) (path string, size int64) {
 // forget takes a file that will be written over out of the page cache. Its pages
 // are kept in the pieces in which they were written, and a write counts and
 // dirties whole pieces.
-func forget(f vfs.File) {
+func dropPageCache(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		platform.DropCache(fd)
 	}

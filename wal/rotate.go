@@ -25,10 +25,10 @@ func (l *Log) rotate(first Index, prevTerm uint64, st State) error {
 // replace keeps the oldest segments, and puts a new one behind them.
 func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	h := header{seq: l.w.active.seg.seq + 1, salt: l.w.spare.salt(), first: first, prevTerm: prevTerm, state: st}
-	h.front = h.seq
+	h.oldestSeq = h.seq
 	if kept > 0 {
 		before := l.mu.segments[kept-1]
-		h.prevSeq, h.prevEnd, h.front = before.seq, before.end, l.mu.segments[0].seq
+		h.prevSeq, h.prevEnd, h.oldestSeq = before.seq, before.end, l.mu.segments[0].seq
 	}
 	w, err := l.create(h, nil, headerLen)
 	if err != nil {
@@ -40,7 +40,7 @@ func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	l.w.active = w
 
 	l.mu.Lock()
-	l.doomLocked(l.mu.segments[kept:])
+	l.markObsoleteLocked(l.mu.segments[kept:])
 	l.mu.segments = append(l.mu.segments[:kept:kept], w.seg)
 	l.mu.state = st
 	switch {
@@ -87,8 +87,8 @@ func (l *Log) TruncateFront(i Index) error {
 // goes, as a missing file is damage otherwise.
 func (l *Log) dropFront(n int) error {
 	w := &l.w.active
-	m := mark{salt: w.seg.salt, offset: w.next(), reach: w.synced, front: l.mu.segments[n].seq}
-	w.buf, w.reach = appendMark(w.buf, w.seed, m), w.synced
+	m := mark{salt: w.seg.salt, offset: w.next(), durableEnd: w.synced, oldestSeq: l.mu.segments[n].seq}
+	w.buf, w.markedEnd = appendMark(w.buf, w.seed, m), w.synced
 	if err := l.flush(); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (l *Log) dropFront(n int) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.doomLocked(l.mu.segments[:n])
+	l.markObsoleteLocked(l.mu.segments[:n])
 	l.mu.segments = append([]*segment(nil), l.mu.segments[n:]...)
 	first := l.firstLocked()
 	l.mu.terms.prune(first - 1)
@@ -127,6 +127,6 @@ func (l *Log) Reset(after Index, term uint64) error {
 }
 
 // doomLocked hands segments over to sweep.
-func (l *Log) doomLocked(segments []*segment) {
-	l.mu.doomed = append(l.mu.doomed, segments...)
+func (l *Log) markObsoleteLocked(segments []*segment) {
+	l.mu.obsolete = append(l.mu.obsolete, segments...)
 }

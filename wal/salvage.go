@@ -23,7 +23,7 @@ func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, e
 			return 0, err
 		}
 	}
-	segments, err := readable(fs, dir)
+	segments, err := readableSegments(fs, dir)
 	if err != nil {
 		return 0, err
 	}
@@ -36,18 +36,18 @@ func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, e
 }
 
 // A remnant is a segment whose header can be read.
-type remnant struct {
+type salvageSegment struct {
 	*segment
 	until Index // entries from it on were cut off
 }
 
 // readable returns the segments that have a sound header, the oldest first.
-func readable(fs vfs.FS, dir string) ([]remnant, error) {
+func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list log: %w", err)
 	}
-	var all []remnant
+	var all []salvageSegment
 	for _, name := range names {
 		if _, ok := parseName(name); !ok {
 			continue
@@ -61,10 +61,10 @@ func readable(fs vfs.FS, dir string) ([]remnant, error) {
 			return nil, err
 		}
 		if err == nil {
-			all = append(all, remnant{segment: s})
+			all = append(all, salvageSegment{segment: s})
 		}
 	}
-	slices.SortFunc(all, func(a, b remnant) int { return int(a.seq) - int(b.seq) })
+	slices.SortFunc(all, func(a, b salvageSegment) int { return int(a.seq) - int(b.seq) })
 	until := ^Index(0)
 	for i := len(all) - 1; i >= 0; i-- {
 		all[i].until = until
@@ -75,7 +75,7 @@ func readable(fs vfs.FS, dir string) ([]remnant, error) {
 
 // salvage appends the entries of a segment that follow the last one of a log. Behind a bad
 // record it looks for the next good one: what is missing may not be needed.
-func (s remnant) salvage(fs vfs.FS, dir string, l *Log) error {
+func (s salvageSegment) salvage(fs vfs.FS, dir string, l *Log) error {
 	f, err := fs.Open(fs.PathJoin(dir, s.name), vfs.SequentialReadsOption)
 	if err != nil {
 		return fmt.Errorf("open segment %s: %w", s.name, err)

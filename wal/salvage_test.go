@@ -13,7 +13,7 @@ import (
 // Of a log with a damaged byte somewhere, all entries are saved that lie before it, and all
 // that lie behind it if the damaged one is not needed.
 func TestSalvage(t *testing.T) {
-	files, all, _ := damaged(t, true)
+	files, all, _ := buildSampleLog(t, true)
 	rng := rand.New(rand.NewPCG(testseed.Of(t), 0))
 	salvaged := func(fs *vfs.MemFS, after Index) []Entry {
 		t.Helper()
@@ -45,18 +45,18 @@ func TestSalvage(t *testing.T) {
 		}
 		return true
 	}
-	if got := salvaged(disk(t, files), 0); len(got) != len(all) || !same(got, all) {
+	if got := salvaged(newDisk(t, files), 0); len(got) != len(all) || !same(got, all) {
 		t.Errorf("of a sound log with %d entries %d are saved", len(all), len(got))
 	}
 	whole, partly := 0, 0
 	for name := range files {
 		for range 10 {
-			hurt := map[string][]byte{}
+			corrupted := map[string][]byte{}
 			for n, b := range files {
-				hurt[n] = bytes.Clone(b)
+				corrupted[n] = bytes.Clone(b)
 			}
-			hurt[name][rng.IntN(len(hurt[name]))] ^= 1
-			fs := disk(t, hurt)
+			corrupted[name][rng.IntN(len(corrupted[name]))] ^= 1
+			fs := newDisk(t, corrupted)
 			got := salvaged(fs, 0)
 			if !same(got, all) {
 				t.Fatalf("something else is saved than was written: %d entries", len(got))

@@ -106,14 +106,14 @@ func (s *scanner) fill(n int) error {
 
 // tail is what lies behind the last good record of the youngest segment.
 type tail struct {
-	reach   int64 // highest reach of the marks found there
-	written int64 // end of the last byte that is not zero
+	durableEnd int64 // highest reach of the marks found there
+	dataEnd    int64 // end of the last byte that is not zero
 }
 
 // readTail looks for marks behind a bad record: records begin at multiples of
 // recordAlign, and a mark names its salt and its own offset.
 func readTail(f io.ReaderAt, salt uint64, from, size int64) (tail, error) {
-	t := tail{written: from}
+	t := tail{dataEnd: from}
 	sum := seed(salt)
 	buf := make([]byte, min(scanChunk, size-from))
 	for pos := from; pos < size; {
@@ -130,11 +130,11 @@ func readTail(f io.ReaderAt, salt uint64, from, size int64) (tail, error) {
 				continue
 			}
 			if m, ok := markAt(b[at:], sum, salt, pos+int64(at)); ok {
-				t.reach = max(t.reach, m.reach)
+				t.durableEnd = max(t.durableEnd, m.durableEnd)
 			}
 			for k := at; k < min(at+recordAlign, n); k++ {
 				if b[k] != 0 {
-					t.written = pos + int64(k) + 1
+					t.dataEnd = pos + int64(k) + 1
 				}
 			}
 		}

@@ -14,9 +14,9 @@ type segment struct {
 	name string
 
 	// Guarded by Log.mu.
-	end    int64   // behind its last record
-	size   int64   // of the file
-	sparse []point // where some of its entries begin
+	end    int64        // behind its last record
+	size   int64        // of the file
+	sparse []indexPoint // where some of its entries begin
 
 	// Guarded by pool.mu, except that file is opened under opening.
 	refs    int
@@ -25,7 +25,7 @@ type segment struct {
 }
 
 // A point says where an entry begins. One is kept for every sparseStride bytes.
-type point struct {
+type indexPoint struct {
 	index Index
 	off   int64
 }
@@ -33,9 +33,9 @@ type point struct {
 const sparseStride = 16 << 10
 
 // note keeps the place of an entry if the last one kept is far enough.
-func (s *segment) note(i Index, off int64) {
+func (s *segment) addIndexPoint(i Index, off int64) {
 	if n := len(s.sparse); n == 0 || off-s.sparse[n-1].off >= sparseStride {
-		s.sparse = append(s.sparse, point{i, off})
+		s.sparse = append(s.sparse, indexPoint{i, off})
 	}
 }
 
@@ -53,7 +53,7 @@ func (s *segment) corrupt(offset int64, reason string) error {
 }
 
 // contents is what reading a whole segment told.
-type contents struct {
+type scanResult struct {
 	last    Index  // last live entry, first-1 when there is none
 	runs    []run  // terms of the live entries
 	entries uint64 // live entries
@@ -65,8 +65,8 @@ type contents struct {
 
 // scan reads the records up to the limit or the first bad one, whose place
 // becomes the segment's end. Entries from until on are void.
-func (s *segment) scan(f vfs.File, limit int64, until Index) (contents, error) {
-	c := contents{last: s.first - 1, state: s.state}
+func (s *segment) scan(f vfs.File, limit int64, until Index) (scanResult, error) {
+	c := scanResult{last: s.first - 1, state: s.state}
 	sc := newScanner(f, s.salt, headerLen, limit, nil)
 	next, term := s.first, s.prevTerm
 	for {
@@ -88,14 +88,14 @@ func (s *segment) scan(f vfs.File, limit int64, until Index) (contents, error) {
 			}
 			if e.Index < until {
 				c.add(e.Index, e.Term)
-				s.note(e.Index, rec.off)
+				s.addIndexPoint(e.Index, rec.off)
 			}
 			next, term = next+1, e.Term
 		case kindState:
 			c.state = decodeState(rec.payload)
 		case kindMark:
 			m := decodeMark(rec.payload)
-			if m.salt != s.salt || m.offset != rec.off || m.reach > rec.off || m.front > s.seq {
+			if m.salt != s.salt || m.offset != rec.off || m.durableEnd > rec.off || m.oldestSeq > s.seq {
 				return c, s.corrupt(rec.off, "mark does not belong here")
 			}
 			c.mark = m
@@ -104,7 +104,7 @@ func (s *segment) scan(f vfs.File, limit int64, until Index) (contents, error) {
 	}
 }
 
-func (c *contents) add(i Index, term uint64) {
+func (c *scanResult) add(i Index, term uint64) {
 	c.last = i
 	c.entries++
 	if n := len(c.runs); n == 0 || c.runs[n-1].term != term {

@@ -31,11 +31,11 @@ func Verify(fs vfs.FS, dir string) (Report, error) {
 	if err != nil && img.entries == 0 {
 		return r, err
 	}
-	young := img.segments[len(img.segments)-1]
+	newest := img.segments[len(img.segments)-1]
 	r.First, r.Last, r.Entries = img.segments[0].first, img.last, img.entries
 	r.Term = img.terms.at(img.last)
-	if !young.reused() {
-		r.Torn = img.tail.written - young.end
+	if !newest.reused() {
+		r.Torn = img.tail.dataEnd - newest.end
 	}
 	return r, err
 }

@@ -115,11 +115,11 @@ type Log struct {
 		sync.RWMutex
 		segments []*segment // oldest first, never empty; the last one is active
 		terms    terms
-		recent   recent
+		recent   entryCache
 		last     Index
 		state    State
 		cuts     uint64 // how often entries that readers may have seen were cut off
-		doomed   []*segment
+		obsolete []*segment
 		failed   error
 	}
 
@@ -171,7 +171,7 @@ func (l *Log) Size() int64 {
 	for _, s := range l.mu.segments {
 		n += s.size
 	}
-	for _, s := range l.mu.doomed {
+	for _, s := range l.mu.obsolete {
 		n += s.size
 	}
 	return n

@@ -9,24 +9,24 @@ import (
 
 // writer is the youngest segment, as the one who appends to it knows it.
 type writer struct {
-	seg    *segment
-	file   vfs.File
-	seed   uint32
-	end    int64  // behind the last byte written
-	size   int64  // of the file; from end to here nothing counts
-	synced int64  // everything below is durable
-	reach  int64  // what the last mark says is durable
-	state  State  // the hard state that the segment ends with
-	clean  bool   // closed cleanly before, nothing written since
-	buf    []byte // records encoded and not yet written; they go to end
-	zeros  []byte
+	seg       *segment
+	file      vfs.File
+	seed      uint32
+	end       int64  // behind the last byte written
+	size      int64  // of the file; from end to here nothing counts
+	synced    int64  // everything below is durable
+	markedEnd int64  // what the last mark says is durable
+	state     State  // the hard state that the segment ends with
+	clean     bool   // closed cleanly before, nothing written since
+	buf       []byte // records encoded and not yet written; they go to end
+	zeros     []byte
 }
 
 const (
-	writeChunk = 1 << 20 // buf is written when it is this long
-	bufKept    = 4 << 20 // a longer buf is not kept
-	blockSize  = 4096
-	fillPays   = 8 // writes that must fit into what is filled ahead
+	writeChunk       = 1 << 20 // buf is written when it is this long
+	maxKeptBuf       = 4 << 20 // a longer buf is not kept
+	blockSize        = 4096
+	minWritesPerFill = 8 // writes that must fit into what is filled ahead
 )
 
 // next returns where the next record will begin.
@@ -54,7 +54,7 @@ func (w *writer) write(o Options) error {
 	w.end = end
 	w.size = max(w.size, w.end)
 	w.clean = false
-	if w.buf = w.buf[:0]; cap(w.buf) > bufKept {
+	if w.buf = w.buf[:0]; cap(w.buf) > maxKeptBuf {
 		w.buf = nil
 	}
 	return nil
@@ -85,15 +85,15 @@ var zeroBlock [blockSize]byte
 // flushes share them: before a big write nothing is filled. They go a page at a
 // time, for the same reason that the last page of a write goes by itself.
 func (w *writer) fillAhead(o Options) error {
-	behind := w.next()
-	if behind <= w.size || int64(len(w.buf)) > o.FillAhead/fillPays {
+	writeEnd := w.next()
+	if writeEnd <= w.size || int64(len(w.buf)) > o.FillAhead/minWritesPerFill {
 		return nil
 	}
-	to := min((behind+o.FillAhead)&^(blockSize-1), o.SegmentSize)
-	if w.zeros == nil && to > behind {
+	to := min((writeEnd+o.FillAhead)&^(blockSize-1), o.SegmentSize)
+	if w.zeros == nil && to > writeEnd {
 		w.zeros = make([]byte, blockSize)
 	}
-	for at := behind; at < to; {
+	for at := writeEnd; at < to; {
 		clear(w.zeros) // the file system may scribble over them
 		n, err := w.file.WriteAt(w.zeros[:min(roundUp(at+1, blockSize), to)-at], at)
 		if err != nil {

@@ -17,10 +17,10 @@ import (
 )
 
 // inBuffer takes the headers of messages and small ones whole. What is larger is read past it.
-const inBuffer = 512
+const readBufferSize = 512
 
 // closeTime is how long Close waits for space in the socket's buffer.
-const closeTime = 50 * time.Millisecond
+const closeTimeout = 50 * time.Millisecond
 
 var (
 	errClosed  = errors.New("the WebSocket is closed")
@@ -50,8 +50,8 @@ type Conn struct {
 	}
 }
 
-func newConn(below net.Conn, protocol string) *Conn {
-	return &Conn{Conn: below, protocol: protocol, in: bufio.NewReaderSize(below, inBuffer)}
+func newConn(raw net.Conn, protocol string) *Conn {
+	return &Conn{Conn: raw, protocol: protocol, in: bufio.NewReaderSize(raw, readBufferSize)}
 }
 
 // Protocol returns the subprotocol that was agreed on, "" if the client asked for none.
@@ -165,7 +165,7 @@ func (c *Conn) CloseWrite() error { return c.close(ws.StatusNormalClosure) }
 // frame if a write is under way or the client does not read.
 func (c *Conn) Close() error {
 	if c.out.TryLock() {
-		if !c.out.closed && c.SetWriteDeadline(time.Now().Add(closeTime)) == nil {
+		if !c.out.closed && c.SetWriteDeadline(time.Now().Add(closeTimeout)) == nil {
 			_, _ = c.Conn.Write(appendFrame(nil, ws.OpClose, ws.NewCloseFrameBody(ws.StatusNormalClosure, ""))) // the client may have gone
 		}
 		c.out.closed = true
@@ -179,19 +179,19 @@ func (c *Conn) close(code ws.StatusCode) error {
 }
 
 // frames are lent while they are written.
-var frames = sync.Pool{New: func() any { return new([]byte) }}
+var framePool = sync.Pool{New: func() any { return new([]byte) }}
 
 // mostKept is the size up to which a frame's memory is used again.
-const mostKept = 128 << 10
+const maxPooledFrame = 128 << 10
 
 // send writes one frame with one call, since a header that travels alone costs a packet.
 func (c *Conn) send(op ws.OpCode, payload []byte) error {
-	lent := frames.Get().(*[]byte)
-	frame := appendFrame((*lent)[:0], op, payload)
+	buf := framePool.Get().(*[]byte)
+	frame := appendFrame((*buf)[:0], op, payload)
 	defer func() {
-		if cap(frame) <= mostKept {
-			*lent = frame
-			frames.Put(lent)
+		if cap(frame) <= maxPooledFrame {
+			*buf = frame
+			framePool.Put(buf)
 		}
 	}()
 	c.out.Lock()

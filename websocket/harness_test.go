@@ -37,15 +37,15 @@ func readFrame(t *testing.T, client net.Conn) (ws.OpCode, string) {
 }
 
 // ask sends a request that is refused, and returns the answer.
-func ask(t *testing.T, request string) *http.Response {
+func sendRefusedRequest(t *testing.T, request string) *http.Response {
 	t.Helper()
-	client, below := net.Pipe()
+	client, raw := net.Pipe()
 	t.Cleanup(func() { client.Close() })
 	go func() {
-		if _, err := Accept(below, Options{Protocols: []string{"stomp"}}); !errors.Is(err, ErrRefused) {
+		if _, err := Accept(raw, Options{Protocols: []string{"stomp"}}); !errors.Is(err, ErrRefused) {
 			t.Errorf("not refused: %v", err)
 		}
-		below.Close()
+		raw.Close()
 	}()
 	go io.WriteString(client, request)
 	resp, err := http.ReadResponse(bufio.NewReader(client), nil)
@@ -58,8 +58,8 @@ func ask(t *testing.T, request string) *http.Response {
 // canned is a connection whose client has said everything, and hears nothing.
 type canned struct {
 	net.Conn
-	said *bytes.Reader
+	input *bytes.Reader
 }
 
-func (c canned) Read(p []byte) (int, error) { return c.said.Read(p) }
+func (c canned) Read(p []byte) (int, error) { return c.input.Read(p) }
 func (canned) Write(p []byte) (int, error)  { return len(p), nil }

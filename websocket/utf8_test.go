@@ -76,9 +76,9 @@ func TestCloseCodes(t *testing.T) {
 
 func TestProtocolFamily(t *testing.T) {
 	o := Options{Protocols: []string{"stomp", "mqtt", "mqtt*"}}
-	for want, asked := range map[string][]string{"mqttv3.1.1": {"soap", "mqttv3.1.1"}, "mqttv5": {"mqttv5"}, "mqtt": {"mqttv5", "mqtt"}} {
-		if _, _, got := open(t, o, ws.Dialer{Protocols: asked}); got != want {
-			t.Errorf("of %q the client gets %q, want %q", asked, got, want)
+	for want, requested := range map[string][]string{"mqttv3.1.1": {"soap", "mqttv3.1.1"}, "mqttv5": {"mqttv5"}, "mqtt": {"mqttv5", "mqtt"}} {
+		if _, _, got := open(t, o, ws.Dialer{Protocols: requested}); got != want {
+			t.Errorf("of %q the client gets %q, want %q", requested, got, want)
 		}
 	}
 }
@@ -96,15 +96,15 @@ func (r *recorder) Close() error                     { r.closed = true; return n
 
 func TestCloseSendsOneCloseFrame(t *testing.T) {
 	for _, half := range []bool{false, true} {
-		below := &recorder{}
-		c := newConn(below, "")
+		raw := &recorder{}
+		c := newConn(raw, "")
 		if half {
 			if err := c.CloseWrite(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := c.Close(); err != nil || !below.closed || string(below.written) != "\x88\x02\x03\xe8" {
-			t.Errorf("Close writes %q and returns %v", below.written, err)
+		if err := c.Close(); err != nil || !raw.closed || string(raw.written) != "\x88\x02\x03\xe8" {
+			t.Errorf("Close writes %q and returns %v", raw.written, err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // mostHandshake bounds what a client may send before the connection is open.
-const mostHandshake = 16 << 10
+const maxHandshakeBytes = 16 << 10
 
 // ErrRefused is why a client was not let in that asked for it.
 var ErrRefused = errors.New("the WebSocket was refused")
@@ -41,11 +41,11 @@ func Accept(conn net.Conn, o Options) (*Conn, error) {
 		ProtocolCustom:  h.protocol,
 		OnHost:          func(host []byte) error { h.host = string(host); return nil },
 		OnHeader:        h.header,
-		OnBeforeUpgrade: h.judge,
+		OnBeforeUpgrade: h.check,
 	}.Upgrade(struct {
 		io.Reader
 		io.Writer
-	}{io.LimitReader(conn, mostHandshake), conn})
+	}{io.LimitReader(conn, maxHandshakeBytes), conn})
 	if _, refused := errors.AsType[*ws.ConnectionRejectedError](err); refused {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
@@ -59,21 +59,21 @@ func Accept(conn net.Conn, o Options) (*Conn, error) {
 type handshake struct {
 	o            Options
 	host, origin string
-	asked        string // subprotocols
+	requested    string // subprotocols
 	chosen       string
 }
 
 // protocol chooses the best of the subprotocols that the client asks for.
 func (h *handshake) protocol(header []byte) (string, bool) {
-	h.asked = string(header)
-	asked := strings.Split(h.asked, ",")
-	for i := range asked {
-		asked[i] = strings.TrimSpace(asked[i])
+	h.requested = string(header)
+	requested := strings.Split(h.requested, ",")
+	for i := range requested {
+		requested[i] = strings.TrimSpace(requested[i])
 	}
 	for _, p := range h.o.Protocols {
 		prefix, family := strings.CutSuffix(p, "*")
-		if i := slices.IndexFunc(asked, func(a string) bool { return a == p || family && strings.HasPrefix(a, prefix) }); i >= 0 {
-			h.chosen = asked[i]
+		if i := slices.IndexFunc(requested, func(a string) bool { return a == p || family && strings.HasPrefix(a, prefix) }); i >= 0 {
+			h.chosen = requested[i]
 			break
 		}
 	}
@@ -89,11 +89,11 @@ func (h *handshake) header(name, value []byte) error {
 
 // judge has the last word. A browser reports a refusal to its user without the reason,
 // which is why the caller's error has it, too.
-func (h *handshake) judge() (ws.HandshakeHeader, error) {
+func (h *handshake) check() (ws.HandshakeHeader, error) {
 	switch {
-	case h.asked != "" && h.chosen == "":
-		return nil, refuse(http.StatusBadRequest, fmt.Sprintf("subprotocol %q is not served here, these are: %s", h.asked, strings.Join(h.o.Protocols, ", ")))
-	case !h.welcome():
+	case h.requested != "" && h.chosen == "":
+		return nil, refuse(http.StatusBadRequest, fmt.Sprintf("subprotocol %q is not served here, these are: %s", h.requested, strings.Join(h.o.Protocols, ", ")))
+	case !h.originAllowed():
 		return nil, refuse(http.StatusForbidden, fmt.Sprintf("pages of %q may not connect: allowedOrigins does not name them", h.origin))
 	}
 	return nil, nil
@@ -104,7 +104,7 @@ func refuse(status int, reason string) error {
 }
 
 // welcome reports whether pages of the client's origin may connect.
-func (h *handshake) welcome() bool {
+func (h *handshake) originAllowed() bool {
 	if h.origin == "" || slices.Contains(h.o.Origins, "*") {
 		return true
 	}
@@ -121,6 +121,6 @@ func (h *handshake) welcome() bool {
 }
 
 // Refusal is what a client reads that finds no place.
-func Refusal(why string) []byte {
-	return fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s\n", len(why)+1, why)
+func Refusal(reason string) []byte {
+	return fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s\n", len(reason)+1, reason)
 }

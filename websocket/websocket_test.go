@@ -15,15 +15,15 @@ import (
 // open lets a client with these headers in, and returns its end, ours, and the answer.
 func open(t *testing.T, o Options, dialer ws.Dialer) (client net.Conn, server *Conn, protocol string) {
 	t.Helper()
-	client, below := net.Pipe()
-	t.Cleanup(func() { client.Close(); below.Close() })
+	client, raw := net.Pipe()
+	t.Cleanup(func() { client.Close(); raw.Close() })
 	type accepted struct {
 		conn *Conn
 		err  error
 	}
 	done := make(chan accepted, 1)
 	go func() {
-		c, err := Accept(below, o)
+		c, err := Accept(raw, o)
 		done <- accepted{c, err}
 	}()
 	_, hs, err := dialer.Upgrade(client, mustParse(t, "ws://node1:61614/"))
@@ -36,13 +36,13 @@ func open(t *testing.T, o Options, dialer ws.Dialer) (client net.Conn, server *C
 
 func TestSubprotocols(t *testing.T) {
 	served := []string{"v12.stomp", "v11.stomp", "stomp"}
-	for asked, want := range map[string]string{"": "", "stomp": "stomp", "stomp,v11.stomp,mqtt": "v11.stomp"} {
+	for requested, want := range map[string]string{"": "", "stomp": "stomp", "stomp,v11.stomp,mqtt": "v11.stomp"} {
 		var d ws.Dialer
-		if asked != "" {
-			d.Protocols = strings.Split(asked, ",")
+		if requested != "" {
+			d.Protocols = strings.Split(requested, ",")
 		}
 		if _, _, got := open(t, Options{Protocols: served}, d); got != want {
-			t.Errorf("of %q the client gets %q, want %q", asked, got, want)
+			t.Errorf("of %q the client gets %q, want %q", requested, got, want)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestRefused(t *testing.T) {
 		"a plain request":     {"Host: node1:61614\r\n", http.StatusBadRequest, "Upgrade"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			resp := ask(t, "GET / HTTP/1.1\r\n"+c.headers+"\r\n")
+			resp := sendRefusedRequest(t, "GET / HTTP/1.1\r\n"+c.headers+"\r\n")
 			body, _ := io.ReadAll(resp.Body)
 			if resp.StatusCode != c.status || !strings.Contains(string(body), c.says) {
 				t.Errorf("%s %s, want %d with %q", resp.Status, body, c.status, c.says)
@@ -88,7 +88,7 @@ func TestOrigins(t *testing.T) {
 		{[]string{"shop.example"}, "http://shop.example.org", false},
 	} {
 		h := handshake{o: Options{Origins: c.allowed}, host: "node1:61614", origin: c.origin}
-		if got := h.welcome(); got != c.want {
+		if got := h.originAllowed(); got != c.want {
 			t.Errorf("%q with %q allowed: %v", c.origin, c.allowed, got)
 		}
 	}
@@ -130,7 +130,7 @@ func TestMessages(t *testing.T) {
 }
 
 // TestFarewell closes from either side: both see a close frame and then the end.
-func TestFarewell(t *testing.T) {
+func TestCloseHandshake(t *testing.T) {
 	t.Run("client", func(t *testing.T) {
 		client, server, _ := open(t, Options{}, ws.Dialer{})
 		go ws.WriteFrame(client, ws.MaskFrame(ws.NewCloseFrame(ws.NewCloseFrameBody(ws.StatusGoingAway, "bye"))))
@@ -171,7 +171,7 @@ func FuzzRead(f *testing.F) {
 		f.Add(ws.MustCompileFrame(frame))
 	}
 	f.Fuzz(func(t *testing.T, sent []byte) {
-		c := newConn(canned{said: bytes.NewReader(sent)}, "")
+		c := newConn(canned{input: bytes.NewReader(sent)}, "")
 		if got, _ := io.ReadAll(c); len(got) > len(sent) {
 			t.Errorf("%d bytes out of %d", len(got), len(sent))
 		}

@@ -25,7 +25,7 @@ import (
 
 // retry is the pause after a founding that did not reach everybody, and the
 // time after which the nodes are looked at even without a change.
-const retry = time.Second
+const retryInterval = time.Second
 
 // A Replica is what this driver asks of the replicated log.
 type Replica interface {
@@ -47,9 +47,9 @@ type Config struct {
 
 // A Driver runs the election of one node. New makes it, Run runs it.
 type Driver struct {
-	cfg  Config
-	told string // progress told last
-	init atomic.Bool
+	cfg        Config
+	lastLogged string // progress told last
+	init       atomic.Bool
 }
 
 // Init has this node found the cluster as soon as a majority is there: a person says that
@@ -71,24 +71,24 @@ func (d *Driver) Run(ctx context.Context) error {
 	others := slices.DeleteFunc(slices.Clone(d.cfg.Peers), func(p string) bool { return p == d.cfg.Self })
 	d.cfg.Replica.SetAddresses(others)
 	var wg sync.WaitGroup
-	wg.Go(func() { d.found(ctx) })
-	err := cluster.Run(ctx, d.cfg.Replica, links{}, d.cfg.Weight, d.cfg.Logger)
+	wg.Go(func() { d.bootstrap(ctx) })
+	err := cluster.Run(ctx, d.cfg.Replica, connectionView{}, d.cfg.Weight, d.cfg.Logger)
 	wg.Wait()
 	return err
 }
 
 // links is the view of a node that knows only its links.
-type links struct{}
+type connectionView struct{}
 
-func (links) Gate() cluster.Gate         { return cluster.Gate{} }
-func (links) Gone(replica.ID) bool       { return false }
-func (links) Sequence(replica.ID) uint64 { return 0 }
-func (links) Changed() <-chan struct{}   { return nil }
+func (connectionView) Gate() cluster.Gate         { return cluster.Gate{} }
+func (connectionView) Gone(replica.ID) bool       { return false }
+func (connectionView) Sequence(replica.ID) uint64 { return 0 }
+func (connectionView) Changed() <-chan struct{}   { return nil }
 
 // found waits until the node belongs to a cluster, and founds one when it is its
 // turn.
-func (d *Driver) found(ctx context.Context) {
-	tick := time.NewTicker(retry)
+func (d *Driver) bootstrap(ctx context.Context) {
+	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		changed := d.cfg.Replica.Changed()
@@ -125,16 +125,16 @@ func (d *Driver) decide(st *replica.Status) *seat.Table {
 		}
 	}
 	t, why := seat.Found(f)
-	d.tell(t, why, &f)
+	d.logProgress(t, why, &f)
 	return t
 }
 
 // tell says what the founding waits for, once for each change.
-func (d *Driver) tell(t *seat.Table, why string, f *seat.Founding) {
+func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 	var missing []string
 	for _, name := range d.cfg.Peers {
-		there := func(p seat.Participant) bool { return p.Seat == name }
-		if name != f.Self.Seat && !slices.ContainsFunc(f.Others, there) {
+		hasSeat := func(p seat.Participant) bool { return p.Seat == name }
+		if name != f.Self.Seat && !slices.ContainsFunc(f.Others, hasSeat) {
 			missing = append(missing, name)
 		}
 	}
@@ -145,8 +145,8 @@ func (d *Driver) tell(t *seat.Table, why string, f *seat.Founding) {
 	case len(missing) > 0 && f.Self.Empty && !slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
 		text = fmt.Sprintf("Waiting for %d of %d nodes to found the cluster: %s", len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
 	}
-	if text != d.told {
-		d.told = text
+	if text != d.lastLogged {
+		d.lastLogged = text
 		d.cfg.Logger.Info(text)
 	}
 }

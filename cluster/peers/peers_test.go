@@ -23,15 +23,15 @@ import (
 // counter is a Machine that only counts what was applied. It keeps nothing: the
 // log is replayed into it from its beginning.
 type counter struct {
-	kept  wal.Index // of a state that an earlier life left
-	mu    sync.Mutex
-	index wal.Index
-	term  uint64
-	table []byte
-	n     int
+	initialIndex wal.Index // of a state that an earlier life left
+	mu           sync.Mutex
+	index        wal.Index
+	term         uint64
+	table        []byte
+	n            int
 }
 
-func (c *counter) Applied() (wal.Index, uint64, []byte) { return c.kept, 1, nil }
+func (c *counter) Applied() (wal.Index, uint64, []byte) { return c.initialIndex, 1, nil }
 
 func (c *counter) Apply(i wal.Index, term uint64, _ int, _ []byte) any {
 	c.mu.Lock()
@@ -58,18 +58,18 @@ func (c *counter) Checkpoint(string) (wal.Index, uint64, []byte, error) {
 func (c *counter) Restore(string) error { return errors.New("a counter cannot be restored") }
 
 // lines collects a log.
-type lines struct {
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
@@ -77,15 +77,15 @@ func (l *lines) String() string {
 
 // member is a node of the list with real links on loopback and a disk in memory.
 type member struct {
-	t     *testing.T
-	addr  string
-	list  []string
-	disk  *vfs.MemFS
-	kept  wal.Index // of a state that is there although log and identity are gone
-	log   *lines
-	node  *replica.Node
-	kill  context.CancelFunc
-	ended sync.WaitGroup
+	t            *testing.T
+	addr         string
+	list         []string
+	disk         *vfs.MemFS
+	initialIndex wal.Index // of a state that is there although log and identity are gone
+	log          *logBuffer
+	node         *replica.Node
+	kill         context.CancelFunc
+	ended        sync.WaitGroup
 }
 
 // members gives a list of n nodes, none of which runs.
@@ -101,7 +101,7 @@ func members(t *testing.T, n int) []*member {
 	}
 	var all []*member
 	for _, addr := range list {
-		m := &member{t: t, addr: addr, list: list, disk: vfs.NewMem(), log: &lines{}}
+		m := &member{t: t, addr: addr, list: list, disk: vfs.NewMem(), log: &logBuffer{}}
 		all = append(all, m)
 		t.Cleanup(func() {
 			m.stop()
@@ -118,7 +118,7 @@ func (m *member) start() {
 	log := slog.New(slog.NewTextHandler(m.log, nil))
 	node, err := replica.Open(replica.Config{
 		Dir: "node", FS: m.disk, Seat: m.addr, Replicas: len(m.list), Bind: m.addr, Advertise: m.addr,
-		Network: link.TCP{}, Machine: &counter{kept: m.kept}, Logger: log,
+		Network: link.TCP{}, Machine: &counter{initialIndex: m.initialIndex}, Logger: log,
 	})
 	if err != nil {
 		m.t.Fatal(err)
@@ -140,7 +140,7 @@ func (m *member) stop() {
 }
 
 // until waits for a state of the node.
-func (m *member) until(what string, ok func(replica.Status) bool) {
+func (m *member) waitFor(condition string, ok func(replica.Status) bool) {
 	m.t.Helper()
 	limit := time.NewTimer(3 * time.Minute)
 	defer limit.Stop()
@@ -155,17 +155,17 @@ func (m *member) until(what string, ok func(replica.Status) bool) {
 		case <-changed:
 		case <-tick.C:
 		case <-limit.C:
-			m.t.Fatalf("%s: not in time: %s", m.addr, what)
+			m.t.Fatalf("%s: not in time: %s", m.addr, condition)
 		}
 	}
 }
 
 // leader waits until all nodes follow one of them.
-func leader(all ...*member) *member {
+func waitForLeader(all ...*member) *member {
 	var id replica.ID
-	all[0].until("a leader", func(st replica.Status) bool { id = st.Leader; return id != 0 })
+	all[0].waitFor("a leader", func(st replica.Status) bool { id = st.Leader; return id != 0 })
 	for _, m := range all {
-		m.until("the same leader", func(st replica.Status) bool { return st.Leader != 0 })
+		m.waitFor("the same leader", func(st replica.Status) bool { return st.Leader != 0 })
 		id = m.node.Status().Leader
 	}
 	for _, m := range all {
@@ -176,18 +176,18 @@ func leader(all ...*member) *member {
 	return nil
 }
 
-func TestFoundingNeedsAll(t *testing.T) {
+func TestBootstrapNeedsAllNodes(t *testing.T) {
 	all := members(t, 3)
 	all[0].start()
 	all[1].start()
 	want := "Waiting for 1 of 3 nodes to found the cluster: " + all[2].addr
-	all[0].until("told who is missing", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
+	all[0].waitFor("told who is missing", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
 	if all[0].node.Status().Founded || all[1].node.Status().Founded {
 		t.Fatal("founded without the third")
 	}
 	all[2].start()
 	for _, m := range all {
-		m.until("founded", func(st replica.Status) bool { return st.Founded })
+		m.waitFor("founded", func(st replica.Status) bool { return st.Founded })
 	}
 	cluster := all[0].node.Status().Table.Cluster
 	for _, m := range all {
@@ -195,7 +195,7 @@ func TestFoundingNeedsAll(t *testing.T) {
 			t.Errorf("%s is in cluster %x, not %x", m.addr, got, cluster)
 		}
 	}
-	leader(all...)
+	waitForLeader(all...)
 }
 
 // TestEachListsItselfFirst has the same list in another order on every node.
@@ -207,25 +207,25 @@ func TestEachListsItselfFirst(t *testing.T) {
 	}
 	clusters := map[[16]byte]bool{}
 	for _, m := range all {
-		m.until("founded", func(st replica.Status) bool { return st.Founded && st.Table != nil })
+		m.waitFor("founded", func(st replica.Status) bool { return st.Founded && st.Table != nil })
 		clusters[m.node.Status().Table.Cluster] = true
 	}
 	if len(clusters) != 1 {
 		t.Errorf("%d clusters were founded", len(clusters))
 	}
-	leader(all...)
+	waitForLeader(all...)
 }
 
 // TestOrphanIsNotEmpty is a list of which one node has lost its log and kept its
 // state: a cluster founded with it would replace that state by nothing.
 func TestOrphanIsNotEmpty(t *testing.T) {
 	all := members(t, 3)
-	all[1].kept = 7
+	all[1].initialIndex = 7
 	for _, m := range all {
 		m.start()
 	}
 	want := all[1].addr + " has a store without a cluster: a person has to look at it"
-	all[0].until("told of the store", func(st replica.Status) bool {
+	all[0].waitFor("told of the store", func(st replica.Status) bool {
 		return st.Founded || strings.Contains(all[0].log.String(), want)
 	})
 	for _, m := range all {
@@ -244,13 +244,13 @@ func TestFailover(t *testing.T) {
 	var took []time.Duration
 	// A busy machine slows some of them. Waiting for a second of silence would slow all.
 	for len(took) < 5 || slices.Min(took) > time.Second && len(took) < 50 {
-		old := leader(all...)
+		old := waitForLeader(all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == old })
 		began := time.Now()
 		old.kill()
 		for _, m := range rest {
 			id := old.node.Status().ID
-			m.until("another leader", func(st replica.Status) bool { return st.Leader != 0 && st.Leader != id })
+			m.waitFor("another leader", func(st replica.Status) bool { return st.Leader != 0 && st.Leader != id })
 		}
 		took = append(took, time.Since(began))
 		old.stop()
@@ -267,22 +267,22 @@ func TestFailover(t *testing.T) {
 func TestAlone(t *testing.T) {
 	m := members(t, 1)[0]
 	m.start()
-	m.until("leads", func(st replica.Status) bool { return st.Role == replica.Leader })
+	m.waitFor("leads", func(st replica.Status) bool { return st.Role == replica.Leader })
 }
 
 // TestNobodyIsFit has three nodes of which none should be master, as after a disk
 // that all of them share stood still. One serves all the same, and soon: only
 // half a minute later would one be fit again.
-func TestNobodyIsFit(t *testing.T) {
+func TestAllNodesUnfit(t *testing.T) {
 	all := members(t, 3)
 	for _, m := range all {
 		m.start()
 	}
-	old := leader(all...)
+	old := waitForLeader(all...)
 	for _, m := range all {
 		m.node.SetUnfit("its disk was slow", time.Hour)
 	}
-	old.until("it knows", func(st replica.Status) bool {
+	old.waitFor("it knows", func(st replica.Status) bool {
 		return !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return !p.Unfit })
 	})
 	term := old.node.Status().Term
@@ -290,6 +290,6 @@ func TestNobodyIsFit(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range all {
-		m.until("a leader although nobody is fit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
+		m.waitFor("a leader although nobody is fit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
 	}
 }

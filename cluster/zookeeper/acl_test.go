@@ -12,7 +12,7 @@ import (
 )
 
 // open makes the path as ActiveMQ does: everybody may do everything.
-func open(t *testing.T, e site, c *zk.Conn) {
+func createOpenPath(t *testing.T, e testEnsemble, c *zk.Conn) {
 	t.Helper()
 	for _, p := range []string{"/activemq", e.path} {
 		if _, err := c.Create(p, nil, 0, zk.WorldACL(zk.PermAll)); err != nil && err != zk.ErrNodeExists {
@@ -21,12 +21,12 @@ func open(t *testing.T, e site, c *zk.Conn) {
 	}
 }
 
-func openPathIsClosed(t *testing.T, e site) {
+func openPathIsClosed(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
-	open(t, e, c)
+	createOpenPath(t, e, c)
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", patience, func() bool { return g.log.count("only the holders of zkPassword can write") == 1 })
-	await(t, "a stranger is refused", patience, func() bool {
+	await(t, "told", waitTimeout, func() bool { return g.log.count("only the holders of zkPassword can write") == 1 })
+	await(t, "a stranger is refused", waitTimeout, func() bool {
 		_, err := c.Create(e.path+"/0", nil, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll))
 		return err == zk.ErrNoAuth
 	})
@@ -35,15 +35,15 @@ func openPathIsClosed(t *testing.T, e site) {
 	}
 }
 
-func sharedPathStaysOpen(t *testing.T, e site) {
+func sharedPathStaysOpen(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
-	open(t, e, c)
+	createOpenPath(t, e, c)
 	other := start(t, e, 9, func(c *Config) { c.BrokerName = "other" })
-	await(t, "the other cluster's member", patience, func() bool { return len(other.Members()) == 1 })
+	await(t, "the other cluster's member", waitTimeout, func() bool { return len(other.Members()) == 1 })
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", patience, func() bool { return g.log.count("Everybody can write to the path") == 1 })
-	again := start(t, e, 10, func(c *Config) { c.BrokerName = "other" })
-	await(t, "the other cluster's next member", patience, func() bool { return len(again.Members()) == 2 })
+	await(t, "told", waitTimeout, func() bool { return g.log.count("Everybody can write to the path") == 1 })
+	restarted := start(t, e, 10, func(c *Config) { c.BrokerName = "other" })
+	await(t, "the other cluster's next member", waitTimeout, func() bool { return len(restarted.Members()) == 2 })
 	if n := len(g.Members()); n != 1 {
 		t.Errorf("a cluster of one member sees %d", n)
 	}
@@ -54,9 +54,9 @@ func sharedPathStaysOpen(t *testing.T, e site) {
 
 // anotherClustersRecord has a founded node meet the record of another
 // cluster.
-func anotherClustersRecord(t *testing.T, e site) {
+func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
-	open(t, e, c)
+	createOpenPath(t, e, c)
 	table := &seat.Table{Cluster: [16]byte{1}, Replicas: 3, Version: 1, Seats: []seat.Seat{
 		{Name: "x", ID: 101}, {Name: "y", ID: 102}, {Name: "z", ID: 103},
 	}}
@@ -70,9 +70,9 @@ func anotherClustersRecord(t *testing.T, e site) {
 	own := threeSeats()
 	g := start(t, e, 1, nil)
 	g.r.set(func(st *replica.Status) { st.Founded, st.Empty, st.Table, st.Role = true, false, own, replica.Follower })
-	await(t, "told", patience, func() bool { return g.log.count("of another cluster") == 1 })
+	await(t, "told", waitTimeout, func() bool { return g.log.count("of another cluster") == 1 })
 	late := start(t, e, 2, nil)
-	await(t, "an empty node waits", patience, func() bool { return late.log.count("The cluster exists already") == 1 })
+	await(t, "an empty node waits", waitTimeout, func() bool { return late.log.count("The cluster exists already") == 1 })
 	if len(late.r.founded) != 0 {
 		t.Error("an empty node took a record that it is not in")
 	}
@@ -80,24 +80,24 @@ func anotherClustersRecord(t *testing.T, e site) {
 
 // clone has two live nodes with one identity: the loser is told, and they do
 // not remove each other in a loop.
-func clone(t *testing.T, e site) {
+func duplicateNodeID(t *testing.T, e testEnsemble) {
 	a := start(t, e, 1, nil)
-	await(t, "member", patience, func() bool { return len(a.Members()) == 1 })
+	await(t, "member", waitTimeout, func() bool { return len(a.Members()) == 1 })
 	b := start(t, e, 1, nil)
-	await(t, "the first is told", patience, func() bool { return a.log.count("removed by somebody else") > 0 })
+	await(t, "the first is told", waitTimeout, func() bool { return a.log.count("removed by somebody else") > 0 })
 	began := time.Now()
-	await(t, "a few rounds", patience, func() bool { return time.Since(began) > 3*time.Second })
+	await(t, "a few rounds", waitTimeout, func() bool { return time.Since(began) > 3*time.Second })
 	if n := a.log.count("removed by somebody else") + b.log.count("removed by somebody else"); n > 12 {
 		t.Errorf("they removed each other %d times", n)
 	}
 }
 
-func TestBook(t *testing.T) {
-	b := newBook([]string{"old:1"}, 4)
+func TestAddressBook(t *testing.T) {
+	b := newAddressBook([]string{"old:1"}, 4)
 	table := &seat.Table{Seats: []seat.Seat{
 		{Name: "a", ID: 1, Address: "self:1"}, {Name: "b", ID: 2, Address: "b:1"}, {Name: "c", ID: 3, Vacant: true, Address: "none:1"},
 	}}
-	b.seats(table, 1)
+	b.addSeats(table, 1)
 	r := &roster{members: []Member{{Node: "0000000000000002", Link: "b:2"}, {Node: "0000000000000003", Link: "c:1"}}}
 	if !b.update(r, 1, "self:1") {
 		t.Error("no change")

@@ -42,45 +42,45 @@ func decodeRecord(data []byte) (*seat.Table, []byte, error) {
 }
 
 // founder is what a node without a cluster keeps between two looks.
-type founder struct {
-	quorum  time.Duration // link.Now() when a quorum was first seen, 0: none
-	refused []byte        // the record that this node could not take
-	foreign bool          // the record is of another cluster than this node's, and that was told
-	seen    []byte        // the record as last read, also by an earlier run
+type bootstrapState struct {
+	quorumSince time.Duration // link.Now() when a quorum was first seen, 0: none
+	refused     []byte        // the record that this node could not take
+	foreign     bool          // the record is of another cluster than this node's, and that was told
+	seen        []byte        // the record as last read, also by an earlier run
 }
 
 // foundation sees to it that the cluster is founded, once: by whoever writes the
 // record first. A node that stands in the record and is empty takes it.
-func (d *Driver) foundation(t *tree, st *replica.Status) error {
+func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	if st.Alone && st.Chosen {
-		d.consider(st)
+		d.holdForFormerMembers(st)
 		return nil
 	}
-	if t.founding == nil {
-		return d.begin(t, st)
+	if t.recordData == nil {
+		return d.createRecord(t, st)
 	}
-	table, raw, err := decodeRecord(t.founding)
+	table, raw, err := decodeRecord(t.recordData)
 	if err != nil {
 		return err
 	}
-	d.see(t)
+	d.saveRecord(t)
 	if st.Founded {
-		d.heed(table, st)
-		if st.Table != nil && (seat.Succeeds(st.Table.Cluster, table.Cluster) || d.outlives(table, st)) {
-			return d.succeed(t, st)
+		d.checkSuperseded(table, st)
+		if st.Table != nil && (seat.Succeeds(st.Table.Cluster, table.Cluster) || d.recordIsAbandoned(table, st)) {
+			return d.replaceRecord(t, st)
 		}
-		d.compare(t, table, st)
+		d.checkRecordCluster(t, table, st)
 		return nil
 	}
 	switch s := table.Seat(uint64(st.ID)); {
 	case !st.Empty:
-		d.told.say(d, "This node has a store without a cluster, and a cluster is founded: a person has to look at it")
+		d.progress.log(d, "This node has a store without a cluster, and a cluster is founded: a person has to look at it")
 	case s == nil || s.ID != uint64(st.ID) || table.Version != 1:
-		d.told.say(d, "The cluster exists already: waiting for its master to take this node in")
-	case !bytes.Equal(d.found.refused, raw):
+		d.progress.log(d, "The cluster exists already: waiting for its master to take this node in")
+	case !bytes.Equal(d.bootstrapState.refused, raw):
 		err := d.cfg.Replica.Found(raw)
 		if err != nil && !errors.Is(err, replica.ErrFounded) { // a master may have been faster
-			d.found.refused = bytes.Clone(raw)
+			d.bootstrapState.refused = bytes.Clone(raw)
 			d.log.Error("The founding record cannot be taken", "error", err)
 		}
 	}
@@ -88,13 +88,13 @@ func (d *Driver) foundation(t *tree, st *replica.Status) error {
 }
 
 // compare looks whether the record is that of this node's own cluster.
-func (d *Driver) compare(t *tree, table *seat.Table, st *replica.Status) {
+func (d *Driver) checkRecordCluster(t *tree, table *seat.Table, st *replica.Status) {
 	foreign := st.Table != nil && table.Cluster != st.Table.Cluster
-	if foreign && !d.found.foreign {
+	if foreign && !d.bootstrapState.foreign {
 		d.log.Error("The record at ZooKeeper is of another cluster than this node's: give each a zkPath or brokerName of its own",
 			"path", d.cfg.Path, "record", hex.EncodeToString(table.Cluster[:]), "own", hex.EncodeToString(st.Table.Cluster[:]))
 	}
-	d.told, d.found.foreign = progress{}, foreign
+	d.progress, d.bootstrapState.foreign = progress{}, foreign
 	if foreign {
 		d.cfg.Replica.Hold("the record at ZooKeeper is of another cluster: " + t.record +
 			". If no node has the store of that cluster any more, stop all nodes, delete the record and the store directories of the other nodes, and start them")
@@ -105,12 +105,12 @@ func (d *Driver) compare(t *tree, table *seat.Table, st *replica.Status) {
 
 // see keeps the record, with the path that it stands at, for the day when it is
 // missing.
-func (d *Driver) see(t *tree) {
-	seen := append([]byte(t.record+"\n"), t.founding...)
-	if bytes.Equal(seen, d.found.seen) {
+func (d *Driver) saveRecord(t *tree) {
+	seen := append([]byte(t.record+"\n"), t.recordData...)
+	if bytes.Equal(seen, d.bootstrapState.seen) {
 		return
 	}
-	d.found.seen = seen
+	d.bootstrapState.seen = seen
 	if d.cfg.KeepRecord == nil {
 		return
 	}
@@ -123,7 +123,7 @@ func (d *Driver) see(t *tree) {
 // mean that there is no cluster: somebody may have deleted it, or ZooKeeper may
 // have lost its data, while a node is down that has all messages. So each node
 // that belongs to a cluster, or has seen the record, writes it again.
-func (d *Driver) begin(t *tree, st *replica.Status) error {
+func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 	const missing = "The record of the cluster was missing at ZooKeeper and is written again"
 	if st.Alone && !st.Held {
 		return nil // others may have run alone, too: the record belongs to the one that goes on
@@ -136,23 +136,23 @@ func (d *Driver) begin(t *tree, st *replica.Status) error {
 		if err != nil {
 			return err
 		}
-		return d.restore(t, data, missing)
+		return d.restoreRecord(t, data, missing)
 	}
-	if data, ok := bytes.CutPrefix(d.found.seen, []byte(t.record+"\n")); ok {
-		return d.restore(t, data, missing+", for other nodes may have its messages. To found a new cluster, stop all nodes, "+
+	if data, ok := bytes.CutPrefix(d.bootstrapState.seen, []byte(t.record+"\n")); ok {
+		return d.restoreRecord(t, data, missing+", for other nodes may have its messages. To found a new cluster, stop all nodes, "+
 			"delete their store directories and the record "+t.record+", and start them")
 	}
 	d.mu.Lock()
 	r := d.mu.roster
 	d.mu.Unlock()
-	if len(r.old) > 0 {
-		d.told.say(d, "This node has no cluster yet: an ActiveMQ broker of the same name is a member of "+d.cfg.Path)
+	if len(r.activeMQ) > 0 {
+		d.progress.log(d, "This node has no cluster yet: an ActiveMQ broker of the same name is a member of "+d.cfg.Path)
 		return nil
 	}
-	f := d.founding(st, &r)
+	f := d.bootstrapInput(st, &r)
 	table, why := seat.Found(f)
 	if table == nil {
-		d.told.say(d, "This node has no cluster yet: "+why)
+		d.progress.log(d, "This node has no cluster yet: "+why)
 		return nil
 	}
 	data, err := encodeRecord(table)
@@ -162,25 +162,25 @@ func (d *Driver) begin(t *tree, st *replica.Status) error {
 	if now := d.cfg.Replica.Status(); now.Founded || !now.Empty { // a master was faster
 		return nil
 	}
-	won, err := t.claim(data)
-	if !won {
+	written, err := t.claim(data)
+	if !written {
 		return err
 	}
 	d.log.Info(fmt.Sprintf("Founding the cluster with %d of %d nodes", min(len(f.Others)+1, f.Replicas), f.Replicas))
-	return d.foundation(t, st)
+	return d.reconcileRecord(t, st)
 }
 
 // restore writes the record again, unless somebody was faster.
-func (d *Driver) restore(t *tree, data []byte, text string) error {
-	won, err := t.claim(data)
-	if won {
+func (d *Driver) restoreRecord(t *tree, data []byte, text string) error {
+	written, err := t.claim(data)
+	if written {
 		d.log.Warn(text)
 	}
 	return err
 }
 
 // founding gives what this node sees of those who could found.
-func (d *Driver) founding(st *replica.Status, r *roster) seat.Founding {
+func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 	f := seat.Founding{Replicas: d.cfg.Replicas, Vacant: seat.NewID}
 	_, _ = rand.Read(f.Cluster[:])
 	for i := range r.members {
@@ -204,12 +204,12 @@ func (d *Driver) founding(st *replica.Status, r *roster) seat.Founding {
 	}
 	switch {
 	case len(r.members) < cluster.Quorum(d.cfg.Replicas):
-		d.found.quorum = 0
-	case d.found.quorum == 0 || slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
-		d.found.quorum = link.Now() // a node with a store that only restarts has time to come back
+		d.bootstrapState.quorumSince = 0
+	case d.bootstrapState.quorumSince == 0 || slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
+		d.bootstrapState.quorumSince = link.Now() // a node with a store that only restarts has time to come back
 	}
-	if d.found.quorum != 0 {
-		f.Waited = link.Now() - d.found.quorum
+	if d.bootstrapState.quorumSince != 0 {
+		f.Waited = link.Now() - d.bootstrapState.quorumSince
 	}
 	return f
 }
@@ -218,10 +218,10 @@ func (d *Driver) founding(st *replica.Status, r *roster) seat.Founding {
 type progress struct{ text string }
 
 // say tells it once; seconds that run down are no news.
-func (p *progress) say(d *Driver, text string) {
-	news, _, _ := strings.Cut(text, ", the rest has")
-	if p.text != news {
-		p.text = news
+func (p *progress) log(d *Driver, text string) {
+	prefix, _, _ := strings.Cut(text, ", the rest has")
+	if p.text != prefix {
+		p.text = prefix
 		d.log.Info(text)
 	}
 }

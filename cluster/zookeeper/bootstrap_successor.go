@@ -18,25 +18,25 @@ import (
 
 // consider tells a node that is to go on alone whether members of the former cluster are
 // there. Their links may not be.
-func (d *Driver) consider(st *replica.Status) {
+func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	d.mu.Lock()
-	var there []string
+	var present []string
 	for i := range d.mu.roster.members {
 		if m := &d.mu.roster.members[i]; m.node() != st.ID && m.founded() {
-			there = append(there, m.Seat)
+			present = append(present, m.Seat)
 		}
 	}
 	d.mu.Unlock()
-	if len(there) == 0 {
+	if len(present) == 0 {
 		d.cfg.Replica.Hold("")
 		return
 	}
-	d.cfg.Replica.Hold(fmt.Sprintf("members with stores of the former cluster are at ZooKeeper: %s", strings.Join(there, ", ")))
+	d.cfg.Replica.Hold(fmt.Sprintf("members with stores of the former cluster are at ZooKeeper: %s", strings.Join(present, ", ")))
 }
 
 // outlives reports whether this node leads a cluster that a person made out of a store, and the record
 // is of one that nodes which began empty have founded before, of whom none is a member any more.
-func (d *Driver) outlives(record *seat.Table, st *replica.Status) bool {
+func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool {
 	own := st.Table.Cluster
 	if st.Role != replica.Leader || !seat.Chosen(own) || record.Cluster == own || seat.Related(record.Cluster, own) {
 		return false
@@ -49,20 +49,20 @@ func (d *Driver) outlives(record *seat.Table, st *replica.Status) bool {
 }
 
 // succeed replaces the record of the cluster whose place this node's has taken.
-func (d *Driver) succeed(t *tree, st *replica.Status) error {
+func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 	data, err := encodeRecord(st.Table)
 	if err != nil {
 		return err
 	}
-	won, err := t.supersede(data)
-	if won {
+	written, err := t.supersede(data)
+	if written {
 		d.log.Warn("The record at ZooKeeper was of a cluster whose place this one has taken, and is replaced", "path", t.record)
 	}
 	return err
 }
 
 // heed notes whether the record is of a cluster that was made out of this node's.
-func (d *Driver) heed(record *seat.Table, st *replica.Status) {
+func (d *Driver) checkSuperseded(record *seat.Table, st *replica.Status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.succeeded = st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
@@ -72,11 +72,11 @@ func (d *Driver) heed(record *seat.Table, st *replica.Status) {
 // reports whether it did.
 func (t *tree) supersede(data []byte) (bool, error) {
 	old, stat, err := t.s.conn.Get(t.record)
-	differs := string(old) != string(t.founding)
+	differs := string(old) != string(t.recordData)
 	if err == nil && !differs {
 		_, err = t.s.conn.Set(t.record, data, stat.Version)
 	}
-	t.s.spoil()
+	t.s.invalidate()
 	switch {
 	case err == nil:
 		return !differs, nil

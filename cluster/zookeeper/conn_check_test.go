@@ -14,7 +14,7 @@ import (
 
 // hello is a server's first answer: version, timeout, session, password, and
 // whether it only serves readers.
-func hello(version uint32) []byte {
+func connectResponse(version uint32) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 37)
 	b = binary.BigEndian.AppendUint32(b, version)
 	b = binary.BigEndian.AppendUint32(b, 4000)
@@ -25,24 +25,24 @@ func hello(version uint32) []byte {
 
 // TestStrangers has servers of other kinds answer. What they send never reaches
 // the library, and is no sign of life of ZooKeeper.
-func TestStrangers(t *testing.T) {
+func TestNonZooKeeperServers(t *testing.T) {
 	openWire := append([]byte{0, 0, 0, 240, 1}, "ActiveMQ"...)
 	for name, c := range map[string]struct {
 		says  []byte
 		holds bool // keeps the connection open
 		want  string
 	}{
-		"a web server":                      {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), want: errStranger.Error()},
-		"a web server that waits":           {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), holds: true, want: errStranger.Error()},
-		"a port that wants TLS":             {says: []byte{0x15, 3, 1, 0, 2, 2, 70}, want: errStranger.Error()},
-		"ActiveMQ":                          {says: append(openWire, make([]byte, 231)...), holds: true, want: errStranger.Error()},
-		"an answer that is too short":       {says: []byte{0, 0, 0, 4, 0, 0, 0, 0}, want: errStranger.Error()},
-		"an answer that does not end":       {says: hello(0)[:20], holds: true, want: "no answer within 2s"},
+		"a web server":                      {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), want: errNotZooKeeper.Error()},
+		"a web server that waits":           {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), holds: true, want: errNotZooKeeper.Error()},
+		"a port that wants TLS":             {says: []byte{0x15, 3, 1, 0, 2, 2, 70}, want: errNotZooKeeper.Error()},
+		"ActiveMQ":                          {says: append(openWire, make([]byte, 231)...), holds: true, want: errNotZooKeeper.Error()},
+		"an answer that is too short":       {says: []byte{0, 0, 0, 4, 0, 0, 0, 0}, want: errNotZooKeeper.Error()},
+		"an answer that does not end":       {says: connectResponse(0)[:20], holds: true, want: "no answer within 2s"},
 		"a server that says nothing":        {holds: true, want: "no answer within 2s"},
 		"a server that closes":              {want: "closes the connection"},
-		"a password beyond the answer":      {says: append(hello(0)[:20], 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0), want: errStranger.Error()},
-		"ZooKeeper of another version":      {says: hello(1), want: errStranger.Error()},
-		"ZooKeeper, and then the line ends": {says: hello(0)},
+		"a password beyond the answer":      {says: append(connectResponse(0)[:20], 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0), want: errNotZooKeeper.Error()},
+		"ZooKeeper of another version":      {says: connectResponse(1), want: errNotZooKeeper.Error()},
+		"ZooKeeper, and then the line ends": {says: connectResponse(0)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -53,9 +53,9 @@ func TestStrangers(t *testing.T) {
 						far.Close()
 					}
 				}()
-				var alive life
+				var alive lastContact
 				var failed error
-				conn := &checked{Conn: near, alive: &alive, limit: 2 * time.Second, failed: func(err error) { failed = err }}
+				conn := &checkedConn{Conn: near, contact: &alive, limit: 2 * time.Second, failed: func(err error) { failed = err }}
 				if err := conn.SetReadDeadline(time.Time{}); err != nil { // as the library does
 					t.Fatal(err)
 				}

@@ -31,12 +31,12 @@ import (
 const (
 	// attempt is how long one attempt to begin a session takes at least, if no
 	// server answers.
-	attempt = 5 * time.Second
+	connectTimeout = 5 * time.Second
 	// tick is how often the driver looks around without being told to.
 	tick = time.Second
 	// forsaken is after how many timeouts without a sign of life a session is
 	// given up: the library may hold on to a dead one for ever.
-	forsaken = 4
+	abandonAfterTimeouts = 4
 )
 
 // A Replica is what this driver asks of the replicated log.
@@ -72,26 +72,26 @@ type Config struct {
 // A Driver runs the election of one node. New makes it, Run runs it, once.
 type Driver struct {
 	ensemble
-	cfg   Config
-	poked chan struct{} // Announce was called
+	cfg       Config
+	announced chan struct{} // Announce was called
 
-	book    book
-	told    progress
-	found   founder
-	rejoins rejoin
+	book           addressBook
+	progress       progress
+	bootstrapState bootstrapState
+	rejoins        rejoin
 
 	mu struct {
 		sync.Mutex
-		address string // announced
-		master  bool
-		roster  roster
-		known   bool                         // the roster is of the present session
-		seen    map[replica.ID]time.Duration // members of the present session, and link.Now() when they were last seen
-		learned time.Duration                // link.Now() when the members were last known for sure
-		lenient time.Duration                // link.Now() up to which members that are missing may still be on their way
-		few     time.Duration                // link.Now() since when the members are too few, 0: they are not
-		changed chan struct{}
-		trouble string // why ZooKeeper is of no use at the moment
+		address     string // announced
+		master      bool
+		roster      roster
+		known       bool                         // the roster is of the present session
+		seen        map[replica.ID]time.Duration // members of the present session, and link.Now() when they were last seen
+		lastRefresh time.Duration                // link.Now() when the members were last known for sure
+		graceEnd    time.Duration                // link.Now() up to which members that are missing may still be on their way
+		tooFewSince time.Duration                // link.Now() since when the members are too few, 0: they are not
+		changed     chan struct{}
+		trouble     string // why ZooKeeper is of no use at the moment
 
 		succeeded bool // the record is of a cluster that a person made out of this node's
 	}
@@ -100,14 +100,14 @@ type Driver struct {
 // New gives a driver.
 func New(cfg Config) *Driver {
 	cfg.Path = "/" + strings.Trim(cfg.Path, "/")
-	d := &Driver{cfg: cfg, poked: make(chan struct{}, 1)}
+	d := &Driver{cfg: cfg, announced: make(chan struct{}, 1)}
 	d.servers, d.timeout, d.log = cfg.Addresses, cfg.SessionTimeout, cfg.Logger
 	d.tls, d.anyHost = cfg.TLS, cfg.AnyHost
 	if cfg.Password != "" {
 		d.auth = "fabric:" + cfg.Password
 	}
-	d.book = newBook(cfg.Remembered, 4*cfg.Replicas)
-	d.found.seen = cfg.KeptRecord
+	d.book = newAddressBook(cfg.Remembered, 4*cfg.Replicas)
+	d.bootstrapState.seen = cfg.KeptRecord
 	d.mu.changed = make(chan struct{})
 	return d
 }
@@ -119,13 +119,13 @@ func (d *Driver) Announce(address string, master bool) {
 	d.mu.address, d.mu.master = address, master
 	d.mu.Unlock()
 	select {
-	case d.poked <- struct{}{}:
+	case d.announced <- struct{}{}:
 	default:
 	}
 }
 
 // note keeps what Trouble tells.
-func (d *Driver) note(trouble string) {
+func (d *Driver) setTrouble(trouble string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.trouble = trouble
@@ -138,11 +138,11 @@ func (d *Driver) Trouble() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := &d.mu.roster
-	n, _ := present(&st, r)
+	n, _ := registeredVoters(&st, r)
 	switch {
 	case d.mu.trouble != "":
 		return d.mu.trouble
-	case len(r.old) > 0:
+	case len(r.activeMQ) > 0:
 		return fmt.Sprintf("an ActiveMQ broker that is called %q, too, is a member at ZooKeeper, path %s: stop it, or give this cluster another zkPath", d.cfg.BrokerName, d.cfg.Path)
 	case len(r.foreign) > 0 && n < cluster.Quorum(d.replicas(&st)):
 		return fmt.Sprintf("this node's brokerName is %q, and other nodes at ZooKeeper, path %s, have the brokerName %s: nodes of one cluster have the same",
@@ -170,69 +170,69 @@ func (d *Driver) Members() []Member {
 // runs the election until ctx ends. ZooKeeper is tried without end.
 func (d *Driver) Run(ctx context.Context) error {
 	d.cfg.Replica.Hold("ZooKeeper has not told yet whether there is a cluster")
-	d.alive.touch()
+	d.contact.touch()
 	d.mu.Lock()
-	d.mu.learned = link.Now()
+	d.mu.lastRefresh = link.Now()
 	d.mu.Unlock()
 	st := d.cfg.Replica.Status()
-	d.book.seats(st.Table, st.ID)
+	d.book.addSeats(st.Table, st.ID)
 	if known := d.book.list(); len(known) > 0 {
 		d.cfg.Replica.SetAddresses(known)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { d.meet(ctx) })
+	wg.Go(func() { d.runSessions(ctx) })
 	err := cluster.Run(ctx, d.cfg.Replica, d, d.cfg.Weight, d.log)
 	wg.Wait()
 	return err
 }
 
 // meet holds one session after another.
-func (d *Driver) meet(ctx context.Context) {
-	r := recovery{log: d.log, servers: d.cfg.Addresses}
-	again(ctx, func(ctx context.Context) error { return d.session(ctx, &r) }, func(err error) {
+func (d *Driver) runSessions(ctx context.Context) {
+	r := reconnectLog{log: d.log, servers: d.cfg.Addresses}
+	retryForever(ctx, func(ctx context.Context) error { return d.runSession(ctx, &r) }, func(err error) {
 		r.lost(err)
-		d.unknown()
+		d.clearMembers()
 		if st := d.cfg.Replica.Status(); st.Alone && st.Chosen {
 			d.cfg.Replica.Hold("") // the links alone tell who is there
 		}
-		d.note(fmt.Sprintf("ZooKeeper cannot be reached at %s: %v", strings.Join(d.cfg.Addresses, ","), err))
+		d.setTrouble(fmt.Sprintf("ZooKeeper cannot be reached at %s: %v", strings.Join(d.cfg.Addresses, ","), err))
 	})
 }
 
 // session begins a session and holds it until it is over.
-func (d *Driver) session(ctx context.Context, r *recovery) error {
+func (d *Driver) runSession(ctx context.Context, r *reconnectLog) error {
 	r.try()
-	s, err := d.connect(ctx, attempt)
+	s, err := d.connect(ctx, connectTimeout)
 	if err != nil {
 		return err
 	}
 	defer s.close()
 	stop := context.AfterFunc(ctx, s.close)
 	defer stop()
-	r.reached()
+	r.connected()
 	t := newTree(s, d.cfg.Path, recordName(d.cfg.BrokerName), d.auth != "")
 	timer := time.NewTicker(tick)
 	defer timer.Stop()
-	var trouble trouble
+	var trouble errorLog
 	for {
 		changed := d.cfg.Replica.Changed()
-		err := d.pass(t)
-		if over := errors.Join(s.state(), ctx.Err()); over != nil {
-			return over
+		err := d.syncOnce(t)
+		if endErr := errors.Join(s.state(), ctx.Err()); endErr != nil {
+			return endErr
 		}
-		if err != nil && d.alive.age() > forsaken*max(d.cfg.SessionTimeout, tick) {
-			return errAway
+		if err != nil && d.contact.age() > abandonAfterTimeouts*max(d.cfg.SessionTimeout, tick) {
+			return errUnreachable
 		}
-		if trouble.note(d.log, err) {
+		if trouble.report(d.log, err) {
 			changed = after(ctx, tick/4)
-			d.note("ZooKeeper refuses this node: " + err.Error())
+			d.setTrouble("ZooKeeper refuses this node: " + err.Error())
 		} else {
-			d.note("")
+			d.setTrouble("")
 		}
 		select {
 		case <-s.wake:
 		case <-changed:
-		case <-d.poked:
+		case <-d.announced:
 		case <-timer.C:
 		case <-ctx.Done():
 		}
@@ -248,43 +248,43 @@ func after(ctx context.Context, d time.Duration) <-chan struct{} {
 
 // pass brings what is known of the members up to date, and what they know of
 // this node.
-func (d *Driver) pass(t *tree) error {
+func (d *Driver) syncOnce(t *tree) error {
 	if err := t.prepare(); err != nil {
 		return err
 	}
 	if err := t.refresh(); err != nil {
 		return err
 	}
-	if d.alive.age() >= tick/2 { // the library's pings may be further apart
+	if d.contact.age() >= tick/2 { // the library's pings may be further apart
 		if _, _, err := t.s.conn.Exists(t.path); err != nil {
 			return fmt.Errorf("look for a sign of life: %w", err)
 		}
 	}
 	st := d.cfg.Replica.Status()
 	r := newRoster(t.members(), d.cfg.BrokerName)
-	err := d.attend(t, &st, &r)
-	d.learn(&st, newRoster(t.members(), d.cfg.BrokerName)) // also if this node may read and not write
+	err := d.register(t, &st, &r)
+	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // also if this node may read and not write
 	if err != nil {
 		return err
 	}
-	if err := d.guard(t); err != nil {
+	if err := d.restrictPath(t); err != nil {
 		return err
 	}
-	return d.foundation(t, &st)
+	return d.reconcileRecord(t, &st)
 }
 
 // guard leaves the path to the holders of the password, once a session, where
 // it was created without one. A path that other clusters share stays as it is.
-func (d *Driver) guard(t *tree) error {
-	if t.guarded {
+func (d *Driver) restrictPath(t *tree) error {
+	if t.aclChecked {
 		return nil
 	}
 	exposed, err := t.exposed()
 	if err != nil || !exposed {
-		t.guarded = err == nil
+		t.aclChecked = err == nil
 		return err
 	}
-	t.guarded = true
+	t.aclChecked = true
 	foreign := func(m Member) bool { return m.ID != d.cfg.BrokerName || m.Node == "" }
 	if slices.ContainsFunc(t.members(), foreign) {
 		d.log.Warn("Everybody can write to the path at ZooKeeper: it was created without a password, and others share it", "path", d.cfg.Path)
@@ -295,7 +295,7 @@ func (d *Driver) guard(t *tree) error {
 }
 
 // attend joins, or brings this node's own data up to date.
-func (d *Driver) attend(t *tree, st *replica.Status, r *roster) error {
+func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 	if t.own != "" && t.removed() {
 		t.own = ""
 		d.log.Warn("This node's member of ZooKeeper has been removed by somebody else; it joins again", "after", d.rejoins.removed(link.Now()))
@@ -303,7 +303,7 @@ func (d *Driver) attend(t *tree, st *replica.Status, r *roster) error {
 	if t.own == "" && link.Now() < d.rejoins.at {
 		return nil
 	}
-	data, err := d.describe(st, r, t.own).encode()
+	data, err := d.ownMember(st, r, t.own).encode()
 	if err != nil {
 		return err
 	}
@@ -318,7 +318,7 @@ func (d *Driver) attend(t *tree, st *replica.Status, r *roster) error {
 }
 
 // describe gives what this node says of itself.
-func (d *Driver) describe(st *replica.Status, r *roster, own string) *Member {
+func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 	m := &Member{
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: cluster.NodeText(st.ID),
 		Seat: d.cfg.Seat, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st),

@@ -21,7 +21,7 @@ import (
 )
 
 // A site is an ensemble, and a path of it that a test has for itself.
-type site struct {
+type testEnsemble struct {
 	*testzk.Ensemble
 	path string
 }
@@ -42,15 +42,15 @@ func TestMain(m *testing.M) {
 func TestDriver(t *testing.T) {
 	t.Parallel()
 	e := testzk.New(t, testzk.Options{Servers: 1})
-	for name, test := range map[string]func(*testing.T, site){
-		"founding race":                          foundingRace,
-		"fed before the record":                  fedBeforeTheRecord,
-		"a founding of two leaves a seat vacant": foundingOfTwoLeavesASeatVacant,
+	for name, test := range map[string]func(*testing.T, testEnsemble){
+		"founding race":                          bootstrapRace,
+		"fed before the record":                  snapshotBeforeRecord,
+		"a founding of two leaves a seat vacant": bootstrapWithTwoNodes,
 		"gate and members":                       gateAndMembers,
 		"linked but no member":                   linkedButNoMember,
 		"member removed":                         memberRemoved,
 		"stale self":                             staleSelf,
-		"an old broker is refused":               oldBrokerIsRefused,
+		"an old broker is refused":               activeMQBrokerBlocksCluster,
 		"password":                               password,
 		"the record is written again":            recordIsWrittenAgain,
 		"a deleted record comes back":            deletedRecordComesBack,
@@ -59,60 +59,60 @@ func TestDriver(t *testing.T) {
 		"the record of another cluster":          anotherClustersRecord,
 		"nodes that ran alone":                   nodesThatRanAlone,
 		"a cluster made out of another one":      succession,
-		"a cluster that empty nodes founded":     outlived,
-		"two nodes with one identity":            clone,
+		"a cluster that empty nodes founded":     abandonedRecord,
+		"two nodes with one identity":            duplicateNodeID,
 		"the path is deleted":                    pathIsDeleted,
 		"another node has the name":              nameIsTakenOver,
 		"a path that nobody may read":            unreadablePath,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, site{e, "/activemq/" + strings.ReplaceAll(name, " ", "-")})
+			test(t, testEnsemble{e, "/activemq/" + strings.ReplaceAll(name, " ", "-")})
 		})
 	}
 }
 
 // TestHarm has tests that do harm to servers, each to its own.
-func TestHarm(t *testing.T) {
+func TestServerFaults(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		servers int
-		test    func(*testing.T, site)
+		test    func(*testing.T, testEnsemble)
 	}{
 		"one server is down": {3, oneServerDown},
-		"all are away":       {1, ensembleAway},
+		"all are away":       {1, ensembleDown},
 		"start without them": {1, startWithoutZooKeeper},
 		"expiry":             {1, expiry},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c.test(t, site{testzk.New(t, testzk.Options{Servers: c.servers}), "/activemq/leveldb-stores"})
+			c.test(t, testEnsemble{testzk.New(t, testzk.Options{Servers: c.servers}), "/activemq/leveldb-stores"})
 		})
 	}
 }
 
 // scripted is a replica whose state the test sets. What the driver asks of it is
 // noted.
-type scripted struct {
-	mu      sync.Mutex
-	st      replica.Status
-	changed chan struct{}
-	stands  int
-	forgets int
-	addrs   []string
-	address string
-	founded [][]byte
-	hold    string
-	taken   int // how often a master that feeds it is ahead of the record
+type fakeReplica struct {
+	mu            sync.Mutex
+	st            replica.Status
+	changed       chan struct{}
+	stands        int
+	forgets       int
+	addrs         []string
+	address       string
+	founded       [][]byte
+	hold          string
+	alreadyJoined int // how often a master that feeds it is ahead of the record
 }
 
-func newScripted(id replica.ID) *scripted {
-	s := &scripted{changed: make(chan struct{}), address: "127.0.0.1:" + cluster.NodeText(id)[12:]}
+func newFakeReplica(id replica.ID) *fakeReplica {
+	s := &fakeReplica{changed: make(chan struct{}), address: "127.0.0.1:" + cluster.NodeText(id)[12:]}
 	s.st = replica.Status{ID: id, Empty: true, Role: replica.Learner}
 	return s
 }
 
-func (s *scripted) set(f func(*replica.Status)) {
+func (s *fakeReplica) set(f func(*replica.Status)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.st)
@@ -120,7 +120,7 @@ func (s *scripted) set(f func(*replica.Status)) {
 	s.changed = make(chan struct{})
 }
 
-func (s *scripted) Status() replica.Status {
+func (s *fakeReplica) Status() replica.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.st
@@ -128,27 +128,27 @@ func (s *scripted) Status() replica.Status {
 	return st
 }
 
-func (s *scripted) Changed() <-chan struct{} {
+func (s *fakeReplica) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed
 }
 
-func (s *scripted) Stand()  { s.mu.Lock(); s.stands++; s.mu.Unlock() }
-func (s *scripted) Forget() { s.mu.Lock(); s.forgets++; s.mu.Unlock() }
+func (s *fakeReplica) Stand()  { s.mu.Lock(); s.stands++; s.mu.Unlock() }
+func (s *fakeReplica) Forget() { s.mu.Lock(); s.forgets++; s.mu.Unlock() }
 
-func (s *scripted) SetAddresses(a []string) { s.mu.Lock(); s.addrs = a; s.mu.Unlock() }
-func (s *scripted) Address() string         { return s.address }
+func (s *fakeReplica) SetAddresses(a []string) { s.mu.Lock(); s.addrs = a; s.mu.Unlock() }
+func (s *fakeReplica) Address() string         { return s.address }
 
-func (s *scripted) Hold(why string) { s.mu.Lock(); s.hold = why; s.mu.Unlock() }
-func (s *scripted) held() string    { s.mu.Lock(); defer s.mu.Unlock(); return s.hold }
-func (s *scripted) Found(table []byte) error {
+func (s *fakeReplica) Hold(why string) { s.mu.Lock(); s.hold = why; s.mu.Unlock() }
+func (s *fakeReplica) held() string    { s.mu.Lock(); defer s.mu.Unlock(); return s.hold }
+func (s *fakeReplica) Found(table []byte) error {
 	t, err := seat.Decode(table)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	if s.taken--; s.taken >= 0 {
+	if s.alreadyJoined--; s.alreadyJoined >= 0 {
 		s.mu.Unlock()
 		s.set(func(*replica.Status) {})
 		return replica.ErrFounded
@@ -162,14 +162,14 @@ func (s *scripted) Found(table []byte) error {
 	return nil
 }
 
-func (s *scripted) asked() (stands, forgets int, addrs []string) {
+func (s *fakeReplica) calls() (stands, forgets int, addrs []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stands, s.forgets, s.addrs
 }
 
 // connect makes the scripted nodes see each other over links.
-func connect(nodes ...*scripted) {
+func connect(nodes ...*fakeReplica) {
 	for _, a := range nodes {
 		a.set(func(st *replica.Status) {
 			st.Peers = nil
@@ -183,40 +183,40 @@ func connect(nodes ...*scripted) {
 }
 
 // lines collects a node's log.
-type lines struct {
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *lines) count(text string) int {
+func (l *logBuffer) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.b.String(), text)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
 // rig is one driver with its replica.
-type rig struct {
+type testNode struct {
 	*Driver
-	r    *scripted
-	log  *lines
+	r    *fakeReplica
+	log  *logBuffer
 	stop func() // ends it and waits
 }
 
-func start(t *testing.T, e site, id replica.ID, change func(*Config)) *rig {
+func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *testNode {
 	t.Helper()
-	g := &rig{r: newScripted(id), log: &lines{}}
+	g := &testNode{r: newFakeReplica(id), log: &logBuffer{}}
 	c := Config{
 		Replica: g.r, Addresses: e.Addrs(), Path: e.path, SessionTimeout: 2 * time.Second,
 		BrokerName: "ganinfo_mq", Weight: 1, Replicas: 3, Seat: "seat-" + cluster.NodeText(id)[15:],
@@ -243,18 +243,18 @@ func start(t *testing.T, e site, id replica.ID, change func(*Config)) *rig {
 }
 
 const (
-	patience = 3 * time.Minute  // for what has to happen, on whatever machine
-	atOnce   = 12 * time.Second // before a session of 15 s could have expired
+	waitTimeout  = 3 * time.Minute  // for what has to happen, on whatever machine
+	beforeExpiry = 12 * time.Second // before a session of 15 s could have expired
 )
 
 // await polls until ok, for what happens in another process.
-func await(t *testing.T, what string, limit time.Duration, ok func() bool) time.Duration {
+func await(t *testing.T, condition string, limit time.Duration, ok func() bool) time.Duration {
 	t.Helper()
 	began, tick := time.Now(), time.NewTicker(10*time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		if time.Since(began) > limit {
-			t.Fatalf("not within %v: %s", limit, what)
+			t.Fatalf("not within %v: %s", limit, condition)
 		}
 		<-tick.C
 	}
@@ -262,9 +262,9 @@ func await(t *testing.T, what string, limit time.Duration, ok func() bool) time.
 }
 
 // observer is a plain client of the ensemble.
-func observer(t *testing.T, e site) *zk.Conn {
+func observer(t *testing.T, e testEnsemble) *zk.Conn {
 	t.Helper()
-	c, _, err := zk.Connect(e.Addrs(), 10*time.Second, zk.WithLogger(quiet{slog.New(slog.DiscardHandler)}))
+	c, _, err := zk.Connect(e.Addrs(), 10*time.Second, zk.WithLogger(debugLogger{slog.New(slog.DiscardHandler)}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,20 +15,20 @@ import (
 )
 
 // three founds a cluster of three scripted nodes.
-func three(t *testing.T, e site, change func(*Config)) []*rig {
+func startCluster(t *testing.T, e testEnsemble, change func(*Config)) []*testNode {
 	t.Helper()
-	var g []*rig
+	var g []*testNode
 	for id := range replica.ID(3) {
 		g = append(g, start(t, e, id+1, change))
 	}
 	for _, r := range g {
-		await(t, "founded", patience, func() bool { return r.r.Status().Founded })
+		await(t, "founded", waitTimeout, func() bool { return r.r.Status().Founded })
 	}
 	return g
 }
 
-func foundingRace(t *testing.T, e site) {
-	g := three(t, e, nil)
+func bootstrapRace(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, nil)
 	first := g[0].r.Status().Table
 	for _, r := range g {
 		st := r.r.Status()
@@ -38,15 +38,15 @@ func foundingRace(t *testing.T, e site) {
 	}
 	// Each knows where the other two are.
 	for _, r := range g {
-		await(t, "two addresses", patience, func() bool { _, _, a := r.r.asked(); return len(a) == 2 })
+		await(t, "two addresses", waitTimeout, func() bool { _, _, a := r.r.calls(); return len(a) == 2 })
 	}
 	// A fourth and empty node does not found: it waits to be taken in.
 	late := start(t, e, 4, nil)
-	await(t, "late node told", patience, func() bool { return late.log.count("waiting for its master") == 1 })
+	await(t, "late node told", waitTimeout, func() bool { return late.log.count("waiting for its master") == 1 })
 	if late.r.Status().Founded {
 		t.Error("a late node has founded")
 	}
-	await(t, "too many", patience, func() bool {
+	await(t, "too many", waitTimeout, func() bool {
 		return g[0].log.count("Too many cluster members are connected.  Expected at most 3 members but there are 4 connected.") > 0
 	})
 }
@@ -58,19 +58,19 @@ func threeSeats() *seat.Table {
 }
 
 // A master may feed a founder before that has looked at the record. It is no fault.
-func fedBeforeTheRecord(t *testing.T, e site) {
+func snapshotBeforeRecord(t *testing.T, e testEnsemble) {
 	start(t, e, 1, nil)
 	start(t, e, 2, nil)
-	late := start(t, e, 3, func(c *Config) { c.Replica.(*scripted).taken = 2 })
-	await(t, "founded", patience, func() bool { return late.r.Status().Founded })
+	late := start(t, e, 3, func(c *Config) { c.Replica.(*fakeReplica).alreadyJoined = 2 })
+	await(t, "founded", waitTimeout, func() bool { return late.r.Status().Founded })
 	if late.log.count("ERROR") > 0 {
 		t.Error("it is told as an error")
 	}
 }
 
-func foundingOfTwoLeavesASeatVacant(t *testing.T, e site) {
+func bootstrapWithTwoNodes(t *testing.T, e testEnsemble) {
 	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
-	await(t, "founded by two after the patience", patience, func() bool { return a.r.Status().Founded && b.r.Status().Founded })
+	await(t, "founded by two after the patience", waitTimeout, func() bool { return a.r.Status().Founded && b.r.Status().Founded })
 	vacant := 0
 	for _, s := range a.r.Status().Table.Seats {
 		if s.Vacant {
@@ -82,10 +82,10 @@ func foundingOfTwoLeavesASeatVacant(t *testing.T, e site) {
 	}
 }
 
-func gateAndMembers(t *testing.T, e site) {
-	g := three(t, e, func(c *Config) { c.SessionTimeout = 15 * time.Second })
+func gateAndMembers(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, func(c *Config) { c.SessionTimeout = 15 * time.Second })
 	connect(g[0].r, g[1].r, g[2].r)
-	await(t, "somebody stands", patience, func() bool { n, _, _ := g[0].r.asked(); return n > 0 })
+	await(t, "somebody stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > 0 })
 	// A master: its address, and its sequence in everybody's data.
 	for _, r := range g {
 		r.r.set(func(st *replica.Status) {
@@ -97,7 +97,7 @@ func gateAndMembers(t *testing.T, e site) {
 	}
 	g[0].Announce("tcp://127.0.0.1:61619", true)
 	c := observer(t, e)
-	await(t, "elected in every node's data", patience, func() bool {
+	await(t, "elected in every node's data", waitTimeout, func() bool {
 		m := g[0].Members()
 		i := slices.IndexFunc(m, func(m Member) bool { return m.node() == 1 })
 		n := 0
@@ -108,7 +108,7 @@ func gateAndMembers(t *testing.T, e site) {
 		}
 		return n == 3
 	})
-	await(t, "the master's address", patience, func() bool {
+	await(t, "the master's address", waitTimeout, func() bool {
 		n := 0
 		for _, data := range children(t, c, e.path) {
 			if strings.Contains(data, `"address":"tcp://127.0.0.1:61619"`) {
@@ -120,8 +120,8 @@ func gateAndMembers(t *testing.T, e site) {
 	// A clean stop removes the member at once. The third's gate is shut then.
 	g[0].stop()
 	g[1].stop()
-	await(t, "one member is left", atOnce, func() bool { return len(g[2].Members()) == 1 })
-	await(t, "the gate is shut", patience, func() bool { shut := g[2].Gate().Shut; return shut != "" })
+	await(t, "one member is left", beforeExpiry, func() bool { return len(g[2].Members()) == 1 })
+	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[2].Gate().Shut; return shut != "" })
 	shut, few := g[2].Gate().Shut, g[2].Gate().Few
 	if !few || !strings.Contains(shut, "; missing: ") || !strings.Contains(shut, "seat-1") || !strings.Contains(shut, "seat-2") {
 		t.Errorf("gate says %q", shut)
@@ -130,32 +130,32 @@ func gateAndMembers(t *testing.T, e site) {
 		t.Error("the hint does not tell who has gone")
 	}
 	// The links still hold: nobody forgets a live master for that [M1].
-	if _, forgets, _ := g[2].r.asked(); forgets != 0 {
+	if _, forgets, _ := g[2].r.calls(); forgets != 0 {
 		t.Errorf("a live master was forgotten %d times", forgets)
 	}
 	g[2].r.set(func(st *replica.Status) { st.Leader = 0 })
-	await(t, "too few are told", patience, func() bool {
+	await(t, "too few are told", waitTimeout, func() bool {
 		return g[2].log.count("Not enough cluster members connected to elect a master.") > 0
 	})
 }
 
-func ensembleAway(t *testing.T, e site) {
-	g := three(t, e, nil)
+func ensembleDown(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, nil)
 	g[1].stop()
 	g[2].stop()
 	connect(g[0].r, g[1].r)
-	await(t, "the gate is shut", patience, func() bool { shut := g[0].Gate().Shut; return shut != "" })
-	before, _, _ := g[0].r.asked()
+	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[0].Gate().Shut; return shut != "" })
+	before, _, _ := g[0].r.calls()
 	e.StopAll()
-	took := await(t, "a node with a quorum of links stands", patience, func() bool { n, _, _ := g[0].r.asked(); return n > before })
+	took := await(t, "a node with a quorum of links stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
 	t.Logf("stood %v after the ensemble had gone", took)
 	e.StartAll()
 	// Its gate need not shut again: the others have their time to come, and that
 	// they are too few shuts it for a while only.
 	back := link.Now()
-	await(t, "a member again", patience, func() bool {
+	await(t, "a member again", waitTimeout, func() bool {
 		g[0].mu.Lock()
-		fresh := g[0].mu.known && g[0].mu.learned > back
+		fresh := g[0].mu.known && g[0].mu.lastRefresh > back
 		g[0].mu.Unlock()
 		return fresh && len(g[0].Members()) == 1
 	})
@@ -163,26 +163,26 @@ func ensembleAway(t *testing.T, e site) {
 
 // A node with ZooKeeper and the longest log, linked to one that has lost
 // ZooKeeper, is the only one that can win: its gate does not stay shut.
-func linkedButNoMember(t *testing.T, e site) {
-	g := three(t, e, nil)
+func linkedButNoMember(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, nil)
 	g[1].stop()
 	g[2].stop()
-	await(t, "the gate is shut", patience, func() bool { return g[0].Gate().Few })
-	before, _, _ := g[0].r.asked()
+	await(t, "the gate is shut", waitTimeout, func() bool { return g[0].Gate().Few })
+	before, _, _ := g[0].r.calls()
 	connect(g[0].r, g[1].r)
-	took := await(t, "the linked node stands", patience, func() bool { n, _, _ := g[0].r.asked(); return n > before })
+	took := await(t, "the linked node stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
 	t.Logf("stood after %v", took)
 }
 
-func expiry(t *testing.T, e site) {
+func expiry(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, nil)
-	await(t, "member", patience, func() bool { return len(g.Members()) == 1 })
+	await(t, "member", waitTimeout, func() bool { return len(g.Members()) == 1 })
 	old := g.Members()[0].sequence
 	e.PauseAll()
-	await(t, "silence", patience, func() bool { return g.alive.age() > 6*time.Second })
+	await(t, "silence", waitTimeout, func() bool { return g.contact.age() > 6*time.Second })
 	e.ResumeAll()
 	c := observer(t, e)
-	await(t, "exactly one member, a new one", patience, func() bool {
+	await(t, "exactly one member, a new one", waitTimeout, func() bool {
 		var names []string
 		for name := range children(t, c, e.path) {
 			if isMember(name) {
@@ -194,29 +194,29 @@ func expiry(t *testing.T, e site) {
 	})
 }
 
-func memberRemoved(t *testing.T, e site) {
+func memberRemoved(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, nil)
-	await(t, "member", patience, func() bool { return len(g.Members()) == 1 })
+	await(t, "member", waitTimeout, func() bool { return len(g.Members()) == 1 })
 	old := g.Members()[0].sequence
 	c := observer(t, e)
 	if err := c.Delete(e.path+"/0"+old, -1); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "joined again", patience, func() bool { m := g.Members(); return len(m) == 1 && m[0].sequence != old })
+	await(t, "joined again", waitTimeout, func() bool { m := g.Members(); return len(m) == 1 && m[0].sequence != old })
 }
 
-func staleSelf(t *testing.T, e site) {
+func staleSelf(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, nil)
-	await(t, "member", patience, func() bool { return len(g.Members()) == 1 })
+	await(t, "member", waitTimeout, func() bool { return len(g.Members()) == 1 })
 	old := g.Members()[0].sequence
-	again := start(t, e, 1, nil) // as after kill -9: the first session is not over yet
-	await(t, "the newer one is the member", patience, func() bool {
-		m := again.Members()
+	restarted := start(t, e, 1, nil) // as after kill -9: the first session is not over yet
+	await(t, "the newer one is the member", waitTimeout, func() bool {
+		m := restarted.Members()
 		return len(m) == 1 && m[0].sequence != old
 	})
 }
 
-func oldBrokerIsRefused(t *testing.T, e site) {
+func activeMQBrokerBlocksCluster(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	for _, p := range []string{"/activemq", e.path} {
 		if _, err := c.Create(p, nil, 0, zk.WorldACL(zk.PermAll)); err != nil && err != zk.ErrNodeExists {
@@ -228,12 +228,12 @@ func oldBrokerIsRefused(t *testing.T, e site) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var g []*rig
+	var g []*testNode
 	for id := range replica.ID(3) {
 		g = append(g, start(t, e, id+1, nil))
 	}
 	for _, r := range g {
-		await(t, "told", patience, func() bool { return r.log.count("level=ERROR") > 0 && len(r.Members()) == 3 })
+		await(t, "told", waitTimeout, func() bool { return r.log.count("level=ERROR") > 0 && len(r.Members()) == 3 })
 		if shut := r.Gate().Shut; r.r.Status().Founded || !strings.Contains(shut, "ActiveMQ") {
 			t.Errorf("founded=%v, gate %q", r.r.Status().Founded, shut)
 		}
@@ -242,12 +242,12 @@ func oldBrokerIsRefused(t *testing.T, e site) {
 		t.Fatal(err)
 	}
 	for _, r := range g {
-		await(t, "founded when it is gone", patience, func() bool { return r.r.Status().Founded })
+		await(t, "founded when it is gone", waitTimeout, func() bool { return r.r.Status().Founded })
 	}
 }
 
-func password(t *testing.T, e site) {
-	g := three(t, e, func(c *Config) { c.Password = "secret" })
+func password(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, func(c *Config) { c.Password = "secret" })
 	c := observer(t, e)
 	if _, err := c.Create(e.path+"/0", nil, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll)); err != zk.ErrNoAuth {
 		t.Errorf("a stranger joins: %v", err)
@@ -259,7 +259,7 @@ func password(t *testing.T, e site) {
 		t.Errorf("a stranger reads %v", children(t, c, e.path))
 	}
 	wrong := start(t, e, 4, func(c *Config) { c.Password = "other" })
-	await(t, "refusal is told", patience, func() bool { return wrong.log.count("not authenticated") > 0 })
+	await(t, "refusal is told", waitTimeout, func() bool { return wrong.log.count("not authenticated") > 0 })
 	if n := len(wrong.Members()); n != 3 {
 		t.Errorf("a node that may read and not write sees %d members", n)
 	}
@@ -267,16 +267,16 @@ func password(t *testing.T, e site) {
 
 // unreadablePath has a ZooKeeper that answers and lets nobody read the path, as
 // after a change of its access list. The links decide then.
-func unreadablePath(t *testing.T, e site) {
+func unreadablePath(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
-	open(t, e, c)
+	createOpenPath(t, e, c)
 	if _, err := c.SetACL(e.path, zk.DigestACL(zk.PermAll, "somebody", "else"), -1); err != nil {
 		t.Fatal(err)
 	}
 	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
-	await(t, "told", patience, func() bool { return a.log.count("not authenticated") > 0 })
+	await(t, "told", waitTimeout, func() bool { return a.log.count("not authenticated") > 0 })
 	connect(a.r, b.r)
-	for _, g := range []*rig{a, b} {
+	for _, g := range []*testNode{a, b} {
 		g.r.set(func(st *replica.Status) {
 			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
 		})
@@ -284,46 +284,46 @@ func unreadablePath(t *testing.T, e site) {
 	if a.Gate().Shut == "" {
 		t.Error("the members are not waited for")
 	}
-	await(t, "somebody stands", patience, func() bool { n, _, _ := a.r.asked(); return n > 0 })
+	await(t, "somebody stands", waitTimeout, func() bool { n, _, _ := a.r.calls(); return n > 0 })
 }
 
 // pathIsDeleted has somebody delete the path with everything below it.
-func pathIsDeleted(t *testing.T, e site) {
-	g := three(t, e, nil)
+func pathIsDeleted(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, nil)
 	g[0].r.set(func(st *replica.Status) { st.Role, st.Leader = replica.Leader, 1 })
 	c := observer(t, e)
-	for gone := false; !gone; { // the nodes come back meanwhile
+	for deleted := false; !deleted; { // the nodes come back meanwhile
 		for name := range children(t, c, e.path) {
 			_ = c.Delete(e.path+"/"+name, -1)
 		}
-		gone = c.Delete(e.path, -1) == nil
+		deleted = c.Delete(e.path, -1) == nil
 	}
-	await(t, "three members and the record", patience, func() bool { return len(children(t, c, e.path)) == 4 })
+	await(t, "three members and the record", waitTimeout, func() bool { return len(children(t, c, e.path)) == 4 })
 }
 
 // A node that starts while the ensemble is away finds the others where they were
 // last [S9], and stands by its links alone.
-func startWithoutZooKeeper(t *testing.T, e site) {
+func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	var kept []string
-	g := three(t, e, func(c *Config) {
+	g := startCluster(t, e, func(c *Config) {
 		if c.Seat == "seat-1" {
 			c.Remember = func(a []string) error { kept = a; return nil }
 		}
 	})
-	await(t, "two addresses", patience, func() bool { _, _, a := g[0].r.asked(); return len(a) == 2 })
+	await(t, "two addresses", waitTimeout, func() bool { _, _, a := g[0].r.calls(); return len(a) == 2 })
 	g[0].stop()
 	table := g[0].r.Status().Table
 	e.StopAll()
-	again := start(t, e, 1, func(c *Config) { c.Remembered = kept })
-	again.r.set(func(st *replica.Status) {
+	restarted := start(t, e, 1, func(c *Config) { c.Remembered = kept })
+	restarted.r.set(func(st *replica.Status) {
 		st.Founded, st.Empty, st.Role, st.Table, st.Term = true, false, replica.Follower, table, 1
 	})
-	connect(again.r, g[1].r)
-	if _, _, a := again.r.asked(); len(kept) != 2 || len(a) > 0 && !slices.Equal(a, kept) {
+	connect(restarted.r, g[1].r)
+	if _, _, a := restarted.r.calls(); len(kept) != 2 || len(a) > 0 && !slices.Equal(a, kept) {
 		t.Errorf("remembered %v, looks at %v", kept, a)
 	}
-	await(t, "it stands", patience, func() bool { n, _, _ := again.r.asked(); return n > 0 })
-	if again.log.count("ZooKeeper cannot be reached") > 1 {
+	await(t, "it stands", waitTimeout, func() bool { n, _, _ := restarted.r.calls(); return n > 0 })
+	if restarted.log.count("ZooKeeper cannot be reached") > 1 {
 		t.Error("ZooKeeper's absence is told more than once")
 	}
 }
@@ -331,16 +331,16 @@ func startWithoutZooKeeper(t *testing.T, e site) {
 // recordIsWrittenAgain has each node that belongs to a cluster write a missing
 // record again, a slave without a master too: it may be the only one left that has
 // the messages.
-func recordIsWrittenAgain(t *testing.T, e site) {
+func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, func(c *Config) {
-		c.Replica.(*scripted).set(func(st *replica.Status) {
+		c.Replica.(*fakeReplica).set(func(st *replica.Status) {
 			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
 		})
 	})
 	c := observer(t, e)
 	record := e.path + "/" + recordName("ganinfo_mq")
 	for range 2 {
-		await(t, "the record is there", patience, func() bool {
+		await(t, "the record is there", waitTimeout, func() bool {
 			data, _, err := c.Get(record)
 			if err != nil {
 				return false
@@ -357,9 +357,9 @@ func recordIsWrittenAgain(t *testing.T, e site) {
 // deletedRecordComesBack has somebody delete the record while the node that has
 // all messages is down. The others are empty, for their disks are not mounted,
 // and must not found a cluster beside it.
-func deletedRecordComesBack(t *testing.T, e site) {
+func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
-	open(t, e, c)
+	createOpenPath(t, e, c)
 	data, err := encodeRecord(threeSeats())
 	if err != nil {
 		t.Fatal(err)
@@ -370,7 +370,7 @@ func deletedRecordComesBack(t *testing.T, e site) {
 	}
 	var mu sync.Mutex
 	kept := map[replica.ID][]byte{}
-	begin := func(id replica.ID) *rig {
+	begin := func(id replica.ID) *testNode {
 		return start(t, e, id, func(c *Config) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -383,26 +383,26 @@ func deletedRecordComesBack(t *testing.T, e site) {
 			}
 		})
 	}
-	empty := []*rig{begin(11), begin(12), begin(13)}
+	empty := []*testNode{begin(11), begin(12), begin(13)}
 	for _, g := range empty {
-		await(t, "it waits", patience, func() bool { return g.log.count("The cluster exists already") == 1 })
+		await(t, "it waits", waitTimeout, func() bool { return g.log.count("The cluster exists already") == 1 })
 	}
 	back := func() bool {
-		again, _, err := c.Get(record)
-		return err == nil && string(again) == string(data)
+		restarted, _, err := c.Get(record)
+		return err == nil && string(restarted) == string(data)
 	}
 	if err := c.Delete(record, -1); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the record is back", patience, back)
+	await(t, "the record is back", waitTimeout, back)
 	for _, g := range empty {
 		g.stop()
 	}
 	if err := c.Delete(record, -1); err != nil { // while nobody runs
 		t.Fatal(err)
 	}
-	empty = []*rig{begin(11), begin(12), begin(13)}
-	await(t, "the record is back after a restart", patience, back)
+	empty = []*testNode{begin(11), begin(12), begin(13)}
+	await(t, "the record is back after a restart", waitTimeout, back)
 	for _, g := range empty {
 		if len(g.r.founded) > 0 {
 			t.Error("empty nodes founded another cluster")
@@ -411,15 +411,15 @@ func deletedRecordComesBack(t *testing.T, e site) {
 }
 
 // One server that hangs, or dies, is not noticed by the election.
-func oneServerDown(t *testing.T, e site) {
-	g := three(t, e, nil)
+func oneServerDown(t *testing.T, e testEnsemble) {
+	g := startCluster(t, e, nil)
 	e.Pause(0)
 	e.Kill(1)
 	e.Start(1)
-	await(t, "all are members", patience, func() bool {
+	await(t, "all are members", waitTimeout, func() bool {
 		n := 0
 		for _, r := range g {
-			if len(r.Members()) == 3 && !r.silent() {
+			if len(r.Members()) == 3 && !r.unresponsive() {
 				n++
 			}
 		}

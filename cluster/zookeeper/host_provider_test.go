@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-func TestServersInTurn(t *testing.T) {
-	var s inTurn
+func TestRoundRobin(t *testing.T) {
+	var s roundRobin
 	if err := s.Init([]string{"a", "b", "c"}); err != nil || s.Len() != 3 {
 		t.Fatalf("%v, %d servers", err, s.Len())
 	}
 	var got []string
 	take := func(n int) {
 		for range n {
-			server, again := s.Next()
-			if again {
+			server, restarted := s.Next()
+			if restarted {
 				server += " again"
 			}
 			got = append(got, server)
@@ -40,10 +40,10 @@ func TestUnknownName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	came := make(chan bool, 1)
+	accepted := make(chan bool, 1)
 	go func() { // ends with the listener
 		c, err := l.Accept()
-		came <- err == nil
+		accepted <- err == nil
 		if err == nil {
 			c.Close()
 		}
@@ -56,7 +56,7 @@ func TestUnknownName(t *testing.T) {
 		done <- err
 	}()
 	select {
-	case ok := <-came:
+	case ok := <-accepted:
 		if !ok {
 			t.Error("nobody came")
 		}

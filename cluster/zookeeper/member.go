@@ -85,9 +85,9 @@ func isMember(name string) bool {
 
 // A roster is the members of one cluster: one a node, that of the newest session.
 type roster struct {
-	members []Member // by sequence
-	old     []string // sequences of ActiveMQ's own brokers of the same name
-	foreign []string // other names of brokers
+	members  []Member // by sequence
+	activeMQ []string // sequences of ActiveMQ's own brokers of the same name
+	foreign  []string // other names of brokers
 }
 
 // newRoster picks the members of the broker's name.
@@ -101,7 +101,7 @@ func newRoster(all []Member, broker string) roster {
 				r.foreign = append(r.foreign, m.ID)
 			}
 		case m.Node == "":
-			r.old = append(r.old, m.sequence)
+			r.activeMQ = append(r.activeMQ, m.sequence)
 		default:
 			r.members = slices.DeleteFunc(r.members, func(o Member) bool { return o.Node == m.Node })
 			r.members = append(r.members, m)
@@ -126,5 +126,5 @@ func (r *roster) key() string {
 		nodes = append(nodes, m.Node)
 	}
 	slices.Sort(nodes)
-	return strings.Join(nodes, " ") + "|" + strings.Join(r.old, " ")
+	return strings.Join(nodes, " ") + "|" + strings.Join(r.activeMQ, " ")
 }

@@ -41,8 +41,8 @@ func TestRoster(t *testing.T) {
 	if len(r.members) != 2 || r.find(1).sequence != "0000000003" || r.find(9) != nil {
 		t.Errorf("members %+v", r.members)
 	}
-	if len(r.old) != 1 || r.old[0] != "0000000004" {
-		t.Errorf("old brokers %v", r.old)
+	if len(r.activeMQ) != 1 || r.activeMQ[0] != "0000000004" {
+		t.Errorf("old brokers %v", r.activeMQ)
 	}
 	for name, want := range map[string]bool{"00000000157": true, "0000000157": false, "10000000157": false, "0000000015x": false, "quorate-b": false} {
 		if isMember(name) != want {
@@ -53,7 +53,7 @@ func TestRoster(t *testing.T) {
 
 // TestTrouble: a node that is alone at ZooKeeper says with whom it cannot meet.
 func TestTrouble(t *testing.T) {
-	d := New(Config{Replica: newScripted(1), BrokerName: "orders", Path: "/mq", Replicas: 3})
+	d := New(Config{Replica: newFakeReplica(1), BrokerName: "orders", Path: "/mq", Replicas: 3})
 	own, other := Member{ID: "orders", Node: "0000000000000001", sequence: "0000000001"}, Member{ID: "order", Node: "0000000000000002", sequence: "0000000002"}
 	second := Member{ID: "orders", Node: "0000000000000003", sequence: "0000000003"}
 	for want, members := range map[string][]Member{
@@ -68,7 +68,7 @@ func TestTrouble(t *testing.T) {
 	if got := d.Trouble(); got != "" {
 		t.Errorf("a cluster that shares its path with another one complains: %s", got)
 	}
-	d.note("ZooKeeper is away")
+	d.setTrouble("ZooKeeper is away")
 	if got := d.Trouble(); got != "ZooKeeper is away" {
 		t.Errorf("got %q", got)
 	}

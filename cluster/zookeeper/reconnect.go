@@ -17,16 +17,16 @@ const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
 
 // again calls one until ctx ends, and lost after each time that it returned. The
 // pause between two calls grows while they fail soon; it never ends.
-func again(ctx context.Context, one func(context.Context) error, lost func(error)) {
+func retryForever(ctx context.Context, run func(context.Context) error, lost func(error)) {
 	pause := pauseMin
 	for ctx.Err() == nil {
 		began := time.Now()
-		err := one(ctx)
+		err := run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		lost(err)
-		if time.Since(began) > 2*attempt {
+		if time.Since(began) > 2*connectTimeout {
 			pause = pauseMin
 		}
 		select {
@@ -39,63 +39,63 @@ func again(ctx context.Context, one func(context.Context) error, lost func(error
 
 // recovery tells the operator how ZooKeeper is lost and found, with ActiveMQ's
 // lines where it has some.
-type recovery struct {
-	log     *slog.Logger
-	servers []string
-	had     bool // there was a session
-	away    bool // it is over, and no other stands
-	entered bool
-	tries   int
-	told    string
+type reconnectLog struct {
+	log          *slog.Logger
+	servers      []string
+	hadSession   bool // there was a session
+	disconnected bool // it is over, and no other stands
+	recovering   bool
+	tries        int
+	lastLogged   string
 }
 
-func (r *recovery) try() {
-	if r.entered {
+func (r *reconnectLog) try() {
+	if r.recovering {
 		r.tries++
 		logline.RecoveryTry.Log(r.log, r.tries)
 	}
 }
 
-func (r *recovery) reached() {
-	if r.entered {
+func (r *reconnectLog) connected() {
+	if r.recovering {
 		logline.RecoveryExit.Log(r.log)
 	}
 	r.log.Info("Connected to ZooKeeper at " + strings.Join(r.servers, ","))
-	*r = recovery{log: r.log, servers: r.servers, had: true}
+	*r = reconnectLog{log: r.log, servers: r.servers, hadSession: true}
 }
 
 // lost notes why an attempt or a session is over.
-func (r *recovery) lost(err error) {
+func (r *reconnectLog) lost(err error) {
 	switch {
 	case errors.Is(err, errExpired):
 		logline.SessionExpired.Log(r.log)
-	case r.had && !r.away:
+	case r.hadSession && !r.disconnected:
 		r.log.Warn("ZooKeeper is lost", "error", err)
-	case r.had && !r.entered:
-		r.entered = true
+	case r.hadSession && !r.recovering:
+		r.recovering = true
 		logline.RecoveryEnter.Log(r.log)
-	case err.Error() != r.told && !r.entered:
-		r.told = err.Error()
+	case err.Error() != r.lastLogged && !r.recovering:
+		r.lastLogged = err.Error()
 		r.log.Warn("ZooKeeper cannot be reached; trying on", "servers", strings.Join(r.servers, ","), "error", err)
 	}
-	r.away = true
+	r.disconnected = true
 }
 
 // trouble tells of a pass that went wrong, once for each text.
-type trouble struct{ told string }
+type errorLog struct{ lastLogged string }
 
 // note reports whether the next pass has to wait.
-func (p *trouble) note(log *slog.Logger, err error) bool {
+func (p *errorLog) report(log *slog.Logger, err error) bool {
 	switch {
 	case err == nil:
-		if p.told != "" {
+		if p.lastLogged != "" {
 			log.Info("ZooKeeper works again")
 		}
-		p.told = ""
+		p.lastLogged = ""
 		return false
-	case err.Error() != p.told:
-		p.told = err.Error()
-		text := "ZooKeeper: " + p.told
+	case err.Error() != p.lastLogged:
+		p.lastLogged = err.Error()
+		text := "ZooKeeper: " + p.lastLogged
 		if errors.Is(err, zk.ErrNoAuth) {
 			text += ": the path belongs to another zkPassword, or to none. Give this one its rights with setAcl; until then the links alone decide who is master"
 		}

@@ -14,13 +14,13 @@ import (
 
 // TestAgain has sessions that fail at once: the pauses grow to their limit and
 // the attempts never end. One that held for a while makes them short again.
-func TestAgain(t *testing.T) {
+func TestRetryForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		broken := errors.New("no server")
 		var at []time.Duration
 		start, losses := time.Now(), 0
-		again(ctx, func(ctx context.Context) error {
+		retryForever(ctx, func(ctx context.Context) error {
 			at = append(at, time.Since(start))
 			switch len(at) {
 			case 40:
@@ -54,13 +54,13 @@ func TestAgain(t *testing.T) {
 
 // TestConnectGivesUp connects where nobody listens: an attempt ends in its time, with
 // its goroutines.
-func TestConnectGivesUp(t *testing.T) {
+func TestConnectTimesOut(t *testing.T) {
 	e := ensemble{servers: []string{"127.0.0.1:1"}, timeout: 2 * time.Second, log: slog.New(slog.DiscardHandler)}
 	s, err := e.connect(t.Context(), 50*time.Millisecond)
-	if s != nil || !errors.Is(err, errAway) || !strings.Contains(err.Error(), "127.0.0.1:1: connect: connection refused") {
+	if s != nil || !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), "127.0.0.1:1: connect: connection refused") {
 		t.Errorf("session %v, error %v", s, err)
 	}
-	if e.alive.at.Load() != 0 {
+	if e.contact.at.Load() != 0 {
 		t.Error("nobody gave a sign of life")
 	}
 }
@@ -88,21 +88,21 @@ func TestRejoin(t *testing.T) {
 // moments.
 func TestRecoveryLines(t *testing.T) {
 	var b bytes.Buffer
-	r := recovery{log: slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	r := reconnectLog{log: slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key != slog.MessageKey {
 			return slog.Attr{}
 		}
 		return a
 	}})), servers: []string{"zk1:2181"}}
 	r.try()
-	r.reached()
+	r.connected()
 	r.lost(errExpired)
 	for range 2 {
 		r.try()
-		r.lost(errAway)
+		r.lost(errUnreachable)
 	}
 	r.try()
-	r.reached()
+	r.connected()
 	want := `msg="Connected to ZooKeeper at zk1:2181"
 msg="Expiration detected: trying to restart..."
 msg="Entering recovery mode"

@@ -21,17 +21,17 @@ import (
 )
 
 var (
-	errExpired = errors.New("session has expired")
-	errAway    = errors.New("ZooKeeper does not answer")
-	errAuth    = errors.New("ZooKeeper refuses the password")
+	errExpired     = errors.New("session has expired")
+	errUnreachable = errors.New("ZooKeeper does not answer")
+	errAuth        = errors.New("ZooKeeper refuses the password")
 )
 
 // life is when ZooKeeper was last heard. Pings go out each third of a session's
 // timeout, so it is never older than that while a server answers.
-type life struct{ at atomic.Int64 }
+type lastContact struct{ at atomic.Int64 }
 
-func (l *life) touch()             { l.at.Store(int64(link.Now())) }
-func (l *life) age() time.Duration { return link.Now() - time.Duration(l.at.Load()) }
+func (l *lastContact) touch()             { l.at.Store(int64(link.Now())) }
+func (l *lastContact) age() time.Duration { return link.Now() - time.Duration(l.at.Load()) }
 
 // An ensemble is the servers that a driver meets at. It outlives their sessions.
 type ensemble struct {
@@ -39,7 +39,7 @@ type ensemble struct {
 	timeout time.Duration
 	auth    string // user:password; empty: none
 	log     *slog.Logger
-	alive   life
+	contact lastContact
 	dialer  tcp.Dialer
 	tls     *tls.Config // nil: none
 	anyHost bool
@@ -70,20 +70,20 @@ type session struct {
 }
 
 // connect begins a session; it returns when the session stands.
-func (e *ensemble) connect(ctx context.Context, patience time.Duration) (*session, error) {
+func (e *ensemble) connect(ctx context.Context, timeout time.Duration) (*session, error) {
 	s := &session{wake: make(chan struct{}, 1)}
 	s.dialling, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.mu.dirty, s.mu.all, s.mu.failures = make(map[string]bool), true, make(map[string]error)
 	conn, events, err := zk.Connect(e.servers, e.timeout,
-		zk.WithHostProvider(&inTurn{}), zk.WithLogger(quiet{e.log}), zk.WithLogInfo(false), zk.WithEventCallback(s.event),
-		zk.WithMaxBufferSize(maxAnswer),
+		zk.WithHostProvider(&roundRobin{}), zk.WithLogger(debugLogger{e.log}), zk.WithLogInfo(false), zk.WithEventCallback(s.event),
+		zk.WithMaxBufferSize(maxResponseSize),
 		zk.WithDialer(func(network, address string, _ time.Duration) (net.Conn, error) { return s.open(e, network, address) }))
 	if err != nil {
 		s.stop()
 		return nil, err
 	}
 	s.conn, s.ended = conn, events
-	if err := s.await(ctx, len(e.servers), patience); err != nil {
+	if err := s.await(ctx, len(e.servers), timeout); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -98,20 +98,20 @@ func (e *ensemble) connect(ctx context.Context, patience time.Duration) (*sessio
 
 // await waits until the session stands. It gives up after patience, or later if
 // not every server has had its turn then: to look up a name may take long.
-func (s *session) await(ctx context.Context, servers int, patience time.Duration) error {
-	limit, last := time.NewTimer(patience), time.NewTimer(patience+tcp.LookupTime)
+func (s *session) await(ctx context.Context, servers int, timeout time.Duration) error {
+	limit, last := time.NewTimer(timeout), time.NewTimer(timeout+tcp.LookupTime)
 	defer limit.Stop()
 	defer last.Stop()
 	for late := false; !s.ready(); {
 		if late && s.tried() >= servers {
-			return s.away()
+			return s.unreachableError()
 		}
 		select {
 		case <-s.wake:
 		case <-limit.C:
 			late = true
 		case <-last.C:
-			return s.away()
+			return s.unreachableError()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -126,7 +126,7 @@ func (s *session) tried() int {
 }
 
 // away returns errAway with the reasons.
-func (s *session) away() error {
+func (s *session) unreachableError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var reasons []string
@@ -134,9 +134,9 @@ func (s *session) away() error {
 		reasons = append(reasons, fmt.Sprintf("%s: %v", server, s.mu.failures[server]))
 	}
 	if reasons == nil {
-		return errAway
+		return errUnreachable
 	}
-	return fmt.Errorf("%w: %s", errAway, strings.Join(reasons, "; "))
+	return fmt.Errorf("%w: %s", errUnreachable, strings.Join(reasons, "; "))
 }
 
 // failed notes why a server could not be reached.
@@ -147,7 +147,7 @@ func (s *session) failed(server string, err error) {
 	s.mu.Lock()
 	s.mu.failures[server] = err
 	s.mu.Unlock()
-	s.poke()
+	s.notify()
 }
 
 func (s *session) ready() bool {
@@ -174,10 +174,10 @@ func (s *session) event(e zk.Event) {
 		s.mu.ready = false
 	}
 	s.mu.Unlock()
-	s.poke()
+	s.notify()
 }
 
-func (s *session) poke() {
+func (s *session) notify() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -198,7 +198,7 @@ func (s *session) state() error {
 }
 
 // taken returns what has to be read again, and forgets it.
-func (s *session) taken() (all bool, paths map[string]bool) {
+func (s *session) takeDirty() (all bool, paths map[string]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all, paths = s.mu.all, s.mu.dirty
@@ -207,7 +207,7 @@ func (s *session) taken() (all bool, paths map[string]bool) {
 }
 
 // spoil makes everything be read again.
-func (s *session) spoil() {
+func (s *session) invalidate() {
 	s.mu.Lock()
 	s.mu.all = true
 	s.mu.Unlock()
@@ -233,7 +233,7 @@ func (s *session) close() {
 func (s *session) open(e *ensemble, network, address string) (net.Conn, error) {
 	c, err := e.dialer.DialContext(s.dialling, network, address)
 	if err == nil && e.tls != nil {
-		c, err = e.secure(s.dialling, c, address)
+		c, err = e.startTLS(s.dialling, c, address)
 	}
 	if err != nil {
 		s.failed(address, err)
@@ -246,12 +246,12 @@ func (s *session) open(e *ensemble, network, address string) (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	s.mu.tcp = c
-	return &checked{Conn: c, alive: &e.alive, limit: max(e.timeout, time.Second), failed: func(err error) { s.failed(address, err) }}, nil
+	return &checkedConn{Conn: c, contact: &e.contact, limit: max(e.timeout, time.Second), failed: func(err error) { s.failed(address, err) }}, nil
 }
 
 // quiet shows the library's own lines to those who look for them only.
-type quiet struct{ log *slog.Logger }
+type debugLogger struct{ log *slog.Logger }
 
-func (q quiet) Printf(format string, args ...any) {
+func (q debugLogger) Printf(format string, args ...any) {
 	q.log.Debug("zookeeper client: " + strings.TrimSpace(fmt.Sprintf(format, args...)))
 }

@@ -20,7 +20,7 @@ import (
 const handshakeTime = 6 * time.Second
 
 // secure puts TLS on a connection to a server.
-func (e *ensemble) secure(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
+func (e *ensemble) startTLS(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	host, _, _ := net.SplitHostPort(address)
 	if e.anyHost {
@@ -36,27 +36,27 @@ func (e *ensemble) secure(ctx context.Context, raw net.Conn, address string) (ne
 	}
 	if err != nil {
 		raw.Close()
-		return nil, explain(err)
+		return nil, explainTLSError(err)
 	}
 	return c, nil
 }
 
 // explain says why there is no TLS with a server.
-func explain(err error) error {
-	_, strange := errors.AsType[tls.RecordHeaderError](err)
+func explainTLSError(err error) error {
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case strange, errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET):
+	case notTLS, errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET):
 		return errors.New("it does not speak TLS: want the secureClientPort of ZooKeeper")
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("it does not answer over TLS within %v", handshakeTime)
 	case sslcontext.Alert(err) != nil:
-		return refused(err)
+		return explainAlert(err)
 	}
 	return fmt.Errorf("TLS: %w", err)
 }
 
 // refused says what a server's alert means. Others errors stay as they are.
-func refused(err error) error {
+func explainAlert(err error) error {
 	if alert := sslcontext.Alert(err); alert != nil {
 		return fmt.Errorf("it refuses this node's certificate (%w): its log says why", alert)
 	}

@@ -19,16 +19,16 @@ type child struct {
 // tree mirrors the path with its members and the founding record in one
 // session. Every read arms a watch again.
 type tree struct {
-	s        *session
-	path     string
-	record   string // path of the founding record
-	acl      []zk.ACL
-	open     []zk.ACL          // of the path's parents, which others share
-	children map[string]*child // members by name
-	founding []byte            // the record's data, nil without one
-	armed    map[string]bool   // paths with a watch: the library keeps each one it is asked for
-	prepared bool
-	guarded  bool // who may write was looked at
+	s          *session
+	path       string
+	record     string // path of the founding record
+	acl        []zk.ACL
+	parentACL  []zk.ACL          // of the path's parents, which others share
+	children   map[string]*child // members by name
+	recordData []byte            // the record's data, nil without one
+	watched    map[string]bool   // paths with a watch: the library keeps each one it is asked for
+	prepared   bool
+	aclChecked bool // who may write was looked at
 
 	own     string // name of this node's child, empty before it joined
 	data    []byte // what it holds
@@ -42,8 +42,8 @@ func newTree(s *session, path, record string, auth bool) *tree {
 		acl = append([]zk.ACL{{Perms: zk.PermAll, Scheme: "auth"}}, zk.WorldACL(zk.PermRead)...)
 	}
 	return &tree{
-		s: s, path: path, record: path + "/" + record, acl: acl, open: open,
-		children: make(map[string]*child), armed: make(map[string]bool),
+		s: s, path: path, record: path + "/" + record, acl: acl, parentACL: open,
+		children: make(map[string]*child), watched: make(map[string]bool),
 	}
 }
 
@@ -57,7 +57,7 @@ func (t *tree) prepare() error {
 		at += "/" + part
 		ok, _, err := t.s.conn.Exists(at)
 		if err == nil && !ok {
-			acl := t.open
+			acl := t.parentACL
 			if at == t.path {
 				acl = t.acl
 			}
@@ -96,17 +96,17 @@ func (t *tree) protect() error {
 
 // refresh reads again what has changed.
 func (t *tree) refresh() error {
-	all, dirty := t.s.taken()
+	all, dirty := t.s.takeDirty()
 	err := t.read(all, dirty)
 	if err != nil {
-		t.s.spoil()
+		t.s.invalidate()
 	}
 	return err
 }
 
 func (t *tree) read(all bool, dirty map[string]bool) error {
 	for path := range dirty {
-		delete(t.armed, path)
+		delete(t.watched, path)
 	}
 	if all || dirty[t.path] {
 		if err := t.readNames(); err != nil {
@@ -136,33 +136,33 @@ func (t *tree) read(all bool, dirty map[string]bool) error {
 
 // get reads a node, with a watch if it has none.
 func (t *tree) get(path string) ([]byte, *zk.Stat, error) {
-	if t.armed[path] {
+	if t.watched[path] {
 		return t.s.conn.Get(path)
 	}
 	data, stat, _, err := t.s.conn.GetW(path)
-	t.armed[path] = err == nil
+	t.watched[path] = err == nil
 	return data, stat, err
 }
 
 func (t *tree) readNames() error {
 	var names []string
 	var err error
-	if t.armed[t.path] {
+	if t.watched[t.path] {
 		names, _, err = t.s.conn.Children(t.path)
 	} else {
 		names, _, _, err = t.s.conn.ChildrenW(t.path)
 	}
 	if errors.Is(err, zk.ErrNoNode) { // somebody has deleted it
-		t.prepared, t.guarded = false, false
+		t.prepared, t.aclChecked = false, false
 	}
 	if err != nil {
 		return fmt.Errorf("list %s: %w", t.path, err)
 	}
-	t.armed[t.path] = true
+	t.watched[t.path] = true
 	for name := range t.children {
 		if !slices.Contains(names, name) {
 			delete(t.children, name)
-			delete(t.armed, t.path+"/"+name)
+			delete(t.watched, t.path+"/"+name)
 		}
 	}
 	for _, name := range names {
@@ -174,34 +174,34 @@ func (t *tree) readNames() error {
 }
 
 func (t *tree) readRecord() error {
-	if !t.armed[t.record] {
+	if !t.watched[t.record] {
 		if _, _, _, err := t.s.conn.ExistsW(t.record); err != nil {
 			return fmt.Errorf("look for the founding record: %w", err)
 		}
-		t.armed[t.record] = true
+		t.watched[t.record] = true
 	}
 	data, _, err := t.s.conn.Get(t.record)
 	switch {
 	case errors.Is(err, zk.ErrNoNode):
-		t.founding = nil
+		t.recordData = nil
 		return nil
 	case err != nil:
 		return fmt.Errorf("read the founding record: %w", err)
 	}
-	t.founding = data
+	t.recordData = data
 	return nil
 }
 
 // join makes this node a member. What its earlier sessions left behind is
 // deleted, once a session; a reply that was lost is made up for by looking for a
 // child of this very session.
-func (t *tree) join(data []byte, mine func(data []byte) bool) error {
+func (t *tree) join(data []byte, isOwn func(data []byte) bool) error {
 	for name, c := range t.children {
 		switch {
 		case c.stat == nil:
 		case c.stat.EphemeralOwner == t.s.conn.SessionID():
 			t.own, t.data, t.version = name, c.data, c.stat.Version
-		case mine(c.data):
+		case isOwn(c.data):
 			if err := t.s.conn.Delete(t.path+"/"+name, -1); err != nil && !errors.Is(err, zk.ErrNoNode) {
 				return fmt.Errorf("delete stale member %s: %w", name, err)
 			}
@@ -213,7 +213,7 @@ func (t *tree) join(data []byte, mine func(data []byte) bool) error {
 	}
 	full, err := t.s.conn.Create(t.path+"/0", data, zk.FlagEphemeral|zk.FlagSequence, t.acl)
 	if err != nil {
-		t.s.spoil()
+		t.s.invalidate()
 		return fmt.Errorf("join %s: %w", t.path, err)
 	}
 	t.own, t.data, t.version = full[len(t.path)+1:], data, 0
@@ -243,7 +243,7 @@ func (t *tree) publish(data []byte) error {
 		t.version = stat.Version
 		return t.publish(data)
 	case err != nil:
-		t.s.spoil()
+		t.s.invalidate()
 		return fmt.Errorf("update own member: %w", err)
 	}
 	t.data, t.version = data, stat.Version
@@ -257,14 +257,14 @@ func (t *tree) publish(data []byte) error {
 // did. What stands there otherwise is read with the next refresh.
 func (t *tree) claim(data []byte) (bool, error) {
 	_, err := t.s.conn.Create(t.record, data, 0, t.acl)
-	t.s.spoil()
+	t.s.invalidate()
 	switch {
 	case errors.Is(err, zk.ErrNodeExists):
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("write the founding record: %w", err)
 	}
-	t.founding = data
+	t.recordData = data
 	return true, nil
 }
 

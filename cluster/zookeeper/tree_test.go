@@ -8,10 +8,10 @@ import (
 
 // nameIsTakenOver has a node look for its member after the path was deleted and made again,
 // and another node has become a member under the same name.
-func nameIsTakenOver(t *testing.T, e site) {
+func nameIsTakenOver(t *testing.T, e testEnsemble) {
 	member := func() *tree {
-		meeting := ensemble{servers: e.Addrs(), timeout: 10 * time.Second, log: slog.New(slog.DiscardHandler)}
-		s, err := meeting.connect(t.Context(), patience)
+		ens := ensemble{servers: e.Addrs(), timeout: 10 * time.Second, log: slog.New(slog.DiscardHandler)}
+		s, err := ens.connect(t.Context(), waitTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func nameIsTakenOver(t *testing.T, e site) {
 	if first.own != second.own {
 		t.Fatalf("the names are %s and %s", first.own, second.own)
 	}
-	first.s.spoil()
+	first.s.invalidate()
 	must(first.refresh())
 	if !first.removed() || second.removed() {
 		t.Error("a node takes another one's member for its own")
