@@ -1,11 +1,11 @@
-// Package cluster decides when a node stands for master. raft keeps an election
-// safe whoever stands when; what is decided here is that it is quick, and that
-// the node with the most recent update is asked first. DESIGN.md tells the rules.
+// Package cluster decides when a node starts an election. raft keeps elections safe regardless of
+// their timing. This package makes them fast, and lets the node with the most recent log campaign
+// first. DESIGN.md describes the rules.
 //
-// Elector is the machine that decides; Run makes it work for a replica. The two
-// drivers, cluster/peers and cluster/zookeeper, add what they know of the other
-// nodes: where they are, whether the cluster is founded, and whether a node
-// without a leader may stand.
+// Elector is the state machine that makes the decisions, and Run applies them to a replica. Two
+// drivers, cluster/peers and cluster/zookeeper, supply information about the other nodes: their
+// addresses, whether the cluster is bootstrapped, and whether a node without a leader may start an
+// election.
 package cluster
 
 import (
@@ -15,15 +15,14 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// NodeText writes an identity as it stands in logs and in ZooKeeper: sixteen
-// hexadecimal digits.
+// NodeText formats a node ID as sixteen hexadecimal digits, the form used in logs and in ZooKeeper.
 func NodeText(id replica.ID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
-// ParseNode reads what NodeText wrote.
+// ParseNode parses a node ID in the format of NodeText.
 func ParseNode(s string) (replica.ID, error) {
 	id, err := strconv.ParseUint(s, 16, 64)
 	if err != nil || id == 0 || len(s) != 16 {
-		return 0, fmt.Errorf("node identity %q: want sixteen hexadecimal digits", s)
+		return 0, fmt.Errorf("invalid node ID %q: expected sixteen hexadecimal digits", s)
 	}
 	return replica.ID(id), nil
 }

@@ -11,87 +11,88 @@ import (
 )
 
 const (
-	// silence is how long a leader may be silent before its followers look for
-	// another one [S19]. Its heartbeats come every 100 ms.
+	// leaderTimeout is how long a leader may be silent before its followers consider it lost [S19].
+	// The leader sends a heartbeat every 100 ms.
 	leaderTimeout = time.Second
-	// hinted is the silence that counts when the leader's member has gone as
-	// well: two heartbeats [M1].
+	// hintedTimeout replaces leaderTimeout if the driver has also seen the leader disappear. It
+	// equals two heartbeats [M1].
 	hintedTimeout = 200 * time.Millisecond
-	// letGo is how long the first in rank waits for the others to let go of the
-	// leader too: until then they neither vote nor have said how far they are.
+	// releaseWait is how long the highest-ranked node waits for the other voters to drop the old
+	// leader. Until they do, they neither vote nor report their final log positions.
 	releaseWait = 30 * time.Millisecond
-	// comes is how long a node that hears of a leader waits for its heartbeat.
+	// heartbeatWait is how long a node waits for a heartbeat when there is evidence of a new
+	// leader.
 	heartbeatWait = 300 * time.Millisecond
-	// step is what each rank adds to the delay before a node stands.
+	// rankDelay is the delay per rank before a node starts an election.
 	rankDelay = 200 * time.Millisecond
-	// jitterMax keeps two nodes that think they have the same rank apart.
+	// jitterMax bounds the random delay that separates two nodes that compute the same rank.
 	jitterMax = 20 * time.Millisecond
-	// soon bounds the random time after which a candidacy that nobody answered
-	// is repeated, once: somebody may have followed another leader for a moment.
+	// firstRetryMin and firstRetryMax bound the random delay before an unanswered first campaign is
+	// repeated. A voter may have ignored it because it still followed another leader.
 	firstRetryMin, firstRetryMax = 100 * time.Millisecond, 150 * time.Millisecond
-	// again bounds the random time after which a node without a leader stands
-	// once more.
+	// retryMin and retryMax bound the random delay between later campaigns.
 	retryMin, retryMax = 300 * time.Millisecond, 900 * time.Millisecond
-	// hasty is how often a node stands before it gives the others more time: each
-	// further candidacy waits twice as long for its votes, up to mostPatient times
-	// as long. Disks may be slow, and who stands anew forgets what was on its way.
+	// After attemptsBeforeBackoff campaigns, the retry delay doubles with each campaign, up to
+	// maxBackoff times the initial delay. Disks may be slow, and a new campaign discards the votes
+	// that are still in flight.
 	attemptsBeforeBackoff, maxBackoff = 4, 8
-	// glance is how soon a node that may not stand looks at silence again, which
-	// nothing tells it.
+	// pollInterval is how often a node that cannot campaign yet checks its peers again. No event
+	// signals that a peer has fallen silent.
 	pollInterval = 200 * time.Millisecond
-	// lastResort is how long a node that is not fit leaves the place to others.
+	// unfitDelay is how long an unfit node (one that should not become master) leaves the election
+	// to other nodes.
 	unfitDelay = 3 * time.Second
 )
 
-// An Elector decides when a node forgets its leader and when it stands. It has
-// no clock, no goroutine and no effects: the same inputs give the same
-// decisions. The zero value with Weight and Random set is ready.
+// An Elector decides when a node drops its leader and when it starts an election. It has no clock,
+// goroutine or side effects, so equal inputs produce equal decisions. Set Weight and Random before
+// use.
 type Elector struct {
 	Weight int
 	Random func(n int64) int64 // uniform in [0, n)
 
-	leaderless            bool          // an episode without a leader that this node may end
-	since                 time.Duration // when it began
-	jitter                time.Duration // of this episode
-	attempts              int           // how often, in this episode
-	term                  uint64        // in which it stood last
-	released              int           // voters that had let go of the leader: the fewest since then
-	firstRetry, nextRetry time.Duration // when it stands again, without and with an answer
-	lastLeader            replica.ID    // the leader before this episode, this node itself included
-	voting                bool          // a vote of this node was on its way to the disk
-	voteStart             time.Duration // since when
-	voteDeadline          time.Duration // until then whoever has that vote may win
-	superseded            bool          // it is well, and yet gone: another node stands in a later term
+	leaderless            bool          // there is no leader, and this node may campaign
+	since                 time.Duration // start of the leaderless period
+	jitter                time.Duration // random delay for this period
+	attempts              int           // campaigns in this period
+	term                  uint64        // term at the last campaign
+	released              int           // lowest number of leaderless voters since the last campaign
+	firstRetry, nextRetry time.Duration // time of the next campaign if the first is unanswered, and otherwise
+	lastLeader            replica.ID    // leader before this period; may be this node
+	voting                bool          // a vote of this node is being written to disk
+	voteStart             time.Duration // start of that write
+	voteDeadline          time.Duration // no campaign before this time, so that the vote's recipient can win
+	superseded            bool          // the last leader is reachable, so a later term must have displaced it
 
-	yielding   bool          // not fit, without a leader, and otherwise able to stand
-	yieldStart time.Duration // since when
+	yielding   bool          // the node is unfit and leaderless, but could otherwise campaign
+	yieldStart time.Duration // time at which yielding became true
 }
 
-// Input is all that a decision depends on.
+// Input contains everything that a decision depends on.
 type Input struct {
-	Now    time.Duration   // a clock that does not jump
-	Status *replica.Status // not kept
-	Shut   string          // why the driver's gate is shut; empty: it is open
-	Few    bool            // with Shut: too few members are there
-	Gone   bool            // the driver no longer sees the leader: a hint [M1]
-	// Sequence gives the order in which nodes came, 0 for one that has none. It
-	// decides last among equals; nil: the identity does.
+	Now    time.Duration   // monotonic time
+	Status *replica.Status // not retained
+	Shut   string          // reason why the driver forbids an election; empty if it allows one
+	Few    bool            // with Shut: the reason is that too few members are present
+	Gone   bool            // the driver saw the leader disappear; only a hint [M1]
+	// Sequence returns a node's position in the join order, or 0 if it has none. It breaks ties
+	// between nodes of equal log position and weight. If Sequence is nil, the node ID breaks ties.
 	Sequence func(replica.ID) uint64
 }
 
-// Decision is what to do now.
+// Decision lists the actions that the caller must take now.
 type Decision struct {
-	Forget bool          // forget the leader
-	Stand  bool          // ask for votes
-	Next   time.Duration // decide again after it, also without a change; 0: only after a change
-	Why    string        // why this node has no leader and does not stand; empty otherwise
-	Few    bool          // with Why: too few nodes are there
-	Waits  bool          // it would stand now if others had said how far they are
-	Reason string        // with Forget: what is wrong with the leader
+	Forget bool          // drop the current leader
+	Stand  bool          // start an election
+	Next   time.Duration // call Decide again after this delay; 0 means only when the input changes
+	Why    string        // reason why a leaderless node cannot campaign; otherwise empty
+	Few    bool          // with Why: the reason is that too few nodes are present
+	Waits  bool          // the node is waiting only for other voters to report their log positions
+	Reason string        // with Forget: why the leader is considered lost
 }
 
-// Decide gives the decision for the present. It is asked after every change of
-// the input and when Next is over.
+// Decide returns the decision for the current input. Call it after every change of the input and
+// when Decision.Next has elapsed.
 func (e *Elector) Decide(in Input) Decision {
 	st := in.Status
 	if st.Role == replica.Leader {
@@ -127,7 +128,7 @@ func (e *Elector) Decide(in Input) Decision {
 		e.lastLeader = 0
 	}
 	e.beginLeaderless(in.Now)
-	if !lost { // it is forgotten first, which may have to wait for a promise to it
+	if !lost { // a lost leader must be dropped first, which its lease may delay
 		e.decideCampaign(in, &d)
 	}
 	return d
@@ -135,14 +136,13 @@ func (e *Elector) Decide(in Input) Decision {
 
 func (e *Elector) reset() { e.leaderless, e.attempts = false, 0 }
 
-// led notes that there is a leader.
+// setLeader records that the cluster has a leader.
 func (e *Elector) setLeader(by replica.ID) {
 	e.reset()
 	e.yielding, e.lastLeader = false, by
 }
 
-// judge tells for how long the leader is above suspicion, or what is wrong with
-// it.
+// checkLeader returns the time until the leader times out, or the reason why it is considered lost.
 func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason string) {
 	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader })
 	limit := leaderTimeout
@@ -150,39 +150,39 @@ func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason stri
 		limit = hintedTimeout
 	}
 	switch {
-	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // of a link that just broke nothing was ever heard
-		return 0, "its link is broken"
+	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // a connection that just broke reports that nothing was ever received
+		return 0, "the replication connection is down"
 	case st.Peers[i].Heard >= limit:
-		return 0, fmt.Sprintf("it has been silent for %v", st.Peers[i].Heard.Round(time.Millisecond))
+		return 0, fmt.Sprintf("no heartbeat for %v", st.Peers[i].Heard.Round(time.Millisecond))
 	}
 	return limit - st.Peers[i].Heard, ""
 }
 
-// barred tells why this node must not stand, or that it would be pointless, and
-// whether that is because too few nodes are there.
+// ineligible returns the reason why this node must not campaign or cannot win, or "" if there is
+// none. few reports whether the reason is that too few nodes are present.
 func ineligible(in Input) (reason string, few bool) {
 	st := in.Status
 	switch {
 	case st.Failed != nil:
 		return "this node has failed: " + st.Failed.Error(), false
 	case st.Succeeded:
-		return "a person made another cluster out of this one: a node of it is there", false
+		return "an operator has replaced this cluster with a recovered one, and a node of the new cluster is connected", false
 	case !st.Founded || st.Table == nil:
-		return "this node belongs to no cluster yet", false
+		return "this node does not belong to a cluster yet", false
 	case st.Role == replica.Learner || !isVoter(st, st.ID):
-		return "this node has no vote yet", false
+		return "this node is not a voter yet", false
 	}
 	if linked, missing := Linked(st); linked < Quorum(st.Table.Replicas) {
-		return fmt.Sprintf("%d of %d nodes are linked, %d are needed; missing: %s",
+		return fmt.Sprintf("%d of %d nodes are connected, %d are needed; missing: %s",
 			linked, st.Table.Replicas, Quorum(st.Table.Replicas), strings.Join(missing, ", ")), true
 	}
 	return in.Shut, in.Few
 }
 
-// yield tells why a node that is not fit does not stand; empty: nobody else has
-// become master for so long that it does. All may be unfit at once, or the only
-// fit one lacks entries that this one holds. Without an answer from its disk it
-// could neither win nor serve.
+// yield returns the reason why an unfit node does not campaign. It returns "" once the cluster has
+// had no master for unfitDelay, because all nodes may be unfit, or the only fit node may lack
+// entries that this node has. A node whose disk hangs keeps yielding, because it could neither win
+// nor serve.
 func (e *Elector) yield(in Input) string {
 	if !e.yielding {
 		e.yielding, e.yieldStart = true, in.Now
@@ -190,10 +190,10 @@ func (e *Elector) yield(in Input) string {
 	if in.Now-e.yieldStart >= unfitDelay && !in.Status.Stuck {
 		return ""
 	}
-	return "this node is not fit to be master: " + in.Status.Unfit
+	return "this node is not eligible to be master: " + in.Status.Unfit
 }
 
-// begin opens an episode without a leader, if none is open.
+// beginLeaderless starts a leaderless period unless one is in progress.
 func (e *Elector) beginLeaderless(now time.Duration) {
 	if !e.leaderless {
 		e.leaderless, e.since, e.attempts = true, now, 0
@@ -202,18 +202,18 @@ func (e *Elector) beginLeaderless(now time.Duration) {
 	}
 }
 
-// stand decides for a node that may stand.
+// decideCampaign decides whether an eligible node campaigns now, and when to decide again.
 func (e *Elector) decideCampaign(in Input, d *Decision) {
 	st, now := in.Status, in.Now
 	if e.trackVote(st, now); e.voting {
-		return // a change tells when it is there
+		return // the status changes when the vote is on disk
 	}
 	released, all := leaderlessVoters(st)
-	inPreVote := e.attempts > 0 && st.Term == e.term // no term of its own yet: it has not even heard that it could win
+	inPreVote := e.attempts > 0 && st.Term == e.term // the term is unchanged, so the last campaign has not won its pre-vote
 	at := e.nextRetry
 	switch {
 	case inPreVote && released > e.released:
-		at = now // who ignored this node then can vote now
+		at = now // a voter that ignored the last campaign can vote now
 	case inPreVote && e.attempts == 1:
 		at = e.firstRetry
 	case e.attempts > 0:
@@ -243,10 +243,10 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 	}
 }
 
-// vote notes how long a vote of this node, for itself or another, takes to the disk.
-// Until it is there, and for as long again, because other disks may take longer,
-// whoever has it may win. A later term would make all votes on their way worthless.
-// A node that may not stand for a while, being unfit, keeps no note of it.
+// trackVote measures how long this node takes to write a vote to disk, whether for itself or for
+// another node. The node does not campaign during the write, nor for the same duration afterwards,
+// because other disks may be slower. A campaign would start a new term and invalidate all votes in
+// flight. An unfit node that is still yielding does not track votes.
 func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	switch {
 	case st.Voting && !e.voting:
@@ -257,7 +257,7 @@ func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	e.voting = st.Voting
 }
 
-// patience gives how much longer than at first a node waits until it stands again.
+// backoff returns the factor by which the retry delay is multiplied.
 func (e *Elector) backoff() time.Duration {
 	times := time.Duration(1)
 	for i := attemptsBeforeBackoff; i < e.attempts && times < maxBackoff; i++ {
@@ -266,14 +266,14 @@ func (e *Elector) backoff() time.Duration {
 	return times
 }
 
-// between gives a random time of at least least and less than most.
+// randomBetween returns a random duration in [lo, hi).
 func (e *Elector) randomBetween(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(e.Random(int64(hi-lo)))
 }
 
-// rank counts the nodes that should stand before this one [M2]: those that hold
-// more, then those with more weight, then those that came earlier. Who is not fit
-// counts only for others that are not.
+// rank counts the nodes that should campaign before this one [M2]. Nodes are ordered by log
+// position, then by weight, then by join order. An unfit peer counts only if this node is unfit
+// too.
 func (e *Elector) rank(in Input) int {
 	st, rank := in.Status, 0
 	for i := range st.Peers {
@@ -289,10 +289,11 @@ func (e *Elector) rank(in Input) int {
 	return rank
 }
 
-// earlier is positive when a came before b. Who has no sequence came last.
+// compareJoinOrder returns a positive number if a joined before b. A node without a sequence number
+// sorts last.
 func (in *Input) compareJoinOrder(a, b replica.ID) int {
 	if in.Sequence == nil {
 		return 0
 	}
-	return cmp.Compare(in.Sequence(b)-1, in.Sequence(a)-1) // 0 becomes the largest
+	return cmp.Compare(in.Sequence(b)-1, in.Sequence(a)-1) // 0 wraps around to the largest value
 }

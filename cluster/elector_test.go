@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// scene is one node's situation in a scenario. Nodes are letters: a is 1, b is 2.
+// scenario is the state of one node in a test scenario. Nodes are named by letters: a is 1, b is 2.
 type scenario struct {
 	e  Elector
 	in Input
@@ -117,7 +117,8 @@ func (s *scenario) change(p *replica.PeerStatus, a datadriven.CmdArg) {
 	}
 }
 
-// run carries out one command: self and peer change the situation, decide asks.
+// run executes one command. The commands self and peer change the state, and decide calls the
+// Elector.
 func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "self":

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// A Replica is the replicated log as the election sees it.
+// A Replica is the part of the replicated log that the election uses.
 type Replica interface {
 	Status() replica.Status
 	Changed() <-chan struct{}
@@ -18,26 +18,27 @@ type Replica interface {
 	Forget()
 }
 
-// A View is what a driver knows beside the links.
+// A View provides a driver's information about the cluster, beyond the state of the replication
+// connections.
 type View interface {
-	// Gate tells whether a node without a leader may stand.
+	// Gate reports whether a node without a leader may start an election.
 	Gate() Gate
-	// Gone reports whether the driver has seen the node disappear: a hint only.
+	// Gone reports whether the driver has seen the node disappear. The result is only a hint.
 	Gone(leader replica.ID) bool
-	// Sequence gives the order in which a node came, 0 if it has none.
+	// Sequence returns a node's position in the join order, or 0 if it has none.
 	Sequence(replica.ID) uint64
 	// Changed returns a channel that is closed at the next change of the view.
 	Changed() <-chan struct{}
 }
 
-// A Gate is a driver's word on whether a node without a leader may stand.
+// A Gate is a driver's decision on whether a node without a leader may start an election.
 type Gate struct {
-	Shut string // why it must not; empty: it may
-	Few  bool   // the reason is that too few members are there
+	Shut string // reason why it must not; empty if it may
+	Few  bool   // the reason is that too few members are present
 }
 
-// Run turns an Elector's decisions into calls of r until ctx ends. It wakes up
-// on every change of r and of the view, and when the Elector asks for it.
+// Run applies an Elector's decisions to r until ctx is done. It makes a new decision whenever r or
+// the view changes, and when the Elector's delay has elapsed.
 func Run(ctx context.Context, r Replica, v View, weight int, log *slog.Logger) error {
 	w := runner{r: r, v: v, log: log, elector: Elector{Weight: weight, Random: rand.Int64N}, start: time.Now()}
 	timer := time.NewTimer(time.Hour)
@@ -65,13 +66,13 @@ type runner struct {
 	log           *slog.Logger
 	elector       Elector
 	start         time.Time
-	lostLeader    replica.ID // forgotten last
-	loggedReason  string     // told last
-	loggedTooFew  bool       // too few nodes: told in this episode
-	loggedWaiting bool       // for positions: told in this episode
+	lostLeader    replica.ID // leader whose loss was logged last
+	loggedReason  string     // reason that was logged last
+	loggedTooFew  bool       // the lack of nodes has been logged
+	loggedWaiting bool       // the wait for log positions has been logged in this leaderless period
 }
 
-// turn makes one decision and carries it out.
+// step makes one decision and applies it. It returns the delay until the next decision.
 func (w *runner) step() time.Duration {
 	st := w.r.Status()
 	gate := w.v.Gate()
@@ -83,27 +84,27 @@ func (w *runner) step() time.Duration {
 		if w.lostLeader != st.Leader {
 			w.lostLeader = st.Leader
 			logline.NewElection.Log(w.log)
-			w.log.Info("The master is lost", "master", nodeName(&st, st.Leader), "because", d.Reason)
+			w.log.Info("Lost the master", "master", nodeName(&st, st.Leader), "because", d.Reason)
 		}
 		w.r.Forget()
 	} else if st.Leader != 0 {
 		w.lostLeader = 0
 	}
 	if d.Stand {
-		w.log.Info("Standing for master", "term", st.LastTerm, "position", st.LastIndex)
+		w.log.Info("Starting an election", "term", st.LastTerm, "position", st.LastIndex)
 		w.r.Stand()
 	}
 	w.logReason(&st, &d)
 	return d.Next
 }
 
-// explain tells why there is no master, when the reason changes.
+// logReason logs why there is no master whenever the reason changes.
 func (w *runner) logReason(st *replica.Status, d *Decision) {
 	if d.Few && !w.loggedTooFew {
 		logline.NotEnough.Log(w.log)
 	}
 	if d.Why != w.loggedReason && d.Why != "" && st.Founded {
-		w.log.Info("No master, and this node does not stand: " + d.Why)
+		w.log.Info("There is no master, and this node cannot start an election: " + d.Why)
 	}
 	if d.Waits && !w.loggedWaiting {
 		logline.NoPositions.Log(w.log)
@@ -112,7 +113,7 @@ func (w *runner) logReason(st *replica.Status, d *Decision) {
 	w.loggedWaiting = d.Waits || w.loggedWaiting && st.Leader == 0
 }
 
-// name gives the seat that a node holds, or its identity.
+// nodeName returns a node's name in the membership table, or its ID if it is not in the table.
 func nodeName(st *replica.Status, id replica.ID) string {
 	if st.Table != nil {
 		for _, s := range st.Table.Seats {

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// stage is a replica and a view that the test sets. What Run asks of the replica
-// takes effect as it does in raft, except that nobody votes.
+// fakeReplica is a Replica and a View that the test controls. Stand and Forget behave as in raft,
+// except that no node votes.
 type fakeReplica struct {
 	mu       sync.Mutex
 	st       replica.Status
 	gate     Gate
-	leaseEnd time.Time // until when Forget has no effect
+	leaseEnd time.Time // Forget has no effect before this time
 	changed  chan struct{}
 	calls    []string
 	began    time.Time
@@ -81,7 +81,7 @@ func (s *fakeReplica) Gate() Gate {
 func (s *fakeReplica) Gone(replica.ID) bool       { return false }
 func (s *fakeReplica) Sequence(replica.ID) uint64 { return 0 }
 
-// lines gives the messages that were logged since the last call.
+// lines returns the messages logged since the last call.
 func (s *fakeReplica) lines() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +90,7 @@ func (s *fakeReplica) lines() []string {
 	return lines
 }
 
-// asked gives the calls since the last one of it.
+// takeCalls returns and clears the recorded calls.
 func (s *fakeReplica) takeCalls() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +99,7 @@ func (s *fakeReplica) takeCalls() []string {
 	return calls
 }
 
-// bare prints the message alone.
+// messageHandler is a log handler that prints only the message.
 type messageHandler struct {
 	slog.Handler
 	s *fakeReplica
@@ -111,8 +111,8 @@ func (b messageHandler) Handle(_ context.Context, r slog.Record) error {
 	return err
 }
 
-// play runs f with an election of the first of three nodes, which follows the
-// second.
+// runElection calls f while Run is running for the first of three nodes. That node follows the
+// second node.
 func runElection(t *testing.T, f func(t *testing.T, s *fakeReplica)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeReplica{changed: make(chan struct{}), began: time.Now()}
@@ -148,19 +148,20 @@ func advance(d time.Duration) {
 func TestRunFailover(t *testing.T) {
 	runElection(t, func(t *testing.T, s *fakeReplica) {
 		advance(500 * time.Millisecond)
-		checkEqual(t, "calls while the master lives", s.takeCalls())
+		checkEqual(t, "calls while the master is up", s.takeCalls())
 		s.set(func() { s.st.Peers[0].Up = false; s.st.Peers[1].Leader = 0 })
 		synctest.Wait()
-		checkEqual(t, "calls when its link breaks", s.takeCalls(), "forget 500ms", "stand 500ms")
+		checkEqual(t, "calls when the master's connection breaks", s.takeCalls(), "forget 500ms", "stand 500ms")
 		checkEqual(t, "lines", s.lines(),
-			"Previously elected master is not online, staring new election", "The master is lost", "Standing for master")
+			"Previously elected master is not online, staring new election", "Lost the master", "Starting an election")
 		s.set(func() { s.st.Role, s.st.Leader, s.st.Term = replica.Leader, 1, 6 })
 		advance(time.Minute)
 		checkEqual(t, "calls as master", s.takeCalls())
 	})
 }
 
-// TestRunPromise has a leader that this node may not forget yet.
+// TestRunLease checks that a node does not campaign while the leader's lease prevents it from
+// dropping the leader.
 func TestRunLease(t *testing.T) {
 	runElection(t, func(t *testing.T, s *fakeReplica) {
 		s.set(func() {
@@ -169,10 +170,10 @@ func TestRunLease(t *testing.T) {
 			s.st.Peers[1].Leader = 0
 		})
 		advance(250 * time.Millisecond)
-		checkEqual(t, "calls while it is promised", s.takeCalls(), "forget 0s", "forget 200ms")
-		checkEqual(t, "lines", s.lines(), "Previously elected master is not online, staring new election", "The master is lost")
+		checkEqual(t, "calls during the lease", s.takeCalls(), "forget 0s", "forget 200ms")
+		checkEqual(t, "lines", s.lines(), "Previously elected master is not online, staring new election", "Lost the master")
 		advance(200 * time.Millisecond)
-		checkEqual(t, "calls when the promise is over", s.takeCalls(), "forget 400ms", "stand 400ms")
+		checkEqual(t, "calls after the lease", s.takeCalls(), "forget 400ms", "stand 400ms")
 	})
 }
 
@@ -182,16 +183,16 @@ func TestRunTooFew(t *testing.T) {
 		advance(10 * time.Second)
 		for _, c := range s.takeCalls() {
 			if strings.HasPrefix(c, "stand") {
-				t.Errorf("%s without a quorum of links", c)
+				t.Errorf("%s without connections to a quorum", c)
 			}
 		}
 		checkEqual(t, "lines", s.lines(),
-			"Previously elected master is not online, staring new election", "The master is lost",
+			"Previously elected master is not online, staring new election", "Lost the master",
 			"Not enough cluster members connected to elect a master.",
-			"No master, and this node does not stand: 1 of 3 nodes are linked, 2 are needed; missing: b, c")
+			"There is no master, and this node cannot start an election: 1 of 3 nodes are connected, 2 are needed; missing: b, c")
 		s.set(func() { s.st.Peers[1].Up, s.gate = true, Gate{Shut: "few members", Few: true} })
 		advance(time.Second)
-		checkEqual(t, "lines while the gate is shut", s.lines(), "No master, and this node does not stand: few members")
+		checkEqual(t, "lines while the gate is shut", s.lines(), "There is no master, and this node cannot start an election: few members")
 		s.set(func() { s.gate = Gate{}; s.st.Peers[1].Leader = 0 })
 		synctest.Wait()
 		if calls := s.takeCalls(); len(calls) != 1 || !strings.HasPrefix(calls[0], "stand") {
@@ -200,14 +201,14 @@ func TestRunTooFew(t *testing.T) {
 	})
 }
 
-// TestRunWaitsForPositions has another voter that has not let go of the master.
+// TestRunWaitsForPositions checks the wait for a voter that still follows the old master.
 func TestRunWaitsForPositions(t *testing.T) {
 	runElection(t, func(t *testing.T, s *fakeReplica) {
 		s.set(func() { s.st.Peers[0].Up = false })
 		advance(time.Second / 10)
 		checkEqual(t, "calls", s.takeCalls(), "forget 0s", "stand 30ms")
 		checkEqual(t, "lines", s.lines(),
-			"Previously elected master is not online, staring new election", "The master is lost",
-			"Not enough cluster members have reported their update positions yet.", "Standing for master")
+			"Previously elected master is not online, staring new election", "Lost the master",
+			"Not enough cluster members have reported their update positions yet.", "Starting an election")
 	})
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// world is a few nodes with electors and just as much of raft as decides a vote:
-// a leader that is followed shields from votes, a pre-vote changes nothing, a
-// term has one vote. Messages take their time; time is a number.
+// simulation runs several Electors in virtual time, with message delays and a minimal model of raft
+// voting. A node that follows a leader ignores vote requests, a pre-vote changes no state, and a
+// node votes once per term.
 type simulation struct {
 	rng        *rand.Rand
 	now        time.Duration
 	queue      events
 	order      int
 	nodes      []*simNode
-	maxLatency time.Duration // the longest that a message takes
-	flush      time.Duration // how long a disk takes to keep what it was given
+	maxLatency time.Duration // maximum message delay
+	flush      time.Duration // duration of a disk sync
 	dead       map[replica.ID]bool
-	cut        map[[2]replica.ID]bool // broken links, lower identity first
+	cut        map[[2]replica.ID]bool // broken connections, lower node ID first
 }
 
 type simNode struct {
@@ -34,17 +34,17 @@ type simNode struct {
 	vote      replica.ID
 	heard     map[replica.ID]time.Duration
 	votes     map[replica.ID]bool
-	candidacy uint64 // of candidacy: answers to an earlier one do not count
-	real      bool   // it is past the pre-vote
-	wakeup    int    // the last timer that was set
+	candidacy uint64 // identifies the campaign; replies to earlier campaigns are ignored
+	real      bool   // the campaign is past the pre-vote
+	wakeup    int    // identifies the most recent timer
 
-	busy    bool      // its disk keeps votes
-	waiting []simVote // votes that came meanwhile
+	busy    bool      // the disk is writing votes
+	waiting []simVote // votes queued during that write
 }
 
-// simKept is what to do with a vote once it is on disk.
+// simVote is an action to run once a vote is on disk.
 type simVote struct {
-	real bool // not a pre-vote, of which there is nothing to keep
+	real bool // false for a pre-vote, which needs no write
 	do   func()
 }
 
@@ -74,7 +74,8 @@ func (w *simulation) after(d time.Duration, do func()) {
 	heap.Push(&w.queue, simEvent{w.now + d, w.order, do})
 }
 
-// run lets the world go on until it is the time or done says so.
+// run processes events up to the time until. It stops early and returns true when done returns
+// true.
 func (w *simulation) run(until time.Duration, done func() bool) bool {
 	for w.queue.Len() > 0 && w.queue[0].at <= until {
 		e := heap.Pop(&w.queue).(simEvent)
@@ -110,7 +111,7 @@ func newSimulation(rng *rand.Rand, n int) *simulation {
 	return w
 }
 
-// learn takes in what y says of itself.
+// learn updates x's view of y from y's status.
 func (x *simNode) learn(y *simNode) {
 	for i := range x.st.Peers {
 		if p := &x.st.Peers[i]; p.ID == y.st.ID {
@@ -123,7 +124,8 @@ func (w *simulation) linked(a, b replica.ID) bool {
 	return !w.dead[a] && !w.dead[b] && !w.cut[[2]replica.ID{min(a, b), max(a, b)}]
 }
 
-// send delivers to y what x says, if the link is whole then.
+// send delivers a message from x to y after a random delay, if the nodes are connected at that
+// time.
 func (w *simulation) send(x, y *simNode, do func()) {
 	w.after(time.Duration(w.rng.Int64N(int64(w.maxLatency)+1)), func() {
 		if w.linked(x.st.ID, y.st.ID) {
@@ -134,7 +136,7 @@ func (w *simulation) send(x, y *simNode, do func()) {
 	})
 }
 
-// tell reports x's state to everybody.
+// broadcast sends x's status to all other nodes.
 func (w *simulation) broadcast(x *simNode) {
 	copied := *x
 	for _, y := range w.nodes {
@@ -142,7 +144,7 @@ func (w *simulation) broadcast(x *simNode) {
 			w.send(x, y, func() {
 				y.learn(&copied)
 				if copied.st.ID == y.st.Leader && copied.st.Role != replica.Leader && copied.st.Term >= y.st.Term {
-					y.st.Leader = 0 // taken at its word that it leads no more
+					y.st.Leader = 0 // the leader reports that it has stepped down
 					w.broadcast(y)
 				}
 			})
@@ -150,7 +152,7 @@ func (w *simulation) broadcast(x *simNode) {
 	}
 }
 
-// wake lets a node decide.
+// wake runs the node's Elector and applies the decision.
 func (w *simulation) wake(x *simNode) {
 	if w.dead[x.st.ID] {
 		return
@@ -179,7 +181,7 @@ func (w *simulation) wake(x *simNode) {
 	}
 }
 
-// campaign asks for pre-votes, or votes.
+// campaign requests votes if real is set, and pre-votes otherwise.
 func (w *simulation) campaign(x *simNode, real bool) {
 	x.candidacy++
 	x.real, x.st.Role, x.st.Leader = real, replica.Candidate, 0
@@ -202,8 +204,8 @@ func (w *simulation) campaign(x *simNode, real bool) {
 	}
 }
 
-// keep does something when a vote of x is on its disk. A pre-vote is not kept, but
-// waits for what the disk is at, as raft's do.
+// persistVote calls do when a vote of x is on disk. A pre-vote is not written, but as in raft it
+// waits for the write in progress.
 func (w *simulation) persistVote(x *simNode, real bool, do func()) {
 	x.waiting = append(x.waiting, simVote{real, do})
 	x.st.Voting = true
@@ -212,7 +214,7 @@ func (w *simulation) persistVote(x *simNode, real bool, do func()) {
 	}
 }
 
-// write has the disk keep all that waits at once.
+// write writes all queued votes in one batch.
 func (w *simulation) write(x *simNode) {
 	for len(x.waiting) > 0 {
 		tasks := x.waiting
@@ -232,7 +234,7 @@ func (w *simulation) write(x *simNode) {
 	}
 }
 
-// voted brings y's vote to x. One for an earlier candidacy does not count.
+// receiveVote delivers y's vote to x. A vote for an earlier campaign is ignored.
 func (w *simulation) receiveVote(x, y *simNode, candidacy uint64) {
 	if x.candidacy == candidacy && x.st.Role == replica.Candidate {
 		x.votes[y.st.ID] = true
@@ -240,7 +242,7 @@ func (w *simulation) receiveVote(x, y *simNode, candidacy uint64) {
 	}
 }
 
-// asked is a request for a vote, at y.
+// receiveVoteRequest handles a vote request from x at y.
 func (w *simulation) receiveVoteRequest(y, x *simNode, candidacy, term, last uint64, index wal.Index, real bool) {
 	if y.st.Leader != 0 || term < y.st.Term || term == y.st.Term && !real {
 		return
@@ -272,7 +274,7 @@ func (w *simulation) count(x *simNode) {
 	w.lead(x)
 }
 
-// lead sends heartbeats for as long as x leads: it does not without a quorum.
+// lead sends heartbeats while x is the leader. x steps down if it loses its quorum.
 func (w *simulation) lead(x *simNode) {
 	if x.st.Role != replica.Leader || w.dead[x.st.ID] {
 		return
@@ -304,7 +306,7 @@ func (w *simulation) lead(x *simNode) {
 	w.after(100*time.Millisecond, func() { w.lead(x) })
 }
 
-// depose ends a reign that a node of a later term cannot follow.
+// stepDown makes x a follower if term is later than its own.
 func (w *simulation) stepDown(x *simNode, term uint64) {
 	if term > x.st.Term {
 		x.st.Term, x.vote, x.st.Role, x.st.Leader = term, 0, replica.Follower, 0
@@ -312,7 +314,7 @@ func (w *simulation) stepDown(x *simNode, term uint64) {
 	}
 }
 
-// beat sends keep-alives for ever.
+// keepAlive broadcasts x's status periodically until x dies.
 func (w *simulation) keepAlive(x *simNode) {
 	w.broadcast(x)
 	w.after(100*time.Millisecond, func() {
@@ -322,7 +324,7 @@ func (w *simulation) keepAlive(x *simNode) {
 	})
 }
 
-// settled reports whether a quorum of the living follows one leader.
+// settled reports whether a quorum of live nodes follows the same live leader.
 func (w *simulation) settled() bool {
 	follow := map[replica.ID]int{}
 	for _, x := range w.nodes {
@@ -338,8 +340,8 @@ func (w *simulation) settled() bool {
 	return false
 }
 
-// TestConvergence kills masters and cuts links, and asks for a new master within
-// two seconds each time.
+// TestConvergence kills masters and breaks connections, and requires a new master within two
+// seconds each time.
 func TestConvergence(t *testing.T) {
 	const rounds = 300
 	var worst, sum time.Duration
@@ -350,8 +352,8 @@ func TestConvergence(t *testing.T) {
 	t.Logf("%v at most, %v on average", worst, sum/rounds)
 }
 
-// TestSlowDisks elects where a vote is on disk only after up to two seconds. One
-// round of votes has to do: whoever stands in the meantime makes them worthless.
+// TestSlowDisks runs elections in which writing a vote takes up to two seconds. One round of voting
+// must suffice, so no node may invalidate it by starting another campaign.
 func TestSlowDisks(t *testing.T) {
 	seed.Each(t, 100, func(t *testing.T, n uint64) {
 		rng := rand.New(rand.NewPCG(n, 0))
@@ -361,7 +363,7 @@ func TestSlowDisks(t *testing.T) {
 			w.after(time.Duration(rng.Int64N(int64(50*time.Millisecond))), func() { w.keepAlive(x); w.wake(x) })
 		}
 		if !w.run(w.flush+time.Second, w.settled) {
-			t.Errorf("no master within a second more than a vote takes, which is %v", w.flush)
+			t.Errorf("no master within one second plus the time to write a vote (%v)", w.flush)
 		}
 	})
 }
@@ -379,12 +381,13 @@ func runFailover(t *testing.T, seed uint64) time.Duration {
 	w.injectFaults()
 	began := w.now
 	if !w.run(began+2*time.Second, w.settled) {
-		t.Fatal("no master within 2 s after the loss of one")
+		t.Fatal("no master within 2 s of losing the master")
 	}
 	return w.now - began
 }
 
-// harm kills the master and cuts one link of those that are left with five.
+// injectFaults kills the master. In a cluster of five, it also breaks one connection between the
+// survivors.
 func (w *simulation) injectFaults() {
 	for _, x := range w.nodes {
 		if x.st.Role == replica.Leader {
@@ -400,7 +403,7 @@ func (w *simulation) injectFaults() {
 		}
 		w.cut[[2]replica.ID{left[0], left[1+w.rng.IntN(len(left)-1)]}] = true
 	}
-	for _, x := range w.nodes { // broken links are seen at once, each in its time
+	for _, x := range w.nodes { // each node notices the broken connections within 5 ms
 		w.after(time.Duration(w.rng.Int64N(int64(5*time.Millisecond))), func() { w.wake(x) })
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// well reports whether nothing is wrong with the links of a node.
+// peerReachable reports whether the peer with the given ID is reachable.
 func peerReachable(st *replica.Status, id replica.ID) bool {
 	return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == id && reachable(&p) })
 }
 
-// hearsay reports whether a reachable node leads, or is followed, as it says: it
-// is about to be heard of here, too. A node that has just been founded, or just
-// come back, is in this state.
+// leaderReported reports whether a reachable peer follows a reachable node that claims to be the
+// leader. If so, this node will soon receive a heartbeat too. This happens right after a node
+// bootstraps or reconnects.
 func leaderReported(st *replica.Status) bool {
 	leads := func(id replica.ID) bool {
 		return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
@@ -25,8 +25,8 @@ func leaderReported(st *replica.Status) bool {
 	})
 }
 
-// freed counts the reachable voters that follow nobody, and tells whether that
-// is all of them.
+// leaderlessVoters counts the reachable voters that report no leader. all is true if every
+// reachable voter does.
 func leaderlessVoters(st *replica.Status) (n int, all bool) {
 	all = true
 	for i := range st.Peers {
@@ -42,7 +42,7 @@ func leaderlessVoters(st *replica.Status) (n int, all bool) {
 	return n, all
 }
 
-// reachable reports whether a peer can answer: its link is whole and not dumb.
+// reachable reports whether a peer is connected and has sent something within leaderTimeout.
 func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < leaderTimeout }
 
 func isVoter(st *replica.Status, id replica.ID) bool {
@@ -54,11 +54,11 @@ func isVoter(st *replica.Status, id replica.ID) bool {
 	return false
 }
 
-// Quorum is the number of nodes that suffice.
+// Quorum returns the number of nodes that form a majority of replicas.
 func Quorum(replicas int) int { return replicas/2 + 1 }
 
-// Linked counts the voters that this node reaches, itself among them, and names
-// the seats of the others. It needs st.Table.
+// Linked counts the voters that this node can reach, including itself, and returns the names of the
+// other members. st.Table must not be nil.
 func Linked(st *replica.Status) (n int, missing []string) {
 	for _, s := range st.Table.Seats {
 		id := replica.ID(s.ID)
@@ -78,7 +78,7 @@ func seatName(name string, vacant bool) string {
 	case vacant && name != "":
 		return name + " (vacant)"
 	case vacant:
-		return "a vacant seat"
+		return "a vacant member slot"
 	}
 	return name
 }

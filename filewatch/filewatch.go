@@ -1,4 +1,4 @@
-// Package filewatch notices that files have changed, and that nobody writes them any more.
+// Package filewatch detects by polling that files have changed and are no longer being written.
 package filewatch
 
 import (
@@ -7,31 +7,32 @@ import (
 	"time"
 )
 
-// Period is how often it is worth a look.
+// Period is the recommended polling interval.
 const Period = 2 * time.Second
 
-// Files remember what files were like when they were taken up, and at the last look. The zero
-// value has taken up none.
+// Files records the state of a set of files when they were last loaded and at the last poll. The
+// zero value has no loaded state.
 type Files struct{ loaded, seen []os.FileInfo }
 
-// Changed looks at the files. It reports whether they are others than those that were taken up, and the
-// same as at the look before: so that none is read while somebody writes it.
+// Changed polls the files. It reports whether they differ from the loaded state and are unchanged
+// since the previous poll. The second condition keeps the caller from reading a file that is still
+// being written.
 func (f *Files) Changed(paths []string) bool {
 	before := f.seen
 	f.seen = stat(paths)
 	return !same(f.seen, f.loaded) && same(f.seen, before)
 }
 
-// Still reports whether the files are as at the last look.
+// Still reports whether the files are unchanged since the last poll.
 func (f *Files) Still(paths []string) bool { return same(f.seen, stat(paths)) }
 
-// Take notes that the files were taken up as they were at the last look.
+// Take records the state at the last poll as the loaded state.
 func (f *Files) Take() { f.loaded = f.seen }
 
-// Forget notes that what was taken up does not count.
+// Forget discards the loaded state, so that Changed reports the files again.
 func (f *Files) Forget() { f.loaded = nil }
 
-// stat returns what a change of a file shows in, nil for one that cannot be found.
+// stat returns the metadata of each file, or nil for a file that cannot be found.
 func stat(paths []string) []os.FileInfo {
 	all := make([]os.FileInfo, len(paths))
 	for i, p := range paths {
@@ -42,8 +43,8 @@ func stat(paths []string) []os.FileInfo {
 	return all
 }
 
-// same reports whether no file has changed. One that has taken the place of another has, even
-// if it is as old and as large.
+// same reports whether no file has changed. A replaced file counts as changed even if its size and
+// modification time are the same.
 func same(a, b []os.FileInfo) bool {
 	return slices.EqualFunc(a, b, func(a, b os.FileInfo) bool {
 		if a == nil || b == nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestFiles changes a file in each way in which files are changed.
+// TestFiles creates, modifies, replaces and removes a file.
 func TestFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
 	paths, old := []string{path}, time.Unix(1, 0)
@@ -27,26 +27,26 @@ func TestFiles(t *testing.T) {
 		how    string
 		change func()
 	}{
-		{"it comes", func() { write(path, "ann") }},
-		{"it grows", func() { write(path, "anna") }},
-		{"another one of the same age and size takes its place", func() {
+		{"created", func() { write(path, "ann") }},
+		{"extended", func() { write(path, "anna") }},
+		{"replaced by a file of the same size and time", func() {
 			write(path+".new", "bert")
 			if err := os.Rename(path+".new", path); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		{"it goes", func() { _ = os.Remove(path) }},
+		{"removed", func() { _ = os.Remove(path) }},
 	} {
 		c.change()
 		if f.Changed(paths) {
-			t.Errorf("%s: it is taken up at the first look", c.how)
+			t.Errorf("%s: reported at the first poll", c.how)
 		}
 		if !f.Changed(paths) || !f.Still(paths) {
-			t.Errorf("%s: nobody notices", c.how)
+			t.Errorf("%s: not reported", c.how)
 		}
 		f.Take()
 		if f.Changed(paths) {
-			t.Errorf("%s: it is taken up twice", c.how)
+			t.Errorf("%s: reported twice", c.how)
 		}
 	}
 }

@@ -1,4 +1,5 @@
-// Package histogram counts durations by their length, for monitors that want more than an average.
+// Package histogram counts durations in fixed buckets, for monitoring systems that need more than
+// an average.
 package histogram
 
 import (
@@ -6,7 +7,8 @@ import (
 	"time"
 )
 
-// Bounds are the longest durations of the buckets. What takes longer than the last one is in none.
+// Bounds are the inclusive upper bounds of the buckets. A duration above the last bound counts only
+// toward the total.
 var Bounds = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -15,7 +17,7 @@ var Bounds = [...]time.Duration{
 	time.Second, 2500 * time.Millisecond, 10 * time.Second,
 }
 
-// A Histogram counts. The zero one is ready; its methods may be called by any goroutine.
+// A Histogram counts durations. The zero value is ready to use, and it is safe for concurrent use.
 type Histogram struct {
 	buckets [len(Bounds) + 1]atomic.Uint64
 	sum     atomic.Int64
@@ -31,14 +33,14 @@ func (h *Histogram) Add(d time.Duration) {
 	h.sum.Add(int64(max(d, 0)))
 }
 
-// Counts is a look at a Histogram.
+// Counts is a snapshot of a Histogram.
 type Counts struct {
-	Up    [len(Bounds)]uint64 // how many took as long as each of Bounds at most
-	Count uint64              // all
+	Up    [len(Bounds)]uint64 // cumulative: Up[i] is the number of durations of at most Bounds[i]
+	Count uint64              // total number of durations
 	Sum   time.Duration
 }
 
-// Look returns what was counted.
+// Look returns a snapshot of the counts.
 func (h *Histogram) Look() (c Counts) {
 	for i := range h.buckets {
 		c.Count += h.buckets[i].Load()

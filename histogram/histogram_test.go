@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestBuckets: a duration counts in its bucket and in all longer ones, and one that is too long for all of them in the total.
+// TestBuckets checks that bucket counts are cumulative, and that a duration above all bounds counts
+// only toward the total.
 func TestBuckets(t *testing.T) {
 	var h Histogram
 	for _, d := range []time.Duration{-time.Second, 100 * time.Microsecond, 101 * time.Microsecond, time.Second, time.Hour} {

@@ -1,13 +1,14 @@
-// Package home finds an installation as ActiveMQ's start script does: its
-// configuration, its data, and the options that it is started with.
+// Package home locates an ActiveMQ installation in the same way as ActiveMQ's start script. It
+// finds the configuration, the data directory and the JVM options.
 //
-//	ACTIVEMQ_HOME  the installation; without it, the directory above the one of the program
-//	ACTIVEMQ_BASE  the instance; without it, the installation
-//	ACTIVEMQ_CONF  has activemq.xml; without it, conf in the instance
-//	ACTIVEMQ_DATA  is written to; without it, data in the instance
+//	ACTIVEMQ_HOME  the installation; default: the parent of the program's directory
+//	ACTIVEMQ_BASE  the instance; default: ACTIVEMQ_HOME
+//	ACTIVEMQ_CONF  the directory of activemq.xml; default: conf in ACTIVEMQ_BASE
+//	ACTIVEMQ_DATA  the data directory; default: data in ACTIVEMQ_BASE
 //
-// One file may change them: the first that is there of /etc/default/activemq,
-// ~/.activemqrc, bin/env and bin/setenv. It is a shell script, and the shell reads it.
+// A settings file can override these variables. It is the first existing file among
+// /etc/default/activemq, ~/.activemqrc, bin/env and bin/setenv. The file is a shell script and is
+// evaluated by the shell.
 package home
 
 import (
@@ -22,29 +23,29 @@ import (
 	"strings"
 )
 
-// Configuration is the name of the file in the conf directory.
+// Configuration is the name of the configuration file in the conf directory.
 const Configuration = "activemq.xml"
 
-// A Search says where to look.
+// A Search holds the inputs of Find.
 type Search struct {
-	Program  string   // as it was called, such as bin/activemq; its links are followed
+	Program  string   // path by which the program was invoked, such as bin/activemq; symbolic links are followed
 	Environ  []string // NAME=value
-	Defaults string   // directory of the machine's own settings; empty: /etc/default
+	Defaults string   // directory of the system-wide settings file; default /etc/default
 }
 
-// A Home is an installation that was found.
+// A Home describes an installation.
 type Home struct {
 	Config   string   // path of activemq.xml; empty if there is no installation
-	Settings string   // the file that changed variables; empty if there is none
-	Environ  []string // what was given, and what follows from it
-	Options  []string // for the virtual machine of Java, word by word
+	Settings string   // path of the settings file; empty if there is none
+	Environ  []string // the given environment plus the derived variables
+	Options  []string // JVM options, one per element
 }
 
-// ErrNoConfiguration says that variables name an installation, and that it has no activemq.xml.
+// ErrNoConfiguration means that the environment names an installation that has no activemq.xml.
 var ErrNoConfiguration = errors.New("there is no " + Configuration)
 
-// Find returns the installation. Without one, and without a variable that names one,
-// the result has no Config.
+// Find locates the installation. If there is none and no variable names one, Find returns a Home
+// with an empty Config.
 func Find(s Search) (*Home, error) {
 	given := variables(s.Environ)
 	home := strings.TrimSuffix(given["ACTIVEMQ_HOME"], "/")
@@ -68,7 +69,7 @@ func Find(s Search) (*Home, error) {
 	if file := filepath.Join(v["ACTIVEMQ_CONF"], Configuration); isFile(file) {
 		h.Config = file
 	}
-	for _, base := range []string{v["ACTIVEMQ_BASE"], v["ACTIVEMQ_HOME"]} { // where the settings name no more than the installation
+	for _, base := range []string{v["ACTIVEMQ_BASE"], v["ACTIVEMQ_HOME"]} { // the settings file may set only the base or home directory
 		if h.Config != "" || !isInstallation(base) {
 			continue
 		}
@@ -84,7 +85,7 @@ func Find(s Search) (*Home, error) {
 		})
 		h.Environ = s.Environ
 		if named {
-			return h, fmt.Errorf("%w in %s, which ACTIVEMQ_CONF, ACTIVEMQ_BASE or ACTIVEMQ_HOME leads to", ErrNoConfiguration, v["ACTIVEMQ_CONF"])
+			return h, fmt.Errorf("%w in %s, the directory selected by ACTIVEMQ_CONF, ACTIVEMQ_BASE or ACTIVEMQ_HOME", ErrNoConfiguration, v["ACTIVEMQ_CONF"])
 		}
 		return h, nil
 	}
@@ -93,21 +94,22 @@ func Find(s Search) (*Home, error) {
 		found[name] = v[name]
 	}
 	if given["ACTIVEMQ_DATA"]+given["ACTIVEMQ_DATA_DIR"] == "" && v["ACTIVEMQ_DATA"] == filepath.Join(v["ACTIVEMQ_BASE"], "data") {
-		found["ACTIVEMQ_DATA"] = "" // nobody has moved it
+		found["ACTIVEMQ_DATA"] = "" // the data directory was not overridden
 	}
 	h.Environ = withVariables(environ, found)
 	return h, nil
 }
 
-// Options returns the options for Java that an environment has, without an installation.
+// Options returns the JVM options in an environment, without looking for an installation.
 func Options(environ []string) ([]string, error) {
 	_, options, err := source("", environ)
 	return options, err
 }
 
-// installed returns the directory above the one of the program. A program may be linked
-// from elsewhere, and may be a link itself: the first of these places with a configuration
-// counts, then the working directory, and without any the place of the program itself.
+// findInstallation returns the installation directory of a program, which is the parent of the
+// program's directory. If the program is a symbolic link, each step of the link chain yields a
+// candidate, and the working directory is the last candidate. The first candidate with a
+// configuration is returned. If none has one, the result is the candidate of the real program file.
 func findInstallation(program string) string {
 	path, err := exec.LookPath(program)
 	if err != nil && !errors.Is(err, exec.ErrDot) {
@@ -118,7 +120,7 @@ func findInstallation(program string) string {
 		return ""
 	}
 	var places []string
-	for range 40 { // as many links as the kernel follows
+	for range 40 { // the kernel's limit on symbolic links
 		places = append(places, filepath.Dir(filepath.Dir(path)))
 		target, err := os.Readlink(path)
 		if err != nil {
@@ -142,7 +144,7 @@ func findInstallation(program string) string {
 	return last
 }
 
-// complete reports whether a directory is an installation.
+// isInstallation reports whether dir contains conf/activemq.xml.
 func isInstallation(dir string) bool { return isFile(filepath.Join(dir, "conf", Configuration)) }
 
 func isFile(path string) bool {
@@ -159,7 +161,7 @@ func variables(environ []string) map[string]string {
 	return m
 }
 
-// with returns an environment with other values for some variables.
+// withVariables returns a copy of environ in which the given variables are set.
 func withVariables(environ []string, values map[string]string) []string {
 	out := slices.DeleteFunc(slices.Clone(environ), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// tree makes files below a directory, and links where the text begins with "-> ".
+// tree creates files in a temporary directory. A content that starts with "-> " creates a symbolic
+// link.
 func tree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()
@@ -28,8 +29,8 @@ func tree(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// TestFind looks for installations as ActiveMQ's start script 5.15.3 does. ROOT stands
-// for the directory that has the files.
+// TestFind checks that Find behaves like the start script of ActiveMQ 5.15.3. ROOT is a placeholder
+// for the test directory.
 func TestFind(t *testing.T) {
 	files := map[string]string{
 		"mq/bin/activemq": "", "mq/conf/activemq.xml": "", "mq/bin/env": "ACTIVEMQ_OPTS=\"$ACTIVEMQ_OPTS -Dfrom=env -Dconf='$ACTIVEMQ_CONF'\"",
@@ -47,20 +48,20 @@ func TestFind(t *testing.T) {
 		name, program, environ, defaults string
 		config, data, options, settings  string
 	}{
-		{name: "the place of the program", program: "mq/bin/activemq", config: "mq/conf", options: "-Dfrom=env -Dconf=ROOT/mq/conf", settings: "mq/bin/env"},
-		{name: "a link to it", program: "usr/bin/activemq", config: "mq/conf", options: "-Dfrom=env -Dconf=ROOT/mq/conf", settings: "mq/bin/env"},
-		{name: "a link in its place", program: "linked/bin/activemq", config: "linked/conf"},
+		{name: "the program's directory", program: "mq/bin/activemq", config: "mq/conf", options: "-Dfrom=env -Dconf=ROOT/mq/conf", settings: "mq/bin/env"},
+		{name: "a link to the program", program: "usr/bin/activemq", config: "mq/conf", options: "-Dfrom=env -Dconf=ROOT/mq/conf", settings: "mq/bin/env"},
+		{name: "the program is a link", program: "linked/bin/activemq", config: "linked/conf"},
 		{name: "no installation", program: "usr/bin/quorate"},
 		{name: "ACTIVEMQ_HOME", program: "usr/bin/quorate", environ: "ACTIVEMQ_HOME=ROOT/other", config: "other/conf"},
 		{name: "ACTIVEMQ_BASE", program: "mq/bin/activemq", environ: "ACTIVEMQ_BASE=ROOT/other", config: "other/conf", options: "-Dfrom=env -Dconf=ROOT/other/conf", settings: "mq/bin/env"},
 		{name: "ACTIVEMQ_CONF", program: "linked/bin/activemq", environ: "ACTIVEMQ_CONF=ROOT/etc/xml", config: "etc/xml"},
 		{name: "ACTIVEMQ_DATA", program: "linked/bin/activemq", environ: "ACTIVEMQ_DATA=ROOT/big", config: "linked/conf", data: "big"},
-		{name: "its old name", program: "linked/bin/activemq", environ: "ACTIVEMQ_DATA_DIR=ROOT/big", config: "linked/conf", data: "big"},
+		{name: "the old name of ACTIVEMQ_DATA", program: "linked/bin/activemq", environ: "ACTIVEMQ_DATA_DIR=ROOT/big", config: "linked/conf", data: "big"},
 		{name: "ACTIVEMQ_OPTS", program: "linked/bin/activemq", environ: `ACTIVEMQ_OPTS=-Da="1 2" -Xmx1g`, config: "linked/conf", options: "-Da=1 2 -Xmx1g"},
 		{name: "bin/setenv", program: "later/bin/activemq", config: "later/conf", data: "big", settings: "later/bin/setenv"},
-		{name: "settings of the machine come first", program: "mq/bin/activemq", defaults: "machine", config: "mq/conf", settings: "machine/activemq"},
-		{name: "and lead to an installation", program: "usr/bin/quorate", defaults: "machine", config: "other/conf", settings: "machine/activemq"},
-		{name: "of the user", program: "mq/bin/activemq", environ: "HOME=ROOT/user", config: "mq/conf", settings: "user/.activemqrc"},
+		{name: "system settings take precedence", program: "mq/bin/activemq", defaults: "machine", config: "mq/conf", settings: "machine/activemq"},
+		{name: "system settings name the installation", program: "usr/bin/quorate", defaults: "machine", config: "other/conf", settings: "machine/activemq"},
+		{name: "user settings", program: "mq/bin/activemq", environ: "HOME=ROOT/user", config: "mq/conf", settings: "user/.activemqrc"},
 		{name: "an instance", program: "mq/bin/activemq-instance-b", defaults: "machine", config: "b/conf", settings: "machine/activemq-instance-b"},
 	} {
 		in := func(text string) string { return strings.ReplaceAll(text, "ROOT", root) }
@@ -90,7 +91,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestWorkingDirectory: a program in no installation looks around.
+// TestWorkingDirectory checks that a program outside any installation uses the working directory.
 func TestWorkingDirectory(t *testing.T) {
 	root := tree(t, map[string]string{"conf/activemq.xml": "", "usr/bin/quorate": ""})
 	t.Chdir(root)
@@ -105,7 +106,7 @@ func TestFindFails(t *testing.T) {
 		"syntax/activemq": "ACTIVEMQ_OPTS=\"", "ends/activemq": "exit 0", "quotes/activemq": `ACTIVEMQ_OPTS="-Da='x"`, "none/x": "",
 	})
 	for defaults, want := range map[string]string{
-		"syntax": "syntax/activemq: the shell cannot read it", "ends": "it ends the shell", "quotes": "the shell cannot read it", "none": "there is no activemq.xml in /nowhere/conf",
+		"syntax": "syntax/activemq: the shell cannot evaluate it", "ends": "the script exits the shell", "quotes": "the shell cannot evaluate it", "none": "there is no activemq.xml in /nowhere/conf",
 	} {
 		_, err := Find(Search{Program: "/nowhere/bin/quorate", Environ: []string{"ACTIVEMQ_HOME=/nowhere"}, Defaults: filepath.Join(root, defaults)})
 		if err == nil || !strings.Contains(err.Error(), want) {

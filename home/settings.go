@@ -14,10 +14,11 @@ import (
 	"time"
 )
 
-// patience is how long a settings file may take.
+// sourceTimeout limits the time for evaluating a settings file.
 const sourceTimeout = 10 * time.Second
 
-// settingsFile returns the file that the start script reads, "" if there is none.
+// settingsFile returns the settings file that ActiveMQ's start script would read, or "" if there is
+// none.
 func settingsFile(s Search, home, user string) string {
 	if runtime.GOOS == "windows" { // the files are shell scripts
 		return ""
@@ -33,7 +34,7 @@ func settingsFile(s Search, home, user string) string {
 		defaults = "/etc/default"
 	}
 	files := []string{filepath.Join(defaults, name), filepath.Join(user, rc)}
-	if !isInstance && isInstallation(home) { // elsewhere bin/env is another program
+	if !isInstance && isInstallation(home) { // outside an installation, bin/env is the env program
 		files = append(files, filepath.Join(home, "bin", "env"), filepath.Join(home, "bin", "setenv"))
 	}
 	for _, f := range files {
@@ -44,8 +45,9 @@ func settingsFile(s Search, home, user string) string {
 	return ""
 }
 
-// reader prints the number of options, the options, and the environment after a file was
-// read, each with a NUL behind it. The options are split as on the command line of Java.
+// sourceScript evaluates a settings file. It then prints the number of JVM options, the options,
+// and the environment, each terminated by a NUL. The shell splits the options as it would for the
+// java command.
 const sourceScript = `
 if [ -n "$1" ]; then . "$1" >/dev/null </dev/null; fi
 export ACTIVEMQ_HOME ACTIVEMQ_BASE ACTIVEMQ_CONF ACTIVEMQ_DATA ACTIVEMQ_PIDFILE ACTIVEMQ_USER
@@ -55,7 +57,8 @@ printf '%s\0' "$#" "$@"
 exec env -0
 `
 
-// source returns the environment and the options after a file was read, or without one.
+// source evaluates a settings file and returns the resulting environment and JVM options. file may
+// be empty.
 func source(file string, environ []string) ([]string, []string, error) {
 	v := variables(environ)
 	if file == "" && v["ACTIVEMQ_OPTS"]+v["ACTIVEMQ_OPTS_MEMORY"]+v["ACTIVEMQ_SUNJMX_START"]+v["ACTIVEMQ_SSL_OPTS"]+v["ACTIVEMQ_DEBUG_OPTS"] == "" {
@@ -69,7 +72,7 @@ func source(file string, environ []string) ([]string, []string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", sourceScript, "sh", file)
 	cmd.Env = environ
-	cmd.WaitDelay = time.Second // for what the file has left running
+	cmd.WaitDelay = time.Second // do not wait for background processes that the file started
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
@@ -77,24 +80,25 @@ func source(file string, environ []string) ([]string, []string, error) {
 		return environ, strings.Fields(v["ACTIVEMQ_OPTS"] + " " + v["ACTIVEMQ_SSL_OPTS"]), nil
 	}
 	if ctx.Err() != nil {
-		return nil, nil, fmt.Errorf("%s: the shell has not read it within %v", origin, sourceTimeout)
+		return nil, nil, fmt.Errorf("%s: the shell did not finish evaluating it within %v", origin, sourceTimeout)
 	}
 	words := strings.Split(strings.TrimSuffix(out.String(), "\x00"), "\x00")
 	n, countErr := strconv.Atoi(words[0])
 	if err != nil || countErr != nil || n >= len(words) {
-		return nil, nil, fmt.Errorf("%s: the shell cannot read it: %s", origin, firstLine(errs.String(), err))
+		return nil, nil, fmt.Errorf("%s: the shell cannot evaluate it: %s", origin, firstLine(errs.String(), err))
 	}
 	return words[n+1:], words[1 : n+1], nil
 }
 
-// firstLine returns what the shell complained about.
+// firstLine returns the first line of the shell's error output, or a fallback if there is no
+// output.
 func firstLine(stderr string, err error) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(stderr), "\n")
 	if line == "" && err != nil {
 		return err.Error()
 	}
 	if line == "" {
-		return "it ends the shell"
+		return "the script exits the shell"
 	}
 	return line
 }

@@ -1,13 +1,14 @@
-// Package jasypt reads and writes the encrypted values of ActiveMQ's files, ENC(…), as the
-// library jasypt makes them: with a key from a password, and a salt in front.
+// Package jasypt encrypts and decrypts the ENC(…) values in ActiveMQ's configuration files. It
+// uses the format of the Jasypt library: the key is derived from a password, and the salt precedes
+// the ciphertext.
 //
 //	PBEWithMD5AndDES             base64( salt 8 | DES-CBC )
 //	PBEWithMD5AndTripleDES       base64( salt 8 | triple DES-CBC )
 //	PBEWithSHA1AndDESede         base64( salt 8 | triple DES-CBC )
-//	PBEWITHHMACSHA256ANDAES_256  base64( salt 16 | initial vector 16 | AES-CBC )
+//	PBEWITHHMACSHA256ANDAES_256  base64( salt 16 | initialization vector 16 | AES-CBC )
 //
-// The first is what ActiveMQ's commands take unless told otherwise. A determined reader breaks
-// it: it keeps passwords from people who look over a shoulder.
+// The first algorithm is the default of ActiveMQ's commands. It only hides passwords from casual
+// view and does not resist a determined attacker.
 package jasypt
 
 import (
@@ -32,7 +33,7 @@ import (
 	"github.com/quorate/quorate/internal/pkcs12"
 )
 
-// Standard is the algorithm that ActiveMQ takes where none is named.
+// Standard is ActiveMQ's default algorithm.
 const Standard = "PBEWithMD5AndDES"
 
 // Algorithms names the common algorithms. New also accepts two with triple DES.
@@ -43,54 +44,55 @@ const (
 	sha1TripleDES = "PBEWithSHA1AndDESede"
 )
 
-// ErrPassword says that a text cannot be decrypted, most likely because it was encrypted with
-// another password or algorithm.
-var ErrPassword = errors.New("it cannot be decrypted: the password or the algorithm is another one")
+// ErrPassword means that a value cannot be decrypted, most likely because it was encrypted with a
+// different password or algorithm.
+var ErrPassword = errors.New("cannot decrypt the value: wrong password or algorithm")
 
-// rounds is how often a password is hashed for a key.
+// rounds is the iteration count of the key derivation.
 const rounds = 1000
 
 // A Cipher encrypts and decrypts with one password.
 type Cipher struct {
 	password string
-	name     string           // of the algorithm
-	hash     func() hash.Hash // of an algorithm with AES; nil: the standard one
-	keySize  int              // bytes
+	name     string           // algorithm name
+	hash     func() hash.Hash // hash of an AES algorithm; nil for the DES algorithms
+	keySize  int              // AES key size in bytes
 }
 
 var aesAlgorithm = regexp.MustCompile(`^PBEWITHHMACSHA(1|224|256|384|512)ANDAES_(128|256)$`)
 
-// New returns a cipher; the empty algorithm is the standard one. Case does not matter.
+// New returns a Cipher. The algorithm name is case-insensitive, and an empty name selects Standard.
 func New(algorithm, password string) (*Cipher, error) {
 	c := &Cipher{password: password, name: algorithm}
 	m := aesAlgorithm.FindStringSubmatch(strings.ToUpper(algorithm))
 	switch {
 	case password == "":
-		return nil, errors.New("there is no password to decrypt with")
+		return nil, errors.New("no encryption password is set")
 	case m != nil:
 		c.hash = map[string]func() hash.Hash{"1": sha1.New, "224": sha256.New224, "256": sha256.New, "384": sha512.New384, "512": sha512.New}[m[1]]
 		c.keySize = map[string]int{"128": 16, "256": 32}[m[2]]
 	case algorithm != "" && !c.is(Standard) && !c.is(md5TripleDES) && !c.is(sha1TripleDES):
-		return nil, fmt.Errorf("unknown algorithm %q: want %s; or %s or %s", algorithm, Algorithms, md5TripleDES, sha1TripleDES)
+		return nil, fmt.Errorf("unknown algorithm %q: use %s; or %s or %s", algorithm, Algorithms, md5TripleDES, sha1TripleDES)
 	case strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }):
-		return nil, fmt.Errorf("the password has characters beyond ASCII, which %s does not take", cmp.Or(algorithm, Standard))
+		return nil, fmt.Errorf("the password contains characters outside printable ASCII, which %s does not support", cmp.Or(algorithm, Standard))
 	}
 	return c, nil
 }
 
 func (c *Cipher) is(algorithm string) bool { return strings.EqualFold(c.name, algorithm) }
 
-// Unwrap returns what stands in ENC(…), and false for a value that is not encrypted.
+// Unwrap returns the text inside ENC(…). encrypted is false if value does not have that form.
 func Unwrap(value string) (text string, encrypted bool) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(value), "ENC(")
 	text, end := strings.CutSuffix(text, ")")
 	return text, ok && end
 }
 
-// Wrap returns an encrypted text as files have it.
+// Wrap encloses an encrypted text in ENC(…), the form used in configuration files.
 func Wrap(text string) string { return "ENC(" + text + ")" }
 
-// Encrypt returns a text encrypted, in base64. It is another one each time.
+// Encrypt encrypts text and returns it in base64. The salt is random, so each call returns a
+// different result.
 func (c *Cipher) Encrypt(text string) (string, error) {
 	salt := make([]byte, c.saltSize())
 	rand.Read(salt)
@@ -114,7 +116,7 @@ func (c *Cipher) Encrypt(text string) (string, error) {
 func (c *Cipher) Decrypt(text string) (string, error) {
 	data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {
-		return "", errors.New("it is no base64")
+		return "", errors.New("the encrypted value is not valid base64")
 	}
 	if len(data) < c.saltSize() {
 		return "", ErrPassword
@@ -146,7 +148,8 @@ func (c *Cipher) saltSize() int {
 	return des.BlockSize
 }
 
-// block returns the cipher for a salt, and its initial vector if that follows from the salt.
+// block returns the block cipher for a salt. It also returns the initialization vector if the
+// algorithm derives it from the salt.
 func (c *Cipher) block(salt []byte) (b cipher.Block, iv []byte, err error) {
 	if c.hash != nil {
 		key, err := pbkdf2.Key(c.hash, c.password, salt, rounds, c.keySize)

@@ -33,10 +33,10 @@ func TestVectors(t *testing.T) {
 			}
 			other, err := c.Encrypt(part[1])
 			if err != nil || other == part[2] {
-				t.Errorf("%s: encrypted again it is %q, %v", line, other, err)
+				t.Errorf("%s: encrypting again returned %q, %v", line, other, err)
 			}
 			if got, err := c.Decrypt(other); got != part[1] || err != nil {
-				t.Errorf("%s: there and back it is %q, %v", line, got, err)
+				t.Errorf("%s: the round trip returned %q, %v", line, got, err)
 			}
 		}
 	}
@@ -44,7 +44,7 @@ func TestVectors(t *testing.T) {
 
 func TestRefused(t *testing.T) {
 	for _, c := range []struct{ algorithm, password, want string }{
-		{"", "", "no password"}, {"", "grüße", "beyond ASCII"}, {"ROT13", "x", "want PBEWithMD5AndDES or PBEWITHHMACSHA256ANDAES_256"},
+		{"", "", "no encryption password"}, {"", "grüße", "outside printable ASCII"}, {"ROT13", "x", "use PBEWithMD5AndDES or PBEWITHHMACSHA256ANDAES_256"},
 	} {
 		if _, err := New(c.algorithm, c.password); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v", c, err)
@@ -60,7 +60,7 @@ func TestRefused(t *testing.T) {
 		}
 	}
 	if _, err := c.Decrypt("%"); err == nil {
-		t.Error("% is taken for base64")
+		t.Error("% was accepted as base64")
 	}
 }
 
@@ -76,7 +76,7 @@ func TestUnwrap(t *testing.T) {
 	}
 }
 
-// FuzzDecrypt: whatever stands in a file is decrypted or refused.
+// FuzzDecrypt checks that any input is either decrypted or rejected with an error.
 func FuzzDecrypt(f *testing.F) {
 	for line := range strings.SplitSeq(vectors, "\n") {
 		part := strings.Split(line, "|")
@@ -88,7 +88,7 @@ func FuzzDecrypt(f *testing.F) {
 			return
 		}
 		if clear, err := c.Decrypt(text); err != nil && clear != "" {
-			t.Errorf("%q comes with %v", clear, err)
+			t.Errorf("got both %q and the error %v", clear, err)
 		}
 	})
 }

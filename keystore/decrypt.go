@@ -18,20 +18,21 @@ import (
 	"github.com/quorate/quorate/internal/pkcs12"
 )
 
-// mostRounds bounds how long a file can let us derive a key from a password. Java's own limit is the same.
+// maxRounds limits the iteration count that a file may request for key derivation. Java has the
+// same limit.
 const maxRounds = 5_000_000
 
-// Names of algorithms, as they stand in the files.
+// Object identifiers of the algorithms.
 const (
-	pbe3DES  = "1.2.840.113549.1.12.1.3" // of old files, for keys [RFC 7292 C]
+	pbe3DES  = "1.2.840.113549.1.12.1.3" // older files, for keys [RFC 7292 C]
 	pbeRC2   = "1.2.840.113549.1.12.1.5"
-	pbeRC240 = "1.2.840.113549.1.12.1.6" // for certificates
-	pbes2    = "1.2.840.113549.1.5.13"   // of new files [RFC 8018]
+	pbeRC240 = "1.2.840.113549.1.12.1.6" // older files, for certificates
+	pbes2    = "1.2.840.113549.1.5.13"   // newer files [RFC 8018]
 	pbmac1   = "1.2.840.113549.1.5.14"
 	kdf2     = "1.2.840.113549.1.5.12"
 )
 
-// hashes are the algorithms by the names of the hash and of its HMAC.
+// hashes maps the object identifiers of each hash and of its HMAC to the hash function.
 var hashes = map[string]func() hash.Hash{
 	"1.3.14.3.2.26": sha1.New, "1.2.840.113549.2.7": sha1.New,
 	"2.16.840.1.101.3.4.2.4": sha256.New224, "1.2.840.113549.2.8": sha256.New224,
@@ -41,7 +42,7 @@ var hashes = map[string]func() hash.Hash{
 	"2.16.840.1.101.3.4.2.6": sha512.New512_256, "1.2.840.113549.2.13": sha512.New512_256,
 }
 
-// ciphers are those of PBES2, with the length of their keys.
+// ciphers maps the object identifiers of the PBES2 ciphers to their key sizes and constructors.
 var ciphers = map[string]struct {
 	size  int
 	block func(key []byte) (cipher.Block, error)
@@ -53,17 +54,17 @@ var ciphers = map[string]struct {
 }
 
 func unsupported(kind string, a pkix.AlgorithmIdentifier) error {
-	return fmt.Errorf("it is protected with a %s that is not supported (%v): write it again with today's keytool or openssl", kind, a.Algorithm)
+	return fmt.Errorf("the file uses an unsupported %s (%v): export it again with a current keytool or openssl", kind, a.Algorithm)
 }
 
-// A decrypter is a block cipher as far as reading takes one.
+// A decrypter is the decrypting half of a block cipher.
 type decrypter interface {
 	BlockSize() int
 	Decrypt(dst, src []byte)
 }
 
-// decrypt opens what a password was used for. It returns ErrPassword if that was another
-// one, but not always: one time in 256 the result is nonsense.
+// decrypt decrypts password-protected data. For a wrong password it usually returns ErrPassword,
+// but about one time in 256 it returns garbage instead.
 func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, error) {
 	block, iv, err := decrypterOf(a, password)
 	if err != nil {
@@ -71,7 +72,7 @@ func decrypt(a pkix.AlgorithmIdentifier, data []byte, password string) ([]byte, 
 	}
 	size := block.BlockSize()
 	if len(data) == 0 || len(data)%size != 0 || len(iv) != size {
-		return nil, errors.New("it is damaged: what is encrypted has a wrong length")
+		return nil, errors.New("the file is damaged: the encrypted data has an invalid length")
 	}
 	out := make([]byte, len(data))
 	for i := 0; i < len(data); i += size { // cipher block chaining
@@ -120,7 +121,7 @@ func decrypterOf(a pkix.AlgorithmIdentifier, password string) (d decrypter, iv [
 	return d, iv, err
 }
 
-// newer is decrypterOf for PBES2.
+// pbes2Decrypter implements decrypterOf for PBES2.
 func pbes2Decrypter(a pkix.AlgorithmIdentifier, password string) (decrypter, []byte, error) {
 	var p struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	if err := parameters(a, &p); err != nil {
@@ -138,10 +139,10 @@ func pbes2Decrypter(a pkix.AlgorithmIdentifier, password string) (decrypter, []b
 	return d, p.Cipher.Parameters.Bytes, err
 }
 
-// derived makes a key by PBKDF2. size 0 leaves its length to the file.
+// deriveKey derives a key with PBKDF2. If size is 0, the key size comes from the file.
 func deriveKey(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, error) {
 	if a.Algorithm.String() != kdf2 {
-		return nil, unsupported("derivation of keys", a)
+		return nil, unsupported("key derivation function", a)
 	}
 	var p struct {
 		Salt   []byte
@@ -152,7 +153,7 @@ func deriveKey(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, e
 	if err := parameters(a, &p); err != nil {
 		return nil, err
 	}
-	h := sha1.New // if none is named
+	h := sha1.New // the default hash
 	if len(p.Hash.Algorithm) > 0 {
 		if h = hashes[p.Hash.Algorithm.String()]; h == nil {
 			return nil, unsupported("hash", p.Hash)
@@ -163,7 +164,7 @@ func deriveKey(a pkix.AlgorithmIdentifier, password string, size int) ([]byte, e
 	}
 	const minSize, maxSize = 5, 64
 	if size < minSize || size > maxSize {
-		return nil, fmt.Errorf("it is damaged: it wants a key of %d bytes", size)
+		return nil, fmt.Errorf("the file is damaged: invalid key size of %d bytes", size)
 	}
 	if err := checkRounds(p.Rounds); err != nil {
 		return nil, err
@@ -177,7 +178,7 @@ func parameters(a pkix.AlgorithmIdentifier, into any) error {
 
 func checkRounds(rounds int) error {
 	if rounds < 1 || rounds > maxRounds {
-		return fmt.Errorf("its password is hashed %d times: at most %d are supported", rounds, maxRounds)
+		return fmt.Errorf("the key derivation uses %d iterations: at most %d are supported", rounds, maxRounds)
 	}
 	return nil
 }
@@ -191,8 +192,8 @@ type macData struct {
 	Rounds int `asn1:"optional,default:1"`
 }
 
-// check returns ErrPassword if the checksum of a file was not made with the password. An
-// empty password is written in two ways.
+// check verifies the file's MAC and returns ErrPassword if it does not match. It tries both
+// encodings of an empty password.
 func (m *macData) check(content []byte, password string) error {
 	a := m.Digest.Algorithm
 	if a.Algorithm.String() == pbmac1 {
@@ -217,7 +218,7 @@ func (m *macData) check(content []byte, password string) error {
 	return ErrPassword
 }
 
-// checkNewer is check for PBMAC1 [RFC 9579].
+// checkPBMAC1 implements check for PBMAC1 [RFC 9579].
 func (m *macData) checkPBMAC1(content []byte, password string) error {
 	var p struct{ Derivation, Mac pkix.AlgorithmIdentifier }
 	if err := parameters(m.Digest.Algorithm, &p); err != nil {

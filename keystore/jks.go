@@ -10,8 +10,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 )
 
-// readJKS reads a store of the kind that keytool made before Java 9, and makes with
-// -storetype JKS. Without a password its certificates can be read all the same.
+// readJKS reads a JKS store, which keytool creates by default before Java 9 and with -storetype
+// JKS. The certificates can be read without a password.
 func readJKS(data []byte, password string) (*store, error) {
 	pw, ok := latin1(password)
 	if !ok || len(data) < sha1.Size {
@@ -23,7 +23,7 @@ func readJKS(data []byte, password string) (*store, error) {
 	}
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	if err := ks.Load(bytes.NewReader(append(bytes.Clone(content), jksChecksum(content, nil)...)), nil); err != nil {
-		return nil, fmt.Errorf("it is not a whole JKS store: %w", err)
+		return nil, fmt.Errorf("the JKS store is incomplete or damaged: %w", err)
 	}
 	s := &store{}
 	for _, alias := range ks.Aliases() {
@@ -46,7 +46,7 @@ func readJKS(data []byte, password string) (*store, error) {
 	return s, nil
 }
 
-// chain reads the certificates of an entry, up to the first that cannot be read.
+// chain parses the certificates of an entry and stops at the first invalid one.
 func (s *store) chain(alias string, from []keystore.Certificate) (chain []*x509.Certificate) {
 	for _, c := range from {
 		cert := s.certificate(alias, c.Content)
@@ -64,25 +64,24 @@ func openJKS(ks *keystore.KeyStore, alias, password string) (any, error) {
 		return nil, ErrPassword
 	}
 	e, err := ks.GetPrivateKeyEntry(alias, pw)
-	if err != nil { // there is a checksum for it
+	if err != nil { // the key's checksum detects a wrong password
 		return nil, ErrPassword
 	}
 	return parseKey(e.PrivateKey)
 }
 
-// sealOf returns the checksum at the end of a store, which proves that somebody knows
-// the password.
+// jksChecksum returns the checksum at the end of a JKS store, which depends on the password.
 func jksChecksum(content, password []byte) []byte {
 	h := sha1.New()
 	for _, b := range password {
 		h.Write([]byte{0, b})
 	}
-	h.Write([]byte("Mighty Aphrodite")) // it says so in every store
+	h.Write([]byte("Mighty Aphrodite")) // a constant of the JKS format
 	h.Write(content)
 	return h.Sum(nil)
 }
 
-// latin1 returns the password in ISO-8859-1, of which these stores take the bytes.
+// latin1 encodes the password in ISO-8859-1, the encoding used for JKS stores.
 func latin1(password string) ([]byte, bool) {
 	out := make([]byte, 0, len(password))
 	for _, r := range password {

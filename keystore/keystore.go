@@ -1,6 +1,6 @@
-// Package keystore reads the files that have keys and certificates: the stores of Java,
-// which are JKS or PKCS #12, PKCS #12 as openssl writes it, and PEM. The content tells
-// which of them a file is, not its name.
+// Package keystore reads keys and certificates from Java key stores (JKS and PKCS #12), from PKCS
+// #12 files written by openssl, and from PEM files. It detects the format from the content, not
+// from the file name.
 package keystore
 
 import (
@@ -13,26 +13,26 @@ import (
 	"strings"
 )
 
-// ErrPassword is for a file that a password does not open.
+// ErrPassword means that a password does not decrypt or verify a file.
 var ErrPassword = errors.New("the password is wrong, or the file is damaged")
 
-// ErrNoKey is for a file that has no private key.
-var ErrNoKey = errors.New("it has no private key")
+// ErrNoKey means that a file contains no private key.
+var ErrNoKey = errors.New("the file contains no private key")
 
-// Passwords open a store.
+// Passwords holds the passwords of a key store.
 type Passwords struct {
-	Store string // "": none was given
-	Key   string // of the keys in the store; "": the same
+	Store string // password of the store; empty if there is none
+	Key   string // password of the keys; empty means the same as Store
 }
 
-// A Key is a private key and the certificates that go with it.
+// A Key is a private key with its certificate chain.
 type Key struct {
-	Alias   string // its name in the store, "" in PEM
+	Alias   string // name in the store; empty for PEM
 	Private crypto.Signer
-	Chain   []*x509.Certificate // the key's own, then its issuer and so on, as far as the file has them
+	Chain   []*x509.Certificate // the key's certificate, followed by the issuers that the file contains
 }
 
-// Keys returns the private keys of a file, by their aliases.
+// Keys returns the private keys in a file, each with its alias.
 func Keys(data []byte, p Passwords) ([]Key, error) {
 	s, err := read(data, p.Store)
 	if err != nil {
@@ -65,9 +65,10 @@ func Keys(data []byte, p Passwords) ([]Key, error) {
 	return nil, fmt.Errorf("%w%s", ErrNoKey, s.hint)
 }
 
-// Trusted returns the certificates that a file says are to be trusted. As in Java those
-// are the ones that stand for themselves, and the own certificate of each key, but not its
-// issuers. In PEM all are. Certificates that cannot be read are left out, with the reason.
+// Trusted returns the trusted certificates in a file. As in Java, these are the standalone
+// certificate entries and each key's own certificate, but not the key's issuers. In a PEM file, all
+// certificates are trusted. A certificate that cannot be parsed is skipped, and its error is
+// returned in unreadable.
 func Trusted(data []byte, password string) (trusted []*x509.Certificate, unreadable []error, err error) {
 	s, err := read(data, password)
 	if err != nil {
@@ -81,30 +82,30 @@ func Trusted(data []byte, password string) (trusted []*x509.Certificate, unreada
 	return trusted, s.unreadable, nil
 }
 
-// A store is what a file has.
+// A store is the parsed content of a file.
 type store struct {
 	entries    []entry
-	certs      []*x509.Certificate // of which chains are made, where the entries have none
-	unreadable []error             // certificates that cannot be read
-	hint       string              // what the file has in place of what is looked for
+	certs      []*x509.Certificate // certificates for building the chains that entries lack
+	unreadable []error             // errors of the certificates that cannot be parsed
+	hint       string              // error suffix that describes what the file contains instead of a key or certificate
 }
 
-// An entry is a certificate that is trusted, or a key.
+// An entry is a trusted certificate or a private key.
 type entry struct {
 	alias string
-	chain []*x509.Certificate                // of a key: as far as the file says so
-	open  func(password string) (any, error) // the private key; nil: there is none
+	chain []*x509.Certificate                // for a key, the certificates that the file associates with it
+	open  func(password string) (any, error) // decrypts the private key; nil for a certificate entry
 }
 
-// read finds out what a file is, and reads it.
+// read detects the format of a file and parses it.
 func read(data []byte, password string) (*store, error) {
 	switch {
 	case len(data) == 0:
-		return nil, errors.New("it is empty")
+		return nil, errors.New("the file is empty")
 	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
 		return readJKS(data, password)
 	case bytes.HasPrefix(data, []byte{0xce, 0xce, 0xce, 0xce}):
-		return nil, errors.New("it is a JCEKS store, which is not supported: convert it with keytool -importkeystore -deststoretype PKCS12")
+		return nil, errors.New("JCEKS stores are not supported: convert the file with keytool -importkeystore -deststoretype PKCS12")
 	case bytes.Contains(data, []byte("-----BEGIN ")):
 		return readPEM(data), nil
 	}
@@ -114,17 +115,17 @@ func read(data []byte, password string) (*store, error) {
 	return readPKCS12(data, password)
 }
 
-// A uselessError is why TLS cannot do with a key.
+// An unusableKeyError reports why a key cannot be used for TLS.
 type unusableKeyError struct{ alias, reason string }
 
 func (e *unusableKeyError) Error() string { return fmt.Sprintf("key %q %s", e.alias, e.reason) }
 
-// key opens the key of an entry, and finds its certificates.
+// key decrypts the key of an entry and builds its certificate chain.
 func (s *store) key(e *entry, p Passwords) (Key, error) {
 	k := Key{Alias: e.alias, Chain: e.chain}
 	if len(k.Chain) > 0 {
 		if k.Chain[0].PublicKeyAlgorithm == x509.DSA {
-			return k, &unusableKeyError{e.alias, "is one of DSA, which TLS has given up: make one with keytool -genkeypair -keyalg RSA"}
+			return k, &unusableKeyError{e.alias, "is a DSA key, which current TLS does not support: create an RSA key with keytool -genkeypair -keyalg RSA"}
 		}
 	}
 	private, err := e.open(p.Key)
@@ -136,7 +137,7 @@ func (s *store) key(e *entry, p Passwords) (Key, error) {
 	}
 	signer, ok := private.(crypto.Signer)
 	if !ok {
-		return k, &unusableKeyError{e.alias, "cannot sign, and so it is not one for TLS"}
+		return k, &unusableKeyError{e.alias, "is not a signing key and cannot be used for TLS"}
 	}
 	k.Private = signer
 	if len(k.Chain) == 0 || !matchesKey(k.Chain[0], signer) {
@@ -150,14 +151,13 @@ func (s *store) key(e *entry, p Passwords) (Key, error) {
 	return k, nil
 }
 
-// belongs reports whether a certificate is that of a private key.
+// matchesKey reports whether a certificate contains the public key of a private key.
 func matchesKey(c *x509.Certificate, private crypto.Signer) bool {
 	public, ok := private.Public().(interface{ Equal(crypto.PublicKey) bool })
 	return ok && public.Equal(c.PublicKey)
 }
 
-// issuers adds to a chain who has issued its last certificate, and so on, as far as they
-// are among certs.
+// appendIssuers extends a chain with the issuers that certs contains.
 func appendIssuers(chain, certs []*x509.Certificate) []*x509.Certificate {
 	const maxChain = 10
 	chain = slices.Clone(chain)
@@ -175,7 +175,8 @@ func appendIssuers(chain, certs []*x509.Certificate) []*x509.Certificate {
 	return chain
 }
 
-// certificate reads one of a store, or notes why that does not work.
+// certificate parses a certificate. On failure it records the error in s.unreadable and returns
+// nil.
 func (s *store) certificate(alias string, der []byte) *x509.Certificate {
 	c, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 const secret = "chängeit"
 
-// TestFormats reads a key with its chain from each kind of file that others write.
+// TestFormats reads a key and its chain from each file format, as written by other libraries.
 func TestFormats(t *testing.T) {
 	pair := ca.New(t, "authority").Issue(t, "broker")
 	files := map[string][]byte{"JKS": writeJKS(t, pair), "PEM": pair.PEM(t)}
@@ -78,7 +78,7 @@ func writeJKS(t *testing.T, pair *ca.Pair) []byte {
 	return b.Bytes()
 }
 
-// script runs a script in a directory of its own, which has the files.
+// script runs a shell script in a temporary directory that contains the given files.
 func script(t *testing.T, text string, files map[string][]byte) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -103,11 +103,11 @@ func readFile(t *testing.T, dir, name string) []byte {
 	return data
 }
 
-// TestKeytool reads stores with a key and an authority. Java trusts what it has marked, and
-// the keys' own certificates, but not their issuers.
+// TestKeytool reads stores that contain a key and a CA certificate. Java trusts certificates with
+// its trust attribute and each key's own certificate, but not the key's issuers.
 func TestKeytool(t *testing.T) {
 	if _, err := exec.LookPath("keytool"); err != nil {
-		t.Skip("there is no keytool")
+		t.Skip("keytool is not installed")
 	}
 	clients, public := ca.New(t, "clients"), ca.New(t, "public")
 	dir := script(t, `
@@ -135,10 +135,10 @@ func TestKeytool(t *testing.T) {
 	}
 }
 
-// TestOpenssl reads what its versions write.
+// TestOpenssl reads the formats that different versions of openssl write.
 func TestOpenssl(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("there is no openssl")
+		t.Skip("openssl is not installed")
 	}
 	authority := ca.New(t, "authority")
 	dir := script(t, `
@@ -162,21 +162,21 @@ func TestOpenssl(t *testing.T) {
 	}
 }
 
-// TestErrors: what is wrong with a file, and what to do.
+// TestErrors checks that errors describe the problem with a file.
 func TestErrors(t *testing.T) {
 	pair := ca.New(t, "authority")
 	certificate := ca.Certificates(pair.Cert)
 	request := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST"})
 	key, _, _ := bytes.Cut(pair.PEM(t), []byte("-----BEGIN CERT"))
 	for want, data := range map[string][]byte{
-		"it is empty": nil,
-		"neither a JKS or PKCS #12 store nor PEM": []byte("<broker/>"),
-		"private key, only certificates":          certificate,
-		"only a certificate request":              append(request, key...),
-		"no private key, but certificates in PK":  pem.EncodeToMemory(&pem.Block{Type: "PKCS7"}),
-		"has no certificate in the file":          key,
-		"JCEKS":                                   {0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2},
-		"the password is wrong, or the file is":   writeJKS(t, pair)[:600],
+		"the file is empty":                      nil,
+		"not in JKS, PKCS #12 or PEM format":     []byte("<broker/>"),
+		"private key, only certificates":         certificate,
+		"only a certificate request":             append(request, key...),
+		"no private key, but certificates in PK": pem.EncodeToMemory(&pem.Block{Type: "PKCS7"}),
+		"has no certificate in the file":         key,
+		"JCEKS":                                  {0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2},
+		"the password is wrong, or the file is":  writeJKS(t, pair)[:600],
 	} {
 		if _, err := Keys(data, Passwords{Store: secret}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
@@ -184,7 +184,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestKeyWithItsOwnPassword: a JKS store may have one for each key.
+// TestKeyWithItsOwnPassword reads a JKS store whose key has a separate password.
 func TestKeyWithItsOwnPassword(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -204,10 +204,10 @@ func TestKeyWithItsOwnPassword(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Keys(b.Bytes(), Passwords{Store: "outer"}); !errors.Is(err, ErrPassword) {
-		t.Errorf("without the inner one: %v", err)
+		t.Errorf("without the key password: %v", err)
 	}
 	if trusted, _, err := Trusted(b.Bytes(), ""); err != nil || len(trusted) != 1 {
-		t.Errorf("its certificate needs no password: %d, %v", len(trusted), err)
+		t.Errorf("certificate without a password: %d, %v", len(trusted), err)
 	}
 }
 
@@ -225,12 +225,12 @@ func FuzzRead(f *testing.F) {
 		keys, err := Keys(data, Passwords{Store: password})
 		for _, k := range keys {
 			if err != nil || k.Private == nil || len(k.Chain) == 0 {
-				t.Errorf("half a key: %+v, %v", k, err)
+				t.Errorf("incomplete key: %+v, %v", k, err)
 			}
 		}
 		trusted, _, err := Trusted(data, password)
 		if slices.Contains(trusted, nil) || err != nil && trusted != nil {
-			t.Errorf("half of what is trusted: %v, %v", trusted, err)
+			t.Errorf("incomplete list of trusted certificates: %v, %v", trusted, err)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// readPEM reads certificates and keys in any order, with whatever text between them.
+// readPEM reads certificates and keys in any order, and ignores text between the blocks.
 func readPEM(data []byte) *store {
 	s := &store{}
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
@@ -20,32 +20,32 @@ func readPEM(data []byte) *store {
 			der := block.Bytes
 			var first asn1.RawValue
 			if _, err := asn1.Unmarshal(der, &first); err == nil {
-				der = first.FullBytes // what follows in a TRUSTED CERTIFICATE is for openssl
+				der = first.FullBytes // ignore openssl's extra data in a TRUSTED CERTIFICATE block
 			}
 			if c := s.certificate(fmt.Sprint("number ", len(s.certs)+len(s.unreadable)+1), der); c != nil {
 				s.certs = append(s.certs, c)
 				s.entries = append(s.entries, entry{chain: []*x509.Certificate{c}})
 			}
 		case strings.HasSuffix(block.Type, "CERTIFICATE REQUEST"):
-			s.hint = ", only a certificate request: its answer has to be there, too"
+			s.hint = ", only a certificate request: add the signed certificate"
 		case block.Type == "PKCS7":
-			s.hint = ", but certificates in PKCS #7: write them out with openssl pkcs7 -print_certs"
+			s.hint = ", but certificates in PKCS #7 format: convert them with openssl pkcs7 -print_certs"
 		}
 	}
 	return s
 }
 
-// openPEM reads a private key, which may need a password.
+// openPEM parses a private key, and decrypts it if necessary.
 func openPEM(block *pem.Block, password string) (any, error) {
 	if block.Type == "ENCRYPTED PRIVATE KEY" {
 		var encrypted encryptedKey
 		if _, err := asn1.Unmarshal(block.Bytes, &encrypted); err != nil {
-			return nil, fmt.Errorf("it is damaged: %w", err)
+			return nil, fmt.Errorf("the encrypted key is damaged: %w", err)
 		}
 		return encrypted.open(password)
 	}
 	der := block.Bytes
-	//lint:ignore SA1019 openssl wrote keys in this way for twenty years, and they are still there
+	//lint:ignore SA1019 openssl used this encryption for twenty years, and such keys are still in use
 	if x509.IsEncryptedPEMBlock(block) {
 		var err error
 		//lint:ignore SA1019 as above
@@ -56,7 +56,7 @@ func openPEM(block *pem.Block, password string) (any, error) {
 	return parseKey(der)
 }
 
-// A sealedKey is an encrypted key: PKCS #8's EncryptedPrivateKeyInfo.
+// An encryptedKey is the EncryptedPrivateKeyInfo structure of PKCS #8.
 type encryptedKey struct {
 	Algorithm pkix.AlgorithmIdentifier
 	Data      []byte
@@ -69,12 +69,12 @@ func (k *encryptedKey) open(password string) (any, error) {
 	}
 	var whole asn1.RawValue
 	if rest, err := asn1.Unmarshal(der, &whole); err != nil || len(rest) > 0 {
-		return nil, ErrPassword // a wrong one can pass for the right one until here
+		return nil, ErrPassword // a wrong password can pass the padding check
 	}
 	return parseKey(der)
 }
 
-// parseKey reads a private key in any of the forms that there are.
+// parseKey parses a private key in PKCS #8, PKCS #1 or SEC 1 format.
 func parseKey(der []byte) (any, error) {
 	key, err := x509.ParsePKCS8PrivateKey(der)
 	if err == nil {
@@ -86,5 +86,5 @@ func parseKey(der []byte) (any, error) {
 	if key, err := x509.ParseECPrivateKey(der); err == nil {
 		return key, nil
 	}
-	return nil, fmt.Errorf("it cannot be read: %w", err)
+	return nil, fmt.Errorf("cannot parse the private key: %w", err)
 }

@@ -12,15 +12,15 @@ import (
 	"unicode/utf16"
 )
 
-// A PKCS #12 file [RFC 7292] is a list of safes, each of which may be encrypted as a whole, and a
-// checksum that takes the password:
+// pfx is a PKCS #12 file [RFC 7292]. It consists of a list of safes, each of which may be
+// encrypted, and a password-based MAC:
 //
 //	PFX{version, authSafe, mac}
 //	  authSafe: safe{bag, bag}, safe{bag}
-//	    bag{kind, value, attributes}   a certificate, or a key that is encrypted by itself
+//	    bag{kind, value, attributes}   a certificate, or a separately encrypted key
 //
-// An attribute has the alias, another one ties a key to its certificate, and Java has one for
-// certificates that are trusted.
+// One attribute holds the alias, and another links a key to its certificate. Java adds an attribute
+// to trusted certificates.
 
 type pfx struct {
 	Version int
@@ -30,7 +30,7 @@ type pfx struct {
 
 type contentInfo struct {
 	Type    asn1.ObjectIdentifier
-	Content asn1.RawValue `asn1:"optional"` // [0] around what it is
+	Content asn1.RawValue `asn1:"optional"` // wrapped in an explicit [0] tag
 }
 
 type encryptedSafe struct {
@@ -44,7 +44,7 @@ type encryptedSafe struct {
 
 type bag struct {
 	Kind       asn1.ObjectIdentifier
-	Value      asn1.RawValue // [0] around what it is
+	Value      asn1.RawValue // wrapped in an explicit [0] tag
 	Attributes []attribute   `asn1:"set,optional"`
 }
 
@@ -74,7 +74,7 @@ var (
 func readPKCS12(data []byte, password string) (*store, error) {
 	var file pfx
 	if _, err := asn1.Unmarshal(data, &file); err != nil || file.Version != 3 || !file.Safes.Type.Equal(oidData) {
-		return nil, errors.New("it is neither a JKS or PKCS #12 store nor PEM")
+		return nil, errors.New("the file is not in JKS, PKCS #12 or PEM format")
 	}
 	var content []byte
 	if err := unmarshalExact(file.Safes.Content.Bytes, &content); err != nil {
@@ -100,19 +100,19 @@ func readPKCS12(data []byte, password string) (*store, error) {
 	return unpack(bags)
 }
 
-// whole reads a value that has nothing behind it.
+// unmarshalExact parses a DER value and rejects trailing data.
 func unmarshalExact(der []byte, into any) error {
 	rest, err := asn1.Unmarshal(der, into)
 	if err == nil && len(rest) > 0 {
-		err = errors.New("something follows its end")
+		err = errors.New("trailing data")
 	}
 	if err != nil {
-		return fmt.Errorf("it is not a whole PKCS #12 store: %w", err)
+		return fmt.Errorf("the PKCS #12 store is incomplete or damaged: %w", err)
 	}
 	return nil
 }
 
-// bags opens a safe.
+// bags returns the bags of a safe, and decrypts the safe if necessary.
 func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	var data []byte
 	switch {
@@ -124,7 +124,7 @@ func (c *contentInfo) bags(password string) (bags []bag, err error) {
 			data, err = decrypt(safe.Content.Algorithm, safe.Content.Data, password)
 		}
 	default:
-		err = fmt.Errorf("a part of it is encrypted with a certificate (%v), which is not supported", c.Type)
+		err = fmt.Errorf("part of the file is encrypted with a certificate (%v), which is not supported", c.Type)
 	}
 	if err != nil {
 		return nil, err
@@ -132,15 +132,15 @@ func (c *contentInfo) bags(password string) (bags []bag, err error) {
 	return bags, unmarshalExact(data, &bags)
 }
 
-// A found certificate is one with its attributes.
+// A bagEntry is a certificate or key with the attributes of its bag.
 type bagEntry struct {
 	entry
 	id      []byte
 	trusted bool
 }
 
-// unpack makes entries of the bags. A store without keys whose certificates have no mark
-// of Java's is one that openssl made to trust them.
+// unpack converts bags to entries. If a store has no keys and no certificate has Java's trust
+// attribute, it is a trust store made by openssl, and all its certificates are trusted.
 func unpack(bags []bag) (*store, error) {
 	s := &store{}
 	var keys, certs []bagEntry
@@ -186,7 +186,7 @@ func unpack(bags []bag) (*store, error) {
 	return s, nil
 }
 
-// found reads the attributes of a bag. Others than these do not matter.
+// parseAttributes reads the alias, key ID and trust attributes of a bag, and ignores all others.
 func (b *bag) parseAttributes() (f bagEntry) {
 	for _, a := range b.Attributes {
 		var value asn1.RawValue

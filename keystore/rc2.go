@@ -5,13 +5,13 @@ import (
 	"math/bits"
 )
 
-// An rc2 decrypts RC2 [RFC 2268], by which Java and openssl hid certificates until 2021.
-// No library has it for others, and nothing here encrypts with it.
+// An rc2 decrypts RC2 [RFC 2268], which Java and openssl used to encrypt certificates until 2021.
+// No library exports an implementation. Encryption is not needed.
 type rc2 [64]uint16
 
 const rc2Block = 8
 
-// pi is the permutation of the specification, made of the digits of π.
+// pi is the specification's PITABLE, a permutation derived from the digits of π.
 const pi = "\xd9\x78\xf9\xc4\x19\xdd\xb5\xed\x28\xe9\xfd\x79\x4a\xa0\xd8\x9d\xc6\x7e\x37\x83\x2b\x76\x53\x8e\x62\x4c\x64\x88\x44\x8b\xfb\xa2" +
 	"\x17\x9a\x59\xf5\x87\xb3\x4f\x13\x61\x45\x6d\x8d\x09\x81\x7d\x32\xbd\x8f\x40\xeb\x86\xb7\x7b\x0b\xf0\x95\x21\x22\x5c\x6b\x4e\x82" +
 	"\x54\xd6\x65\x93\xce\x60\xb2\x1c\x73\x56\xc0\x14\xa7\x8c\xf1\xdc\x12\x75\xca\x1f\x3b\xbe\xe4\xd1\x42\x3d\xd4\x30\xa3\x3c\xb6\x26" +
@@ -21,7 +21,7 @@ const pi = "\xd9\x78\xf9\xc4\x19\xdd\xb5\xed\x28\xe9\xfd\x79\x4a\xa0\xd8\x9d\xc6
 	"\x2d\x5d\xfa\x98\xe3\x8a\x92\xae\x05\xdf\x29\x10\x67\x6c\xba\xc9\xd3\x00\xe6\xcf\xe1\x9e\xa8\x2c\x63\x16\x01\x3f\x58\xe2\x89\xa9" +
 	"\x0d\x38\x34\x1b\xab\x33\xff\xb0\xbb\x48\x0c\x5f\xb9\xb1\xcd\x2e\xc5\xf3\xdb\x47\xe5\xa5\x9c\x77\x0a\xa6\x20\x68\xfe\x7f\xc1\xad"
 
-// newRC2 expands a key all of whose bits count.
+// newRC2 expands a key. The effective key length is the full length of key.
 func newRC2(key []byte) *rc2 {
 	var l [128]byte
 	n := copy(l[:], key)
@@ -39,7 +39,7 @@ func newRC2(key []byte) *rc2 {
 	return k
 }
 
-// BlockSize returns the number of bytes of a block.
+// BlockSize returns the block size in bytes.
 func (k *rc2) BlockSize() int { return rc2Block }
 
 // Decrypt decrypts a block.

@@ -1,14 +1,13 @@
-// Package logline prints the log as ActiveMQ's users know it, and holds the
-// table of the lines that their monitoring looks for.
+// Package logline writes the log in ActiveMQ's format, and defines the ActiveMQ log lines that
+// monitoring systems search for.
 //
-// A line is
+// A line looks like this:
 //
 //	2018-05-16 17:40:30,047 | INFO  | Master started: tcp://… | component | thread
 //
-// Component and thread come from the attributes of these names. Other
-// attributes follow the message as key=value, but only in lines of our own: a
-// line that stands in the table is printed as ActiveMQ prints it, and nothing
-// is added to it.
+// The component and thread columns come from the attributes with those names. In Quorate's own
+// lines, other attributes follow the message as key=value. ActiveMQ's lines are printed exactly as
+// ActiveMQ prints them, without attributes.
 package logline
 
 import (
@@ -22,7 +21,7 @@ import (
 	"unicode"
 )
 
-// The attributes with a column of their own.
+// Attributes that are printed in their own columns.
 const (
 	ComponentKey = "component"
 	ThreadKey    = "thread"
@@ -31,15 +30,15 @@ const (
 // timeFormat is log4j's default: a comma before the milliseconds.
 const timeFormat = "2006-01-02 15:04:05,000"
 
-// Handler prints ActiveMQ's pattern. It may be used by several goroutines.
+// Handler is a slog.Handler that writes ActiveMQ's log format. It is safe for concurrent use.
 type Handler struct {
 	out   *output
 	level slog.Leveler
 
 	component string
 	thread    string
-	attrs     string // " key=value" of those set by With
-	group     string // prefix of keys, with its dot
+	attrs     string // attributes from WithAttrs, formatted as " key=value"
+	group     string // key prefix, including the final dot
 }
 
 type output struct {
@@ -47,8 +46,8 @@ type output struct {
 	w  io.Writer
 }
 
-// New gives a handler that writes whole lines to w, one Write each. format is
-// "text" or "json". It truncates long text and limits the rate of each log statement.
+// New returns a handler that writes each line to w with a single Write. format is "text" or "json".
+// The handler truncates long text and limits the rate of each log statement.
 func New(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	if format == "json" {
 		return newLimitHandler(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
@@ -56,8 +55,8 @@ func New(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	return newLimitHandler(&Handler{out: &output{w: w}, level: level})
 }
 
-// Open gives a logger as configured: format text or json, level by name, file
-// to append to or empty for standard output. The second result closes it.
+// Open returns a logger and a function that closes it. format is "text" or "json", and level is the
+// name of a slog level. The logger appends to file, or writes to standard output if file is empty.
 func Open(format, level, file string) (*slog.Logger, func() error, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
@@ -141,7 +140,7 @@ func (h *Handler) WithGroup(name string) slog.Handler {
 	return &next
 }
 
-// levelName is padded to five characters, as log4j's %-5p is.
+// levelName returns the name of a level, padded to five characters like log4j's %-5p.
 func levelName(l slog.Level) string {
 	switch {
 	case l < slog.LevelInfo:
@@ -180,7 +179,8 @@ func appendAttr(b *strings.Builder, group string, a slog.Attr) {
 	b.WriteString(text)
 }
 
-// oneLine keeps what a client or a peer sent from looking like lines of ours.
+// oneLine replaces control characters with spaces, so that text from a client or peer cannot forge
+// log lines.
 func oneLine(s string) string {
 	if !strings.ContainsFunc(s, unicode.IsControl) {
 		return s

@@ -12,11 +12,13 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// stackKey names the attribute with the stack of a panic. It holds no text of a client, and is not truncated.
+// stackKey is the attribute that holds the stack trace of a panic. It contains no client-supplied
+// text and is not truncated.
 const stackKey = "stack"
 
-// A bounded handler limits what clients can make a node log. It truncates long text, and limits the
-// rate of each log statement. The limits apply to all statements, so that a new one cannot be forgotten.
+// A limitHandler limits the log output that clients can cause. It truncates long text and limits
+// the rate of each log statement. The limits apply to all statements, so that new statements are
+// covered automatically.
 type limitHandler struct {
 	next  slog.Handler
 	rates *rates
@@ -75,7 +77,8 @@ func truncateAttr(a slog.Attr) slog.Attr {
 	return a
 }
 
-// truncate keeps about n bytes of s: its start, and its end, where an error has its cause.
+// truncate shortens s to about n bytes. It keeps the start and also the end, which holds the cause
+// of an error.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -90,8 +93,8 @@ func truncate(s string, n int) string {
 	return fmt.Sprintf("%s[%d bytes omitted]%s", s[:head], tail-head, s[tail:])
 }
 
-// rates holds a token bucket for each log statement. The key is the program counter and not the
-// message, because a message may contain text of a client.
+// rates holds a token bucket for each log statement. The key is the program counter, because the
+// message may contain client-supplied text.
 type rates struct {
 	out slog.Handler
 
@@ -102,8 +105,8 @@ type rates struct {
 type rate struct {
 	full       time.Time // when the bucket is full again
 	suppressed int
-	level      slog.Level // of the first suppressed line
-	message    string     // likewise
+	level      slog.Level // level of the first suppressed line
+	message    string     // message of the first suppressed line
 }
 
 // allow reports whether a line may be written. Otherwise it counts the line for a summary.
@@ -136,5 +139,5 @@ func (rs *rates) summarize(b *rate) {
 	r.AddAttrs(slog.Int("lines", b.suppressed), slog.String("first", b.message))
 	b.suppressed = 0
 	rs.mu.Unlock()
-	_ = rs.out.Handle(context.Background(), r) // a log that cannot be written has no place to report that
+	_ = rs.out.Handle(context.Background(), r) // there is nowhere to report a failed log write
 }

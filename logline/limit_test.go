@@ -50,7 +50,7 @@ func TestRateOfEachStatementIsLimited(t *testing.T) {
 				t.Errorf("%q occurs %d times, want %d", text, got, want)
 			}
 		}
-		for range 2 { // the allowance comes back
+		for range 2 { // the token bucket refills between the rounds
 			out.Reset()
 			flood(limits.LogBurst + 5000)
 			log.Warn("another statement")

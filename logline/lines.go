@@ -6,10 +6,10 @@ import (
 	"log/slog"
 )
 
-// activemq begins the component of every line that ActiveMQ has.
+// activemq is the prefix of the component of every ActiveMQ line.
 const activemq = "org.apache.activemq."
 
-// The components, as ActiveMQ's loggers are called.
+// Component names, which are the names of ActiveMQ's loggers.
 const (
 	BrokerService      = activemq + "broker.BrokerService"
 	TransportConnector = activemq + "broker.TransportConnector"
@@ -21,22 +21,22 @@ const (
 	LevelDBStore       = activemq + "leveldb.LevelDBStore"
 )
 
-// A Line is one that operators of ActiveMQ look for. Format is that of fmt,
-// and exactly the text that ActiveMQ logs, slips of the pen included.
+// A Line is an ActiveMQ log line that operators search for. Format is a fmt format string with
+// exactly ActiveMQ's text, including its typos.
 type Line struct {
 	Level     slog.Level
 	Component string
 	Format    string
-	When      string // the moment at which it is logged
+	When      string // when the line is logged, followed by its arguments
 }
 
-// Log writes the line. args fill its format. The logger's own attributes are
-// not printed with it, except for the thread.
+// Log logs the line with args as the arguments of its format. Of the logger's own attributes, only
+// the thread is printed.
 func (l *Line) Log(log *slog.Logger, args ...any) {
 	log.LogAttrs(Complete(context.Background()), l.Level, l.Text(args...), slog.String(ComponentKey, l.Component))
 }
 
-// Text is the message with its arguments.
+// Text returns the message formatted with args.
 func (l *Line) Text(args ...any) string {
 	if len(args) == 0 {
 		return l.Format
@@ -44,20 +44,20 @@ func (l *Line) Text(args ...any) string {
 	return fmt.Sprintf(l.Format, args...)
 }
 
-// The lines, in the order of a node's life.
+// ActiveMQ's log lines, in the order of a node's life cycle.
 var (
 	UsingReplicated = line(slog.LevelInfo, BrokerService, "Using Persistence Adapter: Replicated LevelDB[%s, %s/%s]",
-		"start of a node of a cluster; store directory, zkAddress, zkPath (which keeps its own slash)")
+		"a cluster node starts; store directory, zkAddress, zkPath (including its leading slash)")
 	UsingLocal = line(slog.LevelInfo, BrokerService, "Using Persistence Adapter: %s[%s]",
-		"start of a node alone; adapter, store directory")
+		"a standalone node starts; adapter, store directory")
 	Starting = line(slog.LevelInfo, BrokerService, "Apache ActiveMQ %s (%s, %s) is starting",
 		"the master opens its ports; version, broker name, broker id")
 	Started = line(slog.LevelInfo, BrokerService, "Apache ActiveMQ %s (%s, %s) started",
-		"the ports are open: clients are accepted")
+		"the ports are open and clients are accepted")
 	ShuttingDown = line(slog.LevelInfo, BrokerService, "Apache ActiveMQ %s (%s, %s) is shutting down",
-		"the ports are about to close, by a stop or a demotion")
+		"the ports are about to close because of a stop or a demotion")
 	Uptime = line(slog.LevelInfo, BrokerService, "Apache ActiveMQ %s (%s, %s) uptime %s",
-		"with the shutdown")
+		"the broker shuts down")
 	Shutdown = line(slog.LevelInfo, BrokerService, "Apache ActiveMQ %s (%s, %s) is shutdown",
 		"the ports are closed")
 
@@ -69,88 +69,88 @@ var (
 		"a connector is closed; its name")
 
 	JolokiaAvailable = line(slog.LevelInfo, activemq+"web.WebConsoleStarter", "ActiveMQ Jolokia REST API available at %s/api/jolokia/",
-		"the port of the console is open; its URL")
+		"the console port is open; its URL")
 
 	SessionExpired = line(slog.LevelWarn, ZKClient, "Expiration detected: trying to restart...",
 		"the ZooKeeper session has expired")
 	RecoveryEnter = line(slog.LevelInfo, ZKClient, "Entering recovery mode",
 		"ZooKeeper could not be reached after an expired session")
 	RecoveryTry = line(slog.LevelWarn, ZKClient, "Recovery mode: trying to reconnect to zookeeper [%d]",
-		"each attempt; its number")
+		"each reconnection attempt; its number")
 	RecoveryExit = line(slog.LevelInfo, ZKClient, "Exiting recovery mode.",
-		"ZooKeeper is there again")
+		"ZooKeeper is reachable again")
 
 	NotEnoughForNew = line(slog.LevelInfo, MasterElector, "Not enough cluster members connected to elect a new master.",
-		"nobody of this cluster is there")
+		"no member of this cluster is present")
 	TooMany = line(slog.LevelWarn, MasterElector, "Too many cluster members are connected.  Expected at most %d members but there are %d connected.",
-		"more members than replicas; replicas, members")
+		"there are more members than replicas; replicas, members")
 	NotEnough = line(slog.LevelInfo, MasterElector, "Not enough cluster members connected to elect a master.",
-		"fewer members than a quorum")
+		"there are fewer members than a quorum")
 	NewElection = line(slog.LevelInfo, MasterElector, "Previously elected master is not online, staring new election",
-		"the master is gone")
+		"the master is lost")
 	NoPositions = line(slog.LevelInfo, MasterElector, "Not enough cluster members have reported their update positions yet.",
-		"an election waits for members")
+		"an election waits for the log positions of other members")
 	Promoted = line(slog.LevelInfo, MasterElector, "Promoted to master",
 		"this node has won the election")
 	MasterStarted = line(slog.LevelInfo, MasterElector, "Master started: %s",
-		"it leads the log, and slaves can attach; the address of its links")
+		"this node is the leader and slaves can attach; its replication address")
 	Demoted = line(slog.LevelInfo, MasterElector, "Demoted to slave",
-		"this node has ceased to lead")
+		"this node has stepped down as master")
 	MasterStopped = line(slog.LevelInfo, MasterElector, "Master stopped",
-		"its services are down")
+		"the master's services have stopped")
 	SlaveStarted = line(slog.LevelInfo, MasterElector, "Slave started",
 		"this node follows a master")
 	SlaveStopped = line(slog.LevelInfo, MasterElector, "Slave stopped",
-		"it follows it no more")
+		"this node has stopped following its master")
 
 	SlaveConnected = line(slog.LevelInfo, MasterStore, "Slave has connected: %s",
 		"a slave has begun to attach; its node id")
 	SlaveCaughtUp = line(slog.LevelInfo, MasterStore, "Slave has now caught up: %s",
-		"a slave holds all that the master held when it connected; its node id")
+		"a slave has all entries that the master had when the slave connected; its node id")
 	SlaveDisconnected = line(slog.LevelInfo, MasterStore, "Slave has disconnected: %s",
-		"its links broke; its node id")
+		"a slave's replication connection is closed; its node id")
 	StoreWaiting = line(slog.LevelWarn, MasterStore, "Store update waiting on %d replica(s) to catch up to log position %d. %s",
-		"each second while nothing can be confirmed; missing replicas, position, how many slaves attach and are attached")
+		"every second while no write can be confirmed; missing replicas, position, numbers of attaching and attached slaves")
 	SessionError = line(slog.LevelWarn, MasterStore, "Unexpected session error: %s",
-		"a link of a slave broke with an error")
+		"a slave's replication connection failed with an error")
 
 	Attaching = line(slog.LevelInfo, SlaveStore, "Attaching to master: %s",
-		"a slave has found its master; the address of its links")
+		"a slave has found its master; the master's replication address")
 	SkippingDownload = line(slog.LevelInfo, SlaveStore, "Slave skipping download of: log/%016x.log",
-		"a log file that the slave already holds; its first position")
+		"the slave already has a log file; its first position")
 	Requested = line(slog.LevelInfo, SlaveStore, "Slave requested: %s",
-		"what it lacks: a file of a snapshot or a range of the log")
+		"the slave requests missing data; a snapshot file or a range of the log")
 	Downloaded = line(slog.LevelInfo, SlaveStore, "Attaching... Downloaded %.2f/%.2f kb and %d/%d files",
-		"after each of these; kilobytes of 1024, files")
+		"after each download; kilobytes (1024 bytes), files")
 	Attached = line(slog.LevelInfo, SlaveStore, "Attached",
-		"the slave holds all that the master held when it connected, and follows live")
+		"the slave has all entries that the master had when the slave connected, and replicates new entries")
 	SlaveSessionError = line(slog.LevelWarn, SlaveStore, "Unexpected session error: %s",
-		"the link to the master broke with an error")
+		"the replication connection to the master failed with an error")
 	Purged = line(slog.LevelInfo, SlaveStore, "Purged: LevelDB[%s]",
 		"the store was replaced by a snapshot; its directory")
 
 	NetworkStarted = line(slog.LevelInfo, activemq+"network.NetworkConnector", "Network Connector DiscoveryNetworkConnector:%s:BrokerService[%s] started",
 		"the master begins to connect to other brokers; name of the connector, broker name")
 	NetworkStopped = line(slog.LevelInfo, activemq+"network.NetworkConnector", "Network Connector DiscoveryNetworkConnector:%s:BrokerService[%s] stopped",
-		"it ceases to, by a stop or a demotion")
+		"the network connector stops because of a stop or a demotion")
 	BridgeConnecting = line(slog.LevelInfo, activemq+"network.DiscoveryNetworkConnector", "Establishing network connection from vm://%s to %s",
-		"the first attempt to reach a broker, and the first after a bridge broke; broker name, URL")
+		"the first attempt to reach a broker, and the first after a bridge failed; broker name, URL")
 	BridgeUnreachable = line(slog.LevelWarn, activemq+"network.DiscoveryNetworkConnector", "Could not connect to remote URI: %s: %s",
-		"an attempt failed, for another reason than the one before; URL, reason")
+		"an attempt failed for a different reason than the previous one; URL, reason")
 	BridgeEstablished = line(slog.LevelInfo, Bridge, "Network connection between vm://%s and %s (%s) has been established.",
 		"messages are forwarded; broker name, URL, name of the other broker")
 	BridgeFailed = line(slog.LevelWarn, Bridge, "Network connection between vm://%s and %s shutdown due to a remote error: %s",
-		"a bridge broke, and is built again; broker name, URL, reason")
+		"a bridge failed and will reconnect; broker name, URL, reason")
 	BridgeFailedHere = line(slog.LevelInfo, Bridge, "Network connection between vm://%s and %s shutdown due to a local error: %s",
-		"the same, for a reason in this broker")
+		"a bridge failed because of an error in this broker and will reconnect; broker name, URL, reason")
 	BridgeStopped = line(slog.LevelInfo, Bridge, "%s bridge to %s stopped",
-		"a bridge has ended; broker name, name of the other broker")
+		"a bridge has stopped; broker name, name of the other broker")
 
 	DeleteAllRefused = line(slog.LevelInfo, activemq+"leveldb.replicated.ElectingLevelDBStore",
 		"You instructed the broker to delete all messages (on startup?). Cannot delete all messages from an ElectingLevelDBStore because we need to decide who the master is first",
-		"the file says deleteAllMessagesOnStartup")
+		"the configuration sets deleteAllMessagesOnStartup")
 	StoreStopped = line(slog.LevelInfo, LevelDBStore, "Stopped LevelDB[%s]",
-		"the store is closed, or its services are; its directory")
+		"the store is closed or its services have stopped; its directory")
 )
 
 var table []*Line
@@ -161,5 +161,5 @@ func line(level slog.Level, component, format, when string) *Line {
 	return l
 }
 
-// Lines gives the table, for the operator's manual.
+// Lines returns all lines, for use in the manual.
 func Lines() []*Line { return append([]*Line(nil), table...) }

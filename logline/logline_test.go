@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// stamp is the pattern that a log shipper for ActiveMQ parses.
+// linePattern is the pattern that a log shipper for ActiveMQ parses.
 var linePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} \| (DEBUG|INFO |WARN |ERROR) \| (.*) \| (\S+) \| (.+)\n$`)
 
 func print(t *testing.T, do func(*slog.Logger)) (level, message, component, thread string) {
@@ -32,13 +32,13 @@ func TestPattern(t *testing.T) {
 			func(l *slog.Logger) { l.Warn("hello") },
 			[4]string{"WARN ", "hello", "quorate", "main"},
 		},
-		"a line of our own carries its attributes": {
+		"a Quorate line includes its attributes": {
 			func(l *slog.Logger) {
 				l.With("component", "quorate.cluster", "thread", "elector", "node", 3).Info("waiting", "missing", "b:1, c:1", "empty", "")
 			},
 			[4]string{"INFO ", `waiting node=3 missing="b:1, c:1" empty=""`, "quorate.cluster", "elector"},
 		},
-		"a line of ActiveMQ is left as it is": {
+		"an ActiveMQ line is unchanged": {
 			func(l *slog.Logger) { MasterStarted.Log(l.With("node", 3, "thread", "Task-2"), "tcp://10.0.0.1:43904") },
 			[4]string{"INFO ", "Master started: tcp://10.0.0.1:43904", "org.apache.activemq.leveldb.replicated.MasterElector", "Task-2"},
 		},
@@ -46,7 +46,7 @@ func TestPattern(t *testing.T) {
 			func(l *slog.Logger) { l.WithGroup("g").Error("x", slog.Group("h", "a", 1)) },
 			[4]string{"ERROR", "x g.h.a=1", "quorate", "main"},
 		},
-		"nobody forges a line": {
+		"a message cannot forge a line": {
 			func(l *slog.Logger) { l.Info("a\n2018 | INFO", "k", "v\nw") },
 			[4]string{"INFO ", `a 2018 | INFO k="v\nw"`, "quorate", "main"},
 		},
@@ -80,8 +80,8 @@ func TestLevel(t *testing.T) {
 	}
 }
 
-// The exact texts are a contract with monitoring: these are copied from logs of
-// ActiveMQ, not from the table.
+// Monitoring depends on the exact texts. The expected values are copied from ActiveMQ's logs, not
+// from the table.
 func TestTexts(t *testing.T) {
 	for want, got := range map[string]string{
 		"Slave skipping download of: log/0000000000000000.log":                                                SkippingDownload.Text(0),
@@ -104,7 +104,7 @@ func TestTable(t *testing.T) {
 	for _, l := range Lines() {
 		key := l.Component + l.Format
 		if seen[key] || l.When == "" || !strings.HasPrefix(l.Component, activemq) {
-			t.Errorf("%q: twice, without its moment, or without a component of ActiveMQ", l.Format)
+			t.Errorf("%q: duplicate line, empty When, or not an ActiveMQ component", l.Format)
 		}
 		seen[key] = true
 	}

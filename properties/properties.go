@@ -1,12 +1,12 @@
-// Package properties reads the property files of Java, as people save them:
-// name=value, name: value and name value, a line each.
+// Package properties parses Java property files. Each line has the form name=value, name: value, or
+// name value.
 //
-//	# a comment, as is a line that begins with !
-//	name = value that goes on \
-//	       in the next line, without its blanks
+//	# a comment; a line that starts with ! is a comment too
+//	name = a value that continues \
+//	       on the next line, without the leading spaces
 //	gr\u00fc\u00dfe\:x = the name is grüße:x
 //
-// A blank behind a value belongs to the value.
+// Trailing whitespace is part of the value.
 package properties
 
 import (
@@ -18,17 +18,16 @@ import (
 	"unicode/utf8"
 )
 
-// A Property is one entry of a file. A name may come several times: the last
-// one holds.
+// A Property is one entry of a file. If a name occurs several times, the last entry takes effect.
 type Property struct {
 	Name, Value string
-	Line        int // on which the entry begins, from 1
+	Line        int // line on which the entry starts, counted from 1
 }
 
 const whitespace = " \t\f"
 
-// Parse reads a file by the rules of java.util.Properties. Java refuses a \u
-// without four digits; here it is a u.
+// Parse parses a file by the rules of java.util.Properties. Unlike Java, which rejects a \u without
+// four hexadecimal digits, Parse reads it as the letter u.
 func Parse(data []byte) []Property {
 	var all []Property
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(decodeText(data)), "\n")
@@ -53,8 +52,8 @@ func Parse(data []byte) []Property {
 	return all
 }
 
-// text returns a file in UTF-8. Java takes it for ISO 8859-1, but many editors
-// write UTF-8, and some a byte order mark.
+// decodeText converts a file to UTF-8. Java assumes ISO 8859-1, but many editors write UTF-8, and
+// some write a byte order mark.
 func decodeText(data []byte) string {
 	switch {
 	case bytes.HasPrefix(data, []byte("\xef\xbb\xbf")):
@@ -73,7 +72,7 @@ func decodeText(data []byte) string {
 	return string(runes)
 }
 
-// wide returns a text of UTF-16.
+// decodeUTF16 converts UTF-16 data to a string.
 func decodeUTF16(data []byte, order binary.ByteOrder) string {
 	units := make([]uint16, len(data)/2)
 	for i := range units {
@@ -87,7 +86,7 @@ func continues(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }
 
-// split parts a line at the first separator that no backslash stands before.
+// split splits a line at the first unescaped separator.
 func split(line string) Property {
 	end := 0
 	for end < len(line) && !strings.ContainsRune("=: \t\f", rune(line[end])) {
@@ -104,8 +103,8 @@ func split(line string) Property {
 	return Property{Name: unescape(line[:end]), Value: unescape(value)}
 }
 
-// unescape replaces \t, \n, \r, \f and \uXXXX; any other character behind a
-// backslash is itself.
+// unescape replaces \t, \n, \r, \f and \uXXXX. Any other character after a backslash represents
+// itself.
 func unescape(s string) string {
 	if !strings.Contains(s, `\`) {
 		return s
@@ -137,8 +136,8 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// character returns the character of the \uXXXX that s begins with, or of the two
-// that Java writes for one beyond U+FFFF, and how many bytes they take.
+// parseUnicodeEscape decodes the \uXXXX escape or surrogate pair at the start of s. It returns the
+// character and the number of bytes consumed.
 func parseUnicodeEscape(s string) (rune, int) {
 	first, ok := parseCodeUnit(s)
 	if !ok {

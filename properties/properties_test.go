@@ -30,8 +30,8 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// FuzzParse: whatever a file holds, each property has its line, and what is
-// written with escapes comes back.
+// FuzzParse checks that line numbers increase for any input, and that each property survives
+// escaping and parsing again.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("a\\:b = c\\\n d\\u00fc\r\n# x"))
 	f.Add([]byte("\xff\xfea\x00=\x00"))

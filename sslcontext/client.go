@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// Client is what a client has files for.
+// Client holds the TLS settings of a client.
 type Client struct {
-	TrustStore  File   // the broker's certificate, or who has issued it; without one this machine's authorities count
-	KeyStore    File   // its own key and certificate
-	KeyPassword string // of the key in it; "": the store's
-	AnyHost     bool   // the certificate may be for another host than the one of the URL
+	TrustStore  File   // the broker's certificate or its CA; if unset, the system CAs are used
+	KeyStore    File   // the client's key and certificate
+	KeyPassword string // password of the key; empty means the store's password
+	AnyHost     bool   // do not verify the host name in the broker's certificate
 }
 
-// Apply puts what the files have into a configuration. An error is a *FileError.
+// Apply loads the files and configures cfg with them. An error is a *FileError.
 func (c *Client) Apply(cfg *tls.Config) error {
 	if c.TrustStore.Path != "" {
 		m, err := load(&Settings{TrustStore: c.TrustStore})
@@ -29,19 +29,19 @@ func (c *Client) Apply(cfg *tls.Config) error {
 			return err
 		}
 		cfg.Certificates = m.certificates
-		if own := &m.certificates[0]; len(m.certificates) == 1 { // also for a broker that trusts it and not its issuer
+		if own := &m.certificates[0]; len(m.certificates) == 1 { // always present it, because the broker may trust the certificate but not its issuer
 			cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 		}
 	}
 	if c.AnyHost {
-		cfg.InsecureSkipVerify = true // which VerifyConnection makes up for
+		cfg.InsecureSkipVerify = true // VerifyConnection verifies the chain instead
 		roots := cfg.RootCAs
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyIssuer(s.PeerCertificates, roots) }
 	}
 	return nil
 }
 
-// issued checks everything about a broker's certificates but the host.
+// verifyIssuer verifies a broker's certificate chain without checking the host name.
 func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) error {
 	others := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -51,10 +51,11 @@ func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) error {
 	return err
 }
 
-// JavaPrefix begins the names of the properties by which Java is told of its stores.
+// JavaPrefix is the prefix of the Java system properties that configure the key store and the trust
+// store.
 const JavaPrefix = "javax.net.ssl."
 
-// JavaClient returns what options of Java say to a client, word by word.
+// JavaClient returns the client settings in a list of JVM options, with one option per element.
 func JavaClient(options []string) (c Client) {
 	for _, o := range options {
 		name, value, _ := strings.Cut(o, "=")

@@ -1,6 +1,6 @@
-// Package sslcontext has the TLS of the connectors: the keys and certificates that the
-// <sslContext> of an activemq.xml names, and what a connector asks of its clients. The
-// files are read again when they change.
+// Package sslcontext provides the TLS configuration of the connectors. It loads the keys and
+// certificates named by the <sslContext> element of activemq.xml, and applies each connector's
+// requirements for clients. It reloads the files when they change.
 package sslcontext
 
 import (
@@ -14,51 +14,51 @@ import (
 	"github.com/quorate/quorate/filewatch"
 )
 
-// A File is a store, or PEM. See package keystore.
+// A File is a key store or a PEM file. Package keystore lists the formats.
 type File struct {
-	Path     string // "": there is none
-	Password string // "": none
+	Path     string // empty if no file is configured
+	Password string // empty if the file has no password
 }
 
-// Settings are what an <sslContext> says.
+// Settings are the attributes of an <sslContext> element.
 type Settings struct {
 	KeyStore    File
-	KeyPassword string // of the keys in it; "": the store's
-	TrustStore  File   // whose certificates clients may have; without one nobody's
-	Revoked     string // path of lists of revoked certificates; "": none is revoked
+	KeyPassword string // password of the keys; empty means the store's password
+	TrustStore  File   // trusted certificates and CAs; if unset, no client certificate is accepted
+	Revoked     string // path of the certificate revocation lists (CRLs); empty disables revocation checks
 }
 
-// What a [FileError] or a [Remark] is about, in the words of the <sslContext>.
+// Names of the <sslContext> attributes, as used in a [FileError] or a [Remark].
 const (
 	KeyStore   = "keyStore"
 	TrustStore = "trustStore"
 	CRLPath    = "crlPath"
 )
 
-// A FileError is why a file of the settings cannot be used.
+// A FileError reports why a configured file cannot be used.
 type FileError struct {
 	Setting string
 	Path    string
 	Err     error
 }
 
-// Error names the file.
+// Error returns the attribute, the path and the cause.
 func (e *FileError) Error() string { return fmt.Sprintf("%s %s: %v", e.Setting, e.Path, e.Err) }
 
 // Unwrap returns the cause.
 func (e *FileError) Unwrap() error { return e.Err }
 
-// A Remark is what an operator should know of a file that can be used.
+// A Remark is a warning about a file that is still usable.
 type Remark struct{ Setting, Path, Text string }
 
-// String names the file.
+// String returns the attribute, the path and the warning.
 func (r Remark) String() string { return fmt.Sprintf("%s %s: %s", r.Setting, r.Path, r.Text) }
 
-// A Context holds what the files of its settings said when they were last read as a whole.
+// A Context holds the keys and certificates from the last successful load of all configured files.
 type Context struct {
 	settings Settings
-	host     string          // that other nodes look for in the certificate; "": there are none
-	files    filewatch.Files // as they were read first
+	host     string          // host name that other nodes verify in the certificate; empty if there are no other nodes
+	files    filewatch.Files // state of the files at the first load
 	material atomic.Pointer[material]
 }
 
@@ -75,10 +75,10 @@ func Open(s Settings) (*Context, error) {
 	return c, nil
 }
 
-// Own returns the certificates that others are shown, without their chains.
+// Own returns the certificates that this node presents, without their chains.
 func (c *Context) Own() []*x509.Certificate { return c.material.Load().own() }
 
-// Remarks returns what should be known of the files at a time.
+// Remarks returns the warnings about the files at the given time.
 func (c *Context) Remarks(now time.Time) []Remark {
 	m := c.material.Load()
 	all := append(m.expiryWarnings(&c.settings, now), m.skipped...)
@@ -86,16 +86,16 @@ func (c *Context) Remarks(now time.Time) []Remark {
 		return all
 	}
 	if err := c.Alike(c.host); err != nil {
-		all = append(all, Remark{KeyStore, c.settings.KeyStore.Path, "other nodes with the same trustStore will refuse this one: " + err.Error()})
+		all = append(all, Remark{KeyStore, c.settings.KeyStore.Path, "other nodes with the same trustStore will reject this node's certificate: " + err.Error()})
 	}
 	return all
 }
 
-// Config returns the configuration of a connector's TLS. Each handshake takes the
-// certificates that hold at its time.
+// Config returns the TLS configuration of a connector. Each handshake uses the most recently loaded
+// certificates.
 func (c *Context) Config(t Terms) *tls.Config {
 	return &tls.Config{
-		MinVersion:         tls.VersionTLS12, // what counts is the configuration of each client
+		MinVersion:         tls.VersionTLS12, // overridden by the configuration that GetConfigForClient returns
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().config(&t), nil },
 	}
 }
@@ -103,7 +103,7 @@ func (c *Context) Config(t Terms) *tls.Config {
 func (m *material) config(t *Terms) *tls.Config {
 	cfg := &tls.Config{
 		Certificates: m.certificates, CipherSuites: t.Ciphers, ClientCAs: m.pool,
-		DynamicRecordSizingDisabled: true, // messages are no web pages: nobody waits for their beginning
+		DynamicRecordSizingDisabled: true, // small initial records help only web pages, which are rendered incrementally
 	}
 	cfg.MinVersion, cfg.MaxVersion = t.versions()
 	if !t.Need && !t.Want {
@@ -113,7 +113,7 @@ func (m *material) config(t *Terms) *tls.Config {
 	if t.Need {
 		cfg.ClientAuth = tls.RequireAnyClientCert
 	}
-	cfg.SessionTicketsDisabled = true // a ticket would outlive the certificate
+	cfg.SessionTicketsDisabled = true // a ticket could outlive the certificate
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return nil
@@ -123,13 +123,13 @@ func (m *material) config(t *Terms) *tls.Config {
 	return cfg
 }
 
-// verify returns why a client's certificates are not enough, nil if they are.
+// verify verifies a client's certificate chain.
 func (m *material) verify(chain []*x509.Certificate, now time.Time) error {
 	return m.verifyChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
 }
 
-// vouch returns why certificates do not count for any of these uses, nil if they do. Nil roots
-// are this machine's authorities.
+// verifyChain verifies that a certificate chain is trusted, not revoked, and valid for at least one
+// of uses. If roots is nil, the system CAs are used.
 func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
 	leaf := chain[0]
 	if m.trusts(leaf) {
@@ -154,13 +154,13 @@ func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, 
 	return err
 }
 
-// timeless takes the present time out of an error: the logs tell the same reason once, and it would be another
-// one with each attempt.
+// withoutCurrentTime removes the current time from an expiry error. Logs suppress repeated errors
+// by comparing their text, which would otherwise differ on every attempt.
 func withoutCurrentTime(err error) error {
 	e, ok := errors.AsType[x509.CertificateInvalidError](err)
 	if !ok || e.Reason != x509.Expired {
 		return err
 	}
-	e.Detail = fmt.Sprintf("that of %s is valid from %s to %s", subjectName(e.Cert), e.Cert.NotBefore.Format(time.DateTime), e.Cert.NotAfter.Format(time.DateTime))
+	e.Detail = fmt.Sprintf("the certificate of %s is valid from %s to %s", subjectName(e.Cert), e.Cert.NotBefore.Format(time.DateTime), e.Cert.NotAfter.Format(time.DateTime))
 	return e
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Client returns the configuration of connections that this program makes. The server's issuer
-// has to be in the trustStore; without one this machine's authorities count. Whom its certificate
-// names is for [Dial] to check.
+// Client returns the TLS configuration for outgoing connections. The server's CA must be in the
+// trustStore, or among the system CAs if there is no trustStore. The configuration does not verify
+// the host name; [Dial] does that.
 func (c *Context) Client() *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS12,
 		DynamicRecordSizingDisabled: true,
-		InsecureSkipVerify:          true, // VerifyConnection does more
+		InsecureSkipVerify:          true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			m := c.material.Load()
 			roots := m.pool
@@ -30,8 +30,8 @@ func (c *Context) Client() *tls.Config {
 	}
 }
 
-// present chooses the certificate for a server. One that does not fit is better than none: the
-// server then says why it refuses it.
+// clientCertificate selects the certificate to present to a server. If none matches the request, it
+// returns the first one anyway, so that the server reports why it rejects the certificate.
 func (m *material) clientCertificate(r *tls.CertificateRequestInfo) *tls.Certificate {
 	for i := range m.certificates {
 		if r.SupportsCertificate(&m.certificates[i]) == nil {
@@ -44,11 +44,11 @@ func (m *material) clientCertificate(r *tls.CertificateRequestInfo) *tls.Certifi
 	return new(tls.Certificate)
 }
 
-// Mutual returns the configuration of connections between nodes, for both ends. Each shows its
-// certificate, which may be one for servers only.
+// Mutual returns the TLS configuration for both ends of a connection between nodes. Each end
+// presents its certificate, which may be a server-only certificate.
 func (c *Context) Mutual() *tls.Config {
 	conf := c.Client()
-	conf.MinVersion = tls.VersionTLS13 // both ends are this program
+	conf.MinVersion = tls.VersionTLS13 // both ends run Quorate
 	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().nodeServerConfig(), nil }
 	return conf
 }
@@ -59,15 +59,15 @@ func (m *material) nodeServerConfig() *tls.Config {
 		DynamicRecordSizingDisabled: true,
 		Certificates:                m.certificates,
 		ClientAuth:                  tls.RequireAnyClientCert,
-		SessionTicketsDisabled:      true, // a ticket would outlive the certificate
+		SessionTicketsDisabled:      true, // a ticket could outlive the certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
 			return m.verifyChain(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 		},
 	}
 }
 
-// Alert returns what the other side said when it ended TLS, nil if it said nothing. With TLS 1.3 a
-// client may hear only after the handshake that its certificate is refused.
+// Alert returns the TLS alert from the peer that err contains, or nil. With TLS 1.3, a client may
+// receive the rejection of its certificate only after the handshake.
 func Alert(err error) error {
 	if remote, ok := errors.AsType[*net.OpError](err); ok && remote.Op == "remote error" {
 		return remote.Err
@@ -75,15 +75,16 @@ func Alert(err error) error {
 	return nil
 }
 
-// A Conn is a connection over TLS that is closed at once: TLS would say farewell first, and wait
-// for up to 5 s for a peer that takes nothing.
+// A Conn is a TLS connection whose Close does not block. The Close method of tls.Conn sends an
+// alert first, and waits up to 5 s for a peer that does not read.
 type Conn struct{ *tls.Conn }
 
-// Close closes the connection without a word.
+// Close closes the connection without a TLS close alert.
 func (c Conn) Close() error { return c.NetConn().Close() }
 
-// Dial puts TLS on a connection to a server whose certificate is for host; "" takes one for any.
-// The handshake takes as long as the deadlines of the connection let it.
+// Dial performs the client handshake on c and verifies that the server's certificate is valid for
+// host. An empty host skips that check. Only the deadlines of c limit the duration of the
+// handshake.
 func Dial(c net.Conn, conf *tls.Config, host string) (Conn, error) {
 	conf = conf.Clone()
 	if conf.ServerName == "" {

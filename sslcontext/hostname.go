@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Named returns why a certificate is not for a host name or address, nil if it is. As in Java
-// the common name counts in a certificate that has no other.
+// Named returns an error if a certificate is not valid for a host name or IP address. As in Java,
+// the common name is used if the certificate has no subject alternative names.
 func Named(c *x509.Certificate, host string) error {
 	others := namesOf(c)
 	if c.VerifyHostname(host) == nil || others == nil && strings.EqualFold(c.Subject.CommonName, host) {
@@ -18,10 +18,10 @@ func Named(c *x509.Certificate, host string) error {
 	if others == nil {
 		others = []string{c.Subject.CommonName}
 	}
-	return fmt.Errorf("the certificate of %s is for %s, and not for %s", c.Subject, strings.Join(others, ", "), host)
+	return fmt.Errorf("the certificate of %s is valid for %s, but not for %s", c.Subject, strings.Join(others, ", "), host)
 }
 
-// namesOf returns the hosts and addresses that a certificate is for.
+// namesOf returns the DNS names and IP addresses in a certificate.
 func namesOf(c *x509.Certificate) []string {
 	names := append([]string(nil), c.DNSNames...)
 	for _, ip := range c.IPAddresses {
@@ -30,12 +30,13 @@ func namesOf(c *x509.Certificate) []string {
 	return names
 }
 
-// Linked has Remarks tell also why other nodes would refuse this one: a link that stands would not
-// show that a new certificate is wrong. It belongs to the making.
+// Linked sets the host name that other nodes verify, so that Remarks also warns if they would
+// reject this node's certificate. Open replication connections would not reveal that a renewed
+// certificate is wrong. Call Linked before the Context is used concurrently.
 func (c *Context) Linked(host string) { c.host = host }
 
-// Alike returns why another node with the same files would refuse this one, whose certificate has to
-// be for host. It returns nil if it would not.
+// Alike returns the error with which a node that has the same files would reject this node's
+// certificate for host. It returns nil if the certificate would be accepted.
 func (c *Context) Alike(host string) error {
 	m := c.material.Load()
 	var cause error

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// TestNamed: whom a certificate is for, as Java reads it.
+// TestNamed checks that host names are verified as in Java.
 func TestNamed(t *testing.T) {
 	of := func(dns []string, ips ...net.IP) *x509.Certificate {
 		return ca.New(t, "root").Issue(t, "node1", func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = dns, ips }).Cert

@@ -14,22 +14,22 @@ import (
 	"github.com/quorate/quorate/keystore"
 )
 
-// maxFile bounds what is read of a file. All authorities of the world are 200 kB.
+// maxFile is the maximum size of a file. A bundle of all public CAs is about 200 kB.
 const maxFile = 64 << 20
 
-// soon is how long before its end a certificate is spoken of.
+// expiryWarning is how long before a certificate expires the warning starts.
 const expiryWarning = 14 * 24 * time.Hour
 
-// material is what the files said at one time. It does not change.
+// material is an immutable snapshot of the contents of the files.
 type material struct {
 	certificates []tls.Certificate
 	trusted      []*x509.Certificate
-	pool         *x509.CertPool // of trusted
-	revoked      revocations    // nil: nobody asks
-	skipped      []Remark       // what could not be read and is not needed
+	pool         *x509.CertPool // built from trusted
+	revoked      revocations    // nil disables revocation checks
+	skipped      []Remark       // warnings about unreadable certificates that were skipped
 }
 
-// load reads the files, all or none.
+// load reads all files. It fails if any of them is unusable.
 func load(s *Settings) (*material, error) {
 	m := &material{pool: x509.NewCertPool()}
 	for _, f := range []struct {
@@ -67,12 +67,12 @@ func readFile(path string) ([]byte, error) {
 		return nil, withoutPath(err)
 	}
 	if len(data) > maxFile {
-		return nil, fmt.Errorf("it is larger than %d bytes", maxFile)
+		return nil, fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
 	return data, nil
 }
 
-// unnamed returns an error without the name of the file, which a FileError has.
+// withoutPath strips the file name from an error, because FileError adds it.
 func withoutPath(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
@@ -101,14 +101,14 @@ func (m *material) loadTrusted(data []byte, f File) error {
 		return err
 	}
 	if trusted == nil {
-		return errors.Join(append([]error{errors.New("it has no certificate to trust")}, left...)...)
+		return errors.Join(append([]error{errors.New("the file contains no trusted certificate")}, left...)...)
 	}
 	for _, err := range left {
-		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + ": it is not trusted"})
+		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + "; the certificate is ignored"})
 	}
 	m.trusted = trusted
 	for _, c := range trusted {
-		nonExpiring := *c // as in Java: who does not trust it any more takes it out of the store
+		nonExpiring := *c // as in Java, a certificate in the trust store stays trusted until it is removed
 		nonExpiring.NotBefore, nonExpiring.NotAfter = time.Time{}, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 		m.pool.AddCert(&nonExpiring)
 	}
@@ -117,7 +117,8 @@ func (m *material) loadTrusted(data []byte, f File) error {
 
 func (m *material) trusts(c *x509.Certificate) bool { return slices.ContainsFunc(m.trusted, c.Equal) }
 
-// aged tells of certificates and lists that have ended, or do so soon.
+// expiryWarnings returns warnings about certificates that are invalid or expire soon, and about
+// expired revocation lists.
 func (m *material) expiryWarnings(s *Settings, now time.Time) (out []Remark) {
 	for i := range m.certificates {
 		if text := validityWarning(m.certificates[i].Leaf, now); text != "" {
@@ -136,16 +137,16 @@ func validityWarning(c *x509.Certificate, now time.Time) string {
 	const day = "2006-01-02"
 	switch {
 	case now.After(c.NotAfter):
-		return fmt.Sprintf("the certificate of %s expired on %s: clients refuse it", subjectName(c), c.NotAfter.Format(day))
+		return fmt.Sprintf("the certificate of %s expired on %s: clients will reject it", subjectName(c), c.NotAfter.Format(day))
 	case now.Before(c.NotBefore):
-		return fmt.Sprintf("the certificate of %s is valid from %s on: clients refuse it until then", subjectName(c), c.NotBefore.Format(day))
+		return fmt.Sprintf("the certificate of %s is not valid before %s: clients will reject it until then", subjectName(c), c.NotBefore.Format(day))
 	case now.Add(expiryWarning).After(c.NotAfter):
 		return fmt.Sprintf("the certificate of %s expires on %s", subjectName(c), c.NotAfter.Format(day))
 	}
 	return ""
 }
 
-// name returns what a certificate is for.
+// subjectName returns the subject of a certificate, or its DNS names if the subject is empty.
 func subjectName(c *x509.Certificate) string {
 	if text := c.Subject.String(); text != "" {
 		return text

@@ -9,21 +9,21 @@ import (
 	"strings"
 )
 
-// Terms are what a connector asks of its clients.
+// Terms are a connector's TLS requirements for its clients.
 type Terms struct {
-	Need bool // a client without a certificate does not get in
-	Want bool // a client is asked for one, and may have none
+	Need bool // require a client certificate
+	Want bool // request a client certificate, but accept clients without one
 
-	Protocols []uint16 // in order; nil: TLS 1.2 and 1.3
-	Ciphers   []uint16 // nil: those that are safe today
+	Protocols []uint16 // ascending; nil means TLS 1.2 and 1.3
+	Ciphers   []uint16 // nil means the cipher suites that crypto/tls considers secure
 }
 
-// protocols are the names of Java.
+// protocols maps Java's protocol names, in upper case, to TLS versions.
 var protocols = map[string]uint16{"TLSV1": tls.VersionTLS10, "TLSV1.0": tls.VersionTLS10, "TLSV1.1": tls.VersionTLS11, "TLSV1.2": tls.VersionTLS12, "TLSV1.3": tls.VersionTLS13}
 
-// Protocols reads a list of Java's names, with commas between. It returns those that are
-// not served as well. Protocols are served without a gap between them: what is below one is
-// left out.
+// Protocols parses a comma-separated list of Java protocol names. It returns the supported versions
+// and the names of the unsupported ones. The versions must form a contiguous range, so versions
+// below a gap count as unsupported.
 func Protocols(list string) (versions []uint16, others []string) {
 	versions, others = parseNames(list, func(name string) (uint16, bool) {
 		v, ok := protocols[name]
@@ -40,11 +40,11 @@ func Protocols(list string) (versions []uint16, others []string) {
 	return versions, others
 }
 
-// Ciphers reads a list of Java's names, with commas between. It returns those that are not
-// served as well.
+// Ciphers parses a comma-separated list of Java cipher suite names. It returns the supported suites
+// and the names of the unsupported ones.
 func Ciphers(list string) (suites []uint16, others []string) {
 	return parseNames(list, func(name string) (uint16, bool) {
-		if rest, ok := strings.CutPrefix(name, "SSL_"); ok { // older names, and those of IBM
+		if rest, ok := strings.CutPrefix(name, "SSL_"); ok { // prefix of legacy names and of IBM's names
 			name = "TLS_" + rest
 		}
 		i := slices.IndexFunc(allSuites, func(s *tls.CipherSuite) bool { return s.Name == name })
@@ -57,7 +57,7 @@ func Ciphers(list string) (suites []uint16, others []string) {
 
 var allSuites = append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
 
-// CipherNames returns the names of all ciphers that are served.
+// CipherNames returns the names of all supported cipher suites.
 func CipherNames() (names []string) {
 	for _, s := range allSuites {
 		names = append(names, s.Name)
@@ -65,7 +65,8 @@ func CipherNames() (names []string) {
 	return names
 }
 
-// Weak returns the names of those ciphers that are served only because somebody wants them.
+// Weak returns the names of the insecure cipher suites in suites. Such suites are used only if they
+// are configured explicitly.
 func Weak(suites []uint16) (names []string) {
 	for _, s := range tls.InsecureCipherSuites() {
 		if slices.Contains(suites, s.ID) {
@@ -91,8 +92,8 @@ func parseNames(list string, find func(string) (uint16, bool)) (known []uint16, 
 	return known, others
 }
 
-// versions returns the lowest and the highest protocol. TLS 1.3 has ciphers of its own, and
-// is not spoken without one of them; the same goes for the others.
+// versions returns the lowest and highest usable TLS version. TLS 1.3 and the earlier versions have
+// separate cipher suites, and a version is usable only if one of its suites is enabled.
 func (t *Terms) versions() (lowest, highest uint16) {
 	named := t.Protocols
 	if named == nil {
@@ -121,10 +122,10 @@ func isTLS13Suite(cipher uint16) bool {
 	})
 }
 
-// errNoCipher is for terms that no client can meet.
-var errNoCipher = errors.New("no cipher is left for a connection: those of transport.enabledCipherSuites, the protocols of transport.enabledProtocols and the key do not go together")
+// errNoCipher means that no client can meet a connector's requirements.
+var errNoCipher = errors.New("no usable cipher suite: transport.enabledCipherSuites, transport.enabledProtocols and the key type are incompatible")
 
-// Check returns an error if no client could meet the terms with the keys that there are.
+// Check returns an error if no client could meet the requirements t with the loaded keys.
 func (c *Context) Check(t Terms) error {
 	lowest, highest := t.versions()
 	if highest == tls.VersionTLS13 {
@@ -143,7 +144,7 @@ func (c *Context) Check(t Terms) error {
 	return errNoCipher
 }
 
-// signs reports whether a key goes with a cipher of TLS 1.2 or before.
+// hasKeyFor reports whether a loaded key is compatible with a cipher suite of TLS 1.2 or earlier.
 func (c *Context) hasKeyFor(cipher string) bool {
 	return slices.ContainsFunc(c.material.Load().certificates, func(cert tls.Certificate) bool {
 		switch cert.PrivateKey.(type) {

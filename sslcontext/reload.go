@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/filewatch"
 )
 
-// Watch reads the files again when they change, until ctx ends. Connections that are
-// open stay so. It also says when a certificate comes to its end.
+// Watch reloads the files when they change, until ctx is done. Open connections are not affected.
+// Watch also logs a warning when a certificate is about to expire.
 func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 	w := c.watcher(log)
 	t := time.NewTicker(filewatch.Period)
@@ -28,12 +28,12 @@ func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// A watcher looks at the files.
+// A watcher polls the files for changes.
 type watcher struct {
 	c         *Context
 	log       *slog.Logger
 	files     filewatch.Files
-	lastError string // why they could not be read
+	lastError string // last load error that was logged
 	logged    []Remark
 }
 
@@ -41,8 +41,8 @@ func (c *Context) watcher(log *slog.Logger) *watcher {
 	return &watcher{c: c, log: log, files: c.files, logged: c.Remarks(time.Now())}
 }
 
-// look reads the files if they have changed. If one of them cannot be read, nothing changes
-// until it can.
+// poll reloads the files if they have changed, and logs new warnings. If any file is unusable, the
+// previous contents of all files stay in effect.
 func (w *watcher) poll(now time.Time) {
 	if w.files.Changed(w.c.settings.paths()) && w.read() {
 		w.files.Take()
@@ -50,7 +50,7 @@ func (w *watcher) poll(now time.Time) {
 	remarks := w.c.Remarks(now)
 	for _, r := range remarks {
 		if !slices.Contains(w.logged, r) {
-			w.log.Warn("Certificates need to be looked at", "remark", r)
+			w.log.Warn("Certificates need attention", "remark", r)
 		}
 	}
 	w.logged = remarks
@@ -61,7 +61,7 @@ func (w *watcher) read() bool {
 	if err != nil {
 		if text := err.Error(); text != w.lastError {
 			w.lastError = text
-			w.log.Error("Certificates have changed and cannot be read: those from before hold", "error", err)
+			w.log.Error("Cannot reload the changed certificates; the previous ones remain in use", "error", err)
 		}
 		return false
 	}
@@ -74,33 +74,33 @@ func (w *watcher) read() bool {
 	case len(changes) > most:
 		changes = append(changes[:most:most], fmt.Sprintf("and %d more", len(changes)-most))
 	}
-	w.log.Info("Certificates were read again", "changed", strings.Join(changes, "; "))
+	w.log.Info("Reloaded the certificates", "changed", strings.Join(changes, "; "))
 	return true
 }
 
-// paths returns the files that there are.
+// paths returns the paths of the configured files.
 func (s *Settings) paths() []string {
 	return slices.DeleteFunc([]string{s.KeyStore.Path, s.TrustStore.Path, s.Revoked}, func(p string) bool { return p == "" })
 }
 
-// changes tells what is different from before.
+// changes describes the differences between before and m.
 func (m *material) changes(before *material) (out []string) {
 	describe := func(label string, now, then []*x509.Certificate) {
 		for _, c := range now {
 			if !slices.ContainsFunc(then, c.Equal) {
-				out = append(out, fmt.Sprintf("%s %s, valid until %s, is new", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
+				out = append(out, fmt.Sprintf("%s %s, valid until %s, was added", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
 			}
 		}
 		for _, c := range then {
 			if !slices.ContainsFunc(now, c.Equal) {
-				out = append(out, fmt.Sprintf("%s %s, valid until %s, is gone", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
+				out = append(out, fmt.Sprintf("%s %s, valid until %s, was removed", label, subjectName(c), c.NotAfter.Format(time.DateOnly)))
 			}
 		}
 	}
 	describe("the certificate of", m.own(), before.own())
-	describe("the trust in", m.trusted, before.trusted)
+	describe("the trusted certificate of", m.trusted, before.trusted)
 	if now, then := m.revoked.count(), before.revoked.count(); now != then {
-		out = append(out, fmt.Sprintf("%d certificates are revoked, and were %d", now, then))
+		out = append(out, fmt.Sprintf("%d certificates are revoked (previously %d)", now, then))
 	}
 	return out
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// revocations are the lists of a file. Their order has no meaning: a certificate is revoked if any
-// list of its issuer names it.
+// revocations are the certificate revocation lists (CRLs) in a file. Their order does not matter: a
+// certificate is revoked if any list from its issuer names it.
 type revocations []*revocationList
 
 type revocationList struct {
@@ -34,7 +34,7 @@ func readLists(data []byte) (revocations, error) {
 	}
 	want := len(r) + bytes.Count(data, []byte("BEGIN X509 CRL"))
 	if want == len(r) && (r == nil || len(bytes.TrimSpace(data)) > 0) {
-		return nil, errors.New("it is no list of revoked certificates: want PEM or DER")
+		return nil, errors.New("the file is not a certificate revocation list in PEM or DER format")
 	}
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "X509 CRL" {
@@ -47,7 +47,7 @@ func readLists(data []byte) (revocations, error) {
 		r = append(r, l)
 	}
 	if len(r) != want { // pem.Decode skips damaged blocks
-		return nil, fmt.Errorf("only %d of its %d lists of revoked certificates are valid PEM", len(r), want)
+		return nil, fmt.Errorf("only %d of the %d certificate revocation lists in the file are valid PEM", len(r), want)
 	}
 	return r, nil
 }
@@ -60,7 +60,7 @@ func parseList(der []byte) (*revocationList, error) {
 	}
 	l, err := x509.ParseRevocationList(der)
 	if err != nil {
-		return nil, fmt.Errorf("it is no list of revoked certificates: %w", err)
+		return nil, fmt.Errorf("invalid certificate revocation list: %w", err)
 	}
 	list := &revocationList{l, make(map[string]time.Time, len(l.RevokedCertificateEntries))}
 	for _, e := range l.RevokedCertificateEntries {
@@ -80,8 +80,8 @@ func (l *revocationList) delta() bool {
 	return slices.ContainsFunc(l.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(deltaIndicator) })
 }
 
-// check returns an error if a certificate of a chain is revoked. As in Java, each certificate below
-// the trusted one also needs a valid list of its issuer.
+// check returns an error if a certificate in a chain is revoked. As in Java, every certificate
+// below the trust anchor also needs a valid list from its issuer.
 func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
 	for i, c := range chain {
 		if err := r.listed(c); err != nil {
@@ -101,7 +101,7 @@ func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
 func (r revocations) listed(c *x509.Certificate) error {
 	for _, l := range r {
 		if when, ok := l.revoked[string(c.SerialNumber.Bytes())]; ok && bytes.Equal(l.RawIssuer, c.RawIssuer) {
-			return fmt.Errorf("the certificate of %s: it was revoked on %s", subjectName(c), when.Format(time.DateOnly))
+			return fmt.Errorf("the certificate of %s was revoked on %s", subjectName(c), when.Format(time.DateOnly))
 		}
 	}
 	return nil
@@ -109,16 +109,16 @@ func (r revocations) listed(c *x509.Certificate) error {
 
 // covered returns an error unless a certificate's issuer has a complete list that is valid now.
 func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
-	cause := errors.New("there is no list of revoked certificates of its issuer")
+	cause := errors.New("there is no certificate revocation list from its issuer")
 	for _, l := range r {
 		if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.delta() {
 			continue
 		}
 		switch err := l.CheckSignatureFrom(issuer); {
 		case err != nil:
-			cause = fmt.Errorf("the list of revoked certificates is not by its issuer: %w", err)
+			cause = fmt.Errorf("the certificate revocation list is not signed by its issuer: %w", err)
 		case l.expired(now):
-			cause = fmt.Errorf("the list of revoked certificates ended on %s", l.NextUpdate.Format(time.DateOnly))
+			cause = fmt.Errorf("the certificate revocation list expired on %s", l.NextUpdate.Format(time.DateOnly))
 		default:
 			return nil
 		}
@@ -126,14 +126,14 @@ func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 	return cause
 }
 
-// aged describes the expired lists that no valid list replaces.
+// expiryWarnings describes the expired lists that no valid list replaces.
 func (r revocations) expiryWarnings(now time.Time) (out []string) {
 	for _, l := range r {
 		replaces := func(o *revocationList) bool {
 			return bytes.Equal(o.RawIssuer, l.RawIssuer) && !o.expired(now) && !o.delta()
 		}
 		if l.expired(now) && !slices.ContainsFunc(r, replaces) {
-			out = append(out, fmt.Sprintf("the list of %s ended on %s: nobody with a certificate of it gets in", l.Issuer, l.NextUpdate.Format(time.DateOnly)))
+			out = append(out, fmt.Sprintf("the certificate revocation list of %s expired on %s: all certificates from this CA are rejected", l.Issuer, l.NextUpdate.Format(time.DateOnly)))
 		}
 	}
 	return out

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// TestEveryRevocationListCounts: neither the order of the lists, nor their encoding, nor an entry in
-// the trust store lets a revoked certificate in.
+// TestEveryRevocationListCounts checks that a revoked certificate is rejected regardless of the
+// order and encoding of the lists, and even if it is in the trust store.
 func TestEveryRevocationListCounts(t *testing.T) {
 	now := time.Now()
 	root := ca.New(t, "root")
@@ -37,18 +37,18 @@ func TestEveryRevocationListCounts(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		lists   []byte
-		trusted *ca.Pair // beside the root
+		trusted *ca.Pair // trusted in addition to the root
 		client  *ca.Pair
 		want    string
 	}{
-		"the newer list last":     {slices.Concat(older, newer), root, ann, "CN=ann: it was revoked"},
-		"the newer list first":    {slices.Concat(newer, older), root, ann, "CN=ann: it was revoked"},
-		"DER":                     {slices.Concat(der(older), der(newer)), root, ann, "CN=ann: it was revoked"},
-		"PEM after DER":           {slices.Concat(der(older), newer), root, ann, "CN=ann: it was revoked"},
-		"a trusted client":        {newer, ann, ann, "CN=ann: it was revoked"},
-		"a trusted authority":     {slices.Concat(middle.Revoke(t, end), root.Revoke(t, end, middle)), middle, bob, "CN=middle: it was revoked"},
-		"only a delta list":       {delta, root, ann, "there is no list"},
-		"a damaged list":          {slices.Concat(older, bytes.Replace(newer, []byte("\n"), []byte("\n!"), 1)), root, ann, "only 1 of its 2 lists"},
+		"the newer list last":     {slices.Concat(older, newer), root, ann, "CN=ann was revoked"},
+		"the newer list first":    {slices.Concat(newer, older), root, ann, "CN=ann was revoked"},
+		"DER":                     {slices.Concat(der(older), der(newer)), root, ann, "CN=ann was revoked"},
+		"PEM after DER":           {slices.Concat(der(older), newer), root, ann, "CN=ann was revoked"},
+		"a trusted client":        {newer, ann, ann, "CN=ann was revoked"},
+		"a trusted CA":            {slices.Concat(middle.Revoke(t, end), root.Revoke(t, end, middle)), middle, bob, "CN=middle was revoked"},
+		"only a delta list":       {delta, root, ann, "there is no certificate revocation list"},
+		"a damaged list":          {slices.Concat(older, bytes.Replace(newer, []byte("\n"), []byte("\n!"), 1)), root, ann, "only 1 of the 2 certificate revocation lists"},
 		"a replaced expired list": {slices.Concat(expired, older), root, ann, ""},
 	} {
 		dir := t.TempDir()

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// meet has a client and a server of these configurations shake hands, and returns what both
-// say.
+// handshake performs a TLS handshake between a client and a server with the given configurations.
+// It returns the client's state and the errors of both sides.
 func handshake(t *testing.T, client, server *tls.Config) (state tls.ConnectionState, clientErr, serverErr error) {
 	t.Helper()
 	a, b := net.Pipe()
@@ -25,7 +25,7 @@ func handshake(t *testing.T, client, server *tls.Config) (state tls.ConnectionSt
 		defer b.Close()
 		s := tls.Server(b, server)
 		err := s.Handshake()
-		if err == nil { // a client of TLS 1.3 learns of a refusal afterwards
+		if err == nil { // with TLS 1.3, the client sees a rejection only on its first read
 			_, err = s.Write([]byte("."))
 		}
 		done <- err
@@ -38,7 +38,8 @@ func handshake(t *testing.T, client, server *tls.Config) (state tls.ConnectionSt
 	return c.ConnectionState(), clientErr, <-done
 }
 
-// TestClientCertificates: who gets in where a certificate is needed, wanted, and not asked for.
+// TestClientCertificates checks which clients are accepted if a certificate is required, optional,
+// or not requested.
 func TestClientCertificates(t *testing.T) {
 	root, foreign := ca.New(t, "root"), ca.New(t, "foreign")
 	middle := root.Issue(t, "middle", func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true })
@@ -57,7 +58,7 @@ func TestClientCertificates(t *testing.T) {
 		name  string
 		pair  *ca.Pair
 		terms Terms
-		err   string // of the server
+		err   string // expected server error
 	}{
 		{"valid", root.Issue(t, "ann"), need, ""},
 		{"trusted itself, though expired", alone, need, ""},
@@ -67,8 +68,8 @@ func TestClientCertificates(t *testing.T) {
 		{"foreign, wanted", foreign.Issue(t, "eve"), want, "unknown authority"},
 		{"foreign, not asked for", foreign.Issue(t, "eve"), Terms{}, ""},
 		{"expired", root.Issue(t, "ann", ca.Expired), need, "has expired"},
-		{"revoked", revoked, need, "CN=revoked: it was revoked on"},
-		{"of an authority without a list", middle.Issue(t, "bob"), need, "no list of revoked certificates of its issuer"},
+		{"revoked", revoked, need, "CN=revoked was revoked on"},
+		{"CA without a revocation list", middle.Issue(t, "bob"), need, "no certificate revocation list from its issuer"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
@@ -88,7 +89,7 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// TestTerms: what Java's names make of a connection.
+// TestTerms checks the TLS version that results from Java's protocol and cipher suite names.
 func TestTerms(t *testing.T) {
 	root := ca.New(t, "root")
 	context, err := Open(Settings{KeyStore: File{Path: ca.File(t, t.TempDir(), "broker.pem", root.Issue(t, "broker").PEM(t))}})
@@ -98,7 +99,7 @@ func TestTerms(t *testing.T) {
 	const ecdsa = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
 	for _, c := range []struct {
 		protocols, ciphers string
-		version            uint16 // that is agreed on; 0: nobody could connect
+		version            uint16 // negotiated version; 0 if no client can connect
 		others             string
 	}{
 		{"", "", tls.VersionTLS13, ""},
@@ -121,7 +122,7 @@ func TestTerms(t *testing.T) {
 			terms.Ciphers, more = Ciphers(c.ciphers)
 		}
 		if got := strings.Join(slices.Concat(others, more), " "); got != c.others {
-			t.Errorf("%s %s: not served are %q, want %q", c.protocols, c.ciphers, got, c.others)
+			t.Errorf("%s %s: unsupported %q, want %q", c.protocols, c.ciphers, got, c.others)
 		}
 		if err := context.Check(terms); (err == nil) != (c.version != 0) {
 			t.Errorf("%s %s: %v", c.protocols, c.ciphers, err)
@@ -136,7 +137,8 @@ func TestTerms(t *testing.T) {
 	}
 }
 
-// TestFilesChange: they count as a whole or not at all, and not while they are written.
+// TestFilesChange checks that the files are reloaded together or not at all, and not while they are
+// being written.
 func TestFilesChange(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	path := ca.File(t, dir, "broker.pem", root.Issue(t, "first").PEM(t))
@@ -156,19 +158,19 @@ func TestFilesChange(t *testing.T) {
 		log.Reset()
 		w.poll(time.Now())
 		if got := shown(); got != want || (wantLog == "") != (log.Len() == 0) || !strings.Contains(log.String(), wantLog) {
-			t.Errorf("%s is shown, want %s; the log has %q, want %q", got, want, log.String(), wantLog)
+			t.Errorf("the server presents %s, want %s; the log has %q, want %q", got, want, log.String(), wantLog)
 		}
 	}
 	look("first", "")
 	ca.File(t, dir, "broker.pem", root.Issue(t, "second, which is longer").PEM(t))
-	look("first", "") // somebody may still write it
+	look("first", "") // the file may still be being written
 	look("second, which is longer", "CN=first")
 	look("second, which is longer", "")
 
 	ca.File(t, dir, "broker.pem", root.Issue(t, "the third").PEM(t))
 	ca.File(t, dir, "trust.pem", []byte("half"))
 	look("second, which is longer", "")
-	look("second, which is longer", "trust.pem: it is neither")
+	look("second, which is longer", "trust.pem: the file is not in JKS")
 	look("second, which is longer", "")
 	if err := os.Remove(trust); err != nil {
 		t.Fatal(err)
@@ -177,17 +179,18 @@ func TestFilesChange(t *testing.T) {
 	look("second, which is longer", "no such file")
 	ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
 	look("second, which is longer", "")
-	look("the third", "is new")
+	look("the third", "was added")
 
 	log.Reset()
 	w.poll(time.Now().Add(2 * time.Hour))
 	w.poll(time.Now().Add(2 * time.Hour))
 	if n := strings.Count(log.String(), "expired on"); n != 1 {
-		t.Errorf("the end of a certificate is told %d times: %s", n, log.String())
+		t.Errorf("the expiry was logged %d times: %s", n, log.String())
 	}
 }
 
-// TestRenewedForAnotherHost: a new certificate that other nodes will refuse is told of while links still stand.
+// TestRenewedForAnotherHost checks the warning about a renewed certificate that other nodes will
+// reject when they reconnect.
 func TestRenewedForAnotherHost(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	write := func(name, host string) string {
@@ -200,14 +203,14 @@ func TestRenewedForAnotherHost(t *testing.T) {
 	context.Linked("node1")
 	var log strings.Builder
 	w := context.watcher(slog.New(slog.NewTextHandler(&log, nil)))
-	const refused = "other nodes with the same trustStore will refuse this one"
+	const refused = "other nodes with the same trustStore will reject this node's certificate"
 	if w.poll(time.Now()); strings.Contains(log.String(), refused) {
-		t.Errorf("the first one: %s", &log)
+		t.Errorf("first certificate: %s", &log)
 	}
 	write("second, which is longer", "node2")
 	w.poll(time.Now())
 	if w.poll(time.Now()); strings.Count(log.String(), refused) != 1 {
-		t.Errorf("the second one: %s", &log)
+		t.Errorf("second certificate: %s", &log)
 	}
 }
 

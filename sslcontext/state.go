@@ -5,9 +5,8 @@ import (
 	"net"
 )
 
-// StateOf returns what an accepted connection has of TLS, with the certificates of a client as
-// they were verified. It is nil if the connection has none, or does not tell: one that does has a
-// method TLS.
+// StateOf returns the TLS state of an accepted connection, including the verified client
+// certificates. It returns nil if the connection does not use TLS or has no TLS method.
 func StateOf(conn net.Conn) *tls.ConnectionState {
 	if c, ok := conn.(interface{ TLS() *tls.ConnectionState }); ok {
 		return c.TLS()

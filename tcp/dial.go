@@ -1,9 +1,9 @@
-// Package tcp connects to addresses that contain host names, also while a name
-// server is dead or a name leads to an address that nobody answers at.
+// Package tcp dials addresses that contain host names. It keeps working while a name server is down
+// or one of a name's addresses is unreachable.
 //
-// A resolver waits 5 s for a name server before it asks the next one, at every
-// look-up. So a look-up and a connection have separate limits, and the last answer
-// of the resolver is used while a look-up is slow.
+// On every lookup, a resolver waits 5 s for a dead name server before it tries the next one. The
+// lookup and the connection attempt therefore have separate timeouts, and the previous result is
+// used while a lookup is slow.
 package tcp
 
 import (
@@ -19,37 +19,37 @@ import (
 )
 
 const (
-	// LookupTime limits the look-up of a name: enough for a resolver to give up
-	// two name servers and to ask a third one.
+	// LookupTime is the timeout for resolving a name. It allows a resolver to time out on two name
+	// servers and query a third.
 	LookupTime = 15 * time.Second
 
-	headStart       = 250 * time.Millisecond // of a look-up before the last answer is used, and of an address before the next one
-	retryInterval   = time.Second            // between attempts with the last answer
-	cacheReuseDelay = 10 * time.Second       // how long the last answer is not used again without a look-up
+	headStart       = 250 * time.Millisecond // delay before falling back to cached addresses, and before trying the next address
+	retryInterval   = time.Second            // interval between attempts with cached addresses
+	cacheReuseDelay = 10 * time.Second       // minimum time between two connections that use cached addresses during a slow lookup
 	maxNames        = 1000
 )
 
-// A Dialer makes connections and remembers where names lead to. Its zero
-// value is ready. It may be used by any goroutine, and must not be copied.
+// A Dialer opens connections and caches the addresses of host names. The zero value is ready to
+// use. A Dialer is safe for concurrent use and must not be copied.
 type Dialer struct {
-	Timeout   time.Duration // for each address of a name, without the look-up; 1 s if zero
+	Timeout   time.Duration // timeout per address, excluding the lookup; 1 s if zero
 	KeepAlive time.Duration // as in net.Dialer
 	Control   func(network, address string, c syscall.RawConn) error
 
 	mu struct {
 		sync.Mutex
-		cache map[string]cacheEntry // by name
+		cache map[string]cacheEntry // by host name
 	}
 
-	// Tests replace these two.
+	// Tests replace these functions.
 	lookup  func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	connect func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// A place is where a name led to, as the resolver said last.
+// A cacheEntry is the last successful lookup result for a name.
 type cacheEntry struct {
 	addrs  []netip.Addr
-	usedAt time.Time // when it was used without a new answer; zero after an answer
+	usedAt time.Time // when addrs was last used during a slow lookup; a successful lookup resets it
 }
 
 type lookupResult struct {
@@ -57,10 +57,10 @@ type lookupResult struct {
 	err   error
 }
 
-// DialContext connects to a host:port. The look-up of the name ends after
-// LookupTime, each attempt to connect after Timeout, and everything with ctx.
+// DialContext connects to a host:port. LookupTime limits the name lookup, Timeout limits each
+// connection attempt, and ctx limits the whole call.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	host, port, _ := net.SplitHostPort(address) // dial returns the error of an address that is malformed
+	host, port, _ := net.SplitHostPort(address) // dial reports a malformed address
 	if _, notLiteral := netip.ParseAddr(host); host == "" || notLiteral == nil {
 		return d.dial(ctx, network, address)
 	}
@@ -85,7 +85,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.
 	}
 }
 
-// resolve looks a name up.
+// resolve looks up the addresses of a host name.
 func (d *Dialer) resolve(ctx context.Context, network, host string) lookupResult {
 	ctx, cancel := context.WithTimeout(ctx, LookupTime)
 	defer cancel()
@@ -103,8 +103,8 @@ func (d *Dialer) resolve(ctx context.Context, network, host string) lookupResult
 	return lookupResult{addrs, err}
 }
 
-// follow connects to the addresses of a name. A look-up that failed leaves those
-// of the last one, unless it said that there is no such name.
+// dialResult connects to the addresses from a lookup. If the lookup failed, it uses the cached
+// addresses, unless the resolver reported that the name does not exist.
 func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a lookupResult) (net.Conn, error) {
 	if a.err != nil {
 		p, ok := d.cached(host)
@@ -113,7 +113,7 @@ func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a l
 		}
 		c, err := d.race(ctx, network, port, p.addrs)
 		if err != nil {
-			return nil, fmt.Errorf("%w; at its last address: %w", a.err, err)
+			return nil, fmt.Errorf("%w; using the last known address: %w", a.err, err)
 		}
 		return c, nil
 	}
@@ -121,9 +121,9 @@ func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a l
 	return d.race(ctx, network, port, a.addrs)
 }
 
-// assume connects to where the name led to last. It returns nil if that is not
-// known, or if it was done just now: the caller would not be back so soon if it
-// had found what it wanted there.
+// dialCached connects to the cached addresses of a name. It returns nil if there are none, if the
+// attempt fails, or if they were used within cacheReuseDelay. A caller that redials so soon
+// probably reached the wrong server at those addresses.
 func (d *Dialer) dialCached(ctx context.Context, network, host, port string) net.Conn {
 	p, ok := d.cached(host)
 	if !ok || time.Since(p.usedAt) < cacheReuseDelay {
@@ -158,9 +158,8 @@ type attempt struct {
 	err  error
 }
 
-// race connects to one of the addresses. It begins with the next one when the
-// one before failed or let it wait, and returns the first connection, or the
-// first error.
+// race connects to one of the addresses. It starts the next attempt when the previous one fails or
+// has taken headStart. It returns the first connection, or the first error if all attempts fail.
 func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.Addr) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -198,7 +197,7 @@ func (d *Dialer) race(ctx context.Context, network, port string, addrs []netip.A
 	return nil, failed
 }
 
-// discard waits for n attempts and closes what they connected.
+// discard waits for n attempts and closes their connections.
 func discard(attempts <-chan attempt, n int) {
 	for range n {
 		if a := <-attempts; a.err == nil {
@@ -207,7 +206,7 @@ func discard(attempts <-chan attempt, n int) {
 	}
 }
 
-// dial connects to an address without a name.
+// dial connects to an address that needs no lookup.
 func (d *Dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if d.connect != nil {
 		return d.connect(ctx, network, address)

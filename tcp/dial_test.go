@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-// world is a network in which some addresses answer, and a resolver that takes
-// its time.
+// fakeNetwork simulates a network in which only some addresses respond, and a resolver with a
+// configurable delay.
 type fakeNetwork struct {
 	mu     sync.Mutex
 	names  map[string][]string
 	slow   time.Duration
 	broken error
-	alive  []string // addresses that accept connections; others never answer
+	alive  []string // addresses that accept connections; all others time out
 	tried  []string
 }
 
@@ -72,7 +72,7 @@ type fakeConn struct {
 
 func (e fakeConn) RemoteAddr() net.Addr { return e.to }
 
-// reach dials and returns where the connection leads and how long it took.
+// timedDial dials address. It returns the remote address or the error text, and the elapsed time.
 func timedDial(t *testing.T, d *Dialer, address string) (string, time.Duration) {
 	t.Helper()
 	began := time.Now()
@@ -84,9 +84,9 @@ func timedDial(t *testing.T, d *Dialer, address string) (string, time.Duration) 
 	return c.RemoteAddr().String(), time.Since(began)
 }
 
-// The resolver of Go, whose first name server never answers, leads to a node.
+// Dialing succeeds with Go's resolver even if the first name server never responds.
 func TestFirstNameServerIsDead(t *testing.T) {
-	// The resolver's state must not be born in the bubble.
+	// Initialize the resolver's global state outside the synctest bubble.
 	broken := func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
 	_, _ = (&net.Resolver{PreferGo: true, Dial: broken}).LookupHost(t.Context(), "a.test")
 	synctest.Test(t, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestFirstNameServerIsDead(t *testing.T) {
 		var asked atomic.Int32
 		r := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
-			dead := asked.Add(1) <= 2 // the question for each family
+			dead := asked.Add(1) <= 2 // one query per address family
 			servers.Go(func() { serveName(theirs, dead) })
 			return ours, nil
 		}}
@@ -107,7 +107,7 @@ func TestFirstNameServerIsDead(t *testing.T) {
 	})
 }
 
-// serveName answers one question with 10.0.0.2, or never.
+// serveName answers one DNS query with 10.0.0.2. If dead is set, it never answers.
 func serveName(c net.Conn, dead bool) {
 	defer c.Close()
 	if dead {
@@ -127,7 +127,7 @@ func serveName(c net.Conn, dead bool) {
 		end += int(q[end]) + 1
 	}
 	answer := slices.Concat([]byte{0, 0}, q[:end+5])
-	answer[4], answer[5] = 0x81, 0x80                // a response, of a recursive server
+	answer[4], answer[5] = 0x81, 0x80                // response from a recursive server
 	copy(answer[6:], []byte{0, 1, 0, 0, 0, 0, 0, 0}) // one question
 	if q[end+2] == 1 {                               // for IPv4
 		answer[9] = 1
@@ -137,8 +137,8 @@ func serveName(c net.Conn, dead bool) {
 	_, _ = c.Write(answer)
 }
 
-// While a look-up is slow, the last answer is used, but not twice in a row:
-// something else may be there by now.
+// While a lookup is slow, the cached address is used, but not twice in quick succession, because it
+// may belong to another host by now.
 func TestSlowLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
@@ -158,7 +158,7 @@ func TestSlowLookup(t *testing.T) {
 		w.set(func() { w.names["b"], w.alive = []string{"10.0.0.2"}, []string{"10.0.0.1:1", "10.0.0.2:1"} })
 		check("10.0.0.2:1", 5*time.Second, 5*time.Second)
 
-		// A node that starts is found as soon as it listens.
+		// A starting node is reached as soon as it listens.
 		w.set(func() { w.alive = nil })
 		time.Sleep(cacheReuseDelay)
 		time.AfterFunc(2*time.Second, func() { w.set(func() { w.alive = []string{"10.0.0.2:1"} }) })
@@ -166,7 +166,8 @@ func TestSlowLookup(t *testing.T) {
 	})
 }
 
-// A slave refuses clients until it is master. Its address is known by then.
+// A slave refuses clients until it becomes master. Its address must be cached even though the
+// connection failed.
 func TestAddressIsCachedAfterFailedDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}}
@@ -179,8 +180,8 @@ func TestAddressIsCachedAfterFailedDial(t *testing.T) {
 	})
 }
 
-// Without any name server the last address is used. A name that was removed is
-// an error.
+// If all name servers fail, the cached address is used. A name that was removed from DNS is an
+// error.
 func TestFailedLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNetwork{names: map[string][]string{"b": {"10.0.0.1"}}, alive: []string{"10.0.0.1:1"}}
@@ -196,12 +197,12 @@ func TestFailedLookup(t *testing.T) {
 		}
 		w.set(func() { w.broken, w.slow = nil, time.Hour })
 		if _, took := timedDial(t, w.dialer(), "b:1"); took != LookupTime {
-			t.Errorf("a look-up without an end took %v", took)
+			t.Errorf("a hanging lookup took %v", took)
 		}
 	})
 }
 
-// An address that nobody answers at does not hide the next one.
+// An unreachable address does not prevent a connection to the next address.
 func TestSeveralAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNetwork{names: map[string][]string{"b": {"fd00::1", "10.0.0.1", "10.0.0.2"}}, alive: []string{"10.0.0.2:1"}}
@@ -227,7 +228,7 @@ func TestDialIsCancelled(t *testing.T) {
 	})
 }
 
-// The real network: a name of this machine, literal addresses, nonsense.
+// TestLoopback uses the real network with localhost, literal addresses and a malformed address.
 func TestLoopback(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -237,7 +238,7 @@ func TestLoopback(t *testing.T) {
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	for _, host := range []string{"127.0.0.1", "localhost", ""} {
 		if _, err := net.LookupHost("localhost"); host == "localhost" && err != nil {
-			t.Logf("this machine does not know its name: %v", err)
+			t.Logf("cannot resolve localhost: %v", err)
 			continue
 		}
 		var d Dialer

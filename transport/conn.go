@@ -11,26 +11,27 @@ import (
 	"time"
 )
 
-// A Conn is an accepted connection. The handler gets it as its net.Conn and
-// calls Established, through an interface of its own, once it knows its peer.
+// A Conn is an accepted connection. The handler receives it as a net.Conn. Once the client has
+// logged in, the handler calls Established through an interface that the handler's package
+// declares.
 type Conn struct {
 	net.Conn
 	server       *Server
-	raw          *rawConn // TLS; nil if there is none
+	raw          *rawConn // connection underneath TLS; nil without TLS
 	acceptedAt   time.Time
-	halfOpenElem *list.Element // its place among the half-open; guarded by server.mu
-	loginTimer   *time.Timer   // closes it when it does not become established
+	halfOpenElem *list.Element // element in the list of half-open connections; guarded by server.mu
+	loginTimer   *time.Timer   // closes the connection if it is not established in time
 	ctx          context.Context
-	cancel       context.CancelFunc // ends ctx: the handler may wait for something else than the peer
-	rejectReason string             // it is turned away; set before away
+	cancel       context.CancelFunc // cancels ctx, because the handler may be blocked on something other than the socket
+	rejectReason string             // written before rejected is set
 	rejected     atomic.Bool
 
-	proxy  net.Conn                    // the socket, until the PROXY header of a trusted proxy is read from it
-	client atomic.Pointer[net.TCPAddr] // from that header; nil: the peer is the client
+	proxy  net.Conn                    // socket of a trusted proxy whose PROXY header is still unread; otherwise nil
+	client atomic.Pointer[net.TCPAddr] // address from the PROXY header; nil if the peer is the client
 }
 
-// errAway ends the conversation of a connection whose place somebody else got.
-var errRejected = errors.New("the connection is turned away: there is no room for it")
+// errRejected is returned by I/O on a connection that was evicted to admit another one.
+var errRejected = errors.New("connection rejected: the connection limit is reached")
 
 // Read reads from the peer.
 func (c *Conn) Read(b []byte) (int, error) {
@@ -48,8 +49,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close closes the connection. One that is turned away is closed by its server,
-// which has a last word for it.
+// Close closes the connection. It does nothing on a rejected connection, which the server closes
+// after sending the rejection.
 func (c *Conn) Close() error {
 	if c.rejected.Load() {
 		return nil
@@ -57,8 +58,9 @@ func (c *Conn) Close() error {
 	return c.closeWithAlert()
 }
 
-// CloseWrite ends what is sent, so that the peer sees the last frame and then
-// the end, and can still be listened to. Layers without it are closed whole.
+// CloseWrite shuts down the sending side. The peer receives the last frame and then end of file,
+// and reading remains possible. If the underlying connection does not support half-close, it is
+// closed completely.
 func (c *Conn) CloseWrite() error {
 	if c.rejected.Load() {
 		return errRejected
@@ -66,8 +68,8 @@ func (c *Conn) CloseWrite() error {
 	return closeWrite(c.Conn)
 }
 
-// Established says that the peer has logged in: the deadline for it is off,
-// and the connection is not counted as half-open any more.
+// Established records that the client has logged in. It cancels the login deadline, and the
+// connection stops counting as half-open.
 func (c *Conn) Established() {
 	s := c.server
 	s.mu.Lock()
@@ -75,9 +77,9 @@ func (c *Conn) Established() {
 	s.removeHalfOpenLocked(c)
 }
 
-// Negotiated says that the peer has completed a handshake after which its protocol lets it delay the
-// login. The deadline is off. The connection stays half-open, so it still yields its place to a new one
-// when a limit is reached.
+// Negotiated records that the client has completed a handshake after which its protocol allows it
+// to delay the login. It cancels the login deadline. The connection stays half-open, so it can
+// still be evicted when a limit is reached.
 func (c *Conn) Negotiated() {
 	s := c.server
 	s.mu.Lock()
@@ -87,20 +89,20 @@ func (c *Conn) Negotiated() {
 	}
 }
 
-// Refused logs why the peer was not served. However many there are, the lines are few.
+// Refused logs why the client was not served. The log output is rate-limited.
 func (c *Conn) Refused(reason error) {
 	c.server.refused.add("Could not accept connection: "+reason.Error(), "remote", c.RemoteAddr())
 }
 
-// Fault logs that the conversation ended because of what the peer did. Of many such lines in a
-// minute there are two.
+// Fault logs that the connection ended because of a client error. The log output is limited to two
+// lines in the first minute and one line per minute after that.
 func (c *Conn) Fault(err error) {
 	if !c.rejected.Load() {
 		c.server.faults.add("Connection closed: "+err.Error(), "remote", c.RemoteAddr())
 	}
 }
 
-// settleLocked takes c from the half-open ones.
+// removeHalfOpenLocked removes c from the half-open connections and stops its login timer.
 func (s *Server) removeHalfOpenLocked(c *Conn) {
 	if c.halfOpenElem != nil {
 		s.mu.halfOpen.Remove(c.halfOpenElem)
@@ -109,8 +111,7 @@ func (s *Server) removeHalfOpenLocked(c *Conn) {
 	}
 }
 
-// oldestLocked returns the connection that has been half-open for longest, nil
-// if there is none.
+// oldestLocked returns the oldest half-open connection, or nil if there is none.
 func (s *Server) oldestLocked() *Conn {
 	if e := s.mu.halfOpen.Front(); e != nil {
 		return e.Value.(*Conn)
@@ -118,7 +119,8 @@ func (s *Server) oldestLocked() *Conn {
 	return nil
 }
 
-// start runs the handler on an accepted connection, if there is room for it.
+// start runs the handler on an accepted connection, or rejects the connection if a limit is
+// reached.
 func (s *Server) start(nc net.Conn) {
 	s.setSocketOptions(nc)
 	c := &Conn{Conn: nc, server: s, acceptedAt: time.Now()}
@@ -145,7 +147,7 @@ func (s *Server) start(nc net.Conn) {
 	}()
 }
 
-// handle holds the conversation of c, closes it and counts it out.
+// handle runs the handler for c, and then closes and unregisters c.
 func (s *Server) handle(c *Conn) {
 	defer s.release(c)
 	defer func() {
@@ -158,9 +160,9 @@ func (s *Server) handle(c *Conn) {
 	}
 }
 
-// admit gives c a place. Where a limit leaves none, which it returns, the
-// connection that has been half-open for longest is turned away, or c if there is
-// no such connection. ok is false when the server ends.
+// admit registers c. If a limit is reached, admit returns a description of the limit and rejects
+// the oldest half-open connection, or c itself if there is none. ok is false if the server is
+// shutting down.
 func (s *Server) admit(c *Conn) (full string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,34 +185,34 @@ func (s *Server) admit(c *Conn) (full string, ok bool) {
 	return full, true
 }
 
-// fullLocked returns which limit leaves no place for one more connection, ""
-// if none does, and who would make room.
+// limitReachedLocked describes the limit that prevents another connection, or returns "" if there
+// is none. It also returns the connection to evict.
 func (s *Server) limitReachedLocked() (limit string, oldest *Conn) {
 	switch r := s.room; {
 	case s.cfg.MaxConnections > 0 && len(s.mu.conns) >= s.cfg.MaxConnections:
-		return fmt.Sprintf("connector %s serves at most %d connections at a time (maximumConnections)", s.cfg.Name, s.cfg.MaxConnections), s.oldestLocked()
+		return fmt.Sprintf("connector %s allows at most %d connections at a time (maximumConnections)", s.cfg.Name, s.cfg.MaxConnections), s.oldestLocked()
 	case r.limit > 0 && r.open >= r.limit:
 		return r.fullMessage, r.oldestLocked()
 	case s.mu.halfOpen.Len() >= s.cfg.MaxHalfOpen:
-		return fmt.Sprintf("connector %s waits for at most %d logins at a time", s.cfg.Name, s.cfg.MaxHalfOpen), s.oldestLocked()
+		return fmt.Sprintf("connector %s allows at most %d pending logins at a time", s.cfg.Name, s.cfg.MaxHalfOpen), s.oldestLocked()
 	}
 	return "", nil
 }
 
-// tooSlow closes a connection that is still half-open at its deadline.
+// loginTimedOut closes a connection that is still half-open at its deadline.
 func (s *Server) loginTimedOut(c *Conn) {
 	s.mu.Lock()
 	late := c.halfOpenElem != nil
 	s.removeHalfOpenLocked(c)
 	s.mu.Unlock()
 	if late {
-		s.log.Debug("Connection closed: no login", "remote", c.RemoteAddr(), "after", s.cfg.LoginTimeout)
+		s.log.Debug("Connection closed: login timed out", "remote", c.RemoteAddr(), "after", s.cfg.LoginTimeout)
 		_ = c.closeWithAlert()
 		c.cancel()
 	}
 }
 
-// forget closes c and counts it out.
+// release closes c and unregisters it.
 func (s *Server) release(c *Conn) {
 	c.cancel()
 	_ = c.Close()
@@ -227,8 +229,8 @@ func (s *Server) releaseLocked(c *Conn) {
 	}
 }
 
-// tune sets the socket options. One that the system refuses is not worth the
-// connection.
+// setSocketOptions applies the configured socket options. It ignores errors, because the connection
+// works without the options.
 func (s *Server) setSocketOptions(nc net.Conn) {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {

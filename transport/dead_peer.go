@@ -8,13 +8,13 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// The kernel's probes find a peer that vanished, as in a power cut, only while
-// nothing is under way to it. What was sent before keeps it trying for a quarter
-// of an hour, and all that time the peer would hold its messages, and a queue of
-// which it is the exclusive consumer. TCP_USER_TIMEOUT would mend that, but it
-// also ends clients that live and do not read for a while.
+// TCP keepalive detects a dead peer, for example after a power failure, only while no data is in
+// flight. With unacknowledged data, the kernel retransmits for about 15 minutes. During that time
+// the dead client would hold its messages, and any queue of which it is the exclusive consumer.
+// TCP_USER_TIMEOUT would solve this, but it also disconnects live clients that stop reading for a
+// while.
 
-// watch closes the connections of peers that vanished, until the server ends.
+// closeDeadPeers periodically closes the connections of dead peers until the server is closed.
 func (s *Server) closeDeadPeers() {
 	tick := time.NewTicker(max(s.cfg.KeepAlive/4, 100*time.Millisecond))
 	defer tick.Stop()
@@ -35,14 +35,14 @@ func (s *Server) closeDeadPeers() {
 			if tcp == nil || !peerIsDead(tcp, s.cfg.KeepAlive) {
 				continue
 			}
-			s.log.Info("Connection closed: its peer has vanished", "remote", c.RemoteAddr(), "after", s.cfg.KeepAlive)
-			_ = tcp.SetLinger(0) // nobody is there to take what is left
+			s.log.Info("Connection closed: the peer does not respond", "remote", c.RemoteAddr(), "after", s.cfg.KeepAlive)
+			_ = tcp.SetLinger(0) // discard the unsent data
 			_ = tcp.Close()
 		}
 	}
 }
 
-// tcp gives the connection below the layers, nil if it is not TCP.
+// tcp returns the underlying TCP connection, or nil if there is none.
 func (c *Conn) tcp() *net.TCPConn {
 	inner := c.Conn
 	for {
@@ -55,8 +55,8 @@ func (c *Conn) tcp() *net.TCPConn {
 	}
 }
 
-// vanished reports whether a peer has left repeated packets without an answer
-// for so long. One that lives answers even while it takes nothing in.
+// peerIsDead reports whether a peer has left retransmitted packets unacknowledged for timeout. A
+// live peer acknowledges packets even while its application does not read.
 func peerIsDead(c syscall.Conn, timeout time.Duration) bool {
 	raw, err := c.SyscallConn()
 	return err == nil && platform.Unresponsive(raw, timeout)

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/hosts"
 )
 
-// TestVanished pulls the cable of a client's host. Its connection must end soon,
-// whether or not something was under way to it.
+// TestDeadPeer disconnects a client's host from the network. The server must close the connection
+// soon, whether or not data was in flight.
 func TestDeadPeer(t *testing.T) {
-	for name, word := range map[string]string{"idle": "", "with messages under way": "more"} {
+	for name, word := range map[string]string{"idle": "", "with data in flight": "more"} {
 		t.Run(name, func(t *testing.T) {
 			host := hosts.New(t, 1)
 			cut, over := make(chan struct{}), make(chan error, 1)
@@ -45,7 +45,7 @@ func TestDeadPeer(t *testing.T) {
 			select {
 			case err := <-over:
 				if err == nil {
-					t.Error("something came from a host that is cut off")
+					t.Error("received data from a disconnected host")
 				}
 			case <-time.After(time.Minute):
 				t.Error("the connection is still open")
@@ -54,8 +54,8 @@ func TestDeadPeer(t *testing.T) {
 	}
 }
 
-// TestSlowReader leaves a connection full for several times what a vanished peer
-// is given. Whoever lives may be slow.
+// TestSlowReader leaves a connection's buffers full for several times the dead-peer timeout. A slow
+// but live client must stay connected.
 func TestSlowReader(t *testing.T) {
 	const size = 16 << 20
 	s := serve(t, Config{KeepAlive: 200 * time.Millisecond, Handler: func(_ context.Context, c net.Conn) {
@@ -65,8 +65,8 @@ func TestSlowReader(t *testing.T) {
 		}
 	}})
 	c := dial(t, s)
-	time.Sleep(2 * time.Second) // what is tested is that nothing happens
+	time.Sleep(2 * time.Second) // the connection must survive this delay
 	if n, err := io.Copy(io.Discard, c); n != size || err != nil {
-		t.Errorf("%d of %d bytes came: %v", n, size, err)
+		t.Errorf("received %d of %d bytes: %v", n, size, err)
 	}
 }

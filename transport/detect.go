@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// A Dialect is one of several protocols that clients of a port may speak.
+// A Dialect is one of the protocols that share a port.
 type Dialect struct {
-	// Begins reports whether a client that sends these bytes first speaks the protocol.
-	// sure is false while they are too few to tell.
+	// Begins reports whether first is the start of a connection in this protocol. sure is false if
+	// more bytes are needed to decide.
 	Begins  func(first []byte) (speaks, sure bool)
 	Handler Handler
 }
 
-// mostUndetected is how many bytes are read of a client whose protocol is not known.
+// maxDetectBytes is the maximum number of bytes read to detect a client's protocol.
 const maxDetectBytes = 64
 
-// Detect returns a handler that finds out by a client's first bytes which dialect it
-// speaks, and leaves the connection to that handler, with these bytes. The connection of a
-// client that speaks none, or has not said enough within patience, is closed without a
-// word.
+// Detect returns a handler that identifies the protocol from a client's first bytes. It passes the
+// connection, including those bytes, to the handler of the matching Dialect. If no protocol
+// matches, or the client sends too little within timeout, the connection is closed without a
+// response.
 func Detect(timeout time.Duration, dialects ...Dialect) Handler {
 	return func(ctx context.Context, conn net.Conn) {
 		c := conn.(*Conn)
@@ -29,14 +29,14 @@ func Detect(timeout time.Duration, dialects ...Dialect) Handler {
 		switch {
 		case err == nil:
 			d.Handler(ctx, &detectedConn{Conn: c, first: first})
-		case len(first) > 0: // others only look whether the port is open
+		case len(first) > 0: // a client that sends nothing is only probing the port
 			c.Refused(err)
 		}
 	}
 }
 
 func detect(conn net.Conn, timeout time.Duration, dialects []Dialect) (d *Dialect, first []byte, err error) {
-	if timeout > 0 { // else until the login has to be over
+	if timeout > 0 { // otherwise only the login deadline applies
 		if err := conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 			return nil, nil, err
 		}
@@ -55,21 +55,21 @@ func detect(conn net.Conn, timeout time.Duration, dialects []Dialect) (d *Dialec
 		}
 		switch {
 		case err != nil:
-			return nil, first, fmt.Errorf("its protocol is not known after %d bytes: %w", len(first), err)
+			return nil, first, fmt.Errorf("cannot detect the protocol after %d bytes: %w", len(first), err)
 		case !open:
-			return nil, first, fmt.Errorf("no protocol of this port begins with %q", first)
+			return nil, first, fmt.Errorf("no protocol on this port starts with %q", first)
 		}
 	}
-	return nil, first, fmt.Errorf("its protocol is not known after %d bytes: %q", len(first), first)
+	return nil, first, fmt.Errorf("cannot detect the protocol after %d bytes: %q", len(first), first)
 }
 
-// detected is a connection whose first bytes were read already.
+// detectedConn is a connection whose first bytes were consumed by protocol detection.
 type detectedConn struct {
 	*Conn
 	first []byte
 }
 
-// Read returns these bytes before what follows.
+// Read returns the bytes consumed by protocol detection, and then reads from the connection.
 func (c *detectedConn) Read(b []byte) (int, error) {
 	if len(c.first) == 0 || c.rejected.Load() {
 		return c.Conn.Read(b)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// word is a dialect whose clients begin with a word. Its handler answers with its name
-// and everything that the client sent.
+// prefixDialect returns a protocol whose clients start by sending name. Its handler replies with
+// name and then echoes all input.
 func prefixDialect(name string) Dialect {
 	return Dialect{
 		Begins: func(first []byte) (speaks, sure bool) {
@@ -33,7 +33,7 @@ func TestDetect(t *testing.T) {
 	s := serve(t, Config{Handler: Detect(time.Minute, prefixDialect("HELLO"), prefixDialect("HELP"), prefixDialect("MOIN")), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for _, c := range []struct {
 		pieces []string
-		want   string // nothing: the connection is closed
+		want   string // empty if the connection must be closed
 	}{
 		{[]string{"HELLO you"}, "HELLO:HELLO you"},
 		{[]string{"H", "E", "L", "P", "!"}, "HELP:HELP!"},
@@ -54,17 +54,17 @@ func TestDetect(t *testing.T) {
 		}
 		got := make([]byte, len(c.want))
 		if _, err := io.ReadFull(conn, got); err != nil || string(got) != c.want {
-			t.Errorf("%q is answered by %q, %v", c.pieces, got, err)
+			t.Errorf("%q: got reply %q, %v", c.pieces, got, err)
 		}
 	}
 	log.Lock()
 	defer log.Unlock()
-	if text := log.String(); !strings.Contains(text, `no protocol of this port begins with \"HELLA\"`) {
-		t.Errorf("the log does not tell: %s", text)
+	if text := log.String(); !strings.Contains(text, `no protocol on this port starts with \"HELLA\"`) {
+		t.Errorf("the log lacks the reason: %s", text)
 	}
 }
 
-// A client that says too little, or much that nobody understands, is let go.
+// A client is disconnected if it sends too little in time, or too much without matching a protocol.
 func TestDetectIsBounded(t *testing.T) {
 	undecided := Dialect{Begins: func([]byte) (bool, bool) { return false, false }}
 	s := serve(t, Config{Handler: Detect(50*time.Millisecond, undecided)})

@@ -6,27 +6,26 @@ import (
 	"time"
 )
 
-// tallyEvery is how often a tally logs what goes on happening.
+// summaryInterval is how often a limitedLog logs a recurring event.
 const summaryInterval = time.Minute
 
-// A tally logs what may happen thousands of times: the first time at once, then
-// one line a minute with the number of times since the last line.
+// A limitedLog logs an event that may occur thousands of times. It logs the first occurrence
+// immediately, and then one line per minute with the number of occurrences since the previous line.
 type limitedLog struct {
 	log   *slog.Logger
-	burst int // so many times are logged one by one, until it has not happened for a minute
+	burst int // occurrences logged individually; the allowance resets after a quiet minute
 
 	mu     sync.Mutex
 	last   string
 	attrs  []any
 	n      int
-	all    uint64 // since it was made
+	all    uint64 // total number of occurrences
 	logged int
-	timer  *time.Timer // while a minute runs
+	timer  *time.Timer // schedules the next summary; nil when idle
 	closed bool
 }
 
-// add counts one more. The line that is logged has the text and the attributes of
-// the last one.
+// add counts one occurrence. A summary line has the text and attributes of the latest occurrence.
 func (t *limitedLog) add(text string, attrs ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -43,7 +42,7 @@ func (t *limitedLog) add(text string, attrs ...any) {
 	}
 }
 
-// total returns how often it has happened.
+// total returns the total number of occurrences.
 func (t *limitedLog) total() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,7 +67,7 @@ func (t *limitedLog) logLocked() {
 	t.n = 0
 }
 
-// close logs what was counted and not told yet.
+// close logs the occurrences that have not been logged yet.
 func (t *limitedLog) close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

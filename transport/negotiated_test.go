@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A negotiated connection outlives the login deadline, but still yields its place to new connections.
+// A negotiated connection outlives the login deadline, but can still be evicted by new connections.
 func TestNegotiatedConnectionStaysHalfOpen(t *testing.T) {
 	s := serve(t, Config{LoginTimeout: 100 * time.Millisecond, Handler: func(_ context.Context, c net.Conn) {
 		if _, err := c.Read(make([]byte, 1)); err == nil {
@@ -29,13 +29,13 @@ func TestNegotiatedConnectionStaysHalfOpen(t *testing.T) {
 			idle, answered = dial(t, s), 0
 		}
 	}
-	expectClosed(t, dial(t, s)) // its deadline is later
+	expectClosed(t, dial(t, s)) // this connection's deadline is later than idle's
 	if !echoes(idle) {
 		t.Error("the negotiated connection was closed at the login deadline")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.oldestLocked(); c == nil || c.RemoteAddr().String() != idle.LocalAddr().String() {
-		t.Error("the negotiated connection would not yield its place")
+		t.Error("the negotiated connection is not a candidate for eviction")
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// Try returns why a connector could not be opened now, nil if it could. Nobody can
-// connect meanwhile: the port is bound and never listened on.
+// Try checks whether a connector's port could be opened now, and returns the error if not. It binds
+// the port without listening, so no client can connect during the check.
 func Try(name, bind string) error {
 	addr, err := net.ResolveTCPAddr("tcp", bind)
 	if err != nil {
@@ -27,26 +27,26 @@ func Try(name, bind string) error {
 	return nil
 }
 
-// A Process is one that has a port open. It is not known, and zero, where it belongs to another
-// user.
+// A Process identifies the process that has a port open. It is zero if the process is unknown, for
+// example because it belongs to another user.
 type Process struct {
 	Name string
 	ID   int
 }
 
-// A TakenError says that somebody has the port of a connector.
+// A TakenError reports that a connector's port is already in use.
 type TakenError struct {
 	By  Process
 	err error
 }
 
-// Error says who that is.
+// Error returns the message, which names the process if it is known.
 func (e *TakenError) Error() string { return e.err.Error() }
 
 // Unwrap returns the cause.
 func (e *TakenError) Unwrap() error { return e.err }
 
-// Holder returns the process that listens on a port, the zero Process if that is not known.
+// Holder returns the process that listens on a port, or the zero Process if it is unknown.
 func Holder(port string) Process {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
@@ -71,10 +71,10 @@ func Holder(port string) Process {
 	return Process{}
 }
 
-// listening is the state of a listener in the kernel's table.
+// tcpListenState is the value of the LISTEN state in /proc/net/tcp.
 const tcpListenState = "0A"
 
-// owner returns the process that has a socket open.
+// socketOwner returns the process that has a socket open.
 func socketOwner(socket string) (Process, bool) {
 	open, err := filepath.Glob("/proc/[0-9]*/fd/*")
 	if err != nil {

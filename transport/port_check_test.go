@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestTry: what keeps a connector closed is named, and looking opens nothing.
+// TestTry checks that Try reports why a port cannot be opened, and accepts a free port.
 func TestTry(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "0.0.0.0"} {
 		l, err := net.Listen("tcp", host+":0")
@@ -18,14 +18,14 @@ func TestTry(t *testing.T) {
 		bind := fmt.Sprintf("%s:%d", host, l.Addr().(*net.TCPAddr).Port)
 		err = Try("openwire", bind)
 		if want := fmt.Sprintf("process %d", os.Getpid()); err == nil || !strings.Contains(err.Error(), "connector openwire: ") || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s is taken: got %v", bind, err)
+			t.Errorf("%s is in use: got %v", bind, err)
 		}
 		l.Close()
 		if err := Try("openwire", bind); err != nil {
 			t.Errorf("%s is free: %v", bind, err)
 		}
 	}
-	if err := Try("openwire", "192.0.2.1:61616"); err == nil || !strings.Contains(err.Error(), "is no address of this machine") {
+	if err := Try("openwire", "192.0.2.1:61616"); err == nil || !strings.Contains(err.Error(), "is not an address of this machine") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -21,14 +21,15 @@ import (
 //	version 1: "PROXY TCP4 source destination port port\r\n"
 //	version 2: signature (12 bytes), command (1), family (1), length (2), addresses and options (length)
 const (
-	proxyV1Max   = 107  // bytes of a version 1 header
-	proxyV2Fixed = 16   // bytes of a version 2 header before the addresses
-	proxyV2Max   = 4096 // bytes of its addresses and options
+	proxyV1Max   = 107  // maximum size of a version 1 header
+	proxyV2Fixed = 16   // size of a version 2 header without addresses and options
+	proxyV2Max   = 4096 // maximum size of the addresses and options
 )
 
-var errNoProxyHeader = errors.New("it does not start with a PROXY header, which proxyProtocolFrom requires of its address")
+var errNoProxyHeader = errors.New("the connection does not start with a PROXY header, which is required from addresses in proxyProtocolFrom")
 
-// RemoteAddr returns the address of the client: the one in the PROXY header, if a trusted proxy sent one.
+// RemoteAddr returns the address of the client. If a trusted proxy sent a PROXY header, the address
+// comes from that header.
 func (c *Conn) RemoteAddr() net.Addr {
 	if client := c.client.Load(); client != nil {
 		return client
@@ -36,8 +37,8 @@ func (c *Conn) RemoteAddr() net.Addr {
 	return c.Conn.RemoteAddr()
 }
 
-// expectProxy notes whether the peer is a trusted proxy. A trusted proxy must send a header, and
-// the bytes of any other peer are never read as one.
+// expectProxy records whether the peer is a trusted proxy. A trusted proxy must send a PROXY
+// header. Data from any other peer is never parsed as a header.
 func (c *Conn) expectProxy() {
 	if trusted := c.server.cfg.Proxies; len(trusted) > 0 {
 		peer := ipOf(c.Conn.RemoteAddr())
@@ -63,7 +64,8 @@ func (c *Conn) readProxy() bool {
 	if err == nil {
 		var client *net.TCPAddr
 		if client, err = proxyClient(header); client != nil {
-			// The loopback address of another machine must not get the privileges of this one's.
+			// A loopback client on a remote proxy's machine must not get the privileges of a local
+			// client.
 			if !client.IP.IsLoopback() || ipOf(from.RemoteAddr()).IsLoopback() {
 				c.client.Store(client)
 			}
@@ -75,14 +77,14 @@ func (c *Conn) readProxy() bool {
 	return err == nil
 }
 
-// readProxyHeader returns the bytes of a header, or those that were read before an error. It reads no
-// byte beyond the header, so the connection needs no buffer afterwards.
+// readProxyHeader returns the bytes of a PROXY header, or the bytes read before an error. It never
+// reads past the header, so the connection needs no buffer afterwards.
 func readProxyHeader(r io.Reader) (header []byte, err error) {
 	read := func(n int) error {
 		more := make([]byte, n)
 		n, err := io.ReadFull(r, more)
 		if header = append(header, more[:n]...); err != nil {
-			return fmt.Errorf("its PROXY header is incomplete: %w", err)
+			return fmt.Errorf("the PROXY header is incomplete: %w", err)
 		}
 		return nil
 	}
@@ -97,7 +99,7 @@ func readProxyHeader(r io.Reader) (header []byte, err error) {
 	if bytes.Equal(header, proxyproto.SIGV1) {
 		for err == nil && header[len(header)-1] != '\n' {
 			if len(header) == proxyV1Max {
-				return header, fmt.Errorf("its PROXY header is longer than %d bytes", proxyV1Max)
+				return header, fmt.Errorf("the PROXY header is longer than %d bytes", proxyV1Max)
 			}
 			err = read(1)
 		}
@@ -108,7 +110,7 @@ func readProxyHeader(r io.Reader) (header []byte, err error) {
 	}
 	length := int(binary.BigEndian.Uint16(header[proxyV2Fixed-2:]))
 	if length > proxyV2Max {
-		return header, fmt.Errorf("its PROXY header announces %d bytes: at most %d are allowed", length, proxyV2Max)
+		return header, fmt.Errorf("the PROXY header announces %d bytes: at most %d are allowed", length, proxyV2Max)
 	}
 	err = read(length)
 	return header, err
@@ -119,7 +121,7 @@ func readProxyHeader(r io.Reader) (header []byte, err error) {
 func proxyClient(header []byte) (*net.TCPAddr, error) {
 	h, err := proxyproto.Read(bufio.NewReaderSize(bytes.NewReader(header), len(header)))
 	if err != nil {
-		return nil, fmt.Errorf("its PROXY header is malformed: %w", err)
+		return nil, fmt.Errorf("the PROXY header is malformed: %w", err)
 	}
 	if client, ok := h.SourceAddr.(*net.TCPAddr); ok && !h.Command.IsLocal() {
 		return client, nil

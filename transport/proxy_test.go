@@ -19,7 +19,8 @@ const (
 	inet4   = "\xc0\x00\x02\x07\xc0\x00\x02\x01\x12\x67\xf0\xb0"
 )
 
-// proxyHeaders are examples by HAProxy's specification, with the client or a part of the error.
+// proxyHeaders maps headers that follow HAProxy's specification to the expected client address or
+// part of the expected error.
 var proxyHeaders = map[string]string{
 	proxyV1: "192.0.2.7:4711",
 	"PROXY TCP6 2001:db8::7 2001:db8::1 4711 61616\r\n": "[2001:db8::7]:4711",
@@ -74,7 +75,8 @@ func FuzzProxyHeader(f *testing.F) {
 	})
 }
 
-// TestTrustedProxies: only a trusted address sets the client's address, and a stalled header delays nobody else.
+// TestTrustedProxies checks that only a trusted proxy can set the client address, and that a
+// stalled header does not delay other connections.
 func TestTrustedProxies(t *testing.T) {
 	s := New(Config{Bind: "127.0.0.1:0", Proxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}, LoginTimeout: time.Hour,
 		Handler: func(_ context.Context, c net.Conn) {

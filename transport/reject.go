@@ -8,37 +8,39 @@ import (
 	"time"
 )
 
-// A client gets so long to read why it is turned away, less while many are.
+// Time that a rejected client gets to read the rejection. The short timeout applies while many
+// clients are being rejected.
 const (
 	rejectTimeout      = time.Second
 	shortRejectTimeout = 50 * time.Millisecond
 )
 
-// A Room bounds the connections of several servers together, by what their
-// process can hold. It is made by NewRoom.
+// A Room is a connection limit shared by several servers, sized to the capacity of their process.
+// Create it with NewRoom.
 type Room struct {
-	limit        int // of connections that have a place
-	maxRejecting int // of those that are turned away and not closed yet
+	limit        int // maximum number of admitted connections
+	maxRejecting int // maximum number of rejected connections that are still open
 	fullMessage  string
 
-	mu         sync.Mutex // guards the connections of all servers in the room
-	rejectDone *sync.Cond // on mu: leaving became less, or a server ends
+	mu         sync.Mutex // guards the connections of all servers that share the limit
+	rejectDone *sync.Cond // uses mu; signaled when rejecting decreases or a server stops
 	servers    map[*Server]struct{}
 	open       int
 	rejecting  int
 }
 
-// NewRoom returns a room for limit connections; 0 is unlimited. A client that does
-// not fit is told full. While mostAway clients are being told such things no other is
-// accepted; so their descriptors, and one for each server, come on top of the limit.
+// NewRoom returns a shared limit of limit connections, where 0 means unlimited. A client over the
+// limit is rejected with the message full. The servers stop accepting while maxRejecting rejections
+// are in progress. The process therefore needs maxRejecting file descriptors, plus one per server,
+// in addition to limit.
 func NewRoom(limit, maxRejecting int, full string) *Room {
 	r := &Room{limit: limit, maxRejecting: max(maxRejecting, 1), fullMessage: full, servers: make(map[*Server]struct{})}
 	r.rejectDone = sync.NewCond(&r.mu)
 	return r
 }
 
-// oldestLocked returns the connection that has been half-open for longest, in
-// any server of the room; nil if there is none.
+// oldestLocked returns the oldest half-open connection of all servers that share the limit, or nil
+// if there is none.
 func (r *Room) oldestLocked() *Conn {
 	var oldest *Conn
 	for s := range r.servers {
@@ -49,8 +51,8 @@ func (r *Room) oldestLocked() *Conn {
 	return oldest
 }
 
-// turnAwayLocked takes the place of c from it. Whoever runs c says farewell. Its
-// handler, if there is one, cannot read or write any more, and so it returns.
+// rejectLocked unregisters c and marks it as rejected. Reads and writes on c then fail, so its
+// handler returns if it is running. The goroutine of c sends the rejection.
 func (r *Room) rejectLocked(c *Conn, reason string) {
 	c.server.releaseLocked(c)
 	c.rejectReason = reason
@@ -60,9 +62,9 @@ func (r *Room) rejectLocked(c *Conn, reason string) {
 	c.cancel()
 }
 
-// farewell tells a client why it is turned away, and closes the connection when
-// the client has read it. What the client has sent is read first: a socket that is
-// closed over unread bytes takes back what it said.
+// sendRejection sends the reason for the rejection to the client and closes the connection. It
+// drains the client's input first, because closing a socket with unread data resets the connection
+// and can discard the rejection.
 func (c *Conn) sendRejection() {
 	s := c.server
 	s.mu.Lock()
@@ -86,8 +88,8 @@ func (c *Conn) sendRejection() {
 	s.room.rejectDone.Broadcast()
 }
 
-// waitForLeaving holds the accepting up while too many are on their way out. It
-// reports whether the server is still open.
+// waitForRejections blocks the accept loop while too many rejections are in progress. It reports
+// whether the server is still open.
 func (s *Server) waitForRejections() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,18 +16,18 @@ import (
 
 func refusal(reason string) []byte { return []byte("no: " + reason) }
 
-// refused waits until the server has told c that there is no place for it.
+// expectRejection reads the server's rejection from c and checks that it contains reason.
 func expectRejection(t *testing.T, c net.Conn, reason string) {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if reply, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(reply), "no: ") || !strings.Contains(string(reply), reason) {
-		t.Fatalf("the client was told %q, %v; want %q", reply, err, reason)
+		t.Fatalf("the client received %q, %v; want %q", reply, err, reason)
 	}
 }
 
-// TestRoomOfTwoServers fills a room from two ports.
+// TestSharedConnectionLimit reaches a shared limit with connections to two ports.
 func TestSharedConnectionLimit(t *testing.T) {
 	room := NewRoom(2, 4, "there are 2 places")
 	a := serve(t, Config{Handler: echo, Refusal: refusal, Room: room})
@@ -40,12 +40,12 @@ func TestSharedConnectionLimit(t *testing.T) {
 		}
 	}
 
-	// Whoever did not log in makes room, also for the client of another port.
+	// A connection that has not logged in is evicted, even for a client of another port.
 	second := dial(t, a)
 	roundTrip(t, second)
 	expectRejection(t, unauthenticated, "there are 2 places")
 
-	// What a client has sent already does not keep it from reading why.
+	// A client can read the rejection even if it has already sent data.
 	for range 10 {
 		third := dial(t, b)
 		if _, err := third.Write(make([]byte, 8<<10)); err != nil {
@@ -65,8 +65,8 @@ func TestSharedConnectionLimit(t *testing.T) {
 	roundTrip(t, dial(t, b))
 }
 
-// TestRefusedWhoStay has clients that neither read nor close when they are turned away.
-// They hold up others for a moment, not for good.
+// TestRejectedClientsThatStayConnected uses rejected clients that neither read nor close. They may
+// delay other clients only briefly.
 func TestRejectedClientsThatStayConnected(t *testing.T) {
 	s := serve(t, Config{Handler: echo, MaxConnections: 1, Refusal: refusal, Room: NewRoom(0, 2, "")})
 	in := dial(t, s)
@@ -78,7 +78,7 @@ func TestRejectedClientsThatStayConnected(t *testing.T) {
 	roundTrip(t, in)
 }
 
-// A faulty listener fails the first accepts.
+// A failingListener fails the first calls of Accept.
 type failingListener struct {
 	net.Listener
 	failures int
@@ -96,8 +96,8 @@ func (l *failingListener) Accept() (net.Conn, error) {
 
 func (l *failingListener) Close() error { close(l.done); return nil }
 
-// TestWithoutDescriptors has no descriptor left for five minutes: the server tries again
-// once a second, and tells it once a minute.
+// TestWithoutDescriptors simulates five minutes without free file descriptors. The server must
+// retry once per second and log once per minute.
 func TestWithoutDescriptors(t *testing.T) {
 	var out bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestWithoutDescriptors(t *testing.T) {
 	}
 }
 
-// TestTally counts what happens between two lines.
+// TestLimitedLog checks the counts in the summary lines.
 func TestLimitedLog(t *testing.T) {
 	var out bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {

@@ -1,16 +1,15 @@
-// Package transport listens: it accepts connections, keeps them within limits,
-// hands each to a handler, and drains them when the service ends. It does not
-// know what is spoken on a connection.
+// Package transport accepts client connections, enforces connection limits, passes each connection
+// to a handler, and drains the connections at shutdown. It is independent of the messaging
+// protocol.
 //
-// A connection is half-open until its handler has seen who it is and says so
-// (Conn.Established). Half-open connections are cheap for a stranger to make,
-// so they have a deadline and a limit of their own, and the oldest of them
-// makes room for the next one: whoever logs in at once gets in, even while
-// somebody else fills the port.
+// A connection is half-open until its handler has authenticated the client and called
+// Conn.Established. Half-open connections are cheap for an attacker to create, so they have their
+// own deadline and limit. When a limit is reached, the oldest half-open connection is evicted. A
+// client that logs in promptly therefore succeeds even while the port is flooded.
 //
-// A client without a place is told so in its protocol (Config.Refusal) before its
-// connection is closed. Servers of one process share a Room, since all of them
-// take their descriptors from the same number.
+// A rejected client receives an error in its own protocol (Config.Refusal) before its connection is
+// closed. The servers of a process share one connection limit, a Room, because they share the
+// process's file descriptors.
 package transport
 
 import (
@@ -26,35 +25,33 @@ import (
 	"time"
 )
 
-// A Handler holds the conversation of one connection and returns when it is
-// over. It runs on the connection's own goroutine, which closes the connection
-// afterwards. ctx ends when the connection has lost its place, or the server is closed.
+// A Handler serves one connection and returns when it is finished. It runs on the connection's own
+// goroutine, which closes the connection afterwards. ctx is canceled when the connection is evicted
+// or the server is closed.
 type Handler func(ctx context.Context, conn net.Conn)
 
-// Config says where to listen and what to allow. Zero values choose the
-// defaults named.
+// Config configures a Server. A zero field selects the default.
 type Config struct {
 	Name           string        // the connector's name, for logs and errors
-	Bind           string        // host:port; port 0 is any free one
-	Handler        Handler       //
-	MaxConnections int           // at the same time; 0 is unlimited
-	MaxHalfOpen    int           // not established at the same time; 1,000
-	LoginTimeout   time.Duration // until a connection must be established; 30 s
-	KeepAlive      time.Duration // until a silent peer is probed, or given up if it owes answers; 30 s, negative is never
-	ReceiveBuffer  int           // SO_RCVBUF in bytes; the system's
-	SendBuffer     int           // SO_SNDBUF in bytes; the system's
+	Bind           string        // host:port; port 0 selects a free port
+	Handler        Handler       // serves each connection
+	MaxConnections int           // maximum concurrent connections; 0 is unlimited
+	MaxHalfOpen    int           // maximum half-open connections; default 1,000
+	LoginTimeout   time.Duration // time allowed until a connection is established; default 30 s
+	KeepAlive      time.Duration // silence before a peer is probed, or dropped if it leaves packets unacknowledged; default 30 s, negative disables
+	ReceiveBuffer  int           // SO_RCVBUF in bytes; 0 keeps the system default
+	SendBuffer     int           // SO_SNDBUF in bytes; 0 keeps the system default
 	Delay          bool          // leave Nagle's algorithm on
 	Logger         *slog.Logger
-	// Room is shared by the servers of a process that cannot hold more than so many
-	// connections in all; nil is no such limit.
+	// Room is the connection limit shared by all servers of the process. nil means no shared limit.
 	Room *Room
-	// Refusal returns what a client is told, in its protocol, when there is no place
-	// for it; nil says nothing.
+	// Refusal returns the protocol-specific error to send to a rejected client. If it is nil,
+	// nothing is sent.
 	Refusal func(reason string) []byte
-	// Wrap, if set, puts a layer around the listener.
+	// Wrap, if set, wraps the listener.
 	Wrap func(net.Listener) net.Listener
-	// TLS is what is spoken below the protocol; nil is nothing. A handshake has to be over within
-	// LoginTimeout, as the login has.
+	// TLS, if set, enables TLS. The handshake and the login together must complete within
+	// LoginTimeout.
 	TLS *tls.Config
 	// Proxies are the networks of trusted load balancers. A connection from one of them must start
 	// with a header of the PROXY protocol, which sets its RemoteAddr.
@@ -67,16 +64,16 @@ type Server struct {
 	log *slog.Logger
 
 	room              *Room
-	refused           limitedLog // connections that found no place
-	handshakeFailures limitedLog // connections whose handshake failed
-	acceptFailures    limitedLog // accepts
-	faults            limitedLog // of clients
+	refused           limitedLog // refused connections
+	handshakeFailures limitedLog // failed TLS handshakes
+	acceptFailures    limitedLog // failed accept calls
+	faults            limitedLog // connections closed because of a client error
 
 	mu struct {
-		*sync.Mutex // the room's
+		*sync.Mutex // shared with room
 		listener    net.Listener
 		conns       map[*Conn]struct{}
-		halfOpen    *list.List // of *Conn, the oldest first
+		halfOpen    *list.List // of *Conn, oldest first
 		draining    bool
 		closed      bool
 	}
@@ -85,7 +82,7 @@ type Server struct {
 	cancel   context.CancelFunc
 }
 
-// New returns a server that does nothing yet.
+// New returns a server. Call Listen and then Serve to start it.
 func New(cfg Config) *Server {
 	if cfg.MaxHalfOpen <= 0 {
 		cfg.MaxHalfOpen = 1000
@@ -105,15 +102,15 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, log: cfg.Logger.With("connector", cfg.Name), room: cfg.Room}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.refused.log, s.handshakeFailures.log, s.acceptFailures.log, s.faults.log = s.log, s.log, s.log, s.log
-	s.handshakeFailures.burst = 10 // clients may have different reasons
+	s.handshakeFailures.burst = 10 // different clients may fail for different reasons
 	s.mu.Mutex = &s.room.mu
 	s.mu.conns = make(map[*Conn]struct{})
 	s.mu.halfOpen = list.New()
 	return s
 }
 
-// Listen takes the port. Connections queue in the kernel until Serve. The
-// error says which port it was and what can be done.
+// Listen opens the port. Connections queue in the kernel until Serve is called. An error names the
+// port and suggests a remedy.
 func (s *Server) Listen() (net.Addr, error) {
 	lc := net.ListenConfig{KeepAlive: s.cfg.KeepAlive, KeepAliveConfig: net.KeepAliveConfig{
 		Enable: s.cfg.KeepAlive > 0, Idle: s.cfg.KeepAlive, Interval: s.cfg.KeepAlive / 3, Count: 3}}
@@ -128,14 +125,14 @@ func (s *Server) Listen() (net.Addr, error) {
 	defer s.mu.Unlock()
 	if s.mu.closed || s.mu.listener != nil {
 		l.Close()
-		return nil, fmt.Errorf("connector %s: listen after it was opened or closed", s.cfg.Name)
+		return nil, fmt.Errorf("connector %s: cannot listen: already open or closed", s.cfg.Name)
 	}
 	s.mu.listener = l
 	s.room.servers[s] = struct{}{}
 	return l.Addr(), nil
 }
 
-// Addr is where the server listens, nil before Listen.
+// Addr returns the listening address, or nil before Listen.
 func (s *Server) Addr() net.Addr {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,27 +142,26 @@ func (s *Server) Addr() net.Addr {
 	return s.mu.listener.Addr()
 }
 
-// Refusals returns how many connections have found no place, and how many ended because of what their client sent.
+// Refusals returns the number of refused connections and the number of connections closed because
+// of a client error.
 func (s *Server) Refusals() (refused, faults uint64) { return s.refused.total(), s.faults.total() }
 
-// Connections is how many connections are open, and how many of them are
-// half-open.
+// Connections returns the number of open connections and how many of them are half-open.
 func (s *Server) Connections() (open, halfOpen int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.mu.conns), s.mu.halfOpen.Len()
 }
 
-// Serve accepts connections until the server is drained or closed, or ctx
-// ends, which closes it. It returns nil then, and an error if the listener
-// broke. It returns after every handler did, but for a drain, which waits
-// itself.
+// Serve accepts connections until the server is drained or closed, and then returns nil. Canceling
+// ctx closes the server. If the listener fails, Serve closes the server and returns the error.
+// Drain and Close wait for the handlers to return.
 func (s *Server) Serve(ctx context.Context) error {
 	s.mu.Lock()
 	l := s.mu.listener
 	s.mu.Unlock()
 	if l == nil {
-		return fmt.Errorf("connector %s: serve before listen", s.cfg.Name)
+		return fmt.Errorf("connector %s: Serve called before Listen", s.cfg.Name)
 	}
 	stop := context.AfterFunc(ctx, func() { s.Close() })
 	defer stop()
@@ -185,8 +181,8 @@ func (s *Server) Serve(ctx context.Context) error {
 	return fmt.Errorf("connector %s: accept on %s: %w", s.cfg.Name, l.Addr(), err)
 }
 
-// accept takes connections until the listener is closed. What fails for one
-// connection or for want of file descriptors is tried again a little later.
+// accept accepts connections until the listener is closed. It retries with backoff after other
+// errors, such as a lack of file descriptors.
 func (s *Server) accept(l net.Listener) error {
 	pause := time.Duration(0)
 	for {
@@ -227,8 +223,8 @@ func (s *Server) stopping() bool {
 	return s.mu.draining || s.mu.closed
 }
 
-// Drain stops accepting and waits until every connection has ended by itself.
-// When ctx ends first, the rest is closed and ctx's error returned.
+// Drain stops accepting and waits until all connections have ended. If ctx is done first, Drain
+// closes the remaining connections and returns ctx's error.
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.draining = true
@@ -261,7 +257,7 @@ func (s *Server) Close() error {
 	delete(s.room.servers, s)
 	s.room.rejectDone.Broadcast()
 	l := s.mu.listener
-	s.cancel() // first: what handlers do when a peer has gone differs from what they do when the server ends
+	s.cancel() // cancel first, because handlers treat a shutdown differently from a client disconnect
 	for c := range s.mu.conns {
 		c.closeSocket()
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// serve starts a server on a free port of loopback and ends it with the test.
+// serve starts a server on a free loopback port and closes it when the test ends.
 func serve(t *testing.T, cfg Config) *Server {
 	t.Helper()
 	return listen(t, "127.0.0.1", cfg)
@@ -49,7 +49,7 @@ func dial(t *testing.T, s *Server) net.Conn {
 	return c
 }
 
-// echo logs the peer in at its first byte and gives everything back.
+// echo treats the first byte as the login and echoes all input.
 func echo(_ context.Context, c net.Conn) {
 	var b [1]byte
 	if _, err := c.Read(b[:]); err != nil {
@@ -71,7 +71,7 @@ func roundTrip(t *testing.T, c net.Conn) {
 	}
 }
 
-// closed waits until the server has closed c.
+// expectClosed waits until the server has closed c.
 func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Minute))
@@ -95,12 +95,12 @@ func TestOldestHalfOpenIsEvicted(t *testing.T) {
 	roundTrip(t, third)
 	roundTrip(t, in)
 	for open, half := s.Connections(); open != 3 || half != 0; open, half = s.Connections() {
-		runtime.Gosched() // until the first one is counted out
+		runtime.Gosched() // wait until the first connection is unregistered
 	}
 }
 
-// TestLoginInProgressMakesRoom: a handler that waits for something else than its client gives its
-// place up as well.
+// TestLoginInProgressIsEvicted checks that eviction also ends a handler that is blocked on
+// something other than the socket.
 func TestLoginInProgressIsEvicted(t *testing.T) {
 	s := serve(t, Config{Handler: func(ctx context.Context, _ net.Conn) { <-ctx.Done() }, MaxHalfOpen: 1})
 	first := dial(t, s)
@@ -137,7 +137,7 @@ func TestDrainWaitsThenCloses(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- s.Drain(ctx) }()
-	for { // new ones are refused as soon as the listener is closed
+	for { // new connections are refused as soon as the listener is closed
 		n, err := net.Dial("tcp", s.Addr().String())
 		if err != nil {
 			break
@@ -162,7 +162,7 @@ func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	}
 }
 
-// A locked buffer for a logger.
+// buffer is a log destination that is safe for concurrent use.
 type buffer struct {
 	sync.Mutex
 	bytes.Buffer
@@ -192,15 +192,15 @@ func TestPanicClosesOneConnection(t *testing.T) {
 	out.Lock()
 	defer out.Unlock()
 	if log := out.String(); !strings.Contains(log, "on purpose") || !strings.Contains(log, "server_test.go") {
-		t.Errorf("the log does not tell: %s", log)
+		t.Errorf("the log lacks the panic or its stack: %s", log)
 	}
 }
 
-// TestFaults has many clients do the same wrong thing, which takes two lines: the first at once.
+// TestFaults checks that the same error from many clients produces only two log lines.
 func TestFaults(t *testing.T) {
 	var out buffer
 	s := serve(t, Config{Logger: slog.New(slog.NewTextHandler(&out, nil)), Handler: func(_ context.Context, c net.Conn) {
-		c.(interface{ Fault(error) }).Fault(errors.New("it said nonsense"))
+		c.(interface{ Fault(error) }).Fault(errors.New("malformed frame"))
 	}})
 	for range 50 {
 		expectClosed(t, dial(t, s))
@@ -208,16 +208,16 @@ func TestFaults(t *testing.T) {
 	s.Close()
 	out.Lock()
 	defer out.Unlock()
-	if log := out.String(); strings.Count(log, "it said nonsense") != 2 || !strings.Contains(log, "times=49") {
-		t.Errorf("the log tells: %s", log)
+	if log := out.String(); strings.Count(log, "malformed frame") != 2 || !strings.Contains(log, "times=49") {
+		t.Errorf("unexpected log: %s", log)
 	}
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
 	s := serve(t, Config{Handler: echo})
 	for bind, want := range map[string]string{
-		s.Addr().String(): "is taken by another process: stop it or give the connector another port",
-		"203.0.113.1:0":   "is no address of this machine",
+		s.Addr().String(): "is in use by another process: stop it or give the connector another port",
+		"203.0.113.1:0":   "is not an address of this machine",
 		"nonsense":        "is not host:port",
 	} {
 		_, err := New(Config{Name: "stomp", Bind: bind}).Listen()

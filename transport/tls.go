@@ -12,21 +12,22 @@ import (
 )
 
 const (
-	// mostBefore is what a client may send before its handshake is over: enough for a long
-	// chain of certificates, and little in memory if every half-open connection sends it.
+	// maxHandshakeBytes limits the data that a client may send before the TLS handshake completes.
+	// It allows a long certificate chain, and keeps memory use low even if every half-open
+	// connection sends that much.
 	maxHandshakeBytes = 32 << 10
-	// lastAlert is how long a connection that is closed waits to say so. A client that does
-	// not read would hold whoever closes it for 5 s.
+	// closeAlertTimeout limits the time spent sending the TLS close alert. Without it, a client
+	// that does not read would block Close for 5 s.
 	closeAlertTimeout = 20 * time.Millisecond
 )
 
-// errTooLong ends the handshake of a client that sends more than anybody needs.
-var errHandshakeTooLong = fmt.Errorf("it sent more than %d bytes", maxHandshakeBytes)
+// errHandshakeTooLong aborts a handshake that exceeds maxHandshakeBytes.
+var errHandshakeTooLong = fmt.Errorf("the client sent more than %d bytes", maxHandshakeBytes)
 
-// below is the connection that TLS is spoken on.
+// rawConn is the connection underneath TLS. It enforces maxHandshakeBytes and closeAlertTimeout.
 type rawConn struct {
 	net.Conn
-	remaining int // bytes that may come before the handshake is over; then -1
+	remaining int // bytes still allowed during the handshake; -1 after the handshake
 	closing   atomic.Bool
 }
 
@@ -43,7 +44,8 @@ func (b *rawConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// SetWriteDeadline gives the alert at the end less time than TLS wants.
+// SetWriteDeadline sets the write deadline. While the connection is closing, it caps the deadline
+// at closeAlertTimeout.
 func (b *rawConn) SetWriteDeadline(t time.Time) error {
 	if latest := time.Now().Add(closeAlertTimeout); b.closing.Load() && t.After(latest) {
 		t = latest
@@ -51,10 +53,10 @@ func (b *rawConn) SetWriteDeadline(t time.Time) error {
 	return b.Conn.SetWriteDeadline(t)
 }
 
-// NetConn returns the layer below.
+// NetConn returns the underlying connection.
 func (b *rawConn) NetConn() net.Conn { return b.Conn }
 
-// secure puts TLS on an accepted connection, if the server has it.
+// wrapTLS wraps an accepted connection in TLS if the server is configured for it.
 func (c *Conn) wrapTLS() {
 	if c.server.cfg.TLS != nil {
 		c.raw = &rawConn{Conn: c.Conn, remaining: maxHandshakeBytes}
@@ -62,8 +64,8 @@ func (c *Conn) wrapTLS() {
 	}
 }
 
-// TLS returns the state of the connection's encryption, nil if it has none. It is complete once the
-// handler has the connection. Certificates of the client were verified.
+// TLS returns the connection's TLS state, or nil if it does not use TLS. When the handler starts,
+// the state is complete and any client certificates have been verified.
 func (c *Conn) TLS() *tls.ConnectionState {
 	encrypted, ok := c.Conn.(*tls.Conn)
 	if !ok {
@@ -73,7 +75,8 @@ func (c *Conn) TLS() *tls.ConnectionState {
 	return &s
 }
 
-// hangUp closes the connection, and tells the peer if that takes no time.
+// closeWithAlert closes the connection. With TLS, it sends the close alert if that is possible
+// within closeAlertTimeout.
 func (c *Conn) closeWithAlert() error {
 	if c.raw != nil {
 		c.raw.closing.Store(true)
@@ -81,7 +84,7 @@ func (c *Conn) closeWithAlert() error {
 	return c.Conn.Close()
 }
 
-// cut closes the connection without a word.
+// closeSocket closes the connection without a TLS close alert.
 func (c *Conn) closeSocket() {
 	if c.raw != nil {
 		c.raw.Conn.Close()
@@ -90,8 +93,8 @@ func (c *Conn) closeSocket() {
 	c.Conn.Close()
 }
 
-// handshake reports whether the peer speaks TLS as the server wants it, where it has to.
-// Whoever only looks whether the port is open leaves no line in the log.
+// handshake performs the TLS handshake, if the server uses TLS, and reports whether the connection
+// may continue. It logs a failure unless the client sent nothing, as a port probe does.
 func (c *Conn) handshake() bool {
 	if c.raw == nil {
 		return true
@@ -107,27 +110,27 @@ func (c *Conn) handshake() bool {
 	return false
 }
 
-// versions has the names of the numbers in errors.
+// versionNames replaces the version numbers in errors from crypto/tls with their names.
 var versionNames = strings.NewReplacer("300", "SSL 3.0", "301", "TLS 1.0", "302", "TLS 1.1", "303", "TLS 1.2", "304", "TLS 1.3", "client", "the client")
 
-// explain says why a handshake failed, to somebody who can do something about it.
+// explainHandshakeError turns a handshake error into a message for the operator.
 func (c *Conn) explainHandshakeError(err error) string {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Sprintf("the client does not speak TLS, it began with %q", header.RecordHeader)
+		return fmt.Sprintf("the client does not use TLS: its first bytes were %q", header.RecordHeader)
 	}
 	text := strings.TrimPrefix(err.Error(), "tls: ")
 	alert, fromClient := strings.CutPrefix(text, "remote error: tls: ")
 	switch {
 	case fromClient:
-		return "the client gave up: " + alert
+		return "the client aborted the handshake: " + alert
 	case errors.Is(err, io.EOF):
-		return "the client gave up without a reason"
+		return "the client closed the connection during the handshake"
 	case errors.Is(err, net.ErrClosed):
-		return fmt.Sprintf("it was not over within %v", c.server.cfg.LoginTimeout)
+		return fmt.Sprintf("the handshake did not complete within %v", c.server.cfg.LoginTimeout)
 	case strings.Contains(text, "unsupported versions"):
 		return versionNames.Replace(text)
 	case strings.Contains(text, "didn't provide a certificate"):
-		return "the client has no certificate, and the connector wants one (needClientAuth)"
+		return "the client sent no certificate, but the connector requires one (needClientAuth)"
 	}
 	return text
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// secured is serve with TLS, and what a client needs to trust the server.
+// serveTLS is like serve, but with TLS. It also returns a client configuration that accepts the
+// server's certificate.
 func serveTLS(t *testing.T, cfg Config) (*Server, *tls.Config) {
 	t.Helper()
 	pair := ca.New(t, "broker")
@@ -23,17 +24,17 @@ func serveTLS(t *testing.T, cfg Config) (*Server, *tls.Config) {
 	return serve(t, cfg), &tls.Config{InsecureSkipVerify: true}
 }
 
-// greeting begins a TLS record of 16 KiB.
+// recordHeader is the header of a TLS handshake record of 16 KiB.
 const recordHeader = "\x16\x03\x01\x40\x00"
 
-// TestFailedHandshakes: each leaves its reason in the log.
+// TestFailedHandshakes checks that each failed handshake logs its reason.
 func TestFailedHandshakes(t *testing.T) {
-	long := recordHeader + "\x01\x00\xff\xff" + strings.Repeat("x", 16<<10-4) // one of 64 KiB
+	long := recordHeader + "\x01\x00\xff\xff" + strings.Repeat("x", 16<<10-4) // the start of a ClientHello of 64 KiB
 	for name, c := range map[string]struct {
-		says string // the client
-		want string // in the log
+		says string // sent by the client
+		want string // expected in the log
 	}{
-		"STOMP":           {"CONNECT\naccept-version:1.2\n\n\x00", `does not speak TLS, it began with \"CONNE\"`},
+		"STOMP":           {"CONNECT\naccept-version:1.2\n\n\x00", `does not use TLS: its first bytes were \"CONNE\"`},
 		"a long greeting": {long + strings.Repeat(recordHeader+strings.Repeat("x", 16<<10), 2), "sent more than 32768 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,9 +44,9 @@ func TestFailedHandshakes(t *testing.T) {
 			if _, err := io.WriteString(bad, c.says); err != nil && name != "a long greeting" {
 				t.Fatal(err)
 			}
-			_, _ = io.Copy(io.Discard, bad) // until it is closed
+			_, _ = io.Copy(io.Discard, bad) // wait until the server closes the connection
 			for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
-				runtime.Gosched() // until it is counted out, behind its line in the log
+				runtime.Gosched() // the connection is unregistered after the failure is logged
 			}
 			s.Close()
 			if got := log.String(); strings.Count(got, "TLS handshake failed") != 1 || !strings.Contains(got, c.want) {
@@ -55,19 +56,19 @@ func TestFailedHandshakes(t *testing.T) {
 	}
 }
 
-// TestHandshakeTakesTooLong: a client that stops in the middle is told of, too.
+// TestHandshakeTakesTooLong checks that a handshake that stalls is logged.
 func TestHandshakeTakesTooLong(t *testing.T) {
-	for limit := 50 * time.Millisecond; ; limit *= 2 { // a busy machine may hear nothing of the client within the first ones
+	for limit := 50 * time.Millisecond; ; limit *= 2 { // on a busy machine, a short limit may expire before the first read
 		var log buffer
 		s, _ := serveTLS(t, Config{LoginTimeout: limit, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
 		bad := dial(t, s)
-		_, _ = io.WriteString(bad, recordHeader+"\x01") // or it is closed already
+		_, _ = io.WriteString(bad, recordHeader+"\x01") // the connection may be closed already
 		_, _ = io.Copy(io.Discard, bad)
 		for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
-			runtime.Gosched() // until it is counted out, behind its line in the log
+			runtime.Gosched() // the connection is unregistered after the failure is logged
 		}
 		s.Close()
-		if got := log.String(); strings.Contains(got, fmt.Sprintf("was not over within %v", limit)) {
+		if got := log.String(); strings.Contains(got, fmt.Sprintf("did not complete within %v", limit)) {
 			return
 		} else if got != "" || limit > time.Minute {
 			t.Fatalf("with a limit of %v: got %q", limit, got)
@@ -75,7 +76,7 @@ func TestHandshakeTakesTooLong(t *testing.T) {
 	}
 }
 
-// TestHandshakeBesideAStalledOne: a client that stops in the middle holds up nobody.
+// TestStalledHandshakeBlocksNoOther checks that a stalled handshake does not delay other clients.
 func TestStalledHandshakeBlocksNoOther(t *testing.T) {
 	s, trusting := serveTLS(t, Config{LoginTimeout: time.Minute, Handler: echo})
 	if _, err := io.WriteString(dial(t, s), recordHeader+"\x01"); err != nil {
@@ -84,7 +85,8 @@ func TestStalledHandshakeBlocksNoOther(t *testing.T) {
 	roundTrip(t, tls.Client(dial(t, s), trusting))
 }
 
-// TestSomebodyLooksAtThePort: that is no failure.
+// TestPortProbeIsNotLogged checks that a connection without data is not logged as a failed
+// handshake.
 func TestPortProbeIsNotLogged(t *testing.T) {
 	var log buffer
 	s, _ := serveTLS(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
@@ -97,8 +99,8 @@ func TestPortProbeIsNotLogged(t *testing.T) {
 	}
 }
 
-// TestClosingAStalledClient: TLS has a last word for a client, and 5 s for it. One that does
-// not read must not hold whoever closes its connection for so long.
+// TestClosingAStalledClient checks that closing a connection is fast even if the client does not
+// read. By default, crypto/tls waits up to 5 s to send the close alert.
 func TestClosingAStalledClient(t *testing.T) {
 	pair := ca.New(t, "broker")
 	synctest.Test(t, func(t *testing.T) {
@@ -115,7 +117,7 @@ func TestClosingAStalledClient(t *testing.T) {
 		begin := time.Now()
 		_ = c.closeWithAlert()
 		if took := time.Since(begin); took > closeAlertTimeout {
-			t.Errorf("it took %v", took)
+			t.Errorf("closing took %v", took)
 		}
 	})
 }

@@ -1,13 +1,12 @@
-// Package varint reads encodings that are made of varints, bytes, and strings with their length
-// before them.
+// Package varint decodes formats that consist of varints, single bytes and length-prefixed strings.
 package varint
 
 import "encoding/binary"
 
-// A Reader reads from B. After the first thing that is not there it is Bad, and returns zero
-// values only: one look at the end is enough.
+// A Reader decodes values from B. After the first missing or invalid value, it sets Bad and returns
+// only zero values. The caller therefore needs to check Bad only once, at the end.
 type Reader struct {
-	B   []byte // what is left
+	B   []byte // unread bytes
 	Bad bool
 }
 
@@ -26,7 +25,7 @@ func (r *Reader) Byte() byte {
 	return v
 }
 
-// Uvarint reads a number without a sign.
+// Uvarint reads an unsigned varint.
 func (r *Reader) Uvarint() uint64 {
 	v, n := binary.Uvarint(r.B)
 	if n <= 0 {
@@ -37,23 +36,24 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Varint reads a number with a sign, in zigzag.
+// Varint reads a signed varint in zigzag encoding.
 func (r *Reader) Varint() int64 {
 	v := r.Uvarint()
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// Count reads how many things follow, each of which has so many bytes at least.
-func (r *Reader) Count(least int) int {
+// Count reads the number of elements that follow. It fails if the remaining bytes cannot hold that
+// many elements of at least minSize bytes each.
+func (r *Reader) Count(minSize int) int {
 	n := r.Uvarint()
-	if n > uint64(len(r.B)/least) {
+	if n > uint64(len(r.B)/minSize) {
 		r.fail()
 		return 0
 	}
 	return int(n)
 }
 
-// Take reads n bytes, which point into B.
+// Take reads n bytes. The result aliases B.
 func (r *Reader) Take(n uint64) []byte {
 	if n > uint64(len(r.B)) {
 		r.fail()
@@ -64,5 +64,5 @@ func (r *Reader) Take(n uint64) []byte {
 	return v
 }
 
-// Bytes reads bytes with their length before them, a uvarint. They point into B.
+// Bytes reads a byte string that is prefixed with its length as a uvarint. The result aliases B.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }

@@ -22,7 +22,7 @@ func TestReader(t *testing.T) {
 	} {
 		r := Reader{}
 		if read(&r); !r.Bad || r.Byte() != 0 || r.Uvarint() != 0 || r.Bytes() != nil {
-			t.Errorf("%s that is not there: %+v", name, r)
+			t.Errorf("missing %s: %+v", name, r)
 		}
 	}
 }

@@ -2,12 +2,16 @@ package wal
 
 import "fmt"
 
-// Append writes entries and, when st is not nil, the hard state. They are
-// durable after the next Sync. The first entry follows the last one of the log,
-// or replaces one above the commit index and all behind it; such a cut is
-// durable at once. Commit never goes back: a lower one counts as the one before;
-// it is never above the last entry, so a snapshot's Reset comes before its state.
-// An ErrInvalid has changed nothing; any other error is final.
+// Append writes entries and, if st is not nil, the hard state. Both are durable after the next
+// Sync.
+//
+// The first entry must either follow the last entry of the log or replace an entry above the commit
+// index. A replacement truncates the log at that index, and the truncation is durable immediately.
+//
+// The commit index never decreases: a lower value is ignored. It must not exceed the last entry, so
+// call Reset for a snapshot before appending the snapshot's state.
+//
+// After ErrInvalid the log is unchanged. Any other error is permanent.
 func (l *Log) Append(st *State, entries []Entry) error {
 	l.w.Lock()
 	defer l.w.Unlock()
@@ -35,8 +39,8 @@ func (l *Log) Append(st *State, entries []Entry) error {
 		l.mark(0)
 	}
 	if before := (State{next.Term, next.Vote, w.state.Commit}); before != w.state && len(entries) > 0 {
-		// The term goes ahead of its entries, as the commit index goes behind
-		// them: no prefix of the log has a state that does not fit.
+		// Write the term before its entries and the commit index after them, so that every prefix
+		// of the log has a consistent hard state.
 		w.buf = appendState(w.buf, w.seed, before)
 		w.state = before
 	}
@@ -67,8 +71,8 @@ func (l *Log) Append(st *State, entries []Entry) error {
 	return nil
 }
 
-// check returns the hard state after an append, or an ErrInvalid. The writer
-// reads what mu guards without it: nobody else changes it.
+// check validates an append and returns the resulting hard state, or ErrInvalid. It reads l.mu's
+// fields without the lock, because only the writer changes them.
 func (l *Log) check(st *State, entries []Entry) (State, error) {
 	last, next := l.mu.last, l.mu.state
 	if len(entries) > 0 {
@@ -83,7 +87,7 @@ func (l *Log) check(st *State, entries []Entry) (State, error) {
 		for k := range entries {
 			e := &entries[k]
 			if e.Index != first+Index(k) || e.Term < term || len(e.Data) > MaxData {
-				return next, fmt.Errorf("%w: entry %d of term %d and %d bytes in the place of entry %d after term %d",
+				return next, fmt.Errorf("%w: got entry %d of term %d with %d bytes, expected entry %d after term %d",
 					ErrInvalid, e.Index, e.Term, len(e.Data), first+Index(k), term)
 			}
 			term = e.Term
@@ -102,8 +106,8 @@ func (l *Log) check(st *State, entries []Entry) (State, error) {
 	return State{Term: st.Term, Vote: st.Vote, Commit: max(st.Commit, next.Commit)}, nil
 }
 
-// encode puts entries into the buffer, as many as fit into one write and into
-// the segment, and returns how many.
+// encode adds entries to the write buffer until the buffer or the segment is full. It returns the
+// number of entries added.
 func (l *Log) encode(entries []Entry) int {
 	w := &l.w.active
 	for k := range entries {
@@ -115,8 +119,8 @@ func (l *Log) encode(entries []Entry) int {
 	return len(entries)
 }
 
-// publish shows readers what was just written; the first entry lies at the
-// given offset.
+// publish makes entries that were just written visible to readers. at is the file offset of the
+// first entry.
 func (l *Log) publish(entries []Entry, at int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,7 +135,8 @@ func (l *Log) publish(entries []Entry, at int64) {
 	}
 }
 
-// mark puts a mark into the buffer, which says how far the log is durable.
+// mark adds a mark record to the write buffer. The mark records the offset up to which the segment
+// is durable.
 func (l *Log) mark(flags byte) {
 	w := &l.w.active
 	m := mark{salt: w.seg.salt, offset: w.next(), durableEnd: w.synced, oldestSeq: l.mu.segments[0].seq, flags: flags}
@@ -139,7 +144,7 @@ func (l *Log) mark(flags byte) {
 	w.markedEnd = w.synced
 }
 
-// flush hands the buffer to the file system.
+// flush writes the buffer to the file. It does not sync.
 func (l *Log) flush() error {
 	w := &l.w.active
 	if err := w.write(l.opts); err != nil {
@@ -151,8 +156,8 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// Sync returns when everything appended is durable. An error is final: nothing
-// can be said about what was appended since the last Sync.
+// Sync makes everything that was appended durable. An error is permanent, and leaves the durability
+// of the appends since the last Sync unknown.
 func (l *Log) Sync() error {
 	l.w.Lock()
 	defer l.w.Unlock()

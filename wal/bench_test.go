@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// benchDir is on the disk that the tests run on, not in memory.
+// benchDir returns a temporary directory on a real disk.
 func benchDir(b *testing.B) string {
 	dir, err := os.MkdirTemp(os.Getenv("WAL_BENCH_DIR"), "wal-bench-")
 	if err != nil {
@@ -19,8 +19,8 @@ func benchDir(b *testing.B) string {
 	return dir
 }
 
-// BenchmarkSync appends and syncs batches of 1 KiB entries on the real disk,
-// beside the same bytes written and flushed with nothing around them.
+// BenchmarkSync appends and syncs batches of 1 KiB entries on a real disk. For comparison, it
+// writes and syncs the same bytes with raw system calls.
 func BenchmarkSync(b *testing.B) {
 	for _, batch := range []int{1, 64} {
 		b.Run(fmt.Sprintf("batch=%d/raw", batch), func(b *testing.B) { benchRaw(b, batch, false) })
@@ -70,7 +70,7 @@ func benchRaw(b *testing.B, batch int, filled bool) {
 	b.ReportMetric(float64(batch)*float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
-// BenchmarkAppend is the cost of an append without its flush.
+// BenchmarkAppend measures an append without a sync.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{16, 1024} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
@@ -115,7 +115,7 @@ func BenchmarkEntries(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen opens a log of 256 MB, cleanly closed and not.
+// BenchmarkOpen opens a log of 256 MB, with and without a clean close.
 func BenchmarkOpen(b *testing.B) {
 	for _, clean := range []bool{true, false} {
 		b.Run(fmt.Sprintf("clean=%v", clean), func(b *testing.B) {
@@ -140,7 +140,7 @@ func BenchmarkOpen(b *testing.B) {
 					must(b, l.Close())
 				} else {
 					es[0].Index = l.LastIndex() + 1
-					must(b, l.Append(nil, es[:1])) // and no mark of a clean close
+					must(b, l.Append(nil, es[:1])) // and skip the clean-close mark
 					must(b, l.Sync())
 					must(b, l.w.active.close())
 					must(b, l.w.dirFD.Close())

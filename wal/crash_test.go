@@ -16,7 +16,7 @@ import (
 	testseed "github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// possible is one content that the log may have after a crash.
+// logVersion is one possible content of the log after a crash.
 type logVersion struct {
 	base     Index // the entry before the log
 	baseTerm uint64
@@ -32,8 +32,8 @@ func (p logVersion) term(i Index) uint64 {
 	return p.entries[i-p.base-1].Term
 }
 
-// model knows what a crash at this moment may leave: the first of its contents
-// is durable, each further one came from one more record.
+// model tracks the states in which a crash could leave the log. The first version is durable, and
+// each later version results from one more record.
 type model struct {
 	versions []logVersion
 	states   []State
@@ -60,7 +60,7 @@ func (m *model) append(st *State, entries []Entry) {
 	}
 }
 
-// check compares what was recovered with what may be, and returns which it is.
+// check returns the version of the model that matches the recovered log, or an error if none does.
 func (m *model) check(l *Log) (logVersion, error) {
 	first, last := l.FirstIndex(), l.LastIndex()
 	got, err := l.Entries(first, last+1, math.MaxInt)
@@ -71,14 +71,14 @@ func (m *model) check(l *Log) (logVersion, error) {
 	low, high := m.states[0].Commit, m.state().Commit
 	known := slices.ContainsFunc(m.states, func(s State) bool { return s.Term == st.Term && s.Vote == st.Vote })
 	if !known || st.Commit < low || st.Commit > high || st.Commit > last {
-		return logVersion{}, fmt.Errorf("state %s of a log that ends with %d is none of %v", st, last, m.states)
+		return logVersion{}, fmt.Errorf("state %s of a log that ends with %d is not one of %v", st, last, m.states)
 	}
 	var mismatch error
 	for _, p := range slices.Backward(m.versions) {
 		if p.last() != last || first <= p.base || first > p.last()+1 || !equal(got, p.entries[first-p.base-1:]) {
 			continue
 		}
-		// A reset in vain leaves the same entries, with another term before them.
+		// A redundant reset leaves the same entries but changes the preceding term.
 		term, err := l.Term(first - 1)
 		if err == nil && term == p.term(first-1) {
 			return p, nil
@@ -88,22 +88,22 @@ func (m *model) check(l *Log) (logVersion, error) {
 	if mismatch != nil {
 		return logVersion{}, mismatch
 	}
-	return logVersion{}, fmt.Errorf("log [%d,%d] is none of the %d contents from [%d,%d] to [%d,%d]", first, last, len(m.versions),
+	return logVersion{}, fmt.Errorf("log [%d,%d] matches none of the %d versions from [%d,%d] to [%d,%d]", first, last, len(m.versions),
 		m.versions[0].base+1, m.versions[0].last(), m.latest().base+1, m.latest().last())
 }
 
-// An event ends a life of the log, at a chosen operation of the file system.
+// An event is a fault that ends a simulated process at a chosen file system operation.
 type event int
 
 const (
-	powerCut event = iota // the disk stays as it was then, less what was not flushed
-	killed                // the process ends; the next one finds all that was written
-	failed                // the operation fails, and all behind it
+	powerCut event = iota // the disk loses its unsynced data
+	killed                // the process dies; the next process sees all written data
+	failed                // the operation and all later operations fail
 	failedOnce
 	numEvents
 )
 
-// chaos drives a log through random operations, life after life.
+// chaos applies random operations to a log over a series of simulated processes.
 type chaos struct {
 	t             *testing.T
 	rng           *rand.Rand
@@ -111,13 +111,13 @@ type chaos struct {
 	mem           *memdisk.FS
 	model         model
 	log           *Log
-	ops           int // file-system operations of this life
+	ops           int // file system operations of the current process
 	at            int // the operation at which the event happens
 	event         event
-	triggered     bool        // it has happened
-	suspended     bool        // it must not happen just now
-	afterPowerCut *memdisk.FS // the disk after a power cut
-	examineEvery  int         // one of so many operations is examined; 0 for none
+	triggered     bool        // the event has happened
+	suspended     bool        // fault injection is suspended
+	afterPowerCut *memdisk.FS // the disk after a power failure
+	examineEvery  int         // examine one in this many operations; 0 disables
 }
 
 func newChaos(t *testing.T, seed uint64) *chaos {
@@ -133,7 +133,7 @@ func newChaos(t *testing.T, seed uint64) *chaos {
 	return c
 }
 
-// MaybeError is asked before each operation of the file system.
+// MaybeError is called before each file system operation.
 func (c *chaos) MaybeError(op errorfs.Op) error {
 	if c.suspended {
 		return nil
@@ -170,7 +170,7 @@ func (c *chaos) open() (err error) {
 	return err
 }
 
-// step does one random operation on log and model.
+// step applies one random operation to the log and to the model.
 func (c *chaos) step() error {
 	m, rng := &c.model, c.rng
 	last, commit := m.latest().last(), m.state().Commit
@@ -178,14 +178,14 @@ func (c *chaos) step() error {
 	case k < 55:
 		first := last + 1
 		st := m.state()
-		if rng.IntN(6) == 0 && commit < last { // a new leader overwrites
+		if rng.IntN(6) == 0 && commit < last { // a new leader overwrites entries
 			first = commit + 1 + Index(rng.IntN(int(last-commit)))
 		}
 		if first <= last || rng.IntN(10) == 0 {
 			st.Term, st.Vote = st.Term+1, uint64(rng.IntN(3))
 		}
 		size := rng.IntN(rng.IntN(3000) + 1)
-		if rng.IntN(8) == 0 { // a mark behind it may end with its page
+		if rng.IntN(8) == 0 { // let the following mark end near a page boundary
 			size = blockSize - int(c.log.w.active.end)%blockSize - rng.IntN(3*markRecord)
 		}
 		es := makeEntries(first, rng.IntN(5), max(1, st.Term), max(size, 0))
@@ -238,8 +238,7 @@ func (c *chaos) step() error {
 	}
 }
 
-// kill ends the process and starts it again: the page cache survives, and what
-// Open finds in it is durable from then on.
+// kill simulates a process restart. The page cache survives, and Open makes its contents durable.
 func (c *chaos) kill() error {
 	if err := c.log.w.lock.Close(); err != nil {
 		return err
@@ -249,7 +248,7 @@ func (c *chaos) kill() error {
 		return err
 	}
 	if now := c.log; now.LastIndex() != before.LastIndex() || now.State() != before.State() || now.FirstIndex() != before.FirstIndex() {
-		return fmt.Errorf("[%d,%d] %s became [%d,%d] %s by a kill", before.FirstIndex(), before.LastIndex(), before.State(),
+		return fmt.Errorf("a kill changed [%d,%d] %s to [%d,%d] %s", before.FirstIndex(), before.LastIndex(), before.State(),
 			now.FirstIndex(), now.LastIndex(), now.State())
 	}
 	if c.afterPowerCut == nil {
@@ -258,8 +257,8 @@ func (c *chaos) kill() error {
 	return nil
 }
 
-// examine kills a copy of the process, and looks at what the next one finds, and
-// at what is left if the power goes while that opens the log.
+// examine kills a copy of the process. It checks the log that the next process finds, and the log
+// that remains if the power fails during that process's Open.
 func (c *chaos) examine() {
 	c.suspended = true
 	defer func() { c.suspended = false }()
@@ -281,8 +280,8 @@ func (c *chaos) examine() {
 	}
 }
 
-// holds opens what is left of the log, and checks that it is what the model says,
-// and that it keeps what is appended to it.
+// checkRecovery opens the surviving log. It checks that the log matches the model and that a new
+// append survives a power failure.
 func (c *chaos) checkRecovery(o Options) {
 	c.t.Helper()
 	disk := o.FS.(*memdisk.FS)
@@ -298,12 +297,12 @@ func (c *chaos) checkRecovery(o Options) {
 	must(c.t, l.Sync())
 	o.FS = disk.Cut(memdisk.Loss{})
 	if l, err = Open("wal", o); err != nil || l.LastIndex() != last {
-		c.t.Fatalf("entry %d was synced, and the power went: %v", last, err)
+		c.t.Fatalf("synced entry %d was lost in a power failure: %v", last, err)
 	}
 }
 
-// live opens the log, which has to be what the model says, and lets things happen
-// until the event or the last step.
+// runProcess opens the log, compares it with the model, and applies random operations until the
+// event happens or the steps are used up.
 func (c *chaos) runProcess(steps int) {
 	t := c.t
 	c.ops, c.triggered, c.afterPowerCut, c.log = 0, false, nil, nil
@@ -331,7 +330,7 @@ func (c *chaos) runProcess(steps int) {
 			c.checkStaysFailed(t, err)
 		}
 		if c.examineEvery > 0 && !c.triggered {
-			c.event, c.at = failedOnce, c.ops+1+c.rng.IntN(8) // in Close, perhaps
+			c.event, c.at = failedOnce, c.ops+1+c.rng.IntN(8) // the fault may hit Close
 		}
 		c.log.Close()
 	}
@@ -340,11 +339,10 @@ func (c *chaos) runProcess(steps int) {
 	}
 }
 
-// refuses checks that a log whose disk failed does nothing any more, though the
-// disk is well again.
+// checkStaysFailed checks that a failed log rejects all writes, even after the disk has recovered.
 func (c *chaos) checkStaysFailed(t *testing.T, err error) {
 	if !errors.Is(err, ErrFailed) {
-		return // a removal that is tried again, or an Open
+		return // the error came from Open or from a removal that will be retried
 	}
 	if c.event == failed {
 		c.event = failedOnce
@@ -360,8 +358,8 @@ func (c *chaos) checkStaysFailed(t *testing.T, err error) {
 	}
 }
 
-// TestCrash lets one event after the other happen to a log, each at a random
-// operation of the file system, that of an Open included.
+// TestCrash injects a series of faults, each at a random file system operation, including the
+// operations of Open.
 func TestCrash(t *testing.T) {
 	testseed.Each(t, 5, func(t *testing.T, n uint64) {
 		c := newChaos(t, n)
@@ -373,8 +371,8 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-// TestFailedOperation lets each file-system operation fail in turn, with and
-// without all behind it.
+// TestFailedOperation fails each file system operation in turn, once alone and once together with
+// all later operations.
 func TestFailedOperation(t *testing.T) {
 	testseed.Each(t, 1, func(t *testing.T, n uint64) {
 		for _, e := range []event{failed, failedOnce} {
@@ -383,7 +381,7 @@ func TestFailedOperation(t *testing.T) {
 				c.event, c.at = e, at
 				c.runProcess(30)
 				if !c.triggered {
-					break // it went through without reaching the operation
+					break // the run ended before it reached the operation
 				}
 				c.event, c.at = powerCut, 1<<60
 				c.runProcess(1)
@@ -392,8 +390,8 @@ func TestFailedOperation(t *testing.T) {
 	})
 }
 
-// TestDropInterrupted kills the process at each operation of dropping the front,
-// and lets the power go at each operation of the Open that follows.
+// TestDropInterrupted kills the process at each operation of TruncateFront, and then cuts the power
+// at each operation of the following Open.
 func TestDropInterrupted(t *testing.T) {
 	o := Options{SegmentSize: 300, FillAhead: -1}
 	disk := memdisk.New()
@@ -426,8 +424,8 @@ func TestDropInterrupted(t *testing.T) {
 	}
 }
 
-// TestCloseFails lets the last flush of a Close fail once. The next process finds
-// in the page cache what the disk lacks, and must not build on it.
+// TestCloseFails fails the last sync of Close. The next process sees data in the page cache that is
+// missing on disk, and must not rely on it.
 func TestCloseFails(t *testing.T) {
 	for size := blockSize - 300; size < blockSize; size += recordAlign {
 		disk, failing := memdisk.New(), false
@@ -447,7 +445,7 @@ func TestCloseFails(t *testing.T) {
 		must(t, l.Append(nil, makeEntries(2, 1, 1, 10)))
 		must(t, l.Sync())
 		if l = open(t, disk.Cut(memdisk.Loss{}), Options{}); l.LastIndex() != 2 {
-			t.Fatalf("entry 2 was synced behind one of %d bytes, and is gone", size)
+			t.Fatalf("synced entry 2 was lost after an entry of %d bytes", size)
 		}
 	}
 }

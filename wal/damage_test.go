@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// content returns the bytes of each segment of the log.
+// segmentFiles returns the bytes of each segment of the log.
 func segmentFiles(t testing.TB, fs *vfs.MemFS) map[string][]byte {
 	t.Helper()
 	names, err := fs.List("wal")
@@ -27,7 +27,7 @@ func segmentFiles(t testing.TB, fs *vfs.MemFS) map[string][]byte {
 	return out
 }
 
-// disk makes a file system that holds the given segments.
+// newDisk returns a file system that contains the given segments.
 func newDisk(t testing.TB, segments map[string][]byte) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -42,9 +42,9 @@ func newDisk(t testing.TB, segments map[string][]byte) *vfs.MemFS {
 	return fs
 }
 
-// damaged builds a log of several segments with a cut inside, whose process was
-// killed, and returns its files, its entries, and how many of them were durable
-// according to its last mark.
+// buildSampleLog builds a log with several segments and one tail truncation. Unless closed is set,
+// the log is left as after a kill. It returns the files, the entries, and the last index that the
+// final mark declares durable.
 func buildSampleLog(t *testing.T, closed bool) (files map[string][]byte, all []Entry, durable Index) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs, Options{SegmentSize: 700, FillAhead: 200})
@@ -58,7 +58,7 @@ func buildSampleLog(t *testing.T, closed bool) (files map[string][]byte, all []E
 	}
 	step(makeEntries(1, 9, 1, 60))
 	step(makeEntries(10, 9, 1, 60))
-	step(makeEntries(15, 8, 2, 60)) // a cut
+	step(makeEntries(15, 8, 2, 60)) // truncates the tail
 	step(makeEntries(23, 3, 2, 60))
 	durable = 25
 	step(makeEntries(26, 2, 2, 40))
@@ -69,9 +69,8 @@ func buildSampleLog(t *testing.T, closed bool) (files map[string][]byte, all []E
 	return segmentFiles(t, fs), all, durable
 }
 
-// TestFlippedBits flips each bit of every file in turn. Damage to what was known
-// to be durable is reported, with its place; in the tail it is cut; and never is
-// anything read back that was not written.
+// TestFlippedBits flips one bit of every byte in turn. Open must report corruption of durable data
+// with its location, discard a corrupt unsynced tail, and never return data that was not written.
 func TestFlippedBits(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("closed=%v", closed), func(t *testing.T) {
@@ -107,7 +106,7 @@ func TestFlippedBits(t *testing.T) {
 			}
 			t.Logf("%d segments: %d flips reported, %d cut, %d harmless", len(files), reported, cut, harmless)
 			if reported == 0 || harmless == 0 || (cut == 0) != closed {
-				t.Fatal("the flips did not meet every case")
+				t.Fatal("the flips did not cover every case")
 			}
 		})
 	}
@@ -121,7 +120,7 @@ func TestMissingSegment(t *testing.T) {
 	}
 	for name := range files {
 		if name == newest {
-			continue // a log without it is an older log; nothing in its files can tell
+			continue // without it the files form a valid older log, so the loss is undetectable
 		}
 		b := files[name]
 		delete(files, name)
@@ -144,8 +143,8 @@ func TestTornTail(t *testing.T) {
 		files[newest] = whole[:n]
 		l, err := Open("wal", Options{FS: newDisk(t, files), FillAhead: -1})
 		if err != nil {
-			// All marks behind are gone with the file's end; the commit index in the
-			// header still speaks.
+			// The truncation removed all later marks, but the commit index in the header can still
+			// reveal the loss.
 			if !errors.Is(err, ErrCorrupt) {
 				t.Fatal(err)
 			}
@@ -154,7 +153,7 @@ func TestTornTail(t *testing.T) {
 		got, err := l.Entries(1, l.LastIndex()+1, math.MaxInt)
 		must(t, err)
 		if !equal(got, all[:l.LastIndex()]) {
-			t.Fatalf("cut at %d invents entries", n)
+			t.Fatalf("truncation at %d yields entries that were not written", n)
 		}
 		l.Close()
 	}
@@ -170,12 +169,11 @@ func TestVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		t.Fatal("a later version is not damage")
+		t.Fatal("a newer version was reported as corruption")
 	}
 }
 
-// TestForgedMark sends, as an entry's data, what would pass for a mark if marks
-// could be forged.
+// TestForgedMark appends an entry whose data imitates a mark.
 func TestForgedMark(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs, Options{})
@@ -192,8 +190,8 @@ func TestForgedMark(t *testing.T) {
 	}
 }
 
-// TestStaleBlock puts a record of another segment, such as a disk may show in a
-// block that was never written, where the next record would be.
+// TestStaleBlock places a record of another segment at the offset of the next record. A disk can
+// expose such stale data in a block that was never written.
 func TestStaleBlock(t *testing.T) {
 	var files [2][]byte
 	var ends [2]int64

@@ -9,15 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// DumpOptions say what Dump prints besides the segments.
+// DumpOptions select what Dump prints in addition to the segment summaries.
 type DumpOptions struct {
-	Records bool // every record
-	Data    int  // this many bytes of each entry's data, quoted
+	Records bool // print every record
+	Data    int  // print this many bytes of each entry's data, quoted
 }
 
-// Dump prints the segments of a log, oldest first, for a person to read. It goes
-// on where it meets damage and says what it found there; its error is one of the
-// file system's or of w.
+// Dump prints the segments of a log in readable form, oldest first. It reports corruption in its
+// output and continues. It returns only errors from the file system or from w.
 func Dump(fs vfs.FS, dir string, w io.Writer, o DumpOptions) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -29,7 +28,8 @@ func Dump(fs vfs.FS, dir string, w io.Writer, o DumpOptions) error {
 	})
 	slices.Sort(names)
 	d := dumper{fs: fs, dir: dir, out: bufio.NewWriter(w), o: o, durable: map[uint64]int64{}}
-	// Two passes: a header tells how far the segment before was durable.
+	// The first pass reads the headers, because each header records the durable end of the previous
+	// segment.
 	for _, print := range []bool{false, true} {
 		for _, name := range names {
 			if err := d.segment(name, print); err != nil {
@@ -45,10 +45,11 @@ type dumper struct {
 	dir     string
 	out     *bufio.Writer
 	o       DumpOptions
-	durable map[uint64]int64 // by segment: where its successor says it ends
+	durable map[uint64]int64 // by sequence number: the end offset recorded in the successor's header
 }
 
-// segment learns from the header of a segment, or prints it all.
+// segment prints a segment if print is set. Otherwise it only records the end offset of the
+// predecessor from the header.
 func (d *dumper) segment(name string, print bool) error {
 	f, err := d.fs.Open(d.fs.PathJoin(d.dir, name), vfs.SequentialReadsOption)
 	if err != nil {
@@ -120,7 +121,7 @@ func (d *dumper) record(rec rawRecord) {
 	d.out.WriteByte('\n')
 }
 
-// end tells what lies behind the last good record.
+// end prints a description of the bytes after the last valid record.
 func (d *dumper) end(f vfs.File, s *segment, at int64, reason string) error {
 	t, err := readTail(f, s.salt, at, s.size)
 	if err != nil {
@@ -128,7 +129,7 @@ func (d *dumper) end(f vfs.File, s *segment, at int64, reason string) error {
 	}
 	fmt.Fprintf(d.out, "%10d  %s", at, reason)
 	if t.dataEnd > at && !s.reused() {
-		fmt.Fprintf(d.out, ", %d bytes that are not zero follow", t.dataEnd-at)
+		fmt.Fprintf(d.out, ", followed by %d non-zero bytes", t.dataEnd-at)
 	}
 	if durableEnd := max(t.durableEnd, d.durable[s.seq]); durableEnd > at {
 		fmt.Fprintf(d.out, ", DAMAGED: bytes up to %d were durable", durableEnd)
@@ -137,7 +138,7 @@ func (d *dumper) end(f vfs.File, s *segment, at int64, reason string) error {
 	return nil
 }
 
-// String returns the state as a person reads it.
+// String formats the state for display.
 func (s State) String() string {
 	return fmt.Sprintf("term %d vote %d commit %d", s.Term, s.Vote, s.Commit)
 }

@@ -1,13 +1,13 @@
 package wal
 
-// entryOverhead is what an entry is counted for besides its data, in the
-// memory of recent entries and in the limit of one read.
+// entryOverhead is the size charged for an entry in addition to its data. It applies to the entry
+// cache and to the size limit of a read.
 const entryOverhead = 64
 
-// recent is the end of the log in memory: a ring of the last entries, bounded
-// by bytes. Followers that keep up are served from it alone.
+// entryCache is a ring buffer of the most recent entries, limited by total size. Followers that
+// keep up are served entirely from it.
 type entryCache struct {
-	ring  []Entry // its length is a power of two, or zero
+	ring  []Entry // length is a power of two, or zero
 	head  int     // slot of the oldest entry
 	n     int
 	bytes int64
@@ -16,7 +16,7 @@ type entryCache struct {
 
 func (r *entryCache) slot(k int) *Entry { return &r.ring[(r.head+k)&(len(r.ring)-1)] }
 
-// first returns the index of the oldest entry held; ok is false when none is.
+// first returns the index of the oldest cached entry. ok is false if the cache is empty.
 func (r *entryCache) first() (i Index, ok bool) {
 	if r.n == 0 {
 		return 0, false
@@ -24,7 +24,7 @@ func (r *entryCache) first() (i Index, ok bool) {
 	return r.slot(0).Index, true
 }
 
-// at returns entry i, which must be held.
+// at returns entry i, which must be in the cache.
 func (r *entryCache) at(i Index) Entry { return *r.slot(int(i - r.slot(0).Index)) }
 
 func (r *entryCache) push(e Entry) {
@@ -48,7 +48,7 @@ func (r *entryCache) grow() {
 	r.ring, r.head = bigger, 0
 }
 
-// forget clears slot k, which must be the oldest or the youngest.
+// evict clears slot k, which must hold the oldest or the newest entry.
 func (r *entryCache) evict(k int) {
 	e := r.slot(k)
 	r.bytes -= entryOverhead + int64(len(e.Data))
@@ -56,7 +56,7 @@ func (r *entryCache) evict(k int) {
 	r.n--
 }
 
-// cut drops the entries from i on.
+// cut drops entry i and all later entries.
 func (r *entryCache) cut(i Index) {
 	for r.n > 0 && r.slot(r.n-1).Index >= i {
 		r.evict(r.n - 1)

@@ -10,17 +10,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// pool counts the readers of each segment and keeps a few files open for them.
-// A file stays readable while somebody holds its segment.
+// pool counts the readers of each segment and keeps a few idle files open. A segment's file stays
+// readable while a reader holds a reference to the segment.
 type pool struct {
 	log  *Log
 	mu   sync.Mutex
-	idle []*segment // open and not being read, the longest idle first
+	idle []*segment // open files without readers, least recently used first
 }
 
 const idleFiles = 8
 
-// acquire holds s. It is called under Log.mu, so that s is not yet swept.
+// acquire adds a reference to s. The caller holds Log.mu, which guarantees that s has not been
+// removed.
 func (p *pool) acquire(s *segment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -30,7 +31,7 @@ func (p *pool) acquire(s *segment) {
 	}
 }
 
-// open returns the file of a segment that is held.
+// open returns the file of a segment that the caller has acquired.
 func (p *pool) open(s *segment) (vfs.File, error) {
 	s.opening.Lock()
 	defer s.opening.Unlock()
@@ -44,7 +45,7 @@ func (p *pool) open(s *segment) (vfs.File, error) {
 	return s.file, nil
 }
 
-// release ends a hold.
+// release drops a reference to s. The last reader of an obsolete segment removes its file.
 func (p *pool) release(s *segment) {
 	var idle vfs.File
 	p.mu.Lock()
@@ -66,14 +67,14 @@ func (p *pool) release(s *segment) {
 	}
 }
 
-// detach takes the file of a segment that nobody holds.
+// detach returns the open file of a segment without readers and clears the field.
 func (s *segment) detach() vfs.File {
 	f := s.file
 	s.file = nil
 	return f
 }
 
-// take returns true when nobody reads s, and closes its file.
+// closeIfUnused closes the file of s and returns true if s has no readers.
 func (p *pool) closeIfUnused(s *segment) bool {
 	p.mu.Lock()
 	if s.refs > 0 {
@@ -106,8 +107,8 @@ func (l *Log) isObsolete(s *segment) bool {
 	return slices.Contains(l.mu.obsolete, s)
 }
 
-// sweep removes the doomed segments that nobody reads, or puts one aside, and
-// syncs the directory.
+// sweep removes the obsolete segments that have no readers and syncs the directory. It may keep one
+// file as the spare.
 func (l *Log) sweep() error {
 	removed, err := l.removeObsolete(l.keepAsSpare)
 	if removed {
@@ -119,9 +120,9 @@ func (l *Log) sweep() error {
 	return err
 }
 
-// removeDoomed is called by the writer and by the last reader of a segment. A
-// crash may bring the file back: the next Open sees that it is not needed. The
-// writer's keep may take a file instead.
+// removeObsolete removes the obsolete segments that have no readers. The writer and the last reader
+// of a segment both call it. A crash may undo a removal, in which case the next Open removes the
+// file again. The writer passes keep, which may recycle a file instead.
 func (l *Log) removeObsolete(keep func(*segment) (bool, error)) (removed bool, err error) {
 	l.mu.Lock()
 	obsolete := l.mu.obsolete

@@ -11,7 +11,7 @@ import (
 
 func putHeaderChecksum(b []byte) { binary.LittleEndian.PutUint32(b[12:], headerChecksum(b)) }
 
-// FuzzRecord decodes anything, and encodes again what was a record.
+// FuzzRecord decodes arbitrary bytes and checks that each valid record encodes to the same bytes.
 func FuzzRecord(f *testing.F) {
 	sum := seed(7)
 	f.Add(appendEntry(nil, sum, &Entry{Index: 3, Term: 2, Kind: 1, Data: []byte("data")}))
@@ -49,8 +49,8 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// reseal gives the header and each record in b, as far as the lengths lead, the
-// checksums of an honest writer: so the fuzzer reaches what lies behind them.
+// reseal gives the header and every reachable record in b a valid checksum, so that the fuzzer
+// reaches the code after the checksum tests.
 func reseal(b []byte) {
 	if len(b) < headerLen {
 		return
@@ -70,8 +70,8 @@ func reseal(b []byte) {
 	}
 }
 
-// FuzzOpen opens any bytes as a segment. What opens must verify, dump, read,
-// append, and open again with the same content.
+// FuzzOpen opens arbitrary bytes as a segment. If Open succeeds, the log must also verify, dump,
+// read, append, and reopen with the same content.
 func FuzzOpen(f *testing.F) {
 	fs := vfs.NewMem()
 	l := open(f, fs, Options{FillAhead: 64})
@@ -96,7 +96,7 @@ func FuzzOpen(f *testing.F) {
 		report, verr := Verify(fs, "wal")
 		l, err := Open("wal", Options{FS: fs, CacheBytes: 1, FillAhead: 64})
 		if (err == nil) != (verr == nil) {
-			t.Fatalf("open says %v, verify says %v", err, verr)
+			t.Fatalf("Open returned %v, Verify returned %v", err, verr)
 		}
 		if err != nil {
 			return

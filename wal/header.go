@@ -17,10 +17,10 @@ const (
 	tempExt    = ".tmp"
 	lockName   = "LOCK"
 
-	maxIndex = 1 << 62 // leaves room for arithmetic
+	maxIndex = 1 << 62 // low enough that index arithmetic cannot overflow
 )
 
-// header is what a segment begins with; doc.go draws it.
+// header is the start of a segment file. The package comment shows its layout.
 type header struct {
 	seq       uint64
 	salt      uint64
@@ -32,8 +32,8 @@ type header struct {
 	state     State
 }
 
-// newSalt draws a salt. Its lowest bit tells whether the segment's file held
-// another segment before: what lies behind the last record then says nothing.
+// newSalt returns a random salt. The lowest bit is set if the segment reuses the file of an older
+// segment. In that case the bytes after the last record are meaningless.
 func newSalt(reused bool) uint64 {
 	if reused {
 		return rand.Uint64() | 1
@@ -60,27 +60,27 @@ func headerChecksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:headerLen])
 }
 
-// decodeHeader reads the header of the segment called name. It returns a
-// CorruptError or an ErrVersion.
+// decodeHeader parses the header of the named segment. Its error is a CorruptError or wraps
+// ErrVersion.
 func decodeHeader(name string, b []byte) (header, error) {
 	bad := func(offset int64, reason string) (header, error) {
 		return header{}, &CorruptError{Segment: name, Offset: offset, Reason: reason}
 	}
 	if len(b) < headerLen {
-		return bad(int64(len(b)), "shorter than its header")
+		return bad(int64(len(b)), "file is shorter than a segment header")
 	}
 	if string(b[:8]) != magic {
 		return bad(0, "not a log segment (magic number)")
 	}
 	sum := binary.LittleEndian.Uint32(b[12:])
 	if v := binary.LittleEndian.Uint32(b[8:]); v != version {
-		// A flipped bit in a header of ours must not pass for the future.
+		// Do not mistake a corrupted version field for a newer format.
 		patched := append([]byte(nil), b[:headerLen]...)
 		binary.LittleEndian.PutUint32(patched[8:], version)
 		if headerChecksum(patched) == sum {
-			return bad(8, "version is damaged")
+			return bad(8, "version field is corrupt")
 		}
-		return header{}, fmt.Errorf("%w: segment %s has version %d, this program knows %d", ErrVersion, name, v, version)
+		return header{}, fmt.Errorf("%w: segment %s has version %d, but this program supports version %d", ErrVersion, name, v, version)
 	}
 	if headerChecksum(b) != sum {
 		return bad(0, "checksum of the header does not match")
@@ -101,15 +101,15 @@ func (h *header) invalidReason() string {
 	case h.seq == 0 || h.first == 0:
 		return "sequence or first index is zero"
 	case h.first > maxIndex || h.seq > maxIndex:
-		return "sequence or first index is impossible"
+		return "sequence or first index is out of range"
 	case h.prevSeq >= h.seq || h.oldestSeq > h.seq || h.oldestSeq == 0:
-		return "refers to a younger segment"
+		return "header refers to a newer segment"
 	case h.prevSeq != 0 && h.prevSeq < h.oldestSeq:
-		return "refers to a dropped segment"
+		return "header refers to a dropped segment"
 	case h.prevSeq == 0 && h.oldestSeq != h.seq:
-		return "names no predecessor"
+		return "header names no previous segment"
 	case h.prevSeq != 0 && (h.prevEnd < headerLen || h.prevEnd%recordAlign != 0):
-		return "end of the predecessor is impossible"
+		return "end offset of the previous segment is invalid"
 	case h.state.Commit >= h.first:
 		return "commit index is not below the first entry"
 	}
@@ -120,7 +120,7 @@ func segmentName(seq uint64) string { return fmt.Sprintf("%016d%s", seq, segment
 
 func tempName(seq uint64) string { return fmt.Sprintf("%016d%s", seq, tempExt) }
 
-// parseName returns the sequence in the name of a segment.
+// parseName returns the sequence number in the file name of a segment.
 func parseName(name string) (seq uint64, ok bool) {
 	digits, found := strings.CutSuffix(name, segmentExt)
 	if !found || len(digits) < 16 {

@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// image is a log as it lies on disk, read and judged, nothing changed.
+// image is the result of reading and validating a log on disk without modifying it.
 type image struct {
-	segments  []*segment // oldest first; nil when there is no log yet
+	segments  []*segment // oldest first; nil if the log does not exist yet
 	terms     terms
 	last      Index
 	entries   uint64
@@ -20,12 +20,12 @@ type image struct {
 	oldestSeq uint64
 	newest    scanResult
 	tail      tail
-	clean     bool     // the youngest segment ends with a clean close
-	leftover  []string // files that are not needed any more
+	clean     bool     // the newest segment ends with a clean-close mark
+	leftover  []string // files that the log does not need
 }
 
-// load reads every segment that the log needs, the youngest first: it knows
-// which ones that are.
+// load reads every segment that the log needs. It starts with the newest segment, which determines
+// the others.
 func load(fs vfs.FS, dir string) (*image, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -55,8 +55,7 @@ func load(fs vfs.FS, dir string) (*image, error) {
 	return img, img.checkCommit()
 }
 
-// leftovers returns the files that are not needed: segments in the making, and
-// those that the log has dropped.
+// leftovers splits the unneeded files into temporary files and dropped segments.
 func (img *image) leftovers() (unfinished, dropped []string) {
 	for _, name := range img.leftover {
 		if strings.HasSuffix(name, tempExt) {
@@ -68,14 +67,14 @@ func (img *image) leftovers() (unfinished, dropped []string) {
 	return unfinished, dropped
 }
 
-// loadChain reads the youngest segment and those before it, down to the front.
-// What is left in present afterwards is not part of the log.
+// loadChain reads the newest segment and its predecessors, back to the oldest segment needed. It
+// deletes each from present, so the segments that remain in present are not part of the log.
 func (img *image) loadChain(fs vfs.FS, dir string, newest uint64, present map[uint64]bool) error {
 	var successor *segment
 	var parts []scanResult
 	for seq := newest; ; {
 		if !present[seq] {
-			return &CorruptError{Segment: segmentName(seq), Reason: fmt.Sprintf("missing; segment %s needs it", successor.name)}
+			return &CorruptError{Segment: segmentName(seq), Reason: fmt.Sprintf("file is missing, but segment %s depends on it", successor.name)}
 		}
 		delete(present, seq)
 		s, c, err := img.loadSegment(fs, dir, seq, successor)
@@ -91,7 +90,7 @@ func (img *image) loadChain(fs vfs.FS, dir string, newest uint64, present map[ui
 			break
 		}
 		if seq = s.prevSeq; seq < img.oldestSeq {
-			return s.corrupt(48, fmt.Sprintf("the log begins at segment %d, which is not before it", img.oldestSeq))
+			return s.corrupt(48, fmt.Sprintf("the chain of previous segments does not reach segment %d, where the log begins", img.oldestSeq))
 		}
 	}
 	slices.Reverse(img.segments)
@@ -112,7 +111,7 @@ func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segm
 		return nil, scanResult{}, err
 	}
 	if s.seq != seq {
-		return s, scanResult{}, s.corrupt(16, fmt.Sprintf("the header says segment %d", s.seq))
+		return s, scanResult{}, s.corrupt(16, fmt.Sprintf("header has sequence number %d, which differs from the file name", s.seq))
 	}
 	if successor == nil {
 		c, err := img.loadNewest(f, s)
@@ -129,7 +128,7 @@ func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segm
 		return s, c, s.corrupt(s.end, fmt.Sprintf("ends with entry %d, but segment %s begins with %d", c.last, successor.name, successor.first))
 	}
 	if c.runs[len(c.runs)-1].term != successor.prevTerm {
-		return s, c, s.corrupt(s.end, fmt.Sprintf("term of entry %d is not what segment %s says", c.last, successor.name))
+		return s, c, s.corrupt(s.end, fmt.Sprintf("term of entry %d differs from the term recorded in segment %s", c.last, successor.name))
 	}
 	return s, c, nil
 }
@@ -181,7 +180,7 @@ func (img *image) assemble(parts []scanResult) {
 	}
 }
 
-// judge compares the whole with the hard state.
+// checkCommit verifies that the log contains every committed entry.
 func (img *image) checkCommit() error {
 	s := img.segments[len(img.segments)-1]
 	if img.state.Commit > img.last {

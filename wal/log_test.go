@@ -29,7 +29,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// made returns n entries from first on, whose data tells index and term.
+// makeEntries returns n entries starting at first. The data of each contains its index and term.
 func makeEntries(first Index, n int, term uint64, size int) []Entry {
 	es := make([]Entry, n)
 	for k := range es {
@@ -49,7 +49,7 @@ func equal(a, b []Entry) bool {
 	})
 }
 
-// holds checks that the log has exactly the given entries, behind prevTerm.
+// checkEntries checks that the log contains exactly the given entries.
 func checkEntries(t testing.TB, l *Log, want []Entry) {
 	t.Helper()
 	got, err := l.Entries(l.FirstIndex(), l.LastIndex()+1, math.MaxInt)
@@ -210,13 +210,13 @@ func TestInvalidAppends(t *testing.T) {
 	bad("commit above the end", &State{Term: 3, Vote: 1, Commit: 6}, nil)
 	must(t, l.Append(&State{Term: 3, Vote: 1, Commit: 1}, nil))
 	if l.State().Commit != 2 {
-		t.Fatal("commit went back")
+		t.Fatal("the commit index decreased")
 	}
 	checkEntries(t, l, makeEntries(1, 5, 3, 0))
 }
 
-// TestRecycle appends through many segments: files go round instead of being
-// made, nothing of an earlier one shows, and a start finds all.
+// TestRecycle appends across many segments. It checks that files are reused, that their old
+// contents stay invisible, and that Open finds all entries.
 func TestRecycle(t *testing.T) {
 	fs := vfs.NewMem()
 	o := Options{FS: fs, SegmentSize: 20_000, Recycle: true}
@@ -234,12 +234,12 @@ func TestRecycle(t *testing.T) {
 		}
 		names, err := fs.List("wal")
 		must(t, err)
-		if len(names) > 4 { // what 40 entries need, one that waits, LOCK
+		if len(names) > 4 { // the segments for 40 entries, the spare, and LOCK
 			t.Fatalf("files: %v", names)
 		}
 	}
 	if reused < 40 {
-		t.Errorf("%d of 60 appends went into a file that was there", reused)
+		t.Errorf("only %d of 60 appends used a recycled file", reused)
 	}
 	first := l.FirstIndex()
 	want, err := l.Entries(first, next, 1<<30)
@@ -250,7 +250,7 @@ func TestRecycle(t *testing.T) {
 	got, err := l.Entries(first, next, 1<<30)
 	must(t, err)
 	if l.LastIndex() != next-1 || !equal(got, want) {
-		t.Errorf("%d entries up to %d, %d up to %d before", len(got), l.LastIndex(), len(want), next-1)
+		t.Errorf("got %d entries up to %d, want %d up to %d", len(got), l.LastIndex(), len(want), next-1)
 	}
 	must(t, l.Close())
 	if r, err := Verify(fs, "wal"); err != nil || r.Torn != 0 {
@@ -258,7 +258,7 @@ func TestRecycle(t *testing.T) {
 	}
 }
 
-// TestRecycledFileGone drops a segment whose file somebody removed.
+// TestRecycledFileGone drops a segment whose file was removed externally.
 func TestRecycledFileGone(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 500, Recycle: true})
@@ -266,12 +266,13 @@ func TestRecycledFileGone(t *testing.T) {
 	must(t, fs.Remove("wal/"+segmentName(1)))
 	must(t, l.TruncateFront(90))
 	if n := len(l.mu.obsolete); n > 0 {
-		t.Errorf("%d segments wait for their removal", n)
+		t.Errorf("%d segments are still queued for removal", n)
 	}
 	must(t, l.TruncateFront(95))
 }
 
-// A synced entry of a new log stays, however many directories were made for it.
+// A synced entry of a new log survives a power failure, however many directories Open had to
+// create.
 func TestNewDirectoriesSurvive(t *testing.T) {
 	for _, dir := range []string{"log", "quorate/log", "/var/quorate/log"} {
 		fs := vfs.NewCrashableMem()
@@ -297,10 +298,10 @@ func TestTail(t *testing.T) {
 		}
 		must(t, l.TruncateFront(first))
 		if bytes > 0 && l.Size() > bytes {
-			t.Errorf("from %d on the log takes %d bytes, not %d", first, l.Size(), bytes)
+			t.Errorf("the log from entry %d takes %d bytes, want at most %d", first, l.Size(), bytes)
 		}
 	}
 	if first := l.Tail(0); first != l.FirstIndex() {
-		t.Errorf("the youngest segment begins at %d, not %d", l.FirstIndex(), first)
+		t.Errorf("the newest segment begins at %d, not %d", l.FirstIndex(), first)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/durable"
 )
 
-// Open opens the log in dir, which is created if need be. The torn tail of an
-// append that was never synced is cut; whatever stays is durable when Open
-// returns. Damage is a CorruptError and nothing is changed then.
+// Open opens the log in dir and creates it if necessary. It discards the torn tail of an append
+// that was never synced. All remaining data is durable when Open returns. If the log is corrupt,
+// Open returns a CorruptError and changes nothing.
 func Open(dir string, o Options) (_ *Log, err error) {
 	o = o.withDefaults()
 	l := &Log{opts: o, fs: o.FS, dir: dir}
@@ -22,7 +22,7 @@ func Open(dir string, o Options) (_ *Log, err error) {
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	if l.w.lock, err = o.FS.Lock(o.FS.PathJoin(dir, lockName)); err != nil {
-		return nil, fmt.Errorf("lock log %s (is it open elsewhere?): %w", dir, err)
+		return nil, fmt.Errorf("lock log %s (is another process using it?): %w", dir, err)
 	}
 	defer func() {
 		if err != nil {
@@ -39,7 +39,7 @@ func Open(dir string, o Options) (_ *Log, err error) {
 	return l, nil
 }
 
-// restore reads what is there, makes it durable and removes the rest.
+// restore loads the existing log, makes it durable, and removes unneeded files.
 func (l *Log) restore() error {
 	img, err := load(l.fs, l.dir)
 	if err != nil {
@@ -60,8 +60,8 @@ func (l *Log) restore() error {
 	if err != nil {
 		return err
 	}
-	// What says that these are not needed may have been in the page cache only,
-	// until now, and a removal may reach the disk at any time.
+	// Remove dropped segments last. Until this point, the record that drops them may have been only
+	// in the page cache, while a removal can reach the disk at any time.
 	if err := l.remove(dropped); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (l *Log) remove(leftover []string) error {
 	return nil
 }
 
-// begin makes the first segment of a new log.
+// createFirstSegment initializes a new log.
 func (l *Log) createFirstSegment() error {
 	h := header{seq: 1, salt: newSalt(false), first: 1, oldestSeq: 1}
 	w, err := l.create(h, nil, headerLen)
@@ -93,9 +93,9 @@ func (l *Log) createFirstSegment() error {
 	return nil
 }
 
-// resume goes on in a segment that was closed cleanly. The mark of that is
-// written again: if its flush failed, the page cache holds as clean what the disk
-// lacks, and all that is appended behind it would be taken for a torn tail.
+// resume reopens a cleanly closed segment for appending. It rewrites the clean-close mark, because
+// the mark's sync may have failed. The page cache would then hold a clean page that is missing on
+// disk, and after a power failure all later appends would look like a torn tail.
 func (l *Log) resume(img *image) error {
 	s := img.segments[len(img.segments)-1]
 	f, err := l.fs.OpenReadWrite(l.path(s.name), vfs.WriteCategoryUnspecified)
@@ -115,9 +115,9 @@ func (l *Log) resume(img *image) error {
 	return nil
 }
 
-// repair copies the good part of the youngest segment. To sync the file that is
-// there would not do: after a flush that failed in another process, the page
-// cache may hold as clean what the disk lacks.
+// repair replaces the newest segment with a copy of its valid part. Syncing the existing file is
+// not enough: after a failed sync in an earlier process, the page cache may hold clean pages that
+// are missing on disk.
 func (l *Log) repair(img *image) error {
 	s := img.segments[len(img.segments)-1]
 	old, err := l.fs.Open(l.path(s.name), vfs.SequentialReadsOption)
@@ -146,8 +146,9 @@ func (l *Log) adopt(img *image) {
 	l.mu.state = img.state
 }
 
-// create makes the segment that h describes, durably: its header, or the bytes
-// of old below end with a mark that says so.
+// create durably creates the segment that h describes. If old is nil, the segment contains only the
+// header. Otherwise it contains the first end bytes of old, followed by a mark that declares them
+// durable.
 func (l *Log) create(h header, old io.ReaderAt, end int64) (w writer, err error) {
 	s := &segment{header: h, name: segmentName(h.seq), end: end}
 	temp, size := l.tempFile(h.seq)

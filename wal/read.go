@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// Term returns the term of entry i, from memory. It knows the one of
-// FirstIndex-1 too. Below it is ErrCompacted, above the end ErrUnavailable.
+// Term returns the term of entry i without disk access. It also accepts FirstIndex-1. It returns
+// ErrCompacted for a lower index and ErrUnavailable for an index above LastIndex.
 func (l *Log) Term(i Index) (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -20,12 +20,14 @@ func (l *Log) Term(i Index) (uint64, error) {
 	return l.mu.terms.at(i), nil
 }
 
-// Entries returns the entries from lo up to hi, hi excluded: at least one, and
-// no more than fit into maxBytes, where an entry counts with its data and 64
-// bytes. Recent entries come from memory and share their Data with whoever asked
-// for them; older ones are read from disk, where the writer is not disturbed. An
-// append or a cut meanwhile may shorten the answer. lo = hi gives nothing.
-// Errors are ErrCompacted, ErrUnavailable, a CorruptError, or the file system's.
+// Entries returns the entries in the range [lo, hi). It returns at least one entry, unless lo
+// equals hi, and otherwise no more than fit into maxBytes. Each entry counts as its data plus 64
+// bytes.
+//
+// Recent entries come from memory, and all callers share their Data. Older entries are read from
+// disk without blocking the writer. A concurrent append or truncation may shorten the result.
+//
+// The error is ErrCompacted, ErrUnavailable, a CorruptError, or a file system error.
 func (l *Log) Entries(lo, hi Index, maxBytes int) ([]Entry, error) {
 	r := readRequest{lo: lo, hi: hi, bytesLeft: int64(maxBytes)}
 	l.mu.RLock()
@@ -66,15 +68,16 @@ func (l *Log) checkRange(lo, hi Index) error {
 	return nil
 }
 
-// reading is one call of Entries on its way.
+// readRequest is the state of one call of Entries.
 type readRequest struct {
-	lo, hi    Index // what is still wanted
-	bytesLeft int64 // bytes that may still be taken
+	lo, hi    Index // range that is still to be read
+	bytesLeft int64 // remaining size budget
 	full      bool
 	out       []Entry
 }
 
-// want says whether one more entry of n data bytes may be taken.
+// reserve reports whether another entry with n data bytes fits into the result, and if so deducts
+// it from the budget.
 func (r *readRequest) reserve(n int) bool {
 	size := int64(n) + entryOverhead
 	if len(r.out) > 0 && size > r.bytesLeft {
@@ -106,8 +109,9 @@ func (r *readRequest) takeRecent(c *entryCache) {
 	}
 }
 
-// locateLocked returns the segment that holds entry i, the entry before which it
-// ends, an offset from which reading on meets i, and where its records end.
+// locateLocked returns the segment that contains entry i. until is the first index after the
+// segment, off is an offset at or before entry i, and end is the end offset of the segment's
+// records.
 func (l *Log) locateLocked(i Index) (s *segment, until Index, off, end int64) {
 	segments := l.mu.segments
 	k := sort.Search(len(segments), func(k int) bool { return segments[k].first > i }) - 1
@@ -120,7 +124,8 @@ func (l *Log) locateLocked(i Index) (s *segment, until Index, off, end int64) {
 
 var readBuffers = sync.Pool{New: func() any { b := make([]byte, 0, 64<<10); return &b }}
 
-// readSegment takes entries below until from the records between off and end.
+// readSegment adds the requested entries below until to r. It scans the records between off and
+// end.
 func (l *Log) readSegment(s *segment, r *readRequest, until Index, off, end int64) error {
 	f, err := l.pool.open(s)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestReadersBesideTheWriter reads at random places while the log grows, is cut
-// and is truncated, and while its files go round.
+// TestConcurrentReaders reads random ranges while the writer appends, truncates both ends of the
+// log, and recycles files.
 func TestConcurrentReaders(t *testing.T) {
 	for _, recycle := range []bool{false, true} {
 		t.Run(fmt.Sprintf("recycle=%t", recycle), func(t *testing.T) {
@@ -81,7 +81,7 @@ func readRandomRange(t *testing.T, l *Log, rng *rand.Rand) {
 	for k, e := range es {
 		want := makeEntries(lo+Index(k), 1, e.Term, len(e.Data))
 		if e.Term < term || !equal(es[k:k+1], want) {
-			t.Errorf("Entries(%d,%d) gives a wrong entry %d of term %d after term %d", lo, hi, e.Index, e.Term, term)
+			t.Errorf("Entries(%d,%d) returned a wrong entry %d of term %d after term %d", lo, hi, e.Index, e.Term, term)
 			return
 		}
 		term = e.Term
@@ -91,7 +91,7 @@ func readRandomRange(t *testing.T, l *Log, rng *rand.Rand) {
 	}
 }
 
-// TestSegmentBeingRead drops a segment under a reader.
+// TestSegmentBeingRead drops a segment that has an active reader.
 func TestSegmentBeingRead(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 500, CacheBytes: 1})
@@ -103,7 +103,7 @@ func TestSegmentBeingRead(t *testing.T) {
 	l.mu.RUnlock()
 	must(t, l.TruncateFront(90))
 	if _, err := fs.Stat("wal/" + s.name); err != nil {
-		t.Fatalf("the segment went under its reader: %v", err)
+		t.Fatalf("the segment was removed while it had a reader: %v", err)
 	}
 	r := readRequest{lo: 2, hi: until, bytesLeft: math.MaxInt64}
 	must(t, l.readSegment(s, &r, until, off, end))
@@ -113,10 +113,10 @@ func TestSegmentBeingRead(t *testing.T) {
 	size := l.Size()
 	l.pool.release(s)
 	if _, err := fs.Stat("wal/" + s.name); err == nil {
-		t.Fatal("the segment did not go with its last reader")
+		t.Fatal("the segment was not removed after its last reader finished")
 	}
 	if l.Size() >= size {
-		t.Fatal("the size did not go down")
+		t.Fatal("the size did not decrease")
 	}
 }
 
@@ -143,11 +143,11 @@ func TestThousandsOfSegments(t *testing.T) {
 	names, err := fs.List("wal")
 	must(t, err)
 	if len(names) > 4 || l.FirstIndex() < n-1 {
-		t.Fatalf("%d files stay, first entry %d", len(names), l.FirstIndex())
+		t.Fatalf("%d files remain, first entry %d", len(names), l.FirstIndex())
 	}
 }
 
-// TestTinyEntriesInMemory bounds what the log remembers of very many entries.
+// TestTinyEntriesInMemory checks that memory use stays bounded with very many small entries.
 func TestTinyEntriesInMemory(t *testing.T) {
 	l := open(t, vfs.NewMem(), Options{CacheBytes: 100_000, FillAhead: -1})
 	es := makeEntries(1, 1000, 1, 0)

@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// The kinds of records.
+// Record kinds.
 const (
 	kindEntry byte = 1
 	kindState byte = 2
@@ -26,8 +26,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seed is the checksum of a segment's salt. Every record's checksum goes on from
-// it, so that no stale block and no entry's data passes for a record.
+// seed returns the checksum of a segment's salt. Every record checksum starts from this value, so
+// that neither a stale disk block nor the data of an entry can pass as a record.
 func seed(salt uint64) uint32 {
 	return crc32.Checksum(binary.LittleEndian.AppendUint64(nil, salt), castagnoli)
 }
@@ -37,10 +37,11 @@ func checksum(seed uint32, rec []byte) uint32 {
 	return crc32.Update(crc32.Update(seed, castagnoli, rec[:4]), castagnoli, rec[8:])
 }
 
-// aligned returns the bytes that a record with a payload of n bytes takes.
+// aligned returns the size on disk of a record with a payload of n bytes.
 func aligned(n int) int { return (recordHead + n + recordAlign - 1) &^ (recordAlign - 1) }
 
-// begin starts a record; the payload follows, then seal.
+// beginRecord appends a record header to b. The caller appends the payload and then calls
+// finishRecord.
 func beginRecord(b []byte, kind byte, length int) []byte {
 	b = binary.LittleEndian.AppendUint32(b, uint32(length))
 	return append(b, 0, 0, 0, 0, kind)
@@ -48,7 +49,7 @@ func beginRecord(b []byte, kind byte, length int) []byte {
 
 var padding [recordAlign]byte
 
-// seal writes the checksum of the record that begins at start, and pads it.
+// finishRecord fills in the checksum of the record at b[start:] and appends the padding.
 func finishRecord(b []byte, start int, seed uint32) []byte {
 	binary.LittleEndian.PutUint32(b[start+4:], checksum(seed, b[start:]))
 	n := len(b) - start
@@ -78,12 +79,13 @@ func appendStateFields(b []byte, s State) []byte {
 	return binary.LittleEndian.AppendUint64(b, uint64(s.Commit))
 }
 
-// A mark tells how far the log was durable when it was written. Salt and offset
-// make it impossible to forge one inside an entry's data.
+// A mark is a record that states how much of the segment was durable when the record was written.
+// It contains the salt and its own offset, so that a mark cannot be forged inside the data of an
+// entry.
 type mark struct {
 	salt       uint64
-	offset     int64 // of the mark itself
-	durableEnd int64 // everything below is durable
+	offset     int64 // offset of the mark itself
+	durableEnd int64 // all bytes below this offset are durable
 	oldestSeq  uint64
 	flags      byte
 }
@@ -99,8 +101,8 @@ func appendMark(b []byte, seed uint32, m mark) []byte {
 	return finishRecord(b, start, seed)
 }
 
-// payloadLen reads the length and kind of the record that b begins with
-// (recordHead bytes at least). A reason says why there is none.
+// payloadLen returns the payload length of the record at the start of b, which must have at least
+// recordHead bytes. If the length or kind is invalid, reason describes the problem.
 func payloadLen(b []byte) (n int, reason string) {
 	length, kind := binary.LittleEndian.Uint32(b), b[8]
 	if length == 0 && kind == 0 {
@@ -109,37 +111,37 @@ func payloadLen(b []byte) (n int, reason string) {
 	switch kind {
 	case kindEntry:
 		if length < entryHead || length > entryHead+MaxData {
-			return 0, "entry of an impossible length"
+			return 0, "entry record has an invalid length"
 		}
 	case kindState:
 		if length != stateLen {
-			return 0, "state of an impossible length"
+			return 0, "state record has an invalid length"
 		}
 	case kindMark:
 		if length != markLen {
-			return 0, "mark of an impossible length"
+			return 0, "mark record has an invalid length"
 		}
 	default:
-		return 0, "record of an unknown kind"
+		return 0, "unknown record kind"
 	}
 	return int(length), ""
 }
 
-// reasonZero is the reason where nothing was written.
+// reasonZero is the reason reported for an offset at which nothing was written.
 const reasonZero = "no record"
 
-// decodeRecord returns the payload and kind of the record that b begins with;
-// the payload lies in b. A reason says why there is no good record.
+// decodeRecord returns the payload and kind of the record at the start of b. The payload aliases b.
+// If the record is invalid, reason describes the problem.
 func decodeRecord(b []byte, seed uint32) (payload []byte, kind byte, reason string) {
 	if len(b) < recordHead {
-		return nil, 0, "record runs over the end"
+		return nil, 0, "record is truncated"
 	}
 	n, reason := payloadLen(b)
 	if reason != "" {
 		return nil, 0, reason
 	}
 	if len(b)-recordHead < n {
-		return nil, 0, "record runs over the end"
+		return nil, 0, "record is truncated"
 	}
 	rec := b[:recordHead+n]
 	if checksum(seed, rec) != binary.LittleEndian.Uint32(rec[4:]) {
@@ -148,7 +150,7 @@ func decodeRecord(b []byte, seed uint32) (payload []byte, kind byte, reason stri
 	return rec[recordHead:], rec[8], ""
 }
 
-// decodeEntry reads the payload of an entry record. Data lies in p.
+// decodeEntry parses the payload of an entry record. Data aliases p.
 func decodeEntry(p []byte) Entry {
 	return Entry{
 		Kind:  p[0],

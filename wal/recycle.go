@@ -9,29 +9,28 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A spare is the file of a segment that the log needs no more, put aside for the
-// next one. Its blocks are there, so a flush into it writes data only: no inode,
-// and no zeros ahead. What it holds is void: its records' checksums begin with
-// another salt, and its marks name it.
+// A spare is the file of a dropped segment that is kept for reuse by the next segment. Its blocks
+// are already allocated, so a sync writes only data, with no inode update and no zero fill. Its old
+// contents are harmless, because the record checksums and the marks depend on the old salt.
 type spare struct {
-	size  int64 // of the file, 0: there is none
-	ready bool  // it has lost its old name durably, so it may be written over
+	size  int64 // file size; 0 if there is no spare
+	ready bool  // the rename to spareName is durable, so the file may be overwritten
 }
 
-// spareName ends as a segment in the making does: an Open removes it.
+// spareName has the extension of a temporary file, so that Open removes it.
 const spareName = "spare" + tempExt
 
-// salt draws the salt of a segment that is made next.
+// salt returns a random salt for the next segment.
 func (s spare) salt() uint64 { return newSalt(s.ready) }
 
-// keep puts the file of a doomed segment that nobody reads aside, if it is a
-// whole one and none is there yet. It is called by the writer.
+// keepAsSpare turns the file of an obsolete segment without readers into the spare, if the file has
+// full size and there is no spare yet. Only the writer calls it.
 func (l *Log) keepAsSpare(s *segment) (bool, error) {
 	if !l.opts.Recycle || l.w.closed || l.w.spare.size > 0 || s.size < l.opts.SegmentSize {
 		return false, nil
 	}
 	switch err := l.fs.Rename(l.path(s.name), l.path(spareName)); {
-	case errors.Is(err, os.ErrNotExist): // gone already, as far as we care
+	case errors.Is(err, os.ErrNotExist): // already removed
 		return false, nil
 	case err != nil:
 		return false, err
@@ -40,7 +39,7 @@ func (l *Log) keepAsSpare(s *segment) (bool, error) {
 	return true, nil
 }
 
-// temp gives the name of the file to make a segment in, and how long it is.
+// tempFile returns the path and current size of the file in which to build a new segment.
 func (l *Log) tempFile(seq uint64) (path string, size int64) {
 	if !l.w.spare.ready {
 		return l.path(tempName(seq)), 0
@@ -49,9 +48,9 @@ func (l *Log) tempFile(seq uint64) (path string, size int64) {
 	return l.path(spareName), size
 }
 
-// forget takes a file that will be written over out of the page cache. Its pages
-// are kept in the pieces in which they were written, and a write counts and
-// dirties whole pieces.
+// dropPageCache evicts a file from the page cache before it is overwritten. The kernel caches pages
+// in the units in which they were written. A small write dirties a whole unit and is accounted with
+// the unit's full size.
 func dropPageCache(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		platform.DropCache(fd)

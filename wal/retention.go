@@ -1,7 +1,7 @@
 package wal
 
-// Tail returns the lowest index from which on the log takes at most so many bytes,
-// in whole segments; the youngest one counts always.
+// Tail returns the first index of the longest run of newest segments whose total size is at most
+// bytes. The run always includes the newest segment.
 func (l *Log) Tail(bytes int64) Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -5,15 +5,15 @@ import (
 	"sort"
 )
 
-// rotateFull begins a new segment behind the last entry.
+// rotateFull starts a new segment after the last entry.
 func (l *Log) rotateFull(st State) error {
 	return l.rotate(l.mu.last+1, l.mu.terms.at(l.mu.last), st)
 }
 
-// rotate begins a new segment at entry first, whose predecessor has prevTerm.
-// Entries from first on are void as soon as the new segment has its name.
+// rotate starts a new segment at entry first. prevTerm is the term of the preceding entry. Existing
+// entries from first on are superseded as soon as the new segment has its final name.
 func (l *Log) rotate(first Index, prevTerm uint64, st State) error {
-	// The header vouches for the bytes of the segment before.
+	// The new header declares the previous segment durable, so sync that segment first.
 	if err := l.sync(); err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func (l *Log) rotate(first Index, prevTerm uint64, st State) error {
 	return l.replace(kept, first, prevTerm, st)
 }
 
-// replace keeps the oldest segments, and puts a new one behind them.
+// replace keeps the oldest kept segments, drops the others, and appends a new segment.
 func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	h := header{seq: l.w.active.seg.seq + 1, salt: l.w.spare.salt(), first: first, prevTerm: prevTerm, state: st}
 	h.oldestSeq = h.seq
@@ -34,7 +34,7 @@ func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	if err != nil {
 		return l.fail("rotate", err)
 	}
-	// Buffers go on with the new writer. The old file is synced or void.
+	// The new writer reuses the buffers. The old file is either synced or superseded.
 	w.buf, w.zeros = l.w.active.buf[:0], l.w.active.zeros
 	l.w.active.close()
 	l.w.active = w
@@ -55,21 +55,21 @@ func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	}
 	l.mu.last = first - 1
 	l.mu.Unlock()
-	l.sweep() // what could not be removed is tried again later
+	l.sweep() // a failed removal is retried later
 	return nil
 }
 
-// TruncateFront says that the entries below i are not needed any more. Whole
-// segments go, never the youngest one, and never what is above the commit index.
-// A segment that is being read goes with its last reader. The error of a removal
-// is not final; the files are tried again later.
+// TruncateFront allows the log to drop the entries below i. It removes only whole segments, and
+// never removes the newest segment or entries above the commit index. A segment that is being read
+// is removed when its last reader finishes. A failed removal does not fail the log and is retried
+// later.
 func (l *Log) TruncateFront(i Index) error {
 	l.w.Lock()
 	defer l.w.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	// Above the commit index raft could not start from what is left.
+	// raft cannot start from a log that begins after the commit index.
 	i = min(i, l.mu.state.Commit+1)
 	n := 0
 	for n+1 < len(l.mu.segments) && l.mu.segments[n+1].first <= i {
@@ -83,8 +83,8 @@ func (l *Log) TruncateFront(i Index) error {
 	return l.sweep()
 }
 
-// dropFront makes the n-th segment the first one: durably so before a file
-// goes, as a missing file is damage otherwise.
+// dropFront makes segment n the first segment. It syncs that change before any file is removed,
+// because Open would otherwise report the missing file as corruption.
 func (l *Log) dropFront(n int) error {
 	w := &l.w.active
 	m := mark{salt: w.seg.salt, offset: w.next(), durableEnd: w.synced, oldestSeq: l.mu.segments[n].seq}
@@ -105,11 +105,12 @@ func (l *Log) dropFront(n int) error {
 	return nil
 }
 
-// Reset empties the log: a snapshot that ends with entry after, of the given
-// term, took the place of everything. The hard state stays, but its commit index
-// becomes after, and its term is at least the given one, then without a vote. It
-// is durable on return; a crash leaves the log as before or as after. An
-// ErrInvalid (after is below the commit index) has changed nothing.
+// Reset empties the log after a snapshot has replaced its contents. after and term identify the
+// last entry of the snapshot. The commit index becomes after. If term is higher than the current
+// term, Reset adopts it and clears the vote.
+//
+// The change is atomic and is durable on return. If after is below the commit index, Reset returns
+// ErrInvalid and changes nothing.
 func (l *Log) Reset(after Index, term uint64) error {
 	l.w.Lock()
 	defer l.w.Unlock()
@@ -126,7 +127,7 @@ func (l *Log) Reset(after Index, term uint64) error {
 	return l.replace(0, after+1, term, st)
 }
 
-// doomLocked hands segments over to sweep.
+// markObsoleteLocked queues segments for removal by sweep.
 func (l *Log) markObsoleteLocked(segments []*segment) {
 	l.mu.obsolete = append(l.mu.obsolete, segments...)
 }

@@ -9,9 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Salvage makes a log in the directory to, which begins behind an entry that the caller has,
-// and puts into it what can be read of the damaged log in dir: the entries that follow, until
-// one is missing. It returns the last one. The damaged log stays as it is.
+// Salvage copies the readable entries of the corrupt log in dir to a new log in the directory to.
+// The new log starts after the entry identified by after and term, which the caller already has.
+// Copying stops at the first missing entry. Salvage returns the index of the last entry and does
+// not modify the corrupt log.
 func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, err error) {
 	l, err := Open(to, Options{FS: fs})
 	if err != nil {
@@ -35,13 +36,13 @@ func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, e
 	return l.LastIndex(), l.Sync()
 }
 
-// A remnant is a segment whose header can be read.
+// A salvageSegment is a segment with a readable header.
 type salvageSegment struct {
 	*segment
-	until Index // entries from it on were cut off
+	until Index // entries from this index on were superseded
 }
 
-// readable returns the segments that have a sound header, the oldest first.
+// readableSegments returns the segments that have a valid header, oldest first.
 func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -73,8 +74,8 @@ func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 	return all, nil
 }
 
-// salvage appends the entries of a segment that follow the last one of a log. Behind a bad
-// record it looks for the next good one: what is missing may not be needed.
+// salvage appends to l the entries of the segment that continue l. After an invalid record it
+// searches for the next valid one, because the lost entries may not be needed.
 func (s salvageSegment) salvage(fs vfs.FS, dir string, l *Log) error {
 	f, err := fs.Open(fs.PathJoin(dir, s.name), vfs.SequentialReadsOption)
 	if err != nil {

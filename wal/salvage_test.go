@@ -10,8 +10,8 @@ import (
 	testseed "github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// Of a log with a damaged byte somewhere, all entries are saved that lie before it, and all
-// that lie behind it if the damaged one is not needed.
+// With one corrupt byte in the log, Salvage recovers all entries before it. It also recovers the
+// entries after it if the caller already has the corrupt entry.
 func TestSalvage(t *testing.T) {
 	files, all, _ := buildSampleLog(t, true)
 	rng := rand.New(rand.NewPCG(testseed.Of(t), 0))
@@ -28,7 +28,7 @@ func TestSalvage(t *testing.T) {
 		must(t, err)
 		defer l.Close()
 		if l.LastIndex() != last {
-			t.Fatalf("%d were saved, %d are there", last, l.LastIndex())
+			t.Fatalf("Salvage returned %d, but the log ends with %d", last, l.LastIndex())
 		}
 		if last == after {
 			return nil
@@ -46,7 +46,7 @@ func TestSalvage(t *testing.T) {
 		return true
 	}
 	if got := salvaged(newDisk(t, files), 0); len(got) != len(all) || !same(got, all) {
-		t.Errorf("of a sound log with %d entries %d are saved", len(all), len(got))
+		t.Errorf("intact log with %d entries: salvaged %d", len(all), len(got))
 	}
 	whole, partly := 0, 0
 	for name := range files {
@@ -59,12 +59,12 @@ func TestSalvage(t *testing.T) {
 			fs := newDisk(t, corrupted)
 			got := salvaged(fs, 0)
 			if !same(got, all) {
-				t.Fatalf("something else is saved than was written: %d entries", len(got))
+				t.Fatalf("the %d salvaged entries differ from the written ones", len(got))
 			}
-			if missing := Index(len(got) + 1); int(missing) <= len(all) { // the damaged one
+			if missing := Index(len(got) + 1); int(missing) <= len(all) { // the corrupt entry
 				partly++
 				if rest := salvaged(fs, missing); len(rest) != 0 && !same(rest, all[missing:]) {
-					t.Fatalf("behind entry %d something else is saved than was written", missing)
+					t.Fatalf("the entries salvaged after entry %d differ from the written ones", missing)
 				} else if len(rest) == len(all)-int(missing) {
 					whole++
 				}
@@ -72,6 +72,6 @@ func TestSalvage(t *testing.T) {
 		}
 	}
 	if partly == 0 || whole < partly/2 {
-		t.Errorf("%d of %d logs were read behind the damage", whole, partly)
+		t.Errorf("only %d of %d logs were salvaged past the corruption", whole, partly)
 	}
 }

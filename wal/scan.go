@@ -11,14 +11,13 @@ import (
 type scanner struct {
 	f     io.ReaderAt
 	seed  uint32
-	off   int64 // where the next record begins
-	limit int64 // where the readable bytes end
-	base  int64 // place of buf in the file
+	off   int64 // offset of the next record
+	limit int64 // end offset of the readable bytes
+	base  int64 // file offset of buf
 	buf   []byte
 }
 
-// rawRecord is a record as it lies in the file. The payload is valid until the
-// next call of the scanner.
+// rawRecord is an undecoded record. The payload is valid until the next call of the scanner.
 type rawRecord struct {
 	off     int64
 	kind    byte
@@ -31,8 +30,8 @@ func newScanner(f io.ReaderAt, salt uint64, off, limit int64, buf []byte) *scann
 	return &scanner{f: f, seed: seed(salt), off: off, limit: limit, base: off, buf: buf[:0]}
 }
 
-// next returns the next record. When there is none, reason says why and off
-// stays where the record should begin; err is an error of the file system.
+// next returns the next record. If there is no valid record, reason describes the problem and s.off
+// stays at the record's expected offset. err is a file system error.
 func (s *scanner) next() (rec rawRecord, reason string, err error) {
 	if s.off >= s.limit {
 		return rec, reasonEnd, nil
@@ -42,7 +41,7 @@ func (s *scanner) next() (rec rawRecord, reason string, err error) {
 		return rec, "", err
 	}
 	if len(b) < recordHead {
-		return rec, "record runs over the end", nil
+		return rec, "record is truncated", nil
 	}
 	n, reason := payloadLen(b)
 	if reason != "" {
@@ -62,7 +61,7 @@ func (s *scanner) next() (rec rawRecord, reason string, err error) {
 
 const reasonEnd = "end of the segment"
 
-// window returns the n bytes at off, or fewer at the limit.
+// window returns the n bytes at s.off, or nil if fewer bytes are left.
 func (s *scanner) window(n int) ([]byte, error) {
 	if left := s.limit - s.off; int64(n) > left {
 		return nil, nil
@@ -79,7 +78,7 @@ func (s *scanner) window(n int) ([]byte, error) {
 	return s.buf[at : at+n], nil
 }
 
-// fill reads at least n bytes from off, as far as they are there.
+// fill reads at least n bytes at s.off into the buffer, or all remaining bytes if there are fewer.
 func (s *scanner) fill(n int) error {
 	kept := 0
 	if s.off >= s.base && s.off < s.base+int64(len(s.buf)) {
@@ -104,14 +103,14 @@ func (s *scanner) fill(n int) error {
 	return nil
 }
 
-// tail is what lies behind the last good record of the youngest segment.
+// tail describes the bytes after the last valid record of the newest segment.
 type tail struct {
-	durableEnd int64 // highest reach of the marks found there
-	dataEnd    int64 // end of the last byte that is not zero
+	durableEnd int64 // highest durableEnd of the marks in the tail
+	dataEnd    int64 // offset after the last non-zero byte
 }
 
-// readTail looks for marks behind a bad record: records begin at multiples of
-// recordAlign, and a mark names its salt and its own offset.
+// readTail searches for marks after an invalid record. It can find them because records start at
+// multiples of recordAlign, and a mark contains the salt and its own offset.
 func readTail(f io.ReaderAt, salt uint64, from, size int64) (tail, error) {
 	t := tail{dataEnd: from}
 	sum := seed(salt)
@@ -141,7 +140,7 @@ func readTail(f io.ReaderAt, salt uint64, from, size int64) (tail, error) {
 		if pos+int64(n) >= size {
 			return t, nil
 		}
-		// Chunks overlap by a mark, which may lie across their border.
+		// Overlap the chunks by the size of a mark, because a mark may span a chunk boundary.
 		pos += max(recordAlign, (int64(n)-markRecord)&^(recordAlign-1))
 	}
 	return t, nil

@@ -8,15 +8,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A segment is one file of the log, as readers know it.
+// A segment is the readers' view of one log file.
 type segment struct {
 	header
 	name string
 
 	// Guarded by Log.mu.
-	end    int64        // behind its last record
-	size   int64        // of the file
-	sparse []indexPoint // where some of its entries begin
+	end    int64        // offset after the last record
+	size   int64        // file size
+	sparse []indexPoint // sparse index of entry offsets
 
 	// Guarded by pool.mu, except that file is opened under opening.
 	refs    int
@@ -24,7 +24,7 @@ type segment struct {
 	file    vfs.File
 }
 
-// A point says where an entry begins. One is kept for every sparseStride bytes.
+// An indexPoint records the offset of an entry. A segment keeps one for every sparseStride bytes.
 type indexPoint struct {
 	index Index
 	off   int64
@@ -32,14 +32,15 @@ type indexPoint struct {
 
 const sparseStride = 16 << 10
 
-// note keeps the place of an entry if the last one kept is far enough.
+// addIndexPoint records the offset of an entry if it is at least sparseStride bytes after the
+// previous index point.
 func (s *segment) addIndexPoint(i Index, off int64) {
 	if n := len(s.sparse); n == 0 || off-s.sparse[n-1].off >= sparseStride {
 		s.sparse = append(s.sparse, indexPoint{i, off})
 	}
 }
 
-// find returns an offset from which reading on meets entry i.
+// find returns an offset at or before entry i from which to start scanning.
 func (s *segment) find(i Index) int64 {
 	k := sort.Search(len(s.sparse), func(k int) bool { return s.sparse[k].index > i })
 	if k == 0 {
@@ -52,19 +53,19 @@ func (s *segment) corrupt(offset int64, reason string) error {
 	return &CorruptError{Segment: s.name, Offset: offset, Reason: reason}
 }
 
-// contents is what reading a whole segment told.
+// scanResult summarizes the records of a segment.
 type scanResult struct {
-	last    Index  // last live entry, first-1 when there is none
+	last    Index  // last live entry; first-1 if there is none
 	runs    []run  // terms of the live entries
-	entries uint64 // live entries
+	entries uint64 // number of live entries
 	state   State
-	mark    mark // the last one; zero when there is none
-	closed  bool // the last record is a mark of a clean close
+	mark    mark // last mark; zero if there is none
+	closed  bool // the last record is a clean-close mark
 	reason  string
 }
 
-// scan reads the records up to the limit or the first bad one, whose place
-// becomes the segment's end. Entries from until on are void.
+// scan reads records up to limit or up to the first invalid record, and sets s.end to the offset at
+// which it stopped. Entries from until on are superseded and are not counted.
 func (s *segment) scan(f vfs.File, limit int64, until Index) (scanResult, error) {
 	c := scanResult{last: s.first - 1, state: s.state}
 	sc := newScanner(f, s.salt, headerLen, limit, nil)
@@ -96,7 +97,7 @@ func (s *segment) scan(f vfs.File, limit int64, until Index) (scanResult, error)
 		case kindMark:
 			m := decodeMark(rec.payload)
 			if m.salt != s.salt || m.offset != rec.off || m.durableEnd > rec.off || m.oldestSeq > s.seq {
-				return c, s.corrupt(rec.off, "mark does not belong here")
+				return c, s.corrupt(rec.off, "mark does not match its segment or offset")
 			}
 			c.mark = m
 			c.closed = m.flags&flagClean != 0

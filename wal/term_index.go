@@ -5,10 +5,10 @@ import (
 	"sort"
 )
 
-// terms knows the term of every entry of the log and of the one before it. A
-// term lasts for many entries, so runs of equal terms are all that is kept.
+// terms stores the term of every entry in the log and of the entry before the log. A term spans
+// many entries, so only runs of equal terms are stored.
 type terms struct {
-	runs []run // ascending in both; the first one begins at the entry before the log
+	runs []run // ascending by index and term; the first run starts at the entry before the log (the base)
 }
 
 type run struct {
@@ -32,14 +32,14 @@ func (t *terms) append(i Index, term uint64) {
 	}
 }
 
-// cut forgets the entries from i on. The base stays.
+// cut drops entry i and all later entries. It keeps the base.
 func (t *terms) cut(i Index) {
 	for n := len(t.runs); n > 1 && t.runs[n-1].first >= i; n-- {
 		t.runs = t.runs[:n-1]
 	}
 }
 
-// prune makes base the entry before the log.
+// prune drops the runs before base, which becomes the entry before the log.
 func (t *terms) prune(base Index) {
 	k := sort.Search(len(t.runs), func(k int) bool { return t.runs[k].first > base })
 	t.runs = slices.Delete(t.runs, 0, k-1)

@@ -2,23 +2,23 @@ package wal
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 
-// A Report is what Verify found.
+// A Report is the result of Verify.
 type Report struct {
-	Segments int    // that the log needs
-	Bytes    int64  // of their files
-	First    Index  // first entry, Last+1 when there is none
+	Segments int    // number of segments that the log needs
+	Bytes    int64  // total size of their files
+	First    Index  // first entry; Last+1 if the log is empty
 	Last     Index  // last entry
-	Term     uint64 // of the last entry
-	Entries  uint64 // that can be read
+	Term     uint64 // term of the last entry
+	Entries  uint64 // number of readable entries
 	State    State
-	Clean    bool     // the log was closed before its process ended
-	Torn     int64    // bytes behind the last good record, which Open would cut: never confirmed to anybody; 0 where the file is a reused one
-	Leftover []string // files that the log does not need, which Open would remove
+	Clean    bool     // the log was closed cleanly
+	Torn     int64    // unconfirmed bytes after the last valid record, which Open would discard; 0 for a reused file
+	Leftover []string // unneeded files, which Open would remove
 }
 
-// Verify reads a whole log and changes nothing. Damage is a CorruptError, with
-// which the report tells what was read until then. A directory without
-// segments is a log of zero segments. The log must not be open.
+// Verify reads a whole log without modifying it. If the log is corrupt, Verify returns a
+// CorruptError and a report on the part that it has read. A directory without segments yields an
+// empty report. The log must not be open.
 func Verify(fs vfs.FS, dir string) (Report, error) {
 	img, err := load(fs, dir)
 	if img == nil || len(img.segments) == 0 {

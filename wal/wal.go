@@ -9,16 +9,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Index is a position in the replicated log. The first entry has index 1; 0 is
-// the place before it.
+// Index is a position in the replicated log. The first entry has index 1, and 0 is the position
+// before it.
 type Index uint64
 
-// An Entry is one entry of the replicated log. The log keeps Data as it is
-// given and hands it out again: nobody may change it.
+// An Entry is one entry of the replicated log. The log retains Data without copying it and returns
+// it to readers, so Data must not be modified.
 type Entry struct {
 	Index Index
 	Term  uint64
-	Kind  uint8 // raft's type of the entry; opaque here
+	Kind  uint8 // raft's entry type; opaque to this package
 	Data  []byte
 }
 
@@ -28,32 +28,32 @@ type State struct {
 	Commit     Index
 }
 
-// MaxData is how long the Data of one entry may be, in bytes.
+// MaxData is the maximum size of an entry's Data, in bytes.
 const MaxData = 64 << 20
 
 var (
-	// ErrCompacted says that an entry was dropped from the front of the log.
+	// ErrCompacted means that an entry was dropped from the front of the log.
 	ErrCompacted = errors.New("log entry is compacted")
-	// ErrUnavailable says that an entry is above the end of the log.
+	// ErrUnavailable means that an entry is beyond the end of the log.
 	ErrUnavailable = errors.New("log entry is unavailable")
 	// ErrCorrupt is wrapped by every CorruptError.
 	ErrCorrupt = errors.New("log is corrupt")
-	// ErrFailed says that the disk refused a write or a flush before. It is
-	// final: only a new Open, which reads back what there is, ends it.
+	// ErrFailed means that an earlier write or sync failed. The error is permanent. To recover,
+	// open the log again, which reads its contents from disk.
 	ErrFailed = errors.New("log has failed")
-	// ErrVersion says that a later version of the program wrote the log.
-	ErrVersion = errors.New("log of an unknown version")
+	// ErrVersion means that a newer version of the program wrote the log.
+	ErrVersion = errors.New("unsupported log format version")
 	// ErrClosed is returned by a log after Close.
 	ErrClosed = errors.New("log is closed")
-	// ErrInvalid says that an append would break the log (a gap, a term that
-	// goes back, a cut at or below the commit index). Nothing was written.
+	// ErrInvalid means that an append would make the log inconsistent, for example by a gap, a
+	// decreasing term, or a truncation at or below the commit index. Nothing was written.
 	ErrInvalid = errors.New("invalid append to the log")
 )
 
-// A CorruptError tells where damage was found. It is an ErrCorrupt.
+// A CorruptError reports the location of corrupt data. It wraps ErrCorrupt.
 type CorruptError struct {
 	Segment string // file name within the log's directory
-	Offset  int64  // byte within that file
+	Offset  int64  // byte offset within the file
 	Reason  string
 }
 
@@ -63,13 +63,13 @@ func (e *CorruptError) Error() string {
 
 func (e *CorruptError) Unwrap() error { return ErrCorrupt }
 
-// Options of a log. The zero value of each field is its default.
+// Options configure a log. A zero field selects the default.
 type Options struct {
-	FS          vfs.FS // vfs.Default
-	SegmentSize int64  // bytes after which a new segment begins; 64 MiB
-	CacheBytes  int64  // memory for recent entries, 64 bytes counted for each besides its data; 32 MiB
-	Recycle     bool   // the file of a segment that is dropped becomes the next new one; at most one waits for that
-	FillAhead   int64  // bytes zero-filled ahead of the end, so that a flush need not write metadata; 512 KiB, negative for none
+	FS          vfs.FS // default vfs.Default
+	SegmentSize int64  // size in bytes at which a new segment starts; default 64 MiB
+	CacheBytes  int64  // size of the entry cache, counting 64 bytes of overhead per entry; default 32 MiB
+	Recycle     bool   // reuse the file of a dropped segment for the next segment; at most one file is kept
+	FillAhead   int64  // bytes to zero-fill after the end, so that a sync writes no metadata; default 512 KiB, negative disables
 }
 
 func (o Options) withDefaults() Options {
@@ -91,15 +91,15 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// A Log is an open log. Append, Sync, TruncateFront, Reset and Close are meant
-// for one writer (calls from several goroutines take turns); the other methods
-// are safe beside it and never wait for its disk.
+// A Log is an open write-ahead log. Append, Sync, TruncateFront, Reset and Close are intended for a
+// single writer, and concurrent calls are serialized. The other methods may be called concurrently
+// with the writer and never wait for its disk I/O.
 type Log struct {
 	opts Options
 	fs   vfs.FS
 	dir  string
 
-	// w guards what only the writer needs. It is held over I/O.
+	// w guards the writer's private state. It is held during I/O.
 	w struct {
 		sync.Mutex
 		active writer
@@ -109,8 +109,8 @@ type Log struct {
 		closed bool
 	}
 
-	// mu guards what readers see. It is never held over I/O. It is taken
-	// inside w and outside pool's own lock.
+	// mu guards the state that readers use. It is never held during I/O. The lock order is w, mu,
+	// pool.mu.
 	mu struct {
 		sync.RWMutex
 		segments []*segment // oldest first, never empty; the last one is active
@@ -118,7 +118,7 @@ type Log struct {
 		recent   entryCache
 		last     Index
 		state    State
-		cuts     uint64 // how often entries that readers may have seen were cut off
+		cuts     uint64 // number of tail truncations, which readers use to detect a concurrent one
 		obsolete []*segment
 		failed   error
 	}
@@ -133,8 +133,8 @@ func (l *Log) State() State {
 	return l.mu.state
 }
 
-// FirstIndex returns the index of the first entry that Entries can give, or
-// LastIndex+1 when there is none.
+// FirstIndex returns the index of the first entry that Entries can return, or LastIndex+1 if the
+// log is empty.
 func (l *Log) FirstIndex() Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -143,8 +143,7 @@ func (l *Log) FirstIndex() Index {
 
 func (l *Log) firstLocked() Index { return l.mu.segments[0].first }
 
-// LastIndex returns the index of the last entry appended, or FirstIndex-1 when
-// there is none.
+// LastIndex returns the index of the last entry appended, or FirstIndex-1 if the log is empty.
 func (l *Log) LastIndex() Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -162,8 +161,8 @@ func (l *Log) Files() []Index {
 	return first
 }
 
-// Size returns the bytes of the log's files, those included that wait for a
-// reader before they are removed.
+// Size returns the total size of the log's files in bytes. It includes dropped segments that still
+// have readers.
 func (l *Log) Size() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -177,7 +176,7 @@ func (l *Log) Size() int64 {
 	return n
 }
 
-// usable says whether the writer may go on.
+// usable returns an error if the log has failed or is closed.
 func (l *Log) usable() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -187,9 +186,8 @@ func (l *Log) usable() error {
 	return l.mu.failed
 }
 
-// fail makes the log refuse everything from now on: after a failed write or
-// flush nobody knows what the disk holds, and the page cache may show as clean
-// what never reached it.
+// fail puts the log into the permanent failed state. After a failed write or sync the contents of
+// the disk are unknown, and the page cache may hold clean pages that never reached the disk.
 func (l *Log) fail(op string, cause error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,9 +197,9 @@ func (l *Log) fail(op string, cause error) error {
 	return l.mu.failed
 }
 
-// Close syncs, marks the log as cleanly closed and releases it. Readers must
-// have returned. A log that has failed is released too and returns its error.
-// A second Close returns nil.
+// Close syncs the log, marks it as cleanly closed, and releases its files. All reads must have
+// finished. If the log has failed, Close releases the files and returns the failure. A second Close
+// returns nil.
 func (l *Log) Close() error {
 	l.w.Lock()
 	defer l.w.Unlock()
@@ -228,7 +226,7 @@ func (l *Log) closeClean() error {
 		return err
 	}
 	if l.w.active.clean {
-		return nil // nothing was written since a clean Open
+		return nil // nothing was written since Open found the clean-close mark
 	}
 	l.mark(flagClean)
 	if err := l.flush(); err != nil {

@@ -7,40 +7,40 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// writer is the youngest segment, as the one who appends to it knows it.
+// writer is the writer's view of the newest segment.
 type writer struct {
 	seg       *segment
 	file      vfs.File
 	seed      uint32
-	end       int64  // behind the last byte written
-	size      int64  // of the file; from end to here nothing counts
-	synced    int64  // everything below is durable
-	markedEnd int64  // what the last mark says is durable
-	state     State  // the hard state that the segment ends with
-	clean     bool   // closed cleanly before, nothing written since
-	buf       []byte // records encoded and not yet written; they go to end
+	end       int64  // offset after the last byte written
+	size      int64  // file size; the bytes between end and size are meaningless
+	synced    int64  // all bytes below this offset are durable
+	markedEnd int64  // durableEnd of the last mark
+	state     State  // last hard state in the segment
+	clean     bool   // the segment was closed cleanly and has not been written since
+	buf       []byte // encoded records waiting to be written at end
 	zeros     []byte
 }
 
 const (
-	writeChunk       = 1 << 20 // buf is written when it is this long
-	maxKeptBuf       = 4 << 20 // a longer buf is not kept
+	writeChunk       = 1 << 20 // buf is written when it reaches this size
+	maxKeptBuf       = 4 << 20 // a larger buf is not reused
 	blockSize        = 4096
-	minWritesPerFill = 8 // writes that must fit into what is filled ahead
+	minWritesPerFill = 8 // zero-fill only if this many writes of the current size fit into the filled range
 )
 
-// next returns where the next record will begin.
+// next returns the offset of the next record.
 func (w *writer) next() int64 { return w.end + int64(len(w.buf)) }
 
-// write puts buf into the file. The file system may scribble over buf.
+// write writes buf to the file. The file system may modify buf.
 func (w *writer) write(o Options) error {
 	if err := w.fillAhead(o); err != nil {
 		return err
 	}
 	end := w.next()
-	// Whole pages need not be read before they are written. The last one, which
-	// the next write goes on in, is written by itself: the kernel keeps what was
-	// written at once together, and dirties it together.
+	// Pad to a page boundary, so that the kernel does not have to read the page first. Write the
+	// last page with a separate call, because the next write continues in it, and the kernel caches
+	// and dirties the data of one call as a unit.
 	if whole := roundUp(end, blockSize); whole <= w.size {
 		w.buf = append(w.buf, zeroBlock[:whole-end]...)
 	}
@@ -79,11 +79,12 @@ func roundUp(n, to int64) int64 { return (n + to - 1) / to * to }
 
 var zeroBlock [blockSize]byte
 
-// fillAhead writes zeros behind the place of buf when the file has no room for
-// it: a flush of bytes inside a file is cheaper than one that makes it grow.
-// The zeros are written and flushed like data, so they pay only when many
-// flushes share them: before a big write nothing is filled. They go a page at a
-// time, for the same reason that the last page of a write goes by itself.
+// fillAhead extends the file with zeros after the pending write, if that write would grow the file.
+// Syncing bytes inside a file is cheaper than syncing bytes that extend it.
+//
+// The zeros cost as much as data, so they pay off only if many syncs share them. fillAhead
+// therefore does nothing before a large write. It writes one page per call, because the kernel
+// caches and dirties the data of one call as a unit.
 func (w *writer) fillAhead(o Options) error {
 	writeEnd := w.next()
 	if writeEnd <= w.size || int64(len(w.buf)) > o.FillAhead/minWritesPerFill {
@@ -94,7 +95,7 @@ func (w *writer) fillAhead(o Options) error {
 		w.zeros = make([]byte, blockSize)
 	}
 	for at := writeEnd; at < to; {
-		clear(w.zeros) // the file system may scribble over them
+		clear(w.zeros) // the file system may modify the buffer
 		n, err := w.file.WriteAt(w.zeros[:min(roundUp(at+1, blockSize), to)-at], at)
 		if err != nil {
 			return fmt.Errorf("fill with zeros at offset %d: %w", at, err)
@@ -105,7 +106,7 @@ func (w *writer) fillAhead(o Options) error {
 	return nil
 }
 
-// copyFrom copies the bytes of another file below end.
+// copyFrom copies the first end bytes of another file.
 func (w *writer) copyFrom(old io.ReaderAt, end int64) error {
 	buf := make([]byte, min(end, writeChunk))
 	for w.end < end {

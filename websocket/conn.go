@@ -16,32 +16,34 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// inBuffer takes the headers of messages and small ones whole. What is larger is read past it.
+// readBufferSize is large enough for frame headers and small messages. Larger reads bypass the
+// buffer.
 const readBufferSize = 512
 
-// closeTime is how long Close waits for space in the socket's buffer.
+// closeTimeout is how long Close waits for space in the socket's buffer.
 const closeTimeout = 50 * time.Millisecond
 
 var (
 	errClosed  = errors.New("the WebSocket is closed")
-	errNotUTF8 = errors.New("WebSocket: a text message is not UTF-8; other bytes need a binary message")
+	errNotUTF8 = errors.New("WebSocket: a text message is not valid UTF-8; send binary data in a binary message")
 )
 
-// Conn is the open connection. Reads return what messages carry, one after the other,
-// whatever their borders are; each Write is a message: text if it is UTF-8, else binary.
+// Conn is an open WebSocket connection. Read returns the message payloads as one byte stream,
+// without message boundaries. Each Write sends one message: a text message if the data is valid
+// UTF-8, and a binary message otherwise.
 type Conn struct {
 	net.Conn
 
 	protocol string
-	binary   bool // all that is sent is
+	binary   bool // send all messages as binary
 
-	// Of the reader.
+	// State of the reader.
 	in     *bufio.Reader
 	state  ws.State
-	left   int64 // bytes of the present frame
+	left   int64 // unread bytes of the current frame
 	mask   [4]byte
 	offset int
-	isText bool // the present message is
+	isText bool // the current message is a text message
 	text   textChecker
 
 	out struct {
@@ -54,24 +56,25 @@ func newConn(raw net.Conn, protocol string) *Conn {
 	return &Conn{Conn: raw, protocol: protocol, in: bufio.NewReaderSize(raw, readBufferSize)}
 }
 
-// Protocol returns the subprotocol that was agreed on, "" if the client asked for none.
+// Protocol returns the negotiated subprotocol, or "" if the client requested none.
 func (c *Conn) Protocol() string { return c.protocol }
 
-// Binary has everything sent as binary, for a protocol that wants it so. It is called before the first Write.
+// Binary makes the connection send only binary messages, for protocols that require them. Call it
+// before the first Write.
 func (c *Conn) Binary() { c.binary = true }
 
-// Established is passed on to the connection below, if it wants to know.
+// Established calls Established on the underlying connection, if it has that method.
 func (c *Conn) Established() {
 	if e, ok := c.Conn.(interface{ Established() }); ok {
 		e.Established()
 	}
 }
 
-// TLS returns what the connection below has of TLS, nil if it has none.
+// TLS returns the TLS state of the underlying connection, or nil if it does not use TLS.
 func (c *Conn) TLS() *tls.ConnectionState { return sslcontext.StateOf(c.Conn) }
 
-// Read reads from the messages of the client. It answers pings, and returns [io.EOF] when the
-// client has closed.
+// Read reads payload data from the client. It replies to pings, and returns [io.EOF] after the
+// client's Close frame.
 func (c *Conn) Read(p []byte) (int, error) {
 	for c.left == 0 {
 		if err := c.next(); err != nil {
@@ -96,7 +99,8 @@ func (c *Conn) checkText(p []byte) error {
 	return errors.Join(errNotUTF8, c.close(ws.StatusInvalidFramePayloadData))
 }
 
-// next reads up to the payload of the next frame that carries data.
+// next reads the header of the next frame. It handles a control frame completely, and leaves the
+// payload of a data frame to Read.
 func (c *Conn) next() error {
 	h, err := ws.ReadHeader(c.in)
 	if err != nil {
@@ -119,7 +123,7 @@ func (c *Conn) next() error {
 	return c.checkText(nil) // an empty frame may end the message
 }
 
-// control answers a ping or the client's farewell.
+// control replies to a Ping or Close frame.
 func (c *Conn) control(h ws.Header) error {
 	payload := make([]byte, h.Length)
 	if _, err := io.ReadFull(c.in, payload); err != nil {
@@ -137,7 +141,7 @@ func (c *Conn) control(h ws.Header) error {
 		err = c.close(ws.StatusNormalClosure)
 	}
 	switch {
-	case err != nil && !errors.Is(err, errClosed): // we may have said farewell before
+	case err != nil && !errors.Is(err, errClosed): // the server may have sent its Close frame first
 		return err
 	case h.OpCode == ws.OpClose:
 		return io.EOF
@@ -157,16 +161,16 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// CloseWrite says farewell. The client answers it and closes, so what it still sends can be
-// read until then.
+// CloseWrite sends a Close frame. Reading remains possible until the client replies with its own
+// Close frame.
 func (c *Conn) CloseWrite() error { return c.close(ws.StatusNormalClosure) }
 
-// Close sends a Close frame if none was sent yet, and closes the connection [RFC 6455 7.1.2]. It omits the
-// frame if a write is under way or the client does not read.
+// Close sends a Close frame if none was sent yet, and closes the connection [RFC 6455 7.1.2]. It
+// omits the frame if a write is in progress or the client does not read.
 func (c *Conn) Close() error {
 	if c.out.TryLock() {
 		if !c.out.closed && c.SetWriteDeadline(time.Now().Add(closeTimeout)) == nil {
-			_, _ = c.Conn.Write(appendFrame(nil, ws.OpClose, ws.NewCloseFrameBody(ws.StatusNormalClosure, ""))) // the client may have gone
+			_, _ = c.Conn.Write(appendFrame(nil, ws.OpClose, ws.NewCloseFrameBody(ws.StatusNormalClosure, ""))) // the client may have disconnected
 		}
 		c.out.closed = true
 		c.out.Unlock()
@@ -178,13 +182,14 @@ func (c *Conn) close(code ws.StatusCode) error {
 	return c.send(ws.OpClose, ws.NewCloseFrameBody(code, ""))
 }
 
-// frames are lent while they are written.
+// framePool holds buffers for outgoing frames.
 var framePool = sync.Pool{New: func() any { return new([]byte) }}
 
-// mostKept is the size up to which a frame's memory is used again.
+// maxPooledFrame is the capacity of the largest buffer that is returned to framePool.
 const maxPooledFrame = 128 << 10
 
-// send writes one frame with one call, since a header that travels alone costs a packet.
+// send writes one frame with a single call, because a separately written header costs an extra
+// packet.
 func (c *Conn) send(op ws.OpCode, payload []byte) error {
 	buf := framePool.Get().(*[]byte)
 	frame := appendFrame((*buf)[:0], op, payload)
@@ -204,7 +209,7 @@ func (c *Conn) send(op ws.OpCode, payload []byte) error {
 	return err
 }
 
-// An appender is a slice as an [io.Writer].
+// An appender is an [io.Writer] that appends to a slice.
 type appender []byte
 
 func (a *appender) Write(p []byte) (int, error) {
@@ -214,6 +219,6 @@ func (a *appender) Write(p []byte) (int, error) {
 
 func appendFrame(b []byte, op ws.OpCode, payload []byte) []byte {
 	a := appender(b)
-	_ = ws.WriteHeader(&a, ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}) // it cannot fail
+	_ = ws.WriteHeader(&a, ws.Header{Fin: true, OpCode: op, Length: int64(len(payload))}) // an appender never fails
 	return append(a, payload...)
 }

@@ -22,7 +22,7 @@ func mustParse(t *testing.T, s string) *url.URL {
 	return u
 }
 
-// readFrame reads one frame of the server.
+// readFrame reads one frame from the server.
 func readFrame(t *testing.T, client net.Conn) (ws.OpCode, string) {
 	t.Helper()
 	h, err := ws.ReadHeader(client)
@@ -36,7 +36,7 @@ func readFrame(t *testing.T, client net.Conn) (ws.OpCode, string) {
 	return h.OpCode, string(payload)
 }
 
-// ask sends a request that is refused, and returns the answer.
+// sendRefusedRequest sends a request that the server must reject, and returns the response.
 func sendRefusedRequest(t *testing.T, request string) *http.Response {
 	t.Helper()
 	client, raw := net.Pipe()
@@ -55,7 +55,7 @@ func sendRefusedRequest(t *testing.T, request string) *http.Response {
 	return resp
 }
 
-// canned is a connection whose client has said everything, and hears nothing.
+// canned is a connection that returns fixed input and discards all output.
 type canned struct {
 	net.Conn
 	input *bytes.Reader

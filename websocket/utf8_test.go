@@ -11,7 +11,7 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// The verdict does not depend on where a message is split.
+// The result must not depend on where a message is split.
 func FuzzTextChecker(f *testing.F) {
 	for _, s := range []string{"grüße 😀", "\xff", "a\xc3", "\xed\xa0\x80", "\xf0\x9f\x98", "\xc0\x80", "€\x80"} {
 		for size := range uint8(4) {
@@ -51,7 +51,7 @@ func TestCloseCodes(t *testing.T) {
 			go func() {
 				var all appender
 				for _, f := range c.frames {
-					_ = ws.WriteFrame(&all, ws.MaskFrame(f)) // it cannot fail
+					_ = ws.WriteFrame(&all, ws.MaskFrame(f)) // an appender never fails
 				}
 				_, _ = client.Write(all) // the server may close first
 			}()
@@ -59,7 +59,7 @@ func TestCloseCodes(t *testing.T) {
 			go func() {
 				b, err := io.ReadAll(server)
 				if errors.Is(err, errNotUTF8) == (c.want == ws.StatusNormalClosure) {
-					t.Errorf("the reading ends with %v", err)
+					t.Errorf("Read ended with %v", err)
 				}
 				read <- string(b)
 			}()
@@ -78,12 +78,12 @@ func TestProtocolFamily(t *testing.T) {
 	o := Options{Protocols: []string{"stomp", "mqtt", "mqtt*"}}
 	for want, requested := range map[string][]string{"mqttv3.1.1": {"soap", "mqttv3.1.1"}, "mqttv5": {"mqttv5"}, "mqtt": {"mqttv5", "mqtt"}} {
 		if _, _, got := open(t, o, ws.Dialer{Protocols: requested}); got != want {
-			t.Errorf("of %q the client gets %q, want %q", requested, got, want)
+			t.Errorf("requested %q, got %q, want %q", requested, got, want)
 		}
 	}
 }
 
-// A recorder is a connection that keeps what is written.
+// A recorder is a connection that records its output.
 type recorder struct {
 	net.Conn
 	written appender

@@ -1,6 +1,6 @@
-// Package websocket carries a protocol over WebSocket (RFC 6455): a connection that
-// was accepted as TCP or TLS becomes one whose bytes travel in messages. It does not
-// know what is spoken in them.
+// Package websocket implements the server side of WebSocket (RFC 6455). It wraps an accepted TCP or
+// TLS connection in a net.Conn whose data is carried in WebSocket messages. It is independent of
+// the messaging protocol.
 package websocket
 
 import (
@@ -16,25 +16,26 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// mostHandshake bounds what a client may send before the connection is open.
+// maxHandshakeBytes limits the size of a client's opening handshake.
 const maxHandshakeBytes = 16 << 10
 
-// ErrRefused is why a client was not let in that asked for it.
-var ErrRefused = errors.New("the WebSocket was refused")
+// ErrRefused means that the server rejected a client's opening handshake.
+var ErrRefused = errors.New("WebSocket handshake rejected")
 
-// Options say whom to let in.
+// Options control which clients are accepted.
 type Options struct {
-	// Protocols are the subprotocols that are served, the best first. A client that asks
-	// for none gets in, too. An entry that ends in "*" stands for all names that begin with the rest.
+	// Protocols lists the supported subprotocols in order of preference. A client that requests no
+	// subprotocol is accepted too. An entry that ends in "*" matches all names with that prefix.
 	Protocols []string
-	// Origins are whose pages may connect besides those of the host that they connect to:
-	// "https://shop.example", or "shop.example" for all its ports; "*" is everybody.
-	// Programs that are no browsers have no origin and may always.
+	// Origins lists the origins whose web pages may connect, in addition to pages from the server's
+	// own host. An entry is an origin such as "https://shop.example", a host such as "shop.example"
+	// for all of its ports, or "*" for any origin. Clients that send no Origin header, which are
+	// not browsers, are always accepted.
 	Origins []string
 }
 
-// Accept holds the opening handshake on conn, which the caller bounds in time. After an
-// error the client has its answer, and conn is the caller's to close.
+// Accept performs the opening handshake on conn. The caller must enforce a timeout. On error, any
+// HTTP response has already been sent, and the caller must close conn.
 func Accept(conn net.Conn, o Options) (*Conn, error) {
 	h := handshake{o: o}
 	_, err := ws.Upgrader{
@@ -55,15 +56,15 @@ func Accept(conn net.Conn, o Options) (*Conn, error) {
 	return newConn(conn, h.chosen), nil
 }
 
-// A handshake is what is known of a client before it is let in.
+// A handshake collects the data of a client's opening handshake.
 type handshake struct {
 	o            Options
 	host, origin string
-	requested    string // subprotocols
+	requested    string // value of the Sec-WebSocket-Protocol header
 	chosen       string
 }
 
-// protocol chooses the best of the subprotocols that the client asks for.
+// protocol selects the most preferred of the subprotocols that the client requests.
 func (h *handshake) protocol(header []byte) (string, bool) {
 	h.requested = string(header)
 	requested := strings.Split(h.requested, ",")
@@ -87,14 +88,14 @@ func (h *handshake) header(name, value []byte) error {
 	return nil
 }
 
-// judge has the last word. A browser reports a refusal to its user without the reason,
-// which is why the caller's error has it, too.
+// check decides whether to accept the handshake. Browsers do not show the reason for a rejection,
+// so the reason is also part of the error that Accept returns.
 func (h *handshake) check() (ws.HandshakeHeader, error) {
 	switch {
 	case h.requested != "" && h.chosen == "":
-		return nil, refuse(http.StatusBadRequest, fmt.Sprintf("subprotocol %q is not served here, these are: %s", h.requested, strings.Join(h.o.Protocols, ", ")))
+		return nil, refuse(http.StatusBadRequest, fmt.Sprintf("subprotocol %q is not supported; supported subprotocols: %s", h.requested, strings.Join(h.o.Protocols, ", ")))
 	case !h.originAllowed():
-		return nil, refuse(http.StatusForbidden, fmt.Sprintf("pages of %q may not connect: allowedOrigins does not name them", h.origin))
+		return nil, refuse(http.StatusForbidden, fmt.Sprintf("origin %q is not allowed to connect: it is not listed in allowedOrigins", h.origin))
 	}
 	return nil, nil
 }
@@ -103,7 +104,7 @@ func refuse(status int, reason string) error {
 	return ws.RejectConnectionError(ws.RejectionStatus(status), ws.RejectionReason(reason))
 }
 
-// welcome reports whether pages of the client's origin may connect.
+// originAllowed reports whether pages from the client's origin may connect.
 func (h *handshake) originAllowed() bool {
 	if h.origin == "" || slices.Contains(h.o.Origins, "*") {
 		return true
@@ -120,7 +121,7 @@ func (h *handshake) originAllowed() bool {
 	return slices.ContainsFunc(append([]string{own}, h.o.Origins...), func(host string) bool { return strings.EqualFold(host, page.Hostname()) })
 }
 
-// Refusal is what a client reads that finds no place.
+// Refusal returns the HTTP response for a client that is rejected because of a connection limit.
 func Refusal(reason string) []byte {
 	return fmt.Appendf(nil, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s\n", len(reason)+1, reason)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/gobwas/ws/wsutil"
 )
 
-// open lets a client with these headers in, and returns its end, ours, and the answer.
+// open performs a handshake. It returns both ends of the connection and the negotiated subprotocol.
 func open(t *testing.T, o Options, dialer ws.Dialer) (client net.Conn, server *Conn, protocol string) {
 	t.Helper()
 	client, raw := net.Pipe()
@@ -29,7 +29,7 @@ func open(t *testing.T, o Options, dialer ws.Dialer) (client net.Conn, server *C
 	_, hs, err := dialer.Upgrade(client, mustParse(t, "ws://node1:61614/"))
 	a := <-done
 	if err != nil || a.err != nil {
-		t.Fatalf("not let in: %v, %v", err, a.err)
+		t.Fatalf("handshake failed: %v, %v", err, a.err)
 	}
 	return client, a.conn, hs.Protocol
 }
@@ -42,12 +42,12 @@ func TestSubprotocols(t *testing.T) {
 			d.Protocols = strings.Split(requested, ",")
 		}
 		if _, _, got := open(t, Options{Protocols: served}, d); got != want {
-			t.Errorf("of %q the client gets %q, want %q", requested, got, want)
+			t.Errorf("requested %q, got %q, want %q", requested, got, want)
 		}
 	}
 }
 
-// TestRefused asks for what is not given, and reads the answer as people see it.
+// TestRefused sends unacceptable handshakes and checks the status and body of each response.
 func TestRefused(t *testing.T) {
 	const opening = "Host: node1:61614\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 	for name, c := range map[string]struct {
@@ -55,7 +55,7 @@ func TestRefused(t *testing.T) {
 		status  int
 		says    string
 	}{
-		"another subprotocol": {opening + "Sec-WebSocket-Protocol: soap\r\n", http.StatusBadRequest, `"soap" is not served here, these are: stomp`},
+		"another subprotocol": {opening + "Sec-WebSocket-Protocol: soap\r\n", http.StatusBadRequest, `"soap" is not supported; supported subprotocols: stomp`},
 		"a foreign page":      {opening + "Origin: https://elsewhere.example\r\n", http.StatusForbidden, "allowedOrigins"},
 		"a local file":        {opening + "origin: null\r\n", http.StatusForbidden, "allowedOrigins"},
 		"a plain request":     {"Host: node1:61614\r\n", http.StatusBadRequest, "Upgrade"},
@@ -94,7 +94,8 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// TestMessages sends in pieces with a ping between them, and reads text and bytes.
+// TestMessages sends a fragmented message with a ping between the fragments, and receives text and
+// binary messages.
 func TestMessages(t *testing.T) {
 	client, server, _ := open(t, Options{}, ws.Dialer{})
 	big := strings.Repeat("0123456789", 1000)
@@ -129,7 +130,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestFarewell closes from either side: both see a close frame and then the end.
+// TestCloseHandshake closes the connection from each side. Both sides must see a Close frame and
+// then end of file.
 func TestCloseHandshake(t *testing.T) {
 	t.Run("client", func(t *testing.T) {
 		client, server, _ := open(t, Options{}, ws.Dialer{})
@@ -137,20 +139,20 @@ func TestCloseHandshake(t *testing.T) {
 		end := make(chan error, 1)
 		go func() { _, err := server.Read(make([]byte, 1)); end <- err }()
 		if op, _ := readFrame(t, client); op != ws.OpClose {
-			t.Errorf("the farewell is answered with %v", op)
+			t.Errorf("the Close frame was answered with %v", op)
 		}
 		if err := <-end; err != io.EOF {
-			t.Errorf("read after it: %v", err)
+			t.Errorf("read after close: %v", err)
 		}
 		if _, err := server.Write([]byte("late")); err != errClosed {
-			t.Errorf("write after it: %v", err)
+			t.Errorf("write after close: %v", err)
 		}
 	})
 	t.Run("server", func(t *testing.T) {
 		client, server, _ := open(t, Options{}, ws.Dialer{})
 		go server.CloseWrite()
 		if op, _ := readFrame(t, client); op != ws.OpClose {
-			t.Fatalf("it says farewell with %v", op)
+			t.Fatalf("CloseWrite sent %v", op)
 		}
 		go func() {
 			_ = ws.WriteFrame(client, ws.MaskFrame(ws.NewPingFrame(nil)))
@@ -163,8 +165,8 @@ func TestCloseHandshake(t *testing.T) {
 	})
 }
 
-// FuzzRead feeds what a client might send after the handshake: reading ends, and gives no
-// more than came.
+// FuzzRead supplies arbitrary input after the handshake. Reading must terminate and must not return
+// more bytes than were sent.
 func FuzzRead(f *testing.F) {
 	for _, frame := range []ws.Frame{ws.NewTextFrame([]byte("text")), ws.NewPingFrame(nil), ws.NewCloseFrame(nil)} {
 		f.Add(ws.MustCompileFrame(ws.MaskFrame(frame)))

@@ -1,10 +1,9 @@
-// Package peers drives the election of a cluster whose nodes know each other
-// from a list, the same on every node. Nothing but the links tells them who is
-// there.
+// Package peers drives the election for a cluster that is configured with a static list of nodes.
+// Every node has the same list, and the replication connections are the only source of liveness
+// information.
 //
-// There is no record outside that could tell of an older cluster, so a cluster
-// is founded only when every node of the list is linked and empty: the lowest
-// entry founds.
+// No external record can reveal an existing cluster. The cluster is therefore bootstrapped only
+// when every listed node is connected and empty. The node with the lowest list entry bootstraps it.
 package peers
 
 import (
@@ -23,11 +22,11 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// retry is the pause after a founding that did not reach everybody, and the
-// time after which the nodes are looked at even without a change.
+// retryInterval is the delay after a bootstrap that did not reach every node. It is also the
+// interval at which the nodes are polled.
 const retryInterval = time.Second
 
-// A Replica is what this driver asks of the replicated log.
+// A Replica is the part of the replicated log that this driver uses.
 type Replica interface {
 	cluster.Replica
 	SetAddresses([]string)
@@ -35,38 +34,37 @@ type Replica interface {
 	FoundAll(table []byte) error
 }
 
-// Config of the driver.
+// Config configures a Driver.
 type Config struct {
 	Replica  Replica
 	Peers    []string // host:port of every node, in any order
-	Self     string   // the entry that is this node
+	Self     string   // this node's entry in Peers
 	Replicas int
-	Weight   int // preference of this node, as the replica has it
+	Weight   int // election preference of this node, the same as in the replica's configuration
 	Logger   *slog.Logger
 }
 
-// A Driver runs the election of one node. New makes it, Run runs it.
+// A Driver runs the election for one node. Create it with New and start it with Run.
 type Driver struct {
 	cfg        Config
-	lastLogged string // progress told last
+	lastLogged string // last progress message
 	init       atomic.Bool
 }
 
-// Init has this node found the cluster as soon as a majority is there: a person says that
-// the others have nothing that is needed.
+// Init makes this node bootstrap the cluster as soon as a majority is connected. By requesting it,
+// the operator asserts that the missing nodes have no needed data.
 func (d *Driver) Init() { d.init.Store(true) }
 
-// New gives a driver.
+// New returns a Driver.
 func New(cfg Config) *Driver { return &Driver{cfg: cfg} }
 
-// Announce does nothing: nobody outside reads it.
+// Announce does nothing, because this driver has no external registry.
 func (d *Driver) Announce(string, bool) {}
 
-// Trouble returns nothing: the links tell for themselves.
+// Trouble returns "", because this driver depends on no external service.
 func (d *Driver) Trouble() string { return "" }
 
-// Run founds the cluster if it does not exist yet, and runs the election until
-// ctx ends.
+// Run bootstraps the cluster if it does not exist yet, and runs the election until ctx is done.
 func (d *Driver) Run(ctx context.Context) error {
 	others := slices.DeleteFunc(slices.Clone(d.cfg.Peers), func(p string) bool { return p == d.cfg.Self })
 	d.cfg.Replica.SetAddresses(others)
@@ -77,7 +75,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	return err
 }
 
-// links is the view of a node that knows only its links.
+// connectionView is a cluster.View that adds nothing to the state of the replication connections.
 type connectionView struct{}
 
 func (connectionView) Gate() cluster.Gate         { return cluster.Gate{} }
@@ -85,8 +83,8 @@ func (connectionView) Gone(replica.ID) bool       { return false }
 func (connectionView) Sequence(replica.ID) uint64 { return 0 }
 func (connectionView) Changed() <-chan struct{}   { return nil }
 
-// found waits until the node belongs to a cluster, and founds one when it is its
-// turn.
+// bootstrap returns when the node belongs to a cluster. It creates the cluster if this node is
+// responsible for doing so.
 func (d *Driver) bootstrap(ctx context.Context) {
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
@@ -98,9 +96,9 @@ func (d *Driver) bootstrap(ctx context.Context) {
 		}
 		if t := d.decide(&st); t != nil {
 			if err := d.cfg.Replica.FoundAll(t.Append(nil)); err != nil {
-				d.cfg.Logger.Warn("The cluster could not be founded on every node yet", "error", err)
+				d.cfg.Logger.Warn("Cannot bootstrap the cluster on every node yet", "error", err)
 			}
-			changed = nil // tried again with the next tick, if it is still needed
+			changed = nil // retry at the next tick, if still necessary
 		}
 		select {
 		case <-changed:
@@ -110,7 +108,8 @@ func (d *Driver) bootstrap(ctx context.Context) {
 	}
 }
 
-// decide gives the table of the cluster that this node founds now, if it does.
+// decide returns the initial membership table if this node should bootstrap the cluster now, and
+// nil otherwise.
 func (d *Driver) decide(st *replica.Status) *seat.Table {
 	f := seat.Founding{
 		Replicas: d.cfg.Replicas, All: true, Names: d.cfg.Peers, Init: d.init.Load(), Vacant: seat.NewID,
@@ -129,7 +128,7 @@ func (d *Driver) decide(st *replica.Status) *seat.Table {
 	return t
 }
 
-// tell says what the founding waits for, once for each change.
+// logProgress logs the state of the bootstrap whenever it changes.
 func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 	var missing []string
 	for _, name := range d.cfg.Peers {
@@ -141,9 +140,9 @@ func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 	text := "This node has no cluster yet: " + why
 	switch {
 	case t != nil:
-		text = fmt.Sprintf("All %d nodes are there: founding the cluster", len(d.cfg.Peers))
+		text = fmt.Sprintf("All %d nodes are connected: bootstrapping the cluster", len(d.cfg.Peers))
 	case len(missing) > 0 && f.Self.Empty && !slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
-		text = fmt.Sprintf("Waiting for %d of %d nodes to found the cluster: %s", len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
+		text = fmt.Sprintf("Waiting for %d of %d nodes to bootstrap the cluster: %s", len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
 	}
 	if text != d.lastLogged {
 		d.lastLogged = text

@@ -20,10 +20,10 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// counter is a Machine that only counts what was applied. It keeps nothing: the
-// log is replayed into it from its beginning.
+// counter is a Machine that only counts applied entries. It persists nothing, so the whole log is
+// replayed into it.
 type counter struct {
-	initialIndex wal.Index // of a state that an earlier life left
+	initialIndex wal.Index // applied index of a state left by an earlier run
 	mu           sync.Mutex
 	index        wal.Index
 	term         uint64
@@ -52,12 +52,12 @@ func (c *counter) Settle(i wal.Index, term uint64, table []byte) {
 func (c *counter) Low() wal.Index { return 0 }
 
 func (c *counter) Checkpoint(string) (wal.Index, uint64, []byte, error) {
-	return 0, 0, nil, errors.New("there are no checkpoints of a counter")
+	return 0, 0, nil, errors.New("a counter has no checkpoints")
 }
 
 func (c *counter) Restore(string) error { return errors.New("a counter cannot be restored") }
 
-// lines collects a log.
+// logBuffer collects log output.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -75,20 +75,20 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-// member is a node of the list with real links on loopback and a disk in memory.
+// member is a node with real loopback connections and an in-memory disk.
 type member struct {
 	t            *testing.T
 	addr         string
 	list         []string
 	disk         *vfs.MemFS
-	initialIndex wal.Index // of a state that is there although log and identity are gone
+	initialIndex wal.Index // applied index of a state that survived the loss of the log and the node ID
 	log          *logBuffer
 	node         *replica.Node
 	kill         context.CancelFunc
 	ended        sync.WaitGroup
 }
 
-// members gives a list of n nodes, none of which runs.
+// members returns a list of n nodes that are not started.
 func members(t *testing.T, n int) []*member {
 	t.Helper()
 	ports, err := proc.Ports(n)
@@ -130,7 +130,7 @@ func (m *member) start() {
 	m.ended.Go(func() { _ = d.Run(ctx) })
 }
 
-// stop breaks the node's links without a word, and waits for its end.
+// stop drops the node's connections abruptly and waits for it to exit.
 func (m *member) stop() {
 	if m.kill != nil {
 		m.kill()
@@ -139,7 +139,7 @@ func (m *member) stop() {
 	}
 }
 
-// until waits for a state of the node.
+// waitFor waits until the node's status satisfies ok.
 func (m *member) waitFor(condition string, ok func(replica.Status) bool) {
 	m.t.Helper()
 	limit := time.NewTimer(3 * time.Minute)
@@ -155,12 +155,12 @@ func (m *member) waitFor(condition string, ok func(replica.Status) bool) {
 		case <-changed:
 		case <-tick.C:
 		case <-limit.C:
-			m.t.Fatalf("%s: not in time: %s", m.addr, condition)
+			m.t.Fatalf("%s: timed out waiting for: %s", m.addr, condition)
 		}
 	}
 }
 
-// leader waits until all nodes follow one of them.
+// waitForLeader waits until every node has a leader, and returns the leader.
 func waitForLeader(all ...*member) *member {
 	var id replica.ID
 	all[0].waitFor("a leader", func(st replica.Status) bool { id = st.Leader; return id != 0 })
@@ -180,10 +180,10 @@ func TestBootstrapNeedsAllNodes(t *testing.T) {
 	all := members(t, 3)
 	all[0].start()
 	all[1].start()
-	want := "Waiting for 1 of 3 nodes to found the cluster: " + all[2].addr
-	all[0].waitFor("told who is missing", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
+	want := "Waiting for 1 of 3 nodes to bootstrap the cluster: " + all[2].addr
+	all[0].waitFor("the missing node is logged", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
 	if all[0].node.Status().Founded || all[1].node.Status().Founded {
-		t.Fatal("founded without the third")
+		t.Fatal("bootstrapped without the third node")
 	}
 	all[2].start()
 	for _, m := range all {
@@ -198,7 +198,7 @@ func TestBootstrapNeedsAllNodes(t *testing.T) {
 	waitForLeader(all...)
 }
 
-// TestEachListsItselfFirst has the same list in another order on every node.
+// TestEachListsItselfFirst gives every node the same list in a different order.
 func TestEachListsItselfFirst(t *testing.T) {
 	all := members(t, 3)
 	for i, m := range all {
@@ -211,13 +211,13 @@ func TestEachListsItselfFirst(t *testing.T) {
 		clusters[m.node.Status().Table.Cluster] = true
 	}
 	if len(clusters) != 1 {
-		t.Errorf("%d clusters were founded", len(clusters))
+		t.Errorf("%d clusters were bootstrapped", len(clusters))
 	}
 	waitForLeader(all...)
 }
 
-// TestOrphanIsNotEmpty is a list of which one node has lost its log and kept its
-// state: a cluster founded with it would replace that state by nothing.
+// TestOrphanIsNotEmpty starts a cluster in which one node has lost its log but kept its state.
+// Bootstrapping would erase that state.
 func TestOrphanIsNotEmpty(t *testing.T) {
 	all := members(t, 3)
 	all[1].initialIndex = 7
@@ -225,24 +225,25 @@ func TestOrphanIsNotEmpty(t *testing.T) {
 		m.start()
 	}
 	want := all[1].addr + " has a store without a cluster: a person has to look at it"
-	all[0].waitFor("told of the store", func(st replica.Status) bool {
+	all[0].waitFor("the orphaned store is logged", func(st replica.Status) bool {
 		return st.Founded || strings.Contains(all[0].log.String(), want)
 	})
 	for _, m := range all {
 		if m.node.Status().Founded {
-			t.Errorf("%s founded beside a store without a cluster", m.addr)
+			t.Errorf("%s bootstrapped although a node has an orphaned store", m.addr)
 		}
 	}
 }
 
-// TestFailover takes the leader away and measures how long there is none.
+// TestFailover kills the leader and measures the time until there is a new one.
 func TestFailover(t *testing.T) {
 	all := members(t, 3)
 	for _, m := range all {
 		m.start()
 	}
 	var took []time.Duration
-	// A busy machine slows some of them. Waiting for a second of silence would slow all.
+	// A busy machine slows down some failovers. Waiting for the one-second leader timeout would
+	// slow down all of them.
 	for len(took) < 5 || slices.Min(took) > time.Second && len(took) < 50 {
 		old := waitForLeader(all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == old })
@@ -257,22 +258,21 @@ func TestFailover(t *testing.T) {
 		old.start()
 	}
 	slices.Sort(took)
-	t.Logf("without a leader, the last steps of the old one included: %v", took)
+	t.Logf("time without a leader, including the shutdown of the old one: %v", took)
 	if took[0] > time.Second {
 		t.Errorf("a failover takes %v", took[0])
 	}
 }
 
-// TestAlone is a node whose list is itself.
+// TestAlone runs a node whose list contains only itself.
 func TestAlone(t *testing.T) {
 	m := members(t, 1)[0]
 	m.start()
 	m.waitFor("leads", func(st replica.Status) bool { return st.Role == replica.Leader })
 }
 
-// TestNobodyIsFit has three nodes of which none should be master, as after a disk
-// that all of them share stood still. One serves all the same, and soon: only
-// half a minute later would one be fit again.
+// TestAllNodesUnfit marks all three nodes as unfit, as happens after a shared disk hangs. One of
+// them must still become master soon, because in production a node stays unfit for half a minute.
 func TestAllNodesUnfit(t *testing.T) {
 	all := members(t, 3)
 	for _, m := range all {
@@ -282,7 +282,7 @@ func TestAllNodesUnfit(t *testing.T) {
 	for _, m := range all {
 		m.node.SetUnfit("its disk was slow", time.Hour)
 	}
-	old.waitFor("it knows", func(st replica.Status) bool {
+	old.waitFor("the leader sees that all peers are unfit", func(st replica.Status) bool {
 		return !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return !p.Unfit })
 	})
 	term := old.node.Status().Term
@@ -290,6 +290,6 @@ func TestAllNodesUnfit(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range all {
-		m.waitFor("a leader although nobody is fit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
+		m.waitFor("a leader although all nodes are unfit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// open makes the path as ActiveMQ does: everybody may do everything.
+// createOpenPath creates the path as ActiveMQ does, with full access for all clients.
 func createOpenPath(t *testing.T, e testEnsemble, c *zk.Conn) {
 	t.Helper()
 	for _, p := range []string{"/activemq", e.path} {
@@ -25,13 +25,13 @@ func openPathIsClosed(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("only the holders of zkPassword can write") == 1 })
-	await(t, "a stranger is refused", waitTimeout, func() bool {
+	await(t, "told", waitTimeout, func() bool { return g.log.count("Restricting write access to the ZooKeeper path") == 1 })
+	await(t, "a client without the password is rejected", waitTimeout, func() bool {
 		_, err := c.Create(e.path+"/0", nil, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll))
 		return err == zk.ErrNoAuth
 	})
 	if _, err := c.Create("/activemq/others", nil, 0, zk.WorldACL(zk.PermAll)); err != nil {
-		t.Errorf("the parent is closed as well: %v", err)
+		t.Errorf("the parent path was restricted too: %v", err)
 	}
 }
 
@@ -41,19 +41,18 @@ func sharedPathStaysOpen(t *testing.T, e testEnsemble) {
 	other := start(t, e, 9, func(c *Config) { c.BrokerName = "other" })
 	await(t, "the other cluster's member", waitTimeout, func() bool { return len(other.Members()) == 1 })
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("Everybody can write to the path") == 1 })
+	await(t, "told", waitTimeout, func() bool { return g.log.count("The ZooKeeper path is writable by any client") == 1 })
 	restarted := start(t, e, 10, func(c *Config) { c.BrokerName = "other" })
 	await(t, "the other cluster's next member", waitTimeout, func() bool { return len(restarted.Members()) == 2 })
 	if n := len(g.Members()); n != 1 {
 		t.Errorf("a cluster of one member sees %d", n)
 	}
 	if _, err := c.Set(e.path+"/0"+g.Members()[0].sequence, nil, -1); err != zk.ErrNoAuth {
-		t.Errorf("a stranger writes a member: %v", err)
+		t.Errorf("write a member without the password: %v", err)
 	}
 }
 
-// anotherClustersRecord has a founded node meet the record of another
-// cluster.
+// anotherClustersRecord checks a node of one cluster that finds the record of another cluster.
 func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
@@ -70,24 +69,24 @@ func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	own := threeSeats()
 	g := start(t, e, 1, nil)
 	g.r.set(func(st *replica.Status) { st.Founded, st.Empty, st.Table, st.Role = true, false, own, replica.Follower })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("of another cluster") == 1 })
+	await(t, "told", waitTimeout, func() bool { return g.log.count("belongs to another cluster") == 1 })
 	late := start(t, e, 2, nil)
-	await(t, "an empty node waits", waitTimeout, func() bool { return late.log.count("The cluster exists already") == 1 })
+	await(t, "an empty node waits", waitTimeout, func() bool { return late.log.count("The cluster already exists") == 1 })
 	if len(late.r.founded) != 0 {
-		t.Error("an empty node took a record that it is not in")
+		t.Error("an empty node adopted a record that does not list it")
 	}
 }
 
-// clone has two live nodes with one identity: the loser is told, and they do
-// not remove each other in a loop.
+// duplicateNodeID runs two nodes with the same ID. The displaced node logs a warning, and the nodes
+// do not remove each other in a tight loop.
 func duplicateNodeID(t *testing.T, e testEnsemble) {
 	a := start(t, e, 1, nil)
 	await(t, "member", waitTimeout, func() bool { return len(a.Members()) == 1 })
 	b := start(t, e, 1, nil)
-	await(t, "the first is told", waitTimeout, func() bool { return a.log.count("removed by somebody else") > 0 })
+	await(t, "the first node logs its removal", waitTimeout, func() bool { return a.log.count("removed by another client") > 0 })
 	began := time.Now()
 	await(t, "a few rounds", waitTimeout, func() bool { return time.Since(began) > 3*time.Second })
-	if n := a.log.count("removed by somebody else") + b.log.count("removed by somebody else"); n > 12 {
+	if n := a.log.count("removed by another client") + b.log.count("removed by another client"); n > 12 {
 		t.Errorf("they removed each other %d times", n)
 	}
 }
@@ -106,6 +105,6 @@ func TestAddressBook(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if b.update(&roster{}, 1, "self:1") {
-		t.Error("who left ZooKeeper is forgotten")
+		t.Error("the addresses of nodes that left ZooKeeper were dropped")
 	}
 }

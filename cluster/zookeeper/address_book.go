@@ -7,18 +7,19 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A book holds where the other nodes' links are. An address stays when its
-// node's member goes, for the node may be there. Of each node the last two are
-// kept: a copy of its directory may claim the identity from elsewhere, and must not
-// end the links of the original. The least recently added goes when there are too
-// many.
+// An addressBook holds the replication addresses of the other nodes. An address is kept when its
+// node leaves ZooKeeper, because the node may still be running.
+//
+// The last two addresses of each node are kept. A copy of a node's directory may claim the same ID
+// from another host, and must not break the connections to the original. When the book exceeds its
+// limit, the oldest address is dropped.
 type addressBook struct {
 	limit   int
 	entries []addressEntry // oldest first
 }
 
 type addressEntry struct {
-	node    replica.ID // 0: remembered from an earlier run
+	node    replica.ID // 0 if the address was saved by an earlier run
 	address string
 }
 
@@ -30,8 +31,7 @@ func newAddressBook(addresses []string, limit int) addressBook {
 	return b
 }
 
-// seats adds where the cluster's table says that nodes are of which nothing
-// newer is known.
+// addSeats adds the addresses from the membership table for nodes that are not in the book yet.
 func (b *addressBook) addSeats(t *seat.Table, self replica.ID) {
 	if t == nil {
 		return
@@ -44,7 +44,7 @@ func (b *addressBook) addSeats(t *seat.Table, self replica.ID) {
 	}
 }
 
-// update takes in the members' addresses, and reports whether the list changed.
+// update adds the addresses of the members in r and reports whether the list changed.
 func (b *addressBook) update(r *roster, self replica.ID, own string) bool {
 	before := b.list()
 	for i := range r.members {

@@ -19,12 +19,12 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A record is the founding record's data.
+// A record is the data of the cluster record, the znode that bootstraps a cluster.
 type record struct {
-	Table []byte `json:"table"` // seat.Table's encoding, in base64
+	Table []byte `json:"table"` // encoded seat.Table, in base64
 }
 
-// recordName gives the child that holds the record of a broker's cluster.
+// recordName returns the name of the znode that holds the cluster record for a broker name.
 func recordName(broker string) string { return "quorate-" + url.PathEscape(broker) }
 
 func encodeRecord(t *seat.Table) ([]byte, error) { return json.Marshal(record{Table: t.Append(nil)}) }
@@ -32,25 +32,25 @@ func encodeRecord(t *seat.Table) ([]byte, error) { return json.Marshal(record{Ta
 func decodeRecord(data []byte) (*seat.Table, []byte, error) {
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, nil, fmt.Errorf("founding record: %w", err)
+		return nil, nil, fmt.Errorf("cluster record: %w", err)
 	}
 	t, err := seat.Decode(r.Table)
 	if err != nil {
-		return nil, nil, fmt.Errorf("founding record: %w", err)
+		return nil, nil, fmt.Errorf("cluster record: %w", err)
 	}
 	return t, r.Table, nil
 }
 
-// founder is what a node without a cluster keeps between two looks.
+// bootstrapState is the bootstrap state that the driver keeps between calls of syncOnce.
 type bootstrapState struct {
-	quorumSince time.Duration // link.Now() when a quorum was first seen, 0: none
-	refused     []byte        // the record that this node could not take
-	foreign     bool          // the record is of another cluster than this node's, and that was told
-	seen        []byte        // the record as last read, also by an earlier run
+	quorumSince time.Duration // link.Now() when a quorum was first seen; 0 without a quorum
+	refused     []byte        // record that the replica rejected
+	foreign     bool          // the record belongs to another cluster, which has been logged
+	seen        []byte        // last record read, possibly by an earlier run
 }
 
-// foundation sees to it that the cluster is founded, once: by whoever writes the
-// record first. A node that stands in the record and is empty takes it.
+// reconcileRecord ensures that the cluster is bootstrapped exactly once, by the node that writes
+// the cluster record first. An empty node that is listed in the record adopts it.
 func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	if st.Alone && st.Chosen {
 		d.holdForFormerMembers(st)
@@ -74,37 +74,38 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	}
 	switch s := table.Seat(uint64(st.ID)); {
 	case !st.Empty:
-		d.progress.log(d, "This node has a store without a cluster, and a cluster is founded: a person has to look at it")
+		d.progress.log(d, "A cluster exists, but this node has a store that belongs to no cluster: an operator must inspect the store")
 	case s == nil || s.ID != uint64(st.ID) || table.Version != 1:
-		d.progress.log(d, "The cluster exists already: waiting for its master to take this node in")
+		d.progress.log(d, "The cluster already exists: waiting for its master to add this node")
 	case !bytes.Equal(d.bootstrapState.refused, raw):
 		err := d.cfg.Replica.Found(raw)
-		if err != nil && !errors.Is(err, replica.ErrFounded) { // a master may have been faster
+		if err != nil && !errors.Is(err, replica.ErrFounded) { // a master may have added this node already
 			d.bootstrapState.refused = bytes.Clone(raw)
-			d.log.Error("The founding record cannot be taken", "error", err)
+			d.log.Error("Cannot bootstrap from the cluster record in ZooKeeper", "error", err)
 		}
 	}
 	return nil
 }
 
-// compare looks whether the record is that of this node's own cluster.
+// checkRecordCluster checks whether the record belongs to this node's cluster. If not, it logs an
+// error and puts the replica on hold.
 func (d *Driver) checkRecordCluster(t *tree, table *seat.Table, st *replica.Status) {
 	foreign := st.Table != nil && table.Cluster != st.Table.Cluster
 	if foreign && !d.bootstrapState.foreign {
-		d.log.Error("The record at ZooKeeper is of another cluster than this node's: give each a zkPath or brokerName of its own",
+		d.log.Error("The cluster record in ZooKeeper belongs to another cluster: give each cluster its own zkPath or brokerName",
 			"path", d.cfg.Path, "record", hex.EncodeToString(table.Cluster[:]), "own", hex.EncodeToString(st.Table.Cluster[:]))
 	}
 	d.progress, d.bootstrapState.foreign = progress{}, foreign
 	if foreign {
-		d.cfg.Replica.Hold("the record at ZooKeeper is of another cluster: " + t.record +
-			". If no node has the store of that cluster any more, stop all nodes, delete the record and the store directories of the other nodes, and start them")
+		d.cfg.Replica.Hold("the cluster record in ZooKeeper belongs to another cluster: " + t.record +
+			". If that cluster's store is lost on all nodes, stop all nodes, delete the record and the store directories of the other nodes, and start the nodes again")
 	} else {
 		d.cfg.Replica.Hold("")
 	}
 }
 
-// see keeps the record, with the path that it stands at, for the day when it is
-// missing.
+// saveRecord saves the record and its path locally, so that the record can be restored if it
+// disappears.
 func (d *Driver) saveRecord(t *tree) {
 	seen := append([]byte(t.record+"\n"), t.recordData...)
 	if bytes.Equal(seen, d.bootstrapState.seen) {
@@ -115,18 +116,20 @@ func (d *Driver) saveRecord(t *tree) {
 		return
 	}
 	if err := d.cfg.KeepRecord(seen); err != nil {
-		d.log.Warn("The record of the cluster could not be kept", "error", err)
+		d.log.Warn("Cannot save a local copy of the cluster record", "error", err)
 	}
 }
 
-// begin founds the cluster if it is this node's turn. A missing record does not
-// mean that there is no cluster: somebody may have deleted it, or ZooKeeper may
-// have lost its data, while a node is down that has all messages. So each node
-// that belongs to a cluster, or has seen the record, writes it again.
+// createRecord handles a missing cluster record, and bootstraps the cluster if this node is
+// responsible for doing so.
+//
+// A missing record does not prove that no cluster exists. An operator may have deleted it, or
+// ZooKeeper may have lost its data, while the node with all the messages is down. Every node that
+// belongs to a cluster or has seen the record therefore restores it.
 func (d *Driver) createRecord(t *tree, st *replica.Status) error {
-	const missing = "The record of the cluster was missing at ZooKeeper and is written again"
+	const missing = "The cluster record was missing in ZooKeeper and has been restored"
 	if st.Alone && !st.Held {
-		return nil // others may have run alone, too: the record belongs to the one that goes on
+		return nil // other nodes may have run standalone too; only the one that grows into the cluster writes the record
 	}
 	if st.Founded {
 		if st.Table == nil {
@@ -139,14 +142,14 @@ func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 		return d.restoreRecord(t, data, missing)
 	}
 	if data, ok := bytes.CutPrefix(d.bootstrapState.seen, []byte(t.record+"\n")); ok {
-		return d.restoreRecord(t, data, missing+", for other nodes may have its messages. To found a new cluster, stop all nodes, "+
-			"delete their store directories and the record "+t.record+", and start them")
+		return d.restoreRecord(t, data, missing+", because other nodes may still have the cluster's messages. To bootstrap a new cluster, stop all nodes, "+
+			"delete their store directories and the record "+t.record+", and start the nodes again")
 	}
 	d.mu.Lock()
 	r := d.mu.roster
 	d.mu.Unlock()
 	if len(r.activeMQ) > 0 {
-		d.progress.log(d, "This node has no cluster yet: an ActiveMQ broker of the same name is a member of "+d.cfg.Path)
+		d.progress.log(d, "This node has no cluster yet: an ActiveMQ broker with the same brokerName is registered at "+d.cfg.Path)
 		return nil
 	}
 	f := d.bootstrapInput(st, &r)
@@ -159,18 +162,18 @@ func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 	if err != nil {
 		return err
 	}
-	if now := d.cfg.Replica.Status(); now.Founded || !now.Empty { // a master was faster
+	if now := d.cfg.Replica.Status(); now.Founded || !now.Empty { // a master has added this node in the meantime
 		return nil
 	}
 	written, err := t.claim(data)
 	if !written {
 		return err
 	}
-	d.log.Info(fmt.Sprintf("Founding the cluster with %d of %d nodes", min(len(f.Others)+1, f.Replicas), f.Replicas))
+	d.log.Info(fmt.Sprintf("Bootstrapping the cluster with %d of %d nodes", min(len(f.Others)+1, f.Replicas), f.Replicas))
 	return d.reconcileRecord(t, st)
 }
 
-// restore writes the record again, unless somebody was faster.
+// restoreRecord writes the record again and logs text, unless another node has already restored it.
 func (d *Driver) restoreRecord(t *tree, data []byte, text string) error {
 	written, err := t.claim(data)
 	if written {
@@ -179,7 +182,7 @@ func (d *Driver) restoreRecord(t *tree, data []byte, text string) error {
 	return err
 }
 
-// founding gives what this node sees of those who could found.
+// bootstrapInput returns this node's view of the nodes that could take part in a bootstrap.
 func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 	f := seat.Founding{Replicas: d.cfg.Replicas, Vacant: seat.NewID}
 	_, _ = rand.Read(f.Cluster[:])
@@ -197,7 +200,7 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 		}
 		f.Others = append(f.Others, p)
 	}
-	for i := range st.Peers { // who is no member may still show that there is a cluster
+	for i := range st.Peers { // a connected node can prove that a cluster exists even if it is not registered
 		if p := &st.Peers[i]; p.Up && p.Reported && p.Founded && r.find(p.ID) == nil {
 			f.Others = append(f.Others, seat.Participant{Seat: p.Seat, ID: uint64(p.ID), Address: p.Address, Founded: true})
 		}
@@ -206,7 +209,7 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 	case len(r.members) < cluster.Quorum(d.cfg.Replicas):
 		d.bootstrapState.quorumSince = 0
 	case d.bootstrapState.quorumSince == 0 || slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):
-		d.bootstrapState.quorumSince = link.Now() // a node with a store that only restarts has time to come back
+		d.bootstrapState.quorumSince = link.Now() // restart the wait, so that a restarting node with a store has time to return
 	}
 	if d.bootstrapState.quorumSince != 0 {
 		f.Waited = link.Now() - d.bootstrapState.quorumSince
@@ -214,10 +217,11 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 	return f
 }
 
-// progress is what was told last of a founding.
+// progress remembers the last bootstrap message that was logged.
 type progress struct{ text string }
 
-// say tells it once; seconds that run down are no news.
+// log logs text unless it repeats the previous message. It ignores the countdown in a message from
+// seat.Found.
 func (p *progress) log(d *Driver, text string) {
 	prefix, _, _ := strings.Cut(text, ", the rest has")
 	if p.text != prefix {

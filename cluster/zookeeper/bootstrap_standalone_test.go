@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// nodesThatRanAlone has two nodes meet that each have a store with one seat. The
-// record goes to the one that finds all others empty, and the second one is held.
+// nodesThatRanAlone starts two nodes that each have the store of a single-node cluster. The node
+// that finds all others empty writes the record, and the second node stays on hold.
 func nodesThatRanAlone(t *testing.T, e testEnsemble) {
 	alone := func(id replica.ID) *testNode {
 		return start(t, e, id, func(c *Config) {
@@ -20,18 +20,18 @@ func nodesThatRanAlone(t *testing.T, e testEnsemble) {
 	}
 	a, b := alone(1), alone(2)
 	c, record := observer(t, e), e.path+"/"+recordName("ganinfo_mq")
-	await(t, "both are members", waitTimeout, func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
+	await(t, "both nodes are registered", waitTimeout, func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
 	if present, _, err := c.Exists(record); present || err != nil {
-		t.Fatalf("one of two histories has the record: %v", err)
+		t.Fatalf("one of two unrelated stores wrote the record: %v", err)
 	}
 	if a.r.held() == "" || b.r.held() == "" {
-		t.Error("a node may grow before the record is its own")
+		t.Error("a node may add members before it owns the record")
 	}
 	b.r.set(func(st *replica.Status) { st.Held = true })
-	await(t, "the one that may go on has the record", waitTimeout, func() bool { return b.r.held() == "" })
+	await(t, "the node that may add members owns the record", waitTimeout, func() bool { return b.r.held() == "" })
 	a.r.set(func(st *replica.Status) { st.Held = true })
-	await(t, "the other one hears of it", waitTimeout, func() bool { return a.log.count("of another cluster") > 0 })
+	await(t, "the other node logs the foreign record", waitTimeout, func() bool { return a.log.count("belongs to another cluster") > 0 })
 	if a.r.held() == "" {
-		t.Error("two nodes may grow")
+		t.Error("both nodes may add members")
 	}
 }

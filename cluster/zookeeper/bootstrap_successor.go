@@ -12,12 +12,13 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A person may make a new cluster out of one store of a lost one. Its node finds the record
-// of the former cluster. It replaces that when it serves, and members of the former cluster
-// that come back later do not stand.
+// An operator can recover a lost cluster by creating a successor cluster from one surviving store.
+// The recovered node finds the record of the former cluster in ZooKeeper and replaces it once the
+// node serves. Members of the former cluster that return later do not start elections.
 
-// consider tells a node that is to go on alone whether members of the former cluster are
-// there. Their links may not be.
+// holdForFormerMembers keeps a recovered node on hold while members of the former cluster are
+// registered in ZooKeeper. The replica may have no connection to them and so cannot detect them
+// itself.
 func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	d.mu.Lock()
 	var present []string
@@ -31,11 +32,12 @@ func (d *Driver) holdForFormerMembers(st *replica.Status) {
 		d.cfg.Replica.Hold("")
 		return
 	}
-	d.cfg.Replica.Hold(fmt.Sprintf("members with stores of the former cluster are at ZooKeeper: %s", strings.Join(present, ", ")))
+	d.cfg.Replica.Hold(fmt.Sprintf("nodes with stores of the former cluster are still registered in ZooKeeper: %s", strings.Join(present, ", ")))
 }
 
-// outlives reports whether this node leads a cluster that a person made out of a store, and the record
-// is of one that nodes which began empty have founded before, of whom none is a member any more.
+// recordIsAbandoned reports whether this node may replace the record of an unrelated cluster. That
+// requires that this node leads a cluster that an operator created from a store, that empty nodes
+// bootstrapped the recorded cluster, and that none of those nodes is still registered.
 func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool {
 	own := st.Table.Cluster
 	if st.Role != replica.Leader || !seat.Chosen(own) || record.Cluster == own || seat.Related(record.Cluster, own) {
@@ -48,7 +50,7 @@ func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool 
 	})
 }
 
-// succeed replaces the record of the cluster whose place this node's has taken.
+// replaceRecord overwrites the record of the cluster that this node's cluster has replaced.
 func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 	data, err := encodeRecord(st.Table)
 	if err != nil {
@@ -56,20 +58,20 @@ func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 	}
 	written, err := t.supersede(data)
 	if written {
-		d.log.Warn("The record at ZooKeeper was of a cluster whose place this one has taken, and is replaced", "path", t.record)
+		d.log.Warn("Replaced the cluster record in ZooKeeper, because this cluster supersedes the recorded one", "path", t.record)
 	}
 	return err
 }
 
-// heed notes whether the record is of a cluster that was made out of this node's.
+// checkSuperseded records whether the record belongs to a successor of this node's cluster.
 func (d *Driver) checkSuperseded(record *seat.Table, st *replica.Status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.succeeded = st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
 }
 
-// supersede writes the founding record in the place of the one that was read last, and
-// reports whether it did.
+// supersede overwrites the cluster record if it has not changed since it was last read. It reports
+// whether it wrote the record.
 func (t *tree) supersede(data []byte) (bool, error) {
 	old, stat, err := t.s.conn.Get(t.record)
 	differs := string(old) != string(t.recordData)
@@ -83,5 +85,5 @@ func (t *tree) supersede(data []byte) (bool, error) {
 	case errors.Is(err, zk.ErrBadVersion), errors.Is(err, zk.ErrNoNode):
 		return false, nil
 	}
-	return false, fmt.Errorf("replace the founding record: %w", err)
+	return false, fmt.Errorf("replace the cluster record: %w", err)
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// storeOfOne is the status of a node that a person made a new cluster of.
+// singleNodeStatus returns a function that sets the status of the leader of a single-node cluster,
+// as after a recovery.
 func singleNodeStatus(c [16]byte, id replica.ID) func(*replica.Status) {
 	return func(st *replica.Status) {
 		st.Founded, st.Empty, st.Role, st.Leader = true, false, replica.Leader, id
@@ -17,9 +18,9 @@ func singleNodeStatus(c [16]byte, id replica.ID) func(*replica.Status) {
 	}
 }
 
-// succession has a node that goes on alone find the record of the former cluster. It waits
-// while a former member is there. When it serves, the record is its own, and former members
-// do not stand any more.
+// succession starts a recovered node that finds the record of the former cluster. The node waits
+// while a former member is registered. Once it serves, it replaces the record, and former members
+// cannot start elections.
 func succession(t *testing.T, e testEnsemble) {
 	former := seat.NewCluster()
 	next := seat.Successor(former, time.Now())
@@ -29,20 +30,20 @@ func succession(t *testing.T, e testEnsemble) {
 		c.Replica.(*fakeReplica).set(singleNodeStatus(next, 2))
 		c.Replica.(*fakeReplica).set(func(st *replica.Status) { st.Alone, st.Chosen = true, true })
 	})
-	await(t, "it waits for the former member to go", waitTimeout, func() bool { return strings.Contains(kept.r.held(), "former cluster") })
+	await(t, "the node waits for the former member to leave", waitTimeout, func() bool { return strings.Contains(kept.r.held(), "former cluster") })
 	kept.r.set(func(st *replica.Status) { st.Alone = false })
-	await(t, "the record is its own", waitTimeout, func() bool { return kept.log.count("and is replaced") > 0 })
-	await(t, "the former member does not stand", waitTimeout, func() bool { return old.Gate().Shut != "" })
+	await(t, "the record is replaced", waitTimeout, func() bool { return kept.log.count("Replaced the cluster record") > 0 })
+	await(t, "the former member's gate is shut", waitTimeout, func() bool { return old.Gate().Shut != "" })
 }
 
-// outlived has a node that goes on alone find the record of a cluster which empty nodes have founded
-// after the loss. It replaces that when their nodes are gone, and not while one is there.
+// abandonedRecord starts a recovered node that finds the record of a cluster that empty nodes
+// bootstrapped after the loss. The node replaces the record only after all those nodes have left.
 func abandonedRecord(t *testing.T, e testEnsemble) {
 	next := seat.Successor(seat.NewCluster(), time.Now())
 	fresh := start(t, e, 1, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(seat.NewCluster(), 1)) })
-	await(t, "the fresh cluster has the record", waitTimeout, func() bool { return fresh.log.count("is written again") > 0 })
+	await(t, "the fresh cluster has the record", waitTimeout, func() bool { return fresh.log.count("has been restored") > 0 })
 	kept := start(t, e, 2, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(next, 2)) })
-	await(t, "the record is of a cluster that lives", waitTimeout, func() bool { return kept.log.count("of another cluster than") > 0 })
+	await(t, "the record of the running cluster is reported", waitTimeout, func() bool { return kept.log.count("belongs to another cluster: give each") > 0 })
 	fresh.stop()
-	await(t, "the record is its own", waitTimeout, func() bool { return kept.log.count("and is replaced") > 0 })
+	await(t, "the record is replaced", waitTimeout, func() bool { return kept.log.count("Replaced the cluster record") > 0 })
 }

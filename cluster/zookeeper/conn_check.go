@@ -10,30 +10,31 @@ import (
 	"time"
 )
 
-// errStranger means that a server of another kind answers, such as a web server
-// or a port that expects TLS.
+// errNotZooKeeper means that a different kind of server responded, such as a web server or a port
+// that expects TLS.
 var errNotZooKeeper = errors.New("this is not a ZooKeeper server")
 
-// maxAnswer bounds what the library allocates for one answer. ZooKeeper itself
-// sends 1 MB at most, unless it is configured otherwise.
+// maxResponseSize limits the memory that the client library allocates for one response. By default,
+// ZooKeeper sends at most 1 MB.
 const maxResponseSize = 16 << 20
 
-// A checked connection makes sure that the other end is a ZooKeeper server
-// before the library reads anything, and notes when it was heard.
+// A checkedConn verifies that the peer is a ZooKeeper server before the client library reads
+// anything. It also records the time of the last contact.
 //
-// The library trusts the first four bytes as the length of an answer: the text
-// "HTTP" makes it allocate 1.2 GB. It would also wait for ever for the rest.
+// The library trusts the first four bytes as the length of a response, so the text "HTTP" makes it
+// allocate 1.2 GB. It would also wait indefinitely for the rest. A connect response has this
+// layout:
 //
 //	length  version  timeout  session  length  password  read-only
 //	4       4, zero  4        8        4       16        1, newer servers
 type checkedConn struct {
 	net.Conn
 	contact *lastContact
-	limit   time.Duration // for the first answer
-	failed  func(error)   // called if that does not come
+	limit   time.Duration // timeout for the connect response
+	failed  func(error)   // called if no valid connect response arrives
 
 	verified bool
-	first    []byte // what the library has not read yet of the first answer
+	first    []byte // part of the connect response that the library has not read yet
 }
 
 const (
@@ -63,7 +64,7 @@ func (c *checkedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// greet reads the whole first answer.
+// readConnectResponse reads and validates the server's first response.
 func (c *checkedConn) readConnectResponse() error {
 	if err := c.SetReadDeadline(time.Now().Add(c.limit)); err != nil {
 		return err
@@ -88,13 +89,14 @@ func (c *checkedConn) readConnectResponse() error {
 	return nil
 }
 
-// silence says why there is no first answer.
+// explainReadError turns an error from reading the connect response into a message for the
+// operator.
 func (c *checkedConn) explainReadError(err error) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("it accepts the connection and sends no answer within %v", c.limit)
+		return fmt.Errorf("the server accepted the connection but sent no response within %v", c.limit)
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("it closes the connection without an answer, as a port for TLS does to those without (zkSecure)")
+		return errors.New("the server closed the connection without a response; if the port requires TLS, set zkSecure")
 	}
 	return explainAlert(err)
 }

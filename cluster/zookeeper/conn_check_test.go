@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// hello is a server's first answer: version, timeout, session, password, and
-// whether it only serves readers.
+// connectResponse returns a server's first response: version, timeout, session ID, password and
+// read-only flag.
 func connectResponse(version uint32) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 37)
 	b = binary.BigEndian.AppendUint32(b, version)
@@ -23,8 +23,8 @@ func connectResponse(version uint32) []byte {
 	return append(b, make([]byte, 17)...)
 }
 
-// TestStrangers has servers of other kinds answer. What they send never reaches
-// the library, and is no sign of life of ZooKeeper.
+// TestNonZooKeeperServers connects to other kinds of servers. Their data must not reach the client
+// library or count as contact with ZooKeeper.
 func TestNonZooKeeperServers(t *testing.T) {
 	openWire := append([]byte{0, 0, 0, 240, 1}, "ActiveMQ"...)
 	for name, c := range map[string]struct {
@@ -32,17 +32,17 @@ func TestNonZooKeeperServers(t *testing.T) {
 		holds bool // keeps the connection open
 		want  string
 	}{
-		"a web server":                      {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), want: errNotZooKeeper.Error()},
-		"a web server that waits":           {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), holds: true, want: errNotZooKeeper.Error()},
-		"a port that wants TLS":             {says: []byte{0x15, 3, 1, 0, 2, 2, 70}, want: errNotZooKeeper.Error()},
-		"ActiveMQ":                          {says: append(openWire, make([]byte, 231)...), holds: true, want: errNotZooKeeper.Error()},
-		"an answer that is too short":       {says: []byte{0, 0, 0, 4, 0, 0, 0, 0}, want: errNotZooKeeper.Error()},
-		"an answer that does not end":       {says: connectResponse(0)[:20], holds: true, want: "no answer within 2s"},
-		"a server that says nothing":        {holds: true, want: "no answer within 2s"},
-		"a server that closes":              {want: "closes the connection"},
-		"a password beyond the answer":      {says: append(connectResponse(0)[:20], 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0), want: errNotZooKeeper.Error()},
-		"ZooKeeper of another version":      {says: connectResponse(1), want: errNotZooKeeper.Error()},
-		"ZooKeeper, and then the line ends": {says: connectResponse(0)},
+		"a web server":                        {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), want: errNotZooKeeper.Error()},
+		"a web server that waits":             {says: []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), holds: true, want: errNotZooKeeper.Error()},
+		"a port that requires TLS":            {says: []byte{0x15, 3, 1, 0, 2, 2, 70}, want: errNotZooKeeper.Error()},
+		"ActiveMQ":                            {says: append(openWire, make([]byte, 231)...), holds: true, want: errNotZooKeeper.Error()},
+		"a response that is too short":        {says: []byte{0, 0, 0, 4, 0, 0, 0, 0}, want: errNotZooKeeper.Error()},
+		"an incomplete response":              {says: connectResponse(0)[:20], holds: true, want: "no response within 2s"},
+		"a silent server":                     {holds: true, want: "no response within 2s"},
+		"a server that closes":                {want: "closed the connection"},
+		"a password longer than the response": {says: append(connectResponse(0)[:20], 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0), want: errNotZooKeeper.Error()},
+		"ZooKeeper of another version":        {says: connectResponse(1), want: errNotZooKeeper.Error()},
+		"ZooKeeper, then end of file":         {says: connectResponse(0)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestNonZooKeeperServers(t *testing.T) {
 					t.Errorf("the library reads %d bytes", len(got))
 				}
 				if err == nil || !errors.Is(failed, err) || !strings.Contains(err.Error(), c.want) {
-					t.Errorf("error %v, told %v, want %q", err, failed, c.want)
+					t.Errorf("error %v, callback got %v, want %q", err, failed, c.want)
 				}
 			})
 		})

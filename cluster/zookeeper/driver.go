@@ -1,14 +1,15 @@
-// Package zookeeper drives the election of a cluster that meets at a ZooKeeper
-// ensemble, as ActiveMQ's replicated store does.
+// Package zookeeper drives the election for a cluster whose nodes register in a ZooKeeper ensemble,
+// as the nodes of ActiveMQ's replicated store do.
 //
-//	<zkPath>/00000000157       a member: ephemeral, 0 and ten digits, JSON (Member)
-//	<zkPath>/quorate-<broker>  the founding record: written once, by compare-and-set
+//	<zkPath>/00000000157       a member: ephemeral, "0" and ten digits, JSON (Member)
+//	<zkPath>/quorate-<broker>  the cluster record: written once, by compare-and-set
 //
-// ZooKeeper is how nodes find each other, how a cluster is founded once, how
-// tools see who is elected, and what keeps a node without a master from standing
-// while too few are there. It never ends a reign [M1], and when it has been away
-// for longer than a session's timeout, nodes that hold a quorum of links elect
-// by the links alone [S10].
+// The nodes use ZooKeeper to discover each other, to bootstrap the cluster exactly once, and to
+// show tools which node is master. ZooKeeper also keeps a node from starting an election while too
+// few members are registered.
+//
+// ZooKeeper never makes a master step down [M1]. If it is unreachable for longer than the session
+// timeout, nodes that are connected to a quorum elect a master without it [S10].
 package zookeeper
 
 import (
@@ -29,17 +30,16 @@ import (
 )
 
 const (
-	// attempt is how long one attempt to begin a session takes at least, if no
-	// server answers.
+	// connectTimeout is the minimum time that an attempt to open a session waits for a server.
 	connectTimeout = 5 * time.Second
-	// tick is how often the driver looks around without being told to.
+	// tick is the interval at which the driver polls when no event arrives.
 	tick = time.Second
-	// forsaken is after how many timeouts without a sign of life a session is
-	// given up: the library may hold on to a dead one for ever.
+	// abandonAfterTimeouts is the number of session timeouts without contact after which the driver
+	// abandons a session. The client library could otherwise keep a dead session indefinitely.
 	abandonAfterTimeouts = 4
 )
 
-// A Replica is what this driver asks of the replicated log.
+// A Replica is the part of the replicated log that this driver uses.
 type Replica interface {
 	cluster.Replica
 	SetAddresses([]string)
@@ -48,13 +48,13 @@ type Replica interface {
 	Hold(reason string)
 }
 
-// Config of the driver.
+// Config configures a Driver.
 type Config struct {
 	Replica        Replica
 	Addresses      []string    // host:port of the ensemble's servers
-	Password       string      // of the user fabric; empty: no access control
-	TLS            *tls.Config // nil: connections are not encrypted
-	AnyHost        bool        // with TLS: a server's certificate may be for another host
+	Password       string      // password of the user "fabric"; empty disables access control
+	TLS            *tls.Config // nil disables encryption
+	AnyHost        bool        // with TLS: do not verify the host name in a server's certificate
 	Path           string
 	SessionTimeout time.Duration
 	BrokerName     string
@@ -63,17 +63,17 @@ type Config struct {
 	Replicas       int
 	Seat           string
 	Logger         *slog.Logger
-	Remember       func([]string) error // keeps the other nodes' link addresses for a start without ZooKeeper; may be nil
-	Remembered     []string             // what Remember kept
-	KeepRecord     func([]byte) error   // keeps what this node saw of the founding record, in its store's directory; may be nil
-	KeptRecord     []byte               // what KeepRecord kept
+	Remember       func([]string) error // saves the other nodes' replication addresses for a start without ZooKeeper; may be nil
+	Remembered     []string             // addresses saved by Remember
+	KeepRecord     func([]byte) error   // saves a copy of the cluster record in the store directory; may be nil
+	KeptRecord     []byte               // data saved by KeepRecord
 }
 
-// A Driver runs the election of one node. New makes it, Run runs it, once.
+// A Driver runs the election for one node. Create it with New and call Run once.
 type Driver struct {
 	ensemble
 	cfg       Config
-	announced chan struct{} // Announce was called
+	announced chan struct{} // signals a call of Announce
 
 	book           addressBook
 	progress       progress
@@ -82,22 +82,22 @@ type Driver struct {
 
 	mu struct {
 		sync.Mutex
-		address     string // announced
+		address     string // set by Announce
 		master      bool
 		roster      roster
-		known       bool                         // the roster is of the present session
-		seen        map[replica.ID]time.Duration // members of the present session, and link.Now() when they were last seen
-		lastRefresh time.Duration                // link.Now() when the members were last known for sure
-		graceEnd    time.Duration                // link.Now() up to which members that are missing may still be on their way
-		tooFewSince time.Duration                // link.Now() since when the members are too few, 0: they are not
+		known       bool                         // roster was read in the current session
+		seen        map[replica.ID]time.Duration // link.Now() when each member was last seen in the current session
+		lastRefresh time.Duration                // link.Now() when roster was last read
+		graceEnd    time.Duration                // link.Now() until which missing members may still be reconnecting
+		tooFewSince time.Duration                // link.Now() when the members fell below a quorum; 0 if there are enough
 		changed     chan struct{}
-		trouble     string // why ZooKeeper is of no use at the moment
+		trouble     string // reason why ZooKeeper is currently unusable
 
-		succeeded bool // the record is of a cluster that a person made out of this node's
+		succeeded bool // the record belongs to a cluster that an operator recovered from this node's cluster
 	}
 }
 
-// New gives a driver.
+// New returns a Driver.
 func New(cfg Config) *Driver {
 	cfg.Path = "/" + strings.Trim(cfg.Path, "/")
 	d := &Driver{cfg: cfg, announced: make(chan struct{}, 1)}
@@ -112,8 +112,8 @@ func New(cfg Config) *Driver {
 	return d
 }
 
-// Announce tells where the master's links are, once this node serves, and that
-// it serves no more, with an empty address. It does not block.
+// Announce publishes this node's replication address once it serves as master. An empty address
+// withdraws the announcement. Announce does not block.
 func (d *Driver) Announce(address string, master bool) {
 	d.mu.Lock()
 	d.mu.address, d.mu.master = address, master
@@ -124,15 +124,16 @@ func (d *Driver) Announce(address string, master bool) {
 	}
 }
 
-// note keeps what Trouble tells.
+// setTrouble sets the text that Trouble returns.
 func (d *Driver) setTrouble(trouble string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.trouble = trouble
 }
 
-// Trouble returns why the nodes do not meet, if that is more than that some are not there:
-// ZooKeeper is not, or there are members that this node can have nothing to do with.
+// Trouble describes a problem that keeps the nodes from finding each other: ZooKeeper is unusable,
+// or it has members that are incompatible with this node. It returns "" if there is no such
+// problem, even if some nodes are down.
 func (d *Driver) Trouble() string {
 	st := d.cfg.Replica.Status()
 	d.mu.Lock()
@@ -143,9 +144,9 @@ func (d *Driver) Trouble() string {
 	case d.mu.trouble != "":
 		return d.mu.trouble
 	case len(r.activeMQ) > 0:
-		return fmt.Sprintf("an ActiveMQ broker that is called %q, too, is a member at ZooKeeper, path %s: stop it, or give this cluster another zkPath", d.cfg.BrokerName, d.cfg.Path)
+		return fmt.Sprintf("an ActiveMQ broker with the same brokerName %q is registered in ZooKeeper at %s: stop it, or give this cluster another zkPath", d.cfg.BrokerName, d.cfg.Path)
 	case len(r.foreign) > 0 && n < cluster.Quorum(d.replicas(&st)):
-		return fmt.Sprintf("this node's brokerName is %q, and other nodes at ZooKeeper, path %s, have the brokerName %s: nodes of one cluster have the same",
+		return fmt.Sprintf("this node's brokerName is %q, but other nodes in ZooKeeper at %s have the brokerName %s: all nodes of a cluster must use the same brokerName",
 			d.cfg.BrokerName, d.cfg.Path, strings.Join(quoted(r.foreign), ", "))
 	}
 	return ""
@@ -159,17 +160,17 @@ func quoted(names []string) []string {
 	return out
 }
 
-// Members gives the members of this broker's name as last seen, by sequence.
+// Members returns the last known members with this node's broker name, ordered by sequence number.
 func (d *Driver) Members() []Member {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.mu.roster.members)
 }
 
-// Run keeps this node a member, founds the cluster if it does not exist yet, and
-// runs the election until ctx ends. ZooKeeper is tried without end.
+// Run keeps this node registered in ZooKeeper, bootstraps the cluster if it does not exist yet, and
+// runs the election until ctx is done. It retries ZooKeeper indefinitely.
 func (d *Driver) Run(ctx context.Context) error {
-	d.cfg.Replica.Hold("ZooKeeper has not told yet whether there is a cluster")
+	d.cfg.Replica.Hold("waiting for ZooKeeper to show whether a cluster exists")
 	d.contact.touch()
 	d.mu.Lock()
 	d.mu.lastRefresh = link.Now()
@@ -186,20 +187,20 @@ func (d *Driver) Run(ctx context.Context) error {
 	return err
 }
 
-// meet holds one session after another.
+// runSessions opens a new session whenever the previous one ends, until ctx is done.
 func (d *Driver) runSessions(ctx context.Context) {
 	r := reconnectLog{log: d.log, servers: d.cfg.Addresses}
 	retryForever(ctx, func(ctx context.Context) error { return d.runSession(ctx, &r) }, func(err error) {
 		r.lost(err)
 		d.clearMembers()
 		if st := d.cfg.Replica.Status(); st.Alone && st.Chosen {
-			d.cfg.Replica.Hold("") // the links alone tell who is there
+			d.cfg.Replica.Hold("") // rely on the replication connections to detect other nodes
 		}
 		d.setTrouble(fmt.Sprintf("ZooKeeper cannot be reached at %s: %v", strings.Join(d.cfg.Addresses, ","), err))
 	})
 }
 
-// session begins a session and holds it until it is over.
+// runSession opens a session and keeps it in sync until it ends.
 func (d *Driver) runSession(ctx context.Context, r *reconnectLog) error {
 	r.try()
 	s, err := d.connect(ctx, connectTimeout)
@@ -225,7 +226,7 @@ func (d *Driver) runSession(ctx context.Context, r *reconnectLog) error {
 		}
 		if trouble.report(d.log, err) {
 			changed = after(ctx, tick/4)
-			d.setTrouble("ZooKeeper refuses this node: " + err.Error())
+			d.setTrouble("ZooKeeper rejects this node's requests: " + err.Error())
 		} else {
 			d.setTrouble("")
 		}
@@ -239,15 +240,15 @@ func (d *Driver) runSession(ctx context.Context, r *reconnectLog) error {
 	}
 }
 
-// after gives a channel that is closed when d or ctx is over.
+// after returns a channel that is closed when d has elapsed or ctx is done.
 func after(ctx context.Context, d time.Duration) <-chan struct{} {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	context.AfterFunc(ctx, cancel)
 	return ctx.Done()
 }
 
-// pass brings what is known of the members up to date, and what they know of
-// this node.
+// syncOnce reads the current members, publishes this node's data, and reconciles the cluster
+// record.
 func (d *Driver) syncOnce(t *tree) error {
 	if err := t.prepare(); err != nil {
 		return err
@@ -255,15 +256,15 @@ func (d *Driver) syncOnce(t *tree) error {
 	if err := t.refresh(); err != nil {
 		return err
 	}
-	if d.contact.age() >= tick/2 { // the library's pings may be further apart
+	if d.contact.age() >= tick/2 { // the library's own pings may be less frequent
 		if _, _, err := t.s.conn.Exists(t.path); err != nil {
-			return fmt.Errorf("look for a sign of life: %w", err)
+			return fmt.Errorf("check that ZooKeeper responds: %w", err)
 		}
 	}
 	st := d.cfg.Replica.Status()
 	r := newRoster(t.members(), d.cfg.BrokerName)
 	err := d.register(t, &st, &r)
-	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // also if this node may read and not write
+	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // even if this node has read-only access
 	if err != nil {
 		return err
 	}
@@ -273,8 +274,8 @@ func (d *Driver) syncOnce(t *tree) error {
 	return d.reconcileRecord(t, &st)
 }
 
-// guard leaves the path to the holders of the password, once a session, where
-// it was created without one. A path that other clusters share stays as it is.
+// restrictPath limits write access to the holders of the password if the path was created without
+// one. It checks once per session, and does not change a path that other clusters share.
 func (d *Driver) restrictPath(t *tree) error {
 	if t.aclChecked {
 		return nil
@@ -287,18 +288,18 @@ func (d *Driver) restrictPath(t *tree) error {
 	t.aclChecked = true
 	foreign := func(m Member) bool { return m.ID != d.cfg.BrokerName || m.Node == "" }
 	if slices.ContainsFunc(t.members(), foreign) {
-		d.log.Warn("Everybody can write to the path at ZooKeeper: it was created without a password, and others share it", "path", d.cfg.Path)
+		d.log.Warn("The ZooKeeper path is writable by any client: it was created without a password, and other brokers share it", "path", d.cfg.Path)
 		return nil
 	}
-	d.log.Info("From now on only the holders of zkPassword can write to the path at ZooKeeper", "path", d.cfg.Path)
+	d.log.Info("Restricting write access to the ZooKeeper path to clients with zkPassword", "path", d.cfg.Path)
 	return t.protect()
 }
 
-// attend joins, or brings this node's own data up to date.
+// register creates this node's member znode, or updates its data.
 func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 	if t.own != "" && t.removed() {
 		t.own = ""
-		d.log.Warn("This node's member of ZooKeeper has been removed by somebody else; it joins again", "after", d.rejoins.removed(link.Now()))
+		d.log.Warn("This node's ZooKeeper registration was removed by another client; registering again", "after", d.rejoins.removed(link.Now()))
 	}
 	if t.own == "" && link.Now() < d.rejoins.at {
 		return nil
@@ -317,7 +318,7 @@ func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 	})
 }
 
-// describe gives what this node says of itself.
+// ownMember returns the member data that this node publishes.
 func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 	m := &Member{
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: cluster.NodeText(st.ID),

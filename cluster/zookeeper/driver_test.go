@@ -20,14 +20,14 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A site is an ensemble, and a path of it that a test has for itself.
+// A testEnsemble is a ZooKeeper ensemble with a path that belongs to one test.
 type testEnsemble struct {
 	*testzk.Ensemble
 	path string
 }
 
-// TestMain lets more tests run at a time than there are processors: nearly all
-// of their time they wait. Fuzzing takes the same number for its processes.
+// TestMain raises the test parallelism above the number of processors, because these tests mostly
+// wait. It does not do so for fuzzing, which uses the same flag for its number of processes.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.fuzz").Value.String() == "" {
@@ -38,32 +38,32 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestDriver has nodes meet at one ensemble, each test at a path of its own.
+// TestDriver runs scenarios against one shared ensemble, each under its own path.
 func TestDriver(t *testing.T) {
 	t.Parallel()
 	e := testzk.New(t, testzk.Options{Servers: 1})
 	for name, test := range map[string]func(*testing.T, testEnsemble){
-		"founding race":                          bootstrapRace,
-		"fed before the record":                  snapshotBeforeRecord,
-		"a founding of two leaves a seat vacant": bootstrapWithTwoNodes,
-		"gate and members":                       gateAndMembers,
-		"linked but no member":                   linkedButNoMember,
-		"member removed":                         memberRemoved,
-		"stale self":                             staleSelf,
-		"an old broker is refused":               activeMQBrokerBlocksCluster,
-		"password":                               password,
-		"the record is written again":            recordIsWrittenAgain,
-		"a deleted record comes back":            deletedRecordComesBack,
-		"an open path is closed":                 openPathIsClosed,
-		"a shared path stays open":               sharedPathStaysOpen,
-		"the record of another cluster":          anotherClustersRecord,
-		"nodes that ran alone":                   nodesThatRanAlone,
-		"a cluster made out of another one":      succession,
-		"a cluster that empty nodes founded":     abandonedRecord,
-		"two nodes with one identity":            duplicateNodeID,
-		"the path is deleted":                    pathIsDeleted,
-		"another node has the name":              nameIsTakenOver,
-		"a path that nobody may read":            unreadablePath,
+		"bootstrap race":                        bootstrapRace,
+		"snapshot before the record":            snapshotBeforeRecord,
+		"bootstrap with two nodes":              bootstrapWithTwoNodes,
+		"gate and members":                      gateAndMembers,
+		"linked but no member":                  linkedButNoMember,
+		"member removed":                        memberRemoved,
+		"stale self":                            staleSelf,
+		"an ActiveMQ broker blocks the cluster": activeMQBrokerBlocksCluster,
+		"password":                              password,
+		"the record is written again":           recordIsWrittenAgain,
+		"a deleted record comes back":           deletedRecordComesBack,
+		"an open path is closed":                openPathIsClosed,
+		"a shared path stays open":              sharedPathStaysOpen,
+		"the record of another cluster":         anotherClustersRecord,
+		"nodes that ran alone":                  nodesThatRanAlone,
+		"a successor cluster":                   succession,
+		"an abandoned record":                   abandonedRecord,
+		"two nodes with one identity":           duplicateNodeID,
+		"the path is deleted":                   pathIsDeleted,
+		"another node has the name":             nameIsTakenOver,
+		"an unreadable path":                    unreadablePath,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -72,17 +72,17 @@ func TestDriver(t *testing.T) {
 	}
 }
 
-// TestHarm has tests that do harm to servers, each to its own.
+// TestServerFaults runs scenarios that stop or pause servers, each with its own ensemble.
 func TestServerFaults(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		servers int
 		test    func(*testing.T, testEnsemble)
 	}{
-		"one server is down": {3, oneServerDown},
-		"all are away":       {1, ensembleDown},
-		"start without them": {1, startWithoutZooKeeper},
-		"expiry":             {1, expiry},
+		"one server is down":      {3, oneServerDown},
+		"all servers are down":    {1, ensembleDown},
+		"start without ZooKeeper": {1, startWithoutZooKeeper},
+		"expiry":                  {1, expiry},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -91,8 +91,7 @@ func TestServerFaults(t *testing.T) {
 	}
 }
 
-// scripted is a replica whose state the test sets. What the driver asks of it is
-// noted.
+// fakeReplica is a Replica whose status the test controls. It records the driver's calls.
 type fakeReplica struct {
 	mu            sync.Mutex
 	st            replica.Status
@@ -103,7 +102,7 @@ type fakeReplica struct {
 	address       string
 	founded       [][]byte
 	hold          string
-	alreadyJoined int // how often a master that feeds it is ahead of the record
+	alreadyJoined int // number of Found calls that fail as if a master had already added the node
 }
 
 func newFakeReplica(id replica.ID) *fakeReplica {
@@ -168,7 +167,7 @@ func (s *fakeReplica) calls() (stands, forgets int, addrs []string) {
 	return s.stands, s.forgets, s.addrs
 }
 
-// connect makes the scripted nodes see each other over links.
+// connect makes the fake replicas report each other as connected.
 func connect(nodes ...*fakeReplica) {
 	for _, a := range nodes {
 		a.set(func(st *replica.Status) {
@@ -182,7 +181,7 @@ func connect(nodes ...*fakeReplica) {
 	}
 }
 
-// lines collects a node's log.
+// logBuffer collects a node's log.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -206,12 +205,12 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-// rig is one driver with its replica.
+// testNode is a driver with its fake replica.
 type testNode struct {
 	*Driver
 	r    *fakeReplica
 	log  *logBuffer
-	stop func() // ends it and waits
+	stop func() // stops the driver and waits for it
 }
 
 func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *testNode {
@@ -243,25 +242,25 @@ func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *t
 }
 
 const (
-	waitTimeout  = 3 * time.Minute  // for what has to happen, on whatever machine
-	beforeExpiry = 12 * time.Second // before a session of 15 s could have expired
+	waitTimeout  = 3 * time.Minute  // generous enough for any machine
+	beforeExpiry = 12 * time.Second // shorter than a session timeout of 15 s
 )
 
-// await polls until ok, for what happens in another process.
+// await polls until ok returns true. It is for effects in another process.
 func await(t *testing.T, condition string, limit time.Duration, ok func() bool) time.Duration {
 	t.Helper()
 	began, tick := time.Now(), time.NewTicker(10*time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		if time.Since(began) > limit {
-			t.Fatalf("not within %v: %s", limit, condition)
+			t.Fatalf("timed out after %v waiting for: %s", limit, condition)
 		}
 		<-tick.C
 	}
 	return time.Since(began)
 }
 
-// observer is a plain client of the ensemble.
+// observer returns a plain client of the ensemble.
 func observer(t *testing.T, e testEnsemble) *zk.Conn {
 	t.Helper()
 	c, _, err := zk.Connect(e.Addrs(), 10*time.Second, zk.WithLogger(debugLogger{slog.New(slog.DiscardHandler)}))

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// three founds a cluster of three scripted nodes.
+// startCluster bootstraps a cluster of three fake replicas.
 func startCluster(t *testing.T, e testEnsemble, change func(*Config)) []*testNode {
 	t.Helper()
 	var g []*testNode
@@ -36,15 +36,15 @@ func bootstrapRace(t *testing.T, e testEnsemble) {
 			t.Errorf("node %d is in cluster %x of %v", st.ID, st.Table.Cluster, st.Table.Seats)
 		}
 	}
-	// Each knows where the other two are.
+	// Each node has the addresses of the other two.
 	for _, r := range g {
 		await(t, "two addresses", waitTimeout, func() bool { _, _, a := r.r.calls(); return len(a) == 2 })
 	}
-	// A fourth and empty node does not found: it waits to be taken in.
+	// A fourth, empty node does not bootstrap. It waits to be added.
 	late := start(t, e, 4, nil)
-	await(t, "late node told", waitTimeout, func() bool { return late.log.count("waiting for its master") == 1 })
+	await(t, "the late node logs that it waits", waitTimeout, func() bool { return late.log.count("waiting for its master") == 1 })
 	if late.r.Status().Founded {
-		t.Error("a late node has founded")
+		t.Error("the late node bootstrapped")
 	}
 	await(t, "too many", waitTimeout, func() bool {
 		return g[0].log.count("Too many cluster members are connected.  Expected at most 3 members but there are 4 connected.") > 0
@@ -57,20 +57,21 @@ func threeSeats() *seat.Table {
 	}}
 }
 
-// A master may feed a founder before that has looked at the record. It is no fault.
+// A master may send a snapshot to an initial member before that member has read the record. This is
+// not an error.
 func snapshotBeforeRecord(t *testing.T, e testEnsemble) {
 	start(t, e, 1, nil)
 	start(t, e, 2, nil)
 	late := start(t, e, 3, func(c *Config) { c.Replica.(*fakeReplica).alreadyJoined = 2 })
 	await(t, "founded", waitTimeout, func() bool { return late.r.Status().Founded })
 	if late.log.count("ERROR") > 0 {
-		t.Error("it is told as an error")
+		t.Error("an error was logged")
 	}
 }
 
 func bootstrapWithTwoNodes(t *testing.T, e testEnsemble) {
 	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
-	await(t, "founded by two after the patience", waitTimeout, func() bool { return a.r.Status().Founded && b.r.Status().Founded })
+	await(t, "two nodes bootstrap after waiting for the third", waitTimeout, func() bool { return a.r.Status().Founded && b.r.Status().Founded })
 	vacant := 0
 	for _, s := range a.r.Status().Table.Seats {
 		if s.Vacant {
@@ -85,8 +86,9 @@ func bootstrapWithTwoNodes(t *testing.T, e testEnsemble) {
 func gateAndMembers(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, func(c *Config) { c.SessionTimeout = 15 * time.Second })
 	connect(g[0].r, g[1].r, g[2].r)
-	await(t, "somebody stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > 0 })
-	// A master: its address, and its sequence in everybody's data.
+	await(t, "a node starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > 0 })
+	// Once there is a master, it publishes its address, and every node publishes the master's
+	// sequence number.
 	for _, r := range g {
 		r.r.set(func(st *replica.Status) {
 			st.Leader, st.Role = 1, replica.Follower
@@ -117,24 +119,24 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 		}
 		return n == 1
 	})
-	// A clean stop removes the member at once. The third's gate is shut then.
+	// A clean stop removes the member immediately, which shuts the third node's gate.
 	g[0].stop()
 	g[1].stop()
 	await(t, "one member is left", beforeExpiry, func() bool { return len(g[2].Members()) == 1 })
 	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[2].Gate().Shut; return shut != "" })
 	shut, few := g[2].Gate().Shut, g[2].Gate().Few
 	if !few || !strings.Contains(shut, "; missing: ") || !strings.Contains(shut, "seat-1") || !strings.Contains(shut, "seat-2") {
-		t.Errorf("gate says %q", shut)
+		t.Errorf("gate reason %q", shut)
 	}
 	if !g[2].Gone(1) || g[2].Gone(3) {
-		t.Error("the hint does not tell who has gone")
+		t.Error("Gone does not identify the node that left")
 	}
-	// The links still hold: nobody forgets a live master for that [M1].
+	// The replication connections are still up, so the node must not drop its master [M1].
 	if _, forgets, _ := g[2].r.calls(); forgets != 0 {
-		t.Errorf("a live master was forgotten %d times", forgets)
+		t.Errorf("a live master was dropped %d times", forgets)
 	}
 	g[2].r.set(func(st *replica.Status) { st.Leader = 0 })
-	await(t, "too few are told", waitTimeout, func() bool {
+	await(t, "the lack of members is logged", waitTimeout, func() bool {
 		return g[2].log.count("Not enough cluster members connected to elect a master.") > 0
 	})
 }
@@ -147,11 +149,11 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[0].Gate().Shut; return shut != "" })
 	before, _, _ := g[0].r.calls()
 	e.StopAll()
-	took := await(t, "a node with a quorum of links stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
-	t.Logf("stood %v after the ensemble had gone", took)
+	took := await(t, "a node connected to a quorum starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
+	t.Logf("election started %v after the ensemble stopped", took)
 	e.StartAll()
-	// Its gate need not shut again: the others have their time to come, and that
-	// they are too few shuts it for a while only.
+	// The gate does not have to shut again. The other nodes get a grace period, and too few members
+	// shut the gate only temporarily.
 	back := link.Now()
 	await(t, "a member again", waitTimeout, func() bool {
 		g[0].mu.Lock()
@@ -161,8 +163,8 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 	})
 }
 
-// A node with ZooKeeper and the longest log, linked to one that has lost
-// ZooKeeper, is the only one that can win: its gate does not stay shut.
+// A registered node with the longest log is connected to a node that has lost ZooKeeper. Only the
+// registered node can win, so its gate must not stay shut.
 func linkedButNoMember(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[1].stop()
@@ -170,8 +172,8 @@ func linkedButNoMember(t *testing.T, e testEnsemble) {
 	await(t, "the gate is shut", waitTimeout, func() bool { return g[0].Gate().Few })
 	before, _, _ := g[0].r.calls()
 	connect(g[0].r, g[1].r)
-	took := await(t, "the linked node stands", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
-	t.Logf("stood after %v", took)
+	took := await(t, "the connected node starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
+	t.Logf("election started after %v", took)
 }
 
 func expiry(t *testing.T, e testEnsemble) {
@@ -209,8 +211,8 @@ func staleSelf(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, nil)
 	await(t, "member", waitTimeout, func() bool { return len(g.Members()) == 1 })
 	old := g.Members()[0].sequence
-	restarted := start(t, e, 1, nil) // as after kill -9: the first session is not over yet
-	await(t, "the newer one is the member", waitTimeout, func() bool {
+	restarted := start(t, e, 1, nil) // as after kill -9, the first session is still open
+	await(t, "the new session has replaced the member", waitTimeout, func() bool {
 		m := restarted.Members()
 		return len(m) == 1 && m[0].sequence != old
 	})
@@ -242,7 +244,7 @@ func activeMQBrokerBlocksCluster(t *testing.T, e testEnsemble) {
 		t.Fatal(err)
 	}
 	for _, r := range g {
-		await(t, "founded when it is gone", waitTimeout, func() bool { return r.r.Status().Founded })
+		await(t, "bootstrap after the ActiveMQ broker has left", waitTimeout, func() bool { return r.r.Status().Founded })
 	}
 }
 
@@ -250,23 +252,23 @@ func password(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, func(c *Config) { c.Password = "secret" })
 	c := observer(t, e)
 	if _, err := c.Create(e.path+"/0", nil, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll)); err != zk.ErrNoAuth {
-		t.Errorf("a stranger joins: %v", err)
+		t.Errorf("register without the password: %v", err)
 	}
 	if _, err := c.Set(e.path+"/0"+g[0].Members()[0].sequence, []byte("{}"), -1); err != zk.ErrNoAuth {
-		t.Errorf("a stranger writes a member: %v", err)
+		t.Errorf("write a member without the password: %v", err)
 	}
 	if len(children(t, c, e.path)) != 4 {
-		t.Errorf("a stranger reads %v", children(t, c, e.path))
+		t.Errorf("a client without the password reads %v", children(t, c, e.path))
 	}
 	wrong := start(t, e, 4, func(c *Config) { c.Password = "other" })
-	await(t, "refusal is told", waitTimeout, func() bool { return wrong.log.count("not authenticated") > 0 })
+	await(t, "the rejection is logged", waitTimeout, func() bool { return wrong.log.count("not authenticated") > 0 })
 	if n := len(wrong.Members()); n != 3 {
-		t.Errorf("a node that may read and not write sees %d members", n)
+		t.Errorf("a node with read-only access sees %d members", n)
 	}
 }
 
-// unreadablePath has a ZooKeeper that answers and lets nobody read the path, as
-// after a change of its access list. The links decide then.
+// unreadablePath changes the ACL so that ZooKeeper responds but no node can read the path. The
+// nodes must then elect without ZooKeeper.
 func unreadablePath(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
@@ -282,17 +284,17 @@ func unreadablePath(t *testing.T, e testEnsemble) {
 		})
 	}
 	if a.Gate().Shut == "" {
-		t.Error("the members are not waited for")
+		t.Error("the gate is open before the members are known")
 	}
-	await(t, "somebody stands", waitTimeout, func() bool { n, _, _ := a.r.calls(); return n > 0 })
+	await(t, "a node starts an election", waitTimeout, func() bool { n, _, _ := a.r.calls(); return n > 0 })
 }
 
-// pathIsDeleted has somebody delete the path with everything below it.
+// pathIsDeleted deletes the path and all its children while the nodes are running.
 func pathIsDeleted(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[0].r.set(func(st *replica.Status) { st.Role, st.Leader = replica.Leader, 1 })
 	c := observer(t, e)
-	for deleted := false; !deleted; { // the nodes come back meanwhile
+	for deleted := false; !deleted; { // the nodes keep registering again
 		for name := range children(t, c, e.path) {
 			_ = c.Delete(e.path+"/"+name, -1)
 		}
@@ -301,8 +303,8 @@ func pathIsDeleted(t *testing.T, e testEnsemble) {
 	await(t, "three members and the record", waitTimeout, func() bool { return len(children(t, c, e.path)) == 4 })
 }
 
-// A node that starts while the ensemble is away finds the others where they were
-// last [S9], and stands by its links alone.
+// A node that starts while the ensemble is down uses the saved addresses of the other nodes [S9],
+// and starts an election without ZooKeeper.
 func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	var kept []string
 	g := startCluster(t, e, func(c *Config) {
@@ -320,17 +322,16 @@ func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	})
 	connect(restarted.r, g[1].r)
 	if _, _, a := restarted.r.calls(); len(kept) != 2 || len(a) > 0 && !slices.Equal(a, kept) {
-		t.Errorf("remembered %v, looks at %v", kept, a)
+		t.Errorf("saved %v, dials %v", kept, a)
 	}
-	await(t, "it stands", waitTimeout, func() bool { n, _, _ := restarted.r.calls(); return n > 0 })
+	await(t, "the node starts an election", waitTimeout, func() bool { n, _, _ := restarted.r.calls(); return n > 0 })
 	if restarted.log.count("ZooKeeper cannot be reached") > 1 {
-		t.Error("ZooKeeper's absence is told more than once")
+		t.Error("the ZooKeeper outage was logged more than once")
 	}
 }
 
-// recordIsWrittenAgain has each node that belongs to a cluster write a missing
-// record again, a slave without a master too: it may be the only one left that has
-// the messages.
+// recordIsWrittenAgain checks that any node of a cluster restores a missing record. That includes a
+// slave without a master, which may be the only remaining node with the messages.
 func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, func(c *Config) {
 		c.Replica.(*fakeReplica).set(func(st *replica.Status) {
@@ -340,7 +341,7 @@ func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	record := e.path + "/" + recordName("ganinfo_mq")
 	for range 2 {
-		await(t, "the record is there", waitTimeout, func() bool {
+		await(t, "the record exists", waitTimeout, func() bool {
 			data, _, err := c.Get(record)
 			if err != nil {
 				return false
@@ -354,9 +355,8 @@ func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	}
 }
 
-// deletedRecordComesBack has somebody delete the record while the node that has
-// all messages is down. The others are empty, for their disks are not mounted,
-// and must not found a cluster beside it.
+// deletedRecordComesBack deletes the record while the node with all the messages is down. The other
+// nodes are empty because their disks are not mounted. They must not bootstrap a second cluster.
 func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
@@ -385,7 +385,7 @@ func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	}
 	empty := []*testNode{begin(11), begin(12), begin(13)}
 	for _, g := range empty {
-		await(t, "it waits", waitTimeout, func() bool { return g.log.count("The cluster exists already") == 1 })
+		await(t, "the node waits", waitTimeout, func() bool { return g.log.count("The cluster already exists") == 1 })
 	}
 	back := func() bool {
 		restarted, _, err := c.Get(record)
@@ -398,19 +398,19 @@ func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	for _, g := range empty {
 		g.stop()
 	}
-	if err := c.Delete(record, -1); err != nil { // while nobody runs
+	if err := c.Delete(record, -1); err != nil { // while no node is running
 		t.Fatal(err)
 	}
 	empty = []*testNode{begin(11), begin(12), begin(13)}
 	await(t, "the record is back after a restart", waitTimeout, back)
 	for _, g := range empty {
 		if len(g.r.founded) > 0 {
-			t.Error("empty nodes founded another cluster")
+			t.Error("empty nodes bootstrapped another cluster")
 		}
 	}
 }
 
-// One server that hangs, or dies, is not noticed by the election.
+// A single server that hangs or crashes does not affect the election.
 func oneServerDown(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	e.Pause(0)

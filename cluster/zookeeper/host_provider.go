@@ -2,15 +2,15 @@ package zookeeper
 
 import "sync"
 
-// inTurn hands the ensemble's addresses to the library one after another, as
-// they were configured. The library's own provider looks all names up once, at
-// the beginning, and fails when one of them is unknown: here a name is looked up
-// each time it is dialled, and one that is gone costs only itself.
+// roundRobin is a zk.HostProvider that returns the ensemble's addresses in the configured order.
+// The library's default provider resolves all names once at startup and fails if any name is
+// unknown. With roundRobin, a name is resolved each time it is dialed, so an unknown name affects
+// only that server.
 type roundRobin struct {
 	mu    sync.Mutex
 	list  []string
 	at    int
-	round int // addresses given since the last that worked
+	round int // addresses returned since the last successful connection
 }
 
 // Init implements zk.HostProvider.
@@ -28,7 +28,8 @@ func (s *roundRobin) Len() int {
 	return len(s.list)
 }
 
-// Next implements zk.HostProvider. again says that all have been tried in vain.
+// Next implements zk.HostProvider. The second result is true when all servers have been tried
+// without success.
 func (s *roundRobin) Next() (server string, restarted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,8 +39,8 @@ func (s *roundRobin) Next() (server string, restarted bool) {
 	return server, restarted
 }
 
-// Connected implements zk.HostProvider: the present server works. When it is
-// lost, the others come first.
+// Connected implements zk.HostProvider. If the current server is lost later, the other servers are
+// tried first.
 func (s *roundRobin) Connected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

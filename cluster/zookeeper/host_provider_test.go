@@ -32,8 +32,8 @@ func TestRoundRobin(t *testing.T) {
 	}
 }
 
-// TestUnknownName has a server whose name cannot be resolved beside one that is
-// there.
+// TestUnknownName checks that an unresolvable server name does not prevent a connection to the next
+// server.
 func TestUnknownName(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -41,7 +41,7 @@ func TestUnknownName(t *testing.T) {
 	}
 	defer l.Close()
 	accepted := make(chan bool, 1)
-	go func() { // ends with the listener
+	go func() { // exits when the listener is closed
 		c, err := l.Accept()
 		accepted <- err == nil
 		if err == nil {
@@ -58,10 +58,10 @@ func TestUnknownName(t *testing.T) {
 	select {
 	case ok := <-accepted:
 		if !ok {
-			t.Error("nobody came")
+			t.Error("no connection arrived")
 		}
 	case err := <-done:
-		t.Errorf("gave up: %v", err)
+		t.Errorf("connect failed: %v", err)
 	}
 	cancel()
 	<-done

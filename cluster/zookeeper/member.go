@@ -11,38 +11,37 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// States of a member, as they stand in its data.
+// Values of Member.State.
 const (
-	stateEmpty   = "empty"   // no store: it may found a cluster, or waits to be taken in
-	stateOrphan  = "orphan"  // a store without a cluster: it never founds
-	stateLearner = "learner" // being caught up, no vote yet
+	stateEmpty   = "empty"   // has no store; may bootstrap a cluster, or waits to be added to one
+	stateOrphan  = "orphan"  // has a store but no cluster; never bootstraps
+	stateLearner = "learner" // catching up, not a voter yet
 	stateWaiting = "waiting" // no master known
 	stateSlave   = "slave"
 	stateMaster  = "master"
 	stateUnfit   = "unfit"  // should not become master for a while
-	stateFailed  = "failed" // takes no part until it is restarted
+	stateFailed  = "failed" // inactive until it is restarted
 )
 
-// A Member is what a node writes into its child of the path. The first six
-// fields are ActiveMQ's, in its order; the others are ours. ActiveMQ's own
-// brokers have no Node.
+// A Member is the data of a node's ephemeral znode. The first six fields are ActiveMQ's, in the
+// same order, and the rest are specific to Quorate. Node is empty for an ActiveMQ broker.
 type Member struct {
-	ID        string  `json:"id"` // name of the broker: members of other names are another cluster
+	ID        string  `json:"id"` // broker name; members with other names belong to other clusters
 	Container *string `json:"container"`
-	Address   *string `json:"address"`  // of the running master's links
-	Position  int64   `json:"position"` // end of the log while no master is known, else -1
+	Address   *string `json:"address"`  // replication address; set only by a serving master
+	Position  int64   `json:"position"` // last log index while no master is known, otherwise -1
 	Weight    int     `json:"weight"`
-	Elected   *string `json:"elected"` // the master's sequence, ten digits
-	Node      string  `json:"node"`    // cluster.NodeText of the identity
-	Link      string  `json:"link"`    // host:port of the links
-	Term      uint64  `json:"term"`    // of the last entry in the log
+	Elected   *string `json:"elected"` // the master's sequence number, ten digits
+	Node      string  `json:"node"`    // node ID in the format of cluster.NodeText
+	Link      string  `json:"link"`    // host:port for replication connections
+	Term      uint64  `json:"term"`    // term of the last log entry
 	State     string  `json:"state"`
-	Seat      string  `json:"seat"` // name of the place that the node was started for
+	Seat      string  `json:"seat"` // member name that the node was configured with
 
-	sequence string // ten digits; not part of the data
+	sequence string // ten digits from the znode's name; not part of the data
 }
 
-// encode gives the data as ActiveMQ writes it: no blanks, null for what is unset.
+// encode returns the JSON data in ActiveMQ's format: no spaces, and null for unset fields.
 func (m *Member) encode() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -67,7 +66,7 @@ func decodeMember(name string, data []byte) (Member, error) {
 	return m, nil
 }
 
-// Sequence gives the ten digits that ZooKeeper numbered the member with.
+// Sequence returns the ten-digit sequence number that ZooKeeper assigned to the member.
 func (m *Member) Sequence() string { return m.sequence }
 
 func (m *Member) node() replica.ID {
@@ -78,19 +77,20 @@ func (m *Member) node() replica.ID {
 // founded reports whether the member belongs to a cluster.
 func (m *Member) founded() bool { return m.State != stateEmpty && m.State != stateOrphan }
 
-// isMember reports whether a child's name is that of a member: 0 and ten digits.
+// isMember reports whether name is the name of a member znode: "0" followed by ten digits.
 func isMember(name string) bool {
 	return len(name) == 11 && name[0] == '0' && strings.Trim(name, "0123456789") == ""
 }
 
-// A roster is the members of one cluster: one a node, that of the newest session.
+// A roster lists the members of one cluster. For each node it contains only the member of the
+// newest session.
 type roster struct {
-	members  []Member // by sequence
-	activeMQ []string // sequences of ActiveMQ's own brokers of the same name
-	foreign  []string // other names of brokers
+	members  []Member // ordered by sequence number
+	activeMQ []string // sequence numbers of ActiveMQ brokers with the same broker name
+	foreign  []string // other broker names under the path
 }
 
-// newRoster picks the members of the broker's name.
+// newRoster builds the roster for a broker name.
 func newRoster(all []Member, broker string) roster {
 	var r roster
 	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.sequence, b.sequence) })
@@ -119,7 +119,7 @@ func (r *roster) find(id replica.ID) *Member {
 	return nil
 }
 
-// key tells rosters of different nodes apart.
+// key returns a string that is equal for rosters with the same nodes.
 func (r *roster) key() string {
 	nodes := make([]string, 0, len(r.members))
 	for _, m := range r.members {

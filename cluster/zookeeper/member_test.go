@@ -32,7 +32,7 @@ func TestMemberBytes(t *testing.T) {
 func TestRoster(t *testing.T) {
 	m := func(sequence, id, node string) Member { return Member{ID: id, Node: node, sequence: sequence} }
 	r := newRoster([]Member{
-		m("0000000003", "b", "0000000000000001"), // the newer session of the first
+		m("0000000003", "b", "0000000000000001"), // a newer session of node 1
 		m("0000000001", "b", "0000000000000001"),
 		m("0000000002", "b", "0000000000000002"),
 		m("0000000000", "other", "0000000000000009"),
@@ -42,7 +42,7 @@ func TestRoster(t *testing.T) {
 		t.Errorf("members %+v", r.members)
 	}
 	if len(r.activeMQ) != 1 || r.activeMQ[0] != "0000000004" {
-		t.Errorf("old brokers %v", r.activeMQ)
+		t.Errorf("ActiveMQ brokers %v", r.activeMQ)
 	}
 	for name, want := range map[string]bool{"00000000157": true, "0000000157": false, "10000000157": false, "0000000015x": false, "quorate-b": false} {
 		if isMember(name) != want {
@@ -51,13 +51,13 @@ func TestRoster(t *testing.T) {
 	}
 }
 
-// TestTrouble: a node that is alone at ZooKeeper says with whom it cannot meet.
+// TestTrouble checks that a node without a quorum reports the incompatible members in ZooKeeper.
 func TestTrouble(t *testing.T) {
 	d := New(Config{Replica: newFakeReplica(1), BrokerName: "orders", Path: "/mq", Replicas: 3})
 	own, other := Member{ID: "orders", Node: "0000000000000001", sequence: "0000000001"}, Member{ID: "order", Node: "0000000000000002", sequence: "0000000002"}
 	second := Member{ID: "orders", Node: "0000000000000003", sequence: "0000000003"}
 	for want, members := range map[string][]Member{
-		"": {own}, `have the brokerName "order": `: {own, other}, "an ActiveMQ broker that is called": {own, {ID: "orders", sequence: "0000000004"}},
+		"": {own}, `have the brokerName "order": `: {own, other}, "an ActiveMQ broker with the same brokerName": {own, {ID: "orders", sequence: "0000000004"}},
 	} {
 		d.mu.roster = newRoster(members, "orders")
 		if got := d.Trouble(); !strings.Contains(got, want) || want == "" && got != "" {
@@ -66,7 +66,7 @@ func TestTrouble(t *testing.T) {
 	}
 	d.mu.roster = newRoster([]Member{own, other, second}, "orders")
 	if got := d.Trouble(); got != "" {
-		t.Errorf("a cluster that shares its path with another one complains: %s", got)
+		t.Errorf("a cluster with a quorum reports the other cluster on its path: %s", got)
 	}
 	d.setTrouble("ZooKeeper is away")
 	if got := d.Trouble(); got != "ZooKeeper is away" {

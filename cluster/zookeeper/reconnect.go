@@ -12,11 +12,11 @@ import (
 	"github.com/quorate/quorate/logline"
 )
 
-// pause bounds the time between two attempts to begin a session.
+// pauseMin and pauseMax bound the delay between attempts to open a session.
 const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
 
-// again calls one until ctx ends, and lost after each time that it returned. The
-// pause between two calls grows while they fail soon; it never ends.
+// retryForever calls run repeatedly until ctx is done, and passes each result to lost. The delay
+// between calls grows while the calls fail quickly.
 func retryForever(ctx context.Context, run func(context.Context) error, lost func(error)) {
 	pause := pauseMin
 	for ctx.Err() == nil {
@@ -37,13 +37,13 @@ func retryForever(ctx context.Context, run func(context.Context) error, lost fun
 	}
 }
 
-// recovery tells the operator how ZooKeeper is lost and found, with ActiveMQ's
-// lines where it has some.
+// reconnectLog logs the loss and recovery of the ZooKeeper connection. It uses ActiveMQ's log lines
+// where they exist.
 type reconnectLog struct {
 	log          *slog.Logger
 	servers      []string
-	hadSession   bool // there was a session
-	disconnected bool // it is over, and no other stands
+	hadSession   bool // a session has existed
+	disconnected bool // the session has ended and has not been replaced
 	recovering   bool
 	tries        int
 	lastLogged   string
@@ -64,32 +64,33 @@ func (r *reconnectLog) connected() {
 	*r = reconnectLog{log: r.log, servers: r.servers, hadSession: true}
 }
 
-// lost notes why an attempt or a session is over.
+// lost logs why a connection attempt failed or a session ended.
 func (r *reconnectLog) lost(err error) {
 	switch {
 	case errors.Is(err, errExpired):
 		logline.SessionExpired.Log(r.log)
 	case r.hadSession && !r.disconnected:
-		r.log.Warn("ZooKeeper is lost", "error", err)
+		r.log.Warn("Lost the connection to ZooKeeper", "error", err)
 	case r.hadSession && !r.recovering:
 		r.recovering = true
 		logline.RecoveryEnter.Log(r.log)
 	case err.Error() != r.lastLogged && !r.recovering:
 		r.lastLogged = err.Error()
-		r.log.Warn("ZooKeeper cannot be reached; trying on", "servers", strings.Join(r.servers, ","), "error", err)
+		r.log.Warn("ZooKeeper cannot be reached; retrying", "servers", strings.Join(r.servers, ","), "error", err)
 	}
 	r.disconnected = true
 }
 
-// trouble tells of a pass that went wrong, once for each text.
+// errorLog logs the errors of syncOnce and suppresses repetitions.
 type errorLog struct{ lastLogged string }
 
-// note reports whether the next pass has to wait.
+// report logs err unless it repeats the previous error. It returns true if the caller should delay
+// the next attempt.
 func (p *errorLog) report(log *slog.Logger, err error) bool {
 	switch {
 	case err == nil:
 		if p.lastLogged != "" {
-			log.Info("ZooKeeper works again")
+			log.Info("ZooKeeper requests succeed again")
 		}
 		p.lastLogged = ""
 		return false
@@ -97,23 +98,24 @@ func (p *errorLog) report(log *slog.Logger, err error) bool {
 		p.lastLogged = err.Error()
 		text := "ZooKeeper: " + p.lastLogged
 		if errors.Is(err, zk.ErrNoAuth) {
-			text += ": the path belongs to another zkPassword, or to none. Give this one its rights with setAcl; until then the links alone decide who is master"
+			text += ": the path's ACL does not match this node's zkPassword. Grant access with setAcl; until then the nodes elect a master without ZooKeeper"
 		}
 		log.Warn(text)
 	}
 	return true
 }
 
-// rejoin keeps two nodes with one identity, of which each removes the other's
-// member as its own older one, from doing so in a loop.
+// rejoin delays repeated registrations. Two nodes with the same ID each delete the other's member
+// as stale, and would otherwise do so in a tight loop.
 type rejoin struct {
-	at    time.Duration // link.Now() before which this node does not join
+	at    time.Duration // link.Now() before which this node does not register
 	pause time.Duration
 }
 
 const rejoinMin, rejoinMax = time.Second, 30 * time.Second
 
-// removed gives the pause before joining again: none at first, then longer ones.
+// removed returns the delay before registering again. The delay is zero at first and grows with
+// each removal.
 func (r *rejoin) removed(now time.Duration) time.Duration {
 	switch {
 	case r.at == 0 || now-r.at > 2*rejoinMax:

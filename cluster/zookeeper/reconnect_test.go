@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// TestAgain has sessions that fail at once: the pauses grow to their limit and
-// the attempts never end. One that held for a while makes them short again.
+// TestRetryForever checks that the delay grows to its limit while sessions fail immediately, and
+// that the attempts never stop. A long-lived session resets the delay.
 func TestRetryForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -52,8 +52,8 @@ func TestRetryForever(t *testing.T) {
 	})
 }
 
-// TestConnectGivesUp connects where nobody listens: an attempt ends in its time, with
-// its goroutines.
+// TestConnectTimesOut connects to a closed port. The attempt and its goroutines must end within the
+// timeout.
 func TestConnectTimesOut(t *testing.T) {
 	e := ensemble{servers: []string{"127.0.0.1:1"}, timeout: 2 * time.Second, log: slog.New(slog.DiscardHandler)}
 	s, err := e.connect(t.Context(), 50*time.Millisecond)
@@ -61,12 +61,12 @@ func TestConnectTimesOut(t *testing.T) {
 		t.Errorf("session %v, error %v", s, err)
 	}
 	if e.contact.at.Load() != 0 {
-		t.Error("nobody gave a sign of life")
+		t.Error("a contact was recorded although no server responded")
 	}
 }
 
-// TestRejoin keeps two holders of one identity from removing each other in a
-// loop.
+// TestRejoin checks the delays that keep two nodes with the same ID from removing each other in a
+// tight loop.
 func TestRejoin(t *testing.T) {
 	var r rejoin
 	now, pauses := time.Minute, []time.Duration{}
@@ -84,8 +84,8 @@ func TestRejoin(t *testing.T) {
 	}
 }
 
-// TestRecoveryLines are the lines that operators of ActiveMQ know, at the same
-// moments.
+// TestRecoveryLines checks that the driver logs ActiveMQ's recovery lines at the same points as
+// ActiveMQ.
 func TestRecoveryLines(t *testing.T) {
 	var b bytes.Buffer
 	r := reconnectLog{log: slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

@@ -22,38 +22,38 @@ import (
 
 var (
 	errExpired     = errors.New("session has expired")
-	errUnreachable = errors.New("ZooKeeper does not answer")
-	errAuth        = errors.New("ZooKeeper refuses the password")
+	errUnreachable = errors.New("ZooKeeper does not respond")
+	errAuth        = errors.New("ZooKeeper rejected the password")
 )
 
-// life is when ZooKeeper was last heard. Pings go out each third of a session's
-// timeout, so it is never older than that while a server answers.
+// lastContact is the time at which data last arrived from ZooKeeper. The library pings three times
+// per session timeout, so the age stays below a third of the timeout while a server responds.
 type lastContact struct{ at atomic.Int64 }
 
 func (l *lastContact) touch()             { l.at.Store(int64(link.Now())) }
 func (l *lastContact) age() time.Duration { return link.Now() - time.Duration(l.at.Load()) }
 
-// An ensemble is the servers that a driver meets at. It outlives their sessions.
+// An ensemble is the set of ZooKeeper servers that a driver uses. It outlives individual sessions.
 type ensemble struct {
 	servers []string // host:port
 	timeout time.Duration
-	auth    string // user:password; empty: none
+	auth    string // user:password; empty disables authentication
 	log     *slog.Logger
 	contact lastContact
 	dialer  tcp.Dialer
-	tls     *tls.Config // nil: none
+	tls     *tls.Config // nil disables TLS
 	anyHost bool
 }
 
-// A session is one session of ZooKeeper over as many connections as it takes.
-// The library would begin another one by itself when it expires; here that is
-// the end of this object, and everything is read and joined anew.
+// A session is one ZooKeeper session, which may span several connections. The client library would
+// silently open a new session after an expiry. This type ends at the expiry instead, so that the
+// driver reads everything and registers again.
 type session struct {
 	conn  *zk.Conn
-	ended <-chan zk.Event // closed when the library's goroutines have ended
-	wake  chan struct{}   // something happened
+	ended <-chan zk.Event // closed when the library's goroutines have exited
+	wake  chan struct{}   // signals any event
 
-	dialling context.Context // ends with the session
+	dialling context.Context // canceled when the session is closed
 	stop     context.CancelFunc
 
 	mu struct {
@@ -62,14 +62,14 @@ type session struct {
 		expired  bool
 		refused  bool
 		dirty    map[string]bool // paths whose watch fired
-		all      bool            // everything has to be read again
+		all      bool            // all paths must be read again
 		tcp      net.Conn
 		closed   bool
-		failures map[string]error // by server: why the last attempt to reach it failed
+		failures map[string]error // last connection error of each server
 	}
 }
 
-// connect begins a session; it returns when the session stands.
+// connect opens a session and returns when the session is established.
 func (e *ensemble) connect(ctx context.Context, timeout time.Duration) (*session, error) {
 	s := &session{wake: make(chan struct{}, 1)}
 	s.dialling, s.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -96,8 +96,8 @@ func (e *ensemble) connect(ctx context.Context, timeout time.Duration) (*session
 	return s, nil
 }
 
-// await waits until the session stands. It gives up after patience, or later if
-// not every server has had its turn then: to look up a name may take long.
+// await waits until the session is established. After timeout it fails as soon as every server has
+// been tried. It allows up to tcp.LookupTime more for that, because name resolution can be slow.
 func (s *session) await(ctx context.Context, servers int, timeout time.Duration) error {
 	limit, last := time.NewTimer(timeout), time.NewTimer(timeout+tcp.LookupTime)
 	defer limit.Stop()
@@ -125,7 +125,7 @@ func (s *session) tried() int {
 	return len(s.mu.failures)
 }
 
-// away returns errAway with the reasons.
+// unreachableError returns errUnreachable with the error of each server.
 func (s *session) unreachableError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,10 +139,10 @@ func (s *session) unreachableError() error {
 	return fmt.Errorf("%w: %s", errUnreachable, strings.Join(reasons, "; "))
 }
 
-// failed notes why a server could not be reached.
+// failed records why a server could not be reached.
 func (s *session) failed(server string, err error) {
 	if op := new(net.OpError); errors.As(err, &op) {
-		err = op.Err // without the local port, which is another one each time
+		err = op.Err // omit the local port, which changes with every attempt
 	}
 	s.mu.Lock()
 	s.mu.failures[server] = err
@@ -156,9 +156,8 @@ func (s *session) ready() bool {
 	return s.mu.ready
 }
 
-// event is called by the library for each change of the session's state and for
-// each watch that fires. The library's channel is not used: it drops what does
-// not fit.
+// event is the library's callback for session state changes and fired watches. The library's event
+// channel is not used, because it drops events when it is full.
 func (s *session) event(e zk.Event) {
 	s.mu.Lock()
 	switch {
@@ -184,7 +183,7 @@ func (s *session) notify() {
 	}
 }
 
-// state tells why the session is over, if it is.
+// state returns the reason why the session has ended, or nil.
 func (s *session) state() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,7 +196,7 @@ func (s *session) state() error {
 	return nil
 }
 
-// taken returns what has to be read again, and forgets it.
+// takeDirty returns and clears the set of paths that must be read again.
 func (s *session) takeDirty() (all bool, paths map[string]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,16 +205,15 @@ func (s *session) takeDirty() (all bool, paths map[string]bool) {
 	return all, paths
 }
 
-// spoil makes everything be read again.
+// invalidate forces the next refresh to read all paths.
 func (s *session) invalidate() {
 	s.mu.Lock()
 	s.mu.all = true
 	s.mu.Unlock()
 }
 
-// close ends the session, which removes its member at once where a server can be
-// reached, and its connection in any case. It waits for the library's
-// goroutines, and may be called twice.
+// close ends the session and closes its connection. If a server is reachable, the member znode is
+// removed immediately. close waits for the library's goroutines and may be called twice.
 func (s *session) close() {
 	s.conn.Close()
 	s.stop()
@@ -225,11 +223,11 @@ func (s *session) close() {
 		s.mu.tcp.Close()
 	}
 	s.mu.Unlock()
-	for range s.ended { // nothing that it tells is used
+	for range s.ended { // discard the remaining events
 	}
 }
 
-// open connects to a server for the library.
+// open is the dial function of the client library.
 func (s *session) open(e *ensemble, network, address string) (net.Conn, error) {
 	c, err := e.dialer.DialContext(s.dialling, network, address)
 	if err == nil && e.tls != nil {
@@ -249,7 +247,7 @@ func (s *session) open(e *ensemble, network, address string) (net.Conn, error) {
 	return &checkedConn{Conn: c, contact: &e.contact, limit: max(e.timeout, time.Second), failed: func(err error) { s.failed(address, err) }}, nil
 }
 
-// quiet shows the library's own lines to those who look for them only.
+// debugLogger logs the client library's messages at debug level.
 type debugLogger struct{ log *slog.Logger }
 
 func (q debugLogger) Printf(format string, args ...any) {

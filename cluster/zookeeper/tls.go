@@ -15,11 +15,12 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// handshakeTime is how long a server may take for TLS. A Java machine that has just started needs seconds.
-// Where the first servers of five or seven hang, there has to be time for the others in an attempt.
+// handshakeTime limits the TLS handshake with a server. A JVM that has just started needs several
+// seconds. The limit must also leave time for the remaining servers in one attempt if the first
+// servers of five or seven hang.
 const handshakeTime = 6 * time.Second
 
-// secure puts TLS on a connection to a server.
+// startTLS performs the TLS handshake on a connection to a server.
 func (e *ensemble) startTLS(ctx context.Context, raw net.Conn, address string) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	host, _, _ := net.SplitHostPort(address)
@@ -41,24 +42,25 @@ func (e *ensemble) startTLS(ctx context.Context, raw net.Conn, address string) (
 	return c, nil
 }
 
-// explain says why there is no TLS with a server.
+// explainTLSError turns a handshake error into a message for the operator.
 func explainTLSError(err error) error {
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case notTLS, errors.Is(err, io.EOF), platform.Is(err, syscall.ECONNRESET):
-		return errors.New("it does not speak TLS: want the secureClientPort of ZooKeeper")
+		return errors.New("the port does not use TLS: connect to ZooKeeper's secureClientPort")
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("it does not answer over TLS within %v", handshakeTime)
+		return fmt.Errorf("the server did not complete the TLS handshake within %v", handshakeTime)
 	case sslcontext.Alert(err) != nil:
 		return explainAlert(err)
 	}
 	return fmt.Errorf("TLS: %w", err)
 }
 
-// refused says what a server's alert means. Others errors stay as they are.
+// explainAlert turns a TLS alert from a server into a message for the operator. It returns other
+// errors unchanged.
 func explainAlert(err error) error {
 	if alert := sslcontext.Alert(err); alert != nil {
-		return fmt.Errorf("it refuses this node's certificate (%w): its log says why", alert)
+		return fmt.Errorf("the server rejected this node's certificate (%w): see the ZooKeeper log for the reason", alert)
 	}
 	return err
 }

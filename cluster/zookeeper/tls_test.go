@@ -11,16 +11,16 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// TestHangingServers: three that accept connections and say nothing leave time for the next one in each attempt,
-// which begins with the first.
+// TestHangingServers checks that three servers that accept connections but never respond leave time
+// for a fourth. Every attempt starts again with the first server.
 func TestHangingServers(t *testing.T) {
 	if all := connectTimeout + tcp.LookupTime; 3*handshakeTime >= all {
-		t.Errorf("they take %v of %v", 3*handshakeTime, all)
+		t.Errorf("three handshakes take %v of %v", 3*handshakeTime, all)
 	}
 }
 
-// TestSecurePort: nodes meet at a real server over TLS. One whose certificates are wrong says why,
-// and its election goes on by the links.
+// TestSecurePort connects nodes to a real server over TLS. A node with wrong certificates reports
+// the reason and runs its election without ZooKeeper.
 func TestSecurePort(t *testing.T) {
 	t.Parallel()
 	root, other := ca.New(t, "root"), ca.New(t, "other")
@@ -45,11 +45,11 @@ func TestSecurePort(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		"who does not trust the server":  {endErr(t, root.Issue(t, "node"), other), "the certificate of CN=zk1: x509: certificate signed by unknown authority"},
-		"whom the server does not trust": {endErr(t, other.Issue(t, "node"), root), "it refuses this node's certificate"},
-		"who has no certificate":         {endErr(t, nil, root), "it refuses this node's certificate"},
-		"who takes a port without TLS":   {func(c *Config) { endErr(t, nil, root)(c); c.Addresses = e.Addrs() }, "it does not speak TLS"},
-		"who has no TLS":                 {func(c *Config) { c.Addresses = e.SecureAddrs() }, "it closes the connection without an answer"},
+		"node does not trust the server": {endErr(t, root.Issue(t, "node"), other), "the certificate of CN=zk1: x509: certificate signed by unknown authority"},
+		"server does not trust the node": {endErr(t, other.Issue(t, "node"), root), "the server rejected this node's certificate"},
+		"node has no certificate":        {endErr(t, nil, root), "the server rejected this node's certificate"},
+		"TLS to a plaintext port":        {func(c *Config) { endErr(t, nil, root)(c); c.Addresses = e.Addrs() }, "the port does not use TLS"},
+		"plaintext to a TLS port":        {func(c *Config) { c.Addresses = e.SecureAddrs() }, "the server closed the connection without a response"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -59,7 +59,7 @@ func TestSecurePort(t *testing.T) {
 			g.r.set(func(st *replica.Status) {
 				st.Founded, st.Empty, st.Role, st.Table, st.Term = true, false, replica.Follower, threeSeats(), 1
 			})
-			await(t, "it stands", waitTimeout, func() bool { n, _, _ := g.r.calls(); return n > 0 })
+			await(t, "the node starts an election", waitTimeout, func() bool { n, _, _ := g.r.calls(); return n > 0 })
 		})
 	}
 }

@@ -9,29 +9,29 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// A child is a member's child as last read.
+// A child is the cached state of a member znode.
 type child struct {
 	data  []byte
 	stat  *zk.Stat
 	known bool
 }
 
-// tree mirrors the path with its members and the founding record in one
-// session. Every read arms a watch again.
+// tree caches the cluster's path, its members and the cluster record for one session. Each read
+// sets a new watch if the previous watch has fired.
 type tree struct {
 	s          *session
 	path       string
-	record     string // path of the founding record
+	record     string // path of the cluster record
 	acl        []zk.ACL
-	parentACL  []zk.ACL          // of the path's parents, which others share
+	parentACL  []zk.ACL          // ACL for the path's parents, which other applications share
 	children   map[string]*child // members by name
-	recordData []byte            // the record's data, nil without one
-	watched    map[string]bool   // paths with a watch: the library keeps each one it is asked for
+	recordData []byte            // data of the cluster record; nil if it does not exist
+	watched    map[string]bool   // paths with a watch; the library would accumulate duplicate watches
 	prepared   bool
-	aclChecked bool // who may write was looked at
+	aclChecked bool // the path's ACL has been checked
 
-	own     string // name of this node's child, empty before it joined
-	data    []byte // what it holds
+	own     string // name of this node's znode; empty until it has registered
+	data    []byte // data of this node's znode
 	version int32
 }
 
@@ -71,8 +71,8 @@ func (t *tree) prepare() error {
 	return nil
 }
 
-// exposed reports whether everybody may write to the path although it should
-// have the holders of the password alone, as ActiveMQ leaves it.
+// exposed reports whether any client may write to the path although a password is configured.
+// ActiveMQ leaves the path in that state.
 func (t *tree) exposed() (bool, error) {
 	if len(t.acl) == 1 {
 		return false, nil
@@ -86,7 +86,7 @@ func (t *tree) exposed() (bool, error) {
 	}), nil
 }
 
-// protect leaves the path to the holders of the password.
+// protect restricts write access to the path to the holders of the password.
 func (t *tree) protect() error {
 	if _, err := t.s.conn.SetACL(t.path, t.acl, -1); err != nil {
 		return fmt.Errorf("restrict %s: %w", t.path, err)
@@ -94,7 +94,7 @@ func (t *tree) protect() error {
 	return nil
 }
 
-// refresh reads again what has changed.
+// refresh rereads the znodes that have changed.
 func (t *tree) refresh() error {
 	all, dirty := t.s.takeDirty()
 	err := t.read(all, dirty)
@@ -134,7 +134,7 @@ func (t *tree) read(all bool, dirty map[string]bool) error {
 	return nil
 }
 
-// get reads a node, with a watch if it has none.
+// get reads a znode and sets a watch on it if it has none.
 func (t *tree) get(path string) ([]byte, *zk.Stat, error) {
 	if t.watched[path] {
 		return t.s.conn.Get(path)
@@ -152,7 +152,7 @@ func (t *tree) readNames() error {
 	} else {
 		names, _, _, err = t.s.conn.ChildrenW(t.path)
 	}
-	if errors.Is(err, zk.ErrNoNode) { // somebody has deleted it
+	if errors.Is(err, zk.ErrNoNode) { // the path was deleted
 		t.prepared, t.aclChecked = false, false
 	}
 	if err != nil {
@@ -176,7 +176,7 @@ func (t *tree) readNames() error {
 func (t *tree) readRecord() error {
 	if !t.watched[t.record] {
 		if _, _, _, err := t.s.conn.ExistsW(t.record); err != nil {
-			return fmt.Errorf("look for the founding record: %w", err)
+			return fmt.Errorf("watch the cluster record: %w", err)
 		}
 		t.watched[t.record] = true
 	}
@@ -186,15 +186,15 @@ func (t *tree) readRecord() error {
 		t.recordData = nil
 		return nil
 	case err != nil:
-		return fmt.Errorf("read the founding record: %w", err)
+		return fmt.Errorf("read the cluster record: %w", err)
 	}
 	t.recordData = data
 	return nil
 }
 
-// join makes this node a member. What its earlier sessions left behind is
-// deleted, once a session; a reply that was lost is made up for by looking for a
-// child of this very session.
+// join creates this node's member znode. It first deletes the znodes left by the node's earlier
+// sessions. If a znode of the current session exists, because the reply to a create was lost, join
+// adopts it.
 func (t *tree) join(data []byte, isOwn func(data []byte) bool) error {
 	for name, c := range t.children {
 		switch {
@@ -221,14 +221,14 @@ func (t *tree) join(data []byte, isOwn func(data []byte) bool) error {
 	return nil
 }
 
-// removed reports whether this node's child is gone. Its name may be there: ZooKeeper counts from 0 again
-// in a path that was deleted, and gives it to another node.
+// removed reports whether this node's znode was deleted. The name alone does not prove ownership:
+// ZooKeeper restarts the sequence at 0 in a recreated path, so another node may have the same name.
 func (t *tree) removed() bool {
 	c := t.children[t.own]
 	return c == nil || c.stat != nil && c.stat.EphemeralOwner != t.s.conn.SessionID()
 }
 
-// publish brings this node's data up to date, if it changed.
+// publish writes this node's data if it has changed.
 func (t *tree) publish(data []byte) error {
 	if t.own == "" || string(data) == string(t.data) {
 		return nil
@@ -238,13 +238,13 @@ func (t *tree) publish(data []byte) error {
 	case errors.Is(err, zk.ErrBadVersion):
 		_, stat, err := t.s.conn.Get(t.path + "/" + t.own)
 		if err != nil {
-			return fmt.Errorf("read own member: %w", err)
+			return fmt.Errorf("read this node's member data: %w", err)
 		}
 		t.version = stat.Version
 		return t.publish(data)
 	case err != nil:
 		t.s.invalidate()
-		return fmt.Errorf("update own member: %w", err)
+		return fmt.Errorf("update this node's member data: %w", err)
 	}
 	t.data, t.version = data, stat.Version
 	if c := t.children[t.own]; c != nil {
@@ -253,8 +253,8 @@ func (t *tree) publish(data []byte) error {
 	return nil
 }
 
-// claim writes the founding record if there is none yet, and reports whether it
-// did. What stands there otherwise is read with the next refresh.
+// claim creates the cluster record if it does not exist, and reports whether it did. An existing
+// record is read by the next refresh.
 func (t *tree) claim(data []byte) (bool, error) {
 	_, err := t.s.conn.Create(t.record, data, 0, t.acl)
 	t.s.invalidate()
@@ -262,13 +262,13 @@ func (t *tree) claim(data []byte) (bool, error) {
 	case errors.Is(err, zk.ErrNodeExists):
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("write the founding record: %w", err)
+		return false, fmt.Errorf("write the cluster record: %w", err)
 	}
 	t.recordData = data
 	return true, nil
 }
 
-// members gives what the children say; those that nobody can read are left out.
+// members decodes the member znodes and skips those with invalid data.
 func (t *tree) members() []Member {
 	var all []Member
 	for name, c := range t.children {

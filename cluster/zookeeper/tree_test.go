@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// nameIsTakenOver has a node look for its member after the path was deleted and made again,
-// and another node has become a member under the same name.
+// nameIsTakenOver checks that a node detects the loss of its znode after the path was recreated and
+// another node registered under the same name.
 func nameIsTakenOver(t *testing.T, e testEnsemble) {
 	member := func() *tree {
 		ens := ensemble{servers: e.Addrs(), timeout: 10 * time.Second, log: slog.New(slog.DiscardHandler)}
@@ -42,6 +42,6 @@ func nameIsTakenOver(t *testing.T, e testEnsemble) {
 	first.s.invalidate()
 	must(first.refresh())
 	if !first.removed() || second.removed() {
-		t.Error("a node takes another one's member for its own")
+		t.Error("a node mistakes another node's znode for its own")
 	}
 }

@@ -12,18 +12,20 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// hintFor is how long the disappearance of a member is news. A master that has
-// lost ZooKeeper for good must not be judged more strictly for ever.
+// hintLifetime is how long the disappearance of a member counts as a hint. A master that has
+// permanently lost ZooKeeper must not stay subject to the shorter leader timeout.
 const hintLifetime = 10 * time.Second
 
-// Gate implements cluster.View: a node without a master stands only while a
-// quorum of the cluster's nodes are members. When ZooKeeper has given no sign of
-// life for a session's timeout, its word does not count, and the links decide
-// [S10]; when it is back, the others have as long to be back too. Nor do members
-// that have been too few for twice that time shut the gate: a node that is linked
-// and no member has lost ZooKeeper, and may be the one that cannot win. The same
-// holds for a ZooKeeper that answers and does not let this node read: it may have
-// another password, or none.
+// Gate implements cluster.View. A node without a master may start an election only while a quorum
+// of the cluster's nodes is registered in ZooKeeper. There are three exceptions, in which the
+// replication connections alone decide:
+//
+//   - ZooKeeper has not responded for a session timeout [S10]. After it returns, the other nodes
+//     get one more session timeout to register.
+//   - Too few nodes have been registered for two session timeouts. A node that is connected but not
+//     registered has lost ZooKeeper, and may be unable to win the election itself.
+//   - ZooKeeper has responded for two session timeouts but does not let this node read the path,
+//     for example because of a wrong or missing password.
 func (d *Driver) Gate() cluster.Gate {
 	st, unresponsive := d.cfg.Replica.Status(), d.unresponsive()
 	d.mu.Lock()
@@ -31,13 +33,13 @@ func (d *Driver) Gate() cluster.Gate {
 	n, missing := registeredVoters(&st, &d.mu.roster)
 	switch {
 	case len(d.mu.roster.activeMQ) > 0:
-		return cluster.Gate{Shut: fmt.Sprintf("an ActiveMQ broker of the same name is a member of %s: the two do not mix", d.cfg.Path)}
+		return cluster.Gate{Shut: fmt.Sprintf("an ActiveMQ broker with the same brokerName is registered at %s: ActiveMQ and Quorate cannot share a cluster", d.cfg.Path)}
 	case d.mu.succeeded:
-		return cluster.Gate{Shut: "the record at ZooKeeper is of another cluster, which a person made out of this one"}
+		return cluster.Gate{Shut: "the cluster record in ZooKeeper belongs to another cluster, which an operator recovered from this one"}
 	case unresponsive || link.Now() < d.mu.graceEnd:
 		return cluster.Gate{}
 	case !d.mu.known && link.Now()-d.mu.lastRefresh <= d.gateTimeout():
-		return cluster.Gate{Shut: "the members at ZooKeeper are not known yet"}
+		return cluster.Gate{Shut: "the list of members has not been read from ZooKeeper yet"}
 	case !d.mu.known:
 		return cluster.Gate{}
 	case n < cluster.Quorum(d.replicas(&st)) && !d.tooFewExpired():
@@ -46,17 +48,17 @@ func (d *Driver) Gate() cluster.Gate {
 	return cluster.Gate{}
 }
 
-// fewForLong reports whether the members have been too few for so long that it
-// tells of ZooKeeper rather than of the nodes. d.mu is held.
+// tooFewExpired reports whether too few members have been registered for so long that the cause is
+// probably ZooKeeper and not the nodes. The caller holds d.mu.
 func (d *Driver) tooFewExpired() bool {
 	return d.mu.tooFewSince != 0 && link.Now()-d.mu.tooFewSince > d.gateTimeout()
 }
 
-// patience is how long ZooKeeper's word shuts the gate, if it does not change.
+// gateTimeout is the longest time for which missing or unknown members can block an election.
 func (d *Driver) gateTimeout() time.Duration { return 2 * max(d.cfg.SessionTimeout, 2*tick) }
 
-// replicas returns how many seats the cluster has: before there is one, as many as
-// are configured.
+// replicas returns the size of the cluster, or the configured size before the cluster is
+// bootstrapped.
 func (d *Driver) replicas(st *replica.Status) int {
 	if st.Table != nil {
 		return st.Table.Replicas
@@ -64,21 +66,21 @@ func (d *Driver) replicas(st *replica.Status) int {
 	return d.cfg.Replicas
 }
 
-// few says that n members are not enough.
+// tooFewMessage returns the message for n registered members that are not a quorum.
 func tooFewMessage(replicas, n int, missing []string) string {
-	text := fmt.Sprintf("%d of %d nodes are members at ZooKeeper, %d are needed", n, replicas, cluster.Quorum(replicas))
+	text := fmt.Sprintf("%d of %d nodes are registered in ZooKeeper, %d are needed", n, replicas, cluster.Quorum(replicas))
 	if len(missing) > 0 {
 		text += "; missing: " + strings.Join(missing, ", ")
 	}
 	return text
 }
 
-// silent reports whether ZooKeeper has been away for a session's timeout. It is
-// asked for a sign of life each tick.
+// unresponsive reports whether ZooKeeper has not responded for a session timeout. The driver sends
+// a request every tick.
 func (d *Driver) unresponsive() bool { return d.contact.age() > max(d.cfg.SessionTimeout, 2*tick) }
 
-// present counts the voters that are members, and names the seats of the others.
-// Before there is a cluster every member counts.
+// registeredVoters counts the voters that are registered in ZooKeeper and returns the names of the
+// others. Before the cluster is bootstrapped, every member counts.
 func registeredVoters(st *replica.Status, r *roster) (n int, missing []string) {
 	if st.Table == nil {
 		return len(r.members), nil
@@ -95,8 +97,8 @@ func registeredVoters(st *replica.Status, r *roster) (n int, missing []string) {
 	return n, missing
 }
 
-// Gone implements cluster.View: the node was a member in the present session of
-// a ZooKeeper that answers, and has ceased to be one not long ago.
+// Gone implements cluster.View. It reports whether ZooKeeper is responding and the node's member
+// disappeared recently, during the current session.
 func (d *Driver) Gone(leader replica.ID) bool {
 	unresponsive, now := d.unresponsive(), link.Now()
 	d.mu.Lock()
@@ -105,8 +107,8 @@ func (d *Driver) Gone(leader replica.ID) bool {
 	return !unresponsive && d.mu.known && wasMember && d.mu.roster.find(leader) == nil && now-seen < hintLifetime
 }
 
-// Sequence implements cluster.View: members are ranked in the order in which
-// they came, as ActiveMQ's are.
+// Sequence implements cluster.View. As in ActiveMQ, members are ranked in the order in which they
+// registered.
 func (d *Driver) Sequence(id replica.ID) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,7 +127,7 @@ func (d *Driver) Changed() <-chan struct{} {
 	return d.mu.changed
 }
 
-// unknown notes that the session is over: who is a member is not known.
+// clearMembers marks the members as unknown after a session has ended.
 func (d *Driver) clearMembers() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -138,7 +140,7 @@ func (d *Driver) notifyLocked() {
 	d.mu.changed = make(chan struct{})
 }
 
-// learn takes in a roster.
+// setRoster records a freshly read roster.
 func (d *Driver) setRoster(st *replica.Status, r roster) {
 	now := link.Now()
 	d.mu.Lock()
@@ -169,8 +171,8 @@ func (d *Driver) setRoster(st *replica.Status, r roster) {
 	}
 }
 
-// meetOthers hands the other nodes' addresses to the links, and keeps them for a
-// start without ZooKeeper [S9].
+// updateAddresses passes the other nodes' addresses to the replica, and saves them for a start
+// without ZooKeeper [S9].
 func (d *Driver) updateAddresses(st *replica.Status, r *roster) {
 	if !d.book.update(r, st.ID, d.cfg.Replica.Address()) {
 		return
@@ -179,16 +181,16 @@ func (d *Driver) updateAddresses(st *replica.Status, r *roster) {
 	d.cfg.Replica.SetAddresses(known)
 	if d.cfg.Remember != nil {
 		if err := d.cfg.Remember(known); err != nil {
-			d.log.Warn("The other nodes' addresses could not be kept", "error", err)
+			d.log.Warn("Cannot save the addresses of the other nodes", "error", err)
 		}
 	}
 }
 
-// tellMembers says what a change of the members means, with ActiveMQ's lines.
+// logMembers logs a change of the members, using ActiveMQ's log lines where they apply.
 func (d *Driver) logMembers(st *replica.Status, r *roster) {
 	n, replicas := len(r.members), d.replicas(st)
 	if len(r.activeMQ) > 0 {
-		d.log.Error("An ActiveMQ broker of the same name is a member: this node neither stands nor founds while it is there",
+		d.log.Error("An ActiveMQ broker with the same brokerName is registered in ZooKeeper: this node will not start an election or bootstrap a cluster until that broker stops",
 			"path", d.cfg.Path, "broker", d.cfg.BrokerName, "member", "0"+strings.Join(r.activeMQ, ",0"))
 	}
 	if n > d.cfg.Replicas {
@@ -197,10 +199,10 @@ func (d *Driver) logMembers(st *replica.Status, r *roster) {
 	voters, missing := registeredVoters(st, r)
 	switch enough := voters >= cluster.Quorum(replicas); {
 	case enough && len(missing) > 0:
-		d.log.Info(fmt.Sprintf("Members at ZooKeeper: %d of %d; missing: %s", voters, replicas, strings.Join(missing, ", ")))
+		d.log.Info(fmt.Sprintf("Members in ZooKeeper: %d of %d; missing: %s", voters, replicas, strings.Join(missing, ", ")))
 	case enough:
-		d.log.Info(fmt.Sprintf("Members at ZooKeeper: %d of %d", voters, replicas))
-	case !st.Founded: // the election says it of a node that has a cluster
+		d.log.Info(fmt.Sprintf("Members in ZooKeeper: %d of %d", voters, replicas))
+	case !st.Founded: // cluster.Run logs this for a node that belongs to a cluster
 		logline.NotEnough.Log(d.log)
 		d.log.Info(tooFewMessage(replicas, voters, missing))
 	}
