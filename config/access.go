@@ -15,19 +15,19 @@ import (
 )
 
 // accessing is what the loader knows of logins and permissions.
-type accessing struct {
-	login       access.Login
-	permissions *access.Permissions
-	loginAt     int // line of the plugin
-	permitAt    int
+type accessState struct {
+	login             access.Login
+	permissions       *access.Permissions
+	loginLine         int // line of the plugin
+	authorizationLine int
 
 	anonymous   bool // of a simpleAuthenticationPlugin
 	user, group string
 	users       *access.Users
-	directory   access.DirectorySettings // of a cachedLDAPAuthorizationMap
-	asks        *access.DirectoryMap     // nil: the permissions stand in the file
+	ldap        access.DirectorySettings // of a cachedLDAPAuthorizationMap
+	ldapMap     *access.DirectoryMap     // nil: the permissions stand in the file
 	realm       string                   // of a jaasAuthenticationPlugin, and its like
-	certified   string                   // realm for connections with TLS of a jaasDualAuthenticationPlugin
+	sslRealm    string                   // realm for connections with TLS of a jaasDualAuthenticationPlugin
 	files       []string
 	missing     []string // property files and imports that cannot be read
 }
@@ -35,13 +35,13 @@ type accessing struct {
 // An account is an authenticationUser.
 type account struct {
 	name, password, groups string
-	complete               bool // it has a password
+	hasPassword            bool // it has a password
 }
 
 // setAt notes on which line a plugin stands. One that is there twice is refused.
-func (l *loader) setAt(e *element, at *int, what string) bool {
+func (l *loader) recordOnce(e *element, at *int, subject string) bool {
 	if *at != 0 {
-		l.finding(e, Refused, fmt.Sprintf("there is %s on %s already: one of them is too many", what, l.report.line(*at)))
+		l.finding(e, Refused, fmt.Sprintf("there is %s on %s already: one of them is too many", subject, l.report.line(*at)))
 		return false
 	}
 	*at = e.line
@@ -52,7 +52,7 @@ func (l *loader) setAt(e *element, at *int, what string) bool {
 // users takes up a simpleAuthenticationPlugin.
 func (l *loader) users(e *element, path string) {
 	a := &l.target.access
-	if !l.setAt(e, &a.loginAt, "a login plugin") {
+	if !l.recordOnce(e, &a.loginLine, "a login plugin") {
 		return
 	}
 	a.users = access.NewUsers()
@@ -73,14 +73,14 @@ func (l *loader) authenticationUser(e *element, path string) {
 	l.attributesAndChildren(e, path)
 	u := l.target.account
 	warn := func(reason string) {
-		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s username=%q>", e.name, clip(l.veil(u.name))), Warning: true, Reason: reason})
+		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s username=%q>", e.name, clip(l.redactDecrypted(u.name))), Warning: true, Reason: reason})
 	}
 	switch {
 	case u.name == "":
 		l.finding(e, Refused, "it has no username")
 	case access.CheckHash(u.password) != nil:
 		l.finding(e, Refused, access.CheckHash(u.password).Error())
-	case !u.complete:
+	case !u.hasPassword:
 		warn("it has no password: nobody can log in by that name")
 	default:
 		if !l.target.access.users.Add(u.name, u.password, u.groups) {
@@ -95,7 +95,7 @@ func (l *loader) authenticationUser(e *element, path string) {
 // jaas takes up a plugin that asks the modules of login.config, with the files that they lead to.
 func (l *loader) jaas(e *element, path string) {
 	a := &l.target.access
-	if !l.setAt(e, &a.loginAt, "a login plugin") {
+	if !l.recordOnce(e, &a.loginLine, "a login plugin") {
 		return
 	}
 	l.attributesAndChildren(e, path)
@@ -105,7 +105,7 @@ func (l *loader) jaas(e *element, path string) {
 			a.login = access.Certified{Modules: chain}
 		}
 	case pathDual:
-		plain, secure := l.realm(e, a.realm, false), l.realm(e, a.certified, true)
+		plain, secure := l.realm(e, a.realm, false), l.realm(e, a.sslRealm, true)
 		if plain != nil && secure != nil {
 			a.login = access.Dual{Plain: plain, Secure: access.Certified{Modules: secure}}
 		}
@@ -127,10 +127,10 @@ func (l *loader) realm(e *element, name string, certificates bool) access.Module
 	for _, r := range remarks {
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("%s:%d", filepath.Base(r.File), r.Line), Warning: true, Reason: r.Text})
 	}
-	shown := map[bool]string{true: "certificates, and no passwords", false: "passwords, and no certificates"}[certificates]
+	credentials := map[bool]string{true: "certificates, and no passwords", false: "passwords, and no certificates"}[certificates]
 	for _, module := range chain.Idle(certificates) {
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> entry %q", e.name, name), Warning: true,
-			Reason: fmt.Sprintf("the login module of %s lets nobody in, since it is shown %s", filepath.Base(module), shown)})
+			Reason: fmt.Sprintf("the login module of %s lets nobody in, since it is shown %s", filepath.Base(module), credentials)})
 	}
 	return chain
 }
@@ -163,9 +163,9 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 	}
 	expand := func(text string) (string, error) {
 		text, err := l.props.expand(text)
-		return text, discreet(err)
+		return text, withoutQuotedText(err)
 	}
-	chain, remarks, err := realms[i].Build(access.Reading{Dir: filepath.Dir(file), Expand: expand, Decrypt: l.decrypt, Trust: l.trust, Read: l.readAccess})
+	chain, remarks, err := realms[i].Build(access.Reading{Dir: filepath.Dir(file), Expand: expand, Decrypt: l.decrypt, Trust: l.applyJavaTrust, Read: l.readAccess})
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -173,7 +173,7 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 }
 
 // trust has this node believe the certificates that Java would, for what it asks itself.
-func (l *loader) trust(cfg *tls.Config) error {
+func (l *loader) applyJavaTrust(cfg *tls.Config) error {
 	var options []string
 	for _, name := range []string{"trustStore", "trustStorePassword", "keyStore", "keyStorePassword"} {
 		if v, ok := l.props.lookup(sslcontext.JavaPrefix + name); ok {
@@ -210,22 +210,22 @@ func (l *loader) readAccess(path string) ([]byte, error) {
 // authorization takes up an authorizationPlugin.
 func (l *loader) authorization(e *element, path string) {
 	a := &l.target.access
-	if !l.setAt(e, &a.permitAt, "an authorizationPlugin") {
+	if !l.recordOnce(e, &a.authorizationLine, "an authorizationPlugin") {
 		return
 	}
 	a.permissions = &access.Permissions{}
 	l.attributesAndChildren(e, path)
-	if p := a.permissions; len(p.Entries) == 0 && p.Default == nil && a.asks == nil {
+	if p := a.permissions; len(p.Entries) == 0 && p.Default == nil && a.ldapMap == nil {
 		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true, Reason: "it has no entries: nobody may use any queue or topic"})
 	}
 }
 
 // directory takes up a cachedLDAPAuthorizationMap. The directory is not asked yet.
-func (l *loader) directory(e *element, path string) {
+func (l *loader) ldapAuthorizationMap(e *element, path string) {
 	a := &l.target.access
 	l.attributesAndChildren(e, path)
 	var err error
-	if a.asks, err = access.NewDirectoryMap(a.directory, l.trust); err != nil {
+	if a.ldapMap, err = access.NewDirectoryMap(a.ldap, l.applyJavaTrust); err != nil {
 		l.finding(e, Refused, err.Error())
 	}
 }
@@ -243,7 +243,7 @@ func (l *loader) permission(e *element, path string) {
 	case isDefault:
 		p.Default = &entry
 	default:
-		for _, d := range l.permitted(e) {
+		for _, d := range l.permissionDestinations(e) {
 			entry.Kind, entry.Pattern = access.Kind(d.Kind), d.Name
 			p.Entries = append(p.Entries, entry)
 		}
@@ -254,7 +254,7 @@ func (l *loader) permission(e *element, path string) {
 }
 
 // permitted returns what an entry is for: the patterns of its queue or its topic.
-func (l *loader) permitted(e *element) []Destination {
+func (l *loader) permissionDestinations(e *element) []Destination {
 	var out []Destination
 	refuse := func(reason string) []Destination {
 		l.finding(e, Refused, reason)
@@ -281,7 +281,7 @@ func (l *loader) permitted(e *element) []Destination {
 			if err != nil {
 				return refuse(err.Error())
 			}
-			reason, matches := misread(name)
+			reason, matches := patternWarning(name)
 			switch {
 			case !matches:
 				return refuse(reason)
@@ -298,32 +298,32 @@ func (l *loader) permitted(e *element) []Destination {
 }
 
 // guard settles who may do what.
-func (l *loader) guard() {
+func (l *loader) resolveAccess() {
 	a := &l.target.access
 	if a.login != nil || l.target.cfg.Console.Users != nil {
 		l.target.cfg.AccessFiles, l.target.cfg.AccessMissing = a.files, a.missing
 	}
 	switch {
-	case a.permitAt != 0 && a.loginAt == 0:
-		l.report.add(Finding{Line: a.permitAt, What: "<authorizationPlugin>", Verdict: Refused,
+	case a.authorizationLine != 0 && a.loginLine == 0:
+		l.report.add(Finding{Line: a.authorizationLine, What: "<authorizationPlugin>", Verdict: Refused,
 			Reason: "without a login plugin, such as simpleAuthenticationPlugin or jaasAuthenticationPlugin, nobody has a name, and nobody may do anything"})
 	case a.login != nil:
 		l.target.cfg.Access = &access.Guard{Login: a.login, Permissions: a.permissions}
-		if a.asks != nil {
-			l.target.cfg.Access = access.AskingDirectory(a.login, a.asks)
+		if a.ldapMap != nil {
+			l.target.cfg.Access = access.AskingDirectory(a.login, a.ldapMap)
 		}
-		l.certificates()
+		l.checkCertificateLogins()
 	}
 }
 
 // certificates tells of connectors where nobody can log in, because clients are not asked for the
 // certificate that it takes.
-func (l *loader) certificates() {
+func (l *loader) checkCertificateLogins() {
 	_, certified := l.target.access.login.(access.Certified)
 	_, dual := l.target.access.login.(access.Dual)
 	for _, c := range l.target.cfg.Transports {
-		asked := c.TLS != nil && (c.TLS.Need || c.TLS.Want)
-		if !asked && (certified || dual && c.TLS != nil) {
+		requestsCert := c.TLS != nil && (c.TLS.Need || c.TLS.Want)
+		if !requestsCert && (certified || dual && c.TLS != nil) {
 			l.report.add(Finding{Line: c.line, What: "connector " + c.Name, Warning: true,
 				Reason: "nobody can log in here: a login takes a certificate, and clients are not asked for one. Want ssl:// with needClientAuth=true"})
 		}

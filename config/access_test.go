@@ -13,7 +13,7 @@ import (
 )
 
 // guardOf returns what a document or a file says of logins and permissions, with the report.
-func guardOf(t *testing.T, src Sources) (*Config, string) {
+func loadAccess(t *testing.T, src Sources) (*Config, string) {
 	t.Helper()
 	l := newLoader(src)
 	if err := l.read(); err != nil {
@@ -29,7 +29,7 @@ func guardOf(t *testing.T, src Sources) (*Config, string) {
 // TestLoginFiles reads a file with login.config, users and groups beside it, as ActiveMQ is
 // delivered.
 func TestLoginFiles(t *testing.T) {
-	cfg, report := guardOf(t, Sources{File: "testdata/access/conf/activemq.xml"})
+	cfg, report := loadAccess(t, Sources{File: "testdata/access/conf/activemq.xml"})
 	if cfg.Access == nil {
 		t.Fatal(report)
 	}
@@ -68,7 +68,7 @@ func TestLoginFiles(t *testing.T) {
 	if !strings.Contains(report, `groups.properties:3: warning: user "bob" is not in group "guests"`) {
 		t.Errorf("nothing is said of a blank: %s", report)
 	}
-	cfg, report = guardOf(t, Sources{File: "testdata/access/conf/activemq.xml", Define: map[string]string{"java.security.auth.login.config": "testdata/nowhere"}})
+	cfg, report = loadAccess(t, Sources{File: "testdata/access/conf/activemq.xml", Define: map[string]string{"java.security.auth.login.config": "testdata/nowhere"}})
 	if cfg.Access != nil || !strings.Contains(report, "nowhere: no such file") {
 		t.Errorf("without login.config: %v, %s", cfg.Access, report)
 	}
@@ -76,7 +76,7 @@ func TestLoginFiles(t *testing.T) {
 
 // TestSimpleUsers reads users that stand in the file itself.
 func TestSimpleUsers(t *testing.T) {
-	cfg, report := guardOf(t, Sources{Environ: []string{"ANN=s3cret"}, document: []byte(`<broker><plugins>
+	cfg, report := loadAccess(t, Sources{Environ: []string{"ANN=s3cret"}, document: []byte(`<broker><plugins>
 		<simpleAuthenticationPlugin anonymousAccessAllowed="true" anonymousGroup="guests"><users>
 			<authenticationUser username="ann" password="${ANN}" groups="users, admins"/>
 			<authenticationUser username="bob" groups="users"/>
@@ -100,7 +100,7 @@ func TestSimpleUsers(t *testing.T) {
 }
 
 // TestLocksInTheWrongPlace: a lock that would be passed over keeps a node from starting, as it does with ActiveMQ.
-func TestLocksInTheWrongPlace(t *testing.T) {
+func TestMisplacedSecurityIsRefused(t *testing.T) {
 	around := func(within, lock string) string {
 		open, end := "", ""
 		for name := range strings.FieldsSeq(within) {
@@ -144,7 +144,7 @@ func TestLoginsByCertificate(t *testing.T) {
 		file := ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<broker><sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext><plugins>%s</plugins><transportConnectors>
 			<transportConnector name="plain" uri="stomp://127.0.0.1:0"/><transportConnector name="silent" uri="ssl://127.0.0.1:0"/>
 			<transportConnector name="asks" uri="stomp+ssl://127.0.0.1:0?wantClientAuth=true"/></transportConnectors></broker>`, keys, trust, plugin))
-		cfg, report := guardOf(t, Sources{File: file})
+		cfg, report := loadAccess(t, Sources{File: file})
 		if cfg.Access == nil {
 			t.Fatal(report)
 		}
@@ -167,7 +167,7 @@ func TestLoginsByCertificate(t *testing.T) {
 // placeholder.
 func TestSecretsAreNotRepeated(t *testing.T) {
 	for _, attr := range []string{`pasword="s3cret"`, `pw="s3cret"`, `password="${ANN:-s3cret}"`, `password="${s3cret"`} {
-		_, report := guardOf(t, Sources{document: []byte(`<broker><plugins><simpleAuthenticationPlugin><users>
+		_, report := loadAccess(t, Sources{document: []byte(`<broker><plugins><simpleAuthenticationPlugin><users>
 			<authenticationUser username="ann" ` + attr + `/></users></simpleAuthenticationPlugin></plugins></broker>`)})
 		if !strings.Contains(report, "refused: authenticationUser p") || strings.Contains(report, "s3cret") {
 			t.Errorf("%s: %s", attr, report)
@@ -177,7 +177,7 @@ func TestSecretsAreNotRepeated(t *testing.T) {
 
 // TestLocksThatWouldNotHold: what cannot be taken up as it is written keeps a node from
 // starting.
-func TestLocksThatWouldNotHold(t *testing.T) {
+func TestInvalidSecurityIsRefused(t *testing.T) {
 	const login = `<simpleAuthenticationPlugin anonymousAccessAllowed="true"/>`
 	permit := func(entries string) string {
 		return login + `<authorizationPlugin><map><authorizationMap>` + entries + `</authorizationMap></map></authorizationPlugin>`
@@ -211,7 +211,7 @@ func TestLocksThatWouldNotHold(t *testing.T) {
 		`<jaasCertificateAuthenticationPlugin/>`:        "its login modules are not known",
 		`<jaasDualAuthenticationPlugin sslConfig="x"/>`: "did you mean sslConfiguration?",
 	} {
-		_, report := guardOf(t, Sources{document: []byte(`<broker><plugins>` + inside + `</plugins></broker>`)})
+		_, report := loadAccess(t, Sources{document: []byte(`<broker><plugins>` + inside + `</plugins></broker>`)})
 		found := slices.ContainsFunc(strings.Split(report, "\n"), func(l string) bool { return strings.Contains(l, "refused: ") && strings.Contains(l, want) })
 		if !found {
 			t.Errorf("%s\ngot  %s\nwant it refused: %s", inside, report, want)
@@ -220,7 +220,7 @@ func TestLocksThatWouldNotHold(t *testing.T) {
 }
 
 // TestLocksHoldWhereverTheyStand: a plugin counts in each of the places where Spring takes it.
-func TestLocksHoldWhereverTheyStand(t *testing.T) {
+func TestSecurityPluginLocations(t *testing.T) {
 	const users = `<users><authenticationUser username="a" password="b"/></users>`
 	for _, doc := range []string{
 		`<broker><plugins><simpleAuthenticationPlugin>` + users + `</simpleAuthenticationPlugin></plugins></broker>`,
@@ -242,7 +242,7 @@ func TestLocksHoldWhereverTheyStand(t *testing.T) {
 
 // TestDirectoryTrustsWhatJavaDoes: a trust store that cannot be read keeps the node from starting,
 // since no login would be possible.
-func TestDirectoryTrustsWhatJavaDoes(t *testing.T) {
+func TestLDAPUsesJavaTrustStore(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"login.config": `activemq { org.apache.activemq.jaas.LDAPLoginModule required connectionURL="ldaps://directory" userSearchMatching="(uid={0})"; };`,
@@ -253,16 +253,16 @@ func TestDirectoryTrustsWhatJavaDoes(t *testing.T) {
 		}
 	}
 	src := Sources{File: filepath.Join(dir, "activemq.xml")}
-	if cfg, report := guardOf(t, src); cfg.Access == nil {
+	if cfg, report := loadAccess(t, src); cfg.Access == nil {
 		t.Errorf("without a trust store: %s", report)
 	}
 	store := ca.File(t, dir, "trust.pem", ca.Certificates(ca.New(t, "root").Cert))
 	src.Define = map[string]string{"javax.net.ssl.trustStore": store}
-	if cfg, report := guardOf(t, src); !slices.Contains(cfg.AccessFiles, store) {
+	if cfg, report := loadAccess(t, src); !slices.Contains(cfg.AccessFiles, store) {
 		t.Errorf("a new certificate in %s would not count: %s", store, report)
 	}
 	src.Define = map[string]string{"javax.net.ssl.trustStore": filepath.Join(dir, "nowhere.ts")}
-	if cfg, report := guardOf(t, src); cfg.Access != nil || !strings.Contains(report, "nowhere.ts") {
+	if cfg, report := loadAccess(t, src); cfg.Access != nil || !strings.Contains(report, "nowhere.ts") {
 		t.Errorf("with one that is not there: %s", report)
 	}
 }

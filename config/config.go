@@ -173,9 +173,9 @@ type Connector struct {
 	Prefetch      int           // 0 or less: the policy's
 	DollarTopics  bool          // clients may publish to them
 
-	monitored bool // false: there is no inactivity
-	demanded  bool // a flag or a variable wants it to have TLS
-	line      int  // in the file
+	monitored   bool // false: there is no inactivity
+	tlsRequired bool // a flag or a variable wants it to have TLS
+	line        int  // in the file
 }
 
 // URLScheme is how the URL of a client begins.

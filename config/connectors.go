@@ -19,7 +19,7 @@ func (l *loader) connector(e *element, path string) {
 	expanded, err := l.expand(uri)
 	expanded = strings.TrimSpace(spacedOption.ReplaceAllString(expanded, "$1"))
 	if address, _, _ := strings.Cut(expanded, "?"); err == nil {
-		err = inspect(&Key{Type: "address"}, address)
+		err = checkValue(&Key{Type: "address"}, address)
 	}
 	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(uri, mayBeSecret)))}
 	for _, a := range e.attrs {
@@ -28,7 +28,7 @@ func (l *loader) connector(e *element, path string) {
 		}
 	}
 	if err != nil {
-		l.judge(&f, "", err)
+		l.addResult(&f, "", err)
 		return
 	}
 	address, query, _ := strings.Cut(expanded, "?")
@@ -36,14 +36,14 @@ func (l *loader) connector(e *element, path string) {
 	scheme = strings.ToLower(strings.TrimSpace(scheme))
 	switch {
 	case expanded == "":
-		l.finding(e, Refused, "it has no uri: want uri=\"tcp://host:port\" or \"stomp://host:port\""+likely(e, "uri", "url", "address"))
+		l.finding(e, Refused, "it has no uri: want uri=\"tcp://host:port\" or \"stomp://host:port\""+misnamedAttributeHint(e, "uri", "url", "address"))
 		return
 	case !ok:
-		l.judge(&f, "", fmt.Errorf("%q is not a URI: want stomp://host:port or tcp://host:port", clip(expanded)))
+		l.addResult(&f, "", fmt.Errorf("%q is not a URI: want stomp://host:port or tcp://host:port", clip(expanded)))
 		return
 	}
 	plain, secure := withoutTLS(scheme)
-	served, verdict, reason := judgeScheme(plain)
+	served, verdict, reason := classifyScheme(plain)
 	if verdict != Honoured {
 		f.Verdict, f.Reason = verdict, reason
 		l.report.add(f)
@@ -74,7 +74,7 @@ func (l *loader) connector(e *element, path string) {
 			note += ": there is one kind of I/O"
 		}
 	}
-	l.judge(&f, note, err)
+	l.addResult(&f, note, err)
 	first := len(l.report.Findings)
 	l.connectorOptions(&c, e, f.Line, query, path)
 	ignoreExcludedProtocols(&c, l.report.Findings[first:])
@@ -94,7 +94,7 @@ var spacedOption = regexp.MustCompile(`\s*([?&=])\s*`)
 // of Amazon MQ. It returns "" for any other connector.
 func (l *loader) impliedURI(e *element) string {
 	for scheme, p := range protocols {
-		if p.name == e.attr("name") && likely(e, "uri", "url", "address") == "" {
+		if p.name == e.attr("name") && misnamedAttributeHint(e, "uri", "url", "address") == "" {
 			uri := scheme + "://0.0.0.0:" + p.port
 			l.report.add(Finding{Line: e.line, What: fmt.Sprintf("transportConnector name=%q", p.name), Verdict: Mapped, Warning: true,
 				Reason: "it has no uri, so it listens at " + uri + " without TLS. Amazon MQ adds TLS and users itself: add a uri with ssl, an sslContext and a login plugin"})
@@ -105,7 +105,7 @@ func (l *loader) impliedURI(e *element) string {
 }
 
 // likely names the attribute that was written in place of another one.
-func likely(e *element, name string, others ...string) string {
+func misnamedAttributeHint(e *element, name string, others ...string) string {
 	for _, a := range e.attrs {
 		if slices.Contains(others, strings.ToLower(a.name)) {
 			return fmt.Sprintf("; %s is unknown, did you mean %s?", a.name, name)
@@ -131,7 +131,7 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		if v, err := url.QueryUnescape(value); err == nil {
 			value = v
 		}
-		known := spellOption(optionOf(c.Scheme, name))
+		known := normalizeOption(optionOf(c.Scheme, name))
 		f := Finding{Line: line, What: describeOption(c.Name, name, value)}
 		if known == "" {
 			f.Verdict, f.Reason = Ignored, "what it is for is not served by this connector, or has the options of the whole port"
@@ -153,12 +153,12 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 // certificate is refused: without it the port would be open to everybody.
 func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
 	all := knownUnder(path+"@uri", "?")
-	meant := nearest(name, all)
-	if c.TLS == nil || !strings.HasSuffix(meant, "ClientAuth") {
+	suggestion := nearest(name, all)
+	if c.TLS == nil || !strings.HasSuffix(suggestion, "ClientAuth") {
 		l.unknown(f, "option", name, all)
 		return
 	}
-	f.key, f.Verdict, f.Reason = byXML[path+"@uri?"+meant].Name, Refused, "unknown option; did you mean "+meant+"? It may say who gets in"
+	f.key, f.Verdict, f.Reason = byXML[path+"@uri?"+suggestion].Name, Refused, "unknown option; did you mean "+suggestion+"? It may say who gets in"
 	l.report.add(*f)
 }
 
@@ -209,7 +209,7 @@ func withoutTLS(scheme string) (plain string, secure bool) {
 
 // judgeScheme says whether a connector's protocol is served, and the one scheme of all
 // that mean the same.
-func judgeScheme(scheme string) (served string, verdict Verdict, reason string) {
+func classifyScheme(scheme string) (served string, verdict Verdict, reason string) {
 	switch parts := strings.Split(scheme, "+"); {
 	case scheme == "stomp" || scheme == "stomp+nio":
 		return "stomp", Honoured, ""

@@ -17,7 +17,7 @@ func connectors(t *testing.T, xml string, flags map[string]string) (*Config, *Re
 	return cfg, report
 }
 
-func one(uri, attributes string) string {
+func oneConnector(uri, attributes string) string {
 	return `<transportConnectors><transportConnector uri="` + uri + `" ` + attributes + `/></transportConnectors>`
 }
 
@@ -38,7 +38,7 @@ func TestSeveralProtocolsOnOnePort(t *testing.T) {
 		"STOMP's option": {uri: "auto://0.0.0.0:61616?wireFormat.stomp.maxFrameSize=5000", want: []string{"stomp,tcp,amqp,mqtt"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg, _ := connectors(t, one(c.uri, ""), c.flags)
+			cfg, _ := connectors(t, oneConnector(c.uri, ""), c.flags)
 			var got []string
 			for _, o := range cfg.Transports {
 				got = append(got, strings.Join(o.Speaks, ","))
@@ -55,7 +55,7 @@ func TestSeveralProtocolsOnOnePort(t *testing.T) {
 
 // ActiveMQ starts with whatever the URI of a connector says behind its question mark.
 func TestConnectorOptions(t *testing.T) {
-	cfg, report := connectors(t, one("auto+nio://0.0.0.0:61616?maximumConnections=7&amp;wireFormat.default.maxFrameSize=5000&amp;wireFormat.maxInactivityDuration=9000"+
+	cfg, report := connectors(t, oneConnector("auto+nio://0.0.0.0:61616?maximumConnections=7&amp;wireFormat.default.maxFrameSize=5000&amp;wireFormat.maxInactivityDuration=9000"+
 		"&amp;wireFormat.maxInactivityDurationInitalDelay=8000&amp;wireFormat.tightEncodingEnabled=false&amp;wireFormat.cacheEnabled=false&amp;wireFormat.version=9"+
 		"&amp;allowLinkStealing=true&amp;protocolDetectionTimeOut=2000", `updateClusterClients="true"`), nil)
 	c := cfg.Transports[0]
@@ -70,13 +70,13 @@ func TestConnectorOptions(t *testing.T) {
 	const useless = "transport.soTimeout=1&amp;soTimeout=1&amp;connectionTimeout=1&amp;transport.connectionTimeout=1&amp;transport.trace=true&amp;trace=true" +
 		"&amp;transport.closeAsync=false&amp;keepAlive=true&amp;transport.keepAlive=true&amp;soLinger=0&amp;backlog=9" +
 		"&amp;transport.threadName=x&amp;wireFormat.cacheSize=9&amp;wireFormat.stackTraceEnabled=false&amp;wireFormat.tcpNoDelayEnabled=true&amp;needClientAuth=true&amp;daemon=true"
-	_, report = connectors(t, one("tcp://0.0.0.0:61616?"+useless, `enableStatusMonitor="true" rebalanceClusterClients="true" updateClusterFilter=".*"`), nil)
+	_, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?"+useless, `enableStatusMonitor="true" rebalanceClusterClients="true" updateClusterFilter=".*"`), nil)
 	for _, f := range report.Findings {
 		if f.Verdict == Refused || strings.HasPrefix(f.Reason, "unknown") {
 			t.Error(report.Text(f))
 		}
 	}
-	cfg, report = connectors(t, one("tcp://0.0.0.0:61616?maximumConnections=many&amp;transport.useInactivityMonitor=false&amp;what=ever", ""), nil)
+	cfg, report = connectors(t, oneConnector("tcp://0.0.0.0:61616?maximumConnections=many&amp;transport.useInactivityMonitor=false&amp;what=ever", ""), nil)
 	if c := cfg.Transports[0]; c.MaxConnections != 0 || c.Inactivity != 0 {
 		t.Errorf("%+v", c)
 	}
@@ -92,7 +92,7 @@ func TestConnectorPlaceholders(t *testing.T) {
 		"tcp://0.0.0.0:{{port}}":       "write ${port} in the file",
 		"tcp://$(hostname):61616":      "write ${hostname} in the file",
 	} {
-		if _, _, err := Load(Sources{document: []byte(`<broker>` + one(uri, "") + `</broker>`)}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := Load(Sources{document: []byte(`<broker>` + oneConnector(uri, "") + `</broker>`)}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", uri, err)
 		}
 	}
@@ -100,7 +100,7 @@ func TestConnectorPlaceholders(t *testing.T) {
 
 // What a connector allows its clients.
 func TestConnectorLimits(t *testing.T) {
-	cfg, report := connectors(t, one("tcp://0.0.0.0:61616?transport.soWriteTimeout=5000&amp;socketBufferSize=65536&amp;minmumWireFormatVersion=3",
+	cfg, report := connectors(t, oneConnector("tcp://0.0.0.0:61616?transport.soWriteTimeout=5000&amp;socketBufferSize=65536&amp;minmumWireFormatVersion=3",
 		`maximumConsumersAllowedPerConnection="5" maximumProducersAllowedPerConnection="4" warnOnRemoteClose="true"`), nil)
 	c := cfg.Transports[0]
 	if c.MaxConsumers != 5 || c.MaxProducers != 4 || !c.WarnOnClose || c.WriteTimeout != 5*time.Second || c.SocketBuffer != 64*kib || c.OldestVersion != 3 {

@@ -37,21 +37,21 @@ const consolePort = "8161"
 
 var consoleKeys = []Key{
 	{Name: "console.bind", Flag: "console", Env: "QUORATE_CONSOLE",
-		Type: "address", Without: "what the imported `jetty.xml` says; else port 8161, on loopback if no connector is open to others", Since: next,
+		Type: "address", Without: "what the imported `jetty.xml` says; else port 8161, on loopback if no connector is open to others", Since: version02,
 		set: setConsole,
 		Doc: "Where the web console, Jolokia, the JSON API, the metrics and the health checks answer, on every node. `off`: nowhere. Users, TLS, role constraints and address lists are those of `jetty.xml`."},
 }
 
 func setConsole(t *target, s string) (string, error) {
 	if slices.Contains([]string{"off", "none", "no", "false", "disabled"}, strings.ToLower(strings.TrimSpace(s))) {
-		t.console = given{off: true}
+		t.console = bindOverride{off: true}
 		return "", nil
 	}
 	a, err := hostPort(s, consolePort)
 	if err != nil {
 		return "", err
 	}
-	t.console = given{bind: a}
+	t.console = bindOverride{bind: a}
 	return "", nil
 }
 

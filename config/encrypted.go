@@ -17,10 +17,10 @@ var errEncrypted = errors.New("encrypted values cannot be read without their pas
 
 // encryption is what a file says of its encrypted values, and what was found in them.
 type encryption struct {
-	algorithm string
-	variable  string // that has the password
-	password  string // that the file has itself
-	clear     []string
+	algorithm  string
+	variable   string // that has the password
+	password   string // that the file has itself
+	plaintexts []string
 }
 
 // isEncryptor reports whether a bean says how values are encrypted.
@@ -69,13 +69,13 @@ func (l *loader) decrypt(algorithm, value string) (string, error) {
 		return "", fmt.Errorf("ENC(…): %w", err)
 	}
 	if text != "" {
-		x.clear = append(x.clear, text, clip(text)) // as errors may quote it
+		x.plaintexts = append(x.plaintexts, text, clip(text)) // as errors may quote it
 	}
 	return text, nil
 }
 
 // open expands a value and decrypts it.
-func (l *loader) open(value string) (string, error) {
+func (l *loader) expandAndDecrypt(value string) (string, error) {
 	expanded, err := l.expand(value)
 	if err != nil {
 		return "", err
@@ -84,8 +84,8 @@ func (l *loader) open(value string) (string, error) {
 }
 
 // veil hides what was encrypted in a text that people see.
-func (l *loader) veil(text string) string {
-	for _, secret := range l.encrypted.clear {
+func (l *loader) redactDecrypted(text string) string {
+	for _, secret := range l.encrypted.plaintexts {
 		text = strings.ReplaceAll(text, secret, "…")
 	}
 	return text

@@ -44,7 +44,7 @@ func TestEncrypted(t *testing.T) {
 		return `<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="` + name + `" password="` + password + `"/></users></simpleAuthenticationPlugin></plugins></broker>`
 	}
 	bean := `<bean class="org.jasypt.encryption.pbe.config.EnvironmentStringPBEConfig"><property name="algorithm" value="` + aes + `"/><property name="passwordEnvName" value="MY_KEY"/></bean>`
-	for _, c := range []struct{ what, xml, user, password string }{
+	for _, c := range []struct{ subject, xml, user, password string }{
 		{"in a property file", configurer + user("ann", "${ann}"), "ann", "a${b"},
 		{"in the file itself", user("bob", encrypt(t, "", "key", "b")), "bob", "b"},
 		{"as a bean says", bean + user("bob", encrypt(t, aes, "other", "b")), "bob", "b"},
@@ -53,11 +53,11 @@ func TestEncrypted(t *testing.T) {
 		write("activemq.xml", "<beans>"+c.xml+"</beans>")
 		cfg, _, err := Load(Sources{File: filepath.Join(dir, "activemq.xml"), Environ: []string{EncryptionVariable + "=key", "MY_KEY=other"}})
 		if err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: %v", c.subject, err)
 			continue
 		}
 		if _, err := cfg.Access.Enter(access.Attempt{User: c.user, Password: c.password}); err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: %v", c.subject, err)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestEncryptedIsNotShown(t *testing.T) {
 	name := "s3cret-" + strings.Repeat("x", 200)
 	value := encrypt(t, "", "key", name)
 	user := `<authenticationUser username="` + value + `" password="1"/>`
-	_, report := guardOf(t, Sources{Environ: []string{EncryptionVariable + "=key", "NAME=" + value},
+	_, report := loadAccess(t, Sources{Environ: []string{EncryptionVariable + "=key", "NAME=" + value},
 		document: []byte(`<broker brokerName="${NAME}"><plugins><simpleAuthenticationPlugin><users>` + user + user + `</users></simpleAuthenticationPlugin></plugins></broker>`)})
 	if !strings.Contains(report, "the user stands there already") || strings.Contains(report, "s3cret") {
 		t.Errorf("got %s", report)

@@ -11,7 +11,7 @@ import (
 // configuration: xbean:file:PATH, xbean:NAME for a file in conf, a URL, or its directory.
 // What is no file is returned without the prefix, for whoever opens it.
 func FilePath(name string) string {
-	if isThere(name) {
+	if exists(name) {
 		return inDirectory(name)
 	}
 	path, _ := unquoted(name)
@@ -23,24 +23,24 @@ func FilePath(name string) string {
 	}
 	if isURL {
 		path = strings.TrimPrefix(path, "//")
-		if plain, err := url.PathUnescape(path); err == nil && !isThere(path) {
+		if plain, err := url.PathUnescape(path); err == nil && !exists(path) {
 			path = plain
 		}
 	}
-	if inConf := filepath.Join("conf", path); spring && !isURL && !isThere(path) && isThere(inConf) {
+	if inConf := filepath.Join("conf", path); spring && !isURL && !exists(path) && exists(inConf) {
 		return inConf
 	}
 	return inDirectory(path)
 }
 
-func isThere(path string) bool {
+func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
 // inDirectory returns the configuration in a directory, or the path as it is.
 func inDirectory(path string) string {
-	if file := filepath.Join(path, "activemq.xml"); path != "" && isThere(file) {
+	if file := filepath.Join(path, "activemq.xml"); path != "" && exists(file) {
 		return file
 	}
 	return path

@@ -50,7 +50,7 @@ func (l *loader) interceptorChain(e *element, path string) {
 		if slices.Contains(chainLists, c.name) {
 			l.childrenOf(one, path)
 		} else {
-			l.spell(one, pathMessageInterceptor)
+			l.normalizeCase(one, pathMessageInterceptor)
 			l.childrenOf(one, pathMessageInterceptor)
 		}
 	}
@@ -81,9 +81,9 @@ var headerInterceptorKeys = []Key{
 		"With `false`, messages keep the delivery mode of their sender. ActiveMQ makes them non-persistent."),
 	onInterceptor("forceExpiration", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.On }),
 		"Whether the broker's clock sets the timestamp and the expiration of messages that clients send directly to the policy's destinations."),
-	onInterceptor("zeroExpirationOverride", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.ZeroTTL }, 0, longest),
+	onInterceptor("zeroExpirationOverride", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.ZeroTTL }, 0, maxPolicyDuration),
 		"The time to live of messages that have none, with `forceExpiration`. 0: they do not expire."),
-	onInterceptor("expirationCeiling", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.MaxTTL }, 0, longest),
+	onInterceptor("expirationCeiling", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.MaxTTL }, 0, maxPolicyDuration),
 		"The maximum time to live, with `forceExpiration`. 0: no limit."),
 	onInterceptor("futureOnly", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.FutureOnly }),
 		"Whether `forceExpiration` only applies if the message then expires later."),
@@ -92,7 +92,7 @@ var headerInterceptorKeys = []Key{
 }
 
 func onInterceptor(name, kind, def string, set setter, doc string) Key {
-	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: third, set: set, Doc: doc}
+	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: version03, set: set, Doc: doc}
 }
 
 func setInterceptorMode(t *target, s string) (string, error) {

@@ -75,7 +75,7 @@ func hostPort(text, defaultPort string) (string, error) {
 	scheme, address, hasScheme := strings.Cut(rest, "://")
 	if hasScheme {
 		switch scheme = strings.ToLower(scheme); {
-		case protected(scheme):
+		case isTLSScheme(scheme):
 			return "", fmt.Errorf("%q asks for TLS, which is not said here: want host:port. bind=\"ssl://…\" encrypts the links between nodes, zkSecure=\"true\" what goes to ZooKeeper", text)
 		case !slices.Contains([]string{"tcp", "nio", "openwire", "auto", "auto+nio", "stomp", "stomp+nio", "amqp", "amqp+nio", "mqtt", "mqtt+nio", "ws", "zk"}, scheme):
 			return "", fmt.Errorf("%q is for another protocol: want host:port or tcp://host:port", text)
@@ -99,7 +99,7 @@ func hostPort(text, defaultPort string) (string, error) {
 }
 
 // protected reports whether a scheme asks for TLS.
-func protected(scheme string) bool {
+func isTLSScheme(scheme string) bool {
 	return slices.ContainsFunc(strings.Split(strings.ToLower(scheme), "+"), func(part string) bool {
 		return slices.Contains([]string{"ssl", "tls", "https", "wss"}, part)
 	})
@@ -141,7 +141,7 @@ func splitPort(text, defaultPort string) (host, port string, err error) {
 var errCharacter = errors.New("a host name holds letters, digits, dots, hyphens and underscores, and no")
 
 // noHosts are words that people or scripts write where there is no host.
-var noHosts = []string{"and", "or", "none", "null", "nil", "undefined", "true", "false", "yes", "no", "on", "off"}
+var nonHostWords = []string{"and", "or", "none", "null", "nil", "undefined", "true", "false", "yes", "no", "on", "off"}
 
 // hostName checks a host and returns it in its one spelling. An empty one means
 // every address, or this machine.
@@ -157,12 +157,12 @@ func hostName(host string) (string, error) {
 	case len(host) > maxHost:
 		return "", fmt.Errorf("a host name has %d characters at most", maxHost)
 	}
-	if slices.Contains(noHosts, strings.ToLower(host)) {
+	if slices.Contains(nonHostWords, strings.ToLower(host)) {
 		return "", fmt.Errorf("%q is not the name of a host", host)
 	}
 	for _, r := range host {
 		if !hostLetter(r) {
-			return "", fmt.Errorf("%w %s", errCharacter, character(r))
+			return "", fmt.Errorf("%w %s", errCharacter, describeRune(r))
 		}
 	}
 	labels := strings.Split(strings.TrimSuffix(host, "."), ".")
@@ -242,7 +242,7 @@ func listenAddr(host string) netip.Addr {
 
 // character names a character that somebody may not see, or not tell from
 // another one.
-func character(r rune) string {
+func describeRune(r rune) string {
 	if r > ' ' && r < 0x7f {
 		return strconv.QuoteRune(r)
 	}

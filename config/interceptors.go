@@ -8,7 +8,7 @@ import (
 // interceptors takes up <destinationInterceptors>, which replaces what
 // useVirtualTopics and useMirroredQueues would give.
 func (l *loader) interceptors(e *element, path string) {
-	l.intercepted = e.line
+	l.interceptorsLine = e.line
 	l.attributesAndChildren(e, path)
 }
 
@@ -47,7 +47,7 @@ func (l *loader) composite(e *element, path string) {
 		}
 		return
 	}
-	if reason := c.unmatchedNever(); reason != "" {
+	if reason := c.whyUnmatchedUnused(); reason != "" {
 		l.report.add(Finding{Line: e.line, What: e.name + " sendWhenNotMatched", Warning: true, Reason: reason})
 	}
 	m := &l.target.cfg.Messaging
@@ -55,7 +55,7 @@ func (l *loader) composite(e *element, path string) {
 }
 
 // unmatchedNever tells why sendWhenNotMatched changes nothing, or "".
-func (c *Composite) unmatchedNever() string {
+func (c *Composite) whyUnmatchedUnused() string {
 	if !c.Unmatched {
 		return ""
 	}
@@ -110,7 +110,7 @@ func (l *loader) mirror(e *element, path string) {
 // routing settles what holds where <destinationInterceptors> says nothing.
 func (l *loader) routing() {
 	m := &l.target.cfg.Messaging
-	if l.intercepted == 0 {
+	if l.interceptorsLine == 0 {
 		if m.useVirtualTopics {
 			m.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}}
 		}
@@ -130,7 +130,7 @@ func (l *loader) routing() {
 		}
 	}
 	if m.useVirtualTopics {
-		l.report.add(Finding{Line: l.intercepted, What: "<destinationInterceptors>", Warning: true,
+		l.report.add(Finding{Line: l.interceptorsLine, What: "<destinationInterceptors>", Warning: true,
 			Reason: `VirtualTopic.> are no virtual topics any more, as in ActiveMQ; add <virtualTopic name="VirtualTopic.>" prefix="Consumer.*."/> if they are used`})
 	}
 }

@@ -229,13 +229,13 @@ func (o *jettyObject) note(format string, args ...any) {
 
 func (j *jetty) refuse(o *jettyObject, reason string) {
 	o.failed = true
-	j.l.report.add(Finding{Line: o.line, What: o.String(), Verdict: Refused, Reason: j.l.veil(reason)})
+	j.l.report.add(Finding{Line: o.line, What: o.String(), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})
 }
 
 // refuseCall leaves the values out of the report, since they may be passwords.
 func (j *jetty) refuseCall(o *jettyObject, c *jettyCall, reason string) {
 	o.failed, c.used = true, true
-	j.l.report.add(Finding{Line: c.line, What: o.String() + " " + clip(c.name), Verdict: Refused, Reason: j.l.veil(reason)})
+	j.l.report.add(Finding{Line: c.line, What: o.String() + " " + clip(c.name), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})
 }
 
 func (j *jetty) refuseElement(e *element) {

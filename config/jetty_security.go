@@ -192,7 +192,7 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 	if slices.ContainsFunc(o.args, func(v jettyValue) bool { return j.resolve(v) == nil }) {
 		j.refuse(o, "addresses in the constructor are not supported: write them as properties")
 	}
-	rules := func(what string, names []string) (rules []webaccess.AddressRule) {
+	rules := func(subject string, names []string) (rules []webaccess.AddressRule) {
 		entries := j.list(o, names...)
 		for _, entry := range entries {
 			addresses, path, _ := strings.Cut(entry, "|")
@@ -212,7 +212,7 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 			rules = append(rules, webaccess.AddressRule{Addresses: set, Path: webaccess.PathSpec(path)})
 		}
 		if len(entries) > 0 {
-			o.note("%s %s", what, clip(strings.Join(entries, ", ")))
+			o.note("%s %s", subject, clip(strings.Join(entries, ", ")))
 		}
 		return rules
 	}

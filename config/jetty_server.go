@@ -70,7 +70,7 @@ func (j *jetty) standardConnector(bean *jettyObject, text string) {
 	if err != nil {
 		panic(err) // the text is a constant
 	}
-	root.move(bean.line - 1)
+	root.shiftLines(bean.line - 1)
 	for _, factory := range j.xmlObject(root).args {
 		for _, name := range slices.Sorted(maps.Keys(j.properties)) {
 			if setting, ok := strings.CutPrefix(name, "jetty.sslContext."); ok {
@@ -123,7 +123,7 @@ func (l *loader) readXML(path string) (*element, error) {
 	}
 	l.markRead(path)
 	l.report.imported = append(l.report.imported, filepath.Base(path))
-	root, err := l.parse(data, len(l.report.imported)*linesApart)
+	root, err := l.parse(data, len(l.report.imported)*fileLineStride)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

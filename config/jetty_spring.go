@@ -62,7 +62,7 @@ func (l *loader) importsJetty(e *element) bool {
 // Without that file the console would run without its restrictions.
 func isBrokenJettyFile(e *element, err error) bool {
 	_, unreadable := errors.AsType[*fs.PathError](err)
-	return err != nil && namesJetty(e) && !errors.Is(err, errAlone) && (!unreadable || !errors.Is(err, fs.ErrNotExist))
+	return err != nil && namesJetty(e) && !errors.Is(err, errNoFiles) && (!unreadable || !errors.Is(err, fs.ErrNotExist))
 }
 
 func namesJetty(e *element) bool { return strings.Contains(filepath.Base(e.attr("resource")), "jetty") }
@@ -154,7 +154,7 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 
 func (j *jetty) springText(text string) jettyValue {
 	text, err := j.l.props.expand(strings.TrimSpace(text))
-	return jettyValue{text: text, err: discreet(err)}
+	return jettyValue{text: text, err: withoutQuotedText(err)}
 }
 
 // systemProperty matches the expression by which a connector refers to the values of WebConsolePort.

@@ -42,7 +42,7 @@ func (l *loader) jolokiaPolicy() {
 		}
 	}
 	if named != "" || !errors.Is(err, fs.ErrNotExist) {
-		l.report.add(Finding{What: jolokiaFile, Verdict: Refused, Reason: "Jolokia's policy cannot be read: " + discreet(err).Error()})
+		l.report.add(Finding{What: jolokiaFile, Verdict: Refused, Reason: "Jolokia's policy cannot be read: " + withoutQuotedText(err).Error()})
 	}
 }
 

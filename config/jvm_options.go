@@ -38,7 +38,7 @@ var javaOptions = []javaOption{
 }
 
 // harmless begin names of properties that only Java itself, or ActiveMQ's own code, asks for.
-var harmless = []string{"java.", "javax.", "sun.", "com.sun.", "jdk.", "file.encoding", "org.apache.activemq.", zkPrefix, "activemq.classpath", "hawtio.", "jetty.", "user."}
+var jvmPropertyPrefixes = []string{"java.", "javax.", "sun.", "com.sun.", "jdk.", "file.encoding", "org.apache.activemq.", zkPrefix, "activemq.classpath", "hawtio.", "jetty.", "user."}
 
 // options takes up the options for Java: properties for ${name}, the memory, the time zone.
 func (l *loader) options() {
@@ -100,8 +100,8 @@ func (l *loader) zone(name string) {
 func (l *loader) unusedOptions(used map[string]bool) {
 	for _, word := range l.src.Options {
 		name, _, _ := strings.Cut(strings.TrimPrefix(word, "-D"), "=")
-		if _, ours := l.properties[name]; !ours || !strings.HasPrefix(word, "-D") || used[name] ||
-			slices.ContainsFunc(harmless, func(p string) bool { return strings.HasPrefix(name, p) }) {
+		if _, known := l.properties[name]; !known || !strings.HasPrefix(word, "-D") || used[name] ||
+			slices.ContainsFunc(jvmPropertyPrefixes, func(p string) bool { return strings.HasPrefix(name, p) }) {
 			continue
 		}
 		l.report.add(Finding{What: "-D" + name, Verdict: Ignored, Reason: "nothing in the file uses it", option: true})

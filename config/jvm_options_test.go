@@ -77,7 +77,7 @@ func TestControlGroups(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := controlled(root); got != c.want {
+		if got := cgroupMemoryLimit(root); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

@@ -43,7 +43,7 @@ type target struct {
 	composite   *Composite
 	forward     *Forward
 	mirror      *Mirror
-	access      accessing
+	access      accessState
 	account     *account
 	permission  *access.Entry
 	network     *Network
@@ -52,11 +52,11 @@ type target struct {
 
 	percents percents
 	ssl      ssl
-	stomp    given // from outside the file
-	openwire given
-	amqp     given
-	mqtt     given
-	console  given
+	stomp    bindOverride // from outside the file
+	openwire bindOverride
+	amqp     bindOverride
+	mqtt     bindOverride
+	console  bindOverride
 }
 
 // Keys gives the table, in the order of the reference page.
@@ -107,7 +107,7 @@ func (k *Key) scoped() bool {
 }
 
 // say notes where an attribute of a policy was written.
-func (t *target) say(k *Key) {
+func (t *target) recordLine(k *Key) {
 	scope, name, _ := strings.Cut(k.Name, ".")
 	switch {
 	case scope == "policy" && t.policy != nil:
@@ -141,14 +141,14 @@ func text(field func(*target) *string) setter {
 }
 
 // wordsOfOthers are words of other programs for what ours mean.
-var wordsOfOthers = map[string]string{"warning": "warn", "trace": "debug", "all": "debug", "fatal": "error", "err": "error", "plain": "text"}
+var wordAliases = map[string]string{"warning": "warn", "trace": "debug", "all": "debug", "fatal": "error", "err": "error", "plain": "text"}
 
 func words(field func(*target) *string, allowed ...string) setter {
 	return func(t *target, s string) (string, error) {
 		w := strings.ToLower(strings.TrimSpace(s))
-		ours, others := wordsOfOthers[w]
+		known, others := wordAliases[w]
 		if others {
-			w = ours
+			w = known
 		}
 		if !slices.Contains(allowed, w) {
 			return "", fmt.Errorf("%q is not one of %s", s, strings.Join(allowed, ", "))
@@ -216,7 +216,7 @@ func duration(field func(*target) *time.Duration, lo, hi time.Duration) setter {
 }
 
 // never lets -1 stand for 0, as ActiveMQ does where a limit is off.
-func never(set setter) setter {
+func minusOneAsZero(set setter) setter {
 	return func(t *target, s string) (string, error) {
 		if strings.TrimSpace(s) == "-1" {
 			s = "0"
@@ -226,7 +226,7 @@ func never(set setter) setter {
 }
 
 // noting gives the reason why a value is mapped and not simply honoured.
-func noting(reason string, set setter) setter {
+func withNote(reason string, set setter) setter {
 	return func(t *target, s string) (string, error) {
 		if note, err := set(t, s); note != "" || err != nil {
 			return note, err

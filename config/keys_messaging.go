@@ -36,84 +36,84 @@ const (
 // messagingKeys are attributes of <broker> and of plugins.
 var messagingKeys = []Key{
 	{Name: "messaging.schedulerSupport", XML: []string{pathBroker + "@schedulerSupport"},
-		Type: "true or false", Default: "true", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Scheduler }),
+		Type: "true or false", Default: "true", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Scheduler }),
 		Doc: "Whether messages may be delivered later and repeatedly, by `AMQ_SCHEDULED_DELAY`, `_PERIOD`, `_REPEAT` and `_CRON`. It is on here and off in ActiveMQ."},
 	{Name: "messaging.rejectDurableConsumers", XML: []string{pathBroker + "@rejectDurableConsumers"},
-		Type: "true or false", Default: "false", Since: next, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.NoDurables }),
+		Type: "true or false", Default: "false", Since: version02, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.NoDurables }),
 		Doc: "Whether durable subscriptions are refused."},
 	{Name: "messaging.maxSchedulerRepeatAllowed", XML: []string{pathBroker + "@maxSchedulerRepeatAllowed"},
-		Type: "number", Default: "0", Since: first, set: integer(func(t *target) *int { return &t.cfg.Messaging.MaxRepeat }, 0, math.MaxInt32),
+		Type: "number", Default: "0", Since: version01, set: integer(func(t *target) *int { return &t.cfg.Messaging.MaxRepeat }, 0, math.MaxInt32),
 		Doc: "Deliveries that one scheduled message may ask for. 0: any number; newer versions of ActiveMQ have 1000."},
 	{Name: "messaging.maxInflatedDataSize", XML: []string{pathBroker + "@maxInflatedDataSize"},
-		Type: "number", Default: "104857600", Since: third, set: integer(func(t *target) *int { return &t.cfg.Messaging.MaxInflated }, 1, math.MaxInt32),
+		Type: "number", Default: "104857600", Since: version03, set: integer(func(t *target) *int { return &t.cfg.Messaging.MaxInflated }, 1, math.MaxInt32),
 		Doc: "Bytes to which the broker inflates a compressed OpenWire body for another protocol or the console. A larger body is delivered compressed, as bytes. A message keeps the limit that applied when it was sent."},
 	{Name: "messaging.advisorySupport", XML: []string{pathBroker + "@advisorySupport"},
-		Type: "true or false", Default: "true", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Advisories }),
+		Type: "true or false", Default: "true", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Advisories }),
 		Doc: "Whether topics below `ActiveMQ.Advisory.` tell of connections, destinations, consumers and what becomes of messages."},
 	{Name: "messaging.populateJMSXUserID", XML: []string{pathBroker + "@populateJMSXUserID"},
-		Type: "true or false", Default: "false", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.UserIDs }),
+		Type: "true or false", Default: "false", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.UserIDs }),
 		Doc: "Whether messages carry the user name of their sender to the consumers, as `JMSXUserID`."},
 	{Name: "messaging.useVirtualTopics", XML: []string{pathBroker + "@useVirtualTopics"},
-		Type: "true or false", Default: "true", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.useVirtualTopics }),
+		Type: "true or false", Default: "true", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.useVirtualTopics }),
 		Doc: "Whether `VirtualTopic.>` are virtual topics, where there are no `<destinationInterceptors>`."},
 	{Name: "messaging.useVirtualDestSubs", XML: []string{pathBroker + "@useVirtualDestSubs"},
-		Type: "true or false", Default: "false", Since: third, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.ConsumerDemand }),
+		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.ConsumerDemand }),
 		Doc: "Whether a consumer of a virtual topic's queue, or of a composite destination's target, creates demand for that virtual destination. Network connectors with `useVirtualDestSubs` then forward it to this broker. It needs `advisorySupport`."},
 	{Name: "messaging.useVirtualDestSubsOnCreation", XML: []string{pathBroker + "@useVirtualDestSubsOnCreation"},
-		Type: "true or false", Default: "false", Since: third, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.QueueDemand }),
+		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.QueueDemand }),
 		Doc: "Whether such a queue creates the demand as long as it exists, even without a consumer. It needs `useVirtualDestSubs`."},
 	{Name: "messaging.useMirroredQueues", XML: []string{pathBroker + "@useMirroredQueues"},
-		Type: "true or false", Default: "false", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.useMirroredQueues }),
+		Type: "true or false", Default: "false", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.useMirroredQueues }),
 		Doc: "Whether every message of a queue is copied to the topic `VirtualTopic.Mirror.` and the queue's name, where there are no `<destinationInterceptors>`."},
 	{Name: "messaging.schedulePeriodForDestinationPurge", XML: []string{pathBroker + "@schedulePeriodForDestinationPurge"},
-		Type: "duration", Default: "0", Since: first, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.PurgePeriod }, 0, longest),
+		Type: "duration", Default: "0", Since: version01, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.PurgePeriod }, 0, maxPolicyDuration),
 		Doc: "How often destinations are looked for that `policy.gcInactiveDestinations` deletes. 0: never."},
 	{Name: "messaging.maxPurgedDestinationsPerSweep", XML: []string{pathBroker + "@maxPurgedDestinationsPerSweep"},
-		Type: "number", Default: "0", Since: first, set: integer(func(t *target) *int { return &t.cfg.Messaging.PurgeSweep }, 0, math.MaxInt32),
+		Type: "number", Default: "0", Since: version01, set: integer(func(t *target) *int { return &t.cfg.Messaging.PurgeSweep }, 0, math.MaxInt32),
 		Doc: "Destinations that one such look deletes at most. 0: any number."},
 	{Name: "messaging.offlineDurableSubscriberTimeout", XML: []string{pathBroker + "@offlineDurableSubscriberTimeout"},
-		Type: "duration", Default: "-1", Since: first, set: never(duration(func(t *target) *time.Duration { return &t.cfg.Messaging.IdleDurables }, 0, longest)),
+		Type: "duration", Default: "-1", Since: version01, set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.cfg.Messaging.IdleDurables }, 0, maxPolicyDuration)),
 		Doc: "How long a durable subscription may be without its subscriber before it is deleted with its messages, and so a lasting session of MQTT. -1: for ever."},
 	{Name: "messaging.destinations", XML: under([]string{pathDestinations + "/queue", pathDestinations + "/topic"}, "@physicalName", "@name"),
-		Type: "text", Without: "destinations come into being on first use", Since: first, set: setStartup,
+		Type: "text", Without: "destinations come into being on first use", Since: version01, set: setStartup,
 		Doc: "A queue or topic that is there from the start."},
 
 	{Name: "messaging.sendToDlqIfMaxRetriesExceeded", XML: []string{pathRedeliveryPlugin + "@sendToDlqIfMaxRetriesExceeded"},
-		Type: "true or false", Default: "true", Since: first, set: drops(func(m *Messaging) *int { return &m.DropExceeded }),
+		Type: "true or false", Default: "true", Since: version01, set: setDropLine(func(m *Messaging) *int { return &m.DropExceeded }),
 		Doc: "Whether what was delivered too often becomes a dead letter, or is dropped, where a `redeliveryPolicy` holds."},
 	{Name: "messaging.fallbackToDeadLetter", XML: []string{pathRedeliveryPlugin + "@fallbackToDeadLetter"},
-		Type: "true or false", Default: "true", Since: first, set: drops(func(m *Messaging) *int { return &m.DropUnmatched }),
+		Type: "true or false", Default: "true", Since: version01, set: setDropLine(func(m *Messaging) *int { return &m.DropUnmatched }),
 		Doc: "The same where none holds."},
 
 	{Name: "messaging.zeroExpirationOverride", XML: []string{pathStamp + "@zeroExpirationOverride"},
-		Type: "duration", Default: "0", Since: first, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.Stamp.ZeroTTL }, 0, longest),
+		Type: "duration", Default: "0", Since: version01, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.Stamp.ZeroTTL }, 0, maxPolicyDuration),
 		Doc: "Time to live of messages that have none. 0: they live for ever."},
 	{Name: "messaging.ttlCeiling", XML: []string{pathStamp + "@ttlCeiling"},
-		Type: "duration", Default: "0", Since: first, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.Stamp.MaxTTL }, 0, longest),
+		Type: "duration", Default: "0", Since: version01, set: duration(func(t *target) *time.Duration { return &t.cfg.Messaging.Stamp.MaxTTL }, 0, maxPolicyDuration),
 		Doc: "No message lives longer. 0: no bound."},
 	{Name: "messaging.futureOnly", XML: []string{pathStamp + "@futureOnly"},
-		Type: "true or false", Default: "false", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.FutureOnly }),
+		Type: "true or false", Default: "false", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.FutureOnly }),
 		Doc: "Whether times of messages are only corrected where that makes them expire later."},
 	{Name: "messaging.processNetworkMessages", XML: []string{pathStamp + "@processNetworkMessages"},
-		Type: "true or false", Default: "false", Since: third, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.Network }),
+		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.Network }),
 		Doc: "Whether the times of messages from other brokers are corrected, too."},
 	{Name: "messaging.pathSeparator", XML: []string{pathSeparator, pathSeparator + "@pathSeparator"},
-		Type: "text", Without: "`/` with the plugin", Since: third, set: setPathSeparator,
+		Type: "text", Without: "`/` with the plugin", Since: version03, set: setPathSeparator,
 		Doc: "The character that becomes a dot in the destination names of clients. A queue or durable subscription that already exists under the unconverted name keeps that name."},
 	{Name: "messaging.persistenceFlag", XML: []string{pathForce, pathForce + "@persistenceFlag"},
-		Type: "true or false", Without: "clients say which messages are persistent", Since: first, set: setForce,
+		Type: "true or false", Without: "clients say which messages are persistent", Since: version01, set: setForce,
 		Doc: "Makes every message persistent, or none: `false`, if the element has no attribute."},
 	{Name: "messaging.dropAll", XML: []string{pathDrop + "@dropAll"},
-		Type: "true or false", Without: "`true` with the plugin", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.All }),
+		Type: "true or false", Without: "`true` with the plugin", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.All }),
 		Doc: "Whether the dead letters of all destinations are thrown away."},
 	{Name: "messaging.dropTemporaryQueues", XML: []string{pathDrop + "@dropTemporaryQueues"},
-		Type: "true or false", Without: "`true` with the plugin", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempQueues }),
+		Type: "true or false", Without: "`true` with the plugin", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempQueues }),
 		Doc: "… those of temporary queues."},
 	{Name: "messaging.dropTemporaryTopics", XML: []string{pathDrop + "@dropTemporaryTopics"},
-		Type: "true or false", Without: "`true` with the plugin", Since: first, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempTopics }),
+		Type: "true or false", Without: "`true` with the plugin", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Drop.TempTopics }),
 		Doc: "… those of temporary topics."},
 	{Name: "messaging.dropOnly", XML: []string{pathDrop + "@dropOnly"},
-		Type: "list of regular expressions, separated by blanks", Without: "none", Since: first, set: setDropOnly,
+		Type: "list of regular expressions, separated by blanks", Without: "none", Since: version01, set: setDropOnly,
 		Doc: "… those of the destinations whose whole names match one of them."},
 }
 
@@ -128,7 +128,7 @@ func setStartup(t *target, s string) (string, error) {
 	}
 	m := &t.cfg.Messaging
 	m.Destinations = append(m.Destinations, Destination{Kind: t.kind, Name: name, Line: t.line})
-	return otherSpelling(name), nil
+	return foreignSyntaxWarning(name), nil
 }
 
 // destinationName checks what stands as the name of one destination.
@@ -151,7 +151,7 @@ func destinationName(s string, kind Kind) (string, error) {
 const maxName = 1024
 
 // drops notes the line of an attribute that says false: dead letters are dropped.
-func drops(field func(*Messaging) *int) setter {
+func setDropLine(field func(*Messaging) *int) setter {
 	return func(t *target, s string) (string, error) {
 		keep, err := parseBool(s)
 		if err != nil {

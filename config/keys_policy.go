@@ -39,7 +39,7 @@ const (
 // onPolicy makes a key that is an attribute of policyEntry of the same name.
 func onPolicy(k Key, path ...string) Key {
 	k.Name = "policy." + k.Name
-	k.Since = cmp.Or(k.Since, first)
+	k.Since = cmp.Or(k.Since, version01)
 	if len(k.XML) == 0 {
 		for _, p := range append(path, pathPolicy) {
 			k.XML = append(k.XML, p+"@"+k.Name[len("policy."):])
@@ -65,11 +65,11 @@ func policyNumber(name, def string, lo, hi int, field func(*Policy) *int, doc st
 
 func policyDuration(name, def string, field func(*Policy) *time.Duration, doc string) Key {
 	return onPolicy(Key{Name: name, Type: "duration", Default: def, Doc: doc,
-		set: never(duration(func(t *target) *time.Duration { return field(t.policy) }, 0, longest))})
+		set: minusOneAsZero(duration(func(t *target) *time.Duration { return field(t.policy) }, 0, maxPolicyDuration))})
 }
 
 // longest bounds the durations of policies.
-const longest = 10 * 365 * 24 * time.Hour
+const maxPolicyDuration = 10 * 365 * 24 * time.Hour
 
 // policyKeys are the attributes of a policyEntry and of the elements in it. The
 // last part of a name is what `quorate explain` calls the value.
@@ -91,11 +91,11 @@ var policyKeys = []Key{
 	policyFlag("useConsumerPriority", "true", func(p *Policy) *bool { return &p.UseConsumerPriority },
 		"Whether consumers of a higher priority come first, and others only when those are busy."),
 
-	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Default: "false", Since: next,
+	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Default: "false", Since: version02,
 		set: boolean(func(t *target) *bool { return &t.policy.Replay }),
 		Doc: "Whether messages that came from another broker of a network go back to consumers there while their queue has none here. Else they wait here for one."}),
-	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0", Since: next,
-		set: never(duration(func(t *target) *time.Duration { return &t.policy.ReplayDelay }, 0, longest)),
+	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0", Since: version02,
+		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.ReplayDelay }, 0, maxPolicyDuration)),
 		Doc: "How long after the last consumer has gone they do so."}),
 
 	policyFlag("prioritizedMessages", "false", func(p *Policy) *bool { return &p.Prioritized },
@@ -144,7 +144,7 @@ var policyKeys = []Key{
 	policyFlag("processNonPersistent", "false", func(p *Policy) *bool { return &p.DeadLetter.ProcessNonPersistent },
 		"Whether non-persistent messages become dead letters, or are dropped.", pathShared, pathIndividual),
 	onPolicy(Key{Name: "deadLetterExpiration", XML: []string{pathShared + "@expiration", pathIndividual + "@expiration"},
-		Type: "duration", Default: "0", set: never(duration(func(t *target) *time.Duration { return &t.policy.DeadLetter.Expiration }, 0, longest)),
+		Type: "duration", Default: "0", set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.DeadLetter.Expiration }, 0, maxPolicyDuration)),
 		Doc: "Time to live of a dead letter. 0: it stays."}),
 
 	policyDuration("expireMessagesPeriod", "30s", func(p *Policy) *time.Duration { return &p.ExpirePeriod },
@@ -166,7 +166,7 @@ var policyKeys = []Key{
 	onPolicy(Key{Name: "overflow", Type: "reject or dropOldest", Default: "reject", set: setOverflow,
 		Doc: "What a full queue does: its senders get an error, or the oldest message goes, to the dead letters where there are some. Ours."}),
 	onPolicy(Key{Name: "producerFlowControl", Type: "true or false", Default: "true",
-		set: noting("memory never holds up a persistent send; it holds for maxQueueMessages and maxQueueBytes", boolean(func(t *target) *bool { return &t.policy.ProducerFlowControl })),
+		set: withNote("memory never holds up a persistent send; it holds for maxQueueMessages and maxQueueBytes", boolean(func(t *target) *bool { return &t.policy.ProducerFlowControl })),
 		Doc: "Whether a full queue holds up its senders for `usage.sendFailIfNoSpaceAfterTimeout` before they get the error."}),
 
 	onPolicy(Key{Name: "pendingMessageLimit", XML: []string{pathConstant + "@limit"}, Type: "number", Default: "-1",
@@ -188,11 +188,11 @@ var policyKeys = []Key{
 		Type: "size", Without: "100 messages, 64 kb", set: size(func(t *target) *int64 { return &t.policy.RecoverySize }, 1, gib),
 		Doc: "How many messages, or bytes, are kept for that."}),
 	onPolicy(Key{Name: "recoverDuration", XML: []string{pathRecovery + "/" + recoverTimed + "@recoverDuration"},
-		Type: "duration", Without: "1m", set: duration(func(t *target) *time.Duration { return &t.policy.RecoveryTime }, 0, longest),
+		Type: "duration", Without: "1m", set: duration(func(t *target) *time.Duration { return &t.policy.RecoveryTime }, 0, maxPolicyDuration),
 		Doc: "How long messages are kept for that."}),
 	policyFlag("alwaysRetroactive", "false", func(p *Policy) *bool { return &p.AlwaysRetroactive },
 		"Whether every subscriber is retroactive."),
-	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false", Since: third,
+	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false", Since: version03,
 		set: boolean(func(t *target) *bool { return &t.policy.NoTrace }),
 		Doc: "Leaves the destination out of the message trace, so that a busy destination does not displace the history of the others. Quorate only."}),
 
@@ -200,16 +200,16 @@ var policyKeys = []Key{
 		Without: "slow consumers are left alone", set: setSlowConsumerStrategy,
 		Doc: "Whether slow consumers are disconnected: those that do not take what they could be given, or those that do not acknowledge."}),
 	onPolicy(Key{Name: "maxSlowCount", XML: []string{pathSlowDispatch + "@maxSlowCount", pathSlowAck + "@maxSlowCount"}, Type: "number", Default: "-1",
-		set: never(integer(func(t *target) *int { return &t.policy.Slow.MaxCount }, 0, math.MaxInt32)),
+		set: minusOneAsZero(integer(func(t *target) *int { return &t.policy.Slow.MaxCount }, 0, math.MaxInt32)),
 		Doc: "How many looks in a row a consumer may be slow. -1: that does not count."}),
 	onPolicy(Key{Name: "maxSlowDuration", XML: []string{pathSlowDispatch + "@maxSlowDuration", pathSlowAck + "@maxSlowDuration"}, Type: "duration", Default: "30s",
-		set: never(duration(func(t *target) *time.Duration { return &t.policy.Slow.MaxDuration }, 0, longest)),
+		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.Slow.MaxDuration }, 0, maxPolicyDuration)),
 		Doc: "How long a consumer may be slow. -1: that does not count."}),
 	onPolicy(Key{Name: "maxTimeSinceLastAck", XML: []string{pathSlowAck + "@maxTimeSinceLastAck"}, Type: "duration", Without: "30s with `abortSlowAckConsumerStrategy`",
-		set: never(duration(func(t *target) *time.Duration { return &t.policy.Slow.MaxSinceAck }, 0, longest)),
+		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.Slow.MaxSinceAck }, 0, maxPolicyDuration)),
 		Doc: "A consumer is slow that has not acknowledged anything for so long."}),
 	onPolicy(Key{Name: "checkPeriod", XML: []string{pathSlowDispatch + "@checkPeriod", pathSlowAck + "@checkPeriod"}, Type: "duration", Default: "30s",
-		set: duration(func(t *target) *time.Duration { return &t.policy.Slow.CheckPeriod }, 10*time.Millisecond, longest),
+		set: duration(func(t *target) *time.Duration { return &t.policy.Slow.CheckPeriod }, 10*time.Millisecond, maxPolicyDuration),
 		Doc: "How often consumers are looked at."}),
 	policyFlag("abortConnection", "false", func(p *Policy) *bool { return &p.Slow.AbortConnection },
 		"Whether the whole connection of a slow consumer is closed.", pathSlowDispatch, pathSlowAck),
@@ -221,9 +221,9 @@ var policyKeys = []Key{
 	policyFlag("gcInactiveDestinations", "false", func(p *Policy) *bool { return &p.GCInactive },
 		"Whether a destination is deleted that is empty and has been without producers and consumers for a while. `messaging.schedulePeriodForDestinationPurge` has to be set."),
 	onPolicy(Key{Name: "inactiveTimeoutBeforeGC", XML: []string{pathPolicy + "@inactiveTimeoutBeforeGC", pathPolicy + "@inactiveTimoutBeforeGC"},
-		Type: "duration", Default: "1m", set: duration(func(t *target) *time.Duration { return &t.policy.InactiveTimeout }, 0, longest),
+		Type: "duration", Default: "1m", set: duration(func(t *target) *time.Duration { return &t.policy.InactiveTimeout }, 0, maxPolicyDuration),
 		Doc: "For how long. `inactiveTimoutBeforeGC`, as it was spelt first, is the same."}),
-	onPolicy(Key{Name: "maxDestinations", Type: "number", Default: "-1", set: never(integer(func(t *target) *int { return &t.policy.MaxDestinations }, 0, math.MaxInt32)),
+	onPolicy(Key{Name: "maxDestinations", Type: "number", Default: "-1", set: minusOneAsZero(integer(func(t *target) *int { return &t.policy.MaxDestinations }, 0, math.MaxInt32)),
 		Doc: "Destinations that may be under this policy; one more is refused. -1: any number."}),
 
 	policyFlag("advisoryForSlowConsumers", "false", func(p *Policy) *bool { return &p.Advise.SlowConsumers }, "Whether an advisory tells of a slow consumer."),

@@ -23,9 +23,9 @@ var redeliveryKeys = []Key{
 }
 
 func onRedelivery(name, kind, def string, set setter, doc string) Key {
-	return Key{Name: "redelivery." + name, XML: []string{pathRedelivery + "@" + name}, Type: kind, Default: def, Since: first, set: set, Doc: doc}
+	return Key{Name: "redelivery." + name, XML: []string{pathRedelivery + "@" + name}, Type: kind, Default: def, Since: version01, set: set, Doc: doc}
 }
 
 func redeliveryDuration(field func(*Redelivery) *time.Duration) setter {
-	return never(duration(func(t *target) *time.Duration { return field(t.redelivery) }, 0, longest))
+	return minusOneAsZero(duration(func(t *target) *time.Duration { return field(t.redelivery) }, 0, maxPolicyDuration))
 }

@@ -9,7 +9,7 @@ import (
 
 // setLinkBind reads where links are accepted. ssl:// encrypts them, and an address from outside the
 // file leaves that as it is: nobody loses TLS by moving a port.
-func setLinkBind(t *target, s string) (string, error) {
+func setReplicationBind(t *target, s string) (string, error) {
 	s = strings.TrimSpace(s)
 	scheme, rest, _ := strings.Cut(s, "://")
 	secure := slices.Contains([]string{"ssl", "tls", "nio+ssl"}, strings.ToLower(scheme))

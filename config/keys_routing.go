@@ -21,48 +21,48 @@ func under(parents []string, paths ...string) []string {
 
 // routingKeys are the attributes inside <destinationInterceptors>.
 var routingKeys = []Key{
-	{Name: "virtualTopic.name", XML: []string{pathVirtualTopic + "@name"}, Type: "pattern", Default: ">", Since: first,
+	{Name: "virtualTopic.name", XML: []string{pathVirtualTopic + "@name"}, Type: "pattern", Default: ">", Since: version01,
 		set: pattern(func(t *target) *string { return &t.topic.Name }),
 		Doc: "The topics that are virtual."},
-	{Name: "virtualTopic.prefix", XML: []string{pathVirtualTopic + "@prefix"}, Type: "text", Default: "Consumer.*.", Since: first,
+	{Name: "virtualTopic.prefix", XML: []string{pathVirtualTopic + "@prefix"}, Type: "text", Default: "Consumer.*.", Since: version01,
 		set: affix(func(t *target) *string { return &t.topic.Prefix }),
 		Doc: "What stands before the topic's name in those of the queues that get copies; `*` is the consumer's name."},
-	{Name: "virtualTopic.postfix", XML: []string{pathVirtualTopic + "@postfix"}, Type: "text", Without: "nothing", Since: first,
+	{Name: "virtualTopic.postfix", XML: []string{pathVirtualTopic + "@postfix"}, Type: "text", Without: "nothing", Since: version01,
 		set: affix(func(t *target) *string { return &t.topic.Postfix }),
 		Doc: "What stands behind it."},
-	{Name: "virtualTopic.selectorAware", XML: []string{pathVirtualTopic + "@selectorAware"}, Type: "true or false", Default: "false", Since: first,
+	{Name: "virtualTopic.selectorAware", XML: []string{pathVirtualTopic + "@selectorAware"}, Type: "true or false", Default: "false", Since: version01,
 		set: boolean(func(t *target) *bool { return &t.topic.SelectorAware }),
 		Doc: "Whether a queue only gets what one of its consumers selects."},
-	{Name: "virtualTopic.local", XML: []string{pathVirtualTopic + "@local"}, Type: "true or false", Default: "false", Since: next,
+	{Name: "virtualTopic.local", XML: []string{pathVirtualTopic + "@local"}, Type: "true or false", Default: "false", Since: version02,
 		set: boolean(func(t *target) *bool { return &t.topic.Local }),
 		Doc: "Whether the queues get no copies of what came from another broker of a network: it copies for its own queues."},
-	{Name: "virtualTopic.setOriginalDestination", XML: []string{pathVirtualTopic + "@setOriginalDestination"}, Type: "true or false", Default: "true", Since: first,
+	{Name: "virtualTopic.setOriginalDestination", XML: []string{pathVirtualTopic + "@setOriginalDestination"}, Type: "true or false", Default: "true", Since: version01,
 		set: setOriginalDestination,
 		Doc: "Copies always name the queue as their destination and the topic as their original destination, even with `false`."},
 
-	{Name: "composite.name", XML: []string{pathCompositeQueue + "@name", pathCompositeTopic + "@name"}, Type: "pattern", Without: "it has to be given", Since: first,
+	{Name: "composite.name", XML: []string{pathCompositeQueue + "@name", pathCompositeTopic + "@name"}, Type: "pattern", Without: "it has to be given", Since: version01,
 		set: pattern(func(t *target) *string { return &t.composite.Name }),
 		Doc: "The queue or topic whose messages are forwarded."},
-	{Name: "composite.forwardOnly", XML: []string{pathCompositeQueue + "@forwardOnly", pathCompositeTopic + "@forwardOnly"}, Type: "true or false", Default: "true", Since: first,
+	{Name: "composite.forwardOnly", XML: []string{pathCompositeQueue + "@forwardOnly", pathCompositeTopic + "@forwardOnly"}, Type: "true or false", Default: "true", Since: version01,
 		set: boolean(func(t *target) *bool { return &t.composite.ForwardOnly }),
 		Doc: "Whether messages are only forwarded, and not kept in it as well."},
-	{Name: "composite.sendWhenNotMatched", XML: []string{pathCompositeQueue + "@sendWhenNotMatched", pathCompositeTopic + "@sendWhenNotMatched"}, Type: "true or false", Default: "false", Since: first,
+	{Name: "composite.sendWhenNotMatched", XML: []string{pathCompositeQueue + "@sendWhenNotMatched", pathCompositeTopic + "@sendWhenNotMatched"}, Type: "true or false", Default: "false", Since: version01,
 		set: boolean(func(t *target) *bool { return &t.composite.Unmatched }),
 		Doc: "Whether it keeps those that no filter takes."},
 	{Name: "forward.physicalName", XML: under(forwardParents, "/queue@physicalName", "/topic@physicalName", "/queue@name", "/topic@name"),
-		Type: "text", Without: "it has to be given", Since: first, set: setForward,
+		Type: "text", Without: "it has to be given", Since: version01, set: setForward,
 		Doc: "A queue or topic that messages are forwarded to."},
 	{Name: "forward.filtered", XML: under(forwardParents, "/filteredDestination@queue", "/filteredDestination@topic"),
-		Type: "text", Without: "it has to be given", Since: first, set: setForward,
+		Type: "text", Without: "it has to be given", Since: version01, set: setForward,
 		Doc: "One that gets only those that `selector` selects."},
-	{Name: "forward.selector", XML: under(forwardParents, "/filteredDestination@selector"), Type: "text", Without: "everything", Since: first,
+	{Name: "forward.selector", XML: under(forwardParents, "/filteredDestination@selector"), Type: "text", Without: "everything", Since: version01,
 		set: text(func(t *target) *string { return &t.forward.Selector }),
 		Doc: "Which of them, in SQL-92. Its syntax is checked when the node starts."},
 
-	{Name: "mirroredQueue.prefix", XML: []string{pathMirror + "@prefix"}, Type: "text", Default: "VirtualTopic.Mirror.", Since: first,
+	{Name: "mirroredQueue.prefix", XML: []string{pathMirror + "@prefix"}, Type: "text", Default: "VirtualTopic.Mirror.", Since: version01,
 		set: affix(func(t *target) *string { return &t.mirror.Prefix }),
 		Doc: "What stands before a queue's name in that of the topic which gets a copy of every message."},
-	{Name: "mirroredQueue.postfix", XML: []string{pathMirror + "@postfix"}, Type: "text", Without: "nothing", Since: first,
+	{Name: "mirroredQueue.postfix", XML: []string{pathMirror + "@postfix"}, Type: "text", Without: "nothing", Since: version01,
 		set: affix(func(t *target) *string { return &t.mirror.Postfix }),
 		Doc: "What stands behind it."},
 }
@@ -113,5 +113,5 @@ func setForward(t *target, s string) (string, error) {
 		return "", err
 	}
 	t.forward.Destination = Destination{Kind: t.kind, Name: name, Line: t.line}
-	return otherSpelling(name), nil
+	return foreignSyntaxWarning(name), nil
 }

@@ -9,22 +9,22 @@ import (
 )
 
 // siteKeys say which other cluster a node follows.
-var siteKeys = []Key{
+var standbyKeys = []Key{
 	{Name: "store.follow", Flag: "follow", Env: "QUORATE_FOLLOW", XML: []string{pathReplicated + "@follow"},
-		Type: "list of URLs", Without: "it follows none", Since: next, set: setFollow,
+		Type: "list of URLs", Without: "it follows none", Since: version02, set: setFollow,
 		Doc: "Consoles of the nodes of another cluster, as `https://node1:8161,https://node2:8161`. This node keeps a copy of that cluster and serves no clients until `quorate site promote`: see [backup.md](backup.md#a-second-site). Ours, not ActiveMQ's."},
 	{Name: "store.followUser", Env: "QUORATE_FOLLOW_USER", XML: []string{pathReplicated + "@followUser"},
-		Type: "text", Default: "admin", Since: next, set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
+		Type: "text", Default: "admin", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
 		Doc: "Name to log in with at the consoles of `follow`. It needs the role `admin`. Ours, not ActiveMQ's."},
 	{Name: "store.followPassword", Env: "QUORATE_FOLLOW_PASSWORD", XML: []string{pathReplicated + "@followPassword"}, Secret: true,
-		Type: "text", Without: "an empty one", Since: next, set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
+		Type: "text", Without: "an empty one", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
 		Doc: "Its password. Ours, not ActiveMQ's."},
 }
 
 func setFollow(t *target, s string) (string, error) {
 	var all []string
 	for _, part := range strings.FieldsFunc(s, func(c rune) bool { return strings.ContainsRune(", \t\r\n", c) }) {
-		u, err := followed(part)
+		u, err := parseFollowURL(part)
 		if err != nil {
 			return "", err
 		}
@@ -39,7 +39,7 @@ func setFollow(t *target, s string) (string, error) {
 
 // followed reads the URL of a console. What is wrong with it is said without it: somebody may
 // have put a password there.
-func followed(text string) (string, error) {
+func parseFollowURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":

@@ -63,7 +63,7 @@ func cleanZKPath(s string) (string, error) {
 	}
 	for _, r := range path {
 		if unicode.IsSpace(r) || !unicode.IsPrint(r) {
-			return refuse("it has the character " + character(r))
+			return refuse("it has the character " + describeRune(r))
 		}
 	}
 	for name := range strings.SplitSeq(path[1:], "/") {

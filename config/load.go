@@ -71,9 +71,9 @@ func (l *loader) read() error {
 	if err := l.flags(); err != nil {
 		return err
 	}
-	l.definitions()
+	l.checkDefinitions()
 	defer l.noteConfDirectory()
-	return l.finish()
+	return l.resolve()
 }
 
 // A loader goes through the sources, from the weakest to the strongest.
@@ -103,7 +103,7 @@ type loader struct {
 
 	encrypted encryption
 
-	intercepted int // line of <destinationInterceptors>, 0 if there are none
+	interceptorsLine int // line of <destinationInterceptors>, 0 if there are none
 }
 
 // env looks a variable up.
@@ -127,7 +127,7 @@ func (l *loader) file() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", l.src.File, err)
 	}
-	l.spell(&element{children: []*element{root}}, "")
+	l.normalizeCase(&element{children: []*element{root}}, "")
 	l.preparePlaceholders()
 	switch root.name {
 	case "beans":
@@ -139,7 +139,7 @@ func (l *loader) file() error {
 		return fmt.Errorf("%s: line %d: the root element is <%s>: want <beans> or <broker>", l.src.File, root.line, root.name)
 	}
 	if l.brokers == 0 && root.name == "beans" {
-		return fmt.Errorf("%s: there is no <broker> in it%s", l.src.File, l.elsewhere(root))
+		return fmt.Errorf("%s: there is no <broker> in it%s", l.src.File, l.missingBrokerHint(root))
 	}
 	if abs, err := filepath.Abs(l.src.File); err == nil {
 		l.target.cfg.File = abs
@@ -150,7 +150,7 @@ func (l *loader) file() error {
 // preparePlaceholders gives the names that ActiveMQ's start script defines.
 func (l *loader) preparePlaceholders() {
 	conf := l.conf()
-	base := above(conf)
+	base := installationDir(conf)
 	builtin := map[string]string{
 		"activemq.base": base, "activemq.home": base, "activemq.conf": conf,
 		"activemq.data": l.dataDirectory(), "user.dir": ".", "java.io.tmpdir": "/tmp", "file.separator": "/",
@@ -185,7 +185,7 @@ func (l *loader) conf() string {
 
 // above returns the installation that a conf directory belongs to. Where the file was named from within,
 // earlier versions took conf itself, so a store that is there stays in use.
-func above(conf string) string {
+func installationDir(conf string) string {
 	base := filepath.Dir(conf)
 	if hasStores(filepath.Join(conf, "data")) && !hasStores(filepath.Join(base, "data")) {
 		return conf
@@ -215,7 +215,7 @@ func (l *loader) defaultData() string {
 	const here = "data"
 	base, _ := l.env("ACTIVEMQ_BASE")
 	if conf := l.conf(); base == "" && l.src.File != "" && filepath.Base(conf) == "conf" {
-		base = above(conf)
+		base = installationDir(conf)
 	}
 	if base == "" || l.src.File == "" {
 		return here
@@ -240,7 +240,7 @@ func (l *loader) environment() {
 			continue
 		}
 		if v, ok := l.env(k.Env); ok && v != "" {
-			l.outside(k, k.Env, v)
+			l.setOverride(k, k.Env, v)
 		}
 	}
 	l.unknownVariables()
@@ -286,14 +286,14 @@ func (l *loader) flags() error {
 	}
 	for i := range keys { // in the order of the table
 		if v, ok := l.src.Flags[keys[i].Flag]; ok && keys[i].Flag != "" {
-			l.outside(&keys[i], "--"+keys[i].Flag, v)
+			l.setOverride(&keys[i], "--"+keys[i].Flag, v)
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // outside sets a key from a variable or a flag, which come without a line.
-func (l *loader) outside(k *Key, name, value string) {
+func (l *loader) setOverride(k *Key, name, value string) {
 	f := Finding{What: name + "=" + value, key: k.Name}
 	if k.Secret {
 		f.What = name + "=…"
@@ -308,7 +308,7 @@ func (l *loader) outside(k *Key, name, value string) {
 	note := ""
 	text, err := l.decrypt("", text)
 	if err == nil {
-		err = inspect(k, text)
+		err = checkValue(k, text)
 	}
 	if err == nil {
 		note, err = k.set(&l.target, text)
@@ -319,16 +319,16 @@ func (l *loader) outside(k *Key, name, value string) {
 	if k.Type == "duration" && err == nil && strings.Trim(text, "0123456789 ") == "" && strings.Trim(text, "0 ") != "" {
 		f.Warning, f.Reason = true, "a number without a unit is in milliseconds"
 	}
-	l.judge(&f, note, err)
+	l.addResult(&f, note, err)
 }
 
 // judge adds the finding of a key that was set.
-func (l *loader) judge(f *Finding, note string, err error) {
+func (l *loader) addResult(f *Finding, note string, err error) {
 	switch {
 	case err != nil:
-		f.Verdict, f.Reason = Refused, l.veil(err.Error())
+		f.Verdict, f.Reason = Refused, l.redactDecrypted(err.Error())
 	case note != "":
-		f.Verdict, f.Reason = Mapped, l.veil(note)
+		f.Verdict, f.Reason = Mapped, l.redactDecrypted(note)
 	}
 	l.report.add(*f)
 }

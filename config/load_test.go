@@ -112,7 +112,7 @@ func TestWithoutFile(t *testing.T) {
 }
 
 // TestOutside sets keys by flags and variables.
-func TestOutside(t *testing.T) {
+func TestFlagsAndVariables(t *testing.T) {
 	for name, c := range map[string]struct {
 		flags map[string]string
 		env   map[string]string

@@ -43,7 +43,7 @@ func (l *loader) environmentLogins() {
 // login returns a complete login, and refuses an incomplete one. An empty variable counts as not set.
 func (l *loader) login(v loginVariables) (name, password string, ok bool) {
 	name, password = l.variables[v.user], l.variables[v.password]
-	refuse := func(what, reason string) { l.report.add(Finding{What: what, Verdict: Refused, Reason: reason}) }
+	refuse := func(subject, reason string) { l.report.add(Finding{What: subject, Verdict: Refused, Reason: reason}) }
 	const incomplete = "%s is empty or not set: set both variables, or neither"
 	switch {
 	case name == "" && password == "", l.fileUsesLogin(v):
@@ -61,16 +61,16 @@ func (l *loader) login(v loginVariables) (name, password string, ok bool) {
 
 // fileUsesLogin reports whether the file has a login plugin and refers to the password variable itself.
 func (l *loader) fileUsesLogin(v loginVariables) bool {
-	return l.target.access.loginAt != 0 && l.isPlaceholder(v.password) && (l.variables[v.user] == "" || l.isPlaceholder(v.user))
+	return l.target.access.loginLine != 0 && l.isPlaceholder(v.password) && (l.variables[v.user] == "" || l.isPlaceholder(v.user))
 }
 
 func (l *loader) isPlaceholder(name string) bool { return l.props != nil && l.props.used[name] }
 
 func (l *loader) connectionUser(name, password string) {
 	a := &l.target.access
-	if a.loginAt != 0 {
+	if a.loginLine != 0 {
 		l.report.add(Finding{What: connectionLogin.user, Verdict: Refused,
-			Reason: fmt.Sprintf("the file has a login plugin on %s: add the user there and unset the variables, or remove the plugin", l.report.line(a.loginAt))})
+			Reason: fmt.Sprintf("the file has a login plugin on %s: add the user there and unset the variables, or remove the plugin", l.report.line(a.loginLine))})
 		return
 	}
 	a.users = access.NewUsers()

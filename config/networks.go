@@ -98,7 +98,7 @@ func (l *loader) network(e *element, path string) {
 		l.report.add(f)
 	}
 	n.ignored = nil
-	n.settle()
+	n.applyDefaults()
 	all := &l.target.cfg.Networks
 	if name := n.Name; slices.ContainsFunc(*all, func(o Network) bool { return o.Name == name }) {
 		n.Name = fmt.Sprintf("%s-%d", name, len(*all)+1)
@@ -112,7 +112,7 @@ func (l *loader) network(e *element, path string) {
 const unsetTTL = -2
 
 // settle fills in what depends on several attributes.
-func (n *Network) settle() {
+func (n *Network) applyDefaults() {
 	for _, ttl := range []*int{&n.MessageTTL, &n.ConsumerTTL} {
 		if *ttl == unsetTTL {
 			*ttl = 1
@@ -126,9 +126,9 @@ func (n *Network) settle() {
 
 // networkURI judges where the other brokers are. It reports false if none is served.
 func (l *loader) networkURI(n *Network, e *element, path string) bool {
-	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(l.veil(e.attr("uri")), mayBeSecret)))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(l.redactDecrypted(e.attr("uri")), mayBeSecret)))}
 	if e.attr("uri") == "" {
-		l.finding(e, Refused, `it has no uri: want uri="static:(tcp://host:61616)"`+likely(e, "uri", "url", "address"))
+		l.finding(e, Refused, `it has no uri: want uri="static:(tcp://host:61616)"`+misnamedAttributeHint(e, "uri", "url", "address"))
 		return false
 	}
 	uri, err := l.expand(e.attr("uri"))
@@ -138,14 +138,14 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	}
 	note := ""
 	if err == nil {
-		if why := notFound[c.scheme]; why != "" {
+		if why := unsupportedDiscovery[c.scheme]; why != "" {
 			f.Verdict, f.Reason = Ignored, why+`: nothing is forwarded. Name the brokers: uri="static:(tcp://host:61616)"`
 			l.report.add(f)
 			return false
 		}
-		note, err = n.find(&c)
+		note, err = n.addBrokers(&c)
 	}
-	l.judge(&f, note, err)
+	l.addResult(&f, note, err)
 	if err != nil {
 		return false
 	}
@@ -158,7 +158,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 }
 
 // notFound are the ways of ActiveMQ to look for brokers that are not served.
-var notFound = map[string]string{
+var unsupportedDiscovery = map[string]string{
 	"multicast": "other brokers are not looked for by multicast", "rendezvous": "other brokers are not looked for by multicast DNS", "zeroconf": "other brokers are not looked for by multicast DNS",
 	"ldap": "other brokers are not looked for in a directory", "http": "other brokers are not looked for at a web server", "https": "other brokers are not looked for at a web server",
 	"dns": "other brokers are not looked for by DNS", "kube": "other brokers are not looked for at Kubernetes",
@@ -166,7 +166,7 @@ var notFound = map[string]string{
 }
 
 // find takes the brokers that a URI names.
-func (n *Network) find(c *composite) (note string, err error) {
+func (n *Network) addBrokers(c *composite) (note string, err error) {
 	switch c.scheme {
 	case "static", "simple":
 		for _, part := range c.parts {
@@ -265,7 +265,7 @@ var tuningOptions = append([]string{
 	"closeAsync", "useLocalHost", "useInactivityMonitor", "useKeepAlive", "keepAliveResponseRequired", "dynamicManagement", "diffServ", "typeOfService",
 	"initialReconnectDelay", "maxReconnectDelay", "maxReconnectAttempts", "useExponentialBackOff", "backOffMultiplier", "reconnectDelayExponent",
 	"warnAfterReconnectAttempts", "priorityURIs", "backupPoolSize", "maxCacheSize", "reconnectSupported", "updateURIsURL",
-}, passing...)
+}, failoverOptions...)
 
 const tunesConnections = "it tunes ActiveMQ's own connections"
 
@@ -348,7 +348,7 @@ func (l *loader) networkOptions(of *Finding, query, path string) {
 }
 
 // passing are options of ActiveMQ's failover transport, which a list of brokers may have.
-var passing = []string{"randomize", "startupMaxReconnectAttempts", "timeout", "backup", "priorityBackup", "trackMessages", "jms", "updateURIsSupported"}
+var failoverOptions = []string{"randomize", "startupMaxReconnectAttempts", "timeout", "backup", "priorityBackup", "trackMessages", "jms", "updateURIsSupported"}
 
 // A composite is a URI with others in it: scheme:(part,part)?query.
 type composite struct {
@@ -419,7 +419,7 @@ func (n *Network) secure() bool {
 // this broker to others.
 func (l *loader) clientStores() sslcontext.Client {
 	s := l.target.ssl
-	if s.at == 0 {
+	if s.line == 0 {
 		for _, o := range []struct {
 			name  string
 			field *string

@@ -35,7 +35,7 @@ func path(field func(*target) *string) setter {
 // cleanPath returns the path that a text means.
 func cleanPath(s string) (string, error) {
 	name, _ := unquoted(strings.TrimSpace(s))
-	if err := asSeen(name, true); err != nil {
+	if err := checkLiteral(name, true); err != nil {
 		return "", err
 	}
 	name, err := pathOfURL(name)

@@ -15,8 +15,8 @@ func checkPattern(p string) error {
 
 // misread tells of a pattern that does not mean what its author probably
 // thinks, or "", and whether it can match at all.
-func misread(p string) (reason string, matches bool) {
-	if reason := otherSpelling(p); reason != "" {
+func patternWarning(p string) (reason string, matches bool) {
+	if reason := foreignSyntaxWarning(p); reason != "" {
 		return reason, true
 	}
 	elements := strings.Split(p, ".")
@@ -37,7 +37,7 @@ func misread(p string) (reason string, matches bool) {
 
 // otherSpelling tells of a name that is written as other programs would have it,
 // and means something else here, or "".
-func otherSpelling(name string) string {
+func foreignSyntaxWarning(name string) string {
 	kind, rest := "", ""
 	if i := strings.IndexAny(name, ":/"); i > 0 {
 		kind, rest = strings.ToLower(name[:i]), strings.TrimLeft(name[i:], ":/")
@@ -81,5 +81,5 @@ func bareName(text string, kind Kind) (string, error) {
 	if name == "" {
 		return "", fmt.Errorf("%q names no destination", clip(text))
 	}
-	return name, asSeen(name, false)
+	return name, checkLiteral(name, false)
 }

@@ -85,7 +85,7 @@ type formError struct{ text string }
 func (e *formError) Error() string { return e.text }
 
 // discreet returns an error about a secret without what it quotes.
-func discreet(err error) error {
+func withoutQuotedText(err error) error {
 	if _, quotes := errors.AsType[*formError](err); quotes {
 		return errors.New("a placeholder in it is not understood: want ${name} or ${name:default}")
 	}

@@ -10,11 +10,11 @@ import (
 )
 
 // remark finds a comment behind a property's value, where Java knows none.
-var remark = regexp.MustCompile(`\s[#!]\s`)
+var trailingComment = regexp.MustCompile(`\s[#!]\s`)
 
 // definitions looks whether what was defined for placeholders is used, and as it
 // was meant.
-func (l *loader) definitions() {
+func (l *loader) checkDefinitions() {
 	used := map[string]bool{}
 	if l.props != nil {
 		used = l.props.used
@@ -36,7 +36,7 @@ func (l *loader) definitions() {
 	}
 	for _, name := range names {
 		v, ok := l.props.files[name]
-		if _, quoted := unquoted(v); ok && (quoted || remark.MatchString(v)) {
+		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a remark in it, which belong to the value, as in ActiveMQ"})
 		}
 	}

@@ -26,7 +26,7 @@ func (l *loader) policyEntry(e *element, path string) {
 	l.target.policy, l.target.chain = &p, HeaderInterceptor{}
 	defer func() { l.target.policy = nil }()
 	l.attributesAndChildren(e, path)
-	l.effects(e, &p)
+	l.checkDependencies(e, &p)
 	m := &l.target.cfg.Messaging
 	if isDefault {
 		m.DefaultPolicy = &p
@@ -45,7 +45,7 @@ func (l *loader) policyEntry(e *element, path string) {
 }
 
 // effects looks for values that need others to have an effect.
-func (l *loader) effects(e *element, p *Policy) {
+func (l *loader) checkDependencies(e *element, p *Policy) {
 	if line, ok := p.Said["consumersBeforeDispatchStarts"]; ok && p.ConsumersBeforeDispatch > 0 && p.TimeBeforeDispatch == 0 {
 		p.TimeBeforeDispatch, p.Said["timeBeforeDispatchStarts"] = time.Second, line // as ActiveMQ does
 	}
@@ -73,7 +73,7 @@ const pathRetained = pathRecovery + "/retainedMessageSubscriptionRecoveryPolicy"
 
 // wrappedRecovery reads the policy inside pathRetained as if it stood alone.
 func (l *loader) wrappedRecovery(e *element, _ string) {
-	l.spell(e, pathRecovery)
+	l.normalizeCase(e, pathRecovery)
 	l.childrenOf(e, pathRecovery)
 }
 
@@ -233,7 +233,7 @@ func (l *loader) entries(element string, ds []Destination) {
 		f := Finding{Line: d.Line, What: fmt.Sprintf("<%s %s=%q>", element, d.Kind, clip(d.Name)), Warning: true}
 		d.Line = 0
 		line, shadowed := later[d]
-		reason, matches := misread(d.Name)
+		reason, matches := patternWarning(d.Name)
 		switch {
 		case shadowed:
 			f.Verdict, f.Reason = Ignored, fmt.Sprintf("the entry on %s is for the same pattern and comes later: that one holds, alone", l.report.line(line))

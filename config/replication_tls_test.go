@@ -7,17 +7,17 @@ import (
 )
 
 // clustered loads a file with attributes of a <replicatedLevelDB> and an <sslContext>.
-func clustered(t *testing.T, attributes, context string, change func(*Sources)) (*Config, string) {
+func loadCluster(t *testing.T, attributes, context string, change func(*Sources)) (*Config, string) {
 	t.Helper()
 	return withStores(t, `<sslContext>`+context+`</sslContext><persistenceAdapter><replicatedLevelDB `+attributes+`/></persistenceAdapter>
 		<transportConnectors><transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors>`, change)
 }
 
-const peersHere = `peers="localhost:7001,localhost:7002,localhost:7003" `
+const localPeers = `peers="localhost:7001,localhost:7002,localhost:7003" `
 
-func TestLinksOverTLS(t *testing.T) {
+func TestReplicationOverTLS(t *testing.T) {
 	for _, bind := range []string{"ssl://localhost:7001", " SSL://localhost:7001", "nio+ssl://localhost:7001?x=y"} {
-		cfg, report := clustered(t, peersHere+`bind="`+bind+`" plainLinks="true" certificateName="localhost"`, sslStore, nil)
+		cfg, report := loadCluster(t, localPeers+`bind="`+bind+`" plainLinks="true" certificateName="localhost"`, sslStore, nil)
 		if cfg == nil || cfg.SSL == nil || !cfg.Store.TLS || !cfg.Store.PlainLinks || cfg.Store.CertificateName != "localhost" || cfg.Store.Bind != "localhost:7001" {
 			t.Errorf("%s: %+v\n%s", bind, cfg, report)
 		}
@@ -25,29 +25,29 @@ func TestLinksOverTLS(t *testing.T) {
 			t.Errorf("%s: %s", bind, report)
 		}
 	}
-	cfg, report := clustered(t, peersHere+`bind="ssl://localhost:7001"`, sslStore, func(src *Sources) { src.Flags["bind"] = "localhost:7002" })
+	cfg, report := loadCluster(t, localPeers+`bind="ssl://localhost:7001"`, sslStore, func(src *Sources) { src.Flags["bind"] = "localhost:7002" })
 	if cfg == nil || !cfg.Store.TLS || !strings.Contains(report, "mapped: --bind=localhost:7002: with TLS, as the file has it") {
 		t.Errorf("a flag takes TLS away: %s", report)
 	}
-	if cfg, report = clustered(t, peersHere+`bind="tcp://localhost:7001"`, sslStore, nil); cfg == nil || cfg.Store.TLS || cfg.SSL != nil {
+	if cfg, report = loadCluster(t, localPeers+`bind="tcp://localhost:7001"`, sslStore, nil); cfg == nil || cfg.Store.TLS || cfg.SSL != nil {
 		t.Errorf("without TLS: %s", report)
 	}
 }
 
 // TestLinksThatWouldNotHold: one clear line each, which says what to write.
-func TestLinksThatWouldNotHold(t *testing.T) {
-	const ssl = peersHere + `bind="ssl://localhost:7001" `
+func TestInvalidReplicationTLS(t *testing.T) {
+	const ssl = localPeers + `bind="ssl://localhost:7001" `
 	for _, c := range []struct{ attributes, context, want string }{
 		{ssl, `<sslContext trustStore="trust.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS takes a certificate, and none is named: no node could be linked`},
 		{ssl, `<sslContext keyStore="broker.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS between nodes takes a trustStore`},
 		{ssl + `certificateName="node"`, sslStore, `other nodes with the same trustStore will refuse this one: the certificate of CN=broker is for localhost, 127.0.0.1, and not for node`},
 		{ssl, `<sslContext keyStore="old.pem" trustStore="trust.pem"/>`, `other nodes with the same trustStore will refuse this one: the certificate of CN=old: x509: certificate has expired`},
 		{ssl + `certificateName="no de"`, sslStore, `refused: replicatedLevelDB certificateName="no de": "no de": a host name holds`},
-		{peersHere + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, since links have no TLS`},
+		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, since links have no TLS`},
 		{`peers="ssl://localhost:7001,ssl://localhost:7002" bind="localhost:7001"`, sslStore, `bind="ssl://…" encrypts the links between nodes`},
 		{`zkAddress="ssl://localhost:7001"`, sslStore, `zkSecure="true" what goes to ZooKeeper`},
 	} {
-		if _, report := clustered(t, c.attributes, c.context, nil); !strings.Contains(report, c.want) {
+		if _, report := loadCluster(t, c.attributes, c.context, nil); !strings.Contains(report, c.want) {
 			t.Errorf("%s %s\ngot  %s\nwant %s", c.attributes, c.context, report, c.want)
 		}
 	}
@@ -63,19 +63,19 @@ func TestZooKeeperOverTLS(t *testing.T) {
 			}
 		}
 	}
-	cfg, report := clustered(t, zk+` zkSecure="true"`, sslStore, nil)
+	cfg, report := loadCluster(t, zk+` zkSecure="true"`, sslStore, nil)
 	if cfg == nil || cfg.Store.ZK.SSL == nil || cfg.Store.ZK.SSL != cfg.SSL {
 		t.Errorf("with the broker's stores: %s", report)
 	}
-	cfg, report = clustered(t, zk, "", options("client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
+	cfg, report = loadCluster(t, zk, "", options("client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty",
 		"ssl.trustStore.location=DIR/trust.pem", "ssl.keyStore.location=DIR/broker.pem", "ssl.keyStore.password=s3cret", "ssl.hostnameVerification=false"))
 	if cfg == nil || cfg.Store.ZK.SSL == nil || cfg.SSL != nil || !cfg.Store.ZK.AnyHost || strings.Contains(report, "s3cret") || strings.Contains(report, "clientCnxnSocket") {
 		t.Errorf("with stores of its own: %+v\n%s", cfg, report)
 	}
-	if cfg, report = clustered(t, zk+` zkSecure="false"`, "", options("client.secure=true")); cfg == nil || cfg.Store.ZK.SSL != nil {
+	if cfg, report = loadCluster(t, zk+` zkSecure="false"`, "", options("client.secure=true")); cfg == nil || cfg.Store.ZK.SSL != nil {
 		t.Errorf("the file says no: %s", report)
 	}
-	if cfg, report = clustered(t, zk, "", options("ssl.keyStore.location=/nowhere")); cfg == nil || cfg.Store.ZK.SSL != nil {
+	if cfg, report = loadCluster(t, zk, "", options("ssl.keyStore.location=/nowhere")); cfg == nil || cfg.Store.ZK.SSL != nil {
 		t.Errorf("nobody asks for TLS: %s", report)
 	}
 	for _, c := range []struct{ option, want string }{
@@ -85,7 +85,7 @@ func TestZooKeeperOverTLS(t *testing.T) {
 		{"ssl.ocsp=true", "ignored: -Dzookeeper.ssl.ocsp=true: nobody is asked whether a certificate is revoked"},
 		{"sasl.client=false", "ignored: -Dzookeeper.sasl.client=false: it is for ZooKeeper's client in Java"},
 	} {
-		if _, report := clustered(t, zk+` zkSecure="true"`, "", options(c.option)); !strings.Contains(report, c.want) {
+		if _, report := loadCluster(t, zk+` zkSecure="true"`, "", options(c.option)); !strings.Contains(report, c.want) {
 			t.Errorf("%s\ngot  %s\nwant %s", c.option, report, c.want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // finish fills in what depends on several keys, and judges them together.
-func (l *loader) finish() error {
+func (l *loader) resolve() error {
 	cfg := l.target.cfg
 	if cfg.DataDir == "" {
 		cfg.DataDir = l.dataDirectory()
@@ -46,7 +46,7 @@ func (l *loader) finish() error {
 	}
 	l.election()
 	l.address()
-	l.links()
+	l.checkReplicationTLS()
 	l.connectors()
 	l.networks()
 	l.console()
@@ -54,7 +54,7 @@ func (l *loader) finish() error {
 	l.limits()
 	l.policies()
 	l.routing()
-	l.guard()
+	l.resolveAccess()
 	return nil
 }
 
@@ -64,7 +64,7 @@ func (c *Config) StoreIsRelative() bool { return c.report != nil && c.report.rel
 // election settles how many nodes there are and how they meet.
 func (l *loader) election() {
 	s := &l.target.cfg.Store
-	zk, peers := l.strength("store.zkAddress"), l.strength("store.peers")
+	zk, peers := l.precedence("store.zkAddress"), l.precedence("store.peers")
 	switch {
 	case zk > 0 && zk == peers:
 		l.amend("store.peers", Refused, "zkAddress is given as well: a cluster meets at ZooKeeper or by a list, not both")
@@ -82,7 +82,7 @@ func (l *loader) election() {
 		l.zkPath(&s.ZK)
 	}
 	l.replicas(s)
-	if s.Replicas == 1 && zk > 0 && zk >= l.strength("store.replicas") && s.Election == ZooKeeper {
+	if s.Replicas == 1 && zk > 0 && zk >= l.precedence("store.replicas") && s.Election == ZooKeeper {
 		l.amend("store.replicas", Refused, "a node alone needs no zkAddress, and a second one like it would be a second master: give the number of nodes, or leave zkAddress out")
 		return
 	}
@@ -122,7 +122,7 @@ func (l *loader) replicas(s *Store) {
 func (l *loader) address() {
 	s := &l.target.cfg.Store
 	if s.Election == Peers {
-		l.self(s)
+		l.findSelf(s)
 	} else {
 		s.Self = ""
 	}
@@ -163,7 +163,7 @@ func (l *loader) hostname(s *Store) string {
 }
 
 // self finds this node's entry in the list of peers.
-func (l *loader) self(s *Store) {
+func (l *loader) findSelf(s *Store) {
 	if len(s.Peers) == 0 { // the list was refused
 		return
 	}
@@ -230,21 +230,21 @@ func isLoopback(address string) bool {
 // connectors settles where clients are accepted.
 func (l *loader) connectors() {
 	cfg := l.target.cfg
-	byItself := false                                  // the OpenWire connector
-	if l.props == nil && l.target.stomp == (given{}) { // no file
+	implicit := false                                         // the OpenWire connector
+	if l.props == nil && l.target.stomp == (bindOverride{}) { // no file
 		l.target.stomp.bind = "127.0.0.1:61613"
-		if l.target.openwire == (given{}) {
-			l.target.openwire.bind, byItself = "127.0.0.1:61616", true
+		if l.target.openwire == (bindOverride{}) {
+			l.target.openwire.bind, implicit = "127.0.0.1:61616", true
 		}
 	}
 	l.rebind("stomp", l.target.stomp)
 	l.rebind("tcp", l.target.openwire)
 	l.rebind("amqp", l.target.amqp)
 	l.rebind("mqtt", l.target.mqtt)
-	if byItself {
+	if implicit {
 		cfg.Transports[len(cfg.Transports)-1].Optional = true
 	}
-	l.secure()
+	l.resolveTLS()
 	// Our own commands speak STOMP, and take the first connector.
 	slices.SortStableFunc(cfg.Transports, func(a, b Connector) int { return cmp.Or(a.rank()-b.rank(), slices.Compare(a.Speaks, b.Speaks)) })
 	if l.props != nil && len(cfg.Transports) == 0 && !l.target.stomp.off && len(l.report.Refused()) == 0 {
@@ -280,9 +280,9 @@ func (c *Connector) rank() int {
 }
 
 // rebind gives the first connector of a protocol the address from outside the file.
-func (l *loader) rebind(scheme string, to given) {
+func (l *loader) rebind(scheme string, to bindOverride) {
 	cfg := l.target.cfg
-	if to == (given{}) {
+	if to == (bindOverride{}) {
 		return
 	}
 	if to.off {
@@ -306,7 +306,7 @@ func (l *loader) rebind(scheme string, to given) {
 		}
 		cfg.Transports = append(cfg.Transports, c)
 	}
-	cfg.Transports[i].demanded = to.secure
+	cfg.Transports[i].tlsRequired = to.secure
 	cfg.Transports[i].Bind, cfg.Transports[i].URI = to.bind, cfg.Transports[i].URLScheme()+"://"+to.bind
 }
 
@@ -321,7 +321,7 @@ func (l *loader) limits() {
 		percent *int
 		limit   *int64
 	}{{"usage.memory", &p.memory, &cfg.Usage.Memory}, {"usage.store", &p.store, &cfg.Usage.Store}, {"usage.temp", &p.temp, &cfg.Usage.Temp}} {
-		if *u.percent > 0 && l.strength(u.key) > l.strength(u.key+"Percent") {
+		if *u.percent > 0 && l.precedence(u.key) > l.precedence(u.key+"Percent") {
 			*u.percent = 0 // a flag or variable in bytes wins over the file
 			l.amend(u.key+"Percent", Ignored, l.last(u.key).name()+" holds")
 		}
@@ -351,23 +351,23 @@ func (l *loader) limits() {
 func (l *loader) logSizes(disk int64) {
 	s := &l.target.cfg.Store
 	for _, size := range []struct {
-		key          string
-		value        *int64
-		part, fewest int64
+		key           string
+		value         *int64
+		part, minimum int64
 	}{
 		{"store.logLimit", &s.LogLimit, disk / 16, 4 * mib},
 		{"store.segmentSize", &s.SegmentSize, disk / 64, mib},
 		{"store.generationSize", &s.GenerationSize, disk / 64, mib},
 	} {
-		if l.strength(size.key) == 0 {
-			*size.value = min(*size.value, max(size.part, size.fewest))
+		if l.precedence(size.key) == 0 {
+			*size.value = min(*size.value, max(size.part, size.minimum))
 		}
 	}
 }
 
 // strength says where a key comes from: 0 nowhere, then file, environment,
 // flag.
-func (l *loader) strength(key string) int {
+func (l *loader) precedence(key string) int {
 	f := l.last(key)
 	switch {
 	case f == nil:

@@ -24,11 +24,11 @@ func ignored(reason string) rule { return rule{verdict: Ignored, reason: reason,
 func refused(reason string) rule { return rule{verdict: Refused, reason: reason, leaf: true} }
 
 const (
-	notYet      = "not supported by this version"
-	noStandby   = "the process that uses a store's directory locks it. A second one does not wait for it: for a standby use replicatedLevelDB, each node with a directory of its own"
-	noJMX       = "there is no JMX; see quorate status"
-	openDoor    = "it guards the broker and is not supported yet: without it everybody could get in"
-	indexTuning = "tunes the index of LevelDB or KahaDB; this store has another one"
+	notYet              = "not supported by this version"
+	noStandby           = "the process that uses a store's directory locks it. A second one does not wait for it: for a standby use replicatedLevelDB, each node with a directory of its own"
+	noJMX               = "there is no JMX; see quorate status"
+	unsupportedSecurity = "it guards the broker and is not supported yet: without it everybody could get in"
+	indexTuning         = "tunes the index of LevelDB or KahaDB; this store has another one"
 )
 
 // elements are the elements that are known.
@@ -76,7 +76,7 @@ func init() { // the entering functions lead back to this table
 		"broker/plugins":                    honoured((*loader).attributesAndChildren),
 		"broker/persistenceFactory":         refused("unknown stores cannot be loaded; use a persistenceAdapter"),
 		"broker/persistenceFactories":       refused("unknown stores cannot be loaded; use a persistenceAdapter"),
-		"broker/messageAuthorizationPolicy": refused(openDoor),
+		"broker/messageAuthorizationPolicy": refused(unsupportedSecurity),
 		"broker/tempDataStore":              ignored("non-persistent messages spill into the store's directory"),
 		"broker/jobSchedulerStore":          ignored("scheduled messages are kept in the replicated store"),
 		"broker/transportConnectorURIs":     ignored("use transportConnectors"),
@@ -95,7 +95,7 @@ func init() { // the entering functions lead back to this table
 		"broker/plugins/bean":                       refused("Java plugins cannot be loaded, and it may be what guards the broker"),
 		"broker/plugins/ref":                        refused("there is no such bean beside the broker, and it may be what guards it"),
 
-		pathConnector + "/messageAuthorizationPolicy": refused(openDoor),
+		pathConnector + "/messageAuthorizationPolicy": refused(unsupportedSecurity),
 	}
 	maps.Copy(elements, messagingElements())
 	maps.Copy(attributes, messagingAttributes)

@@ -27,7 +27,7 @@ func accessElements() map[string]rule {
 		pathPermissions + "/authorizationEntries":              group(),
 		pathPermissions + "/defaultEntry":                      group(),
 		pathPermissions + "/tempDestinationAuthorizationEntry": group(),
-		pathDirectory: honoured((*loader).directory),
+		pathDirectory: honoured((*loader).ldapAuthorizationMap),
 		pathAuthorization + "/map/lDAPAuthorizationMap":   refused("want cachedLDAPAuthorizationMap"),
 		pathAuthorization + "/map/simpleAuthorizationMap": refused("want authorizationMap"),
 	}

@@ -56,7 +56,7 @@ var connectorOptions = map[string]string{
 var optionNames = sync.OnceValue(func() map[string]string { return lower(knownUnder(pathConnector+"@uri", "?")...) })
 
 // spellOption gives an option the capitals that the tables have.
-func spellOption(name string) string {
+func normalizeOption(name string) string {
 	if known, ok := optionNames()[strings.ToLower(name)]; ok {
 		return known
 	}

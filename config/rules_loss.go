@@ -30,7 +30,7 @@ func lossRules(elements, attributes map[string]rule) {
 // readAs returns the rule of an element that has the same content as the element at another path.
 func readAs(path string) rule {
 	return honoured(func(l *loader, e *element, _ string) {
-		l.spell(e, path)
+		l.normalizeCase(e, path)
 		l.attributesAndChildren(e, path)
 	})
 }
@@ -60,7 +60,7 @@ func (l *loader) forwardBean(e *element, path string) {
 // jmsBridges judges <jmsBridgeConnectors>. Without a queue bridge, messages stay in their queue.
 // Without a topic bridge, nothing subscribes to the topic, and its messages are lost.
 func (l *loader) jmsBridges(e *element, _ string) {
-	if why := strayLock(e); why != "" {
+	if why := misplacedSecurity(e); why != "" {
 		l.finding(e, Refused, why)
 		return
 	}

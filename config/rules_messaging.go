@@ -3,10 +3,10 @@ package config
 import "strings"
 
 const (
-	oneWay       = "dispatch has one way"
-	onDisk       = "a backlog always waits on disk"
-	duplicates   = "duplicates are found by the replicated store"
-	oneOperation = "all copies of a message are one operation on the store"
+	singleDispatchMode = "dispatch has one way"
+	onDisk             = "a backlog always waits on disk"
+	duplicates         = "duplicates are found by the replicated store"
+	oneOperation       = "all copies of a message are one operation on the store"
 )
 
 func mapped(reason string) rule { return rule{verdict: Mapped, reason: reason, leaf: true} }
@@ -120,7 +120,7 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@tempTopic": {verdict: Honoured},
 
 	pathPolicy + "@lazyDispatch":                      ignored("messages go out one by one as consumers have room"),
-	pathPolicy + "@optimizedDispatch":                 ignored(oneWay),
+	pathPolicy + "@optimizedDispatch":                 ignored(singleDispatchMode),
 	pathPolicy + "@maxPageSize":                       ignored("windowMessages and windowBytes bound what a queue holds in memory"),
 	pathPolicy + "@maxBrowsePageSize":                 ignored("a browser sees the whole queue"),
 	pathPolicy + "@usePrefetchExtension":              ignored(notYet),

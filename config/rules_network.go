@@ -36,7 +36,7 @@ const noView = "there is no JMX that would show it"
 var networkAttributes = map[string]rule{
 	pathNetwork + "@alwaysSyncSend":                 mapped("every message leaves here only when the other broker has confirmed it"),
 	pathNetwork + "@checkDuplicateMessagesOnDuplex": mapped("a message that comes twice is always recognised, by its id"),
-	pathNetwork + "@dispatchAsync":                  ignored(oneWay),
+	pathNetwork + "@dispatchAsync":                  ignored(singleDispatchMode),
 	pathNetwork + "@useCompression":                 ignored("messages are sent as they are"),
 	pathNetwork + "@syncDurableSubs":                mapped("durable subscriptions are always synchronized when a bridge connects"),
 	pathNetwork + "@destinationFilter":              ignored("dynamicallyIncludedDestinations says what is forwarded"),

@@ -66,7 +66,7 @@ func TestCanaryInUnusualPlaces(t *testing.T) {
 		"auto://a:1?wireFormat.stomp.secret=CANARY", "udp://a:1?password=CANARY", "nothing://a?password=CANARY", "a?password=CANARY", "tcp://a:x?password=CANARY",
 		"tcp://${missing}:1?password=CANARY", "tcp://a:1?password=${P:-CANARY}",
 	} {
-		documents = append(documents, one(uri, ""), one("tcp://a:1", `discoveryUri="`+uri+`"`), network(uri), network("static:("+uri+")"), network("static:(failover:("+uri+",tcp://b:1)"),
+		documents = append(documents, oneConnector(uri, ""), oneConnector("tcp://a:1", `discoveryUri="`+uri+`"`), network(uri), network("static:("+uri+")"), network("static:(failover:("+uri+",tcp://b:1)"),
 			network("masterslave:("+uri+",tcp://b:1)?nested.socket.keyStorePassword=CANARY&amp;password=CANARY"))
 	}
 	for _, inside := range documents {
@@ -101,7 +101,7 @@ func TestClusterAttributesNeedAReplicatedStore(t *testing.T) {
 }
 
 func TestSpacesInConnectorOptions(t *testing.T) {
-	cfg, _ := connectors(t, one("stomp://127.0.0.1:1 ? maximumConnections = 100 &amp;\n\t wireFormat.maxFrameSize=1048576\n", ""), nil)
+	cfg, _ := connectors(t, oneConnector("stomp://127.0.0.1:1 ? maximumConnections = 100 &amp;\n\t wireFormat.maxFrameSize=1048576\n", ""), nil)
 	if c := cfg.Transports[0]; c.MaxConnections != 100 || c.MaxFrameSize != 1048576 || c.Bind != "127.0.0.1:1" {
 		t.Errorf("%+v", c)
 	}

@@ -7,28 +7,28 @@ import (
 )
 
 // locks are the elements of ActiveMQ that say who gets in and who may do what, in small letters.
-var locks = map[string]bool{
+var securityElements = map[string]bool{
 	"simpleauthenticationplugin": true, "authenticationuser": true, "jaasauthenticationplugin": true, "jaascertificateauthenticationplugin": true, "jaasdualauthenticationplugin": true,
 	"authorizationplugin": true, "authorizationmap": true, "authorizationentry": true, "tempdestinationauthorizationentry": true, "simpleauthorizationmap": true,
 	"cachedldapauthorizationmap": true, "ldapauthorizationmap": true, "messageauthorizationpolicy": true, "shiroplugin": true,
 }
 
 // lockClass finds the classes of Java that do the same.
-var lockClass = regexp.MustCompile(`^org\.apache\.activemq\.(security|shiro)\.`)
+var securityClass = regexp.MustCompile(`^org\.apache\.activemq\.(security|shiro)\.`)
 
 // lockName finds names that somebody would give to a lock of his own.
-var lockName = regexp.MustCompile(`(?i)authenti|authori[sz]|security|shiro|plugin$`)
+var securityName = regexp.MustCompile(`(?i)authenti|authori[sz]|security|shiro|plugin$`)
 
 // lockIn returns the name of an element that is a lock of ActiveMQ, e itself or one within it, or "".
-func lockIn(e *element) string {
-	if class := e.attr("class"); lockClass.MatchString(class) {
+func findSecurityElement(e *element) string {
+	if class := e.attr("class"); securityClass.MatchString(class) {
 		return class
 	}
-	if locks[strings.ToLower(e.name)] {
+	if securityElements[strings.ToLower(e.name)] {
 		return e.name
 	}
 	for _, c := range e.children {
-		if name := lockIn(c); name != "" {
+		if name := findSecurityElement(c); name != "" {
 			return name
 		}
 	}
@@ -37,9 +37,9 @@ func lockIn(e *element) string {
 
 // strayLock returns why an element that is passed over must not be, or "": a lock in it would be lost.
 // ActiveMQ does not start with a lock in the wrong place.
-func strayLock(e *element) string {
-	name := lockIn(e)
-	if class := e.attr("class"); name == "" && lockName.MatchString(class) {
+func misplacedSecurity(e *element) string {
+	name := findSecurityElement(e)
+	if class := e.attr("class"); name == "" && securityName.MatchString(class) {
 		name = class
 	}
 	if name == "" {

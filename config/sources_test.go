@@ -72,7 +72,7 @@ func TestRelaxedNames(t *testing.T) {
 }
 
 // TestOtherForms: placeholders of other programs do not become values.
-func TestOtherForms(t *testing.T) {
+func TestForeignPlaceholders(t *testing.T) {
 	for text, want := range map[string]string{
 		"${BROKER:-orders}": "write ${BROKER:orders}", "${env:DATA}": "write ${DATA}", "${systemProperties:a.b}": "write ${a.b}", "${a:-1}": "", "${a:b-c}": "",
 	} {

@@ -17,10 +17,10 @@ var errExpression = errors.New("this expression in #{…} is not understood: a v
 // System.getenv, the name of this host, and texts, with +, ==, !=, ?: and ? : between them. Its methods
 // return nil for null.
 type expression struct {
-	l     *loader
-	rest  string
-	depth int
-	asked string // the last name that has no value
+	l         *loader
+	rest      string
+	depth     int
+	undefined string // the last name that has no value
 }
 
 // expand replaces ${…}, and #{…} in what comes out, as Spring does. An expression that is not understood
@@ -44,7 +44,7 @@ func (l *loader) expand(text string) (string, error) {
 			out.WriteString("#{")
 			text = inside
 		case value == nil:
-			return "", fmt.Errorf("an expression in #{…} has no value, as %q is not defined", clip(x.asked))
+			return "", fmt.Errorf("an expression in #{…} has no value, as %q is not defined", clip(x.undefined))
 		default:
 			out.WriteString(*value)
 			text = x.rest
@@ -135,7 +135,7 @@ func (x *expression) operand() (*string, error) {
 	case "systemProperties", "environment":
 		return x.member(x.l.props.lookup)
 	case "T":
-		return x.ofJava()
+		return x.javaCall()
 	default:
 		if _, err := strconv.Atoi(name); err == nil {
 			return &name, nil
@@ -148,7 +148,7 @@ func (x *expression) operand() (*string, error) {
 }
 
 // ofJava reads what one of Java's classes is asked for.
-func (x *expression) ofJava() (*string, error) {
+func (x *expression) javaCall() (*string, error) {
 	switch {
 	case x.take("(java.net.InetAddress).getLocalHost().getHostName()"), x.take("(java.net.InetAddress).localHost.hostName"):
 		name, err := os.Hostname()
@@ -186,7 +186,7 @@ func (x *expression) member(of func(string) (string, bool)) (other *string, err 
 	if value, ok := of(key); ok {
 		return &value, nil
 	}
-	x.asked = key
+	x.undefined = key
 	return other, nil
 }
 

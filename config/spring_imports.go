@@ -12,7 +12,7 @@ import (
 
 // linesApart is what the lines of one file begin after those of the file before
 // it: no file has so many.
-const linesApart = maxFileSize + 1
+const fileLineStride = maxFileSize + 1
 
 // maxImports bounds how many files a configuration is made of.
 const maxImports = 100
@@ -62,7 +62,7 @@ func (l *loader) imported(e *element, dir string) []*element {
 	return root.children
 }
 
-var errAlone = errors.New("there are no other files")
+var errNoFiles = errors.New("there are no other files")
 
 // importData reads an imported file.
 func (l *loader) importData(resource, dir string) (path string, data []byte, err error) {
@@ -71,7 +71,7 @@ func (l *loader) importData(resource, dir string) (path string, data []byte, err
 	}
 	switch rest, onClassPath := strings.CutPrefix(path, "classpath:"); {
 	case l.src.document != nil: // of a test, which names no files
-		return "", nil, errAlone
+		return "", nil, errNoFiles
 	case onClassPath:
 		path = filepath.Join(l.props.builtin["activemq.conf"], rest)
 	case strings.HasPrefix(path, "file:") || filepath.IsAbs(path):
@@ -95,11 +95,11 @@ func (l *loader) importFile(resource, dir string) (*element, string, error) {
 	}
 	l.report.imported = append(l.report.imported, filepath.Base(path))
 	l.target.access.files = append(l.target.access.files, path) // which may have users
-	root, err := l.parse(data, len(l.report.imported)*linesApart)
+	root, err := l.parse(data, len(l.report.imported)*fileLineStride)
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", path, err)
 	}
-	l.spell(&element{children: []*element{root}}, "")
+	l.normalizeCase(&element{children: []*element{root}}, "")
 	if root.name != "beans" {
 		root = &element{name: "beans", line: root.line, children: []*element{root}}
 	}
@@ -122,8 +122,8 @@ func (l *loader) parse(data []byte, before int) (*element, error) {
 	if err != nil {
 		return nil, err
 	}
-	root.move(before)
-	if set := misdeclared(data); set != "" {
+	root.shiftLines(before)
+	if set := misdeclaredCharset(data); set != "" {
 		l.report.add(Finding{Line: before + 1, What: fmt.Sprintf("encoding=%q", set), Warning: true,
 			Reason: "the file looks like UTF-8: umlauts and the like are read as other characters, as in ActiveMQ"})
 	}
@@ -131,13 +131,13 @@ func (l *loader) parse(data []byte, before int) (*element, error) {
 }
 
 // move adds to the lines of an element and of all below it.
-func (e *element) move(lines int) {
+func (e *element) shiftLines(lines int) {
 	e.line += lines
 	for i := range e.attrs {
 		e.attrs[i].line += lines
 	}
 	for _, c := range e.children {
-		c.move(lines)
+		c.shiftLines(lines)
 	}
 }
 
@@ -189,15 +189,15 @@ func (l *loader) importUsed(e *element) bool {
 }
 
 // elsewhere says where the broker of a file may be that has none.
-func (l *loader) elsewhere(root *element) string {
+func (l *loader) missingBrokerHint(root *element) string {
 	for _, c := range root.children {
 		switch {
 		case c.name == "import" && l.importErrors[c] != nil:
-			return fmt.Sprintf(": line %d imports %s, which is not read: %v", c.line%linesApart, clip(c.attr("resource")), l.importErrors[c])
+			return fmt.Sprintf(": line %d imports %s, which is not read: %v", c.line%fileLineStride, clip(c.attr("resource")), l.importErrors[c])
 		case c.name == "beans":
-			return fmt.Sprintf(": the nested <beans> of line %d are not read, for their profile %q is not active: give -Dspring.profiles.active=%[2]s, or write the broker outside", c.line%linesApart, clip(c.attr("profile")))
+			return fmt.Sprintf(": the nested <beans> of line %d are not read, for their profile %q is not active: give -Dspring.profiles.active=%[2]s, or write the broker outside", c.line%fileLineStride, clip(c.attr("profile")))
 		case strings.HasSuffix(c.attr("class"), ".BrokerService"):
-			return fmt.Sprintf(": write the <bean> of line %d as <broker>", c.line%linesApart)
+			return fmt.Sprintf(": write the <bean> of line %d as <broker>", c.line%fileLineStride)
 		}
 	}
 	return ""
@@ -213,8 +213,8 @@ func (c *Config) At(line int) string {
 
 // line names a line within a sentence.
 func (r *Report) line(n int) string {
-	text := fmt.Sprintf("line %d", n%linesApart)
-	if file := n / linesApart; file > 0 && file <= len(r.imported) {
+	text := fmt.Sprintf("line %d", n%fileLineStride)
+	if file := n / fileLineStride; file > 0 && file <= len(r.imported) {
 		text += " of " + r.imported[file-1]
 	}
 	return text
@@ -224,8 +224,8 @@ func (r *Report) line(n int) string {
 // follow those of the file itself.
 func (r *Report) At(line int) string {
 	file := filepath.Base(r.File)
-	if n := line / linesApart; n > 0 && n <= len(r.imported) {
+	if n := line / fileLineStride; n > 0 && n <= len(r.imported) {
 		file = r.imported[n-1]
 	}
-	return fmt.Sprintf("%s:%d", file, line%linesApart)
+	return fmt.Sprintf("%s:%d", file, line%fileLineStride)
 }

@@ -16,12 +16,12 @@ import (
 // ssl is what the loader knows of TLS.
 type ssl struct {
 	sslcontext.Settings
-	at int // line of the <sslContext>
+	line int // line of the <sslContext>
 }
 
 // sslContext takes up where the certificates are.
 func (l *loader) sslContext(e *element, path string) {
-	if l.setAt(e, &l.target.ssl.at, "an <sslContext>") {
+	if l.recordOnce(e, &l.target.ssl.line, "an <sslContext>") {
 		l.attributesAndChildren(e, path)
 	}
 }
@@ -41,7 +41,7 @@ func (l *loader) systemStores() {
 			continue
 		}
 		f := Finding{What: masked("-D" + sslcontext.JavaPrefix + o.name + "=" + clip(value)), key: "ssl." + o.name}
-		if s.at != 0 {
+		if s.line != 0 {
 			f.Verdict, f.Reason = Ignored, "the <sslContext> holds, as in ActiveMQ"
 		} else {
 			*o.field = value
@@ -61,13 +61,13 @@ func (l *loader) property(name string) (string, bool) {
 
 // secure settles what this node proves who it is with, where it speaks TLS: on connectors, on links
 // to other nodes, and to ZooKeeper. A cluster that it follows has a certificate, and asks for none.
-func (l *loader) secure() {
+func (l *loader) resolveTLS() {
 	cfg, s := l.target.cfg, &l.target.ssl
 	zk := l.zkSecure()
 	follows := s.TrustStore.Path != "" && slices.ContainsFunc(cfg.Store.Follow, func(url string) bool { return strings.HasPrefix(url, "https:") })
 	if !slices.ContainsFunc(cfg.Transports, encrypted) && !cfg.Store.TLS && !zk && !follows {
-		if s.at != 0 && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
-			l.report.add(Finding{Line: s.at, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and no link between nodes: want ssl:// or stomp+ssl://, or bind=\"ssl://…\""})
+		if s.line != 0 && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
+			l.report.add(Finding{Line: s.line, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and no link between nodes: want ssl:// or stomp+ssl://, or bind=\"ssl://…\""})
 		}
 		return
 	}
@@ -91,11 +91,11 @@ func (l *loader) secure() {
 	}
 	for _, c := range cfg.Transports {
 		if encrypted(c) {
-			l.terms(context, &c)
+			l.checkClientAuth(context, &c)
 		}
 	}
 	if cfg.Store.TLS {
-		l.linkCertificates(context)
+		l.checkReplicationCertificate(context)
 	}
 	if zk {
 		cfg.Store.ZK.SSL = context
@@ -113,8 +113,8 @@ func (l *loader) openStores(s sslcontext.Settings) (*sslcontext.Context, *sslcon
 	}
 	context, err := sslcontext.Open(s)
 	if err != nil {
-		wrong, _ := errors.AsType[*sslcontext.FileError](err) // it is always one
-		return nil, wrong
+		fileErr, _ := errors.AsType[*sslcontext.FileError](err) // it is always one
+		return nil, fileErr
 	}
 	return context, nil
 }
@@ -126,7 +126,7 @@ func (l *loader) withoutCertificate() {
 	cfg := l.target.cfg
 	for _, c := range cfg.Transports {
 		f := Finding{Line: c.line, What: "connector " + c.Name, Verdict: Ignored, Reason: fmt.Sprintf(noCertificate, "the port stays closed")}
-		if c.demanded {
+		if c.tlsRequired {
 			f.Verdict = Refused
 		}
 		if encrypted(c) {
@@ -140,7 +140,7 @@ func (l *loader) withoutCertificate() {
 }
 
 // terms judges what a connector asks of its clients.
-func (l *loader) terms(context *sslcontext.Context, c *Connector) {
+func (l *loader) checkClientAuth(context *sslcontext.Context, c *Connector) {
 	f := Finding{Line: c.line, What: "connector " + c.Name, Verdict: Refused}
 	trusted := l.target.ssl.TrustStore.Path != ""
 	switch err := context.Check(*c.TLS); {

@@ -9,7 +9,7 @@ import (
 )
 
 // sslOf loads a file with these connectors and this <sslContext>.
-func sslOf(t *testing.T, connectors, context string, change func(*Sources)) (*Config, string) {
+func loadSSL(t *testing.T, connectors, context string, change func(*Sources)) (*Config, string) {
 	t.Helper()
 	if context != "" {
 		context = "<sslContext>" + context + "</sslContext>"
@@ -50,7 +50,7 @@ func TestSecureConnectors(t *testing.T) {
 		"ssl": "ssl tcp", "nio+ssl": "ssl tcp", "stomp+ssl": "stomp+ssl stomp", "stomp+nio+ssl": "stomp+ssl stomp", "auto+ssl": "auto+ssl stomp,tcp,amqp,mqtt", "AUTO+NIO+SSL": "auto+ssl stomp,tcp,amqp,mqtt",
 		"wss": "wss ws", "mqtt+ssl": "mqtt+ssl mqtt", "mqtt+nio+ssl": "mqtt+ssl mqtt", "amqp+ssl": "amqp+ssl amqp", "amqp+nio+ssl": "amqp+ssl amqp",
 	} {
-		cfg, report := sslOf(t, `<transportConnector uri="`+scheme+`://127.0.0.1:0?transport.needClientAuth=true&amp;wantClientAuth=true&amp;transport.enabledProtocols=TLSv1.2,TLSv9"/>`, sslStore, nil)
+		cfg, report := loadSSL(t, `<transportConnector uri="`+scheme+`://127.0.0.1:0?transport.needClientAuth=true&amp;wantClientAuth=true&amp;transport.enabledProtocols=TLSv1.2,TLSv9"/>`, sslStore, nil)
 		if cfg == nil || cfg.SSL == nil || len(cfg.Transports) != 1 {
 			t.Errorf("%s: got %+v\n%s", scheme, cfg, report)
 			continue
@@ -66,7 +66,7 @@ func TestSecureConnectors(t *testing.T) {
 }
 
 // TestSecureConnectorsThatWouldNotHold: one clear line each, which names the file and no password.
-func TestSecureConnectorsThatWouldNotHold(t *testing.T) {
+func TestInvalidTLSConnectors(t *testing.T) {
 	port := func(options string) string { return `<transportConnector uri="ssl://127.0.0.1:0?` + options + `"/>` }
 	for _, c := range []struct{ connectors, context, want string }{
 		{sslPort, `<sslContext keyStore="nowhere.ks" keyStorePassword="s3cret"/>`, "refused: sslContext keyStore=\"nowhere.ks\": keyStore nowhere.ks: no such file or directory"},
@@ -89,7 +89,7 @@ func TestSecureConnectorsThatWouldNotHold(t *testing.T) {
 		{`<transportConnector uri="tcp://127.0.0.1:0"/>`, sslStore, "no connector uses it"},
 		{`<transportConnector uri="https://127.0.0.1:0"/>`, sslStore, "HTTP is not served yet by this version: the port stays closed"},
 	} {
-		_, report := sslOf(t, c.connectors, c.context, nil)
+		_, report := loadSSL(t, c.connectors, c.context, nil)
 		if !strings.Contains(report, c.want) || strings.Contains(report, "s3cret") {
 			t.Errorf("%s %s\ngot  %s\nwant %s", c.connectors, c.context, report, c.want)
 		}
@@ -102,31 +102,31 @@ func TestStoresOutsideTheFile(t *testing.T) {
 		dir := filepath.Dir(src.File)
 		src.Options = []string{"-Djavax.net.ssl.keyStore=" + dir + "/broker.pem", "-Djavax.net.ssl.keyStorePassword=s3cret", "-Djavax.net.debug=ssl"}
 	}
-	cfg, report := sslOf(t, sslPort, "", opts)
+	cfg, report := loadSSL(t, sslPort, "", opts)
 	if cfg == nil || cfg.SSL == nil || strings.Contains(report, "s3cret") || !strings.Contains(report, "honoured: -Djavax.net.ssl.keyStore=broker.pem") {
 		t.Errorf("options of Java: %s", report)
 	}
-	cfg, report = sslOf(t, sslPort, "", func(src *Sources) {
+	cfg, report = loadSSL(t, sslPort, "", func(src *Sources) {
 		src.Define = map[string]string{"javax.net.ssl.keyStore": filepath.Dir(src.File) + "/broker.pem"}
 		src.Options = []string{"-Djavax.net.ssl.keyStore=/nowhere"}
 	})
 	if cfg == nil || cfg.SSL == nil {
 		t.Errorf("-D: %s", report)
 	}
-	if _, report = sslOf(t, sslPort, sslStore, opts); !strings.Contains(report, "the <sslContext> holds, as in ActiveMQ") {
+	if _, report = loadSSL(t, sslPort, sslStore, opts); !strings.Contains(report, "the <sslContext> holds, as in ActiveMQ") {
 		t.Errorf("both: %s", report)
 	}
-	cfg, report = sslOf(t, "", "", func(src *Sources) {
+	cfg, report = loadSSL(t, "", "", func(src *Sources) {
 		opts(src)
 		src.Flags["stomp"], src.Flags["openwire"] = "stomp+ssl://127.0.0.1:1", "127.0.0.1:2"
 	})
 	if cfg == nil || len(cfg.Transports) != 2 || cfg.Transports[0].TLS == nil || cfg.Transports[1].TLS != nil {
 		t.Errorf("a flag: %+v\n%s", cfg, report)
 	}
-	if _, report = sslOf(t, "", "", func(src *Sources) { src.Flags["stomp"] = "stomp+ssl://127.0.0.1:1" }); !strings.Contains(report, "refused: connector stomp+ssl: TLS takes a certificate") {
+	if _, report = loadSSL(t, "", "", func(src *Sources) { src.Flags["stomp"] = "stomp+ssl://127.0.0.1:1" }); !strings.Contains(report, "refused: connector stomp+ssl: TLS takes a certificate") {
 		t.Errorf("a flag without a certificate: %s", report)
 	}
-	cfg, report = sslOf(t, `<transportConnector uri="stomp+ssl://127.0.0.1:0"/>`, sslStore, func(src *Sources) { src.Flags["stomp"] = "127.0.0.1:1" })
+	cfg, report = loadSSL(t, `<transportConnector uri="stomp+ssl://127.0.0.1:0"/>`, sslStore, func(src *Sources) { src.Flags["stomp"] = "127.0.0.1:1" })
 	if cfg == nil || len(cfg.Transports) != 1 || cfg.Transports[0].TLS == nil || cfg.Transports[0].Bind != "127.0.0.1:1" {
 		t.Errorf("another address takes the TLS away: %s", report)
 	}

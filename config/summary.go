@@ -9,12 +9,12 @@ import (
 // file means is easier to see there than in what it says.
 func (c *Config) Summary() []string {
 	s := c.Store
-	who := fmt.Sprintf("broker %q, a node alone", c.BrokerName)
+	node := fmt.Sprintf("broker %q, a node alone", c.BrokerName)
 	switch s.Election {
 	case ZooKeeper:
-		who = fmt.Sprintf("broker %q, one of %d nodes that meet at ZooKeeper %s, path %s", c.BrokerName, s.Replicas, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
+		node = fmt.Sprintf("broker %q, one of %d nodes that meet at ZooKeeper %s, path %s", c.BrokerName, s.Replicas, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
 	case Peers:
-		who = fmt.Sprintf("broker %q, node %s of %s", c.BrokerName, s.Self, strings.Join(s.Peers, ","))
+		node = fmt.Sprintf("broker %q, node %s of %s", c.BrokerName, s.Self, strings.Join(s.Peers, ","))
 	}
 	clients := "no port for clients"
 	if len(c.Transports) > 0 {
@@ -25,9 +25,9 @@ func (c *Config) Summary() []string {
 		clients = "clients at " + strings.Join(ports, ", ")
 	}
 	u := c.Usage
-	limits := fmt.Sprintf("limits: memory %s, store %s, temporary %s", whole(u.Memory), whole(u.Store), whole(u.Temp))
-	return []string{who, "store in " + s.Dir + ", other data in " + c.DataDir, clients, limits}
+	limits := fmt.Sprintf("limits: memory %s, store %s, temporary %s", formatWholeMB(u.Memory), formatWholeMB(u.Store), formatWholeMB(u.Temp))
+	return []string{node, "store in " + s.Dir + ", other data in " + c.DataDir, clients, limits}
 }
 
 // whole writes a size without the bytes that make no megabyte.
-func whole(n int64) string { return FormatBytes(n &^ (mib - 1)) }
+func formatWholeMB(n int64) string { return FormatBytes(n &^ (mib - 1)) }

@@ -21,7 +21,7 @@ func memoryLimit(heap int64) int64 {
 	if n := debug.SetMemoryLimit(-1); n > 0 && n < math.MaxInt64 {
 		return n
 	}
-	granted := controlled("/")
+	granted := cgroupMemoryLimit("/")
 	switch {
 	case granted > 0 && heap > 0:
 		return min(heap, granted/10*9)
@@ -37,7 +37,7 @@ func memoryLimit(heap int64) int64 {
 // in, 0 if there is none. A container sees its own group as the root; a service of
 // systemd is several groups below it, and each of them may have a limit. root is / but
 // for tests.
-func controlled(root string) int64 {
+func cgroupMemoryLimit(root string) int64 {
 	raw, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
 		raw = []byte("0::/\n")

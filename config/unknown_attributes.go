@@ -8,11 +8,11 @@ import (
 
 // An entry of a map is for the destinations that one of these names. If none
 // does, it is for all.
-var naming = []string{"queue", "topic", "tempQueue", "tempTopic"}
+var destinationAttributes = []string{"queue", "topic", "tempQueue", "tempTopic"}
 
 // meanings has the elements that mean something else without an attribute, with
 // the reason why an unknown one is refused.
-var meanings = map[string]string{
+var unknownAttributeRisks = map[string]string{
 	pathReplicated: "it may be what makes the cluster",
 	pathForce:      "without persistenceFlag the plugin makes every message non-persistent",
 	pathDrop:       "without attributes the plugin throws all dead letters away",
@@ -36,12 +36,12 @@ var meanings = map[string]string{
 }
 
 // dangerous says why a file with an unknown attribute must not be taken, or "".
-func dangerous(e *element, name, path string) string {
+func unknownAttributeRisk(e *element, name, path string) string {
 	known := knownUnder(path, "@")
-	reason := meanings[path]
+	reason := unknownAttributeRisks[path]
 	switch path {
 	case pathPolicy, pathRedelivery:
-		if !slices.ContainsFunc(e.attrs, func(a attribute) bool { return slices.Contains(naming, a.name) }) {
+		if !slices.ContainsFunc(e.attrs, func(a attribute) bool { return slices.Contains(destinationAttributes, a.name) }) {
 			return "nothing else says which destinations the entry is for: want queue or topic"
 		}
 		return ""
@@ -59,7 +59,7 @@ func dangerous(e *element, name, path string) string {
 			reason = "it may be where the messages are, or who this broker is"
 		}
 	}
-	if reason == "" && lockName.MatchString(name) {
+	if reason == "" && securityName.MatchString(name) {
 		reason = "it may be what guards the broker"
 	}
 	if n := resembles(name, known); n != "" && reason != "" {

@@ -12,11 +12,11 @@ var clusterAttributes = strings.Fields("replicas zkAddress zkPath zkPassword zkS
 // clusterInSingleStore returns the reason to refuse a store that is not replicated but describes a
 // cluster, or "". Every machine with such a file would start as a master of its own.
 func clusterInSingleStore(store *element) string {
-	what := clusterPart(store)
-	if what == "" {
+	subject := clusterPart(store)
+	if subject == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s configures a cluster, but <%s> is not replicated, so every node would be a master: write <replicatedLevelDB> directly in <persistenceAdapter>", what, store.name)
+	return fmt.Sprintf("%s configures a cluster, but <%s> is not replicated, so every node would be a master: write <replicatedLevelDB> directly in <persistenceAdapter>", subject, store.name)
 }
 
 // clusterPart returns the first attribute or element in e that belongs to a cluster.
@@ -30,8 +30,8 @@ func clusterPart(e *element) string {
 		}
 	}
 	for _, c := range e.children {
-		if what := clusterPart(c); what != "" {
-			return what
+		if subject := clusterPart(c); subject != "" {
+			return subject
 		}
 	}
 	return ""

@@ -17,7 +17,7 @@ var invisible = []rune{
 }
 
 // unseen returns the first invisible character of a value, 0 if there is none.
-func unseen(s string) rune {
+func firstInvisible(s string) rune {
 	if i := strings.IndexFunc(s, func(r rune) bool { return slices.Contains(invisible, r) || r == unicode.ReplacementChar }); i >= 0 {
 		return []rune(s[i:])[0]
 	}
@@ -26,33 +26,33 @@ func unseen(s string) rune {
 
 // Values that other programs would replace, and this one does not.
 var (
-	expressive = regexp.MustCompile(`^\s*#\{.*\}\s*$`)
-	foreign    = regexp.MustCompile(`(?:^|[^A-Za-z0-9_])(\$\([^)]*\)|\$[A-Za-z_][A-Za-z0-9_]*|\$ ?\[[^\]]*\]|\$ +\{[^}]*\}|%[A-Za-z_][A-Za-z0-9_.]*%|#\{[^}]*\}|\{\{[^}]*\}\}|` +
+	wholeExpression    = regexp.MustCompile(`^\s*#\{.*\}\s*$`)
+	foreignPlaceholder = regexp.MustCompile(`(?:^|[^A-Za-z0-9_])(\$\([^)]*\)|\$[A-Za-z_][A-Za-z0-9_]*|\$ ?\[[^\]]*\]|\$ +\{[^}]*\}|%[A-Za-z_][A-Za-z0-9_.]*%|#\{[^}]*\}|\{\{[^}]*\}\}|` +
 		"`[^`]+`" + `|@[A-Za-z_][A-Za-z0-9_.-]*@|__[A-Z][A-Z0-9_]*__|<%[^%]*%>)`)
 )
 
 // inspect looks at a value before its key is set: whether it is what its author
 // sees, and means.
-func inspect(k *Key, value string) error {
+func checkValue(k *Key, value string) error {
 	switch {
-	case expressive.MatchString(value):
+	case wholeExpression.MatchString(value):
 		return errExpression
 	case k.Secret || k.Type == "path" || k.Name == "forward.selector" || k.Name == "messaging.dropOnly":
 		return nil // cleanPath looks at paths
 	}
-	return asSeen(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))
+	return checkLiteral(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))
 }
 
 // asSeen refuses what is not what it looks like. Names of destinations may begin
 // with a dollar sign.
-func asSeen(value string, noDollars bool) error {
-	if r := unseen(value); r != 0 {
+func checkLiteral(value string, rejectPlaceholders bool) error {
+	if r := firstInvisible(value); r != 0 {
 		return fmt.Errorf("%q holds a character that cannot be seen, %U: remove it", clip(value), r)
 	}
-	if first, last := ends(value); strings.ContainsRune(printed, first) || strings.ContainsRune(printed, last) {
+	if first, last := ends(value); strings.ContainsRune(typographicQuotes, first) || strings.ContainsRune(typographicQuotes, last) {
 		return fmt.Errorf("%q has quotation marks of a word processor, which would belong to the value: remove them", clip(value))
 	}
-	if form := foreign.FindStringSubmatch(value); form != nil && noDollars {
+	if form := foreignPlaceholder.FindStringSubmatch(value); form != nil && rejectPlaceholders {
 		if strings.HasPrefix(form[1], "#{") {
 			return errExpression
 		}
@@ -63,7 +63,7 @@ func asSeen(value string, noDollars bool) error {
 
 // printed are the quotation marks that word processors and web pages put in place
 // of those of the keyboard.
-const printed = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb\u2033\uff02"
+const typographicQuotes = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u00ab\u00bb\u2033\uff02"
 
 // ends returns the first and the last character of a text.
 func ends(s string) (first, last rune) {

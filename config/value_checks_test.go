@@ -43,7 +43,7 @@ func TestPaths(t *testing.T) {
 }
 
 // TestUnseen: values are what they look like, or refused.
-func TestUnseen(t *testing.T) {
+func TestDeceptiveValues(t *testing.T) {
 	for text, want := range map[string]string{
 		`brokerName="orders&#x200b;"`:        "U+200B",
 		`brokerName="&#xfeff;orders"`:        "U+FEFF",
@@ -87,7 +87,7 @@ func TestQuotes(t *testing.T) {
 
 // TestWrittenOtherwise: what stands in a file as other programs have it is read as
 // meant, or there is a word about it.
-func TestWrittenOtherwise(t *testing.T) {
+func TestForeignSyntax(t *testing.T) {
 	const policy = `<destinationPolicy><policyMap><policyEntries>%</policyEntries></policyMap></destinationPolicy>`
 	const route = `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>%</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`
 	for _, c := range []struct{ around, inside, want string }{
@@ -116,7 +116,7 @@ func TestWrittenOtherwise(t *testing.T) {
 }
 
 // TestVariablesInSmallLetters: Linux tells them apart from ours, and somebody meant ours.
-func TestVariablesInSmallLetters(t *testing.T) {
+func TestLowerCaseVariables(t *testing.T) {
 	_, report, err := Load(Sources{Environ: []string{"quorate_stomp=off", "Quorate_other=1", "QUORATE_LOG_LEVEL=Warning"}})
 	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_STOMP") || report.Count(Mapped) != 1 {
 		t.Errorf("got %+v, %v", report.Findings, err)

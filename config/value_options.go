@@ -31,7 +31,7 @@ func (l *loader) optionsOfDestination(line int, name string) {
 	case strings.Contains(query, "="):
 		l.ignoreQuery(line, "destination", query, "options after a destination name have no effect here; clients set their own")
 	case found:
-		l.report.add(Finding{Line: line, What: "destination " + clip(l.veil(name)), Warning: true,
+		l.report.add(Finding{Line: line, What: "destination " + clip(l.redactDecrypted(name)), Warning: true,
 			Reason: "the text after the question mark has no =, so it is part of the name and not an option"})
 	}
 }
@@ -40,7 +40,7 @@ func (l *loader) optionsOfDestination(line int, name string) {
 func (l *loader) ignoreQuery(line int, of, query, reason string) {
 	for option := range strings.SplitSeq(query, "&") {
 		if name, _, _ := strings.Cut(option, "="); strings.TrimSpace(name) != "" {
-			l.report.add(Finding{Line: line, What: of + " option " + clip(l.veil(strings.TrimSpace(name))), Verdict: Ignored, Reason: reason})
+			l.report.add(Finding{Line: line, What: of + " option " + clip(l.redactDecrypted(strings.TrimSpace(name))), Verdict: Ignored, Reason: reason})
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // marked returns the text of a file that begins with a byte order mark, and
 // whether it does.
-func marked(data []byte) ([]byte, bool) {
+func decodeBOM(data []byte) ([]byte, bool) {
 	var enc encoding.Encoding
 	switch {
 	case bytes.HasPrefix(data, []byte("\xef\xbb\xbf")):
@@ -40,7 +40,7 @@ func marked(data []byte) ([]byte, bool) {
 }
 
 // declared finds the character set in the first line of an XML file.
-var declared = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
+var encodingDeclaration = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
 // javaNames are names that Java has for character sets, and the Web has not.
 var javaNames = strings.NewReplacer("iso8859_", "iso-8859-", "iso8859-", "iso-8859-", "latin-", "latin", "ms936", "gbk", "cp936", "gbk", "cp125", "windows-125")
@@ -48,11 +48,11 @@ var javaNames = strings.NewReplacer("iso8859_", "iso-8859-", "iso8859-", "iso-88
 // plain are the names of UTF-8 and of parts of it. Programs that write UTF-16 into
 // the first line do not always save the file that way: one whose first line could be
 // read is none.
-var plain = []string{"", "utf-8", "utf8", "utf_8", "us-ascii", "ascii", "utf-16", "utf16", "utf_16", "utf-16le", "utf-16be", "unicode"}
+var utf8Names = []string{"", "utf-8", "utf8", "utf_8", "us-ascii", "ascii", "utf-16", "utf16", "utf_16", "utf-16le", "utf-16be", "unicode"}
 
 // declaredSet returns the character set that a file names, or "".
-func declaredSet(text []byte) string {
-	m := declared.FindSubmatch(text[:min(len(text), 1024)])
+func declaredCharset(text []byte) string {
+	m := encodingDeclaration.FindSubmatch(text[:min(len(text), 1024)])
 	if m == nil {
 		return ""
 	}
@@ -61,10 +61,10 @@ func declaredSet(text []byte) string {
 
 // misdeclared returns the character set that a file names where its bytes are
 // UTF-8: what it holds beyond ASCII is read as other characters, as in ActiveMQ.
-func misdeclared(data []byte) string {
-	text, known := marked(data)
-	name := declaredSet(text)
-	if known || slices.Contains(plain, strings.ToLower(name)) || !utf8.Valid(text) || !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
+func misdeclaredCharset(data []byte) string {
+	text, known := decodeBOM(data)
+	name := declaredCharset(text)
+	if known || slices.Contains(utf8Names, strings.ToLower(name)) || !utf8.Valid(text) || !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return ""
 	}
 	return name
@@ -72,8 +72,8 @@ func misdeclared(data []byte) string {
 
 // xmlText returns an XML file in UTF-8, whose lines end in \n.
 func xmlText(data []byte) ([]byte, error) {
-	text, known := marked(data)
-	if name := declaredSet(text); !known && !slices.Contains(plain, strings.ToLower(name)) {
+	text, known := decodeBOM(data)
+	if name := declaredCharset(text); !known && !slices.Contains(utf8Names, strings.ToLower(name)) {
 		enc, err := htmlindex.Get(javaNames.Replace(strings.ToLower(name)))
 		if err != nil {
 			enc, err = ianaindex.IANA.Encoding(name)

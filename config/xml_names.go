@@ -49,7 +49,7 @@ func lower(names ...string) map[string]string {
 
 // places has the parents of each element that holds something, by its name in
 // small letters. An element that stands elsewhere is misplaced.
-var places = sync.OnceValue(func() map[string][]string {
+var validParents = sync.OnceValue(func() map[string][]string {
 	m := map[string][]string{}
 	for p, r := range elements {
 		i := strings.LastIndexByte(p, '/')
@@ -71,7 +71,7 @@ var places = sync.OnceValue(func() map[string][]string {
 // reports those that it changed. XML tells capitals apart, but no two names
 // differ in them alone, and an attribute that is passed over can turn the
 // meaning of its element round.
-func (l *loader) spell(e *element, path string) {
+func (l *loader) normalizeCase(e *element, path string) {
 	known := vocabulary()[path]
 	if known == nil {
 		return
@@ -79,22 +79,22 @@ func (l *loader) spell(e *element, path string) {
 	seen := map[string]string{}
 	for i := range e.attrs {
 		a := &e.attrs[i]
-		written, small := a.name, strings.ToLower(a.name)
-		if name, ok := known.attrs[small]; ok && name != a.name {
+		written, lowerName := a.name, strings.ToLower(a.name)
+		if name, ok := known.attrs[lowerName]; ok && name != a.name {
 			a.name = name
 			l.report.add(Finding{Line: a.line, What: e.name + " " + written, Verdict: Mapped, Reason: "read as " + name})
 		}
-		if other, twice := seen[small]; twice {
+		if other, twice := seen[lowerName]; twice {
 			l.report.add(Finding{Line: a.line, What: e.name + " " + written, Verdict: Refused, Reason: "the same as " + other + ": one of them is too many"})
 		}
-		seen[small] = written
+		seen[lowerName] = written
 	}
 	for _, c := range e.children {
 		if name, ok := known.children[strings.ToLower(c.name)]; ok && name != c.name {
 			l.report.add(Finding{Line: c.line, What: "<" + c.name + ">", Verdict: Mapped, Reason: "read as <" + name + ">"})
 			c.name = name
 		}
-		l.spell(c, below(path, c.name))
+		l.normalizeCase(c, below(path, c.name))
 	}
 }
 
@@ -116,9 +116,9 @@ func resembles(name string, known []string) string {
 	if n := nearest(name, known); n != "" {
 		return n
 	}
-	small := strings.ToLower(name)
+	lowerName := strings.ToLower(name)
 	for _, k := range known {
-		if full := strings.ToLower(k); len(small) >= 3 && strings.Contains(full, small) || len(full) >= 3 && strings.Contains(small, full) {
+		if full := strings.ToLower(k); len(lowerName) >= 3 && strings.Contains(full, lowerName) || len(full) >= 3 && strings.Contains(lowerName, full) {
 			return k
 		}
 	}
@@ -128,7 +128,7 @@ func resembles(name string, known []string) string {
 // misplaced tells where an element belongs that is unknown where it stands, or
 // "".
 func misplaced(name string) string {
-	parents := places()[strings.ToLower(name)]
+	parents := validParents()[strings.ToLower(name)]
 	if len(parents) == 0 {
 		return ""
 	}

@@ -22,7 +22,7 @@ func reportOf(t *testing.T, doc string) (*Config, string) {
 
 // TestNamesThatProtect: what may guard the broker, or say where its messages
 // are, is never passed over, wherever and however it stands.
-func TestNamesThatProtect(t *testing.T) {
+func TestCriticalNamesAreNotIgnored(t *testing.T) {
 	for inside, want := range map[string]string{
 		`<broker><plugins><bean class="org.example.Login"/></plugins></broker>`:                  `it may be what guards the broker`,
 		`<broker><plugins><ref bean="nowhere"/></plugins></broker>`:                              `it may be what guards it`,
@@ -65,7 +65,7 @@ func TestNamesThatProtect(t *testing.T) {
 }
 
 // TestCapitals: names are read whatever their capitals.
-func TestCapitals(t *testing.T) {
+func TestNamesAreCaseInsensitive(t *testing.T) {
 	cfg, report := reportOf(t, `<Beans><Broker BROKERNAME="b" persistenceAdapter="#store">
 		<Plugins><forcePersistencyModeBrokerPlugin persistenceflag="true"/></Plugins>
 		<destinationPolicy><policyMap>
@@ -132,7 +132,7 @@ func TestPropertiesOfBeans(t *testing.T) {
 }
 
 // TestBeansInACircle: beans that refer to each other do not keep the loader busy.
-func TestBeansInACircle(t *testing.T) {
+func TestCircularBeanReferences(t *testing.T) {
 	began := time.Now()
 	_, report := reportOf(t, `<beans><broker destinationPolicy="#a"/>
 		<policyMap id="a" policyEntries="#b" defaultEntry="#b"/><policyEntry id="b" deadLetterStrategy="#a" slowConsumerStrategy="#b" queue="q"/></beans>`)

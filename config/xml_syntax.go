@@ -12,8 +12,8 @@ import (
 // entity finds an entity that a file declares with its text. Those that lie in
 // other files are not read.
 var (
-	entity  = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:"([^"%]*)"|'([^'%]*)')\s*>`)
-	outside = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:SYSTEM|PUBLIC)\s`)
+	entity         = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:"([^"%]*)"|'([^'%]*)')\s*>`)
+	externalEntity = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:SYSTEM|PUBLIC)\s`)
 )
 
 // maxNested is how deep entities may stand in each other.
@@ -71,9 +71,9 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 			}
 		case c == '"' || c == '\'':
 			quoted = c
-		case strings.ContainsRune(printed, c):
+		case strings.ContainsRune(typographicQuotes, c):
 			return fmt.Errorf("%s: %c (%U) is no quotation mark of XML, write \"", text, c, c)
-		case c > unicode.MaxASCII && (unicode.IsSpace(c) || unseen(string(c)) != 0):
+		case c > unicode.MaxASCII && (unicode.IsSpace(c) || firstInvisible(string(c)) != 0):
 			return fmt.Errorf("%s: there is a blank that XML does not know, %U: write a simple one", text, c)
 		}
 	}
@@ -82,7 +82,7 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 
 // explainEntity says why an entity could not be read.
 func (r *treeReader) explainEntity(name string, complete bool) string {
-	for _, m := range outside.FindAllSubmatch(r.data, 100) {
+	for _, m := range externalEntity.FindAllSubmatch(r.data, 100) {
 		if string(m[1]) == name {
 			return "its text lies in another file, which is not read: write it here"
 		}
@@ -94,7 +94,7 @@ func (r *treeReader) explainEntity(name string, complete bool) string {
 }
 
 // otherKind says what a file without any element may be.
-func otherKind(data []byte) string {
+func fileKindHint(data []byte) string {
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:
 		return ": it is empty; want an activemq.xml"

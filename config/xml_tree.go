@@ -89,7 +89,7 @@ func parseTree(data []byte) (*element, error) {
 		}
 	}
 	if r.root == nil {
-		return nil, fmt.Errorf("the file holds no XML element%s", otherKind(data))
+		return nil, fmt.Errorf("the file holds no XML element%s", fileKindHint(data))
 	}
 	return r.root, nil
 }

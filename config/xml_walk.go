@@ -82,7 +82,7 @@ func (l *loader) besideBroker(e *element) {
 // known takes up an element whose path is in the table of elements.
 func (l *loader) known(e *element, path string) {
 	r := elements[path]
-	if why := strayLock(e); r.leaf && r.verdict == Ignored && why != "" {
+	if why := misplacedSecurity(e); r.leaf && r.verdict == Ignored && why != "" {
 		l.finding(e, Refused, why)
 		return
 	}
@@ -115,7 +115,7 @@ func (l *loader) childrenOf(e *element, path string) {
 	for _, c := range e.children {
 		if bean := l.beansByID[c.attr("bean")+c.attr("local")]; c.name == "ref" && bean != nil && l.use(bean) {
 			c = bean
-			l.spell(&element{name: e.name, children: []*element{c}}, path)
+			l.normalizeCase(&element{name: e.name, children: []*element{c}}, path)
 		}
 		c = byClass(c, path)
 		p := path + "/" + c.name
@@ -158,7 +158,7 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 			l.reference(&f, a, path, r)
 			return
 		}
-		if why := dangerous(e, a.name, path); why != "" {
+		if why := unknownAttributeRisk(e, a.name, path); why != "" {
 			f.Verdict, f.Reason = Refused, "unknown attribute; "+why
 			l.report.add(f)
 			return
@@ -180,7 +180,7 @@ func (l *loader) reference(f *Finding, a attribute, path string, r rule) {
 	id, isReference := strings.CutPrefix(strings.TrimSpace(a.value), "#")
 	if bean := l.beansByID[id]; isReference && bean != nil && l.use(bean) {
 		e := &element{name: a.name, line: a.line, children: []*element{bean}}
-		l.spell(e, path+"/"+a.name)
+		l.normalizeCase(e, path+"/"+a.name)
 		l.known(e, path+"/"+a.name)
 		return
 	}
@@ -213,9 +213,9 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 		f.What = f.What[:strings.Index(f.What, "=")+1] + `"…"`
 	}
 	l.target.line, l.target.kind = f.Line, kindAt(path)
-	expanded, err := l.open(value)
+	expanded, err := l.expandAndDecrypt(value)
 	if k.Secret {
-		err = discreet(err)
+		err = withoutQuotedText(err)
 	}
 	switch {
 	case errors.Is(err, errEncrypted) && k.Env != "":
@@ -223,31 +223,31 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	case refers(value) && !k.Secret:
 		err = errReference
 	case err == nil:
-		err = inspect(k, expanded)
+		err = checkValue(k, expanded)
 	}
 	note := ""
 	if err == nil {
 		note, err = k.set(&l.target, expanded)
 	}
 	if err == nil {
-		l.target.say(k)
-		l.show(f, k, value, expanded)
+		l.target.recordLine(k)
+		l.showEffectiveValue(f, k, value, expanded)
 		l.optionsOfKey(f.Line, k, expanded)
 		if why := l.target.withoutEffect(k); why != "" {
 			f.Verdict, f.Warning, f.Reason, note = Ignored, false, why, ""
 		}
 	}
-	l.judge(f, note, err)
+	l.addResult(f, note, err)
 }
 
 // show adds to a finding what holds, where that is not what was written or looks
 // otherwise.
-func (l *loader) show(f *Finding, k *Key, written, value string) {
+func (l *loader) showEffectiveValue(f *Finding, k *Key, written, value string) {
 	if k.Secret {
 		return
 	}
 	if value != written {
-		f.What += fmt.Sprintf(" = %q", clip(l.veil(value)))
+		f.What += fmt.Sprintf(" = %q", clip(l.redactDecrypted(value)))
 	}
 	if _, quoted := unquoted(value); quoted && k.Type == "text" && k.Name != "forward.selector" {
 		f.Warning, f.Reason = true, "its quotes belong to the value, as in ActiveMQ"
@@ -293,7 +293,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown persistence adapter: want replicatedLevelDB, levelDB or kahaDB"
 	case parent == pathPlugins:
 		f.Reason = "unknown plugin; it may be what guards the broker"
-	case guards(parent):
+	case isSecurityPath(parent):
 		f.Reason = "unknown element in <" + within + ">; it may say who may do what"
 	case misplaced(e.name) == "" && mayRoute(e, parent):
 		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations"
@@ -304,9 +304,9 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = fmt.Sprintf("it sets a part of <%s>, which may be what guards it: write that as an attribute or an element", within)
 	case parent != "beans" && misplaced(e.name) != "":
 		f.Reason = fmt.Sprintf("it has no place in <%s>: %s", within, misplaced(e.name))
-	case parent != "beans" && strayLock(e) != "":
-		f.Reason = strayLock(e)
-	case parent != "beans" && lockName.MatchString(e.name):
+	case parent != "beans" && misplacedSecurity(e) != "":
+		f.Reason = misplacedSecurity(e)
+	case parent != "beans" && securityName.MatchString(e.name):
 		f.Reason = "unknown element in <" + within + ">; it may be what guards the broker"
 	case parent == pathBroker && n != "" && elements[pathBroker+"/"+n].verdict != Ignored:
 		f.Reason = "unknown element; did you mean " + n + "?"
@@ -318,7 +318,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 }
 
 // guards reports whether what stands in an element says who may do what.
-func guards(path string) bool {
+func isSecurityPath(path string) bool {
 	for _, p := range []string{pathUsers, pathJaas, pathCertificates, pathDual, pathAuthorization} {
 		if path == p || strings.HasPrefix(path, p+"/") {
 			return true
@@ -328,23 +328,23 @@ func guards(path string) bool {
 }
 
 func (l *loader) finding(e *element, v Verdict, reason string) {
-	what := "<" + clip(e.name) + ">"
+	subject := "<" + clip(e.name) + ">"
 	for _, name := range []string{"class", "resource", "queue", "topic"} {
 		if a := e.attr(name); a != "" {
-			what = fmt.Sprintf("<%s %s=%q>", clip(e.name), name, clip(a))
+			subject = fmt.Sprintf("<%s %s=%q>", clip(e.name), name, clip(a))
 			break
 		}
 	}
-	l.report.add(Finding{Line: e.line, What: what, Verdict: v, Reason: reason})
+	l.report.add(Finding{Line: e.line, What: subject, Verdict: v, Reason: reason})
 }
 
 // clip shortens what a report repeats of a file.
 func clip(s string) string {
-	const most = 120
-	if len(s) <= most {
+	const maxLen = 120
+	if len(s) <= maxLen {
 		return s
 	}
-	cut := most
+	cut := maxLen
 	for cut > 0 && s[cut]&0xc0 == 0x80 { // not within a character
 		cut--
 	}

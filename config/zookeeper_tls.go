@@ -12,7 +12,7 @@ import (
 const zkPrefix = "zookeeper."
 
 // zkWithout are those that have no effect here, with the reason; "": nobody misses it.
-var zkWithout = map[string]string{
+var zkIgnoredOptions = map[string]string{
 	"clientCnxnSocket": "", "ssl.keyStore.type": "", "ssl.trustStore.type": "", "client.portUnification": "",
 	"ssl.protocol": "TLS 1.2 and 1.3 are spoken", "ssl.enabledProtocols": "TLS 1.2 and 1.3 are spoken",
 	"ssl.ciphersuites": "those that are safe today are used", "ssl.context.supplier.class": javaTLS,
@@ -44,7 +44,7 @@ func (l *loader) zkSecure() bool {
 
 // zkOptions takes up the options. What the file or a flag says of zkSecure holds.
 func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
-	given := l.strength("store.zkSecure") > 0
+	given := l.precedence("store.zkSecure") > 0
 	take := map[string]func(value string) error{
 		"client.secure": func(value string) error {
 			secure, err := parseBool(value)
@@ -68,7 +68,7 @@ func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
 	for _, name := range l.zkNames() {
 		value, _ := l.property(zkPrefix + name)
 		f := Finding{What: masked("-D" + zkPrefix + name + "=" + clip(value))}
-		reason, known := zkWithout[name]
+		reason, known := zkIgnoredOptions[name]
 		switch set := take[name]; {
 		case set != nil:
 			if err := set(value); err != nil {
