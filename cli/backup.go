@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -297,4 +298,4 @@ at its last entry. It is that of store verify --compare at the same entry.`,
 }
 
 // lowerPriority is a variable because the tests that run a command in their own process must keep their priority.
-var lowerPriority = yield
+var lowerPriority = daemon.LowerPriority

@@ -9,11 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/backup"
-	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -77,25 +74,9 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 
 // contents describes the messages of a stopped store at a log entry. It replays the log on a clone.
 func contents(dir string, at wal.Index) string {
-	u, err := usageAt(dir, at)
+	u, err := recovery.UsageAt(recovery.Disk, dir, at)
 	if err != nil {
 		return fmt.Sprintf("the number of messages is unknown: %v", err)
 	}
 	return fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs)
-}
-
-func usageAt(dir string, at wal.Index) (store.Usage, error) {
-	t, err := newTwin(dir)
-	if err != nil {
-		return store.Usage{}, err
-	}
-	defer t.remove()
-	s, err := store.Open(filepath.Join(t.dir, indexDirectory), store.Options{FS: vfs.Default})
-	if err != nil {
-		return store.Usage{}, err
-	}
-	defer s.Close() // the clone is discarded
-	s.SetLog(backup.Offline{Log: t.log})
-	err = replica.Replay(t.log, s, at)
-	return s.Usage(), err
 }

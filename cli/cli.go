@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -151,7 +150,7 @@ It is configured by ActiveMQ's activemq.xml, or by flags alone.
 	add("cluster", demoCommand(), clusterCommand(), siteCommand(), drillCommand())
 	add("message", producerCommand(), consumerCommand(), queueCommand(), topicCommand(), messageCommand(), binCommand(), subscriptionCommand(), connectionCommand(), jobCommand(), transactionCommand(), migrateCommand(), importCommand())
 	add("file", backupCommand(), hintingImport(restoreCommand()), configCommand(), explainCommand(), hintingImport(storeCommand()), passwordCommand(), encryptCommand(), decryptCommand())
-	root.AddCommand(beanTaskCommands()...)
+	root.AddCommand(activeMQTaskCommands()...)
 	root.AddCommand(exportCommand())
 	root.AddCommand(versionCommand())
 	strict(root)
@@ -171,13 +170,4 @@ func versionCommand() *cobra.Command {
 			return err
 		},
 	}
-}
-
-// self is the path of this binary, to run it again.
-func self() (string, error) {
-	path, err := os.Executable()
-	if err != nil {
-		return "", fmt.Errorf("find this binary: %w", err)
-	}
-	return path, nil
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/node"
 )
@@ -45,7 +47,7 @@ a log file, or in a terminal, it stops.`,
 		}
 		err = runNode(c.Context(), world, cfg, report)
 		if errors.Is(err, node.ErrAgain) {
-			return again()
+			return daemon.Reexec()
 		}
 		return err
 	}
@@ -57,16 +59,16 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	pid, err := lockPIDFile(cfg.PIDFile)
+	pid, err := daemon.LockPIDFile(cfg.PIDFile)
 	if err != nil {
 		return err
 	}
-	defer pid.release()
-	if err := errors.Join(node.MakeRoom(world, &cfg.Store), pid.write()); err != nil {
+	defer pid.Release()
+	if err := errors.Join(node.MakeRoom(world, &cfg.Store), pid.Write()); err != nil {
 		return err
 	}
 	if cfg.PIDCopy != "" && cfg.PIDCopy != cfg.PIDFile {
-		remove, err := copyPID(cfg.PIDCopy)
+		remove, err := daemon.CopyPID(cfg.PIDCopy)
 		if err != nil {
 			return err
 		}
@@ -75,7 +77,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	if cfg.Zone != nil {
 		time.Local = cfg.Zone
 	}
-	log, closeLog, err := openLog(cfg)
+	log, closeLog, err := daemon.OpenLog(cfg, asActiveMQ())
 	if err != nil {
 		return fmt.Errorf("log: %w", err)
 	}
@@ -89,8 +91,12 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	if err != nil {
 		return err
 	}
-	defer tellSystemd(cfg)()
-	return runUntilSignal(ctx, n, cfg.StopTimeout, log, findLogFiles(cfg.Log.File, outputFile(cfg)))
+	client := console.NewClient(cfg.AdminSocket)
+	defer daemon.NotifySystemd(func(ctx context.Context) (string, error) {
+		st, err := client.Status(ctx)
+		return inWords(st), err
+	})()
+	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, daemon.OutputFile(cfg)))
 }
 
 // runner is what a node is to the command that runs it.
@@ -102,7 +108,7 @@ type runner interface {
 // runUntilSignal runs n. A first signal stops it gracefully; when that has
 // taken as long as it may, the node is ended by way of its context. A second
 // signal ends the process at once. SIGHUP opens the files again, if there are any.
-func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slog.Logger, files logFiles) error {
+func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slog.Logger, files daemon.LogFiles) error {
 	log = log.With(logline.ComponentKey, "quorate.node")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -123,12 +129,12 @@ func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slo
 		case err := <-ended:
 			return err
 		case <-look.C:
-			if err := files.roll(mostLog); err != nil {
+			if err := files.Rotate(daemon.MaxLogSize); err != nil {
 				log.Error("the log could not be put aside", "error", err)
 			}
 		case sig := <-signals:
 			if sig == syscall.SIGHUP && len(files) > 0 {
-				if err := files.reopen(); err != nil {
+				if err := files.Reopen(); err != nil {
 					log.Error("the log goes on in the old file", "error", err)
 				} else {
 					log.Info("the log file is opened again")

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/drill"
 )
 
 // The ways to acknowledge, as JMS calls them [JMS 1.1 §4.4.11].
@@ -172,7 +173,7 @@ func (r *consumer) dial(ctx context.Context, o client.Options) (*client.Client, 
 // loop takes share messages, or all that come if share is 0. A message that comes again
 // because its acknowledgement was not confirmed counts once.
 func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subscription, share int) error {
-	turn := newPace(r.rate / float64(r.threads))
+	turn := drill.NewPacer(r.rate / float64(r.threads))
 	acks := &ackBook{confirmed: &r.acked, unconfirmed: &r.unconfirmed, batch: 1}
 	switch r.ackMode {
 	case transacted:
@@ -185,7 +186,7 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 	}
 	defer acks.wait() // each has its outcome, by the receipt or by the end of its connection
 	for taken := 0; share == 0 || taken < share; {
-		if turn.wait(ctx) != nil {
+		if turn.Wait(ctx) != nil {
 			return nil
 		}
 		d, err := r.next(ctx, sub, r.timeout)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/node"
 )
 
@@ -109,7 +110,7 @@ func stoppedStore(t *testing.T) string {
 func TestBackupPlacesAndArchives(t *testing.T) {
 	store := stoppedStore(t)
 	archive, link := filepath.Join(filepath.Dir(store), "all.tar"), filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(filepath.Join(store, logDirectory), link); err != nil {
+	if err := os.Symlink(filepath.Join(store, storedir.Log), link); err != nil {
 		t.Fatal(err)
 	}
 	for _, inside := range []string{store, filepath.Join(store, "a", "b"), filepath.Join(link, "a")} {

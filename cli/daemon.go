@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -96,7 +96,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
-	pid, running := runningPID(cfg.PIDFile)
+	pid, running := daemon.RunningPID(cfg.PIDFile)
 	var code error
 	if ready && !st.Ready {
 		code = exit(1)
@@ -109,7 +109,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 		return code
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("whether a node runs cannot be seen by this user: %w", err)
-	case !running && unreachable(err):
+	case !running && daemon.Unreachable(err):
 		return fmt.Errorf("whether a node runs is unknown: %w", err)
 	case asJSON && running:
 		return cmp.Or(printJSON(out, console.Status{PID: pid, Reason: "the node does not answer: " + err.Error(), Fault: true}), code)
@@ -150,19 +150,6 @@ func inWords(st console.Status) string {
 	return text
 }
 
-// outputFile takes what a node in the background writes. It has ActiveMQ's name where the
-// node has ActiveMQ's file, unless an earlier version has begun another one.
-func outputFile(cfg *config.Config) string {
-	own := filepath.Join(cfg.DataDir, "quorate.log")
-	begun, err := filepath.Glob(own + "*")
-	if cfg.File == "" || err == nil && len(begun) > 0 {
-		return own
-	}
-	return filepath.Join(cfg.DataDir, activemqLog)
-}
-
-const activemqLog = "activemq.log"
-
 // introduce tells which file and which store a node is about to use, and which options of
 // Java have no effect.
 func (s *settings) introduce(out io.Writer, cfg *config.Config, report *config.Report) {
@@ -193,13 +180,13 @@ func (s *settings) introduce(out io.Writer, cfg *config.Config, report *config.R
 // start runs this binary again as a process of its own session, and waits until
 // the node in it is ready.
 func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string, wait time.Duration) error {
-	if pid, running := runningPID(cfg.PIDFile); running {
-		return &runningError{pid, cfg.PIDFile}
+	if pid, running := daemon.RunningPID(cfg.PIDFile); running {
+		return &daemon.RunningError{PID: pid, Path: cfg.PIDFile}
 	}
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	name := outputFile(cfg)
+	name := daemon.OutputFile(cfg)
 	log, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return fmt.Errorf("log: %w", err)
@@ -209,7 +196,7 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	if err != nil {
 		return fmt.Errorf("log: %w", err)
 	}
-	bin, err := self()
+	bin, err := daemon.Executable()
 	if err != nil {
 		return err
 	}
@@ -303,16 +290,16 @@ func tail(out io.Writer, name string, from int64) {
 
 // stop asks the node to stop, and waits until its process is gone.
 func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
-	pid, err := processOf(ctx, cfg)
+	pid, err := daemon.FindProcess(ctx, cfg)
 	if errors.Is(err, console.ErrNotRunning) {
 		return err
 	}
 	visible := err == nil
 	name := "node"
-	gone := func() bool { _, running := runningPID(cfg.PIDFile); return !running }
+	gone := func() bool { _, running := daemon.RunningPID(cfg.PIDFile); return !running }
 	if visible {
 		name = fmt.Sprintf("node, process %d", pid)
-		gone = func() bool { return ended(pid) }
+		gone = func() bool { return daemon.Exited(pid) }
 	}
 	ask, cancel := context.WithTimeout(ctx, 2*time.Second)
 	err = console.NewClient(cfg.AdminSocket).Stop(ask)
@@ -320,7 +307,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	switch {
 	case err == nil:
 	case !visible:
-		return fmt.Errorf("%w; it does not answer here: %w", errElsewhere, err)
+		return fmt.Errorf("%w; it does not answer here: %w", daemon.ErrNotVisible, err)
 	default: // it has not come as far as its socket, or hangs
 		if err := platform.Signal(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("stop process %d: %w", pid, err)
@@ -335,7 +322,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		return err
 	}
 	if !visible {
-		return fmt.Errorf("the node has not stopped within %v: %w", cfg.StopTimeout, errElsewhere)
+		return fmt.Errorf("the node has not stopped within %v: %w", cfg.StopTimeout, daemon.ErrNotVisible)
 	}
 	fmt.Fprintf(out, "process %d has not stopped within %v: killing it\n", pid, cfg.StopTimeout)
 	if err := platform.Signal(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {

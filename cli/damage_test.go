@@ -14,6 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
@@ -73,10 +75,10 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 		dirs = append(dirs, dir)
 	}
 	var out bytes.Buffer
-	if err := (&recovery{ctx: t.Context(), out: &out, json: true}).run(dirs); err != nil {
+	if err := (&recoverRun{ctx: t.Context(), out: &out, json: true}).run(dirs); err != nil {
 		t.Fatal(err)
 	}
-	var p prospect
+	var p recovery.Report
 	if err := json.Unmarshal(out.Bytes(), &p); err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +90,7 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 // keepEntries makes a store whose index ends with entry 9, and its log with another one.
 func keepEntries(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 	t.Helper()
-	s, err := store.Open(filepath.Join(dir, indexDirectory), store.Options{})
+	s, err := store.Open(filepath.Join(dir, storedir.State), store.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +98,7 @@ func keepEntries(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // has it in the index
 		t.Fatal(err)
 	}
-	log, err := wal.Open(filepath.Join(dir, logDirectory), wal.Options{})
+	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
 	if err := errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +118,7 @@ func keepEntries(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 // spoil changes a bit of a text in the log of a store.
 func spoil(t *testing.T, dir, text string) {
 	t.Helper()
-	segments, err := filepath.Glob(filepath.Join(dir, logDirectory, "*.wal"))
+	segments, err := filepath.Glob(filepath.Join(dir, storedir.Log, "*.wal"))
 	if err != nil || len(segments) != 1 {
 		t.Fatal(segments, err)
 	}

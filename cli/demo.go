@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -85,7 +86,7 @@ func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 	if base < 1 || base+demoLinks+demoNodes > 65535 {
 		return usagef("--base-port %d: want 1 to %d", base, 65535-demoLinks-demoNodes)
 	}
-	bin, err := self()
+	bin, err := daemon.Executable()
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"os/signal"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/drill"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
@@ -29,7 +32,7 @@ const (
 )
 
 // A drill exercises the failover of a live cluster.
-type drill struct {
+type drillRun struct {
 	*traffic
 	*sockets
 	rate     float64
@@ -66,7 +69,7 @@ missing.
   quorate drill history --data DIR                       the scores of before`,
 		Args: cobra.NoArgs,
 	}
-	d := &drill{traffic: &traffic{threads: 1}, sockets: socketsOf(c)}
+	d := &drillRun{traffic: &traffic{threads: 1}, sockets: socketsOf(c)}
 	f := c.Flags()
 	d.login(c, "")
 	f.Lookup("broker-url").Usage += "; without it, what the node tells"
@@ -87,7 +90,7 @@ missing.
 	return c
 }
 
-func (d *drill) run(c *cobra.Command) error {
+func (d *drillRun) run(c *cobra.Command) error {
 	switch {
 	case !(d.rate > 0 && d.rate <= drillRate):
 		return usagef("--rate %v: want more than 0, and %d at most", d.rate, drillRate)
@@ -117,7 +120,7 @@ func (d *drill) run(c *cobra.Command) error {
 		err = errors.Join(err, printJSON(c.OutOrStdout(), s))
 	} else {
 		d.say("")
-		err = errors.Join(err, s.print(c.OutOrStdout()))
+		err = errors.Join(err, printScore(c.OutOrStdout(), s))
 	}
 	if ctx.Err() != nil {
 		d.say("it was interrupted, so the history does not have it")
@@ -131,7 +134,7 @@ func (d *drill) run(c *cobra.Command) error {
 
 // measure runs the drill. It gives a score once there was traffic, also with an
 // error: then the queue is left behind.
-func (d *drill) measure(ctx context.Context, id string) (*score, error) {
+func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error) {
 	clients, err := d.clients()
 	if err != nil {
 		return nil, err
@@ -156,11 +159,12 @@ func (d *drill) measure(ctx context.Context, id string) (*score, error) {
 			return nil, err
 		}
 	}
-	s := &score{Time: time.Now().UTC(), Drill: id, Broker: st.Broker, Fault: f.name, Replicas: st.Replicas,
+	s := &drill.Score{Time: time.Now().UTC(), Drill: id, Broker: st.Broker, Fault: f.Name, Replicas: st.Replicas,
 		MasterBefore: st.Master, Rate: d.rate, MaxGap: d.maxGap.Seconds()}
 	d.say(d.paint.in(bold, fmt.Sprintf("Broker %s, master %s, %d nodes. %g messages a second on %s.", st.Broker, st.Master, st.Replicas, d.rate, d.destination)))
-	d.say(fmt.Sprintf("Plan: %v of steady traffic; %s; %v more. About %v%s.", drillBefore, f.plan, drillAfter, drillBefore+f.lasts+drillAfter+time.Second, f.more))
-	canary, err := startCanary(ctx, d.traffic, d.rate, drillConnect)
+	d.say(fmt.Sprintf("Plan: %v of steady traffic; %s; %v more. About %v%s.", drillBefore, f.Plan, drillAfter, drillBefore+f.Duration+drillAfter+time.Second, f.DurationNote))
+	canary, err := drill.StartCanary(ctx, drill.Options{URL: d.url, Destination: d.destination, Rate: d.rate,
+		Producer: d.options(1), Consumer: d.options(2), ConnectTimeout: drillConnect})
 	if err != nil {
 		return nil, err
 	}
@@ -172,38 +176,38 @@ func (d *drill) measure(ctx context.Context, id string) (*score, error) {
 			failure = errors.New("the drill was interrupted")
 		}
 	}
-	canary.finish(patience, s)
+	canary.Finish(patience, s)
 	s.Duration = time.Since(s.Time).Seconds()
-	s.judge(failure)
+	s.Evaluate(failure)
 	d.masterAfter(nodes, s)
 	// Ctrl-C has ended ctx; the queue goes all the same.
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillConnect)
 	defer cancel()
-	return s, canary.remove(leaving)
+	return s, canary.DeleteQueue(leaving)
 }
 
 // through is the time from the first message to the last.
-func (d *drill) through(ctx context.Context, c *canary, f *fault) error {
+func (d *drillRun) through(ctx context.Context, c *drill.Canary, f *drill.Fault) error {
 	reporting, done := context.WithCancel(ctx)
 	var report sync.WaitGroup
 	report.Go(func() { d.report(reporting, c) })
 	defer report.Wait()
 	defer done()
 
-	d.left(drillBefore + f.lasts + drillAfter + time.Second)
+	d.left(drillBefore + f.Duration + drillAfter + time.Second)
 	if err := rest(ctx, drillBefore); err != nil {
 		return err
 	}
-	d.say(d.paint.in(bold, "now: "+f.plan))
-	if f.lasts == 0 {
+	d.say(d.paint.in(bold, "now: "+f.Plan))
+	if f.Duration == 0 {
 		d.ends.Store(0)
 	}
-	limited, cancel := context.WithTimeout(ctx, f.lasts+d.timeout)
+	limited, cancel := context.WithTimeout(ctx, f.Duration+d.timeout)
 	defer cancel()
-	if err := f.do(limited); err != nil {
+	if err := f.Inject(limited); err != nil {
 		return err
 	}
-	if err := c.tally.served(limited); err != nil {
+	if err := c.AwaitService(limited); err != nil {
 		return fmt.Errorf("nothing is confirmed %v after the fault: %w", d.timeout, err)
 	}
 	d.say(fmt.Sprintf("messages are confirmed; %v more", drillAfter))
@@ -211,15 +215,13 @@ func (d *drill) through(ctx context.Context, c *canary, f *fault) error {
 	return rest(ctx, drillAfter)
 }
 
-func (d *drill) left(t time.Duration) { d.ends.Store(time.Now().Add(t).UnixNano()) }
+func (d *drillRun) left(t time.Duration) { d.ends.Store(time.Now().Add(t).UnixNano()) }
 
-func (d *drill) report(ctx context.Context, c *canary) {
+func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 	d.progress(ctx, func(float64) string {
-		var s score
-		c.tally.score(&s, time.Now())
-		stats := c.sender.Stats()
+		s := c.Progress()
 		text := fmt.Sprintf("%d sent, %d confirmed, longest gap %v, of deliveries %v", s.Sent, s.Confirmed,
-			max(stats.LongestGap, stats.Gap).Round(time.Millisecond), seconds(s.DeliveryGap))
+			drill.Seconds(s.ConfirmGap), drill.Seconds(s.DeliveryGap))
 		if ends := d.ends.Load(); ends != 0 {
 			text += fmt.Sprintf("; %v left", max(0, time.Until(time.Unix(0, ends))).Round(time.Second))
 		}
@@ -229,7 +231,7 @@ func (d *drill) report(ctx context.Context, c *canary) {
 
 // masterAfter names the master as a node of this machine knows it. If none
 // answers, the address that the producer had last stays.
-func (d *drill) masterAfter(nodes []*console.Client, s *score) {
+func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if answers, _, _ := ask(ctx, nodes); len(answers) > 0 {
@@ -240,10 +242,43 @@ func (d *drill) masterAfter(nodes []*console.Client, s *score) {
 }
 
 // keep adds the score to the history.
-func (d *drill) keep(s *score) error {
+func (d *drillRun) keep(s *drill.Score) error {
 	file, err := d.historyFile(d.history)
 	if err != nil {
 		return err
 	}
-	return appendScore(file, s)
+	return drill.AppendHistory(file, s)
+}
+
+// print shows the score and the verdict.
+func printScore(out io.Writer, s *drill.Score) error {
+	paint := paintFor(out)
+	count := strconv.Itoa
+	rows := [][]string{
+		{"longest gap without a confirmation", drill.Seconds(s.ConfirmGap).String()},
+		{"longest gap without a delivery", drill.Seconds(s.DeliveryGap).String()},
+		{"sent", count(s.Sent)},
+		{"confirmed", count(s.Confirmed)},
+		{"unknown", count(s.Unknown)},
+		{"refused", count(s.Refused)},
+		{"lost", count(s.Lost)},
+		{"doubled, with the mark (allowed)", count(s.Redelivered)},
+		{"doubled, without the mark", count(s.Doubled)},
+		{"doubled, though acknowledged", count(s.DoubledAcked)},
+		{"out of order", count(s.OutOfOrder)},
+		{"master before", s.MasterBefore},
+		{"master after", s.MasterAfter},
+	}
+	if err := printTable(out, []string{"SCORE OF " + s.Drill, s.Fault}, rows, nil); err != nil {
+		return err
+	}
+	verdict := paint.in(green, "fine: nothing lost, doubled or out of order, and no gap above "+drill.Seconds(s.MaxGap).String())
+	if !s.OK {
+		verdict = paint.in(red, "not fine: "+strings.Join(s.Problems, "; "))
+	}
+	if s.OK && s.MasterBefore == s.MasterAfter {
+		verdict += "\nthe master is the same as before, so this score does not prove that a failover works"
+	}
+	_, err := fmt.Fprintf(out, "\n%s\n", verdict)
+	return err
 }

@@ -1,25 +1,17 @@
 package cli
 
 import (
-	"bufio"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/drill"
 )
 
 // historyName is the file of scores in a data directory: a JSON object a line.
 const historyName = "drills.jsonl"
-
-// trendOver is with how many drills of the same kind before it one is compared.
-const trendOver = 5
 
 func drillHistoryCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -39,11 +31,11 @@ twice as long.`,
 		if err != nil {
 			return err
 		}
-		scores, err := readScores(path)
+		scores, err := drill.ReadHistory(path)
 		if err != nil {
 			return err
 		}
-		trends := trends(scores)
+		trends := drill.Trends(scores)
 		if *most > 0 && len(scores) > *most {
 			scores, trends = scores[len(scores)-*most:], trends[len(trends)-*most:]
 		}
@@ -55,7 +47,7 @@ twice as long.`,
 	return c
 }
 
-func printHistory(c *cobra.Command, scores []score, trends []float64) error {
+func printHistory(c *cobra.Command, scores []drill.Score, trends []float64) error {
 	paint := paintFor(c.OutOrStdout())
 	var rows [][]string
 	for i, s := range scores {
@@ -66,7 +58,7 @@ func printHistory(c *cobra.Command, scores []score, trends []float64) error {
 		if !s.OK {
 			verdict = "not fine"
 		}
-		rows = append(rows, []string{s.Time.Local().Format(time.DateTime), s.Fault, seconds(s.ConfirmGap).String(), trend, seconds(s.DeliveryGap).String(),
+		rows = append(rows, []string{s.Time.Local().Format(time.DateTime), s.Fault, drill.Seconds(s.ConfirmGap).String(), trend, drill.Seconds(s.DeliveryGap).String(),
 			strconv.Itoa(s.Confirmed), strconv.Itoa(s.Lost), strconv.Itoa(s.Doubled + s.DoubledAcked), strconv.Itoa(s.OutOfOrder), s.MasterBefore, s.MasterAfter, verdict})
 	}
 	return printTable(c.OutOrStdout(), []string{"TIME", "FAULT", "GAP", "TREND", "DELIVERY GAP", "CONFIRMED", "LOST", "DOUBLED", "DISORDER", "MASTER BEFORE", "AFTER", ""}, rows,
@@ -76,25 +68,6 @@ func printHistory(c *cobra.Command, scores []score, trends []float64) error {
 			}
 			return cell
 		})
-}
-
-// trends gives, for each drill, its gap divided by the median of those before it
-// with the same fault; 0 without any.
-func trends(scores []score) []float64 {
-	before := map[string][]float64{}
-	out := make([]float64, len(scores))
-	for i, s := range scores {
-		last := before[s.Fault]
-		if len(last) > 0 {
-			sorted := slices.Sorted(slices.Values(last))
-			if median := sorted[len(sorted)/2]; median > 0 {
-				out[i] = s.ConfirmGap / median
-			}
-		}
-		last = append(last, s.ConfirmGap)
-		before[s.Fault] = last[max(0, len(last)-trendOver):]
-	}
-	return out
 }
 
 // historyFile is the file that was asked for, or the one in the data directory of
@@ -111,57 +84,4 @@ func (s *sockets) historyFile(asked string) (string, error) {
 		return "", err
 	}
 	return filepath.Join(cfg.DataDir, historyName), nil
-}
-
-// cutOff reports whether a file ends within a line.
-func cutOff(path string) bool {
-	all, err := os.ReadFile(path)
-	return err == nil && len(all) > 0 && all[len(all)-1] != '\n'
-}
-
-// appendScore adds a line to a history.
-func appendScore(path string, s *score) error {
-	line, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
-	if err != nil {
-		return fmt.Errorf("keep the score: %w", err)
-	}
-	line = append(line, '\n')
-	if cutOff(path) {
-		line = append([]byte{'\n'}, line...)
-	}
-	_, err = f.Write(line)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("keep the score: %w", err)
-	}
-	return nil
-}
-
-// readScores reads a history, the oldest first.
-func readScores(path string) ([]score, error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there was no drill yet that %s would know of", path)
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	var all []score
-	read := 0
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20)
-	for ; lines.Scan(); read++ {
-		var s score
-		if json.Unmarshal(lines.Bytes(), &s) == nil { // a full disk may have cut a line off
-			all = append(all, s)
-		}
-	}
-	if len(all) == 0 && read > 0 {
-		return nil, fmt.Errorf("%s holds no scores of drills", path)
-	}
-	return all, lines.Err()
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -14,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -176,30 +174,4 @@ func TestLiveNode(t *testing.T) {
 			t.Error(out)
 		}
 	})
-}
-
-// TestForeignNumber has a node that hangs before its socket is there, and that wrote the
-// number of another process: as in a container, with its data directory on a volume.
-func TestForeignNumber(t *testing.T) {
-	innocent := exec.Command("sleep", "600")
-	if err := innocent.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer innocent.Wait()
-	defer innocent.Process.Kill()
-	cfg := &config.Config{PIDFile: filepath.Join(t.TempDir(), "quorate.pid"), AdminSocket: filepath.Join(t.TempDir(), "quorate.sock")}
-	held, err := takePIDFile(cfg.PIDFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer held.release()
-	if pid, err := processOf(context.Background(), cfg); err != nil || pid != os.Getpid() {
-		t.Errorf("its own number: %d, %v", pid, err)
-	}
-	if err := os.WriteFile(cfg.PIDFile, []byte(strconv.Itoa(innocent.Process.Pid)+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if pid, err := processOf(context.Background(), cfg); !errors.Is(err, errElsewhere) {
-		t.Errorf("another's number: %d, %v", pid, err)
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -16,33 +15,6 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/message"
 )
-
-func TestPIDFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "sub", "quorate.pid")
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte("1\n"), 0o644); err != nil { // left behind; process 1 lives
-		t.Fatal(err)
-	}
-	if pid, running := runningPID(path); running {
-		t.Errorf("process %d is taken for a node", pid)
-	}
-	p, err := takePIDFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if pid, running := runningPID(path); !running || pid != os.Getpid() {
-		t.Errorf("got %d, %v", pid, running)
-	}
-	if _, err := takePIDFile(path); err == nil || !strings.Contains(err.Error(), "running already") {
-		t.Errorf("taken twice: %v", err)
-	}
-	p.release()
-	if _, err := os.Stat(path); err == nil {
-		t.Error("the file is left behind")
-	}
-}
 
 // worker is a node that runs until it may end.
 type worker struct {
@@ -245,30 +217,5 @@ func TestQueueCommandsNeedTheMaster(t *testing.T) {
 	_, errs, code := quorate(t, "queue", "purge", "q", "--data", dir)
 	if code == 0 || !strings.Contains(errs, "node2:61619") {
 		t.Errorf("code %d: %s", code, errs)
-	}
-}
-
-// TestRoll: a long log of ActiveMQ's name is put aside, the oldest goes, and the process
-// writes to the new one.
-func TestRoll(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "activemq.log")
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	files := logFiles{int(f.Fd()): name}
-	for i := range mostLogs + 3 {
-		if _, err := fmt.Fprintf(f, "line %d", i); err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(files.roll(5), files.roll(5)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	kept, err := filepath.Glob(name + ".*")
-	last, errLast := os.ReadFile(name + ".1")
-	if err != nil || errLast != nil || len(kept) != mostLogs || string(last) != fmt.Sprintf("line %d", mostLogs+2) {
-		t.Errorf("kept %v, the last is %q, %v", kept, last, errLast)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/amqtask"
 )
 
 // TestNamesDoNotDraw has a client's idea of a destination in a table.
@@ -45,8 +48,22 @@ func TestJSONDoesNotDraw(t *testing.T) {
 // TestPropertiesDoNotDraw has a client's idea of a property in a message that is shown.
 func TestPropertiesDoNotDraw(t *testing.T) {
 	var b strings.Builder
-	task := beanTask{out: &b}
-	task.showMessage(&api.Message{Properties: map[string]any{"a\x1b[2J": "b\x1b[2J"}})
+	env := taskEnv(&sockets{}, &b)
+	env.API = func(_ context.Context, _ string, _ []string, _ url.Values, _, out any) error {
+		if page, ok := out.(*api.Messages); ok {
+			page.Items = []api.Message{{Properties: map[string]any{"a\x1b[2J": "b\x1b[2J"}}}
+		}
+		return nil
+	}
+	tasks := amqtask.Tasks()
+	browse := tasks[slices.IndexFunc(tasks, func(task amqtask.Task) bool { return task.Name == "browse" })]
+	opts, err := amqtask.Parse([]string{"q"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := browse.Run(t.Context(), env, opts); err != nil {
+		t.Fatal(err)
+	}
 	if text := b.String(); !strings.Contains(text, `a\x1b[2J = b\x1b[2J`) {
 		t.Errorf("got %q", text)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/drill"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
@@ -154,7 +155,7 @@ func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	p.mu.Lock()
 	p.clients = append(p.clients, c)
 	p.mu.Unlock()
-	s := &sender{producer: p, client: c, number: n + 1, turn: newPace(p.rate / float64(p.threads)), message: m}
+	s := &sender{producer: p, client: c, number: n + 1, turn: drill.NewPacer(p.rate / float64(p.threads)), message: m}
 	if p.batch > 0 {
 		return unlessStopped(ctx, s.transactions(ctx, share))
 	}

@@ -10,16 +10,15 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/seat"
-	"github.com/quorate/quorate/wal"
+	"github.com/quorate/quorate/internal/recovery"
 )
 
 func clusterRecoverCommand() *cobra.Command {
@@ -39,7 +38,7 @@ come back with their stores are refused.
 First make sure that the other disks are lost, and not only away or not mounted. Run it
 for one node only. It may be interrupted and repeated.`,
 	}
-	r := &recovery{}
+	r := &recoverRun{}
 	s := socketsOf(c)
 	addYesFlag(c, &r.yes)
 	c.Flags().BoolVar(&r.json, "json", false, "print what is there, and what may be lost, as JSON; changes nothing without --yes")
@@ -57,40 +56,15 @@ for one node only. It may be interrupted and repeated.`,
 }
 
 // A recovery is one run of the command.
-type recovery struct {
+type recoverRun struct {
 	ctx       context.Context
 	in        io.Reader
 	out       io.Writer
 	yes, json bool
 }
 
-// A surveyed store is one that was looked at.
-type surveyed struct {
-	Directory string `json:"directory"`
-	Node      string `json:"node,omitempty"`
-	Term      uint64 `json:"term,omitempty"`
-	Entry     uint64 `json:"entry,omitempty"` // the last one
-	Trouble   string `json:"trouble,omitempty"`
-	Damage    string `json:"damage,omitempty"` // of the log, of which a part can be read
-
-	survivor *replica.Survivor
-	broken   string // the damaged log
-}
-
-func (s *surveyed) end() replica.Position {
-	return replica.Position{Term: s.Term, Index: wal.Index(s.Entry)}
-}
-
-// madeOf reports whether an earlier run made this store out of those that are given: it was
-// interrupted when all was done, or nobody knew that it had come so far.
-func (s *surveyed) madeOf(all []*surveyed) bool {
-	return s.survivor != nil && s.survivor.Chosen && slices.ContainsFunc(all, func(o *surveyed) bool {
-		return o.survivor != nil && seat.Succeeds(s.survivor.Identity.Cluster, o.survivor.Identity.Cluster)
-	})
-}
-
 // directories returns the stores that were named, or that of the configured node.
-func (r *recovery) directories(s *sockets, args []string) ([]string, error) {
+func (r *recoverRun) directories(s *sockets, args []string) ([]string, error) {
 	args = append(args, s.data...)
 	if len(args) == 0 {
 		cfg, err := s.configuration()
@@ -105,7 +79,7 @@ func (r *recovery) directories(s *sockets, args []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if abs, err = storeIn(abs); err != nil {
+		if abs, err = findStore(abs); err != nil {
 			return nil, err
 		}
 		if path, err := filepath.EvalSymlinks(abs); err == nil { // the new store is to be on the same disk
@@ -118,63 +92,33 @@ func (r *recovery) directories(s *sockets, args []string) ([]string, error) {
 	return dirs, nil
 }
 
-func (r *recovery) run(dirs []string) error {
-	for _, dir := range dirs {
-		if err := r.free(dir); err != nil {
-			return err
-		}
-		done, err := resume(dir)
-		if err != nil {
-			return err
-		}
-		if done {
-			fmt.Fprintf(r.out, "%s: the recovery that was interrupted is complete now\n", dir)
-			return nil
-		}
+func (r *recoverRun) run(dirs []string) error {
+	completed, err := recovery.Resume(recovery.Disk, dirs)
+	if err != nil {
+		return r.explainLock(err)
 	}
-	all := make([]*surveyed, 0, len(dirs))
-	for _, dir := range dirs {
-		s, release, err := r.survey(dir)
-		if err != nil {
-			return err
-		}
-		defer release()
-		all = append(all, s)
-	}
-	if err := r.measure(all); err != nil {
-		return err
-	}
-	if i := slices.IndexFunc(all, func(s *surveyed) bool { return s.madeOf(all) }); i >= 0 {
-		fmt.Fprintf(r.out, "%s has the store of the new cluster already: start its node\n", all[i].Directory)
+	if completed != "" {
+		fmt.Fprintf(r.out, "%s: the recovery that was interrupted is complete now\n", completed)
 		return nil
 	}
-	if err := sameCluster(all); err != nil {
-		return err
+	plan, err := recovery.Prepare(recovery.Disk, dirs)
+	var done *recovery.DoneError
+	if errors.As(err, &done) {
+		fmt.Fprintln(r.out, done)
+		return nil
 	}
-	best := slices.MaxFunc(all, func(a, b *surveyed) int {
-		return cmp.Or(cmp.Compare(b.Trouble, a.Trouble), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Entry, b.Entry), cmp.Compare(b.Damage, a.Damage))
-	})
-	if best.Trouble != "" {
-		return fmt.Errorf("%s cannot be used: %s", best.Directory, best.Trouble)
-	}
-	fresh, err := copyStore(best.Directory)
 	if err != nil {
-		return errors.Join(err, discard(best.Directory))
+		return r.explainLock(err)
 	}
-	p, err := r.prospect(best, fresh, all)
-	if err == nil {
-		err = r.show(p)
-	}
+	defer plan.Close()
+	err = r.printReport(plan.Report)
 	if err == nil && !r.yes && !r.json {
-		err = confirmRecover(best.Directory).ask(r.ctx, r.in, r.out)
+		err = confirmRecover(plan.Report.Best).ask(r.ctx, r.in, r.out)
 	}
 	if err != nil || r.json && !r.yes {
-		return errors.Join(err, discard(best.Directory))
+		return errors.Join(err, plan.Discard())
 	}
-	if err := replica.Refound(vfs.Default, fresh, best.survivor.Identity.Cluster); err != nil {
-		return err
-	}
-	old, err := replace(best.Directory)
+	old, err := plan.Commit()
 	if err != nil {
 		return err
 	}
@@ -183,76 +127,14 @@ func (r *recovery) run(dirs []string) error {
 %s has the store of a new cluster. The former one is in %s, as it was.
 Start this node: it serves alone after a few seconds. Then start the others without their
 former stores: move those away, if there are any.
-`, best.Directory, old)
+`, plan.Report.Best, old)
 	}
 	return nil
-}
-
-// free refuses a store that is in use: another run of this command may wait for its answer, and what it has made
-// would be taken for the rest of one that was interrupted.
-func (r *recovery) free(dir string) error {
-	if !exists(filepath.Join(dir, logDirectory)) {
-		return nil // it is away
-	}
-	release, err := openable(dir)
-	if err != nil {
-		return errors.Join(err, r.tellRunning(dir))
-	}
-	return release()
-}
-
-// sameCluster refuses stores of different clusters: which one has more says nothing there.
-func sameCluster(all []*surveyed) error {
-	var one *surveyed
-	for _, s := range all {
-		if s.Trouble != "" || s.survivor.Identity.Cluster == [16]byte{} {
-			continue
-		}
-		if one == nil {
-			one = s
-		}
-		a, b := one.survivor.Identity.Cluster, s.survivor.Identity.Cluster
-		switch {
-		case seat.Succeeds(a, b):
-			return fmt.Errorf("%s is of a cluster that a person gave up, and %s of the one that took its place: leave the first out", s.Directory, one.Directory)
-		case seat.Succeeds(b, a):
-			return fmt.Errorf("%s is of a cluster that a person gave up, and %s of the one that took its place: leave the first out", one.Directory, s.Directory)
-		case a != b:
-			return fmt.Errorf("%s and %s are of different clusters: name the stores of one", one.Directory, s.Directory)
-		}
-	}
-	return nil
-}
-
-// survey looks at one store, and keeps nodes from using it until it is released.
-func (r *recovery) survey(dir string) (*surveyed, func() error, error) {
-	release, err := openable(dir)
-	if err != nil {
-		return nil, nil, errors.Join(err, r.tellRunning(dir))
-	}
-	s := &surveyed{Directory: dir}
-	if s.survivor, err = replica.Survey(vfs.Default, dir); err != nil {
-		s.Trouble = err.Error()
-		return s, release, nil
-	}
-	s.Node = s.survivor.Identity.Seat
-	path := filepath.Join(dir, logDirectory)
-	log, err := wal.Verify(vfs.Default, path)
-	switch lost := replica.LostLog(vfs.Default, dir); {
-	case errors.Is(err, wal.ErrCorrupt):
-		s.Damage, s.broken = err.Error(), path
-	case err != nil:
-		s.Trouble = err.Error()
-	case s.survivor.Identity.Cluster == [16]byte{} && lost != "":
-		s.Damage, s.broken = "its node found the log damaged", lost
-	}
-	s.Entry, s.Term = uint64(log.Last), log.Term
-	return s, release, nil
 }
 
 // tellRunning prints what the node that uses a store knows of the others, whose stores may
 // be better.
-func (r *recovery) tellRunning(dir string) error {
+func (r *recoverRun) tellRunning(dir string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	st, err := console.NewClient(filepath.Join(filepath.Dir(dir), "quorate.sock")).Status(ctx)
@@ -273,4 +155,79 @@ func confirmRecover(dir string) confirmation {
 // command has begun would stay otherwise, and keep the room of tables that the node gives up.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+}
+
+// explainLock returns err. If err is about a locked store, it first asks that store's node about its cluster.
+func (r *recoverRun) explainLock(err error) error {
+	var locked *recovery.LockError
+	if !errors.As(err, &locked) {
+		return err
+	}
+	return errors.Join(err, r.tellRunning(locked.Dir))
+}
+
+// show prints a prospect.
+func (r *recoverRun) printReport(p *recovery.Report) error {
+	if r.json {
+		return printJSON(r.out, p)
+	}
+	var rows [][]string
+	for _, s := range p.Stores {
+		state := cmp.Or(s.Trouble, s.Damage)
+		if s.Directory == p.Best {
+			state = "the best one"
+		}
+		rows = append(rows, []string{s.Directory, s.Node, strconv.FormatUint(s.Term, 10), strconv.FormatUint(s.Entry, 10), state})
+	}
+	if err := printTable(r.out, []string{"STORE", "NODE", "TERM", "ENTRY", ""}, rows, nil); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.out, "\n%s has %d messages", p.Best, p.Messages)
+	if p.Newest != nil {
+		fmt.Fprintf(r.out, ", the newest of %s", p.Newest.Format(time.DateTime))
+	}
+	fmt.Fprint(r.out, ".")
+	if p.Nodes > 1 {
+		fmt.Fprintf(r.out, "\nIts cluster had %d nodes.", p.Nodes)
+	}
+	if p.Nodes > 1 && len(p.Missing) > 0 {
+		fmt.Fprintf(r.out, " Not given here are the stores of %s.", strings.Join(p.Missing, ", "))
+	}
+	fmt.Fprintf(r.out, "\n\n%s\n", describeLoss(p))
+	return nil
+}
+
+// loss says what may be lost.
+func describeLoss(p *recovery.Report) string {
+	best := p.BestStore()
+	if p.Complete {
+		return "Nothing that was confirmed is lost: this store has all of it, unless one of those above was put back from an older copy."
+	}
+	if best.Damage != "" && p.Nodes == 1 {
+		return fmt.Sprintf("The log of this store is damaged (%s). Entries up to %d can be read: what was confirmed after them is lost.", best.Damage, best.Entry)
+	}
+	by := ", by nodes whose stores are missing"
+	if p.Nodes == 1 {
+		by = ""
+	}
+	text := fmt.Sprintf("Lost is what was confirmed after entry %d of term %d%s. "+
+		"An entry has one message or several,\nor acknowledgements: what was consumed there may come again.", best.Entry, best.Term, by)
+	if p.GivenUp {
+		return text + "\nA person has given up this cluster before, and made another one out of one of its stores. That one has what was confirmed since."
+	}
+	if p.MasterLost == nil {
+		return text + "\nIt is not known how much that is."
+	}
+	at := p.MasterLost.Format(time.DateTime)
+	if !p.BehindMaster() {
+		return fmt.Sprintf("%s\nThis node lost its last master on %s, and had everything then. Only what was confirmed later is lost.", text, at)
+	}
+	return fmt.Sprintf("%s\nThis node lost its last master on %s. The master's log ended with entry %d then: %d entries are missing, and what was confirmed later.",
+		text, at, p.MasterEntry, p.MasterEntry-min(best.Entry, p.MasterEntry))
+}
+
+// findStore returns the store directory that dir is or contains.
+func findStore(dir string) (string, error) {
+	found, err := recovery.FindStore(recovery.Disk, dir)
+	return found, withImportHint(err, dir)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/daemon"
 )
 
 func restartCommand() *cobra.Command {
@@ -36,7 +37,7 @@ node comes back as it was started, with the flags given here changed, so that
 		if err != nil {
 			return err
 		}
-		pid, err := processOf(ctx, cfg)
+		pid, err := daemon.FindProcess(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
 			return started(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
@@ -109,7 +110,7 @@ func words(name string) ([]string, error) {
 // again starts a node as this one was started, but for what changes says.
 func (l *launch) again(ctx context.Context, out io.Writer, changes *settings, wait time.Duration) error {
 	l.flags.change(changes)
-	bin, err := self()
+	bin, err := daemon.Executable()
 	if err != nil {
 		return err
 	}

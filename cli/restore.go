@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -81,7 +82,7 @@ or the number of an entry.
 		if err != nil {
 			return err
 		}
-		return likeOwner(owned, dir)
+		return recovery.CopyOwner(recovery.Disk, owned, dir)
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/drill"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
@@ -16,7 +17,7 @@ type sender struct {
 	*producer
 	client  *client.Client
 	number  int
-	turn    *pace
+	turn    *drill.Pacer
 	message *client.Message
 }
 
@@ -39,7 +40,7 @@ func (s *sender) next(ctx context.Context, i int) error {
 			return err
 		}
 	}
-	return s.turn.wait(ctx)
+	return s.turn.Wait(ctx)
 }
 
 // stream sends share messages, or without end if share is 0, each confirmed by itself. It

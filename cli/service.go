@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -44,7 +45,7 @@ func findService(path, own string) *service {
 func (in *installation) useService(src *config.Sources) error {
 	implied := src.File == ""
 	s := findService(config.FilePath(src.File), serviceConfig)
-	if program, err := self(); implied && err == nil && !hasStore(src) {
+	if program, err := daemon.Executable(); implied && err == nil && !hasStore(src) {
 		s = findService(program, serviceProgram)
 	}
 	data := cmp.Or(src.Flags["data"], variable(src.Environ, "QUORATE_DATA"), variable(src.Environ, "ACTIVEMQ_DATA"))

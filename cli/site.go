@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
@@ -264,7 +265,7 @@ func putAside(dir string, now time.Time) (string, error) {
 		}
 	}
 	to := filepath.Join(dir, "former-"+now.UTC().Format("20060102T150405Z"))
-	return to, errors.Join(syncDir(leaving), os.Rename(leaving, to), syncDir(dir))
+	return to, errors.Join(platform.Sync(leaving), os.Rename(leaving, to), platform.Sync(dir))
 }
 
 func isFormer(name string) bool { return len(name) > 7 && name[:7] == "former-" }

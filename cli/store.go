@@ -1,16 +1,18 @@
 package cli
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -19,27 +21,6 @@ func storeCommand() *cobra.Command {
 	c := &cobra.Command{Use: "store", Short: "Verify or dump a store that is not in use"}
 	c.AddCommand(storeVerifyCommand(), storeDumpCommand())
 	return c
-}
-
-// What is where within a store's directory, as node lays it out.
-const (
-	logDirectory   = "log"
-	indexDirectory = "store"
-)
-
-// openable refuses the directory of a running node, and what is none.
-func openable(dir string) (release func() error, err error) {
-	if _, err := vfs.Default.Stat(filepath.Join(dir, logDirectory)); err != nil {
-		return nil, fmt.Errorf("%s is not the directory of a store: %w", dir, err)
-	}
-	lock, err := vfs.Default.Lock(filepath.Join(dir, "LOCK"))
-	if errors.Is(err, syscall.EROFS) { // nobody can use it, either
-		return func() error { return nil }, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s is in use by a node: stop it first (%w)", dir, err)
-	}
-	return lock.Close, nil
 }
 
 func storeVerifyCommand() *cobra.Command {
@@ -64,7 +45,7 @@ if no difference was found, but a store is behind and could not be compared.`,
 		}
 		var errs []error
 		for _, dir := range dirs {
-			release, err := openable(dir)
+			release, err := recovery.Lock(recovery.Disk, dir)
 			if err != nil {
 				return errors.Join(append(errs, err)...)
 			}
@@ -83,7 +64,7 @@ if no difference was found, but a store is behind and could not be compared.`,
 }
 
 func verifyLog(out io.Writer, dir string) error {
-	r, err := wal.Verify(vfs.Default, filepath.Join(dir, logDirectory))
+	r, err := wal.Verify(vfs.Default, filepath.Join(dir, storedir.Log))
 	fmt.Fprintf(out, "log: %d segments, %d bytes, %d entries from %d to %d, term %d, committed %d\n",
 		r.Segments, r.Bytes, r.Entries, r.First, r.Last, r.State.Term, r.State.Commit)
 	if !r.Clean && err == nil {
@@ -103,7 +84,7 @@ func verifyLog(out io.Writer, dir string) error {
 }
 
 func verifyIndex(out io.Writer, dir string) error {
-	index := filepath.Join(dir, indexDirectory)
+	index := filepath.Join(dir, storedir.State)
 	if _, err := vfs.Default.Stat(index); errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintln(out, "index: none yet")
 		return nil
@@ -139,15 +120,42 @@ func storeDumpCommand() *cobra.Command {
 	index := c.Flags().Bool("index", false, "print the index instead of the log")
 	data := c.Flags().Int("data", 0, "print this many bytes of each entry")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		release, err := openable(args[0])
+		release, err := recovery.Lock(recovery.Disk, args[0])
 		if err != nil {
 			return err
 		}
 		if *index {
-			return errors.Join(store.Dump(vfs.Default, filepath.Join(args[0], indexDirectory), c.OutOrStdout()), release())
+			return errors.Join(store.Dump(vfs.Default, filepath.Join(args[0], storedir.State), c.OutOrStdout()), release())
 		}
-		err = wal.Dump(vfs.Default, filepath.Join(args[0], logDirectory), c.OutOrStdout(), wal.DumpOptions{Records: *records, Data: *data})
+		err = wal.Dump(vfs.Default, filepath.Join(args[0], storedir.Log), c.OutOrStdout(), wal.DumpOptions{Records: *records, Data: *data})
 		return errors.Join(err, release())
 	}
 	return c
+}
+
+// compareStores prints the digests of several stores, and returns an error if they differ. A store that
+// lacks the compared entry is merely behind. That is not a fault, but it leaves the result unknown.
+func compareStores(out io.Writer, dirs []string) error {
+	c, err := recovery.Compare(recovery.Disk, dirs)
+	sums, compared := map[[sha256.Size]byte]bool{}, 0
+	for _, d := range c.Digests {
+		if d.Behind {
+			fmt.Fprintf(out, "%s: does not have entry %d yet, not compared\n", d.Dir, c.Index)
+			continue
+		}
+		sums[d.Sum] = true
+		compared++
+		fmt.Fprintf(out, "%s: at entry %d of term %d: %x\n", d.Dir, c.Index, c.Term, d.Sum)
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(sums) > 1:
+		return fmt.Errorf("the stores differ at entry %d", c.Index)
+	case compared < len(dirs):
+		fmt.Fprintf(out, "incomplete: %d of %d stores have entry %d; whether the others agree is unknown\n", compared, len(dirs), c.Index)
+		return exitUnknown
+	}
+	fmt.Fprintln(out, "the same state")
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -32,9 +33,9 @@ func likeActiveMQ(root *cobra.Command) {
 		case "start":
 			c.RunE = func(c *cobra.Command, args []string) error {
 				err := run(c, args)
-				var already *runningError
+				var already *daemon.RunningError
 				if errors.As(err, &already) {
-					_, err = fmt.Fprintf(c.OutOrStdout(), "INFO: Process with pid '%d' is already running\n", already.pid)
+					_, err = fmt.Fprintf(c.OutOrStdout(), "INFO: Process with pid '%d' is already running\n", already.PID)
 				}
 				return err
 			}
@@ -69,7 +70,7 @@ func killCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		pid, err := processOf(c.Context(), cfg)
+		pid, err := daemon.FindProcess(c.Context(), cfg)
 		if errors.Is(err, console.ErrNotRunning) {
 			_, err = fmt.Fprintln(c.OutOrStdout(), "INFO: not running, nothing to do")
 			return err

@@ -147,36 +147,6 @@ func (t *traffic) progress(ctx context.Context, line func(seconds float64) strin
 	}
 }
 
-// A pace holds back so that no more than a rate is done in a second.
-type pace struct {
-	interval time.Duration // 0: no limit
-	next     time.Time
-}
-
-func newPace(perSecond float64) *pace {
-	if perSecond <= 0 {
-		return &pace{}
-	}
-	return &pace{interval: time.Duration(float64(time.Second) / perSecond), next: time.Now()}
-}
-
-// wait waits for the next turn. Turns that were missed are not made up for.
-func (p *pace) wait(ctx context.Context) error {
-	if p.interval == 0 {
-		return ctx.Err()
-	}
-	if d := time.Until(p.next); d > 0 {
-		if err := rest(ctx, d); err != nil {
-			return err
-		}
-	}
-	p.next = p.next.Add(p.interval)
-	if behind := time.Now().Add(-time.Second); p.next.Before(behind) {
-		p.next = behind
-	}
-	return nil
-}
-
 // rest waits for a time, or until ctx ends.
 func rest(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)

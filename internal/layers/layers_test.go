@@ -32,11 +32,12 @@ var layers = map[string]int{
 
 	"store": 3, "replica": 3, "client": 3, "openwire/peer": 3, "internal/payload": 3, "internal/amqstore": 3,
 
-	"broker": 4, "migrate": 4, "cluster": 4, "backup": 4,
+	"broker": 4, "migrate": 4, "cluster": 4, "backup": 4, "internal/drill": 4,
 
 	"stomp": 5, "openwire": 5, "amqp": 5, "mqtt": 5, "transport": 5, "websocket": 5, "bridge": 5, "console": 5,
+	"internal/recovery": 5,
 
-	"node": 6,
+	"node": 6, "internal/daemon": 6, "internal/amqtask": 6,
 
 	"cli": 7,
 
@@ -51,7 +52,7 @@ var testOnly = []string{"internal/layers", "internal/testkit", "test", "bench"}
 // import Pebble's file system interface (vfs) than Pebble itself.
 var importers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":           {"store"},
-	"github.com/cockroachdb/pebble/v2/vfs":       {"durable", "internal/atomicfile", "store", "wal", "replica", "backup", "node", "cli"},
+	"github.com/cockroachdb/pebble/v2/vfs":       {"durable", "internal/atomicfile", "store", "wal", "replica", "backup", "internal/recovery", "node", "cli"},
 	"go.etcd.io/raft/v3":                         {"replica"},
 	"github.com/go-zookeeper/zk":                 {"cluster"},
 	"github.com/spf13/cobra":                     {"cli", "cmd"},

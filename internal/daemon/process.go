@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"context"
@@ -17,13 +17,13 @@ import (
 )
 
 // errElsewhere says that a node runs and its process cannot be reached from here.
-var errElsewhere = errors.New("the node's process cannot be seen from here, as when it runs in a container: run the command there")
+var ErrNotVisible = errors.New("the node's process cannot be seen from here, as when it runs in a container: run the command there")
 
 // processOf returns the process of the node that cfg leads to, by the number that it has
 // here. The number in the node's own files means another process where the node runs in a
 // container, so it counts only if that process holds the file. The error is
 // console.ErrNotRunning if there is no node, and errElsewhere if it cannot be seen.
-func processOf(ctx context.Context, cfg *config.Config) (int, error) {
+func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	pid, err := console.NewClient(cfg.AdminSocket).Process(ctx)
@@ -31,23 +31,23 @@ func processOf(ctx context.Context, cfg *config.Config) (int, error) {
 		return pid, nil
 	}
 	if err == nil {
-		return 0, errElsewhere
+		return 0, ErrNotVisible
 	}
-	pid, running := runningPID(cfg.PIDFile) // a node that has not come as far as its socket, or has left it
-	if !running && unreachable(err) {
+	pid, running := RunningPID(cfg.PIDFile) // a node that has not come as far as its socket, or has left it
+	if !running && Unreachable(err) {
 		return 0, fmt.Errorf("whether a node runs is unknown: %w", err)
 	}
 	if !running {
 		return 0, fmt.Errorf("%w (%s)", console.ErrNotRunning, cfg.DataDir)
 	}
 	if !holds(pid, cfg.PIDFile) {
-		return 0, errElsewhere
+		return 0, ErrNotVisible
 	}
 	return pid, nil
 }
 
 // unreachable reports whether an error of the management socket leaves open whether a node runs.
-func unreachable(err error) bool {
+func Unreachable(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, context.DeadlineExceeded)
 }
 
@@ -73,7 +73,7 @@ func holds(pid int, file string) bool {
 }
 
 // ended reports whether a process is gone, or only waits for its parent to ask for its end.
-func ended(pid int) bool {
+func Exited(pid int) bool {
 	if errors.Is(platform.Signal(pid, 0), syscall.ESRCH) {
 		return true
 	}

@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"os"
@@ -11,7 +11,7 @@ import (
 //
 // Linux knows priorities of threads only. A new thread has that of the one that starts it, so
 // there may be more to do until a look finds no other thread.
-func yield() {
+func LowerPriority() {
 	seen := map[string]bool{}
 	for more := true; more; {
 		threads, _ := os.ReadDir("/proc/self/task") // without it, the command works as fast as others

@@ -1,10 +1,9 @@
-package cli
+package daemon
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
@@ -13,19 +12,20 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/logrotate"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/logline"
 )
 
 // logFiles are the files that this process logs to, its output included. A program that
 // rotates logs renames them and then sends SIGHUP.
-type logFiles map[int]string // name by descriptor
+type LogFiles map[int]string // name by descriptor
 
 // openLog opens the log of a node. ActiveMQ's console task writes to its file as well as to
 // the terminal, and so does this program under that name.
-func openLog(cfg *config.Config) (*slog.Logger, func() error, error) {
-	name := outputFile(cfg)
-	if !asActiveMQ() || cfg.Log.File != "" || isOutput(name) {
+func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, error) {
+	name := OutputFile(cfg)
+	if !asActiveMQ || cfg.Log.File != "" || isOutput(name) {
 		return logline.Open(cfg.Log.Format, cfg.Log.Level, cfg.Log.File)
 	}
 	var level slog.Level
@@ -49,7 +49,7 @@ func isOutput(name string) bool {
 
 // findLogFiles returns those of names that this process has open. It returns none for a
 // process of a terminal, which sends SIGHUP when it is closed.
-func findLogFiles(names ...string) logFiles {
+func FindLogFiles(names ...string) LogFiles {
 	if tty, err := os.Open("/dev/tty"); err == nil {
 		tty.Close()
 		return nil
@@ -58,7 +58,7 @@ func findLogFiles(names ...string) logFiles {
 	if err != nil {
 		return nil
 	}
-	files := logFiles{}
+	files := LogFiles{}
 	for _, e := range open {
 		fd, err := strconv.Atoi(e.Name())
 		if err != nil {
@@ -78,30 +78,25 @@ func findLogFiles(names ...string) logFiles {
 // How much of ActiveMQ's log is kept: its own configuration rolls the file, so nobody has
 // told another program to.
 const (
-	mostLog  = 10 << 20 // bytes of a file
-	mostLogs = 5        // files besides the present one
+	MaxLogSize = 10 << 20 // bytes of a file
+	mostLogs   = 5        // files besides the present one
 )
 
 // roll puts a log of ActiveMQ's name aside that is long, as activemq.log.1 and so on.
-func (l logFiles) roll(most int64) error {
+func (l LogFiles) Rotate(most int64) error {
 	var errs []error
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(l))) {
 		info, err := os.Stat(name)
 		if filepath.Base(name) != activemqLog || err != nil || info.Size() <= most {
 			continue
 		}
-		for i := mostLogs; i > 1; i-- {
-			if err := os.Rename(fmt.Sprintf("%s.%d", name, i-1), fmt.Sprintf("%s.%d", name, i)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				errs = append(errs, err)
-			}
-		}
-		errs = append(errs, os.Rename(name, name+".1"), l.reopen())
+		errs = append(errs, logrotate.Rotate(name, mostLogs, logrotate.ContinueOnError), l.Reopen())
 	}
 	return errors.Join(errs...)
 }
 
 // reopen opens each file by its name again, in the place of the open one.
-func (l logFiles) reopen() error {
+func (l LogFiles) Reopen() error {
 	var errs []error
 	for fd, name := range l {
 		f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
@@ -114,3 +109,16 @@ func (l logFiles) reopen() error {
 	}
 	return errors.Join(errs...)
 }
+
+// outputFile takes what a node in the background writes. It has ActiveMQ's name where the
+// node has ActiveMQ's file, unless an earlier version has begun another one.
+func OutputFile(cfg *config.Config) string {
+	own := filepath.Join(cfg.DataDir, "quorate.log")
+	begun, err := filepath.Glob(own + "*")
+	if cfg.File == "" || err == nil && len(begun) > 0 {
+		return own
+	}
+	return filepath.Join(cfg.DataDir, activemqLog)
+}
+
+const activemqLog = "activemq.log"

@@ -1,4 +1,4 @@
-package cli
+package drill
 
 import (
 	"context"
@@ -166,7 +166,7 @@ func (t *tally) drained(ctx context.Context) error {
 
 // score fills in what a drill keeps. While a confirmed message is missing, the
 // time since the last delivery is a gap, too.
-func (t *tally) score(s *score, now time.Time) {
+func (t *tally) score(s *Score, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	gap := t.mu.gap

@@ -1,4 +1,4 @@
-package cli
+package amqtask
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 var quoted = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')`)
 
 // selector returns what --msgsel means: conditions with commas between, in which * is any text and ? any character.
-func (t *beanTask) selector() string {
+func (t *run) selector() string {
 	var all []string
 	for _, s := range t.selectors {
 		start, inside := 0, false
@@ -44,19 +44,19 @@ func (t *beanTask) selector() string {
 }
 
 // queues returns the queues that the arguments name, * and ? being wildcards.
-func (t *beanTask) queues(ctx context.Context) ([]string, error) {
+func (t *run) queues(ctx context.Context) ([]string, error) {
 	if len(t.args) == 0 {
-		return nil, usageError{errors.New("no queue is named")}
+		return nil, UsageError{errors.New("no queue is named")}
 	}
 	var all []string
 	for _, a := range t.args {
-		kind, name := splitName(a)
+		kind, name := t.SplitName(a)
 		if kind != "" && kind != "queue" {
-			return nil, usageError{fmt.Errorf("%s: want the name of a queue", a)}
+			return nil, UsageError{fmt.Errorf("%s: want the name of a queue", a)}
 		}
 		if !strings.ContainsAny(name, "*?") { // whose MBean may be that of another queue: a:b is a_b there
 			var one api.Destination
-			if err := t.api(ctx, http.MethodGet, []string{"queues", name}, nil, nil, &one); err != nil {
+			if err := t.API(ctx, http.MethodGet, []string{"queues", name}, nil, nil, &one); err != nil {
 				return nil, err
 			}
 			all = append(all, one.Name)
@@ -73,7 +73,7 @@ func (t *beanTask) queues(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-func purgeQueues(ctx context.Context, t *beanTask) error {
+func purgeQueues(ctx context.Context, t *run) error {
 	queues, err := t.queues(ctx)
 	if err != nil {
 		return err
@@ -81,8 +81,8 @@ func purgeQueues(ctx context.Context, t *beanTask) error {
 	selector := t.selector()
 	for _, q := range queues {
 		if selector == "" {
-			fmt.Fprintf(t.out, "INFO: Purging all messages in queue: %s\n", printable(q))
-			if err := t.api(ctx, http.MethodPost, []string{"queues", q, "purge"}, nil, nil, nil); err != nil {
+			fmt.Fprintf(t.Out, "INFO: Purging all messages in queue: %s\n", t.Escape(q))
+			if err := t.API(ctx, http.MethodPost, []string{"queues", q, "purge"}, nil, nil, nil); err != nil {
 				return err
 			}
 			if err := t.afresh(ctx, q); err != nil {
@@ -91,10 +91,10 @@ func purgeQueues(ctx context.Context, t *beanTask) error {
 			continue
 		}
 		var done api.Change
-		if err := t.api(ctx, http.MethodPost, []string{"queues", q, "remove"}, nil, api.Selection{Selector: selector}, &done); err != nil {
+		if err := t.API(ctx, http.MethodPost, []string{"queues", q, "remove"}, nil, api.Selection{Selector: selector}, &done); err != nil {
 			return err
 		}
-		fmt.Fprintf(t.out, "INFO: Removed: %d messages for message selector (%s)\n", done.Done, selector)
+		fmt.Fprintf(t.Out, "INFO: Removed: %d messages for message selector (%s)\n", done.Done, selector)
 		if err := t.afresh(ctx, q); err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func purgeQueues(ctx context.Context, t *beanTask) error {
 }
 
 // afresh begins the statistics of a queue anew, if --reset asks for it.
-func (t *beanTask) afresh(ctx context.Context, queue string) error {
+func (t *run) afresh(ctx context.Context, queue string) error {
 	if !t.reset {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (t *beanTask) afresh(ctx context.Context, queue string) error {
 	return err
 }
 
-func browseQueues(ctx context.Context, t *beanTask) error {
+func browseQueues(ctx context.Context, t *run) error {
 	queues, err := t.queues(ctx)
 	if err != nil {
 		return err
@@ -124,13 +124,13 @@ func browseQueues(ctx context.Context, t *beanTask) error {
 		query := url.Values{"selector": {t.selector()}, "limit": {"1000"}}
 		for more := true; more; {
 			var part api.Messages
-			if err := t.api(ctx, http.MethodGet, []string{"queues", q, "messages"}, query, nil, &part); err != nil {
+			if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages"}, query, nil, &part); err != nil {
 				return err
 			}
 			for i := range part.Items {
 				m := &part.Items[i]
 				if m.Body.Cut { // a list has the beginning only
-					if err := t.api(ctx, http.MethodGet, []string{"queues", q, "messages", m.Place}, nil, nil, m); err != nil {
+					if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages", m.Place}, nil, nil, m); err != nil {
 						return err
 					}
 				}
@@ -144,7 +144,7 @@ func browseQueues(ctx context.Context, t *beanTask) error {
 }
 
 // showMessage prints a message as ActiveMQ's browse does.
-func (t *beanTask) showMessage(m *api.Message) {
+func (t *run) showMessage(m *api.Message) {
 	mode := "non-persistent"
 	if m.Persistent {
 		mode = "persistent"
@@ -155,7 +155,7 @@ func (t *beanTask) showMessage(m *api.Message) {
 		}
 		return at.UnixMilli()
 	}
-	_, queue := splitName(m.Destination)
+	_, queue := t.SplitName(m.Destination)
 	headers := [][2]any{{"JMSMessageID", m.ID}, {"JMSDestination", queue}, {"JMSDeliveryMode", mode}, {"JMSPriority", m.Priority}, {"JMSTimestamp", millis(m.Sent, m.Sent != nil)},
 		{"JMSExpiration", millis(m.Expires, m.Expires != nil)}, {"JMSRedelivered", m.Redelivered}}
 	for _, h := range [][2]any{{"JMSReplyTo", m.ReplyTo}, {"JMSCorrelationID", m.CorrelationID}, {"JMSType", m.Type}, {"JMSXGroupID", m.Group}} {
@@ -186,5 +186,5 @@ func (t *beanTask) showMessage(m *api.Message) {
 			}
 		}
 	}
-	fmt.Fprintln(t.out)
+	fmt.Fprintln(t.Out)
 }

@@ -1,4 +1,4 @@
-package cli
+package daemon
 
 import (
 	"errors"
@@ -15,22 +15,22 @@ import (
 // A pidFile holds the id of the running process and is locked by it, so that a
 // file left behind, or an id taken by another process, is not mistaken for a
 // running node.
-type pidFile struct{ f *os.File }
+type PIDFile struct{ f *os.File }
 
 // A runningError says that a node runs already.
-type runningError struct {
-	pid  int
-	path string
+type RunningError struct {
+	PID  int
+	Path string
 }
 
 // Error implements error.
-func (e *runningError) Error() string {
-	return fmt.Sprintf("a node is running already, process %d (%s)", e.pid, e.path)
+func (e *RunningError) Error() string {
+	return fmt.Sprintf("a node is running already, process %d (%s)", e.PID, e.Path)
 }
 
 // copyPID writes this process's id where ActiveMQ's tools look for it, and returns what
 // removes it. A broker of ActiveMQ that runs there keeps its file.
-func copyPID(path string) (remove func(), err error) {
+func CopyPID(path string) (remove func(), err error) {
 	if raw, err := os.ReadFile(path); err == nil {
 		pid := strings.TrimSpace(string(raw))
 		line, err := os.ReadFile(filepath.Join("/proc", filepath.Base("/"+pid), "cmdline"))
@@ -49,37 +49,24 @@ func copyPID(path string) (remove func(), err error) {
 	}, nil
 }
 
-// takePIDFile writes this process's id, or says who runs already.
-func takePIDFile(path string) (*pidFile, error) {
-	p, err := lockPIDFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.write(); err != nil {
-		p.f.Close()
-		return nil, err
-	}
-	return p, nil
-}
-
 // lockPIDFile keeps others from running here, or says who runs already.
-func lockPIDFile(path string) (*pidFile, error) {
+func LockPIDFile(path string) (*PIDFile, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("pid file: %w", err)
 	}
 	f, err := lockFile(path)
 	if errors.Is(err, platform.ErrLocked) {
-		if pid, running := runningPID(path); running {
-			return nil, &runningError{pid, path}
+		if pid, running := RunningPID(path); running {
+			return nil, &RunningError{pid, path}
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("pid file: %w", err)
 	}
-	return &pidFile{f}, nil
+	return &PIDFile{f}, nil
 }
 
-func (p *pidFile) write() error {
+func (p *PIDFile) Write() error {
 	if err := errors.Join(p.f.Truncate(0), writeAll(p.f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
 		return fmt.Errorf("pid file: %w", err)
 	}
@@ -113,14 +100,14 @@ func writeAll(f *os.File, text string) error {
 }
 
 // release removes the file, and then the lock.
-func (p *pidFile) release() {
+func (p *PIDFile) Release() {
 	os.Remove(p.f.Name())
 	p.f.Close()
 }
 
 // runningPID gives the id in the file, if the process that wrote it still
 // runs.
-func runningPID(path string) (pid int, running bool) {
+func RunningPID(path string) (pid int, running bool) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) || err != nil {
 		return 0, false

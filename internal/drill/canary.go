@@ -1,4 +1,4 @@
-package cli
+package drill
 
 import (
 	"context"
@@ -15,11 +15,23 @@ import (
 // canaryNumber is the header with a canary message's number.
 const canaryNumber = "canary"
 
+// Options configures a Canary.
+type Options struct {
+	URL         string  // normally a failover URL with all nodes
+	Destination string  // a queue that no other client uses
+	Rate        float64 // messages per second
+
+	// Producer and Consumer configure the two connections. DeleteQueue uses the credentials
+	// and the TLS settings of Producer.
+	Producer, Consumer client.Options
+
+	ConnectTimeout time.Duration // for both connections and the subscription together
+}
+
 // A canary sends and receives at a steady rate on a queue of its own, each over
 // its own connection.
-type canary struct {
-	*traffic
-	rate  float64
+type Canary struct {
+	opts  Options
 	tally *tally
 
 	sender, receiver *client.Client
@@ -30,23 +42,23 @@ type canary struct {
 }
 
 // startCanary connects within a time and begins.
-func startCanary(ctx context.Context, t *traffic, rate float64, limit time.Duration) (*canary, error) {
-	c := &canary{traffic: t, rate: rate, tally: newTally()}
-	dialling, cancel := context.WithTimeout(ctx, limit)
+func StartCanary(ctx context.Context, opts Options) (*Canary, error) {
+	c := &Canary{opts: opts, tally: newTally()}
+	dialling, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
 	defer cancel()
 	var err error
-	if c.sender, err = client.Dial(dialling, t.url, t.options(1)); err != nil {
+	if c.sender, err = client.Dial(dialling, opts.URL, opts.Producer); err != nil {
 		return nil, fmt.Errorf("connect the producer: %w", err)
 	}
-	if c.receiver, err = client.Dial(dialling, t.url, t.options(2)); err != nil {
+	if c.receiver, err = client.Dial(dialling, opts.URL, opts.Consumer); err != nil {
 		c.sender.Close()
 		return nil, fmt.Errorf("connect the consumer: %w", err)
 	}
-	sub, err := c.receiver.Subscribe(dialling, client.Spec{Destination: t.destination})
+	sub, err := c.receiver.Subscribe(dialling, client.Spec{Destination: opts.Destination})
 	if err != nil {
 		c.sender.Close()
 		c.receiver.Close()
-		return nil, fmt.Errorf("subscribe to %s: %w", t.destination, err)
+		return nil, fmt.Errorf("subscribe to %s: %w", opts.Destination, err)
 	}
 	var sending, receiving context.Context
 	sending, c.stopSending = context.WithCancel(context.Background())
@@ -56,11 +68,11 @@ func startCanary(ctx context.Context, t *traffic, rate float64, limit time.Durat
 	return c, nil
 }
 
-func (c *canary) send(ctx context.Context) {
-	turn := newPace(c.rate)
-	for turn.wait(ctx) == nil {
+func (c *Canary) send(ctx context.Context) {
+	turn := NewPacer(c.opts.Rate)
+	for turn.Wait(ctx) == nil {
 		n := c.tally.next()
-		m := &client.Message{Destination: c.destination, Persistent: true, Text: true, Body: []byte("a drill of the failover"),
+		m := &client.Message{Destination: c.opts.Destination, Persistent: true, Text: true, Body: []byte("a drill of the failover"),
 			Headers: []frame.Header{{Name: canaryNumber, Value: strconv.Itoa(n)}}}
 		if c.sender.SendAsync(ctx, m, func(err error) { c.tally.settled(n, err) }) != nil {
 			c.tally.withdraw()
@@ -69,7 +81,7 @@ func (c *canary) send(ctx context.Context) {
 	}
 }
 
-func (c *canary) receive(ctx context.Context, sub *client.Subscription) {
+func (c *Canary) receive(ctx context.Context, sub *client.Subscription) {
 	for {
 		d, err := sub.Receive(ctx)
 		if err != nil {
@@ -86,18 +98,33 @@ func (c *canary) receive(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
+// AwaitService waits until the broker confirms a message that was sent after the call began.
+func (c *Canary) AwaitService(ctx context.Context) error { return c.tally.served(ctx) }
+
+// Progress returns the message counts and the longest gaps so far.
+func (c *Canary) Progress() Score {
+	var s Score
+	c.measure(&s)
+	return s
+}
+
+// measure fills in the message counts and the gaps of s.
+func (c *Canary) measure(s *Score) {
+	stats := c.sender.Stats()
+	s.ConfirmGap = max(stats.LongestGap, stats.Gap).Seconds()
+	s.MasterAfter = stats.Address
+	c.tally.score(s, time.Now())
+}
+
 // finish stops sending, waits for what is on its way, at most for limit, and
 // fills in the score.
-func (c *canary) finish(limit time.Duration, s *score) {
+func (c *Canary) Finish(limit time.Duration, s *Score) {
 	c.stopSending()
 	c.sending.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	_ = c.tally.drained(ctx) // what is missing then is in the score
-	stats := c.sender.Stats()
-	s.ConfirmGap = max(stats.LongestGap, stats.Gap).Seconds()
-	s.MasterAfter = stats.Address
-	c.tally.score(s, time.Now())
+	c.measure(s)
 	c.stopReceiving()
 	c.receiving.Wait()
 	c.sender.Close()
@@ -106,25 +133,26 @@ func (c *canary) finish(limit time.Duration, s *score) {
 
 // remove deletes the queue, whichever node is master now, with what is left in
 // it.
-func (c *canary) remove(ctx context.Context) error {
+func (c *Canary) DeleteQueue(ctx context.Context) error {
 	for {
 		err := c.removeOnce(ctx)
 		if err == nil {
 			return nil
 		}
-		if rest(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s is left behind, delete it with quorate queue delete: %w", c.destination, err)
+		if sleep(ctx, 100*time.Millisecond) != nil {
+			return fmt.Errorf("%s is left behind, delete it with quorate queue delete: %w", c.opts.Destination, err)
 		}
 	}
 }
 
-func (c *canary) removeOnce(ctx context.Context) error {
-	k, err := client.Dial(ctx, c.url, client.Options{Login: c.user, Passcode: c.password, TLS: c.tls})
+func (c *Canary) removeOnce(ctx context.Context) error {
+	p := c.opts.Producer
+	k, err := client.Dial(ctx, c.opts.URL, client.Options{Login: p.Login, Passcode: p.Passcode, TLS: p.TLS})
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	sub, err := k.Subscribe(ctx, client.Spec{Destination: c.destination})
+	sub, err := k.Subscribe(ctx, client.Spec{Destination: c.opts.Destination})
 	if err != nil {
 		return err
 	}

@@ -1,16 +1,13 @@
-package cli
+package drill
 
 import (
 	"fmt"
-	"io"
-	"strconv"
-	"strings"
 	"time"
 )
 
 // A score is what a drill gave, and one line of its history. Names end with
 // their unit, so that they can become metrics as they are.
-type score struct {
+type Score struct {
 	Time         time.Time `json:"time"`
 	Drill        string    `json:"drill"`
 	Broker       string    `json:"broker"`
@@ -42,7 +39,7 @@ type score struct {
 }
 
 // judge sets the verdict. failure is what kept the drill from going as planned.
-func (s *score) judge(failure error) {
+func (s *Score) Evaluate(failure error) {
 	s.Problems = nil
 	if failure != nil {
 		s.Problems = append(s.Problems, failure.Error())
@@ -64,7 +61,7 @@ func (s *score) judge(failure error) {
 		}
 	}
 	if gap := max(s.ConfirmGap, s.DeliveryGap); gap > s.MaxGap {
-		s.Problems = append(s.Problems, fmt.Sprintf("a gap of %v, more than %v", seconds(gap), seconds(s.MaxGap)))
+		s.Problems = append(s.Problems, fmt.Sprintf("a gap of %v, more than %v", Seconds(gap), Seconds(s.MaxGap)))
 	}
 	if s.Confirmed == 0 && len(s.Problems) == 0 {
 		s.Problems = append(s.Problems, "no message was confirmed, so nothing was measured")
@@ -73,39 +70,6 @@ func (s *score) judge(failure error) {
 }
 
 // seconds is for people: whole milliseconds.
-func seconds(s float64) time.Duration {
+func Seconds(s float64) time.Duration {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond)
-}
-
-// print shows the score and the verdict.
-func (s *score) print(out io.Writer) error {
-	paint := paintFor(out)
-	count := strconv.Itoa
-	rows := [][]string{
-		{"longest gap without a confirmation", seconds(s.ConfirmGap).String()},
-		{"longest gap without a delivery", seconds(s.DeliveryGap).String()},
-		{"sent", count(s.Sent)},
-		{"confirmed", count(s.Confirmed)},
-		{"unknown", count(s.Unknown)},
-		{"refused", count(s.Refused)},
-		{"lost", count(s.Lost)},
-		{"doubled, with the mark (allowed)", count(s.Redelivered)},
-		{"doubled, without the mark", count(s.Doubled)},
-		{"doubled, though acknowledged", count(s.DoubledAcked)},
-		{"out of order", count(s.OutOfOrder)},
-		{"master before", s.MasterBefore},
-		{"master after", s.MasterAfter},
-	}
-	if err := printTable(out, []string{"SCORE OF " + s.Drill, s.Fault}, rows, nil); err != nil {
-		return err
-	}
-	verdict := paint.in(green, "fine: nothing lost, doubled or out of order, and no gap above "+seconds(s.MaxGap).String())
-	if !s.OK {
-		verdict = paint.in(red, "not fine: "+strings.Join(s.Problems, "; "))
-	}
-	if s.OK && s.MasterBefore == s.MasterAfter {
-		verdict += "\nthe master is the same as before, so this score does not prove that a failover works"
-	}
-	_, err := fmt.Fprintf(out, "\n%s\n", verdict)
-	return err
 }

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/amqtask"
+)
+
+// activeMQTaskCommands returns a command for each of ActiveMQ's administrative tasks.
+func activeMQTaskCommands() []*cobra.Command {
+	var all []*cobra.Command
+	for _, task := range amqtask.Tasks() {
+		all = append(all, &cobra.Command{
+			Use: task.Name, Short: task.Summary, GroupID: "task", DisableFlagParsing: true,
+			Long: task.Summary + `. The master of this machine's node answers.
+
+Options, as in ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname, --view,
+--msgsel, -V<header|custom|body>, --invoke, --reset. --config and --data say which node is meant.`,
+			RunE: func(c *cobra.Command, args []string) error { return runTask(c, task, args) },
+		})
+	}
+	return all
+}
+
+func runTask(c *cobra.Command, task amqtask.Task, args []string) error {
+	opts, err := amqtask.Parse(args)
+	switch {
+	case errors.Is(err, amqtask.ErrHelp):
+		return c.Help()
+	case errors.Is(err, amqtask.ErrVersion):
+		fmt.Fprintln(c.OutOrStdout(), "quorate "+Version)
+		return nil
+	case err != nil:
+		return usageError{err}
+	}
+	err = task.Run(c.Context(), taskEnv(&sockets{file: opts.ConfigFile, data: opts.DataDirs}, c.OutOrStdout()), opts)
+	if errors.As(err, new(amqtask.UsageError)) {
+		return usageError{err}
+	}
+	return err
+}
+
+// taskEnv connects a task to the master among the nodes of s.
+func taskEnv(s *sockets, out io.Writer) amqtask.Env {
+	return amqtask.Env{
+		Out: out, API: s.api, Escape: printable, SplitName: splitName,
+		Jolokia: func(ctx context.Context, request, response any) error {
+			return s.master(ctx, func(m *console.Client) error { return m.Ask(ctx, http.MethodPost, "/api/jolokia", request, response) })
+		},
+	}
+}

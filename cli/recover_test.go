@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+// The new store is made on the disk of the old one, wherever a link to that stands.
+func TestRecoverBehindLink(t *testing.T) {
+	disk, data := t.TempDir(), t.TempDir()
+	if err := os.MkdirAll(filepath.Join(disk, "leveldb", storedir.Log), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(filepath.Join(disk, "leveldb"), filepath.Join(data, "leveldb")); err != nil {
+		t.Fatal(err)
+	}
+	dirs, err := new(recoverRun).directories(&sockets{}, []string{data})
+	want, _ := filepath.EvalSymlinks(filepath.Join(disk, "leveldb"))
+	if err != nil || len(dirs) != 1 || dirs[0] != want {
+		t.Errorf("%q, %v; want %s", dirs, err, want)
+	}
+}
+
+// withoutLog makes the store of a node that found its log damaged and put it aside.
+func withoutLog(t *testing.T) (dir string, table *seat.Table) {
+	t.Helper()
+	dir = filepath.Join(t.TempDir(), "leveldb")
+	table = &seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Seat{{Name: "a", ID: 7}}}
+	s, err := store.Open(filepath.Join(dir, storedir.State), store.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Settle(9, 3, append([]byte{1, 0}, table.Append(nil)...))                     // see replica.encodeMembership
+	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // has it in the index
+		t.Fatal(err)
+	}
+	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
+	if err := errors.Join(err, s.Close(), log.Close(), seat.NewIdentity("a").Save(vfs.Default, dir)); err != nil {
+		t.Fatal(err)
+	}
+	return dir, table
+}
+
+// A node that found its log damaged has put it aside, and belongs to no cluster. If it has the
+// last store, what its index has goes on.
+func TestRecoverWithoutLog(t *testing.T) {
+	dir, table := withoutLog(t)
+	var out strings.Builder
+	r := &recoverRun{ctx: t.Context(), in: strings.NewReader("yes\n"), out: &out}
+	if err := r.run([]string{dir}); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), "after entry 9 of term 3") {
+		t.Errorf("announced:\n%s", out.String())
+	}
+	now, err := seat.LoadIdentity(vfs.Default, dir)
+	if err != nil || !seat.Succeeds(now.Cluster, table.Cluster) {
+		t.Errorf("%x, %v: it does not follow %x", now.Cluster, err, table.Cluster)
+	}
+}
+
+// A person who interrupts the command at its question has decided nothing, and nothing is left that would keep the
+// room of the store.
+func TestRecoverInterrupted(t *testing.T) {
+	dir, _ := withoutLog(t)
+	ctx, interrupt := context.WithCancel(t.Context())
+	silent, w := io.Pipe()
+	defer w.Close()
+	out := release(func() error { interrupt(); return nil })
+	if err := (&recoverRun{ctx: ctx, in: silent, out: out}).run([]string{dir}); !errors.Is(err, errNotConfirmed) {
+		t.Error(err)
+	}
+	if exists(dir+replica.Fresh) || exists(dir+".old") {
+		t.Error("a copy of the store is left")
+	}
+}
+
+// A second run leaves alone what the first one has made that waits for its answer.
+func TestRecoverTwice(t *testing.T) {
+	dir, _ := withoutLog(t)
+	var second error
+	out := release(func() error {
+		if exists(dir + replica.Fresh) {
+			second = errors.Join(second, (&recoverRun{ctx: t.Context(), out: io.Discard}).run([]string{dir}))
+		}
+		return nil
+	})
+	if err := (&recoverRun{ctx: t.Context(), in: strings.NewReader("yes\n"), out: out}).run([]string{dir}); err != nil {
+		t.Error(err)
+	}
+	if second == nil {
+		t.Error("both go on")
+	}
+}

@@ -1,0 +1,62 @@
+// Package amqtask implements ActiveMQ's administrative tasks: list, bstat, dstat, query, browse and purge.
+//
+// Scripts depend on these tasks, so their options and their output follow ActiveMQ's. ActiveMQ reads MBean
+// attributes over JMX. This package sends Jolokia and JSON API requests through functions that the caller
+// provides. The command line sends them to the node's local socket, so a task needs no address or password.
+package amqtask
+
+import (
+	"context"
+	"io"
+	"net/url"
+)
+
+// Env connects a task to the master and to the terminal. All fields are required.
+type Env struct {
+	Out io.Writer
+
+	// Jolokia sends a Jolokia request to the master and decodes the response.
+	Jolokia func(ctx context.Context, request, response any) error
+	// API sends a request to the master's JSON API. The path segments are not yet escaped.
+	API func(ctx context.Context, method string, path []string, query url.Values, in, out any) error
+
+	// Escape makes text that a client chose safe to print on a terminal.
+	Escape func(string) string
+	// SplitName splits a destination such as queue://a into its kind, which may be empty, and its name.
+	SplitName func(string) (kind, name string)
+}
+
+// A Task is one of ActiveMQ's administrative tasks.
+type Task struct {
+	Name    string
+	Summary string // one line for the help
+
+	do func(context.Context, *run) error
+}
+
+// Tasks returns all tasks, sorted by name.
+func Tasks() []Task {
+	return []Task{
+		{"browse", "Show the messages of queues", browseQueues},
+		{"bstat", "Show what the broker does", statBroker},
+		{"dstat", "Show what the destinations do: all, queues or topics", statDestinations},
+		{"list", "Name the broker", listBrokers},
+		{"purge", "Remove the messages of queues", purgeQueues},
+		{"query", "Show attributes of queues, topics and everything else", queryBeans},
+	}
+}
+
+// Run runs the task. It returns a UsageError if the arguments do not suit the task.
+func (t Task) Run(ctx context.Context, env Env, opts *Options) error {
+	return t.do(ctx, &run{Env: env, Options: *opts})
+}
+
+// A UsageError reports invalid arguments of a task.
+type UsageError struct{ error }
+
+// A run is one execution of a task.
+type run struct {
+	Env
+	Options
+	attributes []string // the attributes that queryBeans requests; all if empty
+}

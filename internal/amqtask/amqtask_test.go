@@ -1,0 +1,89 @@
+package amqtask
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestParse(t *testing.T) {
+	o, err := Parse([]string{"-QQueue=a*", "-xQTopic=b", "--view", "Name,QueueSize", "--jmxuser=admin", "--data", "d", "orders"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(o.include, o.exclude, o.view, o.DataDirs, o.args)
+	want := "[" + theBroker + ",destinationType=Queue,destinationName=a*] [" + theBroker + ",destinationType=Topic,destinationName=b] [Name QueueSize] [d] [orders]"
+	if got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	for arg, want := range map[string]error{"-?": ErrHelp, "--help": ErrHelp, "--version": ErrVersion} {
+		if _, err := Parse([]string{arg}); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", arg, err, want)
+		}
+	}
+	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616"} {
+		if _, err := Parse([]string{arg}); err == nil {
+			t.Errorf("%s was accepted", arg)
+		}
+	}
+}
+
+func TestSelector(t *testing.T) {
+	for option, want := range map[string]string{
+		"JMSPriority>5":                     "JMSPriority>5",
+		"JMSMessageID='ID:*',JMSPriority=4": "(JMSMessageID LIKE 'ID:%') AND (JMSPriority=4)",
+		"name='a,b?'":                       "name LIKE 'a,b_'",
+	} {
+		r := &run{Options: Options{selectors: []string{option}}}
+		if got := r.selector(); got != want {
+			t.Errorf("%s: got %s, want %s", option, got, want)
+		}
+	}
+}
+
+// TestOutput runs tasks against a fake master that has one queue.
+func TestOutput(t *testing.T) {
+	var out strings.Builder
+	env := Env{
+		Out: &out,
+		Jolokia: func(_ context.Context, _, response any) error {
+			return json.Unmarshal([]byte(`{"status": 200, "value": {
+				"org.apache.activemq:brokerName=b,destinationName=orders": {"Name": "orders", "QueueSize": 12000000}}}`), response)
+		},
+		API: func(_ context.Context, method string, path []string, _ url.Values, _, _ any) error {
+			_, err := fmt.Fprintln(&out, method, strings.Join(path, "/"))
+			return err
+		},
+		Escape:    func(s string) string { return s },
+		SplitName: func(s string) (string, string) { return "", s },
+	}
+	tasks := Tasks()
+	runLine := func(line string) error {
+		words := strings.Fields(line)
+		opts, err := Parse(words[1:])
+		if err != nil {
+			t.Fatal(err)
+		}
+		out.Reset()
+		return tasks[slices.IndexFunc(tasks, func(task Task) bool { return task.Name == words[0] })].Run(t.Context(), env, opts)
+	}
+	for line, want := range map[string]string{
+		"list":                             "brokerName = b\n\n",
+		"query -QQueue=* --view QueueSize": "QueueSize = 12000000\n\n",
+		"purge ord*":                       "INFO: Purging all messages in queue: orders\nPOST queues/orders/purge\n",
+	} {
+		if err := runLine(line); err != nil || out.String() != want {
+			t.Errorf("%s: got %q, %v; want %q", line, out.String(), err, want)
+		}
+	}
+	for _, line := range []string{"purge", "dstat neither"} {
+		if err := runLine(line); !errors.As(err, new(UsageError)) {
+			t.Errorf("%s: got %v, want a UsageError", line, err)
+		}
+	}
+}

@@ -1,0 +1,254 @@
+package amqtask
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// A bean is what Jolokia says of one.
+type bean struct {
+	name       string
+	attributes map[string]any
+}
+
+// read asks for the beans that a name with wildcards means.
+func (t *run) read(ctx context.Context, name string, attributes ...string) ([]bean, error) {
+	request := map[string]any{"type": "read", "mbean": name}
+	if len(attributes) > 0 {
+		request["attribute"] = attributes
+	}
+	request["config"] = map[string]any{"ignoreErrors": true}
+	var answer struct {
+		Status int
+		Error  string
+		Value  map[string]any
+	}
+	err := t.Jolokia(ctx, request, &answer)
+	switch {
+	case err != nil:
+		return nil, err
+	case answer.Status == http.StatusNotFound:
+		return nil, nil
+	case answer.Status != http.StatusOK:
+		return nil, errors.New(answer.Error)
+	}
+	if !strings.ContainsAny(name, "*?") {
+		return []bean{{name, answer.Value}}, nil
+	}
+	var all []bean
+	for _, n := range slices.Sorted(maps.Keys(answer.Value)) {
+		of, _ := answer.Value[n].(map[string]any)
+		all = append(all, bean{n, of})
+	}
+	return all, nil
+}
+
+// search returns the names of the beans that a name with wildcards means.
+func (t *run) search(ctx context.Context, name string) ([]string, error) {
+	var answer struct {
+		Status int
+		Error  string
+		Value  []string
+	}
+	err := t.Jolokia(ctx, map[string]any{"type": "search", "mbean": name}, &answer)
+	if err == nil && answer.Status != http.StatusOK {
+		err = errors.New(answer.Error)
+	}
+	return answer.Value, err
+}
+
+// key returns a property of a bean's name.
+func (b *bean) key(name string) string {
+	_, properties, _ := strings.Cut(b.name, ":")
+	for p := range strings.SplitSeq(properties, ",") {
+		if n, v, _ := strings.Cut(p, "="); n == name {
+			return v
+		}
+	}
+	return ""
+}
+
+// javaText writes a value as Java prints it.
+func javaText(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return "null"
+	case map[string]any:
+		var parts []string
+		for _, k := range slices.Sorted(maps.Keys(v)) {
+			parts = append(parts, k+"="+javaText(v[k]))
+		}
+		return "{" + strings.Join(parts, ", ") + "}"
+	case []any:
+		parts := make([]string, len(v))
+		for i := range v {
+			parts[i] = javaText(v[i])
+		}
+		return "[" + strings.Join(parts, ", ") + "]"
+	case float64:
+		if text, err := json.Marshal(v); err == nil {
+			return string(text)
+		}
+	}
+	return fmt.Sprint(v)
+}
+
+func (t *run) say(name string, v any) {
+	fmt.Fprintf(t.Out, "%s = %s\n", t.Escape(name), t.Escape(javaText(v)))
+}
+
+const theBroker = "org.apache.activemq:type=Broker,brokerName=*"
+
+func listBrokers(ctx context.Context, t *run) error {
+	all, err := t.read(ctx, theBroker, "BrokerName")
+	for _, b := range all {
+		t.say("brokerName", b.key("brokerName"))
+		fmt.Fprintln(t.Out)
+	}
+	return err
+}
+
+func statBroker(ctx context.Context, t *run) error {
+	shown := []string{"BrokerName", "TotalEnqueueCount", "TotalDequeueCount", "TotalMessageCount", "TotalConsumerCount", "Uptime"}
+	all, err := t.read(ctx, theBroker, shown...)
+	if err != nil {
+		return err
+	}
+	if len(t.args) > 0 {
+		all = slices.DeleteFunc(all, func(b bean) bool { return b.key("brokerName") != t.args[0] })
+	}
+	if len(all) == 0 {
+		return fmt.Errorf("there is no broker %s", strings.Join(t.args, " "))
+	}
+	for _, b := range all {
+		for _, a := range shown {
+			t.say(a, b.attributes[a])
+		}
+		fmt.Fprint(t.Out, "\n\n")
+	}
+	t.view = []string{"Name", "destinationName", "destinationType", "EnqueueCount", "DequeueCount", "ConsumerCount", "DispatchCount"}
+	t.include, t.attributes = []string{beanOf("Queue", "*")}, t.view // there may be 100,000
+	return queryBeans(ctx, t)
+}
+
+func statDestinations(ctx context.Context, t *run) error {
+	kinds := []string{"Queue", "Topic"}
+	if len(t.args) > 0 {
+		switch strings.ToLower(t.args[0]) {
+		case "queues", "queue":
+			kinds = kinds[:1]
+		case "topics", "topic":
+			kinds = kinds[1:]
+		default:
+			return UsageError{fmt.Errorf("dstat %s: want queues, topics or nothing", t.args[0])}
+		}
+	}
+	columns := []struct{ title, attribute string }{{"Queue Size", "QueueSize"}, {"Producer #", "ProducerCount"}, {"Consumer #", "ConsumerCount"}, {"Enqueue #", "EnqueueCount"},
+		{"Dequeue #", "DequeueCount"}, {"Forward #", "ForwardCount"}, {"Memory %", "MemoryPercentUsage"}, {"Inflight #", "InFlightCount"}}
+	if len(kinds) != 1 || kinds[0] != "Queue" {
+		columns = columns[:len(columns)-1]
+	}
+	var all []bean
+	attributes := []string{"Name"}
+	fmt.Fprintf(t.Out, "%-50s", "Name")
+	for _, c := range columns {
+		attributes = append(attributes, c.attribute)
+		fmt.Fprintf(t.Out, "  %10s", c.title)
+	}
+	fmt.Fprintln(t.Out)
+	for _, kind := range kinds {
+		some, err := t.read(ctx, beanOf(kind, "*"), attributes...)
+		if err != nil {
+			return err
+		}
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, func(a, b bean) int {
+		return cmp.Compare(fmt.Sprint(a.attributes["Name"]), fmt.Sprint(b.attributes["Name"]))
+	})
+	for _, b := range all {
+		fmt.Fprintf(t.Out, "%-50s", t.Escape(fmt.Sprint(b.attributes["Name"])))
+		for _, c := range columns {
+			fmt.Fprintf(t.Out, "  %10s", javaText(b.attributes[c.attribute]))
+		}
+		fmt.Fprintln(t.Out)
+	}
+	return nil
+}
+
+func queryBeans(ctx context.Context, t *run) error {
+	if len(t.include) == 0 {
+		t.include = []string{"org.apache.activemq:*"}
+	}
+	out := map[string]bool{}
+	for _, name := range t.exclude {
+		all, err := t.search(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, n := range all {
+			out[n] = true
+		}
+	}
+	for _, name := range t.include {
+		all, err := t.read(ctx, name, t.attributes...)
+		if err != nil {
+			return err
+		}
+		for _, b := range all {
+			if out[b.name] {
+				continue
+			}
+			out[b.name] = true
+			if t.invoke == "" {
+				t.show(&b)
+			} else if err := t.call(ctx, b.name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// call has a bean do what --invoke says, an operation with commas before its arguments, and prints the result
+// as ActiveMQ does.
+func (t *run) call(ctx context.Context, name string) error {
+	words := strings.Split(t.invoke, ",")
+	request := map[string]any{"type": "exec", "mbean": name, "operation": words[0], "arguments": words[1:]}
+	var answer struct {
+		Status int
+		Error  string
+		Value  any
+	}
+	if err := t.Jolokia(ctx, request, &answer); err != nil {
+		return err
+	}
+	if answer.Status != http.StatusOK {
+		return fmt.Errorf("%s of %s: %s", words[0], name, answer.Error)
+	}
+	_, err := fmt.Fprintf(t.Out, "[%s].%s = %s\n", t.Escape(name), t.Escape(t.invoke), t.Escape(javaText(answer.Value)))
+	return err
+}
+
+// show prints the attributes that are asked for, and the properties of the name.
+func (t *run) show(b *bean) {
+	_, properties, _ := strings.Cut(b.name, ":")
+	for p := range strings.SplitSeq(properties, ",") {
+		if name, value, _ := strings.Cut(p, "="); len(t.view) == 0 || slices.Contains(t.view, name) {
+			t.say(name, value)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.attributes)) {
+		if len(t.view) == 0 || slices.Contains(t.view, name) {
+			t.say(name, b.attributes[name])
+		}
+	}
+	fmt.Fprintln(t.Out)
+}

@@ -1,0 +1,121 @@
+package amqtask
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Parse returns these errors when the command line asks for the help or the version instead of a task.
+var (
+	ErrHelp    = errors.New("help requested")
+	ErrVersion = errors.New("version requested")
+)
+
+// Options holds the command line of a task.
+type Options struct {
+	ConfigFile string   // --config
+	DataDirs   []string // --data
+
+	include, exclude []string // MBean object names, with wildcards
+	view             []string // attributes to print; all if empty
+	selectors        []string
+	reset            bool
+	invoke           string // an operation to invoke on each MBean instead of printing its attributes
+	args             []string
+}
+
+// Parse parses a command line in ActiveMQ's syntax. No flag library accepts options such as -QQueue=orders.
+// Options for JMX connections and credentials are accepted and ignored.
+func Parse(args []string) (*Options, error) {
+	o := &Options{}
+	var err error
+	valued := map[string]func(string) error{
+		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.selects,
+		"--objname": func(v string) error { o.include = append(o.include, inDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, inDomain(v)); return nil },
+		"--config": func(v string) error { o.ConfigFile = v; return nil }, "--data": func(v string) error { o.DataDirs = append(o.DataDirs, v); return nil },
+		"--jmxurl": here, "--amqurl": here, "--jmxuser": nil, "--jmxpassword": nil, "--pid": nil, "--user": nil, "--password": nil,
+		"--factory": nil, "--passwordFactory": nil, "--invoke": func(v string) error { o.invoke = v; return nil },
+	}
+	for i := 0; i < len(args); i++ {
+		name, value, given := strings.Cut(args[i], "=")
+		take, known := valued[name]
+		switch {
+		case args[i] == "--version":
+			return nil, ErrVersion
+		case args[i] == "-h" || args[i] == "-?" || args[i] == "--help":
+			return nil, ErrHelp
+		case known:
+			if !given {
+				if i++; i == len(args) {
+					return nil, fmt.Errorf("%s: want a value", name)
+				}
+				value = args[i]
+			}
+			if take != nil {
+				err = errors.Join(err, take(value))
+			}
+		case strings.HasPrefix(name, "-Q") && given:
+			o.include = append(o.include, beanOf(name[2:], value))
+		case strings.HasPrefix(name, "-xQ") && given:
+			o.exclude = append(o.exclude, beanOf(name[3:], value))
+		case strings.HasPrefix(name, "-V"):
+			o.view = append(o.view, strings.Split(name[2:], ",")...)
+		case name == "--reset":
+			o.reset = true
+		case name == "--jmxlocal":
+		case strings.HasPrefix(name, "-"):
+			return nil, fmt.Errorf("unrecognized option: %s", name)
+		default:
+			o.args = append(o.args, args[i])
+		}
+	}
+	return o, err
+}
+
+// selects takes a --msgsel. An empty one, as a script makes it of a variable that is not set, would mean all messages.
+func (o *Options) selects(text string) error {
+	if strings.Trim(text, ", ") == "" {
+		return errors.New("--msgsel: want a condition, such as \"JMSPriority>5\"")
+	}
+	o.selectors = append(o.selectors, text)
+	return nil
+}
+
+// here refuses the address of another machine: the node of this one answers.
+func here(address string) error {
+	text := address[max(strings.LastIndex(address, "rmi://"), 0):]
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" || slices.Contains([]string{"localhost", "127.0.0.1", "::1", "0.0.0.0"}, u.Hostname()) {
+		return nil
+	}
+	return fmt.Errorf("%s: the node of this machine answers; run the task on %s, or ask http://%s:8161/api/jolokia", address, u.Hostname(), u.Hostname())
+}
+
+// inDomain completes an object name that begins with its properties.
+func inDomain(name string) string {
+	if before, _, _ := strings.Cut(name, "="); strings.Contains(before, ":") {
+		return name
+	}
+	return "org.apache.activemq:" + name
+}
+
+// beanOf returns the object name that -Q means.
+func beanOf(kind, name string) string {
+	const broker = "org.apache.activemq:type=Broker,brokerName=*"
+	switch strings.ToLower(kind) {
+	case "queue", "topic":
+		return broker + ",destinationType=" + strings.ToUpper(kind[:1]) + strings.ToLower(kind[1:]) + ",destinationName=" + name
+	case "broker":
+		return "org.apache.activemq:type=Broker,brokerName=" + name
+	case "connector":
+		return broker + ",connector=clientConnectors,connectorName=" + name
+	case "networkconnector":
+		return broker + ",connector=networkConnectors,networkConnectorName=" + name
+	case "connection":
+		return broker + ",connector=clientConnectors,connectorName=*,connectionViewType=clientId,connectionName=" + name
+	}
+	return broker + "," + kind + "=" + name + ",*"
+}

@@ -1,0 +1,126 @@
+package drill
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/client"
+)
+
+// TestTally has messages 1 to n confirmed, and then come in some way.
+func TestTally(t *testing.T) {
+	type came struct {
+		n             int
+		marked, acked bool
+	}
+	for name, c := range map[string]struct {
+		confirmed int
+		came      []came
+		want      Score
+		problem   string
+	}{
+		"as it should be": {3, []came{{1, false, true}, {2, false, true}, {3, false, true}}, Score{}, ""},
+		"lost":            {3, []came{{1, false, true}, {3, false, true}}, Score{Lost: 1}, "1 confirmed and not delivered"},
+		"again, as it may": {3, []came{{1, false, true}, {2, false, false}, {3, false, false}, {2, true, true}, {3, true, true}},
+			Score{Redelivered: 2}, ""},
+		"again without a mark":  {1, []came{{1, false, false}, {1, false, true}}, Score{Doubled: 1}, "without the redelivered mark"},
+		"again after its ack":   {1, []came{{1, false, true}, {1, true, true}}, Score{DoubledAcked: 1}, "after a confirmed acknowledgement"},
+		"one overtakes another": {3, []came{{1, false, true}, {3, false, true}, {2, false, true}}, Score{OutOfOrder: 1}, "1 out of order"},
+		"from nowhere":          {1, []came{{1, false, true}, {7, false, true}, {0, false, true}}, Score{NeverSent: 2}, "nobody of this drill sent"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newTally()
+			for range c.confirmed {
+				l.settled(l.next(), nil)
+			}
+			for _, m := range c.came {
+				l.delivered(m.n, m.marked, time.Now())
+				if m.acked {
+					l.acked(m.n)
+				}
+			}
+			got := Score{MaxGap: 1}
+			l.score(&got, time.Now())
+			got.Evaluate(nil)
+			got.DeliveryGap = 0
+			if got.Sent != c.confirmed || got.Confirmed != c.confirmed || got.Lost != c.want.Lost || got.Redelivered != c.want.Redelivered ||
+				got.Doubled != c.want.Doubled || got.DoubledAcked != c.want.DoubledAcked || got.OutOfOrder != c.want.OutOfOrder || got.NeverSent != c.want.NeverSent {
+				t.Errorf("got %+v", got)
+			}
+			if problems := strings.Join(got.Problems, "; "); got.OK != (c.problem == "") || !strings.Contains(problems, c.problem) {
+				t.Errorf("ok %v: %s", got.OK, problems)
+			}
+		})
+	}
+}
+
+func TestTallyOutcomes(t *testing.T) {
+	l := newTally()
+	l.settled(l.next(), &client.ServerError{Message: "Full."})
+	l.settled(l.next(), client.ErrClosed)
+	l.next()
+	l.withdraw()
+	s := Score{}
+	l.score(&s, time.Now())
+	if s.Evaluate(nil); s.Sent != 2 || s.Refused != 1 || s.Unknown != 1 || s.OK || !strings.Contains(s.Problems[0], "1 refused: Full.") {
+		t.Errorf("got %+v", s)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := l.drained(ctx); err == nil {
+		t.Error("one has no outcome, and it is drained")
+	}
+}
+
+// TestGaps: the longest silence counts, and one that still lasts while something
+// is missing.
+func TestGaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTally()
+		gap := func() time.Duration {
+			s := Score{}
+			l.score(&s, time.Now())
+			return Seconds(s.DeliveryGap)
+		}
+		for _, pause := range []time.Duration{0, 100, 700, 100} {
+			time.Sleep(pause * time.Millisecond)
+			n := l.next()
+			l.settled(n, nil)
+			l.delivered(n, false, time.Now())
+		}
+		time.Sleep(2 * time.Second) // nothing is sent, so nothing is late
+		if g := gap(); g != 700*time.Millisecond {
+			t.Errorf("got %v", g)
+		}
+		l.settled(l.next(), nil)
+		if g := gap(); g != 2*time.Second {
+			t.Errorf("with one missing: %v", g)
+		}
+		s := Score{ConfirmGap: 3, MaxGap: 2.5}
+		if s.Evaluate(nil); s.OK || s.Problems[0] != "a gap of 3s, more than 2.5s" {
+			t.Errorf("got %+v", s.Problems)
+		}
+	})
+}
+
+func TestServedIsOfNewMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTally()
+		old := l.next()
+		done := make(chan error, 1)
+		go func() { done <- l.served(t.Context()) }()
+		synctest.Wait()
+		l.settled(old, nil) // sent before the fault was over
+		synctest.Wait()
+		if len(done) > 0 {
+			t.Fatal("an old message is taken for a new one")
+		}
+		l.settled(l.next(), nil)
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,120 @@
+package recovery
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+// A Comparison holds the digests of several stores at the same log entry.
+type Comparison struct {
+	Index   wal.Index // the highest entry that any of the stores has recorded as committed
+	Term    uint64
+	Digests []Digest // in the order of the directories
+}
+
+// A Digest summarizes the queues, messages, scheduled messages and transactions of one store.
+type Digest struct {
+	Dir    string
+	Behind bool // the log lacks the entry, and Sum is not set
+	Sum    [sha256.Size]byte
+}
+
+// Compare computes the digests of stopped stores. It applies each log up to the highest committed entry,
+// as a starting node does. It works on temporary clones and leaves the stores unchanged. After an error,
+// the result holds the digests that were computed so far.
+func Compare(disk FS, dirs []string) (result Comparison, err error) {
+	var clones []*clone
+	defer func() {
+		for _, c := range clones {
+			c.remove()
+		}
+	}()
+	for _, dir := range dirs {
+		c, err := newClone(disk, dir)
+		if err != nil {
+			return result, fmt.Errorf("%s: %w", dir, err)
+		}
+		clones = append(clones, c)
+	}
+	if result.Index, result.Term, err = highestCommitted(clones); err != nil {
+		return result, err
+	}
+	for _, c := range clones {
+		d := Digest{Dir: c.original}
+		if term, err := c.log.Term(result.Index); err != nil || term != result.Term {
+			d.Behind = true
+		} else if d.Sum, err = backup.DigestAt(disk, filepath.Join(c.dir, storedir.State), c.log, result.Index); err != nil {
+			return result, fmt.Errorf("%s: %w", c.original, err)
+		}
+		result.Digests = append(result.Digests, d)
+	}
+	return result, nil
+}
+
+// highestCommitted returns the highest entry that any of the logs has recorded as committed.
+func highestCommitted(clones []*clone) (index wal.Index, term uint64, err error) {
+	for _, c := range clones {
+		if commit := c.log.State().Commit; commit > index {
+			if term, err = c.log.Term(commit); err != nil {
+				return 0, 0, fmt.Errorf("%s: entry %d: %w", c.original, commit, err)
+			}
+			index = commit
+		}
+	}
+	return index, term, nil
+}
+
+// UsageAt returns the usage of a stopped store at a log entry. It replays the log on a temporary clone.
+func UsageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
+	c, err := newClone(disk, dir)
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer c.remove()
+	s, err := store.Open(filepath.Join(c.dir, storedir.State), store.Options{FS: disk})
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer s.Close() // the clone is discarded
+	s.SetLog(backup.Offline{Log: c.log})
+	err = replica.Replay(c.log, s, at)
+	return s.Usage(), err
+}
+
+// A clone is a temporary copy of a stopped node's store. It can be opened without changing the original.
+type clone struct {
+	disk          FS
+	original, dir string
+	log           *wal.Log
+}
+
+// newClone copies a store into a temporary subdirectory of the store. The index tables are nearly all
+// of the data and are hard-linked, so the clone needs little space.
+func newClone(disk FS, original string) (*clone, error) {
+	c := &clone{disk: disk, original: original, dir: filepath.Join(original, "compare-"+rand.Text()[:10])}
+	if err := mkdir(disk, c.dir, 0o700); err != nil {
+		return nil, err
+	}
+	err := cloneData(disk, original, c.dir)
+	if err == nil {
+		c.log, err = wal.Open(filepath.Join(c.dir, storedir.Log), wal.Options{FS: disk})
+	}
+	if err != nil {
+		return nil, errors.Join(err, disk.RemoveAll(c.dir))
+	}
+	return c, nil
+}
+
+func (c *clone) remove() {
+	_ = c.log.Close()
+	_ = c.disk.RemoveAll(c.dir)
+}

@@ -1,0 +1,116 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
+)
+
+// A Store describes one surviving store.
+type Store struct {
+	Directory string `json:"directory"`
+	Node      string `json:"node,omitempty"`
+	Term      uint64 `json:"term,omitempty"`    // term of the last log entry
+	Entry     uint64 `json:"entry,omitempty"`   // index of the last log entry
+	Trouble   string `json:"trouble,omitempty"` // why the store cannot be used at all
+	Damage    string `json:"damage,omitempty"`  // why only a part of the log can be read
+
+	survivor   *replica.Survivor
+	damagedLog string // directory of the damaged log
+}
+
+// inspect reads the identity and the log of a locked store. It records problems in the result.
+func inspect(disk FS, dir string) *Store {
+	s := &Store{Directory: dir}
+	var err error
+	if s.survivor, err = replica.Survey(disk, dir); err != nil {
+		s.Trouble = err.Error()
+		return s
+	}
+	s.Node = s.survivor.Identity.Seat
+	path := filepath.Join(dir, storedir.Log)
+	log, err := wal.Verify(disk, path)
+	switch lost := replica.LostLog(disk, dir); {
+	case errors.Is(err, wal.ErrCorrupt):
+		s.Damage, s.damagedLog = err.Error(), path
+	case err != nil:
+		s.Trouble = err.Error()
+	case s.survivor.Identity.Cluster == [16]byte{} && lost != "":
+		s.Damage, s.damagedLog = "its node found the log damaged", lost
+	}
+	s.Entry, s.Term = uint64(log.Last), log.Term
+	return s
+}
+
+// recoveredFrom reports whether an earlier recovery created s from one of the stores in all. An operator
+// may repeat a recovery without knowing that the first run completed.
+func (s *Store) recoveredFrom(all []*Store) bool {
+	return s.survivor != nil && s.survivor.Chosen && slices.ContainsFunc(all, func(o *Store) bool {
+		return o.survivor != nil && seat.Succeeds(s.survivor.Identity.Cluster, o.survivor.Identity.Cluster)
+	})
+}
+
+// openLog opens the copy of the store's log in dir. If the log is damaged, openLog first replaces the copy
+// with the readable entries that follow the entry after, which the index already contains.
+func (s *Store) openLog(disk FS, dir string, after wal.Index, term uint64) (*wal.Log, error) {
+	if s.damagedLog != "" {
+		if err := disk.RemoveAll(dir); err != nil {
+			return nil, err
+		}
+		if _, err := wal.Salvage(disk, s.damagedLog, dir, after, term); err != nil {
+			return nil, err
+		}
+	}
+	return wal.Open(dir, wal.Options{FS: disk})
+}
+
+// measureDamaged sets Term and Entry of each damaged store to its last readable entry. A damaged store
+// may still be more up to date than all the others. A single store needs no comparison and is skipped.
+func measureDamaged(disk FS, all []*Store) error {
+	for _, s := range all {
+		if s.Damage == "" || len(all) == 1 {
+			continue
+		}
+		fresh, err := copyStore(disk, s.Directory)
+		if err == nil {
+			_, err = newReport(disk, s, fresh, all)
+		}
+		if err = errors.Join(err, discardCopy(disk, s.Directory)); err != nil {
+			return fmt.Errorf("%s cannot be read, leave it out to go on with the others: %w", s.Directory, err)
+		}
+	}
+	return nil
+}
+
+// checkSameCluster rejects stores of different clusters, because their log positions cannot be compared.
+func checkSameCluster(all []*Store) error {
+	var first *Store
+	for _, s := range all {
+		if s.Trouble != "" || s.survivor.Identity.Cluster == [16]byte{} {
+			continue
+		}
+		if first == nil {
+			first = s
+		}
+		a, b := first.survivor.Identity.Cluster, s.survivor.Identity.Cluster
+		switch {
+		case seat.Succeeds(a, b):
+			return replacedError(s, first)
+		case seat.Succeeds(b, a):
+			return replacedError(first, s)
+		case a != b:
+			return fmt.Errorf("%s and %s are of different clusters: name the stores of one", first.Directory, s.Directory)
+		}
+	}
+	return nil
+}
+
+func replacedError(old, successor *Store) error {
+	return fmt.Errorf("%s is of a cluster that a person gave up, and %s of the one that took its place: leave the first out", old.Directory, successor.Directory)
+}

@@ -1,0 +1,139 @@
+// Package recovery creates a new cluster from the most up-to-date surviving store, after a majority
+// of the nodes has been lost. It also inspects and compares the stores of stopped nodes.
+//
+// A recovery has three steps:
+//
+//  1. Resume completes or undoes an earlier recovery that was interrupted.
+//  2. Prepare chooses the best store, copies it, and reports which data may be lost.
+//  3. Plan.Commit gives the copy a new cluster identity and swaps it with the old store.
+//
+// The process may crash or lose power at any point. After the next Resume, the directory holds either
+// the complete old store or the complete new store, and until then no node opens an incomplete store.
+// swap.go describes the protocol. The package prints nothing.
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
+)
+
+// Resume cleans up after an interrupted recovery of one of the store directories. If that recovery had
+// started its swap, Resume completes the swap and returns the directory. Otherwise it removes leftover
+// copies and returns "".
+func Resume(disk FS, dirs []string) (completed string, err error) {
+	for _, dir := range dirs {
+		if err := checkUnused(disk, dir); err != nil {
+			return "", err
+		}
+		done, err := resume(disk, dir)
+		if err != nil {
+			return "", err
+		}
+		if done {
+			return dir, nil
+		}
+	}
+	return "", nil
+}
+
+// checkUnused returns an error if the store is locked. Another recovery may be waiting for confirmation,
+// and its copy must not be mistaken for a leftover.
+func checkUnused(disk FS, dir string) error {
+	if !exists(disk, filepath.Join(dir, storedir.Log)) {
+		return nil // an interrupted swap has moved the store
+	}
+	release, err := Lock(disk, dir)
+	if err != nil {
+		return err
+	}
+	return release()
+}
+
+// A DoneError reports that an earlier recovery has already created the store in Dir from one of the other stores.
+type DoneError struct{ Dir string }
+
+// Error implements error.
+func (e *DoneError) Error() string {
+	return fmt.Sprintf("%s has the store of the new cluster already: start its node", e.Dir)
+}
+
+// A Plan is a recovery that is prepared but not yet carried out. It holds the locks of all its stores.
+// The caller calls either Commit or Discard, and then Close.
+type Plan struct {
+	Report *Report
+
+	disk     FS
+	best     *Store
+	releases []func() error
+}
+
+// Prepare locks the stores in dirs, which must not be empty, and copies the most up-to-date store.
+// It returns a *DoneError if there is nothing left to do, and a *LockError if a store cannot be locked.
+func Prepare(disk FS, dirs []string) (*Plan, error) {
+	p := &Plan{disk: disk}
+	if err := p.prepare(dirs); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *Plan) prepare(dirs []string) error {
+	all := make([]*Store, 0, len(dirs))
+	for _, dir := range dirs {
+		release, err := Lock(p.disk, dir)
+		if err != nil {
+			return err
+		}
+		p.releases = append(p.releases, release)
+		all = append(all, inspect(p.disk, dir))
+	}
+	if err := measureDamaged(p.disk, all); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(all, func(s *Store) bool { return s.recoveredFrom(all) }); i >= 0 {
+		return &DoneError{all[i].Directory}
+	}
+	if err := checkSameCluster(all); err != nil {
+		return err
+	}
+	p.best = slices.MaxFunc(all, func(a, b *Store) int {
+		return cmp.Or(cmp.Compare(b.Trouble, a.Trouble), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Entry, b.Entry), cmp.Compare(b.Damage, a.Damage))
+	})
+	if p.best.Trouble != "" {
+		return fmt.Errorf("%s cannot be used: %s", p.best.Directory, p.best.Trouble)
+	}
+	fresh, err := copyStore(p.disk, p.best.Directory)
+	if err == nil {
+		p.Report, err = newReport(p.disk, p.best, fresh, all)
+	}
+	if err != nil {
+		return errors.Join(err, p.Discard())
+	}
+	return nil
+}
+
+// Commit replaces the best store with the store of a new cluster. It returns the new path of the old store.
+func (p *Plan) Commit() (old string, err error) {
+	if err := replica.Refound(p.disk, newDir(p.disk, p.best.Directory), p.best.survivor.Identity.Cluster); err != nil {
+		return "", err
+	}
+	return swap(p.disk, p.best.Directory)
+}
+
+// Discard removes the copy that Prepare made.
+func (p *Plan) Discard() error { return discardCopy(p.disk, p.best.Directory) }
+
+// Close unlocks the stores.
+func (p *Plan) Close() {
+	for _, release := range p.releases {
+		_ = release() // the lock file holds no data
+	}
+	p.releases = nil
+}

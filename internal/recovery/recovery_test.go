@@ -1,0 +1,107 @@
+package recovery
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
+)
+
+// write makes files, whose directories are made too. Each has its name as its text.
+func write(t *testing.T, dir string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(filepath.Base(name)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// files lists what is in a directory, with its text.
+func files(t *testing.T, dir string) string {
+	t.Helper()
+	var all []string
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		rel, _ := filepath.Rel(dir, path)
+		all = append(all, rel+"="+string(text))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(all, " ")
+}
+
+// How far a store is says nothing beside one of another cluster, such as one that was given up.
+func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
+	first := seat.NewCluster()
+	store := func(name string, cluster [16]byte) *Store {
+		return &Store{Directory: name, survivor: &replica.Survivor{Identity: seat.Identity{Cluster: cluster}}}
+	}
+	old, next, other := store("old", first), store("next", seat.Successor(first, time.Now())), store("other", seat.NewCluster())
+	broken := &Store{Directory: "broken", Trouble: "no identity"}
+	for _, c := range []struct {
+		stores []*Store
+		want   string
+	}{
+		{[]*Store{old, broken, old}, ""},
+		{[]*Store{old, next}, "old is of a cluster that a person gave up"},
+		{[]*Store{broken, next, old}, "old is of a cluster that a person gave up"},
+		{[]*Store{old, other}, "old and other are of different clusters"},
+	} {
+		err := checkSameCluster(c.stores)
+		if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
+			t.Errorf("%v; want %q", err, c.want)
+		}
+	}
+}
+
+// On a file system that cannot exchange directories the old store is away for a moment. A command
+// that is interrupted then is completed by the next one, and no node begins anew in between.
+func TestRecoverWithoutExchange(t *testing.T) {
+	data := t.TempDir()
+	dir := filepath.Join(data, "leveldb")
+	write(t, dir, "log/1", "store/2")
+	if err := seat.NewIdentity("a").Save(vfs.Default, dir); err != nil {
+		t.Fatal(err)
+	}
+	fresh, err := copyStore(Disk, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, fresh, "IDENTITY")
+	if err := errors.Join(setPhase(Disk, fresh, phaseReady), replica.Finished(vfs.Default, dir), os.Rename(dir, unusedOldName(Disk, dir))); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil { // by a node that is started
+		t.Fatal(err)
+	}
+	if err := replica.Finished(vfs.Default, dir); err == nil {
+		t.Error("a node begins anew")
+	}
+	if found, err := FindStore(Disk, data); err != nil || found != dir {
+		t.Errorf("found %s, %v", found, err)
+	}
+	if done, err := resume(Disk, dir); err != nil || !done {
+		t.Errorf("completed: %v, %v", done, err)
+	}
+	if got, want := files(t, dir), "IDENTITY=IDENTITY log/1=1 store/2=2"; got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+}

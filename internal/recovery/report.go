@@ -1,0 +1,139 @@
+package recovery
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+// A Report describes the data that a recovery would keep and the data that may be lost.
+type Report struct {
+	Stores   []*Store   `json:"stores"`
+	Best     string     `json:"best"`             // directory of the chosen store
+	Messages uint64     `json:"messages"`         // pending messages in the best store, including scheduled messages
+	Newest   *time.Time `json:"newest,omitempty"` // when the newest pending message was sent
+	Nodes    int        `json:"nodes"`            // size of the former cluster
+	Missing  []string   `json:"missing"`          // nodes for which no intact store was given
+	Complete bool       `json:"complete"`         // the best store has every confirmed entry
+	GivenUp  bool       `json:"givenUp"`          // an earlier recovery has replaced this cluster with another cluster
+
+	// When the best store's node lost contact with its last master, and the last known index of that master's log.
+	MasterLost  *time.Time `json:"masterLost,omitempty"`
+	MasterEntry uint64     `json:"masterEntry,omitempty"`
+	masterTerm  uint64
+}
+
+// BestStore returns the chosen store.
+func (r *Report) BestStore() *Store {
+	return r.Stores[slices.IndexFunc(r.Stores, func(s *Store) bool { return s.Directory == r.Best })]
+}
+
+// BehindMaster reports whether the best store lacks entries that its last master was known to have.
+func (r *Report) BehindMaster() bool {
+	best := r.BestStore()
+	end := replica.Position{Term: best.Term, Index: wal.Index(best.Entry)}
+	return end.Less(replica.Position{Term: r.masterTerm, Index: wal.Index(r.MasterEntry)})
+}
+
+// newReport opens the copy of the best store in the directory fresh, applies its whole log, and
+// describes the result. It also updates the log position in best.
+func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err error) {
+	r = &Report{Stores: all, Best: best.Directory, GivenUp: best.survivor.GivenUp}
+	s, err := store.Open(filepath.Join(fresh, storedir.State), store.Options{FS: disk})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, s.Close()) }()
+	from, term, membership := s.Applied()
+	if from == 0 { // nothing is in the index yet: the members stand beside it
+		if from, term, membership, err = replica.Founding(disk, fresh); err != nil {
+			return nil, err
+		}
+		if from > 0 {
+			s.Settle(from, term, membership)
+		}
+	}
+	log, err := best.openLog(disk, filepath.Join(fresh, storedir.Log), from, term)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	if err := replica.Align(log, s); err != nil {
+		return nil, err
+	}
+	best.Entry = uint64(log.LastIndex())
+	if best.Term, err = log.Term(log.LastIndex()); err != nil {
+		return nil, err
+	}
+	table, err := replica.SeatsOf(disk, fresh, log, from, membership)
+	if err != nil {
+		return nil, err
+	}
+	if who := &best.survivor.Identity; who.Cluster == [16]byte{} {
+		who.Cluster = table.Cluster
+	}
+	r.findMissing(table, all)
+	s.SetLog(backup.Offline{Log: log})
+	if err := replica.Replay(log, s, log.LastIndex()); err != nil {
+		return nil, err
+	}
+	r.Messages = uint64(s.Usage().Messages)
+	if r.Newest, err = newest(s); err != nil {
+		return nil, err
+	}
+	// A crash does not note how the master was lost. Then there is only an earlier loss.
+	if loss := best.survivor.Loss; loss != nil && (r.Newest == nil || loss.At.After(*r.Newest)) {
+		r.MasterLost, r.MasterEntry, r.masterTerm = &loss.At, uint64(loss.Master.Index), loss.Master.Term
+	}
+	return r, nil
+}
+
+// seats tells whose stores are missing. Each confirmation was on a majority of the disks, so
+// if there are too few missing for one, the best of the others has everything.
+func (r *Report) findMissing(t *seat.Table, all []*Store) {
+	r.Nodes, r.Missing = t.Replicas, []string{}
+	for _, s := range t.Seats {
+		if !slices.ContainsFunc(all, func(o *Store) bool {
+			return o.Trouble == "" && o.Damage == "" && o.survivor.Identity.ID == s.ID
+		}) {
+			r.Missing = append(r.Missing, s.Name)
+		}
+	}
+	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp
+}
+
+// newest returns when the newest pending message was sent, nil without one.
+func newest(s *store.Store) (*time.Time, error) {
+	var last int64
+	for _, q := range s.Queues() {
+		if q.Depth == 0 {
+			continue
+		}
+		for lane := range store.Lanes {
+			found, err := s.Load(q.ID, store.Pos{Lane: store.Lane(lane), Seq: q.Last - 1}, 1, 1)
+			if err != nil {
+				return nil, err
+			}
+			if len(found) == 0 || found[0].Seq != q.Last {
+				continue
+			}
+			if m, err := message.DecodeHeader(found[0].Header); err == nil {
+				last = max(last, m.Timestamp)
+			}
+		}
+	}
+	if last == 0 {
+		return nil, nil
+	}
+	at := time.UnixMilli(last)
+	return &at, nil
+}

@@ -1,0 +1,64 @@
+package recovery
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// A store whose directory is a mount point gives its place to the new one inside, also when
+// the command is interrupted between two files.
+func TestRecoverInMountPoint(t *testing.T) {
+	dir := t.TempDir()
+	if err := unix.Mount("test", dir, "tmpfs", 0, ""); err != nil {
+		t.Skipf("mounting is not allowed here: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	if !Disk.IsMountPoint(dir) {
+		t.Skip("this kernel does not tell mount points")
+	}
+	fresh := filepath.Join(dir, "store.new")
+	for name, interrupt := range map[string]func(){
+		"not at all": func() {
+			if _, err := swap(Disk, dir); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"while the old files leave": func() {
+			write(t, fresh, "former/IDENTITY")
+			_ = os.Remove(filepath.Join(dir, "IDENTITY"))
+			if err := errors.Join(setPhase(Disk, fresh, phaseReady), setPhase(Disk, dir, phaseReady)); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"while the new files enter": func() {
+			write(t, fresh, "former/IDENTITY", "former/log/1", "former/store/2")
+			_ = errors.Join(os.Remove(filepath.Join(dir, "IDENTITY")), os.RemoveAll(filepath.Join(dir, "log")), os.RemoveAll(filepath.Join(dir, "store")))
+			if err := errors.Join(os.Rename(filepath.Join(fresh, "log"), filepath.Join(dir, "log")), setPhase(Disk, fresh, phaseReady), setPhase(Disk, dir, phaseEntering)); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		write(t, dir, "BALLAST", "IDENTITY", "log/1", "store/2")
+		if _, err := copyStore(Disk, dir); err != nil {
+			t.Fatal(err)
+		}
+		write(t, fresh, "RESCUE")
+		interrupt()
+		if _, err := resume(Disk, dir); err != nil {
+			t.Errorf("interrupted %s: %v", name, err)
+		}
+		want := "RESCUE=RESCUE log/1=1 store/2=2 store.old/IDENTITY=IDENTITY store.old/log/1=1 store.old/store/2=2"
+		if got := files(t, dir); got != want {
+			t.Errorf("interrupted %s:\n got %s\nwant %s", name, got, want)
+		}
+		for _, name := range []string{"RESCUE", "log", "store", "store.old"} {
+			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
