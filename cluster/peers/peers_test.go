@@ -187,7 +187,7 @@ func TestBootstrapNeedsAllNodes(t *testing.T) {
 	}
 	all[2].start()
 	for _, m := range all {
-		m.waitFor("founded", func(st replica.Status) bool { return st.Founded })
+		m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded })
 	}
 	cluster := all[0].node.Status().Table.Cluster
 	for _, m := range all {
@@ -207,7 +207,7 @@ func TestEachListsItselfFirst(t *testing.T) {
 	}
 	clusters := map[[16]byte]bool{}
 	for _, m := range all {
-		m.waitFor("founded", func(st replica.Status) bool { return st.Founded && st.Table != nil })
+		m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded && st.Table != nil })
 		clusters[m.node.Status().Table.Cluster] = true
 	}
 	if len(clusters) != 1 {
@@ -268,7 +268,7 @@ func TestFailover(t *testing.T) {
 func TestAlone(t *testing.T) {
 	m := members(t, 1)[0]
 	m.start()
-	m.waitFor("leads", func(st replica.Status) bool { return st.Role == replica.Leader })
+	m.waitFor("leadership", func(st replica.Status) bool { return st.Role == replica.Leader })
 }
 
 // TestAllNodesUnfit marks all three nodes as unfit, as happens after a shared disk hangs. One of

@@ -25,7 +25,7 @@ func openPathIsClosed(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("Restricting write access to the ZooKeeper path") == 1 })
+	await(t, "the log line", waitTimeout, func() bool { return g.log.count("Restricting write access to the ZooKeeper path") == 1 })
 	await(t, "a client without the password is rejected", waitTimeout, func() bool {
 		_, err := c.Create(e.path+"/0", nil, zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll))
 		return err == zk.ErrNoAuth
@@ -41,7 +41,7 @@ func sharedPathStaysOpen(t *testing.T, e testEnsemble) {
 	other := start(t, e, 9, func(c *Config) { c.BrokerName = "other" })
 	await(t, "the other cluster's member", waitTimeout, func() bool { return len(other.Members()) == 1 })
 	g := start(t, e, 1, func(c *Config) { c.Password = "secret" })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("The ZooKeeper path is writable by any client") == 1 })
+	await(t, "the log line", waitTimeout, func() bool { return g.log.count("The ZooKeeper path is writable by any client") == 1 })
 	restarted := start(t, e, 10, func(c *Config) { c.BrokerName = "other" })
 	await(t, "the other cluster's next member", waitTimeout, func() bool { return len(restarted.Members()) == 2 })
 	if n := len(g.Members()); n != 1 {
@@ -69,7 +69,7 @@ func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	own := threeSeats()
 	g := start(t, e, 1, nil)
 	g.r.set(func(st *replica.Status) { st.Founded, st.Empty, st.Table, st.Role = true, false, own, replica.Follower })
-	await(t, "told", waitTimeout, func() bool { return g.log.count("belongs to another cluster") == 1 })
+	await(t, "the log line", waitTimeout, func() bool { return g.log.count("belongs to another cluster") == 1 })
 	late := start(t, e, 2, nil)
 	await(t, "an empty node waits", waitTimeout, func() bool { return late.log.count("The cluster already exists") == 1 })
 	if len(late.r.founded) != 0 {

@@ -22,7 +22,7 @@ func startCluster(t *testing.T, e testEnsemble, change func(*Config)) []*testNod
 		g = append(g, start(t, e, id+1, change))
 	}
 	for _, r := range g {
-		await(t, "founded", waitTimeout, func() bool { return r.r.Status().Founded })
+		await(t, "bootstrap", waitTimeout, func() bool { return r.r.Status().Founded })
 	}
 	return g
 }
@@ -63,7 +63,7 @@ func snapshotBeforeRecord(t *testing.T, e testEnsemble) {
 	start(t, e, 1, nil)
 	start(t, e, 2, nil)
 	late := start(t, e, 3, func(c *Config) { c.Replica.(*fakeReplica).alreadyJoined = 2 })
-	await(t, "founded", waitTimeout, func() bool { return late.r.Status().Founded })
+	await(t, "bootstrap", waitTimeout, func() bool { return late.r.Status().Founded })
 	if late.log.count("ERROR") > 0 {
 		t.Error("an error was logged")
 	}
@@ -79,7 +79,7 @@ func bootstrapWithTwoNodes(t *testing.T, e testEnsemble) {
 		}
 	}
 	if vacant != 1 {
-		t.Errorf("%d seats are vacant", vacant)
+		t.Errorf("%d member slots are vacant", vacant)
 	}
 }
 
@@ -235,7 +235,7 @@ func activeMQBrokerBlocksCluster(t *testing.T, e testEnsemble) {
 		g = append(g, start(t, e, id+1, nil))
 	}
 	for _, r := range g {
-		await(t, "told", waitTimeout, func() bool { return r.log.count("level=ERROR") > 0 && len(r.Members()) == 3 })
+		await(t, "the log line", waitTimeout, func() bool { return r.log.count("level=ERROR") > 0 && len(r.Members()) == 3 })
 		if shut := r.Gate().Shut; r.r.Status().Founded || !strings.Contains(shut, "ActiveMQ") {
 			t.Errorf("founded=%v, gate %q", r.r.Status().Founded, shut)
 		}
@@ -276,7 +276,7 @@ func unreadablePath(t *testing.T, e testEnsemble) {
 		t.Fatal(err)
 	}
 	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
-	await(t, "told", waitTimeout, func() bool { return a.log.count("not authenticated") > 0 })
+	await(t, "the log line", waitTimeout, func() bool { return a.log.count("not authenticated") > 0 })
 	connect(a.r, b.r)
 	for _, g := range []*testNode{a, b} {
 		g.r.set(func(st *replica.Status) {
