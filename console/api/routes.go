@@ -20,6 +20,7 @@ var (
 	sortParameter    = parameter{"sort", "string", "Column to sort by. The prefix `-` selects descending order."}
 	browseParameters = []parameter{{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."},
 		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}}
+	countParameters = []parameter{browseParameters[0], {"limit", "integer", "Has no effect on the count."}, browseParameters[2], browseParameters[3]}
 )
 
 var routes []route
@@ -57,7 +58,7 @@ func init() { // an init function avoids an initialization cycle
 
 		{"GET", "/queues/{name}/messages", "browse the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
 		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, showMessage},
-		{"GET", "/queues/{name}/count", "count the matching messages of a queue", model.Monitor, browseParameters, nil, Count{}, count},
+		{"GET", "/queues/{name}/count", "count the matching messages of a queue", model.Monitor, countParameters, nil, Count{}, count},
 		{"POST", "/queues/{name}/messages", "send a message to a queue", model.Operator, nil, NewMessage{}, Sent{}, send},
 		{"POST", "/queues/{name}/remove", "remove messages from a queue", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Remove) }},
 		{"POST", "/queues/{name}/retry", "move messages from a dead letter queue back to their original destinations", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Retry) }},

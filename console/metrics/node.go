@@ -16,9 +16,9 @@ func (p *page) node(s *model.Session) {
 	st := s.Status()
 	p.begin("quorate_node_role", "1 for the node's current role, 0 for the other roles.")
 	for _, r := range roles {
-		p.sample("quorate_node_role", p.label+","+labels("role", string(r)), flag(st.Role == r))
+		p.sample("quorate_node_role", p.label+","+labels("role", string(r)), boolValue(st.Role == r))
 	}
-	p.single("quorate_node_ready", "1 if the node is a serving master or follows one.", flag(st.Ready))
+	p.single("quorate_node_ready", "1 if the node is a serving master or follows one.", boolValue(st.Ready))
 	p.single("quorate_cluster_term", "Term of the last election.", float64(st.Term))
 	p.single("quorate_cluster_replicas", "Number of members of the cluster.", float64(st.Replicas))
 	p.single("quorate_cluster_configured_replicas", "Number of nodes in this node's configuration.", float64(st.ConfiguredReplicas))
@@ -50,7 +50,7 @@ func (p *page) node(s *model.Session) {
 	p.single("go_memstats_heap_sys_bytes", "Memory that the heap has obtained from the operating system.", float64(process.HeapSystem))
 }
 
-func flag(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}
@@ -62,7 +62,7 @@ func (p *page) members(st console.Status) {
 		name, help string
 		value      func(*console.Member) float64
 	}{
-		{"quorate_member_up", "1 if this node has replication connections to the member.", func(m *console.Member) float64 { return flag(m.Up) }},
+		{"quorate_member_up", "1 if this node has replication connections to the member.", func(m *console.Member) float64 { return boolValue(m.Up) }},
 		{"quorate_member_position", "Index of the last log entry that the member is known to have.", func(m *console.Member) float64 { return float64(m.Position) }},
 		{"quorate_member_lag", "Log entries by which the member lags behind the master. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Lag) }},
 		{"quorate_member_lag_seconds", "Time since the member was last fully caught up. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Late) / 1000 }},
@@ -90,7 +90,7 @@ func (p *page) bridges(st console.Status) {
 		name, help string
 		value      func(*console.Bridge) float64
 	}{
-		{"quorate_bridge_up", "1 if the bridge to the remote broker is connected.", func(b *console.Bridge) float64 { return flag(b.Connected) }},
+		{"quorate_bridge_up", "1 if the bridge to the remote broker is connected.", func(b *console.Bridge) float64 { return boolValue(b.Connected) }},
 		{"quorate_bridge_forwarded_total", "Messages forwarded to the remote broker and confirmed by it.", func(b *console.Bridge) float64 { return float64(b.Forwarded) }},
 		{"quorate_bridge_fetched_total", "Messages received from the remote broker.", func(b *console.Bridge) float64 { return float64(b.Fetched) }},
 	} {
