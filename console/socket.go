@@ -107,7 +107,7 @@ func listenPrivately(path string) (net.Listener, error) {
 	return ln, nil
 }
 
-// dial connects to the socket at path, whatever its length.
+// dial connects to the socket at path. The path may be longer than a socket address.
 func dial(ctx context.Context, path string) (net.Conn, error) {
 	var conn net.Conn
 	err := withShortPath(path, func(short string) (err error) {

@@ -85,13 +85,13 @@ type Failover struct {
 
 // A Member is a member of the cluster, as seen by this node.
 type Member struct {
-	Seat      string `json:"seat"`
-	Address   string `json:"address,omitempty"`   // replication address
-	Role      Role   `json:"role,omitempty"`      // as reported by the member; empty if it is unreachable
-	Up        bool   `json:"up"`                  // the replication connections are up
-	Encrypted bool   `json:"encrypted,omitempty"` // the replication connections use TLS
-	Vacant    bool   `json:"vacant,omitempty"`    // no node has joined as this member yet
-	Learning  bool   `json:"learning,omitempty"`
+	Seat      string `json:"seat"`                 // the member's name
+	Address   string `json:"address,omitempty"`    // replication address
+	Role      Role   `json:"role,omitempty"`       // as reported by the member; empty if it is unreachable
+	Up        bool   `json:"up"`                   // the replication connections are up
+	Encrypted bool   `json:"encrypted,omitempty"`  // the replication connections use TLS
+	Vacant    bool   `json:"vacant,omitempty"`     // no node has joined as this member yet
+	Learning  bool   `json:"learning,omitempty"`   // a learner: catching up and not yet a voter
 	Position  uint64 `json:"position"`             // last entry that the member is known to have
 	Lag       uint64 `json:"lag"`                  // entries behind the master; only on the master
 	Late      int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master

@@ -99,7 +99,7 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 	return e
 }
 
-// Allowed reports whether a Jolokia policy allows the equivalent operation, whatever the unknown keys are.
+// Allowed reports whether a Jolokia policy allows the equivalent operation for all values of the unknown keys.
 func (e *Equivalent) Allowed(policy *webaccess.Jolokia) bool {
 	return e.Operation == "" || policy.AllowsOnBroker("exec", e.MBean, e.Operation)
 }

@@ -130,7 +130,7 @@ func (v *view) destination(n *name) *bean {
 // A source yields the MBeans of one kind. All of them have the source's keys, so a pattern that
 // cannot match those keys skips the source.
 type source struct {
-	keys  []property // an empty value stands for any value
+	keys  []property // an empty value matches any value
 	beans func(v *view, yield func(bean) bool)
 }
 

@@ -17,7 +17,7 @@ type Reason struct {
 	Code     string   `json:"code"`
 	Text     string   `json:"text"`
 	Evidence []string `json:"evidence,omitempty"`
-	Remedy   string   `json:"remedy,omitempty"` // what an operator can do
+	Remedy   string   `json:"remedy,omitempty"` // the suggested action
 
 	Connections []string `json:"connections,omitempty"` // ids of the connections that block the queue
 }

@@ -13,10 +13,10 @@ type Role uint8
 
 // The roles.
 const (
-	Nobody   Role = iota
-	Monitor       // reads everything
-	Operator      // also sends, moves and removes messages, pauses queues and changes schedules
-	Admin         // also creates and deletes destinations, closes connections, completes transactions and transfers leadership
+	Nobody   Role = iota // no access to the console
+	Monitor              // reads everything
+	Operator             // also sends, moves and removes messages, pauses queues and changes schedules
+	Admin                // also creates and deletes destinations, closes connections, completes transactions and transfers leadership
 )
 
 // String returns the role's name as used in configuration files and responses.
