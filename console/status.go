@@ -91,7 +91,7 @@ type Member struct {
 	Up        bool   `json:"up"`                   // the replication connections are up
 	Encrypted bool   `json:"encrypted,omitempty"`  // the replication connections use TLS
 	Vacant    bool   `json:"vacant,omitempty"`     // no node has joined as this member yet
-	Learning  bool   `json:"learning,omitempty"`   // a learner: catching up and not yet a voter
+	Learning  bool   `json:"learning,omitempty"`   // the member is joining or catching up
 	Position  uint64 `json:"position"`             // last entry that the member is known to have
 	Lag       uint64 `json:"lag"`                  // entries behind the master; only on the master
 	Late      int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master
