@@ -12,48 +12,48 @@ import (
 )
 
 const (
-	firstWindow = 20       // messages that may be on their way before their size is known
-	mostWindow  = 2000     // the same, of small ones
-	batchBytes  = 8 << 20  // of a batch, but for its last message
-	windowBytes = 32 << 20 // that may be on their way
+	initialPrefetch = 20       // messages that may be on their way before their size is known
+	maxPrefetch     = 2000     // the same, of small ones
+	batchBytes      = 8 << 20  // of a batch, but for its last message
+	prefetchBytes   = 32 << 20 // that may be on their way
 )
 
 // A batch is what moves at once.
 type batch struct {
-	all   []*wire.MessageDispatch
-	bytes int
-	limit int // in bytes; 0 means batchBytes
+	messages []*wire.MessageDispatch
+	bytes    int
+	limit    int // in bytes; 0 means batchBytes
 }
 
 // weight is about what a message takes.
-func weight(m *wire.Message) int { return 300 + len(m.Content) + len(m.Properties) }
+func approxSize(m *wire.Message) int { return 300 + len(m.Content) + len(m.Properties) }
 
 func (b *batch) add(d *wire.MessageDispatch) {
-	b.all = append(b.all, d)
-	b.bytes += weight(d.Message)
+	b.messages = append(b.messages, d)
+	b.bytes += approxSize(d.Message)
 }
 
 func (b *batch) full() bool {
-	return len(b.all) >= mostWindow/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
+	return len(b.messages) >= maxPrefetch/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
 }
 
 // gather returns the next messages of a reader that has acknowledged all before them. None means
 // that there is nothing for it.
-func (r *reader) gather(ctx context.Context) (*batch, error) {
+func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 	b := &batch{limit: r.batchLimit}
 	for {
-		before := len(b.all)
+		before := len(b.messages)
 		for !b.full() {
-			d := r.ready()
+			d := r.poll()
 			if d == nil {
 				break
 			}
 			b.add(d)
 		}
 		switch {
-		case b.full() || before > 0 && before == len(b.all):
-			return b, r.widen(ctx, b)
-		case len(b.all) == 0:
+		case b.full() || before > 0 && before == len(b.messages):
+			return b, r.adjustPrefetch(ctx, b)
+		case len(b.messages) == 0:
 			d, err := r.any(ctx)
 			if err != nil || d == nil {
 				return b, err
@@ -61,7 +61,7 @@ func (r *reader) gather(ctx context.Context) (*batch, error) {
 			b.add(d)
 		}
 		// What the broker sends until its answer belongs to the batch.
-		if err := r.prefetch(ctx, max(r.info.PrefetchSize, firstWindow)); err != nil {
+		if err := r.setPrefetch(ctx, max(r.info.PrefetchSize, initialPrefetch)); err != nil {
 			return nil, err
 		}
 	}
@@ -69,11 +69,11 @@ func (r *reader) gather(ctx context.Context) (*batch, error) {
 
 // splitting calls move, and calls it again with smaller batches while the new broker refuses a batch for its
 // transactionLimit. The size shrinks quickly, because each refused batch of a queue counts as a redelivery.
-func (m *mover) splitting(move func() error) error {
+func (m *mover) retrySmaller(move func() error) error {
 	for {
 		err := move()
 		refusal, refused := errors.AsType[*peer.Refused](err)
-		if !refused || !strings.Contains(refusal.Message, sizeLimitText+"transaction") || m.lastBatch < 2 || m.batchLimit == 1 || m.lost() {
+		if !refused || !strings.Contains(refusal.Message, sizeLimitText+"transaction") || m.lastBatch < 2 || m.batchLimit == 1 || m.connectionLost() {
 			return err
 		}
 		m.batchLimit = max(cmp.Or(m.batchLimit, batchBytes)/16, 1)
@@ -81,25 +81,25 @@ func (m *mover) splitting(move func() error) error {
 }
 
 // widen lets as many messages come as their size allows.
-func (r *reader) widen(ctx context.Context, b *batch) error {
-	n := int32(min(max(windowBytes/(b.bytes/len(b.all)), 1), mostWindow))
+func (r *consumer) adjustPrefetch(ctx context.Context, b *batch) error {
+	n := int32(min(max(prefetchBytes/(b.bytes/len(b.messages)), 1), maxPrefetch))
 	if n/2 < r.info.PrefetchSize && r.info.PrefetchSize <= n {
 		return nil
 	}
-	return r.prefetch(ctx, n)
+	return r.setPrefetch(ctx, n)
 }
 
 // A writer sends to the new broker.
 type writer struct {
-	link   *link
+	conn   *connection
 	queue  *wire.Destination // where the messages go; nil: to the topics that they came from
-	target *reader           // at a Quorate: consumer of the place that they are for
+	target *consumer         // at a Quorate: consumer of the place that they are for
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
-	published  map[string][]string // the topics of each published message that a subscription may deliver again
-	bystanders []filter            // the new broker's subscriptions of the topics that are not part of the move
-	doubted    string              // the message that checkAudience last objected to
-	copies     []string            // the queues into which the new broker copies the batch
+	published          map[string][]string // the topics of each published message that a subscription may deliver again
+	otherSubscriptions []filter            // the new broker's subscriptions of the topics that are not part of the move
+	recheckedID        string              // the message that checkAudience last objected to
+	copies             []string            // the queues into which the new broker copies the batch
 
 	// These fields tell identify which identities the new broker may already know.
 	history    *history // nil for topics
@@ -108,12 +108,12 @@ type writer struct {
 }
 
 // carry returns a message as it goes to the new broker.
-func (w *writer) carry(d *wire.MessageDispatch) (*wire.Message, error) {
+func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	m := *d.Message
-	if m.ProducerID, m.Destination = w.link.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
+	if m.ProducerID, m.Destination = w.conn.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
 		return nil, errors.New("the old broker delivered a message without an id or a destination")
 	}
-	if err := w.identify(&m); err != nil {
+	if err := w.setMessageID(&m); err != nil {
 		return nil, fmt.Errorf("message %s: %w", m.MessageID, err)
 	}
 	m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter)
@@ -131,31 +131,31 @@ var errTooLong = errors.New("is longer than the new broker takes (wireFormat.max
 // write sends messages and their record in one transaction. After a refusal nothing has happened;
 // after any other error nobody knows.
 func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *record) error {
-	l := w.link
+	conn := w.conn
 	last, err := r.message()
 	if err != nil {
 		return err
 	}
-	tx := l.transaction()
-	if err := l.step(ctx, tx, wire.Begin); err != nil {
+	tx := conn.newTransaction()
+	if err := conn.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
 	send := func(m *wire.Message) error {
 		m.TransactionID = tx
-		if err := l.Room(); err != nil {
+		if err := conn.Room(); err != nil {
 			return err
 		}
-		err := l.Send(m, nil)
+		err := conn.Send(m, nil)
 		if errors.Is(err, wire.ErrTooBig) {
 			err = fmt.Errorf("message %s %w", m.MessageID, errTooLong)
-			return errors.Join(&peer.Refused{Message: err.Error()}, l.step(ctx, tx, wire.Rollback))
+			return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))
 		}
 		return err
 	}
 	for _, d := range all {
-		m, err := w.carry(d)
+		m, err := w.convert(d)
 		if err != nil {
-			return errors.Join(&peer.Refused{Message: err.Error()}, l.step(ctx, tx, wire.Rollback))
+			return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))
 		}
 		if err := send(m); err != nil {
 			return err
@@ -164,14 +164,14 @@ func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *reco
 	if r.copies = w.copiesRecord(tx, r.from); r.copies != nil {
 		m, err := r.copies.message()
 		if err == nil {
-			err = send(l.own(m))
+			err = send(conn.assignID(m))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := send(l.own(last)); err != nil {
+	if err := send(conn.assignID(last)); err != nil {
 		return err
 	}
-	return l.step(ctx, tx, wire.CommitOnePhase)
+	return conn.step(ctx, tx, wire.CommitOnePhase)
 }

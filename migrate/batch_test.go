@@ -26,15 +26,15 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 		case "subscription":
 			info = wire.ConsumerInfo{Destination: topic("news"), SubscriptionName: "audit"}
 			app := from.client("app")
-			from.take(app, new(info))
-			app.leave()
+			from.consumeAll(app, new(info))
+			app.disconnect()
 		case "schedule":
 			properties = []wire.Property{{Name: propDelay, Value: int64(3_600_000)}}
 		}
 		for _, body := range want {
 			from.send(text(info.Destination, body, properties...))
 		}
-		for wait := limited(t); ; { // the broker may not have noticed yet that the subscriber has disconnected
+		for wait := testContext(t); ; { // the broker may not have noticed yet that the subscriber has disconnected
 			plan := move(t, Options{From: from.Broker, To: to.Broker})
 			if len(plan.Left) == 0 {
 				break
@@ -47,7 +47,7 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 			if got := to.texts(to.client("app"), &info); !slices.Equal(got, want) {
 				t.Errorf("%s: the %d moved messages differ from the %d sent ones", kind, len(got), len(want))
 			}
-		} else if plan, err := Survey(limited(t), Options{From: to.Broker}); err != nil || plan.Scheduled != len(want) {
+		} else if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || plan.Scheduled != len(want) {
 			t.Errorf("schedule: %v, %+v; want %d scheduled messages", err, plan, len(want))
 		}
 	}

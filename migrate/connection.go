@@ -11,81 +11,81 @@ import (
 )
 
 // A link is a connection to one of the brokers. One goroutine uses it.
-type link struct {
+type connection struct {
 	*peer.Peer
-	addresses string // of the URL: all nodes of a cluster are one broker
-	producer  *wire.ProducerID
-	sent      int64 // messages of producer
-	numbers   int64 // of consumers, transactions and temporary queues
-	left      bool  // it was closed on purpose
+	addresses  string // of the URL: all nodes of a cluster are one broker
+	producer   *wire.ProducerID
+	sent       int64 // messages of producer
+	lastNumber int64 // of consumers, transactions and temporary queues
+	closed     bool  // it was closed on purpose
 
 	mu struct {
 		sync.Mutex
-		readers map[int64]*reader // by the number of the consumer
+		consumers map[int64]*consumer // by the number of the consumer
 	}
-	wake   chan struct{} // holds a token when something came
-	listed atomic.Pointer[wire.BrokerSubscriptionInfo]
+	wake          chan struct{} // holds a token when something came
+	subscriptions atomic.Pointer[wire.BrokerSubscriptionInfo]
 }
 
 // leave closes the connection.
-func (l *link) leave() {
-	l.left = l.Err() == nil
-	l.Close()
+func (conn *connection) disconnect() {
+	conn.closed = conn.Err() == nil
+	conn.Close()
 }
 
 // take is told what comes.
-func (l *link) take(d wire.Data) {
+func (conn *connection) handle(d wire.Data) {
 	switch d := d.(type) {
 	case *wire.MessageDispatch:
-		l.mu.Lock()
+		conn.mu.Lock()
 		if d.ConsumerID != nil {
-			if r := l.mu.readers[d.ConsumerID.Value]; r != nil {
+			if r := conn.mu.consumers[d.ConsumerID.Value]; r != nil {
 				r.inbox = append(r.inbox, d)
 			}
 		}
-		l.mu.Unlock()
+		conn.mu.Unlock()
 	case *wire.BrokerSubscriptionInfo:
-		l.listed.Store(d)
+		conn.subscriptions.Store(d)
 	default:
 		return
 	}
 	select {
-	case l.wake <- struct{}{}:
+	case conn.wake <- struct{}{}:
 	default:
 	}
 }
 
 // number returns one that nothing else of the connection has.
-func (l *link) number() int64 {
-	l.numbers++
-	return l.numbers
+func (conn *connection) nextNumber() int64 {
+	conn.lastNumber++
+	return conn.lastNumber
 }
 
 // transaction names a new one of this connection.
-func (l *link) transaction() *wire.LocalTransactionID {
-	return &wire.LocalTransactionID{Value: l.number(), ConnectionID: *l.ID()}
+func (conn *connection) newTransaction() *wire.LocalTransactionID {
+	return &wire.LocalTransactionID{Value: conn.nextNumber(), ConnectionID: *conn.ID()}
 }
 
 // own makes a message one of this connection's.
-func (l *link) own(m *wire.Message) *wire.Message {
-	l.sent++
-	m.ProducerID, m.MessageID = l.producer, &wire.MessageID{ProducerID: l.producer, ProducerSequenceID: l.sent}
+func (conn *connection) assignID(m *wire.Message) *wire.Message {
+	conn.sent++
+	m.ProducerID, m.MessageID = conn.producer, &wire.MessageID{ProducerID: conn.producer, ProducerSequenceID: conn.sent}
 	return m
 }
 
 // temporary creates a temporary queue.
-func (l *link) temporary(ctx context.Context) (*wire.Destination, error) {
-	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: fmt.Sprintf("%s:%d", l.ID().Value, l.number())}
-	if err := l.Ask(ctx, &wire.DestinationInfo{ConnectionID: l.ID(), Destination: d}); err != nil {
-		return nil, fmt.Errorf("create a temporary queue at %s: %w", l, err)
+func (conn *connection) createTempQueue(ctx context.Context) (*wire.Destination, error) {
+	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: fmt.Sprintf("%s:%d", conn.ID().Value, conn.nextNumber())}
+	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: d}); err != nil {
+		return nil, fmt.Errorf("create a temporary queue at %s: %w", conn, err)
 	}
 	return d, nil
 }
 
 // ours reports whether the broker is a Quorate, which puts a message into the place that it is for.
-func (l *link) ours() bool { return l.Offered().ProviderName == "Quorate" }
+func (conn *connection) isQuorate() bool { return conn.Offered().ProviderName == "Quorate" }
 
 // name is how people know the broker.
-func (l *link) name() string { return l.Broker().BrokerName }
+func (conn *connection) name() string { return conn.Broker().BrokerName }
 
-func (l *link) String() string { return fmt.Sprintf("%s at %s", l.name(), l.addresses) }
+func (conn *connection) String() string { return fmt.Sprintf("%s at %s", conn.name(), conn.addresses) }

@@ -7,8 +7,8 @@ import (
 )
 
 // A reader is a consumer.
-type reader struct {
-	link  *link
+type consumer struct {
+	conn  *connection
 	info  *wire.ConsumerInfo
 	inbox []*wire.MessageDispatch // what came and was not looked at; the link's lock guards it
 
@@ -16,38 +16,38 @@ type reader struct {
 }
 
 // read begins to consume.
-func (l *link) read(ctx context.Context, info *wire.ConsumerInfo) (*reader, error) {
-	r := &reader{link: l, info: info}
-	info.ConsumerID = l.Consumer(l.number())
-	l.mu.Lock()
-	if l.mu.readers == nil {
-		l.mu.readers = map[int64]*reader{}
+func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (*consumer, error) {
+	r := &consumer{conn: conn, info: info}
+	info.ConsumerID = conn.Consumer(conn.nextNumber())
+	conn.mu.Lock()
+	if conn.mu.consumers == nil {
+		conn.mu.consumers = map[int64]*consumer{}
 	}
-	l.mu.readers[info.ConsumerID.Value] = r
-	l.mu.Unlock()
-	if err := l.Ask(ctx, info); err != nil {
-		r.forget()
+	conn.mu.consumers[info.ConsumerID.Value] = r
+	conn.mu.Unlock()
+	if err := conn.Ask(ctx, info); err != nil {
+		r.unregister()
 		return nil, err
 	}
 	return r, nil
 }
 
-func (r *reader) forget() {
-	r.link.mu.Lock()
-	defer r.link.mu.Unlock()
-	delete(r.link.mu.readers, r.info.ConsumerID.Value)
+func (r *consumer) unregister() {
+	r.conn.mu.Lock()
+	defer r.conn.mu.Unlock()
+	delete(r.conn.mu.consumers, r.info.ConsumerID.Value)
 }
 
 // close ends it. What it was given and has not acknowledged goes back as if nothing had happened.
-func (r *reader) close(ctx context.Context) error {
-	r.forget()
-	return r.link.Ask(ctx, &wire.RemoveInfo{ObjectID: r.info.ConsumerID, LastDeliveredSequenceID: wire.NothingDelivered})
+func (r *consumer) close(ctx context.Context) error {
+	r.unregister()
+	return r.conn.Ask(ctx, &wire.RemoveInfo{ObjectID: r.info.ConsumerID, LastDeliveredSequenceID: wire.NothingDelivered})
 }
 
 // ready returns the next delivery if there is one.
-func (r *reader) ready() *wire.MessageDispatch {
-	r.link.mu.Lock()
-	defer r.link.mu.Unlock()
+func (r *consumer) poll() *wire.MessageDispatch {
+	r.conn.mu.Lock()
+	defer r.conn.mu.Unlock()
 	if len(r.inbox) == 0 {
 		return nil
 	}
@@ -58,15 +58,15 @@ func (r *reader) ready() *wire.MessageDispatch {
 }
 
 // next waits for a delivery.
-func (r *reader) next(ctx context.Context) (*wire.MessageDispatch, error) {
+func (r *consumer) next(ctx context.Context) (*wire.MessageDispatch, error) {
 	for {
-		if d := r.ready(); d != nil {
+		if d := r.poll(); d != nil {
 			return d, nil
 		}
 		select {
-		case <-r.link.wake:
-		case <-r.link.Over():
-			return nil, r.link.Err()
+		case <-r.conn.wake:
+		case <-r.conn.Over():
+			return nil, r.conn.Err()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -74,23 +74,23 @@ func (r *reader) next(ctx context.Context) (*wire.MessageDispatch, error) {
 }
 
 // prefetch says how many messages may come that are not acknowledged.
-func (r *reader) prefetch(ctx context.Context, n int32) error {
+func (r *consumer) setPrefetch(ctx context.Context, n int32) error {
 	r.info.PrefetchSize = n
-	return r.link.Ask(ctx, &wire.ConsumerControl{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, Prefetch: n})
+	return r.conn.Ask(ctx, &wire.ConsumerControl{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, Prefetch: n})
 }
 
 // any returns a message if there is one for this reader, else nil. A reader with a prefetch must
 // have acknowledged all that it was given. It begins anew then: only a consumer that never had a
 // prefetch is told that there is nothing, and knows that this is the answer to its question.
-func (r *reader) any(ctx context.Context) (*wire.MessageDispatch, error) {
-	usual := r.info.PrefetchSize
-	if usual != 0 {
-		if err := r.again(ctx); err != nil {
+func (r *consumer) any(ctx context.Context) (*wire.MessageDispatch, error) {
+	prefetch := r.info.PrefetchSize
+	if prefetch != 0 {
+		if err := r.reopen(ctx); err != nil {
 			return nil, err
 		}
 	}
 	const atOnce = -1
-	if err := r.link.Ask(ctx, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination, Timeout: atOnce}); err != nil {
+	if err := r.conn.Ask(ctx, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination, Timeout: atOnce}); err != nil {
 		return nil, err
 	}
 	d, err := r.next(ctx)
@@ -101,38 +101,38 @@ func (r *reader) any(ctx context.Context) (*wire.MessageDispatch, error) {
 }
 
 // again ends the consumer, and begins another one without a prefetch.
-func (r *reader) again(ctx context.Context) error {
+func (r *consumer) reopen(ctx context.Context) error {
 	if err := r.close(ctx); err != nil {
 		return err
 	}
 	info := *r.info
 	info.PrefetchSize = 0
-	next, err := r.link.read(ctx, &info)
+	next, err := r.conn.subscribe(ctx, &info)
 	if err == nil {
 		r.info = next.info
-		r.link.mu.Lock()
+		r.conn.mu.Lock()
 		r.inbox = nil
-		r.link.mu.readers[info.ConsumerID.Value] = r
-		r.link.mu.Unlock()
+		r.conn.mu.consumers[info.ConsumerID.Value] = r
+		r.conn.mu.Unlock()
 	}
 	return err
 }
 
 // acknowledge returns what acknowledges deliveries, the first ones of those that are not acknowledged.
-func (r *reader) acknowledge(all []*wire.MessageDispatch, in wire.TransactionID) *wire.MessageAck {
+func (r *consumer) newAck(all []*wire.MessageDispatch, in wire.TransactionID) *wire.MessageAck {
 	return &wire.MessageAck{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, TransactionID: in, AckType: wire.AckStandard,
 		FirstMessageID: all[0].Message.MessageID, LastMessageID: all[len(all)-1].Message.MessageID, MessageCount: int32(len(all))}
 }
 
 // consume acknowledges messages in a transaction. The acknowledgement asks for no response: ActiveMQ would
 // flush its disk for each message. What it has against it makes the end of the transaction fail.
-func (r *reader) consume(ctx context.Context, all []*wire.MessageDispatch) error {
-	tx := r.link.transaction()
-	if err := r.link.step(ctx, tx, wire.Begin); err != nil {
+func (r *consumer) commitAck(ctx context.Context, all []*wire.MessageDispatch) error {
+	tx := r.conn.newTransaction()
+	if err := r.conn.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	if err := r.link.Send(r.acknowledge(all, tx), nil); err != nil {
+	if err := r.conn.Send(r.newAck(all, tx), nil); err != nil {
 		return err
 	}
-	return r.link.step(ctx, tx, wire.CommitOnePhase)
+	return r.conn.step(ctx, tx, wire.CommitOnePhase)
 }

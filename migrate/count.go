@@ -10,21 +10,21 @@ import (
 )
 
 // mostCounted is up to where messages are counted.
-const mostCounted = 10_000
+const maxCounted = 10_000
 
 // measure counts the messages of a queue by looking at them. ActiveMQ shows as many as
 // maxBrowsePageSize of the queue's policy, which is 400 if it does not say.
-func (l *link) measure(ctx context.Context, q *Queue) (err error) {
+func (conn *connection) countQueue(ctx context.Context, q *Queue) (err error) {
 	const page = 400
-	q.Messages, err = l.browse(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
-	q.More = q.Messages == mostCounted || !l.ours() && q.Messages >= page
+	q.Messages, err = conn.countSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
+	q.More = q.Messages == maxCounted || !conn.isQuorate() && q.Messages >= page
 	return err
 }
 
 // browse counts the selected messages of a queue, up to mostCounted.
-func (l *link) browse(ctx context.Context, queue *wire.Destination, selector string) (n int, err error) {
+func (conn *connection) countSelected(ctx context.Context, queue *wire.Destination, selector string) (n int, err error) {
 	const window = 200
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, PrefetchSize: window, Browser: true})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, PrefetchSize: window, Browser: true})
 	if err != nil {
 		return 0, err
 	}
@@ -34,12 +34,12 @@ func (l *link) browse(ctx context.Context, queue *wire.Destination, selector str
 		if err != nil {
 			return 0, err
 		}
-		if d.Message == nil || n == mostCounted {
+		if d.Message == nil || n == maxCounted {
 			return n, r.close(ctx)
 		}
 		n++
 		if seen = append(seen, d); len(seen) == window/2 {
-			if err := l.Ask(ctx, r.acknowledge(seen, nil)); err != nil {
+			if err := conn.Ask(ctx, r.newAck(seen, nil)); err != nil {
 				return 0, err
 			}
 			seen = nil
@@ -55,16 +55,16 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 			err = nil
 		}
 	}()
-	l, err := o.From.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: s.Client}})
+	conn, err := o.From.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: s.Client}})
 	if err != nil {
 		return err
 	}
-	defer l.leave()
-	r, err := s.open(ctx, l)
+	defer conn.disconnect()
+	r, err := s.open(ctx, conn)
 	if err != nil {
 		return err
 	}
-	const longest = 3 * time.Second // its application cannot connect meanwhile
+	const timeLimit = 3 * time.Second // its application cannot connect meanwhile
 	for bytes, began := 0, time.Now(); !s.More; {
 		d, err := r.any(ctx)
 		if err != nil {
@@ -74,8 +74,8 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 			break
 		}
 		s.Messages++
-		bytes += weight(d.Message)
-		s.More = s.Messages == mostCounted || bytes > windowBytes || time.Since(began) > longest
+		bytes += approxSize(d.Message)
+		s.More = s.Messages == maxCounted || bytes > prefetchBytes || time.Since(began) > timeLimit
 	}
 	s.Counted = true
 	return r.close(ctx)

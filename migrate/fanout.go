@@ -36,7 +36,7 @@ const maxBacklog = 100
 // It returns errCopies if a copy could not be removed before an application receives it.
 func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageDispatch) error {
 	w.copies = nil
-	if !m.prober.works {
+	if !m.prober.enabled {
 		return nil
 	}
 	routes, err := m.routesOf(ctx, w, all)
@@ -46,7 +46,7 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	copies := map[wire.Destination]wire.Destination{} // the value is the origin
 	for origin, r := range routes {
 		if r.dropped && !m.opt.AllowCopies {
-			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", shown(&origin))}
+			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
 		}
 		for d := range r.copies {
 			copies[d] = origin
@@ -55,17 +55,17 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	if len(copies) == 0 {
 		return nil
 	}
-	there, err := m.to.advised(ctx)
+	state, err := m.to.readAdvisories(ctx)
 	if err != nil {
 		return err
 	}
-	for _, d := range slices.SortedFunc(maps.Keys(copies), func(a, b wire.Destination) int { return cmp.Compare(shown(&a), shown(&b)) }) {
-		obstacle, err := m.obstacle(ctx, there, d)
+	for _, d := range slices.SortedFunc(maps.Keys(copies), func(a, b wire.Destination) int { return cmp.Compare(destinationURI(&a), destinationURI(&b)) }) {
+		obstacle, err := m.copyObstacle(ctx, state, d)
 		switch origin := copies[d]; {
 		case err != nil:
 			return err
 		case obstacle != "" && !m.opt.AllowCopies:
-			return fmt.Errorf("%w: it copies %s to %s, %s, and run this again", errCopies, shown(&origin), shown(&d), obstacle)
+			return fmt.Errorf("%w: it copies %s to %s, %s, and run this again", errCopies, destinationURI(&origin), destinationURI(&d), obstacle)
 		case obstacle == "" && d.Kind == wire.TypeQueue:
 			w.copies = append(w.copies, d.Name)
 		}
@@ -75,18 +75,18 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 
 // obstacle returns why copies in a destination of the new broker would reach an application, and the remedy.
 // It returns "" if they would not.
-func (m *mover) obstacle(ctx context.Context, there *advised, d wire.Destination) (string, error) {
-	if there.consumed(d) {
+func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Destination) (string, error) {
+	if state.hasConsumers(d) {
 		return "which has consumers there; stop them", nil
 	}
 	if d.Kind == wire.TypeQueue {
 		q := Queue{Name: d.Name}
-		if err := m.to.measure(ctx, &q); err != nil || q.Messages <= maxBacklog {
+		if err := m.to.countQueue(ctx, &q); err != nil || q.Messages <= maxBacklog {
 			return "", err
 		}
 		return fmt.Sprintf("where the copies cannot be removed behind more than %d messages; let its consumers empty it, stop them", maxBacklog), nil
 	}
-	all, err := m.subscribedThere(ctx)
+	all, err := m.targetSubscriptions(ctx)
 	if i := slices.IndexFunc(all, func(s Subscription) bool { return wildcard.Overlap(s.Topic, d.Name) }); i >= 0 {
 		return fmt.Sprintf("which has the durable subscription %s there; remove the forwarding from its configuration", &all[i]), nil
 	}
@@ -94,12 +94,12 @@ func (m *mover) obstacle(ctx context.Context, there *advised, d wire.Destination
 }
 
 // subscribedThere returns the durable subscriptions of the new broker.
-func (m *mover) subscribedThere(ctx context.Context) ([]Subscription, error) {
-	return (&Options{From: m.opt.To}).durables(ctx, &advised{})
+func (m *mover) targetSubscriptions(ctx context.Context) ([]Subscription, error) {
+	return (&Options{From: m.opt.To}).listDurables(ctx, &brokerState{})
 }
 
 // consumed reports whether an application consumes from a destination.
-func (a *advised) consumed(d wire.Destination) bool {
+func (a *brokerState) hasConsumers(d wire.Destination) bool {
 	for c := range a.consumers {
 		if c.Kind == d.Kind && wildcard.Overlap(c.Name, d.Name) {
 			return true
@@ -114,7 +114,7 @@ func (w *writer) copiesRecord(tx *wire.LocalTransactionID, from string) *record 
 		return nil
 	}
 	selector := fmt.Sprintf("JMSXProducerTXID = 'TX:%s:%d'", tx.ConnectionID.Value, tx.Value)
-	return &record{name: newName(), from: from, place: copiesPlace, ids: selector + "\n" + strings.Join(w.copies, "\n")}
+	return &record{name: newBatchName(), from: from, place: copiesPlace, ids: selector + "\n" + strings.Join(w.copies, "\n")}
 }
 
 // removeCopies removes the copies that a record lists, and then the record. The record may be nil.
@@ -129,26 +129,26 @@ func (m *mover) removeCopies(ctx context.Context, r *record) error {
 			return fmt.Errorf("remove duplicates from queue://%s at %s: %s", name, m.to, err.Error())
 		}
 	}
-	return m.records.end(ctx, r.name)
+	return m.records.deleteNew(ctx, r.name)
 }
 
 // removeSelected consumes the selected messages of a queue until a browser finds no more of them.
-func (l *link) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
-	for last := time.Now(); time.Since(last) < silence; {
+func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
+	for last := time.Now(); time.Since(last) < responseTimeout; {
 		// ActiveMQ forgets the ids that a network subscription consumes, so the queue's own messages can follow.
-		r, err := l.read(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
+		r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
 		if err != nil {
 			return err
 		}
 		for {
-			b, err := r.gather(ctx)
+			b, err := r.nextBatch(ctx)
 			if err != nil {
 				return err
 			}
-			if len(b.all) == 0 {
+			if len(b.messages) == 0 {
 				break
 			}
-			if err := r.consume(ctx, b.all); err != nil {
+			if err := r.commitAck(ctx, b.messages); err != nil {
 				return err
 			}
 			last = time.Now()
@@ -156,10 +156,10 @@ func (l *link) removeSelected(ctx context.Context, queue *wire.Destination, sele
 		if err := r.close(ctx); err != nil {
 			return err
 		}
-		if left, err := l.browse(ctx, queue, selector); err != nil || left == 0 {
+		if left, err := conn.countSelected(ctx, queue, selector); err != nil || left == 0 {
 			return err
 		}
-		if err := rest(ctx, 100*time.Millisecond); err != nil {
+		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,7 @@ type route struct {
 }
 
 // novel reports whether a message has a header or property value that no probe has had, and notes its values.
-func (r *route) novel(m *wire.Message, properties []wire.Property) (novel bool) {
+func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bool) {
 	headers := []wire.Property{{Name: "JMSType", Value: m.JMSType}, {Name: "JMSPriority", Value: m.Priority},
 		{Name: "JMSCorrelationID", Value: m.CorrelationID}, {Name: "JMSXGroupID", Value: m.GroupID}}
 	for _, p := range append(headers, properties...) {
@@ -53,29 +53,29 @@ func (r *route) novel(m *wire.Message, properties []wire.Property) (novel bool) 
 
 // A prober sends probes to the new broker, and caches the routes.
 type prober struct {
-	works      bool // the new broker is an ActiveMQ that reports probes
+	enabled    bool // the new broker is an ActiveMQ that reports probes
 	routes     map[wire.Destination]*route
 	id         *wire.MessageID // of all probes: a dead letter strategy that keeps non-persistent messages keeps one at most
-	advisories *reader         // nil while no probe is sent
+	advisories *consumer       // nil while no probe is sent
 }
 
 // calibrate finds out whether the new broker needs probes and reports them.
 func (m *mover) calibrate(ctx context.Context) error {
-	if m.to.ours() {
+	if m.to.isQuorate() {
 		return nil
 	}
-	r, err := m.prober.route(ctx, &writer{link: m.to}, *recordQueue, &wire.Message{})
+	r, err := m.prober.route(ctx, &writer{conn: m.to}, *recordQueue, &wire.Message{})
 	if err != nil {
 		return err
 	}
-	if m.prober.works = !r.dropped; r.dropped {
-		m.opt.say("%s publishes no advisories for expired messages, so copies made by its virtual topics and composite destinations cannot be detected", m.to)
+	if m.prober.enabled = !r.dropped; r.dropped {
+		m.opt.warn("%s publishes no advisories for expired messages, so copies made by its virtual topics and composite destinations cannot be detected", m.to)
 	}
 	return m.prober.pause(ctx)
 }
 
 // route returns the route of a message to a destination. It sends a probe unless similar messages have been probed.
-func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, like *wire.Message) (*route, error) {
+func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, sample *wire.Message) (*route, error) {
 	if p.routes == nil || len(p.routes) > maxRoutes {
 		p.routes = map[wire.Destination]*route{}
 	}
@@ -84,15 +84,15 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, like
 		r = &route{copies: map[wire.Destination]bool{}, probed: map[string]map[string]bool{}}
 		p.routes[to] = r
 	}
-	properties, _, _ := wire.DecodeProperties(like.Properties) // no selector can read damaged properties either
-	if !r.novel(like, properties) {
+	properties, _, _ := wire.DecodeProperties(sample.Properties) // no selector can read damaged properties either
+	if !r.addValues(sample, properties) {
 		return r, nil
 	}
 	reached, err := p.send(ctx, w, &wire.Message{Kind: wire.TypeMessage, Destination: &to, Expiration: 1, BrokerPath: w.path,
-		JMSType: like.JMSType, Priority: like.Priority, CorrelationID: like.CorrelationID, GroupID: like.GroupID}, properties)
+		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}, properties)
 	if err != nil {
 		delete(p.routes, to)
-		return nil, fmt.Errorf("probe the route of %s: %w", shown(&to), err)
+		return nil, fmt.Errorf("probe the route of %s: %w", destinationURI(&to), err)
 	}
 	r.dropped = r.dropped || !slices.Contains(reached, to)
 	for _, d := range reached {
@@ -105,10 +105,10 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, like
 
 // send sends a probe and returns the destinations that it reached.
 func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, properties []wire.Property) (reached []wire.Destination, err error) {
-	l := w.link
+	conn := w.conn
 	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response
 		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">"}
-		if p.advisories, err = l.read(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
+		if p.advisories, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
 			return nil, err
 		}
 	}
@@ -116,12 +116,12 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {
 		return nil, err
 	}
-	p.id = cmp.Or(p.id, l.own(m).MessageID)
+	p.id = cmp.Or(p.id, conn.assignID(m).MessageID)
 	m.MessageID = p.id
-	if err := l.Ask(ctx, m); err != nil {
+	if err := conn.Ask(ctx, m); err != nil {
 		return nil, err
 	}
-	for d := p.advisories.ready(); d != nil; d = p.advisories.ready() {
+	for d := p.advisories.poll(); d != nil; d = p.advisories.poll() {
 		if d.Message == nil || d.Message.Destination == nil {
 			continue
 		}
@@ -157,8 +157,8 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 			continue // carry reports it
 		}
 		for name := range strings.SplitSeq(to.Name, ",") {
-			one := wire.Destination{Kind: to.Kind, Name: name}
-			if routes[one], err = m.prober.route(ctx, w, one, d.Message); err != nil {
+			dest := wire.Destination{Kind: to.Kind, Name: name}
+			if routes[dest], err = m.prober.route(ctx, w, dest, d.Message); err != nil {
 				return nil, err
 			}
 		}
@@ -173,10 +173,10 @@ func (m *mover) inMoveOrder(ctx context.Context, all []Queue) ([]*Queue, error) 
 	copies := map[*Queue]int{}
 	for i := range all {
 		q := &all[i]
-		if queues = append(queues, q); !m.prober.works {
+		if queues = append(queues, q); !m.prober.enabled {
 			continue
 		}
-		r, err := m.prober.route(ctx, &writer{link: m.to}, wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, &wire.Message{Priority: 4})
+		r, err := m.prober.route(ctx, &writer{conn: m.to}, wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, &wire.Message{Priority: 4})
 		if err == nil {
 			copies[q] = len(r.copies)
 		} else if _, refused := errors.AsType[*peer.Refused](err); !refused { // a refusal is reported when the queue moves

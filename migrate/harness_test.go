@@ -18,46 +18,46 @@ import (
 )
 
 // A side is a broker with what a test does at it.
-type side struct {
+type testBroker struct {
 	t *testing.T
 	Broker
 	node *solo.Node
 }
 
-func start(t *testing.T, cfg broker.Config) *side {
+func start(t *testing.T, cfg broker.Config) *testBroker {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: cfg.Name}) // a test sees what the client sees
 	})
-	return &side{t, Broker{URL: "tcp://" + address}, n}
+	return &testBroker{t, Broker{URL: "tcp://" + address}, n}
 }
 
 // sides starts an old broker and a new one.
-func sides(t *testing.T) (from, to *side, o Options) {
+func startBrokers(t *testing.T) (from, to *testBroker, o Options) {
 	from, to = start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 	return from, to, Options{From: from.Broker, To: to.Broker}
 }
 
-func limited(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
 // client connects as an application does.
-func (s *side) client(id string) *link {
+func (s *testBroker) client(id string) *connection {
 	s.t.Helper()
 	o := peer.Options{Login: wire.ConnectionInfo{ClientID: id, ConnectionID: &wire.ConnectionID{Value: "ID:application-" + rand.Text()}}}
-	l, err := s.connect(limited(s.t), o)
-	for wait := limited(s.t); err != nil && strings.Contains(err.Error(), "InvalidClientID") && rest(wait, 10*time.Millisecond) == nil; {
-		l, err = s.connect(wait, o) // the broker has not noticed yet that the last one is gone
+	conn, err := s.connect(testContext(s.t), o)
+	for wait := testContext(s.t); err != nil && strings.Contains(err.Error(), "InvalidClientID") && sleep(wait, 10*time.Millisecond) == nil; {
+		conn, err = s.connect(wait, o) // the broker has not noticed yet that the last one is gone
 	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(l.leave)
-	return l
+	s.t.Cleanup(conn.disconnect)
+	return conn
 }
 
 func queue(name string) *wire.Destination { return &wire.Destination{Kind: wire.TypeQueue, Name: name} }
@@ -73,16 +73,16 @@ func text(to *wire.Destination, body string, properties ...wire.Property) *wire.
 }
 
 // send sends messages and waits until the broker has them.
-func (s *side) send(all ...*wire.Message) {
+func (s *testBroker) send(all ...*wire.Message) {
 	s.t.Helper()
-	l := s.client("")
-	defer l.leave()
+	conn := s.client("")
+	defer conn.disconnect()
 	for i, m := range all {
-		err := l.Room()
+		err := conn.Room()
 		if i < len(all)-1 && err == nil {
-			err = l.Send(l.own(m), nil)
+			err = conn.Send(conn.assignID(m), nil)
 		} else if err == nil {
-			err = l.Ask(limited(s.t), l.own(m))
+			err = conn.Ask(testContext(s.t), conn.assignID(m))
 		}
 		if err != nil {
 			s.t.Fatal(err)
@@ -91,7 +91,7 @@ func (s *side) send(all ...*wire.Message) {
 }
 
 // fill sends the numbers from 0 to n-1.
-func (s *side) fill(to *wire.Destination, n int) {
+func (s *testBroker) fill(to *wire.Destination, n int) {
 	s.t.Helper()
 	var all []*wire.Message
 	for i := range n {
@@ -101,17 +101,17 @@ func (s *side) fill(to *wire.Destination, n int) {
 }
 
 // take returns what a consumer gets until there is nothing, acknowledged.
-func (s *side) take(l *link, info *wire.ConsumerInfo) (all []*wire.MessageDispatch) {
+func (s *testBroker) consumeAll(conn *connection, info *wire.ConsumerInfo) (all []*wire.MessageDispatch) {
 	s.t.Helper()
-	ctx := limited(s.t)
-	r, err := l.read(ctx, info)
+	ctx := testContext(s.t)
+	r, err := conn.subscribe(ctx, info)
 	for err == nil {
 		var b *batch
-		if b, err = r.gather(ctx); err != nil || len(b.all) == 0 {
+		if b, err = r.nextBatch(ctx); err != nil || len(b.messages) == 0 {
 			break
 		}
-		all = append(all, b.all...)
-		err = r.consume(ctx, b.all)
+		all = append(all, b.messages...)
+		err = r.commitAck(ctx, b.messages)
 	}
 	if err == nil {
 		err = r.close(ctx)
@@ -122,9 +122,9 @@ func (s *side) take(l *link, info *wire.ConsumerInfo) (all []*wire.MessageDispat
 	return all
 }
 
-func (s *side) texts(l *link, info *wire.ConsumerInfo) (all []string) {
+func (s *testBroker) texts(conn *connection, info *wire.ConsumerInfo) (all []string) {
 	s.t.Helper()
-	for _, d := range s.take(l, info) {
+	for _, d := range s.consumeAll(conn, info) {
 		b, err := wire.DecodeText(d.Message.Content)
 		if err != nil {
 			s.t.Fatal(err)
@@ -135,17 +135,17 @@ func (s *side) texts(l *link, info *wire.ConsumerInfo) (all []string) {
 }
 
 // drained returns the texts of a queue.
-func (s *side) drained(name string) []string {
+func (s *testBroker) drain(name string) []string {
 	s.t.Helper()
-	l := s.client("")
-	defer l.leave()
-	return s.texts(l, &wire.ConsumerInfo{Destination: queue(name)})
+	conn := s.client("")
+	defer conn.disconnect()
+	return s.texts(conn, &wire.ConsumerInfo{Destination: queue(name)})
 }
 
 // move runs until nothing is left to move.
 func move(t *testing.T, o Options) *Plan {
 	t.Helper()
-	p, err := Run(limited(t), o)
+	p, err := Run(testContext(t), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ var errKilled = errors.New("killed")
 
 // killed runs until a step has happened for the n-th time, when all connections break at once. It
 // reports whether that came.
-func killed(t *testing.T, o Options, step string, n int) bool {
+func runUntilKilled(t *testing.T, o Options, step string, n int) bool {
 	t.Helper()
 	m := &mover{opt: &o}
 	o.interrupt = func(s string) error {
@@ -167,12 +167,12 @@ func killed(t *testing.T, o Options, step string, n int) bool {
 		if n--; n > 0 {
 			return nil
 		}
-		for _, l := range m.links {
-			l.Break(errKilled)
+		for _, conn := range m.conns {
+			conn.Break(errKilled)
 		}
 		return errKilled
 	}
-	err := m.run(limited(t))
+	err := m.run(testContext(t))
 	if err != nil && !errors.Is(err, errKilled) {
 		t.Fatal(err)
 	}

@@ -13,10 +13,10 @@ import (
 
 // id returns the key of a message in records and in the merge of subscriptions. It is the identity,
 // because an AMQP sender may give several messages the same JMSMessageID.
-func id(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
+func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
 
 // maxRemembered bounds the memory of a history.
-const maxRemembered = 1 << 20
+const maxHistory = 1 << 20
 
 // A history remembers the identities that this run has moved from its queues, at least the
 // latest maxRemembered/2.
@@ -42,7 +42,7 @@ func (h *history) has(queue *wire.Destination, m *wire.Message) bool {
 // add records a message, and reports whether its identity was moved from the queue before.
 func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) {
 	repeated = h.has(queue, m)
-	if len(h.newer) >= maxRemembered/2 {
+	if len(h.newer) >= maxHistory/2 {
 		h.older, h.newer = h.newer, map[uint64]struct{}{}
 	}
 	h.newer[h.key(queue, m)] = struct{}{}
@@ -54,18 +54,18 @@ func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) 
 // At a Quorate the message gets a new identity and keeps its JMSMessageID. An ActiveMQ gets the original
 // identifier, because its STOMP clients can acknowledge no other. If that ActiveMQ may still remember the
 // identifier, it would discard the message, so the message gets a new one.
-func (w *writer) identify(m *wire.Message) error {
+func (w *writer) setMessageID(m *wire.Message) error {
 	known := w.history != nil && w.history.add(w.queue, m)
-	if w.link.ours() {
+	if w.conn.isQuorate() {
 		if known {
-			w.rename(m)
+			w.renewIdentity(m)
 		}
-		m.MessageID = m.MessageID.Tagged(w.link.ID().Value + " " + m.Destination.Name)
+		m.MessageID = m.MessageID.Tagged(w.conn.ID().Value + " " + m.Destination.Name)
 		return nil
 	}
-	known = known || w.mayRemember(m)
+	known = known || w.mayBeDuplicate(m)
 	if m.MessageID = m.MessageID.Untagged(); known {
-		w.rename(m)
+		w.renewIdentity(m)
 	}
 	if m.MessageID.IsCopy() {
 		return m.ShowIdentity()
@@ -74,15 +74,15 @@ func (w *writer) identify(m *wire.Message) error {
 }
 
 // rename gives a message a new identity, and keeps its JMSMessageID.
-func (w *writer) rename(m *wire.Message) {
+func (w *writer) renewIdentity(m *wire.Message) {
 	shown := m.MessageID.String()
-	w.link.own(m).MessageID.TextView = shown
+	w.conn.assignID(m).MessageID.TextView = shown
 }
 
 // mayRemember reports whether the ActiveMQ may remember the identity of a message. A queue forgets a
 // message that a bridge or this command has taken from it. A topic does not.
-func (w *writer) mayRemember(m *wire.Message) bool {
-	bridged, tagged := passed(m.BrokerPath, w.link), m.MessageID.Untagged() != m.MessageID
+func (w *writer) mayBeDuplicate(m *wire.Message) bool {
+	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
 	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the other queues had it, and may not have forgotten it
 		return true
 	}
@@ -93,8 +93,8 @@ func (w *writer) mayRemember(m *wire.Message) bool {
 }
 
 // passed reports whether a broker path contains the broker of a link.
-func passed(path []*wire.BrokerID, l *link) bool {
-	id := l.Broker().BrokerID
+func pathContains(path []*wire.BrokerID, conn *connection) bool {
+	id := conn.Broker().BrokerID
 	return id != nil && slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && *b == *id })
 }
 
@@ -103,17 +103,17 @@ func passed(path []*wire.BrokerID, l *link) bool {
 var taggedQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records + ".Tagged"}
 
 // markTagged creates taggedQueue before the first move to a Quorate.
-func (l *link) markTagged(ctx context.Context) error {
-	if !l.ours() {
+func (conn *connection) markTagged(ctx context.Context) error {
+	if !conn.isQuorate() {
 		return nil
 	}
-	there, err := l.advised(ctx)
-	if err != nil || there.places[*recordQueue] {
+	state, err := conn.readAdvisories(ctx)
+	if err != nil || state.destinations[*recordQueue] {
 		return err
 	}
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: taggedQueue})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: taggedQueue})
 	if err != nil {
-		return fmt.Errorf("create the queue %s at %s: %w", taggedQueue.Name, l, err)
+		return fmt.Errorf("create the queue %s at %s: %w", taggedQueue.Name, conn, err)
 	}
 	return r.close(ctx)
 }

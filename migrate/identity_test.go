@@ -16,17 +16,17 @@ import (
 )
 
 // asActiveMQ returns an address at which the command takes the broker for an ActiveMQ.
-func (s *side) asActiveMQ(name string) Broker {
+func (s *testBroker) asActiveMQ(name string) Broker {
 	return Broker{URL: "tcp://" + s.node.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, solo.Foreign(conn), s.node.Broker, openwire.Options{BrokerName: name}) // a test sees what the client sees
 	})}
 }
 
 // ids consumes a queue and returns the identifiers of its messages, which must all have different identities.
-func (s *side) ids(name string) (all []*wire.MessageID) {
+func (s *testBroker) ids(name string) (all []*wire.MessageID) {
 	s.t.Helper()
 	seen := map[string]bool{}
-	for _, d := range s.take(s.client(""), &wire.ConsumerInfo{Destination: queue(name)}) {
+	for _, d := range s.consumeAll(s.client(""), &wire.ConsumerInfo{Destination: queue(name)}) {
 		id := d.Message.MessageID
 		if seen[id.Identity()] {
 			s.t.Errorf("two messages have the identity %s", id.Identity())
@@ -38,11 +38,11 @@ func (s *side) ids(name string) (all []*wire.MessageID) {
 
 // Two messages with one identity, as an earlier release stored copies, are two messages at the new broker.
 func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
-	from, to, o := sides(t)
-	l := from.client("")
-	m := l.own(text(queue("q"), "x"))
+	from, to, o := startBrokers(t)
+	conn := from.client("")
+	m := conn.assignID(text(queue("q"), "x"))
 	for range 2 {
-		if err := l.Ask(limited(t), m); err != nil {
+		if err := conn.Ask(testContext(t), m); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,18 +56,18 @@ func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 }
 
 // ActiveMQ's STOMP clients can acknowledge only a message without a TextView.
-func TestIDsOnTheWayBack(t *testing.T) {
+func TestIDsInReverseMove(t *testing.T) {
 	for _, earlierRelease := range []bool{false, true} {
-		old, cluster, o := sides(t)
+		old, cluster, o := startBrokers(t)
 		o.From = old.asActiveMQ("old")
 		if earlierRelease {
-			cluster.drained(Records) // that release created only this queue
+			cluster.drain(Records) // that release created only this queue
 		}
 		moved, native := text(queue("q"), "moved"), text(queue("q"), "native")
 		old.send(moved)
 		move(t, o)
 		cluster.send(native, text(queue("archive"), "copy"))
-		if _, err := cluster.node.Broker.Copy(limited(t), "archive", broker.Selection{}, message.Destination{Kind: message.Queue, Name: "q"}); err != nil {
+		if _, err := cluster.node.Broker.Copy(testContext(t), "archive", broker.Selection{}, message.Destination{Kind: message.Queue, Name: "q"}); err != nil {
 			t.Fatal(err)
 		}
 		move(t, Options{From: o.To, To: o.From})
@@ -82,20 +82,20 @@ func TestIDsOnTheWayBack(t *testing.T) {
 }
 
 func TestSubscriptionsWithRepeatedChosenID(t *testing.T) {
-	from, to, o := sides(t)
+	from, to, o := startBrokers(t)
 	o.To = to.asActiveMQ("new")
-	durable := func(s *side, client string) []string {
-		l := s.client(client)
-		defer l.leave()
-		return s.texts(l, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	durable := func(s *testBroker, client string) []string {
+		conn := s.client(client)
+		defer conn.disconnect()
+		return s.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
 	}
 	durable(from, "a")
 	durable(from, "b")
-	l, want := from.client(""), []string{"1", "2", "3"}
+	conn, want := from.client(""), []string{"1", "2", "3"}
 	for _, body := range want {
-		m := l.own(text(topic("t"), body))
+		m := conn.assignID(text(topic("t"), body))
 		m.MessageID.TextView = "ID:AMQP_ULONG:1"
-		if err := l.Ask(limited(t), m); err != nil {
+		if err := conn.Ask(testContext(t), m); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -109,9 +109,9 @@ func TestSubscriptionsWithRepeatedChosenID(t *testing.T) {
 
 // A queue that a bridge forwards to the old broker is refused. A bridge to a third broker does not matter.
 func TestBridgeBackToTheOldBroker(t *testing.T) {
-	from, to, o := sides(t)
+	from, to, o := startBrokers(t)
 	for name, broker := range map[string]string{"back.>": "old", "on.>": "third"} {
-		if _, err := to.client("").read(limited(t), &wire.ConsumerInfo{Destination: queue(name), BrokerPath: []*wire.BrokerID{{Value: broker}}}); err != nil {
+		if _, err := to.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: queue(name), BrokerPath: []*wire.BrokerID{{Value: broker}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -121,25 +121,25 @@ func TestBridgeBackToTheOldBroker(t *testing.T) {
 	if len(left) != 1 || left[0].Place != "queue://back.q" || !strings.Contains(left[0].Why, "network connector") {
 		t.Errorf("left: %v", left)
 	}
-	if stayed, moved := from.drained("back.q"), to.drained("on.q"); len(stayed) != 2 || len(moved) != 2 {
+	if stayed, moved := from.drain("back.q"), to.drain("on.q"); len(stayed) != 2 || len(moved) != 2 {
 		t.Errorf("%v stayed, %v moved", stayed, moved)
 	}
 }
 
 // A message that returns during the run ends the move of its queue, and is counted once.
 func TestMessageReturnsDuringTheRun(t *testing.T) {
-	from, to, o := sides(t)
+	from, to, o := startBrokers(t)
 	from.fill(queue("q"), 1)
 	moved := 0
 	o.Moved = func(_ string, messages, _ int) {
 		moved += messages
-		m := to.take(to.client(""), &wire.ConsumerInfo{Destination: queue("q")})[0].Message
+		m := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue("q")})[0].Message
 		m.BrokerPath = []*wire.BrokerID{{Value: "new"}}
-		if err := from.client("").Ask(limited(t), m); err != nil {
+		if err := from.client("").Ask(testContext(t), m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if left := move(t, o).Left; moved != 1 || len(left) != 1 || left[0].Why != errForwarded.Error() || len(from.drained("q")) != 1 {
+	if left := move(t, o).Left; moved != 1 || len(left) != 1 || left[0].Why != errForwarded.Error() || len(from.drain("q")) != 1 {
 		t.Errorf("%d moved, left: %v", moved, left)
 	}
 }
@@ -164,27 +164,27 @@ func TestSubscriptionsWithMessageToTwoTopics(t *testing.T) {
 
 // moveMessageToTwoTopics interrupts the first migration after it has sent a batch, unless batch is 0.
 func moveMessageToTwoTopics(t *testing.T, batch int) {
-	from, to, o := sides(t)
+	from, to, o := startBrokers(t)
 	o.To = to.asActiveMQ("new")
-	durable := func(s *side, name string) []string {
-		l := s.client(name)
-		defer l.leave()
-		return s.texts(l, &wire.ConsumerInfo{Destination: topic(name), SubscriptionName: "s"})
+	durable := func(s *testBroker, name string) []string {
+		conn := s.client(name)
+		defer conn.disconnect()
+		return s.texts(conn, &wire.ConsumerInfo{Destination: topic(name), SubscriptionName: "s"})
 	}
 	want := map[string][]string{"t.a": {"list", "copy"}, "t.b": {"list", "copy"}, "u.>": {"copy", "copy"}}
 	for name := range want {
 		durable(from, name)
 	}
 	from.send(text(topic("t.a,t.b"), "list"))
-	l := from.client("")
-	m := l.own(text(nil, "copy"))
+	conn := from.client("")
+	m := conn.assignID(text(nil, "copy"))
 	for _, name := range []string{"t.a", "t.b", "u.a", "u.b"} { // as a bridge brings the copies
 		m.Destination = topic(name)
-		if err := l.Ask(limited(t), m); err != nil {
+		if err := conn.Ask(testContext(t), m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if batch > 0 && !killed(t, o, "sent", batch) {
+	if batch > 0 && !runUntilKilled(t, o, "sent", batch) {
 		t.Fatal("it was not interrupted")
 	}
 	move(t, o)

@@ -50,10 +50,10 @@ type importer struct {
 	mover
 	options    *ImportOptions
 	ledger     *ledger
-	clients    map[string]*link // open connections by client id
-	inUse      map[string]bool  // client ids of connected applications
-	store      *content.Store   // the one being imported
-	superseded bool             // a newer replica of store was imported
+	clients    map[string]*connection // open connections by client id
+	inUse      map[string]bool        // client ids of connected applications
+	store      *content.Store         // the one being imported
+	superseded bool                   // a newer replica of store was imported
 	results    []*Imported
 }
 
@@ -62,14 +62,14 @@ type importer struct {
 // another call continues after an error.
 func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 	common := &Options{From: o.To, To: o.To, Say: o.Say, interrupt: o.interrupt}
-	ctx = common.announcing(ctx)
+	ctx = common.withWaitReporter(ctx)
 	earlier := map[string]int{} // imported before a reconnect, by place
 	for {
-		im := &importer{mover: mover{opt: common}, options: &o, clients: map[string]*link{}, inUse: map[string]bool{}}
+		im := &importer{mover: mover{opt: common}, options: &o, clients: map[string]*connection{}, inUse: map[string]bool{}}
 		err := im.importAll(ctx)
-		lost := im.lost()
+		lost := im.connectionLost()
 		im.close()
-		if err == nil || ctx.Err() != nil || !lost || !common.lasting() {
+		if err == nil || ctx.Err() != nil || !lost || !common.reconnects() {
 			for _, r := range im.results {
 				n := min(earlier[r.Place], r.Before)
 				r.Imported, r.Before, earlier[r.Place] = r.Imported+n, r.Before-n, earlier[r.Place]-n
@@ -80,8 +80,8 @@ func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 			earlier[r.Place] += r.Imported
 			im.progress(r.Place, -r.Imported-r.Before-r.Outdated)
 		}
-		common.say("the connection was lost, reconnecting: %v", err)
-		if err := rest(ctx, time.Second); err != nil {
+		common.warn("the connection was lost, reconnecting: %v", err)
+		if err := sleep(ctx, time.Second); err != nil {
 			return im.results, err
 		}
 	}
@@ -94,12 +94,12 @@ func (im *importer) progress(place string, messages int) {
 }
 
 func (im *importer) importAll(ctx context.Context) (err error) {
-	if im.to, err = im.as(ctx, &im.opt.To, importClientID); errors.Is(err, errInUse) {
+	if im.to, err = im.connectAs(ctx, &im.opt.To, importClientID); errors.Is(err, errInUse) {
 		return fmt.Errorf("another import is running: %w", err)
 	} else if err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)
 	}
-	if !im.to.ours() {
+	if !im.to.isQuorate() {
 		return fmt.Errorf("%s is not a Quorate broker", im.to)
 	}
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
@@ -127,17 +127,17 @@ func (im *importer) importStore(ctx context.Context) error {
 	first := len(im.results)
 	// Branches come first, so the messages that they have acknowledged are at the head of their backlogs.
 	for _, b := range im.store.Branches {
-		if err := im.place(b.String(), len(b.Sends)+len(b.Acks), func(r *Imported) error { return im.branch(ctx, b, r) }); err != nil {
+		if err := im.importPlace(b.String(), len(b.Sends)+len(b.Acks), func(r *Imported) error { return im.importBranch(ctx, b, r) }); err != nil {
 			return err
 		}
 	}
 	for _, b := range im.store.Backlogs {
-		if err := im.place(b.String(), len(b.Messages), func(r *Imported) error { return im.backlog(ctx, b, r) }); err != nil {
+		if err := im.importPlace(b.String(), len(b.Messages), func(r *Imported) error { return im.importBacklog(ctx, b, r) }); err != nil {
 			return err
 		}
 	}
 	if n := len(im.store.Jobs); n > 0 {
-		if err := im.place("scheduled messages", n, func(r *Imported) error { return im.jobs(ctx, r) }); err != nil {
+		if err := im.importPlace("scheduled messages", n, func(r *Imported) error { return im.importJobs(ctx, r) }); err != nil {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (im *importer) importStore(ctx context.Context) error {
 }
 
 // place runs the import of one place, and records a refusal as its problem.
-func (im *importer) place(name string, messages int, run func(*Imported) error) error {
+func (im *importer) importPlace(name string, messages int, run func(*Imported) error) error {
 	r := &Imported{Place: name, Messages: messages}
 	im.results = append(im.results, r)
 	im.ledger.beginPlace()
@@ -158,16 +158,16 @@ func (im *importer) place(name string, messages int, run func(*Imported) error) 
 		return fmt.Errorf("%s: the broker's store is full: raise its storeUsage or free disk space: %w", name, err)
 	}
 	_, refused := errors.AsType[*peer.Refused](err)
-	if err != nil && (im.lost() || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errRedefined)) {
+	if err != nil && (im.connectionLost() || !refused && !errors.Is(err, errInUse) && !errors.Is(err, errRedefined)) {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if err != nil {
 		r.Problem = err.Error()
 	}
 	// Closing a connection also rolls back the open transaction of a refused batch.
-	for client, l := range im.clients {
-		l.leave()
-		im.links = slices.DeleteFunc(im.links, func(other *link) bool { return other == l })
+	for client, conn := range im.clients {
+		conn.disconnect()
+		im.conns = slices.DeleteFunc(im.conns, func(other *connection) bool { return other == conn })
 		delete(im.clients, client)
 	}
 	return nil
@@ -179,13 +179,13 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		if strings.ContainsAny(t.Queue, "*>,") {
 			return nil, &peer.Refused{Message: "the name is a pattern, so no queue can have it"}
 		}
-		w := &writer{link: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
+		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
 			return nil, err
 		}
-		return w, w.aim(ctx)
+		return w, w.openTarget(ctx)
 	}
-	l, err := im.client(ctx, t.Client)
+	conn, err := im.client(ctx, t.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -195,17 +195,17 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		}
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
-	if err := im.checkDefinition(ctx, s, l); err != nil {
+	if err := im.checkDefinition(ctx, s, conn); err != nil {
 		return nil, err
 	}
 	im.defined[[2]string{s.Client, s.Name}] = s
-	target, err := s.open(ctx, l)
-	return &writer{link: l, target: target}, err
+	target, err := s.open(ctx, conn)
+	return &writer{conn: conn, target: target}, err
 }
 
 // listDefinitions asks for the broker's durable subscriptions. Opening one with another definition would empty it.
 func (im *importer) listDefinitions(ctx context.Context) error {
-	all, err := im.subscribedThere(ctx)
+	all, err := im.targetSubscriptions(ctx)
 	if err != nil {
 		return fmt.Errorf("list the durable subscriptions of the broker: %w", err)
 	}
@@ -218,17 +218,17 @@ func (im *importer) listDefinitions(ctx context.Context) error {
 
 // client connects with the client id of a subscription. It waits only briefly: the import has its own client id
 // by now, so the broker has noticed the end of any earlier import.
-func (im *importer) client(ctx context.Context, id string) (*link, error) {
+func (im *importer) client(ctx context.Context, id string) (*connection, error) {
 	const attempts = 10
 	for i := 1; im.clients[id] == nil; i++ {
 		if im.inUse[id] {
 			return nil, fmt.Errorf("%w: stop the application %q and run this again", errInUse, id)
 		}
-		l, err := im.opt.To.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: id}})
+		conn, err := im.opt.To.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: id}})
 		if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Class, "InvalidClientID") {
-			im.inUse[id], err = i == attempts, rest(ctx, 50*time.Millisecond)
+			im.inUse[id], err = i == attempts, sleep(ctx, 50*time.Millisecond)
 		} else if err == nil {
-			im.clients[id], im.links = l, append(im.links, l)
+			im.clients[id], im.conns = conn, append(im.conns, conn)
 		}
 		if err != nil {
 			return nil, err

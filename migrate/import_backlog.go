@@ -15,7 +15,7 @@ import (
 )
 
 // A shipment collects the messages of one place into batches, and leaves out those that the ledger has.
-type shipment struct {
+type batchSender struct {
 	im     *importer
 	result *Imported
 	open   func() (*writer, error) // is called before the first batch
@@ -27,7 +27,7 @@ type shipment struct {
 }
 
 // add queues a message unless it was imported before.
-func (s *shipment) add(ctx context.Context, key content.Key, m *wire.Message) error {
+func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message) error {
 	key, repeated := s.im.ledger.distinct(key)
 	switch {
 	case s.im.ledger.has(key):
@@ -36,7 +36,7 @@ func (s *shipment) add(ctx context.Context, key content.Key, m *wire.Message) er
 		s.result.Outdated++
 	default:
 		if repeated { // a Java client would discard the second message with one identity
-			(&writer{link: s.im.to}).rename(m)
+			(&writer{conn: s.im.to}).renewIdentity(m)
 		}
 		s.keys = append(s.keys, key)
 		if s.batch.add(&wire.MessageDispatch{Message: m}); s.batch.full() {
@@ -49,7 +49,7 @@ func (s *shipment) add(ctx context.Context, key content.Key, m *wire.Message) er
 }
 
 // flush sends the batch and its keys in one transaction.
-func (s *shipment) flush(ctx context.Context) (err error) {
+func (s *batchSender) flush(ctx context.Context) (err error) {
 	if len(s.keys) == 0 {
 		return nil
 	}
@@ -58,16 +58,16 @@ func (s *shipment) flush(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := s.send(ctx, s.batch.all, s.keys); err != nil {
+	if err := s.send(ctx, s.batch.messages, s.keys); err != nil {
 		return err
 	}
 	s.batch, s.keys = batch{}, s.keys[:0]
-	return s.im.at("imported")
+	return s.im.afterStep("imported")
 }
 
 // send writes messages. If the broker refuses independent ones, or refuses the batch for its size, send halves the
 // batch until it has found the refused messages. The keys may begin with that of the target.
-func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
+func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
 	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
 	refusal, refused := errors.AsType[*peer.Refused](err)
 	switch {
@@ -75,7 +75,7 @@ func (s *shipment) send(ctx context.Context, all []*wire.MessageDispatch, keys [
 		s.result.Imported += len(all)
 		s.im.progress(s.result.Place, len(all))
 		return nil
-	case !refused || len(all) == 0 || !s.independent && !tooLarge(refusal) || storeFull(err) || s.im.lost():
+	case !refused || len(all) == 0 || !s.independent && !tooLarge(refusal) || storeFull(err) || s.im.connectionLost():
 		return err
 	case len(all) == 1 && s.independent:
 		s.refuse(all[0].Message, err)
@@ -109,19 +109,19 @@ func storeFull(err error) bool {
 }
 
 // refuse notes the first independent message that cannot be imported.
-func (s *shipment) refuse(m *wire.Message, err error) {
+func (s *batchSender) refuse(m *wire.Message, err error) {
 	if s.result.Problem == "" {
-		s.result.Problem = fmt.Sprintf("the first refused message is %s to %s: %v", m.MessageID, shown(m.Destination), err)
+		s.result.Problem = fmt.Sprintf("the first refused message is %s to %s: %v", m.MessageID, destinationURI(m.Destination), err)
 	}
 }
 
 // backlog creates a queue or a subscription and fills it. The target has a key of its own, so another run does not
 // create it again after an operator has deleted it.
-func (im *importer) backlog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
+func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
 	ofMigration := b.Queue == Records || b.Queue == Waiting
 	switch empty := len(b.Messages) == 0; {
 	case empty && strings.ContainsAny(b.Queue, "*>,"): // ActiveMQ creates such a queue for a wildcard consumer
-		im.opt.say("%s is empty and is not created, because its name is a pattern. If it collects the messages of virtual topics, create a consumer queue for each topic", b)
+		im.opt.warn("%s is empty and is not created, because its name is a pattern. If it collects the messages of virtual topics, create a consumer queue for each topic", b)
 		return nil
 	case empty && ofMigration:
 		return nil
@@ -129,7 +129,7 @@ func (im *importer) backlog(ctx context.Context, b *content.Backlog, r *Imported
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}
 	}
-	s := &shipment{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
+	s := &batchSender{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
 	defer func() {
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))
@@ -167,8 +167,8 @@ func (im *importer) read(ref content.Ref) (*wire.Message, error) {
 }
 
 // jobs schedules the scheduled messages. These have not been routed yet, so they go to their destinations like new ones.
-func (im *importer) jobs(ctx context.Context, r *Imported) error {
-	s := &shipment{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{link: im.to}, im.checkScheduler(ctx) }}
+func (im *importer) importJobs(ctx context.Context, r *Imported) error {
+	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -178,12 +178,12 @@ func (im *importer) jobs(ctx context.Context, r *Imported) error {
 		if err != nil {
 			return err
 		}
-		again, err := reschedule(m, stored, now)
+		rescheduled, err := reschedule(m, stored, now)
 		if err != nil {
 			s.refuse(m, err)
 			continue
 		}
-		if err := s.add(ctx, jobKey(stored.ID, again.Destination), again); err != nil {
+		if err := s.add(ctx, jobKey(stored.ID, rescheduled.Destination), rescheduled); err != nil {
 			return err
 		}
 	}
@@ -197,11 +197,11 @@ func (im *importer) checkScheduler(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tx := im.to.transaction()
+	tx := im.to.newTransaction()
 	if err := im.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	err = im.to.Ask(ctx, im.to.own(&wire.Message{Kind: wire.TypeMessage, Destination: ledgerQueue, Persistent: true, TransactionID: tx, Properties: properties}))
+	err = im.to.Ask(ctx, im.to.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: ledgerQueue, Persistent: true, TransactionID: tx, Properties: properties}))
 	if err == nil {
 		err = &peer.Refused{Message: "the broker would deliver them at once: its schedulerSupport is off"}
 	} else if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
@@ -218,10 +218,10 @@ func reschedule(m *wire.Message, stored content.Job, now time.Time) (*wire.Messa
 		return nil, err
 	}
 	j.cron, j.delay, j.period, j.repeat = stored.Cron, stored.Delay, stored.Period, int64(stored.Repeat)
-	j.due, j.left = max(stored.Next, now.UnixMilli()+1), j.repeat
+	j.due, j.remaining = max(stored.Next, now.UnixMilli()+1), j.repeat
 	original := m.OriginalDestination
 	m.OriginalDestination = m.Destination
-	again, err := j.message(now)
-	again.JMSType, again.OriginalDestination = m.JMSType, original
-	return again, err
+	rescheduled, err := j.message(now)
+	rescheduled.JMSType, rescheduled.OriginalDestination = m.JMSType, original
+	return rescheduled, err
 }

@@ -45,5 +45,5 @@ func (im *importer) checkBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return (&writer{link: im.to}).write(ctx, nil, &record{name: newName(), place: journalsPlace, ids: string(text), queue: ledgerQueue})
+	return (&writer{conn: im.to}).write(ctx, nil, &record{name: newBatchName(), place: journalsPlace, ids: string(text), queue: ledgerQueue})
 }

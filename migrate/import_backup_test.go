@@ -32,19 +32,19 @@ func TestImportOfAnOlderBackup(t *testing.T) {
 	}
 	defer backup.Close()
 
-	o, _, _ := recorded(t, name)
-	imports(t, o)
+	o, _, _ := openRecorded(t, name)
+	mustImport(t, o)
 	o.Stores = backup.Stores
 	if _, err := migrate.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "older copy") {
 		t.Errorf("the backup is not refused: %v", err)
 	}
 	o.Merge = true
-	imports(t, o)
+	mustImport(t, o)
 
-	other, _, _ := recorded(t, "kahadb-6.1.8-stop")
+	other, _, _ := openRecorded(t, "kahadb-6.1.8-stop")
 	other.To = o.To
 	for _, s := range other.Stores {
 		s.Branches = nil // their XA ids equal those of the branches that are already prepared
 	}
-	imports(t, other) // the store of another broker
+	mustImport(t, other) // the store of another broker
 }

@@ -16,9 +16,9 @@ import (
 
 // branch repeats the work of a prepared branch under its own id and prepares it, so that its transaction manager
 // finds it. The key is recorded afterwards: a record inside the branch would vanish with a rollback.
-func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) error {
-	if b.ID.FormatID == format {
-		return im.interruptedBatch(ctx, b, r)
+func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Imported) error {
+	if b.ID.FormatID == xaFormatID {
+		return im.importInterruptedBatch(ctx, b, r)
 	}
 	keys, err := im.branchKeys(b)
 	if err != nil {
@@ -35,7 +35,7 @@ func (im *importer) branch(ctx context.Context, b *content.Branch, r *Imported) 
 			count = &r.Imported
 		}
 		if err == nil {
-			err = im.ledger.write(ctx, &writer{link: im.to}, r.Place, nil, keys)
+			err = im.ledger.write(ctx, &writer{conn: im.to}, r.Place, nil, keys)
 		}
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func (im *importer) branchKeys(b *content.Branch) (keys []content.Key, err error
 // record that precedes the prepare distinguishes that case from another branch with the same XA id.
 func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key content.Key, place string) (bool, error) {
 	begun := content.NewKey("branch begun", string(key[:]))
-	_, existing, err := im.to.prepared(ctx)
+	_, existing, err := im.to.listPrepared(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -78,45 +78,45 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key cont
 		}
 		return false, &peer.Refused{Message: "the broker has another prepared branch with this XA id: commit or roll back that branch, and run this again"}
 	}
-	if err := im.ledger.write(ctx, &writer{link: im.to}, place, nil, []content.Key{begun}); err != nil {
+	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, []content.Key{begun}); err != nil {
 		return false, err
 	}
 	return true, im.prepareBranch(ctx, b)
 }
 
 // A branchWork is a branch that is being repeated.
-type branchWork struct {
+type branchReplay struct {
 	*importer
-	id      *wire.XATransactionID
-	writers map[content.Target]*writer
-	readers []*reader
-	joined  []*link
+	id        *wire.XATransactionID
+	writers   map[content.Target]*writer
+	consumers []*consumer
+	joined    []*connection
 }
 
 func (im *importer) prepareBranch(ctx context.Context, b *content.Branch) error {
-	w := &branchWork{importer: im, id: &b.ID, writers: map[content.Target]*writer{}}
-	err := w.repeat(ctx, b)
-	for _, l := range w.joined {
+	w := &branchReplay{importer: im, id: &b.ID, writers: map[content.Target]*writer{}}
+	err := w.replay(ctx, b)
+	for _, conn := range w.joined {
 		if err == nil {
-			err = l.step(ctx, w.id, wire.End)
+			err = conn.step(ctx, w.id, wire.End)
 		}
 	}
 	switch {
 	case len(w.joined) == 0:
 	case err == nil:
 		if err = w.joined[0].step(ctx, w.id, wire.Prepare); err == nil {
-			err = im.at("prepared")
+			err = im.afterStep("prepared")
 		}
 	default:
 		err = errors.Join(err, w.joined[0].step(ctx, w.id, wire.Rollback))
 	}
-	for _, r := range w.readers {
+	for _, r := range w.consumers {
 		err = errors.Join(err, r.close(ctx))
 	}
 	return err
 }
 
-func (w *branchWork) repeat(ctx context.Context, b *content.Branch) error {
+func (w *branchReplay) replay(ctx context.Context, b *content.Branch) error {
 	var targets []content.Target
 	acknowledged := map[content.Target][]content.Ref{}
 	for _, op := range b.Acks {
@@ -139,7 +139,7 @@ func (w *branchWork) repeat(ctx context.Context, b *content.Branch) error {
 }
 
 // writer opens a target. Its connection joins the branch.
-func (w *branchWork) writer(ctx context.Context, t content.Target) (*writer, error) {
+func (w *branchReplay) writer(ctx context.Context, t content.Target) (*writer, error) {
 	if to := w.writers[t]; to != nil {
 		return to, nil
 	}
@@ -147,35 +147,35 @@ func (w *branchWork) writer(ctx context.Context, t content.Target) (*writer, err
 	if err != nil {
 		return nil, err
 	}
-	w.writers[t], w.readers = to, append(w.readers, to.target)
-	if !slices.Contains(w.joined, to.link) {
-		if err := to.link.step(ctx, w.id, wire.Begin); err != nil {
+	w.writers[t], w.consumers = to, append(w.consumers, to.target)
+	if !slices.Contains(w.joined, to.conn) {
+		if err := to.conn.step(ctx, w.id, wire.Begin); err != nil {
 			return nil, err
 		}
-		w.joined = append(w.joined, to.link)
+		w.joined = append(w.joined, to.conn)
 	}
 	return to, nil
 }
 
-func (w *branchWork) send(ctx context.Context, op content.Operation) error {
+func (w *branchReplay) send(ctx context.Context, op content.Operation) error {
 	to, err := w.writer(ctx, op.Target)
 	if err != nil {
 		return err
 	}
 	m, err := w.read(op.Message)
 	if err == nil {
-		m, err = to.carry(&wire.MessageDispatch{Message: m})
+		m, err = to.convert(&wire.MessageDispatch{Message: m})
 	}
 	if err != nil {
 		return err
 	}
 	m.TransactionID = w.id
-	return to.link.Ask(ctx, m)
+	return to.conn.Ask(ctx, m)
 }
 
 // acknowledge imports the messages that the branch has acknowledged in a target, receives them, and acknowledges them
 // in the branch. It handles one message at a time, which bounds the memory.
-func (w *branchWork) acknowledge(ctx context.Context, t content.Target, refs []content.Ref) error {
+func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs []content.Ref) error {
 	to, err := w.writer(ctx, t)
 	if err != nil {
 		return err
@@ -203,9 +203,9 @@ func (w *branchWork) acknowledge(ctx context.Context, t content.Target, refs []c
 		if err != nil {
 			return err
 		}
-		ack := from.acknowledge([]*wire.MessageDispatch{d}, w.id)
+		ack := from.newAck([]*wire.MessageDispatch{d}, w.id)
 		ack.AckType = wire.AckIndividual
-		if err := to.link.Ask(ctx, ack); err != nil {
+		if err := to.conn.Ask(ctx, ack); err != nil {
 			return err
 		}
 	}
@@ -213,7 +213,7 @@ func (w *branchWork) acknowledge(ctx context.Context, t content.Target, refs []c
 }
 
 // consumerOf opens a consumer that selects some messages of a queue, and gets them before applications do.
-func (w *branchWork) consumerOf(ctx context.Context, to *writer, refs []content.Ref) (*reader, error) {
+func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []content.Ref) (*consumer, error) {
 	var ids []string
 	for _, ref := range refs {
 		m, err := w.read(ref)
@@ -228,9 +228,9 @@ func (w *branchWork) consumerOf(ctx context.Context, to *writer, refs []content.
 	} else {
 		info.PrefetchSize = 0
 	}
-	r, err := to.link.read(ctx, info)
+	r, err := to.conn.subscribe(ctx, info)
 	if err == nil {
-		w.readers = append(w.readers, r)
+		w.consumers = append(w.consumers, r)
 	}
 	return r, err
 }
@@ -239,13 +239,13 @@ func (w *branchWork) consumerOf(ctx context.Context, to *writer, refs []content.
 const maxBranchSelector = 8 << 10
 
 // receive waits for the message with a JMSMessageID. Other messages return to the broker when the reader closes.
-func receive(ctx context.Context, r *reader, id string) (*wire.MessageDispatch, error) {
+func receive(ctx context.Context, r *consumer, id string) (*wire.MessageDispatch, error) {
 	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", id)}
 	for {
-		wait, cancel := context.WithTimeout(ctx, silence)
+		wait, cancel := context.WithTimeout(ctx, responseTimeout)
 		var err error
 		if r.info.PrefetchSize == 0 {
-			err = r.link.Ask(wait, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination})
+			err = r.conn.Ask(wait, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination})
 		}
 		var d *wire.MessageDispatch
 		if err == nil {

@@ -15,8 +15,8 @@ var errImported = &peer.Refused{Message: "quorate import has already copied mess
 	"To move all messages a second time, delete the queue " + Ledger + " at the new broker"}
 
 // readImported reads the ledger of the new broker once, if that broker has one.
-func (m *mover) readImported(ctx context.Context, there *advised) (err error) {
-	if m.imported == nil && m.to.ours() && there.places[*ledgerQueue] {
+func (m *mover) readImported(ctx context.Context, state *brokerState) (err error) {
+	if m.imported == nil && m.to.isQuorate() && state.destinations[*ledgerQueue] {
 		m.imported, err = readLedger(ctx, m.to)
 	}
 	return err
@@ -38,7 +38,7 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 // checkImportedJobs returns errImported if the ledger has one of the jobs.
 func (m *mover) checkImportedJobs(all []*job) error {
 	for _, j := range all {
-		if to := j.shown.OriginalDestination; m.imported != nil && to != nil && m.imported.has(jobKey(j.id, to)) {
+		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(jobKey(j.id, to)) {
 			return errImported
 		}
 	}
@@ -46,4 +46,6 @@ func (m *mover) checkImportedJobs(all []*job) error {
 }
 
 // jobKey includes the destination, because jobs for different destinations can have the same id.
-func jobKey(id string, to *wire.Destination) content.Key { return content.NewKey("job", id, shown(to)) }
+func jobKey(id string, to *wire.Destination) content.Key {
+	return content.NewKey("job", id, destinationURI(to))
+}

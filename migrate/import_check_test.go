@@ -23,11 +23,11 @@ func (s storedCopies) Read(r content.Ref) (*wire.Message, error) {
 // ActiveMQ starts again on files that were imported.
 func TestMigrationRefusesImportedMessages(t *testing.T) {
 	t.Parallel()
-	from, to, o := sides(t)
-	subscription := func(s *side) string {
-		l := s.client("app")
-		defer l.leave()
-		return strings.Join(s.texts(l, &wire.ConsumerInfo{Destination: topic("news"), SubscriptionName: "audit"}), " ")
+	from, to, o := startBrokers(t)
+	subscription := func(s *testBroker) string {
+		left := s.client("app")
+		defer left.disconnect()
+		return strings.Join(s.texts(left, &wire.ConsumerInfo{Destination: topic("news"), SubscriptionName: "audit"}), " ")
 	}
 	subscription(from)
 	sent := storedCopies{text(queue("orders"), "0"), text(topic("news"), "1"), text(queue("later"), "2", wire.Property{Name: propDelay, Value: time.Hour.Milliseconds()})}
@@ -35,35 +35,35 @@ func TestMigrationRefusesImportedMessages(t *testing.T) {
 	store := &content.Store{Reader: sent, Backlogs: []*content.Backlog{
 		{Target: content.Target{Queue: "orders"}, Messages: []content.Ref{{Position: 0}}},
 		{Target: content.Target{Client: "app", Name: "audit", Topic: "news"}, Messages: []content.Ref{{Position: 1}}}}}
-	if err := from.client("").eachJob(limited(t), func(j *job) {
+	if err := from.client("").eachJob(testContext(t), func(j *job) {
 		store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: time.Now().Add(time.Hour).UnixMilli(), Message: content.Ref{Position: 2}})
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Import(limited(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
 		t.Fatal(err)
 	}
 	from.fill(queue("new"), 1)
 
 	refused := map[string]bool{}
-	for _, l := range move(t, o).Left {
-		if strings.Contains(l.Why, "quorate import") {
-			refused[l.Place] = true
+	for _, left := range move(t, o).Left {
+		if strings.Contains(left.Why, "quorate import") {
+			refused[left.Place] = true
 		}
 	}
 	if len(refused) != 3 {
 		t.Errorf("refused: %v, want the queue, the subscription and the scheduled messages", refused)
 	}
-	for _, s := range []*side{from, to} {
+	for _, s := range []*testBroker{from, to} {
 		jobs := 0
-		if err := s.client("").eachJob(limited(t), func(*job) { jobs++ }); err != nil {
+		if err := s.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil {
 			t.Fatal(err)
 		}
-		if q, sub := strings.Join(s.drained("orders"), " "), subscription(s); q != "0" || sub != "1" || jobs != 1 {
+		if q, sub := strings.Join(s.drain("orders"), " "), subscription(s); q != "0" || sub != "1" || jobs != 1 {
 			t.Errorf("%s has %q in the queue, %q in the subscription and %d jobs", s.URL, q, sub, jobs)
 		}
 	}
-	if got := to.drained("new"); len(got) != 1 {
+	if got := to.drain("new"); len(got) != 1 {
 		t.Errorf("the queue that was not imported has %q", got)
 	}
 }
@@ -71,19 +71,19 @@ func TestMigrationRefusesImportedMessages(t *testing.T) {
 func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
 	t.Parallel()
 	to := start(t, broker.Config{})
-	var said []string
-	results, err := Import(limited(t), ImportOptions{To: to.Broker, Say: func(text string) { said = append(said, text) },
-		Stores: []*content.Store{{Reader: listed{text(recordQueue, "")}, Backlogs: []*content.Backlog{
+	var warnings []string
+	results, err := Import(testContext(t), ImportOptions{To: to.Broker, Say: func(text string) { warnings = append(warnings, text) },
+		Stores: []*content.Store{{Reader: listStore{text(recordQueue, "")}, Backlogs: []*content.Backlog{
 			{Target: content.Target{Queue: Records}, Messages: []content.Ref{{}}},
 			{Target: content.Target{Queue: Waiting}},
 			{Target: content.Target{Queue: "Consumer.a.VirtualTopic.>"}}}}}})
 	if err != nil || !strings.Contains(results[0].Problem, "interrupted") || !results[1].Complete() || !results[2].Complete() {
 		t.Fatalf("%v, %+v", err, results)
 	}
-	if !strings.Contains(strings.Join(said, "\n"), "Consumer.a.VirtualTopic.>") {
-		t.Errorf("no warning names the wildcard queue: %q", said)
+	if !strings.Contains(strings.Join(warnings, "\n"), "Consumer.a.VirtualTopic.>") {
+		t.Errorf("no warning names the wildcard queue: %q", warnings)
 	}
-	if plan, err := Survey(limited(t), Options{From: to.Broker}); err != nil || plan.unmarked {
+	if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || plan.unmarked {
 		t.Errorf("the way back: %v, %+v", err, plan)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // interruptedBatch imports a branch that an interrupted Run has left at the old broker. No transaction manager
 // would ever end it, so it is not prepared again. Its messages return to their queue, unless the broker's
 // record says that they have arrived.
-func (im *importer) interruptedBatch(ctx context.Context, b *content.Branch, r *Imported) (err error) {
+func (im *importer) importInterruptedBatch(ctx context.Context, b *content.Branch, r *Imported) (err error) {
 	if b.ID.BranchQualifier != newBranch(im.to).BranchQualifier && !im.options.Merge {
 		return &peer.Refused{Message: fmt.Sprintf("an interrupted migration may have moved these messages to the broker %q: "+
 			"import into that broker, or pass --merge to import them here", b.ID.BranchQualifier)}
@@ -27,7 +27,7 @@ func (im *importer) interruptedBatch(ctx context.Context, b *content.Branch, r *
 	for _, op := range b.Acks {
 		backlog.Messages = append(backlog.Messages, op.Message)
 	}
-	return im.backlog(ctx, backlog, r)
+	return im.importBacklog(ctx, backlog, r)
 }
 
 // adoptRecord replaces the record of a batch that has arrived with the keys of its messages in the ledger.
@@ -37,7 +37,7 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 		return err
 	}
 	defer func() { err = errors.Join(err, all.close(ctx)) }()
-	arrived := all.all[b.ID.GlobalTransactionID]
+	arrived := all.byName[b.ID.GlobalTransactionID]
 	if arrived == nil {
 		return nil
 	}
@@ -49,8 +49,8 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 		}
 		keys = append(keys, content.KeyOf(op.Target, m))
 	}
-	if err := im.ledger.write(ctx, &writer{link: im.to}, place, nil, keys); err != nil {
+	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {
 		return err
 	}
-	return all.forget(ctx, arrived)
+	return all.delete(ctx, arrived)
 }

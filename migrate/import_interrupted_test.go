@@ -11,12 +11,12 @@ import (
 )
 
 // listed is a store whose positions are indexes of messages.
-type listed []*wire.Message
+type listStore []*wire.Message
 
-func (listed) Close() {}
+func (listStore) Close() {}
 
-func (l listed) Read(r content.Ref) (*wire.Message, error) {
-	m := *l[r.Position]
+func (s listStore) Read(r content.Ref) (*wire.Message, error) {
+	m := *s[r.Position]
 	m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: r.Position + 1}
 	return &m, nil
 }
@@ -25,28 +25,28 @@ func (l listed) Read(r content.Ref) (*wire.Message, error) {
 func TestImportAfterAnInterruptedMigration(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{"prepared", "sent"} {
-		from, to, o := sides(t)
+		from, to, o := startBrokers(t)
 		from.fill(queue("orders"), 1)
-		if !killed(t, o, step, 1) {
+		if !runUntilKilled(t, o, step, 1) {
 			t.Fatalf("no step %q", step)
 		}
-		ours, _, err := from.client("").prepared(limited(t))
-		if err != nil || len(ours) != 1 {
-			t.Fatal(ours, err)
+		own, _, err := from.client("").listPrepared(testContext(t))
+		if err != nil || len(own) != 1 {
+			t.Fatal(own, err)
 		}
 		orders := content.Target{Queue: "orders"}
-		stores := []*content.Store{{Reader: listed{text(queue("orders"), "0"), text(queue("orders"), "1")},
-			Branches: []*content.Branch{{ID: *ours[0], Acks: []content.Operation{{Target: orders}}}},
+		stores := []*content.Store{{Reader: listStore{text(queue("orders"), "0"), text(queue("orders"), "1")},
+			Branches: []*content.Branch{{ID: *own[0], Acks: []content.Operation{{Target: orders}}}},
 			Backlogs: []*content.Backlog{{Target: orders, Messages: []content.Ref{{Position: 1}}}}}}
 		for range 2 {
-			if results, err := Import(limited(t), ImportOptions{To: to.Broker, Stores: stores}); err != nil || !results[0].Complete() || !results[1].Complete() {
+			if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: stores}); err != nil || !results[0].Complete() || !results[1].Complete() {
 				t.Fatalf("after %q: %v, %+v", step, err, results)
 			}
 		}
-		if got := strings.Join(to.drained("orders"), " "); got != "0 1" {
+		if got := strings.Join(to.drain("orders"), " "); got != "0 1" {
 			t.Errorf("after %q the queue has %q", step, got)
 		}
-		if plan, err := Survey(limited(t), Options{From: to.Broker}); err != nil || len(plan.Left) > 0 {
+		if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(plan.Left) > 0 {
 			t.Errorf("after %q the way back is blocked: %v, %+v", step, err, plan)
 		}
 	}
@@ -55,7 +55,7 @@ func TestImportAfterAnInterruptedMigration(t *testing.T) {
 func TestImportOfJobs(t *testing.T) {
 	t.Parallel()
 	later := time.Now().Add(time.Hour).UnixMilli()
-	store := &content.Store{Reader: listed{text(queue("a"), "0"), text(queue("b"), "1"), text(queue("b"), "2"), text(queue("c"), "3")}}
+	store := &content.Store{Reader: listStore{text(queue("a"), "0"), text(queue("b"), "1"), text(queue("b"), "2"), text(queue("c"), "3")}}
 	for i, id := range []string{"same", "same", "same", "other"} {
 		store.Jobs = append(store.Jobs, content.Job{ID: id, Next: later + int64(i), Period: 1000, Message: content.Ref{Position: int64(i)}})
 	}
@@ -71,7 +71,7 @@ func TestImportOfJobs(t *testing.T) {
 	} {
 		to := start(t, c.cfg)
 		for range 2 {
-			results, err := Import(limited(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
+			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -80,7 +80,7 @@ func TestImportOfJobs(t *testing.T) {
 			}
 		}
 		var jobs []string
-		if err := to.client("").eachJob(limited(t), func(j *job) { jobs = append(jobs, j.id) }); err != nil || len(jobs) != c.want {
+		if err := to.client("").eachJob(testContext(t), func(j *job) { jobs = append(jobs, j.id) }); err != nil || len(jobs) != c.want {
 			t.Errorf("the broker has the jobs %q, want %d: %v", jobs, c.want, err)
 		}
 	}

@@ -30,11 +30,11 @@ const (
 type ledger struct {
 	// keys has the number of the last place in which this run saw a key, shifted left by one. The lowest bit
 	// says that the broker has the key. One map serves both purposes to save memory.
-	keys     map[content.Key]uint32
-	place    uint32
-	origin   bool // the record of originPlace was read
-	replicas []importedReplica
-	journals []importedJournals
+	keys      map[content.Key]uint32
+	place     uint32
+	hasOrigin bool // the record of originPlace was read
+	replicas  []importedReplica
+	journals  []importedJournals
 }
 
 // An importedReplica records the import of a LevelDB store.
@@ -46,15 +46,15 @@ type importedReplica struct {
 
 // readLedger browses the queue up to a record that it has just sent. That proves that the list is complete, and
 // that it includes the last transaction of a killed import.
-func readLedger(ctx context.Context, l *link) (*ledger, error) {
-	last := &record{name: newName(), place: runPlace, queue: ledgerQueue}
+func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
+	last := &record{name: newBatchName(), place: runPlace, queue: ledgerQueue}
 	g := &ledger{keys: map[content.Key]uint32{}}
-	err := (&writer{link: l}).write(ctx, nil, last)
+	err := (&writer{conn: conn}).write(ctx, nil, last)
 	if err == nil {
-		err = g.browse(ctx, l, last.name)
+		err = g.browse(ctx, conn, last.name)
 	}
-	if err == nil && !g.origin {
-		err = (&writer{link: l}).write(ctx, nil, &record{name: newName(), place: originPlace, queue: ledgerQueue})
+	if err == nil && !g.hasOrigin {
+		err = (&writer{conn: conn}).write(ctx, nil, &record{name: newBatchName(), place: originPlace, queue: ledgerQueue})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot tell which messages were imported before: queue %s: %w", Ledger, err)
@@ -63,8 +63,8 @@ func readLedger(ctx context.Context, l *link) (*ledger, error) {
 }
 
 // checkOrigin returns an error if the ledger has lost its origin record, which a consumer or a purge removes first.
-func checkOrigin(ctx context.Context, l *link) error {
-	n, err := l.browse(ctx, ledgerQueue, "place = '"+originPlace+"'")
+func checkOrigin(ctx context.Context, conn *connection) error {
+	n, err := conn.countSelected(ctx, ledgerQueue, "place = '"+originPlace+"'")
 	if err == nil && n == 0 {
 		err = fmt.Errorf("%w: a consumer or an operator has removed records from the queue %s during the import", ErrLedgerLost, Ledger)
 	}
@@ -74,8 +74,8 @@ func checkOrigin(ctx context.Context, l *link) error {
 // ErrLedgerLost means that [Ledger] lost records during an import.
 var ErrLedgerLost = errors.New("another run would import messages a second time")
 
-func (g *ledger) browse(ctx context.Context, l *link, last string) error {
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, PrefetchSize: 20, Browser: true})
+func (g *ledger) browse(ctx context.Context, conn *connection, last string) error {
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, PrefetchSize: 20, Browser: true})
 	if err != nil {
 		return err
 	}
@@ -87,15 +87,15 @@ func (g *ledger) browse(ctx context.Context, l *link, last string) error {
 		if d.Message == nil {
 			return fmt.Errorf("a record has disappeared: check that no consumer reads the queue and that no policy discards its messages")
 		}
-		one, err := readRecord(d.Message)
-		if err == nil && one.name == last {
+		rec, err := readRecord(d.Message)
+		if err == nil && rec.name == last {
 			return r.close(ctx)
 		}
 		if err == nil {
-			err = g.load(one)
+			err = g.load(rec)
 		}
 		if err == nil {
-			err = l.Send(r.acknowledge([]*wire.MessageDispatch{d}, nil), nil)
+			err = conn.Send(r.newAck([]*wire.MessageDispatch{d}, nil), nil)
 		}
 		if err != nil {
 			return err
@@ -104,7 +104,7 @@ func (g *ledger) browse(ctx context.Context, l *link, last string) error {
 }
 
 func (g *ledger) load(r *record) error {
-	if g.origin = g.origin || r.place == originPlace; !g.origin && r.place != runPlace {
+	if g.hasOrigin = g.hasOrigin || r.place == originPlace; !g.hasOrigin && r.place != runPlace {
 		return errors.New("its oldest records have disappeared: check that no consumer reads the queue and that no policy discards its messages. " +
 			"To import all messages again, including those that were imported before, delete the queue")
 	}
@@ -153,7 +153,7 @@ func (g *ledger) write(ctx context.Context, w *writer, place string, all []*wire
 	for _, key := range keys {
 		text = append(base64.RawStdEncoding.AppendEncode(text, key[:]), '\n')
 	}
-	if err := w.write(ctx, all, &record{name: newName(), place: place, messages: len(all), ids: string(text), queue: ledgerQueue}); err != nil {
+	if err := w.write(ctx, all, &record{name: newBatchName(), place: place, messages: len(all), ids: string(text), queue: ledgerQueue}); err != nil {
 		return err
 	}
 	for _, key := range keys {
@@ -170,7 +170,7 @@ func (im *importer) compareReplicas() error {
 	if own == nil || im.options.Merge {
 		return nil
 	}
-	var doubt error
+	var refusal error
 	var older string
 	for _, before := range im.ledger.replicas {
 		switch relation := own.Relation(before.Lineage); {
@@ -184,21 +184,21 @@ func (im *importer) compareReplicas() error {
 				"If this is the replica of the last master, pass --merge to add them", im.store.Dir, before.Dir)
 		case relation == content.Same && before.Complete:
 			im.superseded = true
-			im.opt.say("%s is older than the replica %s, which was imported before, so nothing is imported from it. "+
+			im.opt.warn("%s is older than the replica %s, which was imported before, so nothing is imported from it. "+
 				"If that replica was the wrong one, --merge adds the messages that it did not have", im.store.Dir, before.Dir)
 			return nil
 		case relation == content.Same:
-			doubt = fmt.Errorf("%s is older than the replica %s, whose import is incomplete: finish that import, "+
+			refusal = fmt.Errorf("%s is older than the replica %s, whose import is incomplete: finish that import, "+
 				"or pass --merge to add all messages of the older replica, including those that were consumed later", im.store.Dir, before.Dir)
 		case im.store.Messages() > 0:
-			doubt = fmt.Errorf("cannot tell whether %s is an outdated replica of %s, which was imported before: "+
+			refusal = fmt.Errorf("cannot tell whether %s is an outdated replica of %s, which was imported before: "+
 				"pass --merge if it belongs to another broker", im.store.Dir, before.Dir)
 		}
 	}
-	if older != "" && doubt == nil {
-		im.opt.say("%s is newer than the replica %s, which was imported before. That import may have brought messages that were already consumed", im.store.Dir, older)
+	if older != "" && refusal == nil {
+		im.opt.warn("%s is newer than the replica %s, which was imported before. That import may have brought messages that were already consumed", im.store.Dir, older)
 	}
-	return doubt
+	return refusal
 }
 
 // recordReplica records that the import of a LevelDB store has begun, or that it is complete.
@@ -211,5 +211,5 @@ func (im *importer) recordReplica(ctx context.Context, finished bool) error {
 	if err != nil {
 		return err
 	}
-	return (&writer{link: im.to}).write(ctx, nil, &record{name: newName(), place: replicaPlace, ids: string(text), queue: ledgerQueue})
+	return (&writer{conn: im.to}).write(ctx, nil, &record{name: newBatchName(), place: replicaPlace, ids: string(text), queue: ledgerQueue})
 }

@@ -15,24 +15,24 @@ import (
 )
 
 // edited is a numbered store whose messages a function changes.
-type edited struct {
-	numbered
+type editedStore struct {
+	numberedStore
 	edit func(position int64, m *wire.Message)
 }
 
-func (e edited) Read(r content.Ref) (*wire.Message, error) {
-	m, err := e.numbered.Read(r)
+func (e editedStore) Read(r content.Ref) (*wire.Message, error) {
+	m, err := e.numberedStore.Read(r)
 	e.edit(r.Position, m)
 	return m, err
 }
 
 // sized returns a store whose queue has a message for each size in bytes.
-func sized(sizes ...int) []*content.Store {
+func sizedStore(sizes ...int) []*content.Store {
 	b := &content.Backlog{Target: content.Target{Queue: "orders"}}
 	for i := range sizes {
 		b.Messages = append(b.Messages, content.Ref{Position: int64(i + 1)})
 	}
-	return []*content.Store{{Backlogs: []*content.Backlog{b}, Reader: edited{numbered{ordersQueue}, func(n int64, m *wire.Message) {
+	return []*content.Store{{Backlogs: []*content.Backlog{b}, Reader: editedStore{numberedStore{ordersQueue}, func(n int64, m *wire.Message) {
 		m.Kind, m.Content = wire.TypeBytesMessage, make([]byte, sizes[n-1])
 	}}}}
 }
@@ -42,12 +42,12 @@ func TestImportBelowASmallTransactionLimit(t *testing.T) {
 	const size = 400 << 10
 	var cfg broker.Config
 	cfg.Limits.MessageSize, cfg.Limits.Transaction = 512<<10, 1<<20
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(size, size, size, size, size)}
-	imports(t, o)
-	if again := imports(t, o); again.Before != 5 {
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(size, size, size, size, size)}
+	mustImport(t, o)
+	if again := mustImport(t, o); again.Before != 5 {
 		t.Errorf("the second run has %+v", again)
 	}
-	if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2 3 4 5" {
+	if got := drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2 3 4 5" {
 		t.Errorf("the queue has %q", got)
 	}
 }
@@ -56,7 +56,7 @@ func TestImportStopsAtAnOversizedMessage(t *testing.T) {
 	t.Parallel()
 	var cfg broker.Config
 	cfg.Limits.MessageSize = 64 << 10
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(1, 1, 1, 128<<10, 1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(1, 1, 1, 128<<10, 1)}
 	for _, want := range []string{"1 2 3", ""} {
 		results, err := migrate.Import(t.Context(), o)
 		if err != nil {
@@ -65,7 +65,7 @@ func TestImportStopsAtAnOversizedMessage(t *testing.T) {
 		if r := results[0]; r.Imported+r.Before != 3 || !strings.Contains(r.Problem, "ID:old:0:0:4") {
 			t.Errorf("%+v", r)
 		}
-		if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != want {
+		if got := drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != want {
 			t.Errorf("the queue has %q, want %q", got, want)
 		}
 	}
@@ -73,9 +73,9 @@ func TestImportStopsAtAnOversizedMessage(t *testing.T) {
 
 func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sized(1, 1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
 	o.Stores[0].Backlogs = append(o.Stores[0].Backlogs, &content.Backlog{Target: content.Target{Queue: "empty"}})
-	imports(t, o)
+	mustImport(t, o)
 
 	// The ledger keeps only its last record, as it would with overflow="dropOldest".
 	ledger := &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}
@@ -88,16 +88,16 @@ func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	if _, err := migrate.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "oldest records") {
 		t.Errorf("the import is not refused: %v", err)
 	}
-	if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
+	if got := drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
 		t.Errorf("the queue has %q", got)
 	}
 }
 
 func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sized(1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1)}
 	_, err := migrate.Import(t.Context(), o.Interrupted(func(string) error {
-		drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}})
+		drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}})
 		return nil
 	}))
 	if !errors.Is(err, migrate.ErrLedgerLost) {
@@ -108,17 +108,17 @@ func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 // A bridge that forwards all queues is a consumer of ">".
 func TestWildcardConsumersSkipTheLedger(t *testing.T) {
 	t.Parallel()
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sized(1, 1)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
 	all := wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: ">"}}
 	c := oldstore.Connect(t, o.To.URL, "")
 	defer c.Close()
-	if got := c.Drain(&all, func() { imports(t, o) }); len(got) != 2 {
+	if got := c.Drain(&all, func() { mustImport(t, o) }); len(got) != 2 {
 		t.Errorf("a consumer that is older than the ledger received %d messages, want 2", len(got))
 	}
 	if got := c.Drain(&all, nil); len(got) != 0 {
 		t.Errorf("a consumer that is newer than the ledger received %d messages, want 0", len(got))
 	}
-	if again := imports(t, o); again.Before != 2 {
+	if again := mustImport(t, o); again.Before != 2 {
 		t.Errorf("the second run returned %+v", again)
 	}
 }
@@ -132,7 +132,7 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 		p := broker.DefaultPolicy()
 		p.Overflow, p.QueueMessages, p.QueueBytes = broker.OverflowDropOldest, c.messages, c.bytes
 		cfg := broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}
-		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(10_000, 10_000, 10_000)}
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(10_000, 10_000, 10_000)}
 		for range 3 { // the ledger outgrows the limit, which must not apply to it
 			results, err := migrate.Import(t.Context(), o)
 			if err != nil {
@@ -142,7 +142,7 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 				t.Errorf("got %+v, want the problem %q", r, c.problem)
 			}
 		}
-		if got := drained(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); (got == "1 2 3") != (c.problem == "") || got != "" && c.problem != "" {
+		if got := drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); (got == "1 2 3") != (c.problem == "") || got != "" && c.problem != "" {
 			t.Errorf("with the problem %q the queue has %q", c.problem, got)
 		}
 	}
@@ -154,21 +154,21 @@ func TestImportOfBranchesWithEqualIDs(t *testing.T) {
 	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	sending := func(number int64) migrate.ImportOptions {
 		sends := []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: number}}}
-		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numbered{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
+		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
 	}
 	manager := oldstore.Connect(t, to.URL, "")
 	defer manager.Close()
-	imports(t, sending(1))
+	mustImport(t, sending(1))
 	if results, err := migrate.Import(t.Context(), sending(2)); err != nil || !strings.Contains(results[0].Problem, "another prepared branch") {
 		t.Fatalf("while the first branch is prepared: %v, %+v", err, results)
 	}
 	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
-	imports(t, sending(2))
+	mustImport(t, sending(2))
 	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
-	if again := imports(t, sending(1)); again.Before != 1 {
+	if again := mustImport(t, sending(1)); again.Before != 1 {
 		t.Errorf("the second run of the first store returned %+v", again)
 	}
-	if got := drained(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
+	if got := drain(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2" {
 		t.Errorf("the queue has %q", got)
 	}
 }
@@ -177,7 +177,7 @@ func TestImportStopsAtAFullStore(t *testing.T) {
 	t.Parallel()
 	cfg := broker.Config{Room: func() broker.Room { return broker.Room{Store: 1 << 20, Temp: 1 << 30} }}
 	cfg.Limits.SendTimeout = time.Millisecond
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sized(4 << 20)}
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(4 << 20)}
 	if _, err := migrate.Import(t.Context(), o); err == nil || !strings.Contains(err.Error(), "raise its storeUsage") {
 		t.Errorf("got %v, want an error that names storeUsage", err)
 	}
@@ -188,10 +188,10 @@ func TestImportIntoSubscriptionsWithConditions(t *testing.T) {
 	target := audit
 	target.Selector, target.NoLocal = "JMSXUserID = 'alice'", true
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{UserIDs: true})}, Stores: []*content.Store{{
-		Reader:   edited{numbered{newsTopic}, func(_ int64, m *wire.Message) { m.UserID, m.GroupID, m.GroupSequence = "alice", "g", -1 }},
+		Reader:   editedStore{numberedStore{newsTopic}, func(_ int64, m *wire.Message) { m.UserID, m.GroupID, m.GroupSequence = "alice", "g", -1 }},
 		Backlogs: []*content.Backlog{{Target: target, Messages: refs(1, 2)}}}}}
-	imports(t, o)
-	if got := drained(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit", Selector: target.Selector, NoLocal: true}); got != "1 2" {
+	mustImport(t, o)
+	if got := drain(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit", Selector: target.Selector, NoLocal: true}); got != "1 2" {
 		t.Errorf("the subscription has %q", got)
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // recorded opens a store that a real ActiveMQ has written, and starts an empty broker.
-func recorded(t *testing.T, name string) (o migrate.ImportOptions, data, inventory string) {
+func openRecorded(t *testing.T, name string) (o migrate.ImportOptions, data, inventory string) {
 	t.Helper()
 	data, inventory = oldstore.Unpack(t, name)
 	source, err := amqstore.Open(t.Context(), []string{data}, amqstore.Options{})
@@ -33,7 +33,7 @@ func recorded(t *testing.T, name string) (o migrate.ImportOptions, data, invento
 }
 
 // imports runs an import that has to be complete, and returns its sums.
-func imports(t *testing.T, o migrate.ImportOptions) (sum migrate.Imported) {
+func mustImport(t *testing.T, o migrate.ImportOptions) (sum migrate.Imported) {
 	t.Helper()
 	results, err := migrate.Import(t.Context(), o)
 	if err != nil {
@@ -52,13 +52,13 @@ func TestImportEqualsActiveMQ(t *testing.T) {
 	for _, name := range oldstore.Names(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o, data, want := recorded(t, name)
+			o, data, want := openRecorded(t, name)
 			before := oldstore.Fingerprint(t, data)
-			first := imports(t, o)
+			first := mustImport(t, o)
 			oldstore.Compare(t, oldstore.Inventory(t, o.To.URL), want)
 
 			// Everything is consumed now, and the branches have ended.
-			if again := imports(t, o); again.Imported != 0 || again.Before != first.Imported {
+			if again := mustImport(t, o); again.Imported != 0 || again.Before != first.Imported {
 				t.Errorf("the first run has %+v, and the second %+v", first, again)
 			}
 			if left := oldstore.Inventory(t, o.To.URL); strings.Contains(left, "\n  ") || strings.Contains(left, "branch ") || strings.Count(left, "job ") != strings.Count(want, "job ") {
@@ -73,7 +73,7 @@ func TestImportEqualsActiveMQ(t *testing.T) {
 
 func TestImportContinuesAfterEachStep(t *testing.T) {
 	t.Parallel()
-	o, _, want := recorded(t, "kahadb-6.1.8-stop")
+	o, _, want := openRecorded(t, "kahadb-6.1.8-stop")
 	interrupted := errors.New("interrupted")
 	for runs := 1; ; runs++ {
 		_, err := migrate.Import(t.Context(), o.Interrupted(func(string) error { return interrupted }))
@@ -91,8 +91,8 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 	t.Parallel()
 	const decades = 50 * 365 * 86_400_000 // the workload's delay and period
 	for _, name := range []string{"kahadb-6.1.8-stop", "kahadb-5.15.3-kill"} {
-		o, _, _ := recorded(t, name)
-		imports(t, o)
+		o, _, _ := openRecorded(t, name)
+		mustImport(t, o)
 		c := oldstore.Connect(t, o.To.URL, "")
 		var got []string
 		for _, m := range c.Jobs() {
@@ -119,11 +119,11 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 }
 
 // numbered is a store whose messages are made from their positions.
-type numbered struct{ to wire.Destination }
+type numberedStore struct{ to wire.Destination }
 
-func (numbered) Close() {}
+func (numberedStore) Close() {}
 
-func (n numbered) Read(r content.Ref) (*wire.Message, error) {
+func (n numberedStore) Read(r content.Ref) (*wire.Message, error) {
 	return &wire.Message{Kind: wire.TypeTextMessage, Destination: &n.to, Persistent: true, Priority: 4, CorrelationID: fmt.Sprint(r.Position),
 		MessageID: &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: r.Position}}, nil
 }
@@ -143,12 +143,12 @@ func refs(numbers ...int64) (all []content.Ref) {
 
 // replica returns a LevelDB store whose log begins with first and ends at end.
 func replica(start, end int64, first uint64, numbers ...int64) []*content.Store {
-	return []*content.Store{{Dir: fmt.Sprint("replica", end), Reader: numbered{ordersQueue},
+	return []*content.Store{{Dir: fmt.Sprint("replica", end), Reader: numberedStore{ordersQueue},
 		Lineage:  &content.Lineage{End: end, Logs: []content.Log{{Start: start, End: end, First: first}}},
 		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "orders"}, Messages: refs(numbers...)}}}}
 }
 
-func drained(t *testing.T, url, client string, info wire.ConsumerInfo) string {
+func drain(t *testing.T, url, client string, info wire.ConsumerInfo) string {
 	t.Helper()
 	c := oldstore.Connect(t, url, client)
 	defer c.Close()
@@ -185,7 +185,7 @@ func TestImportOfAnotherReplica(t *testing.T) {
 		if (err != nil) != (step.refusal != "") || err != nil && !strings.Contains(err.Error(), step.refusal) {
 			t.Errorf("%s: %v", step.name, err)
 		}
-		if got := drained(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != step.want {
+		if got := drain(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != step.want {
 			t.Errorf("%s has brought %q, want %q", step.name, got, step.want)
 		}
 	}
@@ -194,7 +194,7 @@ func TestImportOfAnotherReplica(t *testing.T) {
 func TestImportLeavesSubscriptionsOfApplicationsAlone(t *testing.T) {
 	t.Parallel()
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})},
-		Stores: []*content.Store{{Reader: numbered{newsTopic}, Backlogs: []*content.Backlog{{Target: audit, Messages: refs(1, 2)}}}}}
+		Stores: []*content.Store{{Reader: numberedStore{newsTopic}, Backlogs: []*content.Backlog{{Target: audit, Messages: refs(1, 2)}}}}}
 	refused := func(reason string) {
 		t.Helper()
 		if results, err := migrate.Import(t.Context(), o); err != nil || results[0].Complete() || !strings.Contains(results[0].Problem, reason) {
@@ -208,11 +208,11 @@ func TestImportLeavesSubscriptionsOfApplicationsAlone(t *testing.T) {
 	refused("in use")
 	app.Close()
 	refused("another topic, selector")
-	if got := drained(t, o.To.URL, "app", other); got != "9" {
+	if got := drain(t, o.To.URL, "app", other); got != "9" {
 		t.Errorf("the application's subscription has %q", got)
 	}
-	imports(t, o)
-	if got := drained(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit"}); got != "1 2" {
+	mustImport(t, o)
+	if got := drain(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit"}); got != "1 2" {
 		t.Errorf("the imported subscription has %q", got)
 	}
 }
@@ -233,16 +233,16 @@ func TestImportOfABranchThatAcknowledges(t *testing.T) {
 		for n := range c.acks {
 			b.Acks, want = append(b.Acks, content.Operation{Target: c.target, Message: content.Ref{Position: n + 1}}), append(want, fmt.Sprint(n+1))
 		}
-		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: numbered{*c.from.Destination},
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: numberedStore{*c.from.Destination},
 			Branches: []*content.Branch{b}, Backlogs: []*content.Backlog{{Target: c.target, Messages: refs(5000)}}}}}
-		imports(t, o)
-		if got := drained(t, o.To.URL, "app", c.from); got != "5000" {
+		mustImport(t, o)
+		if got := drain(t, o.To.URL, "app", c.from); got != "5000" {
 			t.Errorf("%s has %.40q while the branch is prepared", c.target, got)
 		}
 		manager := oldstore.Connect(t, o.To.URL, "")
 		manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &b.ID, Step: wire.Rollback})
 		manager.Close()
-		if got := drained(t, o.To.URL, "app", c.from); got != strings.Join(want, " ") {
+		if got := drain(t, o.To.URL, "app", c.from); got != strings.Join(want, " ") {
 			t.Errorf("%s has %.40q after the rollback", c.target, got)
 		}
 	}

@@ -14,28 +14,28 @@ import (
 )
 
 // What is known of the interrupted move of one subscription is kept while others move, also of one whose name begins alike.
-func TestInterruptedAmongOthers(t *testing.T) {
-	for name, plain := range map[string]bool{"one by one": false, "together": true} {
+func TestInterruptedSubscriptionAmongOthers(t *testing.T) {
+	for name, asActiveMQ := range map[string]bool{"one by one": false, "together": true} {
 		t.Run(name, func(t *testing.T) {
-			from, to, o := sides(t)
-			o.plain = plain
+			from, to, o := startBrokers(t)
+			o.asActiveMQ = asActiveMQ
 			topics := map[string]string{"c1": "t", "c10": "t"}
-			if plain { // those of one topic are one batch
+			if asActiveMQ { // those of one topic are one batch
 				topics["c10"] = "t0"
 			}
-			read := func(s *side, client string) []string {
+			read := func(s *testBroker, client string) []string {
 				c := s.client(client)
-				defer c.leave()
+				defer c.disconnect()
 				return s.texts(c, &wire.ConsumerInfo{Destination: topic(topics[client]), SubscriptionName: "s"})
 			}
 			for client := range topics {
 				read(from, client) // it exists
 			}
 			from.fill(topic("t"), 1)
-			if plain {
+			if asActiveMQ {
 				from.fill(topic("t0"), 1)
 			}
-			if !killed(t, o, "sent", 2) {
+			if !runUntilKilled(t, o, "sent", 2) {
 				t.Fatal("it was not interrupted")
 			}
 			move(t, o)
@@ -49,22 +49,22 @@ func TestInterruptedAmongOthers(t *testing.T) {
 }
 
 // Messages that went back and come again are not taken for those that an interrupted move had brought.
-func TestWayBackOfInterrupted(t *testing.T) {
-	from, to, o := sides(t)
+func TestReverseMoveAfterInterruption(t *testing.T) {
+	from, to, o := startBrokers(t)
 	info := func() *wire.ConsumerInfo { return &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"} }
 	c := from.client("c")
-	from.take(c, info()) // it exists
-	c.leave()
+	from.consumeAll(c, info()) // it exists
+	c.disconnect()
 	from.fill(topic("t"), 1)
-	if !killed(t, o, "committed", 1) {
+	if !runUntilKilled(t, o, "committed", 1) {
 		t.Fatal("it was not interrupted")
 	}
 	back := Options{From: to.Broker, To: from.Broker}
-	if _, err := Run(limited(t), back); err == nil || !strings.Contains(err.Error(), "finish that one first") {
+	if _, err := Run(testContext(t), back); err == nil || !strings.Contains(err.Error(), "finish that one first") {
 		t.Errorf("the way back: %v", err)
 	}
-	for _, way := range []Options{o, back, o} {
-		move(t, way)
+	for _, direction := range []Options{o, back, o} {
+		move(t, direction)
 	}
 	if got := to.texts(to.client("c"), info()); !slices.Equal(got, numbers(1)) {
 		t.Errorf("%q arrived, want one message", got)
@@ -72,47 +72,47 @@ func TestWayBackOfInterrupted(t *testing.T) {
 }
 
 // Priorities may give two subscriptions their messages in different orders.
-func TestOrdersThatDiffer(t *testing.T) {
-	one := func(n int64) *wire.MessageDispatch {
+func TestMergeOfDifferentOrders(t *testing.T) {
+	dispatch := func(n int64) *wire.MessageDispatch {
 		return &wire.MessageDispatch{Message: &wire.Message{Timestamp: n, MessageID: &wire.MessageID{ProducerID: &wire.ProducerID{}, ProducerSequenceID: n}}}
 	}
-	g := newMerger([]*stream{{ahead: []*wire.MessageDispatch{one(1), one(2)}}, {ahead: []*wire.MessageDispatch{one(2), one(1)}}})
+	g := newMerger([]*stream{{pending: []*wire.MessageDispatch{dispatch(1), dispatch(2)}}, {pending: []*wire.MessageDispatch{dispatch(2), dispatch(1)}}})
 	for range 3 {
-		if d, of := g.next(); d == nil {
+		if d, leading := g.next(); d == nil {
 			t.Fatal("it goes no further")
 		} else {
-			g.take(of)
+			g.advance(leading)
 		}
 	}
 }
 
 // The old broker may deliver a scheduled message while others are still moving.
-func TestDueMeanwhile(t *testing.T) {
-	from, to, o := sides(t)
-	defer func(d time.Duration) { soon = d }(soon)
-	soon = 10 * time.Millisecond
+func TestJobBecomesDueDuringMove(t *testing.T) {
+	from, to, o := startBrokers(t)
+	defer func(d time.Duration) { dueMargin = d }(dueMargin)
+	dueMargin = 10 * time.Millisecond
 	from.send(text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(1000)}))
 	o.interrupt = func(step string) error {
 		if step != "held" {
 			return nil
 		}
-		l, ctx := from.client(""), limited(t)
-		defer l.leave()
+		conn, ctx := from.client(""), testContext(t)
+		defer conn.disconnect()
 		for q := (Queue{Name: "q"}); q.Messages == 0; {
-			if err := errors.Join(l.measure(ctx, &q), rest(ctx, 10*time.Millisecond)); err != nil {
+			if err := errors.Join(conn.countQueue(ctx, &q), sleep(ctx, 10*time.Millisecond)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	move(t, o)
-	if got := to.drained("q"); !slices.Equal(got, numbers(1)) {
+	if got := to.drain("q"); !slices.Equal(got, numbers(1)) {
 		t.Errorf("%q arrived, want one message", got)
 	}
 }
 
 // later sends messages that are due in one hour, two hours and so on.
-func (s *side) later(n int) {
+func (s *testBroker) sendScheduled(n int) {
 	s.t.Helper()
 	var all []*wire.Message
 	for i := range n {
@@ -122,13 +122,13 @@ func (s *side) later(n int) {
 }
 
 // An ActiveMQ may break when the first of its scheduled messages is removed before the others.
-func TestLastScheduledGoesFirst(t *testing.T) {
-	from, to, o := sides(t)
-	from.later(3)
-	if !killed(t, o, "held", 1) {
+func TestLatestJobMovesFirst(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(3)
+	if !runUntilKilled(t, o, "held", 1) {
 		t.Fatal("it was not interrupted")
 	}
-	if got := to.drained(Waiting); !slices.Equal(got, []string{"2", "1", "0"}) {
+	if got := to.drain(Waiting); !slices.Equal(got, []string{"2", "1", "0"}) {
 		t.Errorf("they go in the order %q", got)
 	}
 }
@@ -136,33 +136,33 @@ func TestLastScheduledGoesFirst(t *testing.T) {
 // A broker without a scheduler would deliver them at once.
 func TestNoScheduler(t *testing.T) {
 	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
-	from.later(1)
+	from.sendScheduled(1)
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || p.Left[0].Place != "scheduled messages" {
 		t.Errorf("left: %v", p.Left)
 	}
-	if got := to.drained("q"); len(got) > 0 {
+	if got := to.drain("q"); len(got) > 0 {
 		t.Errorf("%q came at once", got)
 	}
 }
 
 // What another broker has on its way is not this one's.
-func TestScheduledOfAnother(t *testing.T) {
-	from, to, o := sides(t)
-	from.later(1)
-	if !killed(t, o, "held", 1) {
+func TestStagedJobsOfAnotherBroker(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(1)
+	if !runUntilKilled(t, o, "held", 1) {
 		t.Fatal("it was not interrupted")
 	}
 	other := start(t, broker.Config{Name: "other"})
-	if _, err := Run(limited(t), Options{From: other.Broker, To: to.Broker}); err == nil || !strings.Contains(err.Error(), "finish that one first") {
+	if _, err := Run(testContext(t), Options{From: other.Broker, To: to.Broker}); err == nil || !strings.Contains(err.Error(), "finish that one first") {
 		t.Errorf("a move from another broker: %v", err)
 	}
 }
 
 // Who ends the command has no messages that nobody can get.
-func TestEnded(t *testing.T) {
-	from, _, o := sides(t)
+func TestCancelReleasesBatch(t *testing.T) {
+	from, _, o := startBrokers(t)
 	from.fill(queue("q"), 10)
-	ctx, end := context.WithCancel(limited(t))
+	ctx, end := context.WithCancel(testContext(t))
 	o.interrupt = func(step string) error {
 		end()
 		return ctx.Err()
@@ -170,7 +170,7 @@ func TestEnded(t *testing.T) {
 	if _, err := Run(ctx, o); !errors.Is(err, context.Canceled) {
 		t.Errorf("it ends with %v", err)
 	}
-	if got := from.drained("q"); !slices.Equal(got, numbers(10)) {
+	if got := from.drain("q"); !slices.Equal(got, numbers(10)) {
 		t.Errorf("the old broker has %q, want ten messages", got)
 	}
 }
@@ -181,24 +181,24 @@ func TestStampingBroker(t *testing.T) {
 	to := start(t, broker.Config{Name: "new", Stamp: broker.Stamp{On: true, ZeroTTL: time.Millisecond}})
 	o := Options{From: from.Broker, To: to.Broker}
 	from.fill(queue("q"), 10)
-	if !killed(t, o, "sent", 1) {
+	if !runUntilKilled(t, o, "sent", 1) {
 		t.Fatal("it was not interrupted")
 	}
 	move(t, o)
-	if got := to.drained("q"); !slices.Equal(got, numbers(10)) {
+	if got := to.drain("q"); !slices.Equal(got, numbers(10)) {
 		t.Errorf("%q arrived, want ten messages", got)
 	}
 	m := text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(7_200_000)})
 	m.Timestamp -= 3_600_000 // an ActiveMQ tells no other time
 	from.send(m)
-	if !killed(t, o, "held", 1) {
+	if !runUntilKilled(t, o, "held", 1) {
 		t.Fatal("it was not interrupted")
 	}
-	held := to.take(to.client(""), &wire.ConsumerInfo{Destination: queue(Waiting)})
+	held := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue(Waiting)})
 	if len(held) != 1 {
 		t.Fatalf("%d messages are on their way", len(held))
 	}
-	if j, err := readJob(held[0].Message); err != nil || j.shown.Timestamp != m.Timestamp {
-		t.Errorf("it was sent at %d, want %d: %v", j.shown.Timestamp, m.Timestamp, err)
+	if j, err := readJob(held[0].Message); err != nil || j.listed.Timestamp != m.Timestamp {
+		t.Errorf("it was sent at %d, want %d: %v", j.listed.Timestamp, m.Timestamp, err)
 	}
 }

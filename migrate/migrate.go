@@ -29,14 +29,16 @@ type Options struct {
 	CountSubscriptions bool
 
 	// For tests: what happens behind a step; whether the new broker is taken for an ActiveMQ.
-	interrupt func(step string) error
-	plain     bool
-	turn      time.Duration // of a test; 0: the constant
+	interrupt  func(step string) error
+	asActiveMQ bool
+	timeSlice  time.Duration // of a test; 0: the constant
 }
 
-func (o *Options) takes(d *wire.Destination) bool { return o.Takes == nil || o.Takes(shown(d)) }
+func (o *Options) includes(d *wire.Destination) bool {
+	return o.Takes == nil || o.Takes(destinationURI(d))
+}
 
-func (o *Options) say(format string, args ...any) {
+func (o *Options) warn(format string, args ...any) {
 	if o.Say != nil {
 		o.Say(fmt.Sprintf(format, args...))
 	}
@@ -47,22 +49,22 @@ const clientID = "quorate-migrate"
 
 // A mover is a command that moves messages, with its connections.
 type mover struct {
-	opt      *Options
-	links    []*link // all that were opened
-	from, to *link
-	records  *records
-	imported *ledger                     // nil if the new broker has none
-	busy     map[[2]string]bool          // durable subscriptions that are in use at the new broker
-	listed   map[string]bool             // jobs that the old broker had when it was last asked
-	defined  map[[2]string]*Subscription // durable subscriptions of the new broker
-	prober   prober
-	plan     *Plan
-	history  history
-	circular map[string]bool // queues whose messages have returned to the old broker
-	moved    int             // in this pass
-	arrived  int             // messages that the new broker has confirmed, those of an interrupted command included
-	taken    int             // messages that the old broker has given away, likewise
-	soon     int             // scheduled messages that the old broker is about to deliver
+	opt        *Options
+	conns      []*connection // all that were opened
+	from, to   *connection
+	records    *records
+	imported   *ledger                     // nil if the new broker has none
+	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
+	listedJobs map[string]bool             // jobs that the old broker had when it was last asked
+	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
+	prober     prober
+	plan       *Plan
+	history    history
+	circular   map[string]bool // queues whose messages have returned to the old broker
+	moved      int             // in this pass
+	confirmed  int             // messages that the new broker has confirmed, those of an interrupted command included
+	removed    int             // messages that the old broker has given away, likewise
+	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
 	batchLimit int // see batch.limit; splitting lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -70,14 +72,14 @@ type mover struct {
 
 func (m *mover) count(place string, messages, bytes int) {
 	m.moved += messages
-	m.taken += messages
+	m.removed += messages
 	if m.opt.Moved != nil {
 		m.opt.Moved(place, messages, bytes)
 	}
 }
 
 // at is called behind each step, where tests interrupt.
-func (m *mover) at(step string) error {
+func (m *mover) afterStep(step string) error {
 	if m.opt.interrupt == nil {
 		return nil
 	}
@@ -86,18 +88,18 @@ func (m *mover) at(step string) error {
 
 // Survey returns what the old broker has.
 func Survey(ctx context.Context, o Options) (*Plan, error) {
-	ctx = o.announcing(ctx)
-	l, err := o.From.connect(ctx, peer.Options{})
+	ctx = o.withWaitReporter(ctx)
+	conn, err := o.From.connect(ctx, peer.Options{})
 	if err != nil {
 		return nil, fmt.Errorf("the old broker: %w", err)
 	}
-	defer l.leave()
-	p, err := o.survey(ctx, l)
+	defer conn.disconnect()
+	p, err := o.survey(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
 	for i := range p.Queues {
-		if err := l.measure(ctx, &p.Queues[i]); err != nil {
+		if err := conn.countQueue(ctx, &p.Queues[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -108,8 +110,8 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 			}
 		}
 	}
-	return p, l.eachJob(ctx, func(j *job) {
-		if o.takes(j.shown.OriginalDestination) {
+	return p, conn.eachJob(ctx, func(j *job) {
+		if o.includes(j.listed.OriginalDestination) {
 			p.Scheduled++
 		}
 	})
@@ -118,7 +120,7 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 // Run moves all there is, again and again until a pass finds nothing, and returns what stays. After an
 // error the next Run goes on where this one has stopped.
 func Run(ctx context.Context, o Options) (*Plan, error) {
-	ctx = o.announcing(ctx)
+	ctx = o.withWaitReporter(ctx)
 	for {
 		m := &mover{opt: &o}
 		err := m.run(ctx)
@@ -126,13 +128,13 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 			return m.plan, nil
 		}
 		if ctx.Err() != nil {
-			o.tidy(ctx)
+			o.cleanUp(ctx)
 		}
-		if ctx.Err() != nil || !m.lost() || !o.lasting() {
+		if ctx.Err() != nil || !m.connectionLost() || !o.reconnects() {
 			return nil, err
 		}
-		o.say("a connection was lost, it goes on with the next one: %v", err)
-		if err := rest(ctx, time.Second); err != nil {
+		o.warn("a connection was lost, it goes on with the next one: %v", err)
+		if err := sleep(ctx, time.Second); err != nil {
 			return nil, err
 		}
 	}
@@ -140,35 +142,35 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 
 // tidy gives the messages of the last batch to one of the brokers when somebody has ended the command. If
 // that fails the next command does it.
-func (o *Options) tidy(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silence)
+func (o *Options) cleanUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), responseTimeout)
 	defer cancel()
 	m := &mover{opt: o}
 	if m.open(ctx) == nil {
-		_ = m.finish(ctx)
+		_ = m.recoverBranches(ctx)
 		m.close()
 	}
 }
 
 // lasting reports whether broken connections are made again: both URLs say so.
-func (o *Options) lasting() bool {
-	from, err1 := o.From.target()
-	to, err2 := o.To.target()
+func (o *Options) reconnects() bool {
+	from, err1 := o.From.parseURL()
+	to, err2 := o.To.parseURL()
 	return err1 == nil && err2 == nil && from.MaxAttempts != 0 && to.MaxAttempts != 0
 }
 
 // lost reports whether one of the connections has broken.
-func (m *mover) lost() bool {
-	return slices.ContainsFunc(m.links, func(l *link) bool { return l.Err() != nil && !l.left })
+func (m *mover) connectionLost() bool {
+	return slices.ContainsFunc(m.conns, func(conn *connection) bool { return conn.Err() != nil && !conn.closed })
 }
 
 // as logs in at one of the brokers under a client id.
-func (m *mover) as(ctx context.Context, b *Broker, client string) (*link, error) {
-	l, err := b.as(ctx, client)
+func (m *mover) connectAs(ctx context.Context, b *Broker, client string) (*connection, error) {
+	conn, err := b.connectAs(ctx, client)
 	if err == nil {
-		m.links = append(m.links, l)
+		m.conns = append(m.conns, conn)
 	}
-	return l, err
+	return conn, err
 }
 
 // run is one attempt, with the connections that it begins with.
@@ -183,22 +185,22 @@ func (m *mover) run(ctx context.Context) error {
 	m.circular = map[string]bool{}
 	for {
 		// At the end, too: what a killed command began may have come late.
-		if err := m.finish(ctx); err != nil {
+		if err := m.recoverBranches(ctx); err != nil {
 			return err
 		}
 		plan, err := m.opt.survey(ctx, m.from)
 		if err != nil {
 			return err
 		}
-		soon := m.soon // they may have come into a queue that the plan does not have
+		dueSoon := m.dueSoon // they may have come into a queue that the plan does not have
 		m.plan, m.moved = plan, 0
 		switch err := m.pass(ctx); {
 		case err != nil:
 			return err
-		case m.moved == 0 && m.soon == 0 && soon == 0:
-			return m.stays(ctx)
+		case m.moved == 0 && m.dueSoon == 0 && dueSoon == 0:
+			return m.reportRemaining(ctx)
 		case m.moved == 0:
-			if err := rest(ctx, time.Second); err != nil {
+			if err := sleep(ctx, time.Second); err != nil {
 				return err
 			}
 		}
@@ -206,13 +208,13 @@ func (m *mover) run(ctx context.Context) error {
 }
 
 // stays notes the messages that applications have at the old broker, and have not acknowledged.
-func (m *mover) stays(ctx context.Context) error {
-	if m.arrived != m.taken {
-		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("the old broker gave %d messages away, and the new one has confirmed %d", m.taken, m.arrived)})
+func (m *mover) reportRemaining(ctx context.Context) error {
+	if m.confirmed != m.removed {
+		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("the old broker gave %d messages away, and the new one has confirmed %d", m.removed, m.confirmed)})
 	}
 	for i := range m.plan.Queues {
 		q := &m.plan.Queues[i]
-		if err := m.from.measure(ctx, q); err != nil {
+		if err := m.from.countQueue(ctx, q); err != nil {
 			return err
 		}
 		if q.Messages > 0 && !q.refused {
@@ -221,24 +223,24 @@ func (m *mover) stays(ctx context.Context) error {
 	}
 	for i := range m.plan.bridges {
 		s := &m.plan.bridges[i]
-		if err := m.goOn(s.place(), m.bridge(ctx, s)); err != nil {
+		if err := m.recordRefusal(s.place(), m.reportBridgeBacklog(ctx, s)); err != nil {
 			return err
 		}
 	}
-	return m.undelivered(ctx)
+	return m.reportUndelivered(ctx)
 }
 
 // bridge notes that messages wait for another broker. Its bridge gets them while it is connected.
-func (m *mover) bridge(ctx context.Context, s *Subscription) error {
+func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error {
 	if s.InUse {
 		return nil
 	}
-	l, err := m.as(ctx, &m.opt.From, s.Client)
+	conn, err := m.connectAs(ctx, &m.opt.From, s.Client)
 	if err != nil {
 		return err
 	}
-	defer l.leave()
-	r, err := s.open(ctx, l)
+	defer conn.disconnect()
+	r, err := s.open(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -249,7 +251,7 @@ func (m *mover) bridge(ctx context.Context, s *Subscription) error {
 	return errors.Join(err, r.close(ctx))
 }
 
-func rest(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -261,10 +263,10 @@ func rest(ctx context.Context, d time.Duration) error {
 }
 
 func (m *mover) open(ctx context.Context) (err error) {
-	if m.from, err = m.as(ctx, &m.opt.From, clientID); err != nil {
+	if m.from, err = m.connectAs(ctx, &m.opt.From, clientID); err != nil {
 		return fmt.Errorf("the old broker: %w", err)
 	}
-	if m.to, err = m.as(ctx, &m.opt.To, clientID); err == nil {
+	if m.to, err = m.connectAs(ctx, &m.opt.To, clientID); err == nil {
 		err = m.to.markTagged(ctx)
 	}
 	if err == nil {
@@ -278,23 +280,23 @@ func (m *mover) open(ctx context.Context) (err error) {
 }
 
 func (m *mover) close() {
-	for _, l := range m.links {
-		l.leave()
+	for _, conn := range m.conns {
+		conn.disconnect()
 	}
 }
 
 // pass moves what the plan has. What one place has against it does not keep the others.
 func (m *mover) pass(ctx context.Context) error {
-	there, err := m.to.advised(ctx)
+	state, err := m.to.readAdvisories(ctx)
 	if err != nil {
 		return err
 	}
-	if err := m.readImported(ctx, there); err != nil {
+	if err := m.readImported(ctx, state); err != nil {
 		return err
 	}
-	m.busy, m.defined = there.durables, map[[2]string]*Subscription{}
+	m.busy, m.defined = state.durables, map[[2]string]*Subscription{}
 	if len(m.plan.Subscriptions) > 0 {
-		defined, err := m.subscribedThere(ctx)
+		defined, err := m.targetSubscriptions(ctx)
 		if err != nil {
 			return err
 		}
@@ -302,12 +304,12 @@ func (m *mover) pass(ctx context.Context) error {
 			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 		}
 	}
-	for _, set := range groups(m.movable()) {
-		if err := m.subscriptions(ctx, set); err != nil {
+	for _, set := range groupByTopic(m.movable()) {
+		if err := m.moveSubscriptions(ctx, set); err != nil {
 			return err
 		}
 	}
-	if err := m.goOn("scheduled messages", m.splitting(func() error { return m.schedule(ctx) })); err != nil {
+	if err := m.recordRefusal("scheduled messages", m.retrySmaller(func() error { return m.moveSchedule(ctx) })); err != nil {
 		return err
 	}
 	queues, err := m.inMoveOrder(ctx, m.plan.Queues)
@@ -316,26 +318,26 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	for _, q := range queues {
 		err := errForwarded
-		if !m.circular[q.Name] && !m.forwardedBack(there, q.Name) {
-			if err = m.create(ctx, there, q); err == nil {
-				err = m.splitting(func() error { return m.queue(ctx, q) })
+		if !m.circular[q.Name] && !m.forwardedBack(state, q.Name) {
+			if err = m.createQueue(ctx, state, q); err == nil {
+				err = m.retrySmaller(func() error { return m.moveQueue(ctx, q) })
 			}
 			m.circular[q.Name] = errors.Is(err, errForwarded)
 		}
 		q.refused = err != nil
-		if err := m.goOn("queue://"+q.Name, err); err != nil {
+		if err := m.recordRefusal("queue://"+q.Name, err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *mover) subscriptions(ctx context.Context, set []*Subscription) error {
-	if !m.to.ours() || m.opt.plain {
-		return m.together(ctx, set)
+func (m *mover) moveSubscriptions(ctx context.Context, set []*Subscription) error {
+	if !m.to.isQuorate() || m.opt.asActiveMQ {
+		return m.moveTogether(ctx, set)
 	}
 	for _, s := range set {
-		if err := m.goOn(s.place(), m.splitting(func() error { return m.subscription(ctx, s) })); err != nil {
+		if err := m.recordRefusal(s.place(), m.retrySmaller(func() error { return m.moveSubscription(ctx, s) })); err != nil {
 			return err
 		}
 	}
@@ -343,10 +345,10 @@ func (m *mover) subscriptions(ctx context.Context, set []*Subscription) error {
 }
 
 // goOn notes a refusal, and returns all other errors.
-func (m *mover) goOn(place string, err error) error {
+func (m *mover) recordRefusal(place string, err error) error {
 	_, refused := errors.AsType[*peer.Refused](err)
 	refused = refused || slices.ContainsFunc([]error{errInUse, errForwarded, errCopies, errRedefined}, func(kind error) bool { return errors.Is(err, kind) })
-	if !refused || m.lost() {
+	if !refused || m.connectionLost() {
 		return err
 	}
 	m.plan.Left = append(m.plan.Left, Left{place, err.Error()})

@@ -18,8 +18,8 @@ func numbers(n int) (all []string) {
 }
 
 // What applications see of a message is the same at the new broker.
-func TestMessagesArriveAsTheyWere(t *testing.T) {
-	from, to, o := sides(t)
+func TestMessagesAreUnchanged(t *testing.T) {
+	from, to, o := startBrokers(t)
 	pairs, err := wire.AppendMap(nil, []wire.Property{{Name: "a", Value: int32(1)}, {Name: "b", Value: "x"}})
 	if err != nil {
 		t.Fatal(err)
@@ -27,26 +27,26 @@ func TestMessagesArriveAsTheyWere(t *testing.T) {
 	object := []byte{0xac, 0xed, 0, 5, 't', 0, 1, 'x'}
 	now := time.Now().UnixMilli()
 	properties := []wire.Property{{Name: "s", Value: "ä"}, {Name: "n", Value: int64(7)}, {Name: "d", Value: 1.5}, {Name: "yes", Value: true}, {Name: "c", Value: wire.Char('z')}}
-	odd := queue("Ünusual name: a/b%20 (1)")
+	unusual := queue("Ünusual name: a/b%20 (1)")
 	for _, m := range []*wire.Message{
-		text(odd, "hello", properties...),
+		text(unusual, "hello", properties...),
 		{Kind: wire.TypeBytesMessage, Content: []byte{0, 1, 2}, Persistent: true, Priority: 9, Timestamp: now, Expiration: now + 1e9},
 		{Kind: wire.TypeMapMessage, Content: pairs, Priority: 0, Timestamp: now},
 		{Kind: wire.TypeObjectMessage, Content: object, Persistent: true, CorrelationID: "c", JMSType: "t", GroupID: "g", GroupSequence: 3, ReplyTo: queue("answers"), Timestamp: 12345},
 		{Kind: wire.TypeMessage, Persistent: true},
 		{Kind: wire.TypeTextMessage, Persistent: true, Blank: wire.BlankCorrelationID},
 	} {
-		m.Destination = odd
+		m.Destination = unusual
 		from.send(m)
 	}
 	sent := from.client("")
-	r, err := sent.read(limited(t), &wire.ConsumerInfo{Destination: odd, PrefetchSize: 100, Browser: true})
+	r, err := sent.subscribe(testContext(t), &wire.ConsumerInfo{Destination: unusual, PrefetchSize: 100, Browser: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var want []*wire.Message
 	for {
-		d, err := r.next(limited(t))
+		d, err := r.next(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,13 +55,13 @@ func TestMessagesArriveAsTheyWere(t *testing.T) {
 		}
 		want = append(want, d.Message)
 	}
-	if err := r.close(limited(t)); err != nil {
+	if err := r.close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	if p := move(t, o); len(p.Left) > 0 {
 		t.Errorf("left: %v", p.Left)
 	}
-	got := to.take(to.client(""), &wire.ConsumerInfo{Destination: odd})
+	got := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: unusual})
 	if len(got) != 6 || len(want) != 6 {
 		t.Fatalf("%d messages of %d, 6 were sent", len(got), len(want))
 	}
@@ -84,20 +84,20 @@ func TestInterruptedQueue(t *testing.T) {
 	for _, step := range []string{"prepared", "sent", "committed"} {
 		for n := 1; n <= 2; n++ {
 			t.Run(fmt.Sprint(step, n), func(t *testing.T) {
-				from, to, o := sides(t)
+				from, to, o := startBrokers(t)
 				const all = 1500
 				from.fill(queue("q"), all)
-				if !killed(t, o, step, n) {
+				if !runUntilKilled(t, o, step, n) {
 					t.Fatal("it was not interrupted")
 				}
 				// Nobody gets what is on its way.
-				early := from.drained("q")
+				early := from.drain("q")
 				move(t, o)
-				got := append(to.drained("q"), early...)
+				got := append(to.drain("q"), early...)
 				if slices.SortFunc(got, func(a, b string) int { return len(a)*1e6 - len(b)*1e6 + compare(a, b) }); !slices.Equal(got, numbers(all)) {
 					t.Errorf("%d messages, want each of %d once", len(got), all)
 				}
-				if left := to.drained(Records); len(left) > 0 {
+				if left := to.drain(Records); len(left) > 0 {
 					t.Errorf("records are left: %q", left)
 				}
 			})
@@ -116,17 +116,17 @@ func compare(a, b string) int {
 }
 
 func TestInterruptedSubscription(t *testing.T) {
-	for _, plain := range []bool{false, true} {
+	for _, asActiveMQ := range []bool{false, true} {
 		for _, step := range []string{"sent", "committed"} {
-			t.Run(fmt.Sprint(step, plain), func(t *testing.T) {
-				from, to, o := sides(t)
-				o.plain = plain
+			t.Run(fmt.Sprint(step, asActiveMQ), func(t *testing.T) {
+				from, to, o := startBrokers(t)
+				o.asActiveMQ = asActiveMQ
 				info := func() *wire.ConsumerInfo {
 					return &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: "n <> 5"}
 				}
 				c := from.client("c")
-				from.take(c, info()) // it exists
-				c.leave()
+				from.consumeAll(c, info()) // it exists
+				c.disconnect()
 				var want []string
 				var all []*wire.Message
 				for i := range 300 {
@@ -136,7 +136,7 @@ func TestInterruptedSubscription(t *testing.T) {
 					}
 				}
 				from.send(all...)
-				if !killed(t, o, step, 1) {
+				if !runUntilKilled(t, o, step, 1) {
 					t.Fatal("it was not interrupted")
 				}
 				if p := move(t, o); len(p.Left) > 0 {
@@ -152,16 +152,16 @@ func TestInterruptedSubscription(t *testing.T) {
 
 // Subscriptions of one topic that have read differently far keep what each of them has not read.
 func TestSubscriptionsTogether(t *testing.T) {
-	for _, plain := range []bool{false, true} {
-		t.Run(fmt.Sprint(plain), func(t *testing.T) {
-			from, to, o := sides(t)
-			o.plain = plain
+	for _, asActiveMQ := range []bool{false, true} {
+		t.Run(fmt.Sprint(asActiveMQ), func(t *testing.T) {
+			from, to, o := startBrokers(t)
+			o.asActiveMQ = asActiveMQ
 			info := func(i int) *wire.ConsumerInfo {
 				return &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: fmt.Sprint("s", i)}
 			}
-			read := func(s *side, i int) []string {
+			read := func(s *testBroker, i int) []string {
 				c := s.client(fmt.Sprint("c", i))
-				defer c.leave()
+				defer c.disconnect()
 				return s.texts(c, info(i))
 			}
 			for i := range 3 {
@@ -187,12 +187,12 @@ func TestSubscriptionsTogether(t *testing.T) {
 
 // An application that is connected keeps its subscription.
 func TestSubscriptionInUse(t *testing.T) {
-	from, _, o := sides(t)
+	from, _, o := startBrokers(t)
 	c := from.client("c")
-	if _, err := c.read(limited(t), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", PrefetchSize: 10}); err != nil {
+	if _, err := c.subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", PrefetchSize: 10}); err != nil {
 		t.Fatal(err)
 	}
-	seen, err := Survey(limited(t), o)
+	seen, err := Survey(testContext(t), o)
 	if err != nil || len(seen.Subscriptions) != 1 || !seen.Subscriptions[0].InUse {
 		t.Errorf("%+v, %v", seen, err)
 	}
@@ -203,11 +203,11 @@ func TestSubscriptionInUse(t *testing.T) {
 
 // What waits for another broker of a network is not passed over in silence.
 func TestSubscriptionOfBridge(t *testing.T) {
-	from, to, o := sides(t)
+	from, to, o := startBrokers(t)
 	take := func() {
 		c := from.client("east_R_inbound_old")
-		defer c.leave()
-		from.take(c, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "NC-DS_old_t"})
+		defer c.disconnect()
+		from.consumeAll(c, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "NC-DS_old_t"})
 	}
 	take() // it exists
 	from.fill(topic("t"), 1)
@@ -218,7 +218,7 @@ func TestSubscriptionOfBridge(t *testing.T) {
 	if p := move(t, o); len(p.Left) > 0 {
 		t.Errorf("left: %v", p.Left)
 	}
-	if p, err := Survey(limited(t), Options{From: to.Broker}); err != nil || len(p.Subscriptions) > 0 {
+	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(p.Subscriptions) > 0 {
 		t.Errorf("the new broker has %+v, %v", p, err)
 	}
 }
@@ -226,30 +226,30 @@ func TestSubscriptionOfBridge(t *testing.T) {
 func TestSchedule(t *testing.T) {
 	for _, step := range []string{"", "held", "removed"} {
 		t.Run(step, func(t *testing.T) {
-			from, to, o := sides(t)
+			from, to, o := startBrokers(t)
 			for i := range 3 {
 				from.send(text(queue("q"), fmt.Sprint(i), wire.Property{Name: propDelay, Value: int64(3_600_000 * (i + 1))}, wire.Property{Name: "n", Value: int32(i)}))
 			}
-			if step != "" && !killed(t, o, step, 1) {
+			if step != "" && !runUntilKilled(t, o, step, 1) {
 				t.Fatal("it was not interrupted")
 			}
 			move(t, o)
-			for _, s := range []*side{from, to} {
+			for _, s := range []*testBroker{from, to} {
 				n := 0
-				l := s.client("")
-				if err := l.eachJob(limited(t), func(j *job) {
-					if at, _ := j.next(time.Now()); at < time.Now().UnixMilli()+3_500_000*int64(n+1) || j.shown.OriginalDestination.Name != "q" {
+				conn := s.client("")
+				if err := conn.eachJob(testContext(t), func(j *job) {
+					if at, _ := j.next(time.Now()); at < time.Now().UnixMilli()+3_500_000*int64(n+1) || j.listed.OriginalDestination.Name != "q" {
 						t.Errorf("job %d: %+v", n, j)
 					}
 					n++
 				}); err != nil {
 					t.Fatal(err)
 				}
-				if want := map[*side]int{from: 0, to: 3}[s]; n != want {
+				if want := map[*testBroker]int{from: 0, to: 3}[s]; n != want {
 					t.Errorf("%d are scheduled, want %d", n, want)
 				}
 			}
-			if left := to.drained(Waiting); len(left) > 0 {
+			if left := to.drain(Waiting); len(left) > 0 {
 				t.Errorf("still on their way: %q", left)
 			}
 		})

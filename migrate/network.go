@@ -16,26 +16,26 @@ var errForwarded = errors.New("a network connector forwards this queue from the 
 // itself as a network subscription of the new broker, for two reasons. A bridge from the new broker
 // does not count it as demand, and so does not forward the moved messages back. And ActiveMQ
 // removes the messages that it consumes from its duplicate detection, so they can return later.
-func (m *mover) source(queue *wire.Destination) *wire.ConsumerInfo {
-	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.path()}
+func (m *mover) sourceConsumer(queue *wire.Destination) *wire.ConsumerInfo {
+	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.brokerPath()}
 }
 
 // path returns a broker path that contains the broker of the link.
-func (l *link) path() []*wire.BrokerID {
-	if id := l.Broker().BrokerID; id != nil {
+func (conn *connection) brokerPath() []*wire.BrokerID {
+	if id := conn.Broker().BrokerID; id != nil {
 		return []*wire.BrokerID{id}
 	}
 	return nil
 }
 
 // forwardedBack reports whether a bridge takes the messages of a queue from the new broker to the old one.
-func (m *mover) forwardedBack(there *advised, queue string) bool {
-	return slices.ContainsFunc(there.bridges, func(c *wire.ConsumerInfo) bool {
+func (m *mover) forwardedBack(state *brokerState, queue string) bool {
+	return slices.ContainsFunc(state.bridges, func(c *wire.ConsumerInfo) bool {
 		path := c.BrokerPath
 		if f, ok := c.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok { // a static subscription of ActiveMQ has no path
 			path = append(slices.Clone(path), f.NetworkBrokerID)
 		}
-		return passed(path, m.from) && slices.ContainsFunc(strings.Split(c.Destination.Name, ","), func(pattern string) bool {
+		return pathContains(path, m.from) && slices.ContainsFunc(strings.Split(c.Destination.Name, ","), func(pattern string) bool {
 			return matches(strings.Split(pattern, "."), strings.Split(queue, "."))
 		})
 	})
@@ -57,7 +57,7 @@ func matches(pattern, name []string) bool {
 // returned reports whether a batch contains a message that this run has already moved. A bridge
 // that started after the last look at the advisories causes that.
 func (m *mover) returned(queue *wire.Destination, b *batch) bool {
-	return slices.ContainsFunc(b.all, func(d *wire.MessageDispatch) bool {
-		return passed(d.Message.BrokerPath, m.to) && m.history.has(queue, d.Message)
+	return slices.ContainsFunc(b.messages, func(d *wire.MessageDispatch) bool {
+		return pathContains(d.Message.BrokerPath, m.to) && m.history.has(queue, d.Message)
 	})
 }

@@ -11,19 +11,19 @@ import (
 
 // A queue whose producer never rests does not keep the others from moving.
 func TestBusyQueue(t *testing.T) {
-	from, to, o := sides(t)
-	o.turn = time.Millisecond
+	from, to, o := startBrokers(t)
+	o.timeSlice = time.Millisecond
 	from.fill(queue("a.live"), 2000)
 	from.fill(queue("stock"), 10)
-	ctx, enough := context.WithCancel(limited(t))
-	defer enough()
+	ctx, stop := context.WithCancel(testContext(t))
+	defer stop()
 	var work sync.WaitGroup
 	defer work.Wait()
 	for range 3 { // together faster than one reader
 		producer := from.client("")
 		work.Go(func() {
 			for range 30_000 {
-				if ctx.Err() != nil || producer.Room() != nil || producer.Send(producer.own(text(queue("a.live"), "more")), nil) != nil {
+				if ctx.Err() != nil || producer.Room() != nil || producer.Send(producer.assignID(text(queue("a.live"), "more")), nil) != nil {
 					return
 				}
 			}
@@ -32,7 +32,7 @@ func TestBusyQueue(t *testing.T) {
 	work.Go(func() {
 		_, _ = Run(ctx, o) // until enough has moved
 	})
-	r, err := to.client("").read(ctx, &wire.ConsumerInfo{Destination: queue("stock"), PrefetchSize: 100})
+	r, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("stock"), PrefetchSize: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,5 +41,5 @@ func TestBusyQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	enough()
+	stop()
 }

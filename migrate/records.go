@@ -26,7 +26,7 @@ type record struct {
 	ids      string // of the messages, one a line, if no transaction knows them
 	id       *wire.MessageID
 	queue    *wire.Destination // nil is Records
-	known    bool              // the old broker still had something of it
+	matched  bool              // the old broker still had something of it
 	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
 }
 
@@ -39,10 +39,10 @@ func (r *record) message() (*wire.Message, error) {
 }
 
 // namesOf returns the ids of messages, one a line.
-func namesOf(all []*wire.MessageDispatch) string {
+func joinKeys(all []*wire.MessageDispatch) string {
 	var ids strings.Builder
 	for _, d := range all {
-		ids.WriteString(id(d))
+		ids.WriteString(messageKey(d))
 		ids.WriteByte('\n')
 	}
 	return ids.String()
@@ -75,15 +75,15 @@ func readRecord(m *wire.Message) (*record, error) {
 
 // records are those of the new broker. Nobody else reads them meanwhile.
 type records struct {
-	*reader
-	all map[string]*record // by name
+	*consumer
+	byName map[string]*record // by name
 }
 
 // openRecords reads what is there.
-func openRecords(ctx context.Context, l *link) (*records, error) {
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: recordQueue, DispatchAsync: true})
+func openRecords(ctx context.Context, conn *connection) (*records, error) {
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, DispatchAsync: true})
 	if err != nil {
-		return nil, fmt.Errorf("read the queue %s of %s: %w", Records, l, err)
+		return nil, fmt.Errorf("read the queue %s of %s: %w", Records, conn, err)
 	}
 	rs := &records{r, map[string]*record{}}
 	return rs, rs.refresh(ctx)
@@ -92,15 +92,15 @@ func openRecords(ctx context.Context, l *link) (*records, error) {
 // refresh reads all that there is. A transaction of a killed command may still be on its way to the
 // broker's disk: it is there when something that was sent later is.
 func (rs *records) refresh(ctx context.Context) error {
-	last := &record{name: newName(), from: rs.link.String()}
+	last := &record{name: newBatchName(), from: rs.conn.String()}
 	m, err := last.message()
 	if err == nil {
-		err = rs.link.Ask(ctx, rs.link.own(m))
+		err = rs.conn.Ask(ctx, rs.conn.assignID(m))
 	}
 	if err != nil {
 		return err
 	}
-	return rs.end(ctx, last.name)
+	return rs.deleteNew(ctx, last.name)
 }
 
 // pull takes the next record. It stays in its queue until it is forgotten.
@@ -111,64 +111,64 @@ func (rs *records) pull(ctx context.Context) (more bool, err error) {
 	}
 	r, err := readRecord(d.Message)
 	if err == nil {
-		rs.all[r.name] = r
+		rs.byName[r.name] = r
 	}
 	return true, err
 }
 
 // of returns the records of some places.
-func (rs *records) of(wanted func(place string) bool) (some []*record) {
-	for _, r := range rs.all {
+func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
+	for _, r := range rs.byName {
 		if wanted(r.place) {
-			some = append(some, r)
+			selected = append(selected, r)
 		}
 	}
-	return some
+	return selected
 }
 
 // ids returns the messages of some places that have arrived though the old broker may still have them,
 // and the records that say so.
-func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*record, some []*record) {
-	arrived, some = map[string]*record{}, rs.of(wanted)
-	for _, r := range some {
+func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*record, selected []*record) {
+	arrived, selected = map[string]*record{}, rs.filter(wanted)
+	for _, r := range selected {
 		for id := range strings.Lines(r.ids) {
 			arrived[strings.TrimSuffix(id, "\n")] = r
 		}
 	}
-	return arrived, some
+	return arrived, selected
 }
 
 // end forgets the record of a batch that has just arrived.
-func (rs *records) end(ctx context.Context, name string) error {
-	for began := time.Now(); rs.all[name] == nil; {
+func (rs *records) deleteNew(ctx context.Context, name string) error {
+	for began := time.Now(); rs.byName[name] == nil; {
 		more, err := rs.pull(ctx)
 		if err == nil && !more {
-			err = rest(ctx, 10*time.Millisecond) // a broker may hand it out a little later
+			err = sleep(ctx, 10*time.Millisecond) // a broker may hand it out a little later
 		}
-		if err == nil && time.Since(began) > silence {
+		if err == nil && time.Since(began) > responseTimeout {
 			err = fmt.Errorf("what was written to %s does not come: does somebody else read that queue?", Records)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return rs.forget(ctx, rs.all[name])
+	return rs.delete(ctx, rs.byName[name])
 }
 
 // settle deletes those of some records that the old broker, or one of its messages, has told to be
 // over. Others may belong to the interrupted move of another broker.
-func (rs *records) settle(ctx context.Context, from *link, some []*record) error {
-	return rs.forget(ctx, slices.DeleteFunc(some, func(r *record) bool { return !r.known && r.from != from.String() })...)
+func (rs *records) deleteFinished(ctx context.Context, from *connection, selected []*record) error {
+	return rs.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && r.from != from.String() })...)
 }
 
 // forget deletes records.
-func (rs *records) forget(ctx context.Context, some ...*record) error {
-	for _, r := range some {
-		if err := rs.link.Ask(ctx, &wire.MessageAck{Destination: recordQueue, ConsumerID: rs.info.ConsumerID, AckType: wire.AckIndividual,
+func (rs *records) delete(ctx context.Context, selected ...*record) error {
+	for _, r := range selected {
+		if err := rs.conn.Ask(ctx, &wire.MessageAck{Destination: recordQueue, ConsumerID: rs.info.ConsumerID, AckType: wire.AckIndividual,
 			FirstMessageID: r.id, LastMessageID: r.id, MessageCount: 1}); err != nil {
 			return err
 		}
-		delete(rs.all, r.name)
+		delete(rs.byName, r.name)
 	}
 	return nil
 }

@@ -32,12 +32,12 @@ type job struct {
 	id                    string
 	from                  string // the old broker, if the message is on its way
 	delay, period, repeat int64  // milliseconds; repeat is -1 for ever
-	due, left             int64  // the next delivery and how many are behind it, if the broker tells
+	due, remaining        int64  // the next delivery and how many are behind it, if the broker tells
 	cron                  string
 	expiration            int64
-	rest                  []wire.Property // those of the application
+	properties            []wire.Property // those of the application
 	verbatim              string          // see wire.DecodeProperties
-	shown                 *wire.Message
+	listed                *wire.Message
 }
 
 func readJob(m *wire.Message) (*job, error) {
@@ -45,15 +45,15 @@ func readJob(m *wire.Message) (*job, error) {
 	if err != nil {
 		return nil, fmt.Errorf("a scheduled message: %w", err)
 	}
-	j := &job{shown: m, verbatim: verbatim, expiration: m.Expiration}
+	j := &job{listed: m, verbatim: verbatim, expiration: m.Expiration}
 	for _, p := range all {
 		switch p.Name {
 		case propDelay:
-			j.delay, err = whole(p.Value)
+			j.delay, err = parseNumber(p.Value)
 		case propPeriod:
-			j.period, err = whole(p.Value)
+			j.period, err = parseNumber(p.Value)
 		case propRepeat:
-			j.repeat, err = whole(p.Value)
+			j.repeat, err = parseNumber(p.Value)
 		case propCron:
 			j.cron = fmt.Sprint(p.Value)
 		case propJob:
@@ -61,15 +61,15 @@ func readJob(m *wire.Message) (*job, error) {
 		case propFrom:
 			j.from = fmt.Sprint(p.Value)
 		case propExpiration:
-			j.expiration, err = whole(p.Value)
+			j.expiration, err = parseNumber(p.Value)
 		case propSent:
-			m.Timestamp, err = whole(p.Value)
+			m.Timestamp, err = parseNumber(p.Value)
 		case propDue:
-			j.due, err = whole(p.Value)
+			j.due, err = parseNumber(p.Value)
 		case propLeft:
-			j.left, err = whole(p.Value)
+			j.remaining, err = parseNumber(p.Value)
 		default:
-			j.rest = append(j.rest, p)
+			j.properties = append(j.properties, p)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("scheduled message %s: property %s: %w", j.id, p.Name, err)
@@ -79,19 +79,19 @@ func readJob(m *wire.Message) (*job, error) {
 }
 
 // farthest is the longest time that is reckoned with, in milliseconds: 10,000 years.
-const farthest = 10_000 * 365 * 86_400_000
+const maxMillis = 10_000 * 365 * 86_400_000
 
 // whole reads a number as ActiveMQ converts it.
-func whole(v any) (int64, error) {
+func parseNumber(v any) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(fmt.Sprint(v)), 10, 64)
-	return max(min(n, farthest), -farthest), err
+	return max(min(n, maxMillis), -maxMillis), err
 }
 
 // next returns when a message without a cron entry is delivered after now, and how many deliveries
 // are left behind that one. A time that is over says that it is late.
 func (j *job) next(now time.Time) (at, left int64) {
-	if at, left = j.due, j.left; at == 0 {
-		at, left = j.guess(now), j.repeat
+	if at, left = j.due, j.remaining; at == 0 {
+		at, left = j.estimateDue(now), j.repeat
 	}
 	if late := now.UnixMilli() - at; late >= 0 && j.period > 0 && left != 0 {
 		times := late/j.period + 1
@@ -108,16 +108,16 @@ func (j *job) next(now time.Time) (at, left int64) {
 
 // guess returns when the first delivery of a message is due at an ActiveMQ, which does not tell: its delay began when
 // it was sent. Where the sender has left the time stamp out it begins now, as nothing may come too early.
-func (j *job) guess(now time.Time) int64 {
+func (j *job) estimateDue(now time.Time) int64 {
 	first := j.delay
 	if first <= 0 {
 		first = j.period
 	}
-	return cmp.Or(j.shown.Timestamp, now.UnixMilli()) + first
+	return cmp.Or(j.listed.Timestamp, now.UnixMilli()) + first
 }
 
 // overdue is how long after its time a message is still awaited from the old broker.
-const overdue = time.Minute
+const maxOverdue = time.Minute
 
 // isDue reports whether a delivery is so near that the old broker makes it. One that comes again
 // within that time is never far from a delivery.
@@ -126,18 +126,18 @@ func (j *job) isDue(now time.Time) bool {
 		return false
 	}
 	at, left := j.next(now)
-	margin := soon.Milliseconds()
+	margin := dueMargin.Milliseconds()
 	if left != 0 {
 		margin = min(margin, j.period/2)
 	}
 	wait := at - now.UnixMilli()
-	return wait < margin && wait > -overdue.Milliseconds()
+	return wait < margin && wait > -maxOverdue.Milliseconds()
 }
 
 // message returns what has the new broker schedule it. ActiveMQ does not show the type of a
 // scheduled message, nor whether it is persistent: it is, on its disk.
 func (j *job) message(now time.Time) (*wire.Message, error) {
-	m := *j.shown
+	m := *j.listed
 	m.Destination, m.OriginalDestination = m.OriginalDestination, nil
 	m.JMSType, m.Persistent, m.Expiration = "", true, j.expiration
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
@@ -149,13 +149,13 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 		at, left = j.next(now)
 		delay = max(at-now.UnixMilli(), 1)
 	}
-	var asked []wire.Property
+	var scheduling []wire.Property
 	for _, p := range []wire.Property{{Name: propDelay, Value: delay}, {Name: propPeriod, Value: j.period}, {Name: propRepeat, Value: int32(left)}, {Name: propCron, Value: j.cron}} {
 		if p.Value != int64(0) && p.Value != int32(0) && p.Value != "" {
-			asked = append(asked, p)
+			scheduling = append(scheduling, p)
 		}
 	}
 	var err error
-	m.Properties, err = wire.AppendProperties(nil, append(asked, j.rest...), j.verbatim)
+	m.Properties, err = wire.AppendProperties(nil, append(scheduling, j.properties...), j.verbatim)
 	return &m, err
 }

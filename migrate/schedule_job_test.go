@@ -27,9 +27,9 @@ func TestJobTimes(t *testing.T) {
 		{"told", 5000, 100, 3, 50, 700, 1, 700},
 		{"told, and late", 5000, 100, 3, 750, 800, 0, 700},
 	} {
-		j := &job{delay: c.delay, period: c.period, repeat: c.repeat, shown: &wire.Message{Timestamp: sent}}
+		j := &job{delay: c.delay, period: c.period, repeat: c.repeat, listed: &wire.Message{Timestamp: sent}}
 		if c.due > 0 {
-			j.due, j.left = sent+c.due, 1
+			j.due, j.remaining = sent+c.due, 1
 		}
 		if at, left := j.next(time.UnixMilli(sent + c.now)); at-sent != c.at || left != c.left {
 			t.Errorf("%s: at %d with %d left, want %d with %d", c.name, at-sent, left, c.at, c.left)
@@ -45,7 +45,7 @@ func FuzzJob(f *testing.F) {
 	}
 	f.Add(properties, int64(0))
 	f.Fuzz(func(t *testing.T, properties []byte, sent int64) {
-		j, err := readJob(&wire.Message{Properties: properties, Timestamp: sent % farthest})
+		j, err := readJob(&wire.Message{Properties: properties, Timestamp: sent % maxMillis})
 		if err != nil {
 			return
 		}

@@ -11,10 +11,10 @@ import (
 func TestJobsWithOneIDMoveTogether(t *testing.T) {
 	var all []*job
 	add := func(id, to string) {
-		all = append(all, &job{id: id, due: time.Now().Add(time.Hour).UnixMilli(), shown: &wire.Message{OriginalDestination: queue(to)}})
+		all = append(all, &job{id: id, due: time.Now().Add(time.Hour).UnixMilli(), listed: &wire.Message{OriginalDestination: queue(to)}})
 	}
 	add("same", "a") // before the last batch
-	for i := range mostWindow / 2 {
+	for i := range maxPrefetch / 2 {
 		add(fmt.Sprint(i), "b")
 	}
 	add("same", "b")
@@ -26,20 +26,20 @@ func TestJobsWithOneIDMoveTogether(t *testing.T) {
 		{func(d string) bool { return d == "queue://b" }, 0, 1},
 	} {
 		m := &mover{opt: &Options{Takes: c.takes}, plan: &Plan{}}
-		some, err := m.chooseJobs(func(f func(*job)) error {
+		jobs, err := m.chooseJobs(func(f func(*job)) error {
 			for _, j := range all {
 				f(j)
 			}
 			return nil
 		})
 		same := 0
-		for _, j := range some {
+		for _, j := range jobs {
 			if j.id == "same" {
 				same++
 			}
 		}
-		if err != nil || same != c.same || len(some) < mostWindow/2 || len(m.plan.Left) != c.left {
-			t.Errorf("%d jobs, %d of them with the shared id, want %d; left %v; %v", len(some), same, c.same, m.plan.Left, err)
+		if err != nil || same != c.same || len(jobs) < maxPrefetch/2 || len(m.plan.Left) != c.left {
+			t.Errorf("%d jobs, %d of them with the shared id, want %d; left %v; %v", len(jobs), same, c.same, m.plan.Left, err)
 		}
 	}
 }

@@ -13,21 +13,21 @@ import (
 
 // open begins to consume a subscription with all that makes it the same one: a broker empties a
 // subscription whose topic, selector or noLocal changes.
-func (s *Subscription) open(ctx context.Context, l *link) (*reader, error) {
-	return l.read(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
+func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
+	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
 
 // subscription moves what waits for a durable subscription, which comes into being at the new
 // broker if it is not there. Nobody else reads it meanwhile, so the names of the messages are enough
 // to know after an interruption what has arrived.
-func (m *mover) subscription(ctx context.Context, s *Subscription) error {
-	from, to, err := m.both(ctx, s)
+func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
+	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
 	}
-	defer from.leave()
-	defer to.leave()
+	defer from.disconnect()
+	defer to.disconnect()
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (m *mover) subscription(ctx context.Context, s *Subscription) error {
 		return errors.Join(err, target.close(ctx))
 	}
 	r.batchLimit = m.batchLimit
-	err = m.drain(ctx, s, r, &writer{link: to, target: target})
+	err = m.drain(ctx, s, r, &writer{conn: to, target: target})
 	return errors.Join(err, r.close(ctx), target.close(ctx))
 }
 
@@ -51,20 +51,20 @@ func (m *mover) subscription(ctx context.Context, s *Subscription) error {
 var errRedefined = errors.New("the new broker has pending messages for a subscription of this name with another topic, selector or noLocal")
 
 // sameAs returns errRedefined unless the subscription has the same definition at the new broker.
-func (s *Subscription) sameAs(there *Subscription) error {
-	if s.Topic == there.Topic && s.Selector == there.Selector && s.NoLocal == there.NoLocal {
+func (s *Subscription) checkSameDefinition(existing *Subscription) error {
+	if s.Topic == existing.Topic && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
 	}
-	return fmt.Errorf("%w (%s of topic://%s): consume those messages or remove that subscription, and run this again", errRedefined, there, there.Topic)
+	return fmt.Errorf("%w (%s of topic://%s): consume those messages or remove that subscription, and run this again", errRedefined, existing, existing.Topic)
 }
 
 // checkDefinition returns errRedefined if opening a subscription at the new broker would discard messages there.
-func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *link) error {
-	there := m.defined[[2]string{s.Client, s.Name}]
-	if there == nil || s.sameAs(there) == nil {
+func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connection) error {
+	existing := m.defined[[2]string{s.Client, s.Name}]
+	if existing == nil || s.checkSameDefinition(existing) == nil {
 		return nil
 	}
-	r, err := there.open(ctx, to)
+	r, err := existing.open(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -72,18 +72,18 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *link) 
 	if err = errors.Join(err, r.close(ctx)); err != nil || d == nil {
 		return err
 	}
-	return s.sameAs(there)
+	return s.checkSameDefinition(existing)
 }
 
 // shared reports whether several MQTT or AMQP consumers share the subscription. Only a Quorate has those.
-func (s *Subscription) shared() bool {
+func (s *Subscription) isShared() bool {
 	return strings.HasPrefix(s.Client, "$share/") || strings.HasPrefix(s.Client, "$share-live/")
 }
 
 // movable returns the plan's subscriptions that the new broker can hold, and notes the others unless they are empty.
 func (m *mover) movable() []Subscription {
 	return slices.DeleteFunc(slices.Clone(m.plan.Subscriptions), func(s Subscription) bool {
-		if !s.shared() || m.to.ours() && !m.opt.plain {
+		if !s.isShared() || m.to.isQuorate() && !m.opt.asActiveMQ {
 			return false
 		}
 		if !s.Counted || s.Messages > 0 {
@@ -94,13 +94,13 @@ func (m *mover) movable() []Subscription {
 }
 
 // undelivered notes the subscriptions that still have messages although the old broker delivered none, as during a redelivery delay.
-func (m *mover) undelivered(ctx context.Context) error {
-	if !m.from.ours() || len(m.plan.Subscriptions) == 0 {
+func (m *mover) reportUndelivered(ctx context.Context) error {
+	if !m.from.isQuorate() || len(m.plan.Subscriptions) == 0 {
 		return nil
 	}
-	all, err := m.opt.durables(ctx, &advised{})
+	all, err := m.opt.listDurables(ctx, &brokerState{})
 	for _, s := range all {
-		if s.Messages > 0 && !s.ofBridge() && !slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == s.place() }) {
+		if s.Messages > 0 && !s.isBridge() && !slices.ContainsFunc(m.plan.Left, func(left Left) bool { return left.Place == s.place() }) {
 			m.plan.Left = append(m.plan.Left, Left{s.place(), fmt.Sprintf("%d messages cannot be delivered yet, for example because of a redelivery delay: run this again later", s.Messages)})
 		}
 	}
@@ -108,21 +108,21 @@ func (m *mover) undelivered(ctx context.Context) error {
 }
 
 // ofBridge reports whether a network connector has made the subscription.
-func (s *Subscription) ofBridge() bool { return strings.HasPrefix(s.Name, "NC-DS_") }
+func (s *Subscription) isBridge() bool { return strings.HasPrefix(s.Name, "NC-DS_") }
 
 // both connects to both brokers under the client id of a subscription, unless its application has.
-func (m *mover) both(ctx context.Context, s *Subscription) (from, to *link, err error) {
+func (m *mover) connectBoth(ctx context.Context, s *Subscription) (from, to *connection, err error) {
 	switch {
 	case s.InUse:
 		return nil, nil, fmt.Errorf("%w: stop its application, or have it connect to the new broker, and run this again", errInUse)
 	case m.busy[[2]string{s.Client, s.Name}]:
 		return nil, nil, fmt.Errorf("%w at the new broker: stop its application and run this again", errInUse)
 	}
-	if from, err = m.as(ctx, &m.opt.From, s.Client); err != nil {
+	if from, err = m.connectAs(ctx, &m.opt.From, s.Client); err != nil {
 		return nil, nil, err
 	}
-	if to, err = m.as(ctx, &m.opt.To, s.Client); err != nil {
-		from.leave()
+	if to, err = m.connectAs(ctx, &m.opt.To, s.Client); err != nil {
+		from.disconnect()
 	}
 	return from, to, err
 }
@@ -132,54 +132,54 @@ func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + 
 
 // drain moves batch by batch. What an interrupted command has sent and not acknowledged comes first,
 // and is in the records that it left; they go when there is nothing more.
-func (m *mover) drain(ctx context.Context, s *Subscription, r *reader, w *writer) error {
+func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
 	for {
-		b, err := r.gather(ctx)
+		b, err := r.nextBatch(ctx)
 		if err != nil {
 			return err
 		}
-		if len(b.all) == 0 {
-			return m.records.settle(ctx, r.link, left)
+		if len(b.messages) == 0 {
+			return m.records.deleteFinished(ctx, r.conn, left)
 		}
-		fresh := slices.DeleteFunc(slices.Clone(b.all), func(d *wire.MessageDispatch) bool {
-			one := arrived[id(d)]
-			if one != nil {
-				one.known = true
+		fresh := slices.DeleteFunc(slices.Clone(b.messages), func(d *wire.MessageDispatch) bool {
+			rec := arrived[messageKey(d)]
+			if rec != nil {
+				rec.matched = true
 			}
-			return one != nil
+			return rec != nil
 		})
-		if err := m.copy(ctx, s, r, w, b, fresh); err != nil {
+		if err := m.copyBatch(ctx, s, r, w, b, fresh); err != nil {
 			return err
 		}
 	}
 }
 
 // copy sends what is fresh of a batch, and acknowledges all of it.
-func (m *mover) copy(ctx context.Context, s *Subscription, r *reader, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
+func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
 	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
 		return err
 	}
 	m.lastBatch = len(fresh)
-	sent := &record{name: newName(), from: r.link.String(), place: s.place(), messages: len(fresh), ids: namesOf(fresh)}
+	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
 			return err
 		}
 	}
-	m.arrived += len(b.all)
-	if err := m.at("sent"); err != nil {
+	m.confirmed += len(b.messages)
+	if err := m.afterStep("sent"); err != nil {
 		return err
 	}
-	if err := r.consume(ctx, b.all); err != nil {
+	if err := r.commitAck(ctx, b.messages); err != nil {
 		return err
 	}
-	if err := m.at("committed"); err != nil {
+	if err := m.afterStep("committed"); err != nil {
 		return err
 	}
-	m.count(s.place(), len(b.all), b.bytes)
+	m.count(s.place(), len(b.messages), b.bytes)
 	if len(fresh) == 0 {
 		return nil
 	}
-	return m.records.end(ctx, sent.name)
+	return m.records.deleteNew(ctx, sent.name)
 }

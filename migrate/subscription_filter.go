@@ -13,7 +13,7 @@ import (
 
 // A filter decides which published messages a durable subscription receives.
 type filter struct {
-	s        *Subscription
+	sub      *Subscription
 	selector *selector.Selector
 }
 
@@ -24,16 +24,16 @@ func newFilter(s *Subscription) filter {
 }
 
 // wants reports whether the subscription would receive a message that is published again.
-func (f filter) wants(d *wire.MessageDispatch) bool {
+func (f filter) matches(d *wire.MessageDispatch) bool {
 	to := cmp.Or(d.Message.Destination, d.Destination)
-	if to == nil || !wildcard.Overlap(f.s.Topic, to.Name) {
+	if to == nil || !wildcard.Overlap(f.sub.Topic, to.Name) {
 		return false
 	}
-	return f.selector == nil || f.selector.Match(func(name string) any { return field(d.Message, name) })
+	return f.selector == nil || f.selector.Match(func(name string) any { return selectorValue(d.Message, name) })
 }
 
 // field returns a header or property as a selector sees it.
-func field(m *wire.Message, name string) any {
+func selectorValue(m *wire.Message, name string) any {
 	text := func(s string) any {
 		if s == "" {
 			return nil
@@ -61,7 +61,7 @@ func field(m *wire.Message, name string) any {
 		return map[bool]string{true: "PERSISTENT", false: "NON_PERSISTENT"}[m.Persistent]
 	case "JMSDestination", "JMSReplyTo":
 		if d := map[string]*wire.Destination{"JMSDestination": m.Destination, "JMSReplyTo": m.ReplyTo}[name]; d != nil {
-			return shown(d)
+			return destinationURI(d)
 		}
 		return nil
 	}
@@ -74,26 +74,26 @@ func field(m *wire.Message, name string) any {
 
 // lacks reports whether a stream would receive a message at the new broker that is not among its pending ones.
 func (s *stream) lacks(d *wire.MessageDispatch) bool {
-	if !s.filter.wants(d) {
+	if !s.filter.matches(d) {
 		return false
 	}
-	key := id(d)
-	return !slices.ContainsFunc(s.ahead[s.taken:], func(own *wire.MessageDispatch) bool { return id(own) == key })
+	key := messageKey(d)
+	return !slices.ContainsFunc(s.pending[s.taken:], func(own *wire.MessageDispatch) bool { return messageKey(own) == key })
 }
 
 // checkAudience returns errCopies if publishing a message would give it to a durable subscription that does not have it pending.
 // of are the streams that begin with the message.
-func (g *merger) checkAudience(d *wire.MessageDispatch, of []*stream, bystanders []filter) error {
+func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bystanders []filter) error {
 	for _, s := range g.streams {
-		if s.there && !slices.Contains(of, s) && s.lacks(d) {
+		if s.exists && !slices.Contains(leading, s) && s.lacks(d) {
 			return fmt.Errorf("%w: the subscription %s would get message %s, which it does not have pending; "+
-				"let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.s, d.Message.MessageID)
+				"let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, d.Message.MessageID)
 		}
 	}
 	for _, f := range bystanders {
-		if f.wants(d) {
+		if f.matches(d) {
 			return fmt.Errorf("%w: its subscription %s of topic://%s is not part of this move and would get them too; "+
-				"include that topic in the move, or remove the subscription at the new broker, and run this again", errCopies, f.s, f.s.Topic)
+				"include that topic in the move, or remove the subscription at the new broker, and run this again", errCopies, f.sub, f.sub.Topic)
 		}
 	}
 	return nil
@@ -103,7 +103,7 @@ func (g *merger) checkAudience(d *wire.MessageDispatch, of []*stream, bystanders
 // next message of another stream, which that subscription must not get.
 func (g *merger) premature(d *wire.MessageDispatch) bool {
 	for _, s := range g.streams {
-		if s.there || s.head() == nil || id(s.head()) != id(d) {
+		if s.exists || s.head() == nil || messageKey(s.head()) != messageKey(d) {
 			continue
 		}
 		if slices.ContainsFunc(g.streams, func(other *stream) bool { return other.head() != nil && s.lacks(other.head()) }) {
@@ -114,7 +114,7 @@ func (g *merger) premature(d *wire.MessageDispatch) bool {
 }
 
 // groups returns the sets of subscriptions whose topics overlap, directly or through other subscriptions.
-func groups(all []Subscription) (sets [][]*Subscription) {
+func groupByTopic(all []Subscription) (sets [][]*Subscription) {
 	parent := map[string]string{} // a disjoint-set forest of topics
 	root := func(topic string) string {
 		for parent[topic] != topic {

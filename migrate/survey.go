@@ -65,19 +65,19 @@ type Left struct {
 }
 
 // survey finds out what there is.
-func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
-	seen, err := l.advised(ctx)
+func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
+	seen, err := conn.readAdvisories(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.finished(ctx, seen); err != nil {
+	if err := conn.checkNotInterrupted(ctx, seen); err != nil {
 		return nil, err
 	}
-	p := &Plan{unmarked: l.ours() && seen.places[*recordQueue] && !seen.places[*taggedQueue]}
-	if err := l.surveyPrepared(ctx, p); err != nil {
+	p := &Plan{unmarked: conn.isQuorate() && seen.destinations[*recordQueue] && !seen.destinations[*taggedQueue]}
+	if err := conn.surveyPrepared(ctx, p); err != nil {
 		return nil, err
 	}
-	all, err := o.durables(ctx, seen)
+	all, err := o.listDurables(ctx, seen)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions or prepared transactions that this user may not see: run this as a user with all permissions"})
 	}
 	for _, s := range all {
-		if s.ofBridge() {
+		if s.isBridge() {
 			// ActiveMQ's advisory of a bridge's consumer names the subscriber's client id, not the bridge's.
 			s.InUse = s.InUse || slices.Contains(slices.Collect(maps.Values(seen.clients)), s.Client)
 			p.bridges = append(p.bridges, s)
@@ -93,13 +93,13 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 			p.Subscriptions = append(p.Subscriptions, s)
 		}
 	}
-	for d := range seen.places {
+	for d := range seen.destinations {
 		switch {
 		case d.Kind == wire.TypeTempQueue:
-			p.Temporary = append(p.Temporary, shown(&d))
-		case d.Kind != wire.TypeQueue || internal(d.Name) || !o.takes(&d):
+			p.Temporary = append(p.Temporary, destinationURI(&d))
+		case d.Kind != wire.TypeQueue || isInternal(d.Name) || !o.includes(&d):
 		case strings.ContainsAny(d.Name, "*>"):
-			p.Left = append(p.Left, Left{shown(&d), "its name is a pattern: whoever reads it gets the messages of other queues"})
+			p.Left = append(p.Left, Left{destinationURI(&d), "its name is a pattern: whoever reads it gets the messages of other queues"})
 		default:
 			p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
 		}
@@ -112,80 +112,80 @@ func (o *Options) survey(ctx context.Context, l *link) (*Plan, error) {
 
 // finished returns an error if a move to this broker was interrupted. What belongs to that is at both brokers,
 // or at none.
-func (l *link) finished(ctx context.Context, seen *advised) error {
-	for _, d := range []*wire.Destination{recordQueue, waitingQueue} {
-		if !seen.places[*d] {
+func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerState) error {
+	for _, d := range []*wire.Destination{recordQueue, stagingQueue} {
+		if !seen.destinations[*d] {
 			continue
 		}
 		q := Queue{Name: d.Name}
-		if err := l.measure(ctx, &q); err != nil {
+		if err := conn.countQueue(ctx, &q); err != nil {
 			return err
 		}
 		if q.Messages > 0 {
-			return fmt.Errorf("a move to %s was interrupted, and its queue %s is not empty: finish that one first", l, d.Name)
+			return fmt.Errorf("a move to %s was interrupted, and its queue %s is not empty: finish that one first", conn, d.Name)
 		}
 	}
 	return nil
 }
 
 // internal reports whether a queue belongs to a broker, not to applications.
-func internal(name string) bool {
+func isInternal(name string) bool {
 	return name == Records || name == Waiting || name == Ledger || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
 }
 
 // shown is how people know a destination.
-func shown(d *wire.Destination) string {
+func destinationURI(d *wire.Destination) string {
 	return map[wire.Type]string{wire.TypeQueue: "queue://", wire.TypeTopic: "topic://", wire.TypeTempQueue: "temp-queue://", wire.TypeTempTopic: "temp-topic://"}[d.Kind] + d.Name
 }
 
 // advised is what a broker tells in its advisories.
-type advised struct {
-	places    map[wire.Destination]bool
-	consumers map[wire.Destination]int
-	durables  map[[2]string]bool   // client and name of those in use
-	clients   map[string]string    // by connection: ActiveMQ does not name the client of a consumer
-	bridges   []*wire.ConsumerInfo // network subscriptions of queues
-	hidden    bool                 // durables has found that permissions hide a subscription or a prepared transaction
+type brokerState struct {
+	destinations map[wire.Destination]bool
+	consumers    map[wire.Destination]int
+	durables     map[[2]string]bool   // client and name of those in use
+	clients      map[string]string    // by connection: ActiveMQ does not name the client of a consumer
+	bridges      []*wire.ConsumerInfo // network subscriptions of queues
+	hidden       bool                 // durables has found that permissions hide a subscription or a prepared transaction
 }
 
 // silence is how long a broker may take to tell what it has.
-const silence = 20 * time.Second
+const responseTimeout = 20 * time.Second
 
 // advised listens to the advisories of destinations and consumers. A broker first tells what is
 // there already, in order, so that a temporary queue of our own is the last of it.
-func (l *link) advised(ctx context.Context) (*advised, error) {
+func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error) {
 	const topics = "ActiveMQ.Advisory.Connection,ActiveMQ.Advisory.Queue,ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"
-	all := &advised{places: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
-	ctx, cancel := context.WithTimeoutCause(ctx, silence, errors.New("it does not tell which queues it has: it needs advisorySupport, and this user the right to read ActiveMQ.Advisory.>"))
+	all := &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
+	ctx, cancel := context.WithTimeoutCause(ctx, responseTimeout, errors.New("it does not tell which queues it has: it needs advisorySupport, and this user the right to read ActiveMQ.Advisory.>"))
 	defer cancel()
-	r, err := l.read(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: 1 << 30})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: 1 << 30})
 	if err != nil {
-		return nil, fmt.Errorf("listen to the advisories of %s: %w", l, err)
+		return nil, fmt.Errorf("listen to the advisories of %s: %w", conn, err)
 	}
-	last, err := l.temporary(ctx)
+	last, err := conn.createTempQueue(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for {
 		d, err := r.next(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", l, cmp.Or(context.Cause(ctx), err))
+			return nil, fmt.Errorf("%s: %w", conn, cmp.Or(context.Cause(ctx), err))
 		}
-		if all.take(d.Message) == *last {
+		if all.apply(d.Message) == *last {
 			break
 		}
 	}
-	delete(all.places, *last)
+	delete(all.destinations, *last)
 	if err := r.close(ctx); err != nil {
 		return nil, err
 	}
-	return all, l.Ask(ctx, &wire.DestinationInfo{ConnectionID: l.ID(), Destination: last, OperationType: wire.RemoveDestination})
+	return all, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: last, OperationType: wire.RemoveDestination})
 }
 
 // take notes what an advisory tells, and returns the destination that it says is there.
-func (a *advised) take(m *wire.Message) (there wire.Destination) {
+func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 	if m == nil {
-		return there
+		return added
 	}
 	switch d := m.DataStructure.(type) {
 	case *wire.ConnectionInfo:
@@ -194,11 +194,11 @@ func (a *advised) take(m *wire.Message) (there wire.Destination) {
 		}
 	case *wire.DestinationInfo:
 		if d.Destination != nil && d.OperationType == wire.AddDestination {
-			there = *d.Destination
-			a.places[there] = true
+			added = *d.Destination
+			a.destinations[added] = true
 		}
 	case *wire.ConsumerInfo:
-		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, ownConnection) {
+		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
 			break // of a command that was killed just now
 		}
 		if d.Destination != nil {
@@ -211,30 +211,30 @@ func (a *advised) take(m *wire.Message) (there wire.Destination) {
 			a.durables[[2]string{cmp.Or(d.ClientID, a.clients[d.ConsumerID.ConnectionID]), d.SubscriptionName}] = true
 		}
 	}
-	return there
+	return added
 }
 
 // durables asks for the durable subscriptions as a broker of a network does, on a connection of its own.
-func (o *Options) durables(ctx context.Context, seen *advised) ([]Subscription, error) {
-	l, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
+func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscription, error) {
+	conn, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
 		NetworkProperties: "consumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
 	if err != nil {
 		return nil, err
 	}
-	defer l.leave()
-	list := l.listed.Load() // it comes before the last answer of connect, or not at all
+	defer conn.disconnect()
+	list := conn.subscriptions.Load() // it comes before the last answer of connect, or not at all
 	if list == nil {
-		return nil, fmt.Errorf("%s does not tell its durable subscriptions: that needs version 12 of the protocol, ActiveMQ 5.15", l)
+		return nil, fmt.Errorf("%s does not tell its durable subscriptions: that needs version 12 of the protocol, ActiveMQ 5.15", conn)
 	}
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {
-		seen.hidden = seen.hidden || c.Destination == nil && l.ours()
-		if c.SubscriptionName == "" && !c.BlankSubscription || c.Destination == nil || !o.takes(c.Destination) {
+		seen.hidden = seen.hidden || c.Destination == nil && conn.isQuorate()
+		if c.SubscriptionName == "" && !c.BlankSubscription || c.Destination == nil || !o.includes(c.Destination) {
 			continue
 		}
 		s := Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
 			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]}
-		if l.ours() && c.MaximumPendingMessageLimit > 0 { // the answer to pendingCounts
+		if conn.isQuorate() && c.MaximumPendingMessageLimit > 0 { // the answer to pendingCounts
 			s.Messages, s.Counted = int(c.MaximumPendingMessageLimit-1), true
 		}
 		all = append(all, s)

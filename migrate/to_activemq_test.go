@@ -12,14 +12,14 @@ import (
 )
 
 // pending opens a durable subscription, which creates it, and consumes its messages.
-func (s *side) pending(client, name, topicName string) []string {
+func (s *testBroker) pending(client, name, topicName string) []string {
 	s.t.Helper()
-	l := s.client(client)
-	defer l.leave()
-	return s.texts(l, &wire.ConsumerInfo{Destination: topic(topicName), SubscriptionName: name})
+	conn := s.client(client)
+	defer conn.disconnect()
+	return s.texts(conn, &wire.ConsumerInfo{Destination: topic(topicName), SubscriptionName: name})
 }
 
-func (s *side) expectPending(client, name, topicName string, want ...string) {
+func (s *testBroker) expectPending(client, name, topicName string, want ...string) {
 	s.t.Helper()
 	if got := s.pending(client, name, topicName); !slices.Equal(got, want) {
 		s.t.Errorf("%s of %s has %q, want %q", name, client, got, want)
@@ -27,8 +27,8 @@ func (s *side) expectPending(client, name, topicName string, want ...string) {
 }
 
 func TestSubscriptionsOfOneClient(t *testing.T) {
-	from, to, o := sides(t)
-	o.plain = true
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
 	for name, topicName := range map[string]string{"early": "t.a", "other": "t.b", "all": "t.>"} {
 		to.pending("c", name, topicName) // from before the move
 	}
@@ -49,13 +49,13 @@ func TestSubscriptionsOfOneClient(t *testing.T) {
 
 // One subscription in use keeps those that share messages with it, and no others.
 func TestSubscriptionsStayTogether(t *testing.T) {
-	from, to, o := sides(t)
-	o.plain = true
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
 	to.pending("busy", "s", "t.*")
 	from.pending("idle", "s", "t.a")
 	from.pending("apart", "s", "u.>")
 	from.send(text(topic("t.a"), "1"), text(topic("u.a"), "2"))
-	if _, err := from.client("busy").read(limited(t), &wire.ConsumerInfo{Destination: topic("t.*"), SubscriptionName: "s"}); err != nil {
+	if _, err := from.client("busy").subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("t.*"), SubscriptionName: "s"}); err != nil {
 		t.Fatal(err)
 	}
 	if p := move(t, o); len(p.Left) != 2 {
@@ -69,8 +69,8 @@ func TestSubscriptionsStayTogether(t *testing.T) {
 func TestNoSubscriptionGetsExtraMessages(t *testing.T) {
 	for name, moves := range map[string]bool{"it has a backlog": true, "it is not part of the move": false} {
 		t.Run(name, func(t *testing.T) {
-			from, to, o := sides(t)
-			o.plain = true
+			from, to, o := startBrokers(t)
+			o.asActiveMQ = true
 			to.pending("b", "s", "t")
 			to.send(text(topic("t"), "old"))
 			from.pending("a", "s", "t")
@@ -93,9 +93,9 @@ func TestNoSubscriptionGetsExtraMessages(t *testing.T) {
 
 // Opening a subscription with another topic would discard its messages at the new broker.
 func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
-	for _, plain := range []bool{false, true} {
-		from, to, o := sides(t)
-		o.plain = plain
+	for _, asActiveMQ := range []bool{false, true} {
+		from, to, o := startBrokers(t)
+		o.asActiveMQ = asActiveMQ
 		from.pending("c", "s", "a")
 		to.pending("c", "s", "b")
 		to.send(text(topic("b"), "1"))
@@ -107,24 +107,24 @@ func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
 }
 
 func TestEmptyQueueIsCreated(t *testing.T) {
-	from, to, o := sides(t)
-	from.drained("empty")
+	from, to, o := startBrokers(t)
+	from.drain("empty")
 	move(t, o)
-	if p, err := Survey(limited(t), Options{From: to.Broker}); err != nil || len(p.Queues) != 1 || p.Queues[0].Name != "empty" {
+	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(p.Queues) != 1 || p.Queues[0].Name != "empty" {
 		t.Errorf("the new broker has %+v, %v", p, err)
 	}
 }
 
 func TestPreparedBranchStays(t *testing.T) {
-	from, _, o := sides(t)
-	l, x, m := from.client(""), &wire.XATransactionID{FormatID: 7, GlobalTransactionID: "g", BranchQualifier: "b"}, text(queue("q"), "1")
+	from, _, o := startBrokers(t)
+	conn, x, m := from.client(""), &wire.XATransactionID{FormatID: 7, GlobalTransactionID: "g", BranchQualifier: "b"}, text(queue("q"), "1")
 	m.TransactionID = x
-	for _, err := range []error{l.step(limited(t), x, wire.Begin), l.Ask(limited(t), l.own(m)), l.step(limited(t), x, wire.End), l.step(limited(t), x, wire.Prepare)} {
+	for _, err := range []error{conn.step(testContext(t), x, wire.Begin), conn.Ask(testContext(t), conn.assignID(m)), conn.step(testContext(t), x, wire.End), conn.step(testContext(t), x, wire.Prepare)} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if p, err := Survey(limited(t), o); err != nil || !slices.Equal(p.Prepared, []string{"7:67:62"}) {
+	if p, err := Survey(testContext(t), o); err != nil || !slices.Equal(p.Prepared, []string{"7:67:62"}) {
 		t.Errorf("survey: %+v, %v", p, err)
 	}
 	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "XA transaction 7:67:62" {
@@ -133,27 +133,27 @@ func TestPreparedBranchStays(t *testing.T) {
 }
 
 func TestSurveyCountsSubscriptions(t *testing.T) {
-	from, _, o := sides(t)
+	from, _, o := startBrokers(t)
 	from.pending("c", "s", "t")
 	from.fill(topic("t"), 3)
 	o.CountSubscriptions = true
 	for _, o.From = range []Broker{from.Broker, from.asActiveMQ("old")} {
-		if p, err := Survey(limited(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
+		if p, err := Survey(testContext(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
 			t.Errorf("survey: %+v, %v", p, err)
 		}
 	}
-	all := from.take(from.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	all := from.consumeAll(from.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
 	if len(all) != 3 || all[0].RedeliveryCounter != 0 {
 		t.Errorf("after the survey the subscription has %+v", all)
 	}
 }
 
 func TestSubscriptionWithEmptyName(t *testing.T) {
-	from, to, o := sides(t)
-	pending := func(s *side) []string {
-		l := s.client("c")
-		defer l.leave()
-		return s.texts(l, &wire.ConsumerInfo{Destination: topic("t"), BlankSubscription: true})
+	from, to, o := startBrokers(t)
+	pending := func(s *testBroker) []string {
+		conn := s.client("c")
+		defer conn.disconnect()
+		return s.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), BlankSubscription: true})
 	}
 	pending(from)
 	from.fill(topic("t"), 2)
@@ -168,30 +168,30 @@ func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
 	policy := broker.DefaultPolicy()
 	policy.RedeliveryDelay = time.Hour
 	from, to := start(t, broker.Config{Name: "old", Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}), start(t, broker.Config{Name: "new"})
-	l := from.client("c")
-	r, err := (&Subscription{Name: "s", Topic: "t"}).open(limited(t), l)
+	conn := from.client("c")
+	r, err := (&Subscription{Name: "s", Topic: "t"}).open(testContext(t), conn)
 	if err != nil {
 		t.Fatal(err)
 	}
 	from.fill(topic("t"), 1)
-	b, err := r.gather(limited(t))
-	if err != nil || len(b.all) != 1 {
+	b, err := r.nextBatch(testContext(t))
+	if err != nil || len(b.messages) != 1 {
 		t.Fatal(b, err)
 	}
-	reject := r.acknowledge(b.all, nil)
+	reject := r.newAck(b.messages, nil)
 	reject.AckType = wire.AckPoison
-	if err := errors.Join(l.Ask(limited(t), reject), r.close(limited(t))); err != nil {
+	if err := errors.Join(conn.Ask(testContext(t), reject), r.close(testContext(t))); err != nil {
 		t.Fatal(err)
 	}
-	l.leave()
+	conn.disconnect()
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || !strings.Contains(p.Left[0].Why, "1 messages cannot be delivered yet") {
 		t.Errorf("left: %v", p.Left)
 	}
 }
 
-func TestSharedSubscriptionsStayOnTheWayBack(t *testing.T) {
-	from, to, o := sides(t)
-	o.plain = true
+func TestSharedSubscriptionsDoNotMoveToActiveMQ(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
 	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{Subscriptions: []Subscription{
 		{Client: "$share/a", Counted: true}, {Client: "$share/b", Counted: true, Messages: 1}, {Client: "c"},
 	}}}

@@ -11,43 +11,43 @@ import (
 )
 
 // format marks the branches of this package among those of transaction managers.
-const format = 0x51756f72
+const xaFormatID = 0x51756f72
 
 // longest is how many bytes each of the two names of a branch may have [XA §4.2].
-const longest = 64
+const maxXIDPart = 64
 
 // newName returns a name that no batch has had.
-func newName() string { return "migrate-" + rand.Text() }
+func newBatchName() string { return "migrate-" + rand.Text() }
 
 // newBranch names a branch at the old broker, whose other part is at the new one.
-func newBranch(to *link) *wire.XATransactionID {
+func newBranch(to *connection) *wire.XATransactionID {
 	name := to.name()
-	return &wire.XATransactionID{FormatID: format, GlobalTransactionID: newName(), BranchQualifier: name[:min(len(name), longest)]}
+	return &wire.XATransactionID{FormatID: xaFormatID, GlobalTransactionID: newBatchName(), BranchQualifier: name[:min(len(name), maxXIDPart)]}
 }
 
 // prepare prepares a branch in which messages are acknowledged: from now on nobody else
 // gets them, unless it is rolled back.
-func (l *link) prepare(ctx context.Context, x *wire.XATransactionID, ack *wire.MessageAck) error {
-	if err := l.step(ctx, x, wire.Begin); err != nil {
+func (conn *connection) prepare(ctx context.Context, x *wire.XATransactionID, ack *wire.MessageAck) error {
+	if err := conn.step(ctx, x, wire.Begin); err != nil {
 		return err
 	}
-	if err := l.Send(ack, nil); err != nil { // see consume
+	if err := conn.Send(ack, nil); err != nil { // see consume
 		return fmt.Errorf("acknowledge: %w", err)
 	}
-	if err := l.step(ctx, x, wire.End); err != nil {
+	if err := conn.step(ctx, x, wire.End); err != nil {
 		return err
 	}
-	return l.step(ctx, x, wire.Prepare)
+	return conn.step(ctx, x, wire.Prepare)
 }
 
-var steps = map[wire.TransactionStep]string{wire.Begin: "begin", wire.End: "end", wire.Prepare: "prepare",
+var stepNames = map[wire.TransactionStep]string{wire.Begin: "begin", wire.End: "end", wire.Prepare: "prepare",
 	wire.CommitOnePhase: "commit", wire.CommitTwoPhase: "commit", wire.Rollback: "roll back"}
 
 // step takes a transaction one step further.
-func (l *link) step(ctx context.Context, id wire.TransactionID, s wire.TransactionStep) error {
-	answer, err := l.Answer(ctx, &wire.TransactionInfo{ConnectionID: l.ID(), TransactionID: id, Step: s})
+func (conn *connection) step(ctx context.Context, id wire.TransactionID, s wire.TransactionStep) error {
+	answer, err := conn.Answer(ctx, &wire.TransactionInfo{ConnectionID: conn.ID(), TransactionID: id, Step: s})
 	if err != nil {
-		return fmt.Errorf("%s a transaction: %w", steps[s], err)
+		return fmt.Errorf("%s a transaction: %w", stepNames[s], err)
 	}
 	const readOnly = 3 // XA_RDONLY: the branch has ended [XA §3.8]
 	if vote, ok := answer.(*wire.IntegerResponse); ok && s == wire.Prepare && vote.Result == readOnly {
@@ -57,30 +57,30 @@ func (l *link) step(ctx context.Context, id wire.TransactionID, s wire.Transacti
 }
 
 // prepared returns the prepared branches: those of this package, and those of applications.
-func (l *link) prepared(ctx context.Context) (ours, others []*wire.XATransactionID, err error) {
-	answer, err := l.Answer(ctx, &wire.TransactionInfo{ConnectionID: l.ID(), Step: wire.Recover})
+func (conn *connection) listPrepared(ctx context.Context) (own, others []*wire.XATransactionID, err error) {
+	answer, err := conn.Answer(ctx, &wire.TransactionInfo{ConnectionID: conn.ID(), Step: wire.Recover})
 	if err != nil {
 		return nil, nil, fmt.Errorf("ask for prepared transactions: %w", err)
 	}
 	list, ok := answer.(*wire.DataArrayResponse)
 	if !ok {
-		return nil, nil, fmt.Errorf("ask for prepared transactions: %s answers with %T instead of a list", l, answer)
+		return nil, nil, fmt.Errorf("ask for prepared transactions: %s answers with %T instead of a list", conn, answer)
 	}
 	for _, d := range list.Data {
-		if x, ok := d.(*wire.XATransactionID); ok && x.FormatID == format {
-			ours = append(ours, x)
+		if x, ok := d.(*wire.XATransactionID); ok && x.FormatID == xaFormatID {
+			own = append(own, x)
 		} else if ok {
 			others = append(others, x)
 		}
 	}
-	return ours, others, nil
+	return own, others, nil
 }
 
 // surveyPrepared adds the prepared branches to a plan. No broker lists the messages of a branch, so
 // a branch counts whichever destinations are moved.
-func (l *link) surveyPrepared(ctx context.Context, p *Plan) error {
-	ours, others, err := l.prepared(ctx)
-	for _, x := range ours {
+func (conn *connection) surveyPrepared(ctx context.Context, p *Plan) error {
+	own, others, err := conn.listPrepared(ctx)
+	for _, x := range own {
 		p.Left = append(p.Left, Left{"transaction " + x.GlobalTransactionID, "it holds a batch of an interrupted move: run that command again"})
 	}
 	for _, x := range others {
@@ -94,8 +94,8 @@ func (l *link) surveyPrepared(ctx context.Context, p *Plan) error {
 
 // finish ends the branches that an interruption has left: committed if the new broker has their
 // record, else rolled back.
-func (m *mover) finish(ctx context.Context) error {
-	open, _, err := m.from.prepared(ctx)
+func (m *mover) recoverBranches(ctx context.Context) error {
+	open, _, err := m.from.listPrepared(ctx)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (m *mover) finish(ctx context.Context) error {
 		return fmt.Errorf("a move from %s to a broker called %q was interrupted: finish that one first", m.from, open[i].BranchQualifier)
 	}
 	for _, x := range open {
-		r := m.records.all[x.GlobalTransactionID]
+		r := m.records.byName[x.GlobalTransactionID]
 		end := wire.TransactionStep(wire.Rollback)
 		if r != nil {
 			end = wire.CommitTwoPhase
@@ -113,15 +113,15 @@ func (m *mover) finish(ctx context.Context) error {
 			return err
 		}
 		if r != nil {
-			r.known = true
-			m.arrived += r.messages
+			r.matched = true
+			m.confirmed += r.messages
 			m.count(r.place, r.messages, 0)
 		}
 	}
-	for _, r := range m.records.of(func(place string) bool { return place == copiesPlace }) {
+	for _, r := range m.records.filter(func(place string) bool { return place == copiesPlace }) {
 		if err := m.removeCopies(ctx, r); err != nil {
 			return err
 		}
 	}
-	return m.records.settle(ctx, m.from, m.records.of(func(place string) bool { return strings.HasPrefix(place, "queue://") }))
+	return m.records.deleteFinished(ctx, m.from, m.records.filter(func(place string) bool { return strings.HasPrefix(place, "queue://") }))
 }

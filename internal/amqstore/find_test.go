@@ -20,14 +20,14 @@ func refused(t *testing.T, reason string, dirs ...string) {
 func TestMissingStoreIsNoEmptyStore(t *testing.T) {
 	for name, pattern := range map[string]string{crashedLevelDB: "leveldb", "mkahadb-5.18.3-kill": "*/*orders"} {
 		data, _ := oldstore.Unpack(t, name)
-		want, store, away := mustRead(t, data), glob(t, data, pattern)[0], filepath.Join(t.TempDir(), "away")
-		check(t, os.Rename(store, away))
-		check(t, os.Symlink(away, store))
+		want, store, moved := mustRead(t, data), glob(t, data, pattern)[0], filepath.Join(t.TempDir(), "away")
+		check(t, os.Rename(store, moved))
+		check(t, os.Symlink(moved, store))
 		if got := mustRead(t, data); len(got.messages) != len(want.messages) {
 			t.Errorf("%s behind a link has %d of %d messages", name, len(got.messages), len(want.messages))
 		}
-		check(t, os.RemoveAll(away))
-		refused(t, store+" -> "+away, data)
+		check(t, os.RemoveAll(moved))
+		refused(t, store+" -> "+moved, data)
 		if check(t, os.Remove(store)); name == crashedLevelDB {
 			refused(t, "no store of queues", data)
 			mustRead(t, filepath.Join(data, "localhost", "scheduler"))

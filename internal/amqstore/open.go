@@ -30,8 +30,8 @@ type Source struct {
 
 // Close closes the files of all stores.
 func (s *Source) Close() {
-	for _, one := range s.Stores {
-		one.Close()
+	for _, store := range s.Stores {
+		store.Close()
 	}
 }
 
@@ -47,9 +47,9 @@ func Open(ctx context.Context, dirs []string, o Options) (*Source, error) {
 		s.Close()
 		return nil, err
 	}
-	for _, one := range s.Stores {
-		for _, text := range one.Warnings {
-			s.warn("%s: %s", one.Dir, text)
+	for _, store := range s.Stores {
+		for _, text := range store.Warnings {
+			s.warn("%s: %s", store.Dir, text)
 		}
 	}
 	return s, nil
@@ -71,17 +71,17 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 			if o.Reading != nil {
 				o.Reading(l.Dir)
 			}
-			one, err := read(ctx, l, o)
+			store, err := read(ctx, l, o)
 			switch {
 			case err == nil:
-				s.Stores = append(s.Stores, one)
+				s.Stores = append(s.Stores, store)
 			case l.Format == LevelDB && isReplica(l.Dir) && !errors.Is(err, errRunning) && ctx.Err() == nil:
 				unreadable = append(unreadable, err)
 			default:
 				return err
 			}
 		}
-		if err := unambiguous(dirs[i], s.Stores[first:]); err != nil {
+		if err := checkUnambiguous(dirs[i], s.Stores[first:]); err != nil {
 			return err
 		}
 	}
@@ -163,7 +163,7 @@ func isReplica(dir string) bool {
 
 // unambiguous refuses a directory in which unrelated stores have messages. A broker uses one store, so the
 // others are backups or left over from an earlier configuration, and their messages may have been consumed.
-func unambiguous(dir string, stores []*content.Store) error {
+func checkUnambiguous(dir string, stores []*content.Store) error {
 	var filled []string
 	replicas := 0
 	for _, s := range stores {

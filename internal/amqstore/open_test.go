@@ -32,20 +32,20 @@ func check(t testing.TB, err error) {
 }
 
 // A reading is what Open has made of some directories.
-type reading struct {
+type openResult struct {
 	*amqstore.Source
 	messages []string // target, id and checksum of each
 	damage   []content.Damage
 }
 
-func read(t testing.TB, o amqstore.Options, dirs ...string) (*reading, error) {
+func read(t testing.TB, o amqstore.Options, dirs ...string) (*openResult, error) {
 	t.Helper()
 	source, err := amqstore.Open(t.Context(), dirs, o)
 	if err != nil {
 		return nil, err
 	}
 	defer source.Close()
-	r := &reading{Source: source}
+	r := &openResult{Source: source}
 	for _, s := range source.Stores {
 		r.damage = append(r.damage, s.Damage...)
 		for _, b := range s.Backlogs {
@@ -59,7 +59,7 @@ func read(t testing.TB, o amqstore.Options, dirs ...string) (*reading, error) {
 	return r, nil
 }
 
-func mustRead(t testing.TB, dirs ...string) *reading {
+func mustRead(t testing.TB, dirs ...string) *openResult {
 	t.Helper()
 	r, err := read(t, amqstore.Options{}, dirs...)
 	check(t, err)
@@ -92,7 +92,7 @@ func used(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
 
 // Whatever happens to one file, the result is an error, reported damage, or the same messages.
 func TestNoDamageIsSilent(t *testing.T) {
-	harms := map[string]func([]byte) []byte{
+	corruptions := map[string]func([]byte) []byte{
 		"truncated": func(b []byte) []byte { return b[:used(b)/2] },
 		"flipped":   func(b []byte) []byte { b[used(b)/2] ^= 0x10; return b },
 		"zeroed":    func(b []byte) []byte { clear(b[used(b)/3 : used(b)/2]); return b },
@@ -112,7 +112,7 @@ func TestNoDamageIsSilent(t *testing.T) {
 				paths := glob(t, data, pattern)
 				newest := slices.MaxFunc(paths, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
 				for _, path := range paths {
-					for harm, change := range harms {
+					for corruption, change := range corruptions {
 						restore := rewrite(t, path, change)
 						got, err := read(t, amqstore.Options{}, data)
 						restore()
@@ -120,15 +120,15 @@ func TestNoDamageIsSilent(t *testing.T) {
 						case err != nil || len(got.damage) > 0:
 							reported++
 						case slices.Equal(got.messages, want.messages):
-						case filepath.Base(path) == "db.data" && (harm == "flipped" || harm == "zeroed"): // it has no checksums
-						case name == crashedKahaDB && path == newest && (harm == "missing" || harm == "empty"): // as after an earlier crash
+						case filepath.Base(path) == "db.data" && (corruption == "flipped" || corruption == "zeroed"): // it has no checksums
+						case name == crashedKahaDB && path == newest && (corruption == "missing" || corruption == "empty"): // as after an earlier crash
 						default:
-							t.Errorf("%s %s: %d of %d messages, and no damage; warnings %q", harm, strings.TrimPrefix(path, data), len(got.messages), len(want.messages), got.Warnings)
+							t.Errorf("%s %s: %d of %d messages, and no damage; warnings %q", corruption, strings.TrimPrefix(path, data), len(got.messages), len(want.messages), got.Warnings)
 						}
 					}
 				}
 			}
-			if reported < len(harms) {
+			if reported < len(corruptions) {
 				t.Errorf("only %d cases were reported", reported)
 			}
 		})
@@ -243,7 +243,7 @@ func TestReplicas(t *testing.T) {
 		name    string
 		changes []func([]byte, []int)
 		chosen  int // -1: none
-		says    string
+		text    string
 	}{
 		{"one is behind", []func([]byte, []int){behind, whole}, 1, "bytes behind"},
 		{"one is damaged", []func([]byte, []int){damaged, whole}, 1, "damaged"},
@@ -257,12 +257,12 @@ func TestReplicas(t *testing.T) {
 		got, err := read(t, amqstore.Options{}, dirs...)
 		switch {
 		case c.chosen < 0:
-			if err == nil || !strings.Contains(err.Error(), "No majority") || !strings.Contains(err.Error(), c.says) {
+			if err == nil || !strings.Contains(err.Error(), "No majority") || !strings.Contains(err.Error(), c.text) {
 				t.Errorf("%s: %v", c.name, err)
 			}
 		case err != nil:
 			t.Errorf("%s: %v", c.name, err)
-		case len(got.Stores) != 1 || got.Stores[0].Dir != dirs[c.chosen] || len(got.damage) > 0 || !strings.Contains(fmt.Sprint(got.Replicas, got.Warnings), c.says):
+		case len(got.Stores) != 1 || got.Stores[0].Dir != dirs[c.chosen] || len(got.damage) > 0 || !strings.Contains(fmt.Sprint(got.Replicas, got.Warnings), c.text):
 			t.Errorf("%s: %+v, warnings %q", c.name, got.Replicas, got.Warnings)
 		}
 	}

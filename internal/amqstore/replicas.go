@@ -23,19 +23,19 @@ type Replica struct {
 // chooseReplicas replaces the replicas of each cluster with the newest.
 func (s *Source) chooseReplicas(ctx context.Context) error {
 	var clusters [][]*content.Store
-	for _, one := range s.Stores {
-		if one.Lineage == nil {
+	for _, store := range s.Stores {
+		if store.Lineage == nil {
 			continue
 		}
 		i := slices.IndexFunc(clusters, func(c []*content.Store) bool {
 			return slices.ContainsFunc(c, func(other *content.Store) bool {
-				return isReplica(one.Dir) && isReplica(other.Dir) || one.Lineage.Relation(other.Lineage) == content.Same
+				return isReplica(store.Dir) && isReplica(other.Dir) || store.Lineage.Relation(other.Lineage) == content.Same
 			})
 		})
 		if i < 0 {
 			i, clusters = len(clusters), append(clusters, nil)
 		}
-		clusters[i] = append(clusters[i], one)
+		clusters[i] = append(clusters[i], store)
 	}
 	for _, replicas := range clusters {
 		if len(replicas) > 1 {
@@ -82,19 +82,21 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 			c[[2]*content.Store{a, b}], c[[2]*content.Store{b, a}] = at, at
 		}
 	}
-	i := slices.IndexFunc(all, func(one *content.Store) bool { return c.confirmed(one, all) })
+	i := slices.IndexFunc(all, func(store *content.Store) bool { return c.confirmed(store, all) })
 	chosen := all[max(i, 0)]
-	if len(all) > 2 && !slices.ContainsFunc(all, func(one *content.Store) bool { return one != chosen && one.Lineage.End >= chosen.Lineage.Logs[0].Start }) {
+	if len(all) > 2 && !slices.ContainsFunc(all, func(store *content.Store) bool {
+		return store != chosen && store.Lineage.End >= chosen.Lineage.Logs[0].Start
+	}) {
 		// A quorum has every write, so a second replica would reach into this log.
 		return fmt.Errorf("%s has the highest log position, but its log begins at %d, after the end of every other replica. "+
 			"It may be left over from an earlier cluster, or belong to another one. Import only the replica of the last master, which ActiveMQ's logs name", chosen.Dir, chosen.Lineage.Logs[0].Start)
 	}
 	var divergences []string
-	for _, one := range all {
-		at := c[[2]*content.Store{chosen, one}]
-		s.Replicas = append(s.Replicas, Replica{one.Dir, one.Lineage.End, one.Messages(), one == chosen, describe(one, chosen, at)})
+	for _, store := range all {
+		at := c[[2]*content.Store{chosen, store}]
+		s.Replicas = append(s.Replicas, Replica{store.Dir, store.Lineage.End, store.Messages(), store == chosen, describe(store, chosen, at)})
 		if at >= 0 {
-			divergences = append(divergences, fmt.Sprintf("%s and %s diverge at log position %d.\n%s\n%s", chosen.Dir, one.Dir, at, onlyIn(chosen, one), onlyIn(one, chosen)))
+			divergences = append(divergences, fmt.Sprintf("%s and %s diverge at log position %d.\n%s\n%s", chosen.Dir, store.Dir, at, onlyIn(chosen, store), onlyIn(store, chosen)))
 		}
 	}
 	if i < 0 {
@@ -102,32 +104,32 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 			"Afterwards, --merge adds the messages that only another replica has", strings.Join(divergences, "\n"))
 	}
 	s.Warnings = append(s.Warnings, divergences...)
-	s.Stores = slices.DeleteFunc(s.Stores, func(one *content.Store) bool {
-		rejected := one != chosen && slices.Contains(all, one)
+	s.Stores = slices.DeleteFunc(s.Stores, func(store *content.Store) bool {
+		rejected := store != chosen && slices.Contains(all, store)
 		if rejected {
-			one.Close()
+			store.Close()
 		}
 		return rejected
 	})
 	return nil
 }
 
-func describe(one, chosen *content.Store, divergence int64) string {
+func describe(store, chosen *content.Store, divergence int64) string {
 	var text string
-	switch behind := chosen.Lineage.End - one.Lineage.End; {
-	case one == chosen:
+	switch behind := chosen.Lineage.End - store.Lineage.End; {
+	case store == chosen:
 		text = "newest, chosen"
 	case divergence >= 0:
 		text = fmt.Sprintf("diverges at position %d", divergence)
-	case one.Lineage.Relation(chosen.Lineage) == content.Unknown && behind > 0:
+	case store.Lineage.Relation(chosen.Lineage) == content.Unknown && behind > 0:
 		text = fmt.Sprintf("%d bytes behind, no common messages to compare", behind)
 	case behind > 0:
 		text = fmt.Sprintf("%d bytes behind", behind)
 	default:
 		text = "same position"
 	}
-	if len(one.Damage) > 0 {
-		text += ", damaged: " + one.Damage[0].Error()
+	if len(store.Damage) > 0 {
+		text += ", damaged: " + store.Damage[0].Error()
 	}
 	return text
 }
@@ -138,10 +140,10 @@ const maxListed = 20
 // onlyIn describes the messages that are pending in a and not in b.
 func onlyIn(a, b *content.Store) string {
 	others := map[content.Key]bool{}
-	each(b, func(k content.Key, _ content.Target, _ string) { others[k] = true })
+	eachMessage(b, func(k content.Key, _ content.Target, _ string) { others[k] = true })
 	var lines []string
 	n := 0
-	each(a, func(k content.Key, t content.Target, id string) {
+	eachMessage(a, func(k content.Key, t content.Target, id string) {
 		if others[k] {
 			return
 		}
@@ -155,7 +157,7 @@ func onlyIn(a, b *content.Store) string {
 	return fmt.Sprintf("Messages that are pending only in %s: %d%s", a.Dir, n, strings.Join(lines, ""))
 }
 
-func each(s *content.Store, f func(key content.Key, t content.Target, id string)) {
+func eachMessage(s *content.Store, f func(key content.Key, t content.Target, id string)) {
 	for _, b := range s.Backlogs {
 		for _, ref := range b.Messages {
 			if m, err := s.Read(ref); err == nil { // Verify has read it

@@ -61,7 +61,7 @@ func freePort(t testing.TB) int {
 }
 
 // eventually polls the state of other processes.
-func eventually(t testing.TB, what string, done func() bool) {
+func eventually(t testing.TB, condition string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -69,7 +69,7 @@ func eventually(t testing.TB, what string, done func() bool) {
 		select {
 		case <-tick.C:
 		case <-limit:
-			t.Fatal("timed out: " + what)
+			t.Fatal("timed out: " + condition)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestReplicatedCluster(t *testing.T) {
 	}
 	client.Close()
 
-	out := c.follow()
+	out := c.followManual()
 	if t.Log(out); !strings.Contains(out, "bytes behind") || !strings.Contains(out, "the import is complete") {
 		t.Error("the output names no outdated replica, or no success")
 	}
@@ -220,7 +220,7 @@ func TestReplicatedCluster(t *testing.T) {
 }
 
 // follow runs the numbered steps of the page and returns the output of the last one.
-func (c *cluster) follow() (out string) {
+func (c *cluster) followManual() (out string) {
 	page, err := os.ReadFile("../../docs/importing.md")
 	check(c.t, err)
 	steps := regexp.MustCompile(`(?m)^### \d\. (.*)\n((?:[^#\n].*\n|\n)*)`).FindAllStringSubmatch(string(page), -1)

@@ -28,7 +28,7 @@ func (d *Damage) Covers(offset int64) bool { return d.To == 0 || d.From <= offse
 
 // lose records an unreadable message. Ranges of one file with the same reason are joined, so a
 // truncated file gives one entry.
-func (s *Store) lose(d *Damage) {
+func (s *Store) addUnreadable(d *Damage) {
 	for i := len(s.Damage) - 1; i >= 0; i-- {
 		if old := &s.Damage[i]; old.File == d.File && (old.Covers(d.From) || old.Reason == d.Reason && old.Messages > 0) {
 			if old.Messages++; old.To > 0 {

@@ -15,13 +15,13 @@ import (
 func (s *Store) Verify(ctx context.Context, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
-		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.keeps(b.Selector, r) })
-		v.settleDoubtful(b, doubtful)
+		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r) })
+		v.resolveDoubtful(b, doubtful)
 	}
-	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.keeps("", j.Message) })
+	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.shouldKeep("", j.Message) })
 	for _, b := range s.Branches {
-		b.Sends = slices.DeleteFunc(b.Sends, func(o Operation) bool { return !v.keeps(o.Selector, o.Message) })
-		b.Acks = slices.DeleteFunc(b.Acks, func(o Operation) bool { return !v.keeps(o.Selector, o.Message) })
+		b.Sends = slices.DeleteFunc(b.Sends, func(o Operation) bool { return !v.shouldKeep(o.Selector, o.Message) })
+		b.Acks = slices.DeleteFunc(b.Acks, func(o Operation) bool { return !v.shouldKeep(o.Selector, o.Message) })
 	}
 	s.Branches = slices.DeleteFunc(s.Branches, func(b *Branch) bool { return len(b.Sends)+len(b.Acks) == 0 })
 	return v.err
@@ -34,7 +34,7 @@ type verifier struct {
 	err       error // the first error that is not damage
 }
 
-func (v *verifier) keeps(selector string, r Ref) bool {
+func (v *verifier) shouldKeep(selector string, r Ref) bool {
 	if v.err == nil {
 		v.err = v.ctx.Err()
 	}
@@ -43,14 +43,14 @@ func (v *verifier) keeps(selector string, r Ref) bool {
 	}
 	m, err := v.store.Read(r)
 	if d, ok := errors.AsType[*Damage](err); ok {
-		v.store.lose(d)
+		v.store.addUnreadable(d)
 		return false
 	}
 	v.err = err
 	return err != nil || v.matches(selector, m)
 }
 
-func (v *verifier) settleDoubtful(b *Backlog, include bool) {
+func (v *verifier) resolveDoubtful(b *Backlog, include bool) {
 	matching := slices.DeleteFunc(b.Doubtful, func(r Ref) bool {
 		m, err := v.store.Read(r) // the message is not pending, so ActiveMQ may have deleted its log
 		return err != nil || !v.matches(b.Selector, m)

@@ -119,7 +119,7 @@ func (p *pages) read(page int64) (*content.Cursor, error) {
 }
 
 // finished checks that a page was decoded exactly. The index has no checksums.
-func finished(c *content.Cursor, page int64) error {
+func checkFullyRead(c *content.Cursor, page int64) error {
 	if c.Short || len(c.Rest) > 0 {
 		return fmt.Errorf("page %d is malformed", page)
 	}
@@ -153,7 +153,7 @@ func walkTree[K any](p *pages, root int64, key func(*content.Cursor) K, value fu
 			}
 			c.Take(8) // the next leaf
 		}
-		if err := finished(c, page); err != nil {
+		if err := checkFullyRead(c, page); err != nil {
 			return err
 		}
 	}
@@ -171,7 +171,7 @@ func walkList(p *pages, page int64, value func(string, *content.Cursor)) error {
 		for n := c.Int(2); n > 0 && !c.Short; n-- {
 			value(readText(c), c)
 		}
-		if err := finished(c, page); err != nil {
+		if err := checkFullyRead(c, page); err != nil {
 			return err
 		}
 		page = next

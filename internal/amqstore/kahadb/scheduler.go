@@ -132,11 +132,11 @@ func (s *schedule) apply(r record) error {
 		}
 	case cmdRemoveJob:
 		if i := s.find(id, cmp.Or(f[3].Int, anyTime), r.at); i >= 0 {
-			s.keep(id, slices.Delete(s.jobs[id], i, i+1))
+			s.setJobs(id, slices.Delete(s.jobs[id], i, i+1))
 		}
 	case cmdRemoveJobs:
 		for id, same := range s.jobs {
-			s.keep(id, slices.DeleteFunc(same, func(j content.Job) bool {
+			s.setJobs(id, slices.DeleteFunc(same, func(j content.Job) bool {
 				return f[2].Int <= j.Next && j.Next <= f[3].Int && j.Message.Position < int64(r.at)
 			}))
 		}
@@ -146,7 +146,7 @@ func (s *schedule) apply(r record) error {
 	return nil
 }
 
-func (s *schedule) keep(id string, jobs []content.Job) {
+func (s *schedule) setJobs(id string, jobs []content.Job) {
 	if s.jobs[id] = jobs; len(jobs) == 0 {
 		delete(s.jobs, id)
 	}

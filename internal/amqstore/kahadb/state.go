@@ -124,9 +124,9 @@ func (s *state) apply(r record) error {
 	indexed := s.checkpoint != 0 && (r.at <= s.checkpoint || r.copied)
 	switch r.command {
 	case cmdAdd, cmdRemove, cmdUpdate:
-		return s.operate(r, &f, indexed)
+		return s.applyOperation(r, &f, indexed)
 	case cmdPrepare, cmdCommit, cmdRollback:
-		s.decide(r, f[1].Text(), indexed)
+		s.applyOutcome(r, f[1].Text(), indexed)
 		return nil
 	}
 	n, err := parseName(f[1].Bytes)
@@ -136,7 +136,7 @@ func (s *state) apply(r record) error {
 	case r.command == cmdRemoveDestination:
 		delete(s.destinations, n)
 	case f[4].Set:
-		return s.destination(n).renew(f[2].Text(), f[4].Bytes, f[3].Int != 0, r.at)
+		return s.destination(n).applySubscription(f[2].Text(), f[4].Bytes, f[3].Int != 0, r.at)
 	default:
 		d := s.destination(n)
 		if delete(d.subscriptions, f[2].Text()); len(d.subscriptions) == 0 {
@@ -146,7 +146,7 @@ func (s *state) apply(r record) error {
 	return nil
 }
 
-func (s *state) operate(r record, f *content.Fields, indexed bool) error {
+func (s *state) applyOperation(r record, f *content.Fields, indexed bool) error {
 	n, err := parseName(f[2].Bytes)
 	if err != nil {
 		return err
@@ -178,7 +178,7 @@ func javaText(b []byte) []byte {
 	return b
 }
 
-func (s *state) decide(r record, id string, indexed bool) {
+func (s *state) applyOutcome(r record, id string, indexed bool) {
 	tx := s.transactions[id]
 	if tx == nil {
 		return
@@ -258,7 +258,7 @@ func (d *destination) subscribe(key string, encoded []byte) (*subscription, erro
 }
 
 // renew applies a subscription record. Checkpoints repeat these records.
-func (d *destination) renew(key string, encoded []byte, retroactive bool, at location) error {
+func (d *destination) applySubscription(key string, encoded []byte, retroactive bool, at location) error {
 	repeated := d.subscriptions[key] != nil
 	sub, err := d.subscribe(key, encoded)
 	if err != nil {

@@ -30,7 +30,7 @@ type collector struct {
 func (o *opener) collect() {
 	c := &collector{opener: o, names: map[int64]string{}, parts: map[int64]int32{}, subscriptions: map[int64]*subscription{}, held: map[[2]int64]bool{}}
 	all := o.state.collections
-	maps.DeleteFunc(all, func(_ int64, one *collection) bool { return one.removed })
+	maps.DeleteFunc(all, func(_ int64, coll *collection) bool { return coll.removed })
 	keys := slices.Sorted(maps.Keys(all))
 	c.identify(keys)
 	for _, key := range keys {
@@ -39,13 +39,13 @@ func (o *opener) collect() {
 		}
 	}
 	for _, key := range keys {
-		switch one := all[key]; {
-		case one.kind == typeQueue && c.names[key] != "":
-			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: ordered(one.entries)})
+		switch coll := all[key]; {
+		case coll.kind == typeQueue && c.names[key] != "":
+			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: ordered(coll.entries)})
 		case c.subscriptions[key] != nil:
 			o.Backlogs = append(o.Backlogs, c.backlog(key, c.subscriptions[key]))
-		case one.kind == typeUnknown && len(one.entries) > 0:
-			c.orphans(key, one)
+		case coll.kind == typeUnknown && len(coll.entries) > 0:
+			c.orphans(key, coll)
 		}
 	}
 	o.Normalize()
@@ -59,26 +59,26 @@ func (c *collector) damaged(format string, args ...any) {
 func (c *collector) identify(keys []int64) {
 	seen := map[string]bool{}
 	for _, key := range slices.Backward(keys) {
-		one := c.state.collections[key]
-		if one.kind != typeQueue && one.kind != typeTopic || seen[string(one.meta)] {
+		coll := c.state.collections[key]
+		if coll.kind != typeQueue && coll.kind != typeTopic || seen[string(coll.meta)] {
 			continue
 		}
-		seen[string(one.meta)] = true
-		if scheme, name, _ := strings.Cut(string(one.meta), "://"); scheme == "queue" || scheme == "topic" {
+		seen[string(coll.meta)] = true
+		if scheme, name, _ := strings.Cut(string(coll.meta), "://"); scheme == "queue" || scheme == "topic" {
 			c.names[key] = name
 		}
-		if one.kind == typeTopic {
+		if coll.kind == typeTopic {
 			c.reader.topics = append(c.reader.topics, c.names[key])
 			c.parts[key] = int32(len(c.reader.topics))
 		}
 	}
 	for _, key := range slices.Backward(keys) {
-		one := c.state.collections[key]
-		if one.kind != typeSubscription {
+		coll := c.state.collections[key]
+		if coll.kind != typeSubscription {
 			continue
 		}
 		var f content.Fields
-		if err := f.Parse(one.meta); err != nil {
+		if err := f.Parse(coll.meta); err != nil {
 			c.damaged("the subscription with the key %d cannot be decoded: %v", key, err)
 			continue
 		}
@@ -88,7 +88,7 @@ func (c *collector) identify(keys []int64) {
 		}
 		seen[id] = true
 		topic := strings.ReplaceAll(cmp.Or(f[6].Text(), c.names[f[1].Int]), "topic://", "")
-		c.subscriptions[key] = &subscription{content.Target{Client: f[2].Text(), Name: f[3].Text(), Selector: f[4].Text(), Topic: topic}, one, f[1].Int}
+		c.subscriptions[key] = &subscription{content.Target{Client: f[2].Text(), Name: f[3].Text(), Selector: f[4].Text(), Topic: topic}, coll, f[1].Int}
 	}
 }
 
@@ -120,10 +120,10 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 }
 
 // orphans recovers the entries of a collection whose record is lost. Each message names its queue.
-func (c *collector) orphans(key int64, one *collection) {
+func (c *collector) orphans(key int64, coll *collection) {
 	c.damaged("the name of the destination with the key %d is lost. Only its queue messages can be recovered", key)
 	queues := map[string]*content.Backlog{}
-	for _, ref := range ordered(one.entries) {
+	for _, ref := range ordered(coll.entries) {
 		m, err := c.Read(ref)
 		if err != nil || m.Destination.Kind != wire.TypeQueue || m.Destination.Name == "" {
 			continue
@@ -137,18 +137,18 @@ func (c *collector) orphans(key int64, one *collection) {
 	}
 }
 
-func (c *collector) branch(key int64, one *collection) {
-	id, err := content.Command[*wire.XATransactionID](one.meta)
+func (c *collector) branch(key int64, coll *collection) {
+	id, err := content.Command[*wire.XATransactionID](coll.meta)
 	if err != nil {
 		c.damaged("the id of the prepared XA branch with the key %d cannot be decoded: %v", key, err)
 		return
 	}
 	b := &content.Branch{ID: *id}
-	for _, ref := range ordered(one.entries) {
+	for _, ref := range ordered(coll.entries) {
 		c.send(b, ref)
 	}
-	for _, seq := range slices.Sorted(maps.Keys(one.acks)) {
-		c.acknowledge(b, one.acks[seq])
+	for _, seq := range slices.Sorted(maps.Keys(coll.acks)) {
+		c.acknowledge(b, coll.acks[seq])
 	}
 	c.Branches = append(c.Branches, b)
 }

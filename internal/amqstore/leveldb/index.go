@@ -115,10 +115,10 @@ func (m *manifest) edit(b []byte) error {
 			return fmt.Errorf("unknown manifest tag %d", tag)
 		}
 	}
-	return complete(&c)
+	return checkComplete(&c)
 }
 
-func complete(c *content.Cursor) error {
+func checkComplete(c *content.Cursor) error {
 	if c.Short {
 		return errors.New("a record is cut short")
 	}
@@ -128,7 +128,7 @@ func complete(c *content.Cursor) error {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksumHolds compares data with a stored checksum, which is rotated and offset.
-func checksumHolds(stored, data []byte) bool {
+func checksumMatches(stored, data []byte) bool {
 	sum := crc32.Checksum(data, castagnoli)
 	return binary.LittleEndian.Uint32(stored) == (sum>>15|sum<<17)+0xa282ead8
 }
@@ -155,7 +155,7 @@ func readJournal(path string, each func([]byte) error) error {
 		if h != nil {
 			b = f.At(at, head+int64(binary.LittleEndian.Uint16(h[4:])))
 		}
-		if b == nil || !checksumHolds(b, b[6:]) {
+		if b == nil || !checksumMatches(b, b[6:]) {
 			return fmt.Errorf("%s has no valid record at byte %d", filepath.Base(path), at)
 		}
 		at, record = at+int64(len(b)), append(record, b[head:]...)
@@ -189,5 +189,5 @@ func readBatch(b []byte, visit visitor) error {
 			return err
 		}
 	}
-	return complete(&c)
+	return checkComplete(&c)
 }

@@ -58,7 +58,7 @@ func readBlock(f *content.File, handle []byte, visit visitor) error {
 	c := content.Cursor{Rest: handle}
 	offset, size := c.Varint(), c.Varint()
 	b := f.At(offset, size+5)
-	if c.Short || size < 0 || b == nil || !checksumHolds(b[size+1:], b[:size+1]) {
+	if c.Short || size < 0 || b == nil || !checksumMatches(b[size+1:], b[:size+1]) {
 		return fmt.Errorf("no valid block at byte %d", offset)
 	}
 	if b[size] == 0 {
@@ -89,11 +89,11 @@ func readEntries(b []byte, visit visitor) error {
 	c.Rest = c.Take(int64(len(b)) - 4*restarts - 4)
 	var key []byte
 	for len(c.Rest) > 0 {
-		shared, own, size := c.Varint(), c.Varint(), c.Varint()
+		shared, unshared, size := c.Varint(), c.Varint(), c.Varint()
 		if shared < 0 || shared > int64(len(key)) {
 			return errors.New("a key shares more bytes than the previous key has")
 		}
-		key = append(key[:shared], c.Take(own)...)
+		key = append(key[:shared], c.Take(unshared)...)
 		value := c.Take(size)
 		if c.Short {
 			break
@@ -102,5 +102,5 @@ func readEntries(b []byte, visit visitor) error {
 			return err
 		}
 	}
-	return complete(&c)
+	return checkComplete(&c)
 }
