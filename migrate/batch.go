@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	initialPrefetch = 20       // messages that may be on their way before their size is known
-	maxPrefetch     = 2000     // the same, of small ones
-	batchBytes      = 8 << 20  // of a batch, but for its last message
-	prefetchBytes   = 32 << 20 // that may be on their way
+	initialPrefetch = 20       // the prefetch until the size of the messages is known
+	maxPrefetch     = 2000     // the prefetch for small messages
+	batchBytes      = 8 << 20  // the size at which a batch is full; its last message may exceed it
+	prefetchBytes   = 32 << 20 // the limit for the size of all prefetched messages
 )
 
-// A batch is what moves at once.
+// A batch holds the messages that move in one transaction.
 type batch struct {
 	messages []*wire.MessageDispatch
 	bytes    int
 	limit    int // in bytes; 0 means batchBytes
 }
 
-// weight is about what a message takes.
+// approxSize estimates the size of a message in bytes.
 func approxSize(m *wire.Message) int { return 300 + len(m.Content) + len(m.Properties) }
 
 func (b *batch) add(d *wire.MessageDispatch) {
@@ -37,8 +37,8 @@ func (b *batch) full() bool {
 	return len(b.messages) >= maxPrefetch/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
 }
 
-// gather returns the next messages of a reader that has acknowledged all before them. None means
-// that there is nothing for it.
+// nextBatch returns the next messages of a consumer that has acknowledged all earlier ones. An
+// empty batch means that the broker has no message for the consumer.
 func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 	b := &batch{limit: r.batchLimit}
 	for {
@@ -54,21 +54,22 @@ func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 		case b.full() || before > 0 && before == len(b.messages):
 			return b, r.adjustPrefetch(ctx, b)
 		case len(b.messages) == 0:
-			d, err := r.any(ctx)
+			d, err := r.pullOne(ctx)
 			if err != nil || d == nil {
 				return b, err
 			}
 			b.add(d)
 		}
-		// What the broker sends until its answer belongs to the batch.
+		// The messages that arrive before the response to this command belong to the batch.
 		if err := r.setPrefetch(ctx, max(r.info.PrefetchSize, initialPrefetch)); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// splitting calls move, and calls it again with smaller batches while the new broker refuses a batch for its
-// transactionLimit. The size shrinks quickly, because each refused batch of a queue counts as a redelivery.
+// retrySmaller calls move, and calls it again with smaller batches while the new broker refuses a
+// batch for its transactionLimit. The size shrinks quickly, because each refused batch of a queue
+// may count as a redelivery.
 func (m *mover) retrySmaller(move func() error) error {
 	for {
 		err := move()
@@ -80,7 +81,7 @@ func (m *mover) retrySmaller(move func() error) error {
 	}
 }
 
-// widen lets as many messages come as their size allows.
+// adjustPrefetch sets the prefetch according to the average message size of the batch.
 func (r *consumer) adjustPrefetch(ctx context.Context, b *batch) error {
 	n := int32(min(max(prefetchBytes/(b.bytes/len(b.messages)), 1), maxPrefetch))
 	if n/2 < r.info.PrefetchSize && r.info.PrefetchSize <= n {
@@ -89,25 +90,25 @@ func (r *consumer) adjustPrefetch(ctx context.Context, b *batch) error {
 	return r.setPrefetch(ctx, n)
 }
 
-// A writer sends to the new broker.
+// A writer sends messages to the new broker.
 type writer struct {
 	conn   *connection
-	queue  *wire.Destination // where the messages go; nil: to the topics that they came from
-	target *consumer         // at a Quorate: consumer of the place that they are for
+	queue  *wire.Destination // the destination; nil sends each message to its original topic
+	target *consumer         // at a Quorate broker: a consumer of the queue or subscription that receives the messages
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
 	published          map[string][]string // the topics of each published message that a subscription may deliver again
 	otherSubscriptions []filter            // the new broker's subscriptions of the topics that are not part of the move
-	recheckedID        string              // the message that checkAudience last objected to
+	recheckedID        string              // the key of the message that last failed checkRecipients
 	copies             []string            // the queues into which the new broker copies the batch
 
-	// These fields tell identify which identities the new broker may already know.
+	// setMessageID uses these fields to decide which identities the new broker may already have.
 	history    *history // nil for topics
-	subscribed bool     // the new broker kept durable subscriptions of the topics
+	subscribed bool     // the new broker already had durable subscriptions of the topics
 	unmarked   bool     // see Plan.unmarked
 }
 
-// carry returns a message as it goes to the new broker.
+// convert returns a copy of a delivered message for sending to the new broker.
 func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	m := *d.Message
 	if m.ProducerID, m.Destination = w.conn.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
@@ -125,11 +126,11 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	return &m, nil
 }
 
-// errTooLong is for a message that the new broker does not take.
-var errTooLong = errors.New("is longer than the new broker takes (wireFormat.maxFrameSize of its connector)")
+// errTooLong is returned for a message that exceeds the frame size limit of the new broker.
+var errTooLong = errors.New("exceeds the frame size limit of the new broker (wireFormat.maxFrameSize of its connector)")
 
-// write sends messages and their record in one transaction. After a refusal nothing has happened;
-// after any other error nobody knows.
+// write sends messages and their record in one transaction. After a *peer.Refused error nothing was
+// stored. After any other error the outcome is unknown.
 func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *record) error {
 	conn := w.conn
 	last, err := r.message()

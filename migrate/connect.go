@@ -14,26 +14,28 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Broker says where one of the two brokers is, and who uses it.
+// A Broker holds the address of a broker and the credentials for it.
 type Broker struct {
-	URL            string // as client.ParseURL takes it, for OpenWire
+	URL            string // an OpenWire URL in the syntax of client.ParseURL
 	User, Password string
-	TLS            *tls.Config // of ssl:// addresses; nil trusts the authorities of this machine
+	TLS            *tls.Config // for ssl:// addresses; nil trusts the CAs of the system
 }
 
-// target reads the URL.
+// parseURL parses the URL and checks that it is an OpenWire URL.
 func (b *Broker) parseURL() (client.Target, error) {
 	t, err := client.ParseURL(b.URL)
 	if err == nil && !t.OpenWire {
-		err = fmt.Errorf("broker URL %q: messages are moved over OpenWire: write tcp://host:61616, or ssl://host:61617", b.URL)
+		err = fmt.Errorf("broker URL %q is not an OpenWire URL: use tcp://host:61616 or ssl://host:61617", b.URL)
 	}
 	return t, err
 }
 
-// announcer is the context key of the function that reports why a connection attempt waits.
+// waitReporterKey is the context key of the function that reports why a connection attempt is
+// waiting.
 type waitReporterKey struct{}
 
-// announcing returns a context in which each reason for waiting is passed to Say, once in 30 seconds at most.
+// withWaitReporter returns a context in which reportWait passes its text to Say. The same text is
+// repeated at most once in 30 seconds.
 func (o *Options) withWaitReporter(ctx context.Context) context.Context {
 	var last string
 	var at time.Time
@@ -51,14 +53,14 @@ func reportWait(ctx context.Context, format string, args ...any) {
 	}
 }
 
-// ownConnection begins the ids of the connections of this package.
+// connectionIDPrefix is the prefix of the ids of all connections that this package opens.
 const connectionIDPrefix = "ID:quorate-migrate-"
 
-// dialTime bounds connecting to one address, and logging in there.
+// dialTimeout limits the time to connect to one address and log in.
 const dialTimeout = 5 * time.Second
 
-// connect logs in at the first address that lets it in. A URL with failover: is tried again as it
-// says. A refusal ends that at once.
+// connect logs in at the first address that accepts the connection. For a failover: URL it retries
+// according to the URL's options. It does not retry after the broker has refused the login.
 func (b *Broker) connect(ctx context.Context, o peer.Options) (*connection, error) {
 	t, err := b.parseURL()
 	if err != nil {
@@ -82,8 +84,9 @@ func (b *Broker) connect(ctx context.Context, o peer.Options) (*connection, erro
 	}
 }
 
-// as logs in under a client id, which one connection has at a time. That of a command that was killed
-// is free again when the broker has noticed.
+// connectAs logs in with a client id, which only one connection can use at a time. It waits up to
+// clientIDTimeout, because the id of a killed command stays in use until the broker detects the
+// dead connection.
 func (b *Broker) connectAs(ctx context.Context, client string) (*connection, error) {
 	for began := time.Now(); ; {
 		conn, err := b.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: client}})
@@ -103,10 +106,10 @@ func (b *Broker) connectAs(ctx context.Context, client string) (*connection, err
 	}
 }
 
-// noticed is how long a broker may take to notice that a connection has gone.
+// clientIDTimeout is the longest time that a broker may need to detect a dead connection.
 const clientIDTimeout = 35 * time.Second
 
-// errInUse says that somebody is connected under a client id.
+// errInUse means that another connection is using a client id.
 var errInUse = errors.New("its client id is in use")
 
 func (b *Broker) dialAny(ctx context.Context, t *client.Target, o peer.Options) (*connection, error) {

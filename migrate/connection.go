@@ -10,30 +10,30 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A link is a connection to one of the brokers. One goroutine uses it.
+// A connection is an OpenWire connection to one of the brokers. It is not safe for concurrent use.
 type connection struct {
 	*peer.Peer
-	addresses  string // of the URL: all nodes of a cluster are one broker
+	addresses  string // all addresses of the URL, because the nodes of a cluster count as one broker
 	producer   *wire.ProducerID
-	sent       int64 // messages of producer
-	lastNumber int64 // of consumers, transactions and temporary queues
-	closed     bool  // it was closed on purpose
+	sent       int64 // the sequence number of the producer's last message
+	lastNumber int64 // the last number given to a consumer, a transaction or a temporary queue
+	closed     bool  // disconnect has closed it, so it does not count as lost
 
 	mu struct {
 		sync.Mutex
-		consumers map[int64]*consumer // by the number of the consumer
+		consumers map[int64]*consumer // by consumer number
 	}
-	wake          chan struct{} // holds a token when something came
+	wake          chan struct{} // signals that a message or the list of subscriptions has arrived
 	subscriptions atomic.Pointer[wire.BrokerSubscriptionInfo]
 }
 
-// leave closes the connection.
+// disconnect closes the connection.
 func (conn *connection) disconnect() {
 	conn.closed = conn.Err() == nil
 	conn.Close()
 }
 
-// take is told what comes.
+// handle receives the commands that the broker sends.
 func (conn *connection) handle(d wire.Data) {
 	switch d := d.(type) {
 	case *wire.MessageDispatch:
@@ -55,25 +55,25 @@ func (conn *connection) handle(d wire.Data) {
 	}
 }
 
-// number returns one that nothing else of the connection has.
+// nextNumber returns a number that is unique within the connection.
 func (conn *connection) nextNumber() int64 {
 	conn.lastNumber++
 	return conn.lastNumber
 }
 
-// transaction names a new one of this connection.
+// newTransaction returns a new id for a local transaction.
 func (conn *connection) newTransaction() *wire.LocalTransactionID {
 	return &wire.LocalTransactionID{Value: conn.nextNumber(), ConnectionID: *conn.ID()}
 }
 
-// own makes a message one of this connection's.
+// assignID gives the message the connection's producer id and the next message id, and returns it.
 func (conn *connection) assignID(m *wire.Message) *wire.Message {
 	conn.sent++
 	m.ProducerID, m.MessageID = conn.producer, &wire.MessageID{ProducerID: conn.producer, ProducerSequenceID: conn.sent}
 	return m
 }
 
-// temporary creates a temporary queue.
+// createTempQueue creates a temporary queue.
 func (conn *connection) createTempQueue(ctx context.Context) (*wire.Destination, error) {
 	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: fmt.Sprintf("%s:%d", conn.ID().Value, conn.nextNumber())}
 	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: d}); err != nil {
@@ -82,10 +82,11 @@ func (conn *connection) createTempQueue(ctx context.Context) (*wire.Destination,
 	return d, nil
 }
 
-// ours reports whether the broker is a Quorate, which puts a message into the place that it is for.
+// isQuorate reports whether the broker is Quorate, which can add a message directly to one queue or
+// subscription.
 func (conn *connection) isQuorate() bool { return conn.Offered().ProviderName == "Quorate" }
 
-// name is how people know the broker.
+// name returns the brokerName of the broker.
 func (conn *connection) name() string { return conn.Broker().BrokerName }
 
 func (conn *connection) String() string { return fmt.Sprintf("%s at %s", conn.name(), conn.addresses) }

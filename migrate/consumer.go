@@ -6,16 +6,16 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A reader is a consumer.
+// A consumer is an OpenWire consumer or browser.
 type consumer struct {
 	conn  *connection
 	info  *wire.ConsumerInfo
-	inbox []*wire.MessageDispatch // what came and was not looked at; the link's lock guards it
+	inbox []*wire.MessageDispatch // deliveries that have not been read yet; guarded by conn.mu
 
 	batchLimit int // see batch.limit
 }
 
-// read begins to consume.
+// subscribe starts a consumer.
 func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (*consumer, error) {
 	r := &consumer{conn: conn, info: info}
 	info.ConsumerID = conn.Consumer(conn.nextNumber())
@@ -38,13 +38,14 @@ func (r *consumer) unregister() {
 	delete(r.conn.mu.consumers, r.info.ConsumerID.Value)
 }
 
-// close ends it. What it was given and has not acknowledged goes back as if nothing had happened.
+// close removes the consumer. Its unacknowledged messages return to the broker without the
+// redelivered flag.
 func (r *consumer) close(ctx context.Context) error {
 	r.unregister()
 	return r.conn.Ask(ctx, &wire.RemoveInfo{ObjectID: r.info.ConsumerID, LastDeliveredSequenceID: wire.NothingDelivered})
 }
 
-// ready returns the next delivery if there is one.
+// poll returns the next delivery that has already arrived, or nil.
 func (r *consumer) poll() *wire.MessageDispatch {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()
@@ -73,16 +74,16 @@ func (r *consumer) next(ctx context.Context) (*wire.MessageDispatch, error) {
 	}
 }
 
-// prefetch says how many messages may come that are not acknowledged.
+// setPrefetch sets the maximum number of unacknowledged messages.
 func (r *consumer) setPrefetch(ctx context.Context, n int32) error {
 	r.info.PrefetchSize = n
 	return r.conn.Ask(ctx, &wire.ConsumerControl{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, Prefetch: n})
 }
 
-// any returns a message if there is one for this reader, else nil. A reader with a prefetch must
-// have acknowledged all that it was given. It begins anew then: only a consumer that never had a
-// prefetch is told that there is nothing, and knows that this is the answer to its question.
-func (r *consumer) any(ctx context.Context) (*wire.MessageDispatch, error) {
+// pullOne returns the next message, or nil if the broker has none for the consumer. A consumer with
+// a prefetch must have acknowledged all its messages, because pullOne reopens it. A broker reliably
+// answers a pull with "no message" only for a consumer that never had a prefetch.
+func (r *consumer) pullOne(ctx context.Context) (*wire.MessageDispatch, error) {
 	prefetch := r.info.PrefetchSize
 	if prefetch != 0 {
 		if err := r.reopen(ctx); err != nil {
@@ -100,7 +101,7 @@ func (r *consumer) any(ctx context.Context) (*wire.MessageDispatch, error) {
 	return d, nil
 }
 
-// again ends the consumer, and begins another one without a prefetch.
+// reopen closes the consumer and starts it again without a prefetch.
 func (r *consumer) reopen(ctx context.Context) error {
 	if err := r.close(ctx); err != nil {
 		return err
@@ -118,14 +119,16 @@ func (r *consumer) reopen(ctx context.Context) error {
 	return err
 }
 
-// acknowledge returns what acknowledges deliveries, the first ones of those that are not acknowledged.
+// newAck returns the acknowledgement of the given deliveries, which must be the oldest
+// unacknowledged ones.
 func (r *consumer) newAck(all []*wire.MessageDispatch, in wire.TransactionID) *wire.MessageAck {
 	return &wire.MessageAck{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, TransactionID: in, AckType: wire.AckStandard,
 		FirstMessageID: all[0].Message.MessageID, LastMessageID: all[len(all)-1].Message.MessageID, MessageCount: int32(len(all))}
 }
 
-// consume acknowledges messages in a transaction. The acknowledgement asks for no response: ActiveMQ would
-// flush its disk for each message. What it has against it makes the end of the transaction fail.
+// commitAck acknowledges messages in a local transaction. The acknowledgement requests no response,
+// because ActiveMQ would then flush its disk for each message. If the broker rejects the
+// acknowledgement, the commit fails.
 func (r *consumer) commitAck(ctx context.Context, all []*wire.MessageDispatch) error {
 	tx := r.conn.newTransaction()
 	if err := r.conn.step(ctx, tx, wire.Begin); err != nil {

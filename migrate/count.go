@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// mostCounted is up to where messages are counted.
+// maxCounted is the number of messages at which counting stops.
 const maxCounted = 10_000
 
-// measure counts the messages of a queue by looking at them. ActiveMQ shows as many as
-// maxBrowsePageSize of the queue's policy, which is 400 if it does not say.
+// countQueue counts the messages of a queue by browsing it. ActiveMQ shows a browser at most
+// maxBrowsePageSize messages, which is 400 unless the queue's policy sets it.
 func (conn *connection) countQueue(ctx context.Context, q *Queue) (err error) {
 	const page = 400
 	q.Messages, err = conn.countSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
@@ -21,7 +21,7 @@ func (conn *connection) countQueue(ctx context.Context, q *Queue) (err error) {
 	return err
 }
 
-// browse counts the selected messages of a queue, up to mostCounted.
+// countSelected counts the messages of a queue that match a selector, up to maxCounted.
 func (conn *connection) countSelected(ctx context.Context, queue *wire.Destination, selector string) (n int, err error) {
 	const window = 200
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, PrefetchSize: window, Browser: true})
@@ -64,9 +64,9 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 	if err != nil {
 		return err
 	}
-	const timeLimit = 3 * time.Second // its application cannot connect meanwhile
+	const timeLimit = 3 * time.Second // the subscription's application cannot connect during the count
 	for bytes, began := 0, time.Now(); !s.More; {
-		d, err := r.any(ctx)
+		d, err := r.pullOne(ctx)
 		if err != nil {
 			return err
 		}

@@ -1,28 +1,29 @@
-// Package migrate moves the messages of one broker to another one, while applications use both:
-// from an ActiveMQ to a cluster, or back. It needs nothing of the old broker but its port for
-// OpenWire.
+// Package migrate moves messages from one broker to another while applications use both: from
+// ActiveMQ to a Quorate cluster, or in the opposite direction. It needs only the OpenWire port of
+// the old broker. [Import] sends the contents of a stopped ActiveMQ's store instead.
 //
-// # Exactly once
+// # Exactly-once transfer
 //
-// Messages move in batches. Each is a branch of a distributed transaction at the old broker, whose
-// other part is a local transaction at the new one:
+// The messages of a queue move in batches. Each batch is an XA branch at the old broker and a local
+// transaction at the new broker:
 //
-//  1. The branch acknowledges the messages at the old broker, and is prepared: nobody else gets
-//     them, whatever happens.
-//  2. One transaction at the new broker sends them, and with them a record: a message to the queue
-//     [Records] with the name of the branch.
-//  3. The branch is committed, and the record deleted.
+//  1. The branch acknowledges the messages at the old broker and is prepared. No other consumer can
+//     receive them, even after a crash.
+//  2. One transaction at the new broker sends the messages and a record. The record is a message to
+//     the queue [Records] that contains the name of the branch.
+//  3. The branch is committed, and the record is deleted.
 //
-// So the new broker decides. Whoever comes after an interruption asks the old broker for the
-// branches that are prepared, commits those that have a record, and rolls the others back. There is
-// no file that could get lost, and the command may go on from another machine.
+// The commit at the new broker therefore decides the outcome. After an interruption, the next run
+// lists the prepared branches of the old broker, commits those that have a record, and rolls back
+// the others. The command keeps no state in files, so it can continue on another machine.
 //
-// # The way back
+// # Moving to ActiveMQ
 //
-// ActiveMQ gives a published message to all subscriptions of its topic, and applies its virtual
-// destinations again. See together.go, audience.go and fanout.go.
+// ActiveMQ delivers a published message to all subscriptions of its topic, and applies its virtual
+// destinations again. See subscription_merge.go, subscription_filter.go and fanout.go.
 //
 // # Scheduled messages
 //
-// The schedule of a broker takes part in no transaction. See schedule.go.
+// A scheduled message cannot be removed from a broker's scheduler in a transaction. See
+// schedule.go.
 package migrate

@@ -15,25 +15,29 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ActiveMQ applies virtual topics, composite destinations and mirrored queues to every message that it
-// receives. The old broker has made those copies already, so they would exist twice. Three steps prevent that:
+// ActiveMQ applies virtual topics, composite destinations and mirrored queues to every message that
+// it receives. The old broker has already made those copies, so they would be duplicated. Three
+// steps prevent that:
 //
-//  1. A probe finds the destinations that a message reaches (probe.go).
+//  1. A probe finds the destinations that a message reaches (fanout_probe.go).
 //  2. The batch is refused if an application could receive a copy.
-//  3. The copies are removed from the queues after the batch. A record in the batch's transaction lists
-//     the queues, so the next run removes the copies after an interruption.
+//  3. The copies are removed from the queues after the batch. A record in the batch's transaction
+//     lists the queues, so the next run removes the copies after an interruption.
 
-// errCopies is returned if the new broker would deliver a message to a receiver that must not get it.
+// errCopies is returned if the new broker would deliver a message to a consumer that must not
+// receive it.
 var errCopies = errors.New("the new broker would deliver extra messages")
 
-// copiesPlace is the place of a record that lists copies. Its first line selects them, and each further line names a queue.
+// copiesPlace is the place of a record that lists copies. The first line of the record is a
+// selector for the copies, and each further line names a queue.
 const copiesPlace = "copies"
 
-// maxBacklog is the number of messages behind which a selector still finds copies. ActiveMQ's default maxPageSize is 200.
+// maxBacklog is the largest number of messages that may precede the copies in a queue if a selector
+// is to find them. ActiveMQ's default maxPageSize is 200.
 const maxBacklog = 100
 
-// checkFanOut finds the queues into which the new broker will copy a batch, and notes them in the writer.
-// It returns errCopies if a copy could not be removed before an application receives it.
+// checkFanOut finds the queues into which the new broker will copy a batch, and stores their names
+// in w.copies. It returns errCopies if an application could receive a copy before it is removed.
 func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageDispatch) error {
 	w.copies = nil
 	if !m.prober.enabled {
@@ -43,7 +47,7 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	if err != nil {
 		return err
 	}
-	copies := map[wire.Destination]wire.Destination{} // the value is the origin
+	copies := map[wire.Destination]wire.Destination{} // from the destination of a copy to the original destination
 	for origin, r := range routes {
 		if r.dropped && !m.opt.AllowCopies {
 			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
@@ -73,8 +77,8 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	return nil
 }
 
-// obstacle returns why copies in a destination of the new broker would reach an application, and the remedy.
-// It returns "" if they would not.
+// copyObstacle returns the reason why copies in a destination of the new broker would reach an
+// application, followed by the remedy. It returns "" if no application would receive them.
 func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Destination) (string, error) {
 	if state.hasConsumers(d) {
 		return "which has consumers there; stop them", nil
@@ -84,7 +88,7 @@ func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Des
 		if err := m.to.countQueue(ctx, &q); err != nil || q.Messages <= maxBacklog {
 			return "", err
 		}
-		return fmt.Sprintf("where the copies cannot be removed behind more than %d messages; let its consumers empty it, stop them", maxBacklog), nil
+		return fmt.Sprintf("where the copies cannot be removed because more than %d messages precede them; let its consumers empty it, stop them", maxBacklog), nil
 	}
 	all, err := m.targetSubscriptions(ctx)
 	if i := slices.IndexFunc(all, func(s Subscription) bool { return wildcard.Overlap(s.Topic, d.Name) }); i >= 0 {
@@ -93,12 +97,12 @@ func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Des
 	return "", err
 }
 
-// subscribedThere returns the durable subscriptions of the new broker.
+// targetSubscriptions returns the durable subscriptions of the new broker.
 func (m *mover) targetSubscriptions(ctx context.Context) ([]Subscription, error) {
 	return (&Options{From: m.opt.To}).listDurables(ctx, &brokerState{})
 }
 
-// consumed reports whether an application consumes from a destination.
+// hasConsumers reports whether an application consumes from a destination.
 func (a *brokerState) hasConsumers(d wire.Destination) bool {
 	for c := range a.consumers {
 		if c.Kind == d.Kind && wildcard.Overlap(c.Name, d.Name) {
@@ -135,7 +139,9 @@ func (m *mover) removeCopies(ctx context.Context, r *record) error {
 // removeSelected consumes the selected messages of a queue until a browser finds no more of them.
 func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
 	for last := time.Now(); time.Since(last) < responseTimeout; {
-		// ActiveMQ forgets the ids that a network subscription consumes, so the queue's own messages can follow.
+		// ActiveMQ removes the ids that a network subscription consumes from its duplicate
+		// detection. The queue's own messages, which have the same ids, can therefore be moved
+		// afterwards.
 		r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
 		if err != nil {
 			return err
@@ -163,5 +169,5 @@ func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destinat
 			return err
 		}
 	}
-	return fmt.Errorf("the messages with %s are not delivered: stop the queue's consumers", selector)
+	return fmt.Errorf("the broker does not deliver the messages that match %s: stop the queue's consumers", selector)
 }

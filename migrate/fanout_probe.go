@@ -19,9 +19,9 @@ const (
 	expiredAdvisories = "ActiveMQ.Advisory.Expired."
 	probeProperty     = "QuorateMigrationProbe"
 
-	maxValues = 32     // of one property that are probed, because a selector may decide the route
-	maxNames  = 256    // of the properties that are probed
-	maxRoutes = 10_000 // that are cached
+	maxValues = 32     // the number of values that are probed for each property, because a selector may decide the route
+	maxNames  = 256    // the number of properties that are probed
+	maxRoutes = 10_000 // the number of cached routes
 )
 
 // A route is the result of the probes of one destination.
@@ -31,7 +31,8 @@ type route struct {
 	probed  map[string]map[string]bool
 }
 
-// novel reports whether a message has a header or property value that no probe has had, and notes its values.
+// addValues records the header and property values of a message, and reports whether any of them
+// has not been probed yet.
 func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bool) {
 	headers := []wire.Property{{Name: "JMSType", Value: m.JMSType}, {Name: "JMSPriority", Value: m.Priority},
 		{Name: "JMSCorrelationID", Value: m.CorrelationID}, {Name: "JMSXGroupID", Value: m.GroupID}}
@@ -53,13 +54,13 @@ func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bo
 
 // A prober sends probes to the new broker, and caches the routes.
 type prober struct {
-	enabled    bool // the new broker is an ActiveMQ that reports probes
+	enabled    bool // the new broker is ActiveMQ and publishes advisories for probes
 	routes     map[wire.Destination]*route
-	id         *wire.MessageID // of all probes: a dead letter strategy that keeps non-persistent messages keeps one at most
-	advisories *consumer       // nil while no probe is sent
+	id         *wire.MessageID // all probes share this id, so a DLQ for non-persistent messages keeps at most one
+	advisories *consumer       // nil between series of probes
 }
 
-// calibrate finds out whether the new broker needs probes and reports them.
+// calibrate determines whether the new broker needs probes and publishes advisories for them.
 func (m *mover) calibrate(ctx context.Context) error {
 	if m.to.isQuorate() {
 		return nil
@@ -138,7 +139,8 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 	return reached, nil
 }
 
-// pause stops listening, so that the advisories of other messages do not accumulate.
+// pause closes the consumer of advisories, so that the advisories of other messages do not
+// accumulate.
 func (p *prober) pause(ctx context.Context) error {
 	r := p.advisories
 	if p.advisories = nil; r == nil {
@@ -154,7 +156,7 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 	for _, d := range all {
 		to := cmp.Or(w.queue, d.Message.Destination, d.Destination)
 		if to == nil {
-			continue // carry reports it
+			continue // writer.convert reports the missing destination
 		}
 		for name := range strings.SplitSeq(to.Name, ",") {
 			dest := wire.Destination{Kind: to.Kind, Name: name}
@@ -166,8 +168,8 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 	return routes, nil
 }
 
-// inMoveOrder returns the queues so that each precedes the queues to which the new broker copies it.
-// Those are still empty then, and the copies can be removed.
+// inMoveOrder sorts the queues so that each precedes the queues to which the new broker copies its
+// messages. Those queues are then still empty, so the copies can be removed.
 func (m *mover) inMoveOrder(ctx context.Context, all []Queue) ([]*Queue, error) {
 	var queues []*Queue
 	copies := map[*Queue]int{}

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A side is a broker with what a test does at it.
+// A testBroker is an in-process broker with helper methods for tests.
 type testBroker struct {
 	t *testing.T
 	Broker
@@ -28,12 +28,12 @@ func start(t *testing.T, cfg broker.Config) *testBroker {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: cfg.Name}) // a test sees what the client sees
+		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: cfg.Name}) // the client reports any error
 	})
 	return &testBroker{t, Broker{URL: "tcp://" + address}, n}
 }
 
-// sides starts an old broker and a new one.
+// startBrokers starts an old broker and a new broker.
 func startBrokers(t *testing.T) (from, to *testBroker, o Options) {
 	from, to = start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 	return from, to, Options{From: from.Broker, To: to.Broker}
@@ -45,13 +45,13 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// client connects as an application does.
+// client opens a connection as an application would.
 func (s *testBroker) client(id string) *connection {
 	s.t.Helper()
 	o := peer.Options{Login: wire.ConnectionInfo{ClientID: id, ConnectionID: &wire.ConnectionID{Value: "ID:application-" + rand.Text()}}}
 	conn, err := s.connect(testContext(s.t), o)
 	for wait := testContext(s.t); err != nil && strings.Contains(err.Error(), "InvalidClientID") && sleep(wait, 10*time.Millisecond) == nil; {
-		conn, err = s.connect(wait, o) // the broker has not noticed yet that the last one is gone
+		conn, err = s.connect(wait, o) // the broker has not yet detected that the previous connection is closed
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -72,7 +72,7 @@ func text(to *wire.Destination, body string, properties ...wire.Property) *wire.
 	return m
 }
 
-// send sends messages and waits until the broker has them.
+// send sends messages and waits until the broker has confirmed the last one.
 func (s *testBroker) send(all ...*wire.Message) {
 	s.t.Helper()
 	conn := s.client("")
@@ -100,7 +100,7 @@ func (s *testBroker) fill(to *wire.Destination, n int) {
 	s.send(all...)
 }
 
-// take returns what a consumer gets until there is nothing, acknowledged.
+// consumeAll receives and acknowledges all messages of a consumer.
 func (s *testBroker) consumeAll(conn *connection, info *wire.ConsumerInfo) (all []*wire.MessageDispatch) {
 	s.t.Helper()
 	ctx := testContext(s.t)
@@ -134,7 +134,7 @@ func (s *testBroker) texts(conn *connection, info *wire.ConsumerInfo) (all []str
 	return all
 }
 
-// drained returns the texts of a queue.
+// drain consumes all messages of a queue and returns their texts.
 func (s *testBroker) drain(name string) []string {
 	s.t.Helper()
 	conn := s.client("")
@@ -142,7 +142,7 @@ func (s *testBroker) drain(name string) []string {
 	return s.texts(conn, &wire.ConsumerInfo{Destination: queue(name)})
 }
 
-// move runs until nothing is left to move.
+// move calls Run and fails the test on an error.
 func move(t *testing.T, o Options) *Plan {
 	t.Helper()
 	p, err := Run(testContext(t), o)
@@ -152,11 +152,11 @@ func move(t *testing.T, o Options) *Plan {
 	return p
 }
 
-// errKilled is why a command ends in the middle of a test.
+// errKilled is the error of a run that a test has interrupted.
 var errKilled = errors.New("killed")
 
-// killed runs until a step has happened for the n-th time, when all connections break at once. It
-// reports whether that came.
+// runUntilKilled runs a migration and breaks all its connections after the nth occurrence of a
+// step. It reports whether that step was reached.
 func runUntilKilled(t *testing.T, o Options, step string, n int) bool {
 	t.Helper()
 	m := &mover{opt: &o}

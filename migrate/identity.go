@@ -11,15 +11,16 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// id returns the key of a message in records and in the merge of subscriptions. It is the identity,
-// because an AMQP sender may give several messages the same JMSMessageID.
+// messageKey returns the key of a message in records and in the merge of subscriptions. The key is
+// the identity and not the JMSMessageID, because an AMQP sender may give several messages the same
+// JMSMessageID.
 func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
 
-// maxRemembered bounds the memory of a history.
+// maxHistory limits the number of entries in a history.
 const maxHistory = 1 << 20
 
-// A history remembers the identities that this run has moved from its queues, at least the
-// latest maxRemembered/2.
+// A history holds the identities of the messages that this run has moved from queues. It keeps at
+// least the latest maxHistory/2.
 type history struct {
 	seed         maphash.Seed
 	newer, older map[uint64]struct{}
@@ -49,11 +50,12 @@ func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) 
 	return repeated
 }
 
-// identify gives a message the identifier that it has at the new broker.
+// setMessageID sets the identifier that the message has at the new broker.
 //
-// At a Quorate the message gets a new identity and keeps its JMSMessageID. An ActiveMQ gets the original
-// identifier, because its STOMP clients can acknowledge no other. If that ActiveMQ may still remember the
-// identifier, it would discard the message, so the message gets a new one.
+// At a Quorate broker the message gets a new identity and keeps its JMSMessageID. ActiveMQ receives
+// the original identifier, because its STOMP clients cannot acknowledge any other. If ActiveMQ's
+// duplicate detection may still have that identifier, ActiveMQ would discard the message, so the
+// message gets a new identifier.
 func (w *writer) setMessageID(m *wire.Message) error {
 	known := w.history != nil && w.history.add(w.queue, m)
 	if w.conn.isQuorate() {
@@ -73,33 +75,35 @@ func (w *writer) setMessageID(m *wire.Message) error {
 	return nil
 }
 
-// rename gives a message a new identity, and keeps its JMSMessageID.
+// renewIdentity gives a message a new identity and keeps its JMSMessageID.
 func (w *writer) renewIdentity(m *wire.Message) {
 	shown := m.MessageID.String()
 	w.conn.assignID(m).MessageID.TextView = shown
 }
 
-// mayRemember reports whether the ActiveMQ may remember the identity of a message. A queue forgets a
-// message that a bridge or this command has taken from it. A topic does not.
+// mayBeDuplicate reports whether ActiveMQ's duplicate detection may have the identity of a message.
+// A queue drops the identity of a message that a bridge or this command has consumed. A topic keeps
+// it.
 func (w *writer) mayBeDuplicate(m *wire.Message) bool {
 	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
-	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the other queues had it, and may not have forgotten it
+	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the queues that receive copies had the message and may still have its identity
 		return true
 	}
 	if w.queue != nil {
-		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // it left by a fan-out
+		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // it left ActiveMQ as a copy for another destination
 	}
 	return w.subscribed && (bridged || w.unmarked || tagged)
 }
 
-// passed reports whether a broker path contains the broker of a link.
+// pathContains reports whether a broker path contains the broker of a connection.
 func pathContains(path []*wire.BrokerID, conn *connection) bool {
 	id := conn.Broker().BrokerID
 	return id != nil && slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && *b == *id })
 }
 
-// taggedQueue is an empty queue at a Quorate. It says that all messages which were ever moved there have
-// a tagged identity. A Quorate that has the queue Records without it was the target of an earlier release.
+// taggedQueue is an empty marker queue at a Quorate broker. Its presence means that all messages
+// ever moved to that broker have a tagged identity. A broker that has the queue Records without
+// this queue was the target of an earlier release.
 var taggedQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records + ".Tagged"}
 
 // markTagged creates taggedQueue before the first move to a Quorate.
@@ -118,7 +122,8 @@ func (conn *connection) markTagged(ctx context.Context) error {
 	return r.close(ctx)
 }
 
-// generatedJobID matches the job ids that are no message ids: those of Quorate and of ActiveMQ from 5.17 on.
+// generatedJobID matches the job ids that are not message ids. Quorate and ActiveMQ 5.17 and later
+// generate such ids.
 var generatedJobID = regexp.MustCompile(`^ID:job-|-\d+:\d+$`)
 
 // scheduledID returns the identifier of a scheduled message at the new broker. It is the job id if that is

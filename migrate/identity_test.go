@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// asActiveMQ returns an address at which the command takes the broker for an ActiveMQ.
+// asActiveMQ returns an address at which the broker identifies itself as ActiveMQ.
 func (s *testBroker) asActiveMQ(name string) Broker {
 	return Broker{URL: "tcp://" + s.node.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, solo.Foreign(conn), s.node.Broker, openwire.Options{BrokerName: name}) // a test sees what the client sees
+		_ = openwire.Serve(ctx, solo.Foreign(conn), s.node.Broker, openwire.Options{BrokerName: name}) // the client reports any error
 	})}
 }
 
@@ -36,7 +36,8 @@ func (s *testBroker) ids(name string) (all []*wire.MessageID) {
 	return all
 }
 
-// Two messages with one identity, as an earlier release stored copies, are two messages at the new broker.
+// Two messages with the same identity, which is how an earlier release stored copies, get different
+// identities at the new broker.
 func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 	from, to, o := startBrokers(t)
 	conn := from.client("")
@@ -119,7 +120,7 @@ func TestBridgeBackToTheOldBroker(t *testing.T) {
 	from.fill(queue("on.q"), 2)
 	left := move(t, o).Left
 	if len(left) != 1 || left[0].Place != "queue://back.q" || !strings.Contains(left[0].Why, "network connector") {
-		t.Errorf("left: %v", left)
+		t.Errorf("Plan.Left = %v", left)
 	}
 	if stayed, moved := from.drain("back.q"), to.drain("on.q"); len(stayed) != 2 || len(moved) != 2 {
 		t.Errorf("%v stayed, %v moved", stayed, moved)
@@ -140,7 +141,7 @@ func TestMessageReturnsDuringTheRun(t *testing.T) {
 		}
 	}
 	if left := move(t, o).Left; moved != 1 || len(left) != 1 || left[0].Why != errForwarded.Error() || len(from.drain("q")) != 1 {
-		t.Errorf("%d moved, left: %v", moved, left)
+		t.Errorf("%d messages moved, Plan.Left = %v", moved, left)
 	}
 }
 
@@ -178,14 +179,14 @@ func moveMessageToTwoTopics(t *testing.T, batch int) {
 	from.send(text(topic("t.a,t.b"), "list"))
 	conn := from.client("")
 	m := conn.assignID(text(nil, "copy"))
-	for _, name := range []string{"t.a", "t.b", "u.a", "u.b"} { // as a bridge brings the copies
+	for _, name := range []string{"t.a", "t.b", "u.a", "u.b"} { // a bridge delivers the copies in this way
 		m.Destination = topic(name)
 		if err := conn.Ask(testContext(t), m); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if batch > 0 && !runUntilKilled(t, o, "sent", batch) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	move(t, o)
 	for name, texts := range want {

@@ -17,17 +17,21 @@ import (
 type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
-	// Merge imports the messages of a replica or a backup that is older than one which was imported before.
+	// Merge allows the import of a replica or a backup that is older than a previously imported
+	// copy.
 	Merge bool
-	// Progress, if set, is called after each batch with the number of messages that it has handled.
+	// Progress, if set, is called after each batch with the number of messages in the batch. It is
+	// called with 0 when a place begins, and with a negative number when a reconnect restarts the
+	// count.
 	Progress func(place string, messages int)
-	// Say, if set, gets warnings.
+	// Say, if set, receives warnings.
 	Say func(string)
 
 	interrupt func(step string) error // for tests
 }
 
-// An Imported accounts for the messages of a queue, a subscription, a branch or the schedule.
+// An Imported is the result of the import of one place: a queue, a durable subscription, an XA
+// branch or the scheduled messages.
 type Imported struct {
 	Place    string `json:"place"`
 	Messages int    `json:"messages"` // in the store
@@ -37,12 +41,14 @@ type Imported struct {
 	Problem  string `json:"problem,omitempty"`
 }
 
-// Complete reports whether the place and each of its messages is accounted for.
+// Complete reports whether the place was imported without a problem and every message is accounted
+// for.
 func (i *Imported) Complete() bool {
 	return i.Problem == "" && i.Imported+i.Before+i.Outdated == i.Messages
 }
 
-// importClientID keeps two imports from running at the same time.
+// importClientID is the client id of the command. It prevents two imports from running at the same
+// time.
 const importClientID = "quorate-import"
 
 // An importer is one attempt of an import. It uses the connections of a mover that has no old broker.
@@ -52,14 +58,14 @@ type importer struct {
 	ledger     *ledger
 	clients    map[string]*connection // open connections by client id
 	inUse      map[string]bool        // client ids of connected applications
-	store      *content.Store         // the one being imported
+	store      *content.Store         // the store that is being imported
 	superseded bool                   // a newer replica of store was imported
 	results    []*Imported
 }
 
-// Import sends the contents of ActiveMQ stores to a Quorate broker. Each batch is one transaction, which also
-// adds the keys of its messages to the queue [Ledger]. A message whose key is there is never sent again, so
-// another call continues after an error.
+// Import sends the contents of ActiveMQ stores to a Quorate broker. Each batch is one transaction,
+// which also adds the keys of its messages to the queue [Ledger]. A message whose key is in that
+// queue is never sent again, so another call continues after an error.
 func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 	common := &Options{From: o.To, To: o.To, Say: o.Say, interrupt: o.interrupt}
 	ctx = common.withWaitReporter(ctx)
@@ -113,7 +119,8 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	return checkOrigin(ctx, im.to)
 }
 
-// importStore imports one store. A refusal for one place does not stop the others.
+// importStore imports one store. If the broker refuses one place, the other places are still
+// imported.
 func (im *importer) importStore(ctx context.Context) error {
 	if err := im.compareReplicas(); err != nil {
 		return err
@@ -147,7 +154,8 @@ func (im *importer) importStore(ctx context.Context) error {
 	return im.recordReplica(ctx, true)
 }
 
-// place runs the import of one place, and records a refusal as its problem.
+// importPlace calls run to import one place, and stores a refusal in Imported.Problem. It returns
+// the errors that end the import.
 func (im *importer) importPlace(name string, messages int, run func(*Imported) error) error {
 	r := &Imported{Place: name, Messages: messages}
 	im.results = append(im.results, r)
@@ -173,11 +181,11 @@ func (im *importer) importPlace(name string, messages int, run func(*Imported) e
 	return nil
 }
 
-// openTarget returns a writer whose messages go to one queue or subscription and nowhere else. It creates the target.
+// openTarget creates a queue or subscription, and returns a writer that sends only to it.
 func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
 	if t.Queue != "" {
 		if strings.ContainsAny(t.Queue, "*>,") {
-			return nil, &peer.Refused{Message: "the name is a pattern, so no queue can have it"}
+			return nil, &peer.Refused{Message: "the name contains a wildcard or a comma, which a queue name must not"}
 		}
 		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
@@ -203,7 +211,8 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	return &writer{conn: conn, target: target}, err
 }
 
-// listDefinitions asks for the broker's durable subscriptions. Opening one with another definition would empty it.
+// listDefinitions loads the broker's durable subscriptions. Opening a subscription with a different
+// definition would empty it.
 func (im *importer) listDefinitions(ctx context.Context) error {
 	all, err := im.targetSubscriptions(ctx)
 	if err != nil {
@@ -216,8 +225,9 @@ func (im *importer) listDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// client connects with the client id of a subscription. It waits only briefly: the import has its own client id
-// by now, so the broker has noticed the end of any earlier import.
+// client returns a connection with the client id of a subscription. It waits only briefly for the
+// id to become free. This import already holds importClientID, so the broker has detected the end
+// of any earlier import.
 func (im *importer) client(ctx context.Context, id string) (*connection, error) {
 	const attempts = 10
 	for i := 1; im.clients[id] == nil; i++ {

@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A shipment collects the messages of one place into batches, and leaves out those that the ledger has.
+// A batchSender collects the messages of one place into batches, and skips those that are in the
+// ledger.
 type batchSender struct {
 	im     *importer
 	result *Imported
@@ -22,7 +23,8 @@ type batchSender struct {
 	writer *writer
 	batch  batch
 	keys   []content.Key
-	// independent says that the messages have no common order, so a refused one does not hold back the others.
+	// independent means that the messages have no common order, so a refused message does not block
+	// the others.
 	independent bool
 }
 
@@ -65,8 +67,9 @@ func (s *batchSender) flush(ctx context.Context) (err error) {
 	return s.im.afterStep("imported")
 }
 
-// send writes messages. If the broker refuses independent ones, or refuses the batch for its size, send halves the
-// batch until it has found the refused messages. The keys may begin with that of the target.
+// send writes messages and their keys. If the broker refuses independent messages, or refuses the
+// batch for its size, send halves the batch until it has isolated the refused messages. keys may
+// begin with one additional key, that of the target.
 func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
 	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
 	refusal, refused := errors.AsType[*peer.Refused](err)
@@ -108,15 +111,16 @@ func storeFull(err error) bool {
 	return refused && strings.Contains(r.Message, storeFullText)
 }
 
-// refuse notes the first independent message that cannot be imported.
+// refuse reports an independent message that cannot be imported. Only the first such message is
+// named.
 func (s *batchSender) refuse(m *wire.Message, err error) {
 	if s.result.Problem == "" {
 		s.result.Problem = fmt.Sprintf("the first refused message is %s to %s: %v", m.MessageID, destinationURI(m.Destination), err)
 	}
 }
 
-// backlog creates a queue or a subscription and fills it. The target has a key of its own, so another run does not
-// create it again after an operator has deleted it.
+// importBacklog creates a queue or a subscription and imports its messages. The target has its own
+// key in the ledger, so another run does not create it again after an operator has deleted it.
 func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
 	ofMigration := b.Queue == Records || b.Queue == Waiting
 	switch empty := len(b.Messages) == 0; {
@@ -150,10 +154,11 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	return s.flush(ctx)
 }
 
-// retainProperty would make an old message of a backlog the retained message of its topic.
+// retainProperty is removed from imported messages. It would make an old pending message the
+// retained message of its topic.
 const retainProperty = "ActiveMQ.Retain"
 
-// read returns a stored message as it is sent.
+// read returns a stored message in the form in which it is sent.
 func (im *importer) read(ref content.Ref) (*wire.Message, error) {
 	m, err := im.store.Read(ref)
 	if err != nil || m.Destination.Kind != wire.TypeTopic || !bytes.Contains(m.Properties, []byte(retainProperty)) {
@@ -166,13 +171,14 @@ func (im *importer) read(ref content.Ref) (*wire.Message, error) {
 	return m, err
 }
 
-// jobs schedules the scheduled messages. These have not been routed yet, so they go to their destinations like new ones.
+// importJobs imports the scheduled messages. They have not been routed yet, so they are sent to
+// their destinations like new messages.
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
-			now = time.Now() // one time for a batch keeps its order
+			now = time.Now() // the same time for the whole batch preserves its order
 		}
 		m, err := im.store.Read(stored.Message)
 		if err != nil {
@@ -190,8 +196,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	return s.flush(ctx)
 }
 
-// checkScheduler returns a refusal if the broker would deliver scheduled messages at once. Only a broker with a
-// scheduler refuses an invalid delay. Unlike keepsTime, this test needs no advisories and no further permission.
+// checkScheduler returns a refusal if the broker would deliver scheduled messages immediately. Only
+// a broker with a scheduler refuses an invalid delay. Unlike connection.checkScheduler, this test
+// needs no advisories and no further permission.
 func (im *importer) checkScheduler(ctx context.Context) error {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: "invalid"}})
 	if err != nil {
@@ -203,7 +210,7 @@ func (im *importer) checkScheduler(ctx context.Context) error {
 	}
 	err = im.to.Ask(ctx, im.to.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: ledgerQueue, Persistent: true, TransactionID: tx, Properties: properties}))
 	if err == nil {
-		err = &peer.Refused{Message: "the broker would deliver them at once: its schedulerSupport is off"}
+		err = &peer.Refused{Message: "the broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
 	} else if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
 		err = nil
 	}

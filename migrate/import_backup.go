@@ -15,7 +15,7 @@ type importedJournals struct {
 	Journals []*content.Lineage `json:"journals"`
 }
 
-// olderThan reports whether one of the journals is a shorter copy of one of the other store.
+// olderThan reports whether one of the journals is a shorter copy of a journal of the other store.
 func (own importedJournals) olderThan(other importedJournals) bool {
 	return slices.ContainsFunc(own.Journals, func(a *content.Lineage) bool {
 		return slices.ContainsFunc(other.Journals, func(b *content.Lineage) bool {

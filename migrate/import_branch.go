@@ -14,8 +14,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// branch repeats the work of a prepared branch under its own id and prepares it, so that its transaction manager
-// finds it. The key is recorded afterwards: a record inside the branch would vanish with a rollback.
+// importBranch replays a prepared XA branch under its original id and prepares it, so that its
+// transaction manager finds it. The keys are recorded afterwards, because a rollback would remove a
+// record inside the branch.
 func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Imported) error {
 	if b.ID.FormatID == xaFormatID {
 		return im.importInterruptedBatch(ctx, b, r)
@@ -84,7 +85,7 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key cont
 	return true, im.prepareBranch(ctx, b)
 }
 
-// A branchWork is a branch that is being repeated.
+// A branchReplay holds the state of an XA branch that is being replayed.
 type branchReplay struct {
 	*importer
 	id        *wire.XATransactionID
@@ -212,7 +213,8 @@ func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs [
 	return nil
 }
 
-// consumerOf opens a consumer that selects some messages of a queue, and gets them before applications do.
+// consumerOf opens a consumer that selects the given messages of a queue. It has the highest
+// priority, so it receives them before any application does.
 func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []content.Ref) (*consumer, error) {
 	var ids []string
 	for _, ref := range refs {
@@ -235,10 +237,12 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 	return r, err
 }
 
-// maxBranchSelector is in bytes. The messages of a larger branch are found by reading the queue from its head.
+// maxBranchSelector limits the selector of consumerOf, in bytes. The messages of a larger branch
+// are found by reading the queue from its head.
 const maxBranchSelector = 8 << 10
 
-// receive waits for the message with a JMSMessageID. Other messages return to the broker when the reader closes.
+// receive waits for the message with the given JMSMessageID. Other messages return to the broker
+// when the consumer closes.
 func receive(ctx context.Context, r *consumer, id string) (*wire.MessageDispatch, error) {
 	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", id)}
 	for {

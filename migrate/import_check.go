@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// errImported refuses messages that the new broker has received from the old broker's files. They are not
-// discarded, because the operator may have purged the copies of a trial import.
+// errImported is the refusal for messages that the new broker has already received from the old
+// broker's files. Such messages are not discarded, because the operator may have purged the copies
+// of a trial import.
 var errImported = &peer.Refused{Message: "quorate import has already copied messages from here to the new broker. " +
 	"Stop the old broker and import its files again, which adds only the new messages. " +
 	"To move all messages a second time, delete the queue " + Ledger + " at the new broker"}
@@ -45,7 +46,8 @@ func (m *mover) checkImportedJobs(all []*job) error {
 	return nil
 }
 
-// jobKey includes the destination, because jobs for different destinations can have the same id.
+// jobKey returns the ledger key of a scheduled message. It includes the destination, because jobs
+// for different destinations can have the same id.
 func jobKey(id string, to *wire.Destination) content.Key {
 	return content.NewKey("job", id, destinationURI(to))
 }

@@ -84,6 +84,6 @@ func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
 		t.Errorf("no warning names the wildcard queue: %q", warnings)
 	}
 	if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || plan.unmarked {
-		t.Errorf("the way back: %v, %+v", err, plan)
+		t.Errorf("survey for a reverse migration: %v, %+v", err, plan)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/openwire/peer"
 )
 
-// interruptedBatch imports a branch that an interrupted Run has left at the old broker. No transaction manager
-// would ever end it, so it is not prepared again. Its messages return to their queue, unless the broker's
-// record says that they have arrived.
+// importInterruptedBatch imports an XA branch that an interrupted Run has left at the old broker.
+// No transaction manager would ever end the branch, so it is not prepared again. Its messages are
+// imported into their queue, unless the new broker has a record of their arrival.
 func (im *importer) importInterruptedBatch(ctx context.Context, b *content.Branch, r *Imported) (err error) {
 	if b.ID.BranchQualifier != newBranch(im.to).BranchQualifier && !im.options.Merge {
 		return &peer.Refused{Message: fmt.Sprintf("an interrupted migration may have moved these messages to the broker %q: "+

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// listed is a store whose positions are indexes of messages.
+// A listStore is a store whose positions are indexes into a list of messages.
 type listStore []*wire.Message
 
 func (listStore) Close() {}
@@ -21,14 +21,15 @@ func (s listStore) Read(r content.Ref) (*wire.Message, error) {
 	return &m, nil
 }
 
-// ActiveMQ dies during a migration and does not start again. Its files have the prepared branch of the last batch.
+// ActiveMQ crashes during a migration and does not start again. Its files have the prepared branch
+// of the last batch.
 func TestImportAfterAnInterruptedMigration(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{"prepared", "sent"} {
 		from, to, o := startBrokers(t)
 		from.fill(queue("orders"), 1)
 		if !runUntilKilled(t, o, step, 1) {
-			t.Fatalf("no step %q", step)
+			t.Fatalf("the step %q was not reached", step)
 		}
 		own, _, err := from.client("").listPrepared(testContext(t))
 		if err != nil || len(own) != 1 {
@@ -47,7 +48,7 @@ func TestImportAfterAnInterruptedMigration(t *testing.T) {
 			t.Errorf("after %q the queue has %q", step, got)
 		}
 		if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(plan.Left) > 0 {
-			t.Errorf("after %q the way back is blocked: %v, %+v", step, err, plan)
+			t.Errorf("after %q a reverse migration is blocked: %v, %+v", step, err, plan)
 		}
 	}
 }

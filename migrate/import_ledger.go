@@ -28,8 +28,9 @@ const (
 
 // A ledger is the contents of the queue Ledger.
 type ledger struct {
-	// keys has the number of the last place in which this run saw a key, shifted left by one. The lowest bit
-	// says that the broker has the key. One map serves both purposes to save memory.
+	// keys maps a key to the number of the last place in which this run saw it, shifted left by
+	// one. The lowest bit is set if the broker has the key. One map serves both purposes to save
+	// memory.
 	keys      map[content.Key]uint32
 	place     uint32
 	hasOrigin bool // the record of originPlace was read
@@ -44,8 +45,8 @@ type importedReplica struct {
 	Complete bool             `json:"complete"`
 }
 
-// readLedger browses the queue up to a record that it has just sent. That proves that the list is complete, and
-// that it includes the last transaction of a killed import.
+// readLedger sends a record to the queue Ledger and browses the queue up to that record. Reaching
+// the record proves that the list is complete and includes the last transaction of a killed import.
 func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 	last := &record{name: newBatchName(), place: runPlace, queue: ledgerQueue}
 	g := &ledger{keys: map[content.Key]uint32{}}
@@ -57,7 +58,7 @@ func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 		err = (&writer{conn: conn}).write(ctx, nil, &record{name: newBatchName(), place: originPlace, queue: ledgerQueue})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot tell which messages were imported before: queue %s: %w", Ledger, err)
+		return nil, fmt.Errorf("cannot determine which messages were imported before: queue %s: %w", Ledger, err)
 	}
 	return g, nil
 }
@@ -85,7 +86,7 @@ func (g *ledger) browse(ctx context.Context, conn *connection, last string) erro
 			return err
 		}
 		if d.Message == nil {
-			return fmt.Errorf("a record has disappeared: check that no consumer reads the queue and that no policy discards its messages")
+			return fmt.Errorf("a record has disappeared: check that no consumer reads the queue")
 		}
 		rec, err := readRecord(d.Message)
 		if err == nil && rec.name == last {
@@ -105,7 +106,7 @@ func (g *ledger) browse(ctx context.Context, conn *connection, last string) erro
 
 func (g *ledger) load(r *record) error {
 	if g.hasOrigin = g.hasOrigin || r.place == originPlace; !g.hasOrigin && r.place != runPlace {
-		return errors.New("its oldest records have disappeared: check that no consumer reads the queue and that no policy discards its messages. " +
+		return errors.New("its oldest records have disappeared: check that no consumer reads the queue. " +
 			"To import all messages again, including those that were imported before, delete the queue")
 	}
 	if r.place == journalsPlace {
@@ -191,7 +192,7 @@ func (im *importer) compareReplicas() error {
 			refusal = fmt.Errorf("%s is older than the replica %s, whose import is incomplete: finish that import, "+
 				"or pass --merge to add all messages of the older replica, including those that were consumed later", im.store.Dir, before.Dir)
 		case im.store.Messages() > 0:
-			refusal = fmt.Errorf("cannot tell whether %s is an outdated replica of %s, which was imported before: "+
+			refusal = fmt.Errorf("cannot determine whether %s is an outdated replica of %s, which was imported before: "+
 				"pass --merge if it belongs to another broker", im.store.Dir, before.Dir)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// edited is a numbered store whose messages a function changes.
+// An editedStore is a numberedStore whose messages a function modifies.
 type editedStore struct {
 	numberedStore
 	edit func(position int64, m *wire.Message)
@@ -26,7 +26,7 @@ func (e editedStore) Read(r content.Ref) (*wire.Message, error) {
 	return m, err
 }
 
-// sized returns a store whose queue has a message for each size in bytes.
+// sizedStore returns a store whose queue has one message for each size in bytes.
 func sizedStore(sizes ...int) []*content.Store {
 	b := &content.Backlog{Target: content.Target{Queue: "orders"}}
 	for i := range sizes {
@@ -45,7 +45,7 @@ func TestImportBelowASmallTransactionLimit(t *testing.T) {
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(size, size, size, size, size)}
 	mustImport(t, o)
 	if again := mustImport(t, o); again.Before != 5 {
-		t.Errorf("the second run has %+v", again)
+		t.Errorf("the second run returned %+v", again)
 	}
 	if got := drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "1 2 3 4 5" {
 		t.Errorf("the queue has %q", got)
@@ -77,7 +77,7 @@ func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	o.Stores[0].Backlogs = append(o.Stores[0].Backlogs, &content.Backlog{Target: content.Target{Queue: "empty"}})
 	mustImport(t, o)
 
-	// The ledger keeps only its last record, as it would with overflow="dropOldest".
+	// Remove all records from the ledger except the last one.
 	ledger := &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}
 	c := oldstore.Connect(t, o.To.URL, "")
 	removed := c.Drain(&wire.ConsumerInfo{Destination: ledger, Selector: fmt.Sprintf("place <> '%s'", o.Stores[0].Backlogs[1])}, nil)

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// recorded opens a store that a real ActiveMQ has written, and starts an empty broker.
+// openRecorded opens a store that a real ActiveMQ has written, and starts an empty broker.
 func openRecorded(t *testing.T, name string) (o migrate.ImportOptions, data, inventory string) {
 	t.Helper()
 	data, inventory = oldstore.Unpack(t, name)
@@ -32,7 +32,7 @@ func openRecorded(t *testing.T, name string) (o migrate.ImportOptions, data, inv
 	return migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: source.Stores}, data, inventory
 }
 
-// imports runs an import that has to be complete, and returns its sums.
+// mustImport runs an import that must be complete, and returns its totals.
 func mustImport(t *testing.T, o migrate.ImportOptions) (sum migrate.Imported) {
 	t.Helper()
 	results, err := migrate.Import(t.Context(), o)
@@ -59,7 +59,7 @@ func TestImportEqualsActiveMQ(t *testing.T) {
 
 			// Everything is consumed now, and the branches have ended.
 			if again := mustImport(t, o); again.Imported != 0 || again.Before != first.Imported {
-				t.Errorf("the first run has %+v, and the second %+v", first, again)
+				t.Errorf("the first run returned %+v, and the second %+v", first, again)
 			}
 			if left := oldstore.Inventory(t, o.To.URL); strings.Contains(left, "\n  ") || strings.Contains(left, "branch ") || strings.Count(left, "job ") != strings.Count(want, "job ") {
 				t.Errorf("after the second run:\n%s", left)
@@ -118,7 +118,7 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 	}
 }
 
-// numbered is a store whose messages are made from their positions.
+// A numberedStore generates each message from its position.
 type numberedStore struct{ to wire.Destination }
 
 func (numberedStore) Close() {}
@@ -141,7 +141,8 @@ func refs(numbers ...int64) (all []content.Ref) {
 	return all
 }
 
-// replica returns a LevelDB store whose log begins with first and ends at end.
+// replica returns a LevelDB store with one log file from start to end. first identifies the file's
+// first message.
 func replica(start, end int64, first uint64, numbers ...int64) []*content.Store {
 	return []*content.Store{{Dir: fmt.Sprint("replica", end), Reader: numberedStore{ordersQueue},
 		Lineage:  &content.Lineage{End: end, Logs: []content.Log{{Start: start, End: end, First: first}}},
@@ -177,7 +178,7 @@ func TestImportOfAnotherReplica(t *testing.T) {
 		{name: "an older one", stores: written(1, replica(1000, 1500, 7, 2, 3))},
 		{name: "a shorter one that diverges", stores: written(2, replica(1000, 1500, 7, 2, 3)), refusal: "diverges"},
 		{name: "a newer one", stores: replica(1000, 2500, 7, 4, 5), want: "5"},
-		{name: "one without a common log", stores: replica(0, 500, 8, 1), refusal: "cannot tell"},
+		{name: "one without a common log", stores: replica(0, 500, 8, 1), refusal: "cannot determine"},
 		{name: "another cluster", stores: replica(1000, 1200, 9, 20), want: "20"},
 		{name: "an older one with merge", stores: replica(1000, 1500, 7, 2, 3), merge: true, want: "2"},
 	} {
@@ -186,7 +187,7 @@ func TestImportOfAnotherReplica(t *testing.T) {
 			t.Errorf("%s: %v", step.name, err)
 		}
 		if got := drain(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != step.want {
-			t.Errorf("%s has brought %q, want %q", step.name, got, step.want)
+			t.Errorf("%s: imported %q, want %q", step.name, got, step.want)
 		}
 	}
 }

@@ -13,14 +13,15 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// What is known of the interrupted move of one subscription is kept while others move, also of one whose name begins alike.
+// The records of an interrupted subscription are kept while other subscriptions move, even if one
+// name is a prefix of the other.
 func TestInterruptedSubscriptionAmongOthers(t *testing.T) {
 	for name, asActiveMQ := range map[string]bool{"one by one": false, "together": true} {
 		t.Run(name, func(t *testing.T) {
 			from, to, o := startBrokers(t)
 			o.asActiveMQ = asActiveMQ
 			topics := map[string]string{"c1": "t", "c10": "t"}
-			if asActiveMQ { // those of one topic are one batch
+			if asActiveMQ { // the subscriptions of one topic would move in one batch
 				topics["c10"] = "t0"
 			}
 			read := func(s *testBroker, client string) []string {
@@ -29,14 +30,14 @@ func TestInterruptedSubscriptionAmongOthers(t *testing.T) {
 				return s.texts(c, &wire.ConsumerInfo{Destination: topic(topics[client]), SubscriptionName: "s"})
 			}
 			for client := range topics {
-				read(from, client) // it exists
+				read(from, client) // creates the subscription
 			}
 			from.fill(topic("t"), 1)
 			if asActiveMQ {
 				from.fill(topic("t0"), 1)
 			}
 			if !runUntilKilled(t, o, "sent", 2) {
-				t.Fatal("it was not interrupted")
+				t.Fatal("the run was not interrupted")
 			}
 			move(t, o)
 			for client := range topics {
@@ -48,20 +49,21 @@ func TestInterruptedSubscriptionAmongOthers(t *testing.T) {
 	}
 }
 
-// Messages that went back and come again are not taken for those that an interrupted move had brought.
+// Messages that move back and then forward again are not mistaken for those of an interrupted
+// migration.
 func TestReverseMoveAfterInterruption(t *testing.T) {
 	from, to, o := startBrokers(t)
 	info := func() *wire.ConsumerInfo { return &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"} }
 	c := from.client("c")
-	from.consumeAll(c, info()) // it exists
+	from.consumeAll(c, info()) // creates the subscription
 	c.disconnect()
 	from.fill(topic("t"), 1)
 	if !runUntilKilled(t, o, "committed", 1) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	back := Options{From: to.Broker, To: from.Broker}
-	if _, err := Run(testContext(t), back); err == nil || !strings.Contains(err.Error(), "finish that one first") {
-		t.Errorf("the way back: %v", err)
+	if _, err := Run(testContext(t), back); err == nil || !strings.Contains(err.Error(), "finish that migration first") {
+		t.Errorf("reverse migration: %v", err)
 	}
 	for _, direction := range []Options{o, back, o} {
 		move(t, direction)
@@ -79,7 +81,7 @@ func TestMergeOfDifferentOrders(t *testing.T) {
 	g := newMerger([]*stream{{pending: []*wire.MessageDispatch{dispatch(1), dispatch(2)}}, {pending: []*wire.MessageDispatch{dispatch(2), dispatch(1)}}})
 	for range 3 {
 		if d, leading := g.next(); d == nil {
-			t.Fatal("it goes no further")
+			t.Fatal("the merge ended early")
 		} else {
 			g.advance(leading)
 		}
@@ -111,7 +113,7 @@ func TestJobBecomesDueDuringMove(t *testing.T) {
 	}
 }
 
-// later sends messages that are due in one hour, two hours and so on.
+// sendScheduled sends n messages that are due in one hour, two hours and so on.
 func (s *testBroker) sendScheduled(n int) {
 	s.t.Helper()
 	var all []*wire.Message
@@ -121,44 +123,45 @@ func (s *testBroker) sendScheduled(n int) {
 	s.send(all...)
 }
 
-// An ActiveMQ may break when the first of its scheduled messages is removed before the others.
+// ActiveMQ can corrupt its scheduler if the earliest job is removed before the others.
 func TestLatestJobMovesFirst(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(3)
 	if !runUntilKilled(t, o, "held", 1) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	if got := to.drain(Waiting); !slices.Equal(got, []string{"2", "1", "0"}) {
-		t.Errorf("they go in the order %q", got)
+		t.Errorf("the staging queue has the order %q", got)
 	}
 }
 
-// A broker without a scheduler would deliver them at once.
+// Scheduled messages do not move to a broker without a scheduler, which would deliver them
+// immediately.
 func TestNoScheduler(t *testing.T) {
 	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
 	from.sendScheduled(1)
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || p.Left[0].Place != "scheduled messages" {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	if got := to.drain("q"); len(got) > 0 {
-		t.Errorf("%q came at once", got)
+		t.Errorf("%q was delivered immediately", got)
 	}
 }
 
-// What another broker has on its way is not this one's.
+// A migration refuses to continue the staged jobs of another broker.
 func TestStagedJobsOfAnotherBroker(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(1)
 	if !runUntilKilled(t, o, "held", 1) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	other := start(t, broker.Config{Name: "other"})
-	if _, err := Run(testContext(t), Options{From: other.Broker, To: to.Broker}); err == nil || !strings.Contains(err.Error(), "finish that one first") {
-		t.Errorf("a move from another broker: %v", err)
+	if _, err := Run(testContext(t), Options{From: other.Broker, To: to.Broker}); err == nil || !strings.Contains(err.Error(), "finish that migration first") {
+		t.Errorf("migration from another broker: %v", err)
 	}
 }
 
-// Who ends the command has no messages that nobody can get.
+// A cancelled run leaves no messages locked in a prepared branch.
 func TestCancelReleasesBatch(t *testing.T) {
 	from, _, o := startBrokers(t)
 	from.fill(queue("q"), 10)
@@ -168,37 +171,38 @@ func TestCancelReleasesBatch(t *testing.T) {
 		return ctx.Err()
 	}
 	if _, err := Run(ctx, o); !errors.Is(err, context.Canceled) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("Run returned %v, want context.Canceled", err)
 	}
 	if got := from.drain("q"); !slices.Equal(got, numbers(10)) {
 		t.Errorf("the old broker has %q, want ten messages", got)
 	}
 }
 
-// A broker that gives messages a time of its own, and a short life, keeps what an interrupted move has to know.
+// Records and staged jobs do not expire at a broker that overwrites timestamps and sets a short
+// time to live.
 func TestStampingBroker(t *testing.T) {
 	from := start(t, broker.Config{Name: "old"})
 	to := start(t, broker.Config{Name: "new", Stamp: broker.Stamp{On: true, ZeroTTL: time.Millisecond}})
 	o := Options{From: from.Broker, To: to.Broker}
 	from.fill(queue("q"), 10)
 	if !runUntilKilled(t, o, "sent", 1) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	move(t, o)
 	if got := to.drain("q"); !slices.Equal(got, numbers(10)) {
 		t.Errorf("%q arrived, want ten messages", got)
 	}
 	m := text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(7_200_000)})
-	m.Timestamp -= 3_600_000 // an ActiveMQ tells no other time
+	m.Timestamp -= 3_600_000 // ActiveMQ reports only this time for a job
 	from.send(m)
 	if !runUntilKilled(t, o, "held", 1) {
-		t.Fatal("it was not interrupted")
+		t.Fatal("the run was not interrupted")
 	}
 	held := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue(Waiting)})
 	if len(held) != 1 {
-		t.Fatalf("%d messages are on their way", len(held))
+		t.Fatalf("the staging queue has %d messages, want 1", len(held))
 	}
 	if j, err := readJob(held[0].Message); err != nil || j.listed.Timestamp != m.Timestamp {
-		t.Errorf("it was sent at %d, want %d: %v", j.listed.Timestamp, m.Timestamp, err)
+		t.Errorf("the timestamp is %d, want %d: %v", j.listed.Timestamp, m.Timestamp, err)
 	}
 }

@@ -11,27 +11,29 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Options say what to move.
+// Options are the arguments of Run and Survey.
 type Options struct {
 	From, To Broker
-	// Takes reports whether what belongs to a destination, such as queue://a, is to be moved; nil
-	// takes all.
+	// Takes reports whether the messages of a destination, such as queue://a, are to be moved. If
+	// Takes is nil, all destinations are moved.
 	Takes func(destination string) bool
-	// Moved, if set, is told of each batch that has arrived: where its messages were, and how many
-	// they and their bytes are. Those of a batch that an interruption had left have no bytes.
+	// Moved, if set, is called for each batch that has arrived, with its queue or subscription, its
+	// number of messages and its size. The size is 0 for a batch that an interrupted run had sent.
 	Moved func(place string, messages, bytes int)
-	// Say, if set, gets what people should know while it goes on.
+	// Say, if set, receives warnings and status messages.
 	Say func(string)
 	// AllowCopies moves messages even if an ActiveMQ then delivers them to additional subscriptions or queues.
 	AllowCopies bool
-	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Unless the
-	// broker reports the counts, as a Quorate does, it connects briefly under their client ids.
+	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Quorate
+	// reports the counts. At other brokers, Survey connects briefly with the client id of each
+	// subscription.
 	CountSubscriptions bool
 
-	// For tests: what happens behind a step; whether the new broker is taken for an ActiveMQ.
+	// For tests: interrupt is called after each step, and asActiveMQ treats the new broker as
+	// ActiveMQ.
 	interrupt  func(step string) error
 	asActiveMQ bool
-	timeSlice  time.Duration // of a test; 0: the constant
+	timeSlice  time.Duration // for tests; 0 means queueTimeSlice
 }
 
 func (o *Options) includes(d *wire.Destination) bool {
@@ -44,29 +46,30 @@ func (o *Options) warn(format string, args ...any) {
 	}
 }
 
-// clientID keeps other commands from moving at the same time.
+// clientID is the client id of the command. It prevents two migrations from using a broker at the
+// same time.
 const clientID = "quorate-migrate"
 
-// A mover is a command that moves messages, with its connections.
+// A mover holds the connections and the state of one attempt of a migration.
 type mover struct {
 	opt        *Options
-	conns      []*connection // all that were opened
+	conns      []*connection // all connections that were opened
 	from, to   *connection
 	records    *records
 	imported   *ledger                     // nil if the new broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
-	listedJobs map[string]bool             // jobs that the old broker had when it was last asked
+	listedJobs map[string]bool             // the ids in the old broker's latest list of jobs
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	prober     prober
 	plan       *Plan
 	history    history
 	circular   map[string]bool // queues whose messages have returned to the old broker
-	moved      int             // in this pass
-	confirmed  int             // messages that the new broker has confirmed, those of an interrupted command included
-	removed    int             // messages that the old broker has given away, likewise
+	moved      int             // messages moved in this pass
+	confirmed  int             // messages that the new broker has confirmed, including those of an interrupted run
+	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	batchLimit int // see batch.limit; splitting lowers it
+	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
 }
 
@@ -78,7 +81,7 @@ func (m *mover) count(place string, messages, bytes int) {
 	}
 }
 
-// at is called behind each step, where tests interrupt.
+// afterStep calls the test hook that can interrupt the command after a step.
 func (m *mover) afterStep(step string) error {
 	if m.opt.interrupt == nil {
 		return nil
@@ -86,7 +89,8 @@ func (m *mover) afterStep(step string) error {
 	return m.opt.interrupt(step)
 }
 
-// Survey returns what the old broker has.
+// Survey returns the queues, durable subscriptions and scheduled messages of the old broker. It
+// moves nothing.
 func Survey(ctx context.Context, o Options) (*Plan, error) {
 	ctx = o.withWaitReporter(ctx)
 	conn, err := o.From.connect(ctx, peer.Options{})
@@ -117,8 +121,8 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 	})
 }
 
-// Run moves all there is, again and again until a pass finds nothing, and returns what stays. After an
-// error the next Run goes on where this one has stopped.
+// Run moves messages in passes until a pass finds none, and returns a plan whose Left field lists
+// everything that was not moved. After an error, another call of Run continues the migration.
 func Run(ctx context.Context, o Options) (*Plan, error) {
 	ctx = o.withWaitReporter(ctx)
 	for {
@@ -133,15 +137,15 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 		if ctx.Err() != nil || !m.connectionLost() || !o.reconnects() {
 			return nil, err
 		}
-		o.warn("a connection was lost, it goes on with the next one: %v", err)
+		o.warn("the connection was lost, reconnecting: %v", err)
 		if err := sleep(ctx, time.Second); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// tidy gives the messages of the last batch to one of the brokers when somebody has ended the command. If
-// that fails the next command does it.
+// cleanUp commits or rolls back the last batch after the command was cancelled, so that its
+// messages are available at one of the brokers. If cleanUp fails, the next run ends the batch.
 func (o *Options) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), responseTimeout)
 	defer cancel()
@@ -152,19 +156,19 @@ func (o *Options) cleanUp(ctx context.Context) {
 	}
 }
 
-// lasting reports whether broken connections are made again: both URLs say so.
+// reconnects reports whether both URLs allow reconnecting after a lost connection.
 func (o *Options) reconnects() bool {
 	from, err1 := o.From.parseURL()
 	to, err2 := o.To.parseURL()
 	return err1 == nil && err2 == nil && from.MaxAttempts != 0 && to.MaxAttempts != 0
 }
 
-// lost reports whether one of the connections has broken.
+// connectionLost reports whether one of the connections has failed.
 func (m *mover) connectionLost() bool {
 	return slices.ContainsFunc(m.conns, func(conn *connection) bool { return conn.Err() != nil && !conn.closed })
 }
 
-// as logs in at one of the brokers under a client id.
+// connectAs logs in at one of the brokers with a client id, and adds the connection to m.conns.
 func (m *mover) connectAs(ctx context.Context, b *Broker, client string) (*connection, error) {
 	conn, err := b.connectAs(ctx, client)
 	if err == nil {
@@ -173,7 +177,7 @@ func (m *mover) connectAs(ctx context.Context, b *Broker, client string) (*conne
 	return conn, err
 }
 
-// run is one attempt, with the connections that it begins with.
+// run makes one attempt of the migration. It does not reconnect.
 func (m *mover) run(ctx context.Context) error {
 	if err := m.open(ctx); err != nil {
 		return err
@@ -184,7 +188,8 @@ func (m *mover) run(ctx context.Context) error {
 	}
 	m.circular = map[string]bool{}
 	for {
-		// At the end, too: what a killed command began may have come late.
+		// Recover before every pass, because a prepare of a killed run may have reached the broker
+		// late.
 		if err := m.recoverBranches(ctx); err != nil {
 			return err
 		}
@@ -192,7 +197,7 @@ func (m *mover) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		dueSoon := m.dueSoon // they may have come into a queue that the plan does not have
+		dueSoon := m.dueSoon // these jobs may have been delivered to a queue that the plan does not list
 		m.plan, m.moved = plan, 0
 		switch err := m.pass(ctx); {
 		case err != nil:
@@ -207,10 +212,11 @@ func (m *mover) run(ctx context.Context) error {
 	}
 }
 
-// stays notes the messages that applications have at the old broker, and have not acknowledged.
+// reportRemaining adds to Plan.Left the messages that are still at the old broker, such as those
+// that its consumers have not acknowledged.
 func (m *mover) reportRemaining(ctx context.Context) error {
 	if m.confirmed != m.removed {
-		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("the old broker gave %d messages away, and the new one has confirmed %d", m.removed, m.confirmed)})
+		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("%d messages were removed from the old broker, but the new broker has confirmed %d", m.removed, m.confirmed)})
 	}
 	for i := range m.plan.Queues {
 		q := &m.plan.Queues[i]
@@ -218,7 +224,7 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 			return err
 		}
 		if q.Messages > 0 && !q.refused {
-			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are with its consumers at the old broker, or are paused or delayed there", q.Messages)})
+			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are unacknowledged by consumers of the old broker, or are paused or delayed there", q.Messages)})
 		}
 	}
 	for i := range m.plan.bridges {
@@ -230,7 +236,8 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	return m.reportUndelivered(ctx)
 }
 
-// bridge notes that messages wait for another broker. Its bridge gets them while it is connected.
+// reportBridgeBacklog adds a bridge's durable subscription to Plan.Left if it has pending messages
+// for another broker. A connected bridge forwards those messages itself.
 func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error {
 	if s.InUse {
 		return nil
@@ -244,9 +251,9 @@ func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error 
 	if err != nil {
 		return err
 	}
-	d, err := r.any(ctx)
+	d, err := r.pullOne(ctx)
 	if err == nil && d != nil {
-		m.plan.Left = append(m.plan.Left, Left{s.place(), "messages wait for durable subscribers at another broker: connect that one with the old broker once more, and run this again"})
+		m.plan.Left = append(m.plan.Left, Left{s.place(), "messages are pending for durable subscribers at another broker: connect that broker to the old broker again, and run this again"})
 	}
 	return errors.Join(err, r.close(ctx))
 }
@@ -285,7 +292,8 @@ func (m *mover) close() {
 	}
 }
 
-// pass moves what the plan has. What one place has against it does not keep the others.
+// pass moves everything in the plan once. A refusal for one queue or subscription does not stop the
+// others.
 func (m *mover) pass(ctx context.Context) error {
 	state, err := m.to.readAdvisories(ctx)
 	if err != nil {
@@ -344,7 +352,7 @@ func (m *mover) moveSubscriptions(ctx context.Context, set []*Subscription) erro
 	return nil
 }
 
-// goOn notes a refusal, and returns all other errors.
+// recordRefusal adds a refusal to Plan.Left and returns nil. It returns all other errors unchanged.
 func (m *mover) recordRefusal(place string, err error) error {
 	_, refused := errors.AsType[*peer.Refused](err)
 	refused = refused || slices.ContainsFunc([]error{errInUse, errForwarded, errCopies, errRedefined}, func(kind error) bool { return errors.Is(err, kind) })

@@ -17,7 +17,7 @@ func numbers(n int) (all []string) {
 	return all
 }
 
-// What applications see of a message is the same at the new broker.
+// The headers, properties and body of a message are the same at the new broker.
 func TestMessagesAreUnchanged(t *testing.T) {
 	from, to, o := startBrokers(t)
 	pairs, err := wire.AppendMap(nil, []wire.Property{{Name: "a", Value: int32(1)}, {Name: "b", Value: "x"}})
@@ -59,7 +59,7 @@ func TestMessagesAreUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := move(t, o); len(p.Left) > 0 {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	got := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: unusual})
 	if len(got) != 6 || len(want) != 6 {
@@ -79,7 +79,7 @@ func TestMessagesAreUnchanged(t *testing.T) {
 	}
 }
 
-// A command that ends at any step is followed by another one. Each message is there once, in order.
+// After an interruption at any step and a second run, each message exists exactly once.
 func TestInterruptedQueue(t *testing.T) {
 	for _, step := range []string{"prepared", "sent", "committed"} {
 		for n := 1; n <= 2; n++ {
@@ -88,9 +88,10 @@ func TestInterruptedQueue(t *testing.T) {
 				const all = 1500
 				from.fill(queue("q"), all)
 				if !runUntilKilled(t, o, step, n) {
-					t.Fatal("it was not interrupted")
+					t.Fatal("the run was not interrupted")
 				}
-				// Nobody gets what is on its way.
+				// A consumer of the old broker does not receive the messages of the interrupted
+				// batch.
 				early := from.drain("q")
 				move(t, o)
 				got := append(to.drain("q"), early...)
@@ -125,7 +126,7 @@ func TestInterruptedSubscription(t *testing.T) {
 					return &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: "n <> 5"}
 				}
 				c := from.client("c")
-				from.consumeAll(c, info()) // it exists
+				from.consumeAll(c, info()) // creates the subscription
 				c.disconnect()
 				var want []string
 				var all []*wire.Message
@@ -137,10 +138,10 @@ func TestInterruptedSubscription(t *testing.T) {
 				}
 				from.send(all...)
 				if !runUntilKilled(t, o, step, 1) {
-					t.Fatal("it was not interrupted")
+					t.Fatal("the run was not interrupted")
 				}
 				if p := move(t, o); len(p.Left) > 0 {
-					t.Errorf("left: %v", p.Left)
+					t.Errorf("Plan.Left = %v", p.Left)
 				}
 				if got := to.texts(to.client("c"), info()); !slices.Equal(got, want) {
 					t.Errorf("%d messages: %.200q, want %d", len(got), got, len(want))
@@ -150,7 +151,8 @@ func TestInterruptedSubscription(t *testing.T) {
 	}
 }
 
-// Subscriptions of one topic that have read differently far keep what each of them has not read.
+// Subscriptions of one topic that have consumed different numbers of messages each keep their own
+// pending messages.
 func TestSubscriptionsTogether(t *testing.T) {
 	for _, asActiveMQ := range []bool{false, true} {
 		t.Run(fmt.Sprint(asActiveMQ), func(t *testing.T) {
@@ -185,7 +187,7 @@ func TestSubscriptionsTogether(t *testing.T) {
 	}
 }
 
-// An application that is connected keeps its subscription.
+// The subscription of a connected application is not moved.
 func TestSubscriptionInUse(t *testing.T) {
 	from, _, o := startBrokers(t)
 	c := from.client("c")
@@ -197,11 +199,11 @@ func TestSubscriptionInUse(t *testing.T) {
 		t.Errorf("%+v, %v", seen, err)
 	}
 	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "topic://t for s of c" {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 }
 
-// What waits for another broker of a network is not passed over in silence.
+// Pending messages for another broker of a network are reported.
 func TestSubscriptionOfBridge(t *testing.T) {
 	from, to, o := startBrokers(t)
 	take := func() {
@@ -209,14 +211,14 @@ func TestSubscriptionOfBridge(t *testing.T) {
 		defer c.disconnect()
 		from.consumeAll(c, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "NC-DS_old_t"})
 	}
-	take() // it exists
+	take() // creates the subscription
 	from.fill(topic("t"), 1)
 	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "topic://t for NC-DS_old_t of east_R_inbound_old" {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	take()
 	if p := move(t, o); len(p.Left) > 0 {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(p.Subscriptions) > 0 {
 		t.Errorf("the new broker has %+v, %v", p, err)
@@ -231,7 +233,7 @@ func TestSchedule(t *testing.T) {
 				from.send(text(queue("q"), fmt.Sprint(i), wire.Property{Name: propDelay, Value: int64(3_600_000 * (i + 1))}, wire.Property{Name: "n", Value: int32(i)}))
 			}
 			if step != "" && !runUntilKilled(t, o, step, 1) {
-				t.Fatal("it was not interrupted")
+				t.Fatal("the run was not interrupted")
 			}
 			move(t, o)
 			for _, s := range []*testBroker{from, to} {
@@ -250,7 +252,7 @@ func TestSchedule(t *testing.T) {
 				}
 			}
 			if left := to.drain(Waiting); len(left) > 0 {
-				t.Errorf("still on their way: %q", left)
+				t.Errorf("the staging queue still has %q", left)
 			}
 		})
 	}

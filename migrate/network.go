@@ -12,15 +12,15 @@ import (
 var errForwarded = errors.New("a network connector forwards this queue from the new broker to the old one, so moved messages would return: " +
 	"move the queue's consumers to the new broker, remove the queue from staticallyIncludedDestinations, or remove the connector, and run this again")
 
-// source describes the consumer that takes the messages of a queue from the old broker. It presents
-// itself as a network subscription of the new broker, for two reasons. A bridge from the new broker
-// does not count it as demand, and so does not forward the moved messages back. And ActiveMQ
-// removes the messages that it consumes from its duplicate detection, so they can return later.
+// sourceConsumer describes the consumer that takes the messages of a queue from the old broker. It
+// is a network subscription of the new broker, for two reasons. A bridge from the new broker does
+// not count it as demand, and so does not forward the moved messages back. ActiveMQ also removes
+// the consumed messages from its duplicate detection, so they can be moved back later.
 func (m *mover) sourceConsumer(queue *wire.Destination) *wire.ConsumerInfo {
 	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.brokerPath()}
 }
 
-// path returns a broker path that contains the broker of the link.
+// brokerPath returns a broker path that contains only the broker of the connection.
 func (conn *connection) brokerPath() []*wire.BrokerID {
 	if id := conn.Broker().BrokerID; id != nil {
 		return []*wire.BrokerID{id}
@@ -28,7 +28,8 @@ func (conn *connection) brokerPath() []*wire.BrokerID {
 	return nil
 }
 
-// forwardedBack reports whether a bridge takes the messages of a queue from the new broker to the old one.
+// forwardedBack reports whether a bridge forwards the messages of a queue from the new broker to
+// the old one.
 func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 	return slices.ContainsFunc(state.bridges, func(c *wire.ConsumerInfo) bool {
 		path := c.BrokerPath
@@ -54,8 +55,8 @@ func matches(pattern, name []string) bool {
 	return len(pattern) == len(name)
 }
 
-// returned reports whether a batch contains a message that this run has already moved. A bridge
-// that started after the last look at the advisories causes that.
+// returned reports whether a batch contains a message that this run has already moved. This happens
+// if a bridge started after the advisories were last read.
 func (m *mover) returned(queue *wire.Destination, b *batch) bool {
 	return slices.ContainsFunc(b.messages, func(d *wire.MessageDispatch) bool {
 		return pathContains(d.Message.BrokerPath, m.to) && m.history.has(queue, d.Message)

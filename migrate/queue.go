@@ -12,11 +12,12 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// turn is how long a queue is moved before the others have theirs: one whose producers are as
-// fast as this command never gets empty.
+// queueTimeSlice limits how long one queue is moved in a pass. A queue whose producers are as fast
+// as this command never becomes empty, and would block the other queues.
 const queueTimeSlice = 20 * time.Second
 
-// queue moves what a queue has for a consumer, batch by batch, until there is nothing or its turn is over.
+// moveQueue moves the deliverable messages of a queue in batches, until the queue is empty or its
+// time slice has ended.
 func (m *mover) moveQueue(ctx context.Context, q *Queue) error {
 	place := &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
 	r, err := m.from.subscribe(ctx, m.sourceConsumer(place))
@@ -40,19 +41,20 @@ func (m *mover) moveQueue(ctx context.Context, q *Queue) error {
 	}
 }
 
-// create creates a queue at the new broker. An empty queue matters too: a virtual topic only feeds consumer queues that exist.
+// createQueue creates a queue at the new broker. Empty queues are created too, because a virtual
+// topic copies messages only to consumer queues that exist.
 func (m *mover) createQueue(ctx context.Context, state *brokerState, q *Queue) error {
 	place := wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
 	if state.destinations[place] {
 		return nil
 	}
 	if err := m.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: m.to.ID(), Destination: &place}); err != nil {
-		return fmt.Errorf("create it at the new broker: %w", err)
+		return fmt.Errorf("create the queue at the new broker: %w", err)
 	}
 	return nil
 }
 
-// batch moves messages of a queue: see the package comment.
+// moveBatch moves one batch of a queue with the three steps that the package comment describes.
 func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch) error {
 	if err := m.checkImported(content.Target{Queue: w.queue.Name}, b.messages); err != nil {
 		return err
@@ -95,8 +97,9 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	return m.records.deleteNew(ctx, arrived.name)
 }
 
-// aim has what is sent go into a queue of a Quorate and nowhere else: the old broker has copied
-// it to other places already, if it was to. A browser takes nothing.
+// openTarget makes a Quorate broker add the writer's messages only to the writer's queue, because
+// the old broker has already made any copies. The messages name a browser of the queue as their
+// target consumer. A browser removes no messages.
 func (w *writer) openTarget(ctx context.Context) (err error) {
 	if w.target == nil && w.conn.isQuorate() {
 		w.target, err = w.conn.subscribe(ctx, &wire.ConsumerInfo{Destination: w.queue, PrefetchSize: 1, Browser: true})

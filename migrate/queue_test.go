@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A queue whose producer never rests does not keep the others from moving.
+// A queue with continuous producers does not prevent other queues from moving.
 func TestBusyQueue(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.timeSlice = time.Millisecond
@@ -19,7 +19,7 @@ func TestBusyQueue(t *testing.T) {
 	defer stop()
 	var work sync.WaitGroup
 	defer work.Wait()
-	for range 3 { // together faster than one reader
+	for range 3 { // three producers are faster than the command's one consumer
 		producer := from.client("")
 		work.Go(func() {
 			for range 30_000 {
@@ -30,7 +30,7 @@ func TestBusyQueue(t *testing.T) {
 		})
 	}
 	work.Go(func() {
-		_, _ = Run(ctx, o) // until enough has moved
+		_, _ = Run(ctx, o) // ends when the test cancels ctx
 	})
 	r, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("stock"), PrefetchSize: 100})
 	if err != nil {

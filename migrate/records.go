@@ -11,34 +11,35 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Records is the queue of the new broker that says which batches have arrived. It is empty when
-// nothing was interrupted.
+// Records is the name of the queue in which the new broker keeps a record of each batch that has
+// arrived. The queue is empty after a migration that was not interrupted.
 const Records = "Quorate.Migration"
 
 var recordQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records}
 
-// A record says that a batch has arrived.
+// A record is a message at the new broker that proves the arrival of a batch. The import's ledger
+// uses the same format.
 type record struct {
 	name     string
 	from     string // the old broker
-	place    string // that the messages were in
+	place    string // the queue or subscription that the messages came from
 	messages int
-	ids      string // of the messages, one a line, if no transaction knows them
+	ids      string // the message keys, one per line, if no XA branch holds the messages
 	id       *wire.MessageID
-	queue    *wire.Destination // nil is Records
-	matched  bool              // the old broker still had something of it
+	queue    *wire.Destination // nil means Records
+	matched  bool              // the old broker still had the batch's branch or one of its messages
 	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
 }
 
-// message returns what a record is at the new broker. It has no time: from that a timeStampingBrokerPlugin would
-// reckon when it expires.
+// message encodes the record. The message has no timestamp, because a timeStampingBrokerPlugin
+// would compute an expiration from it.
 func (r *record) message() (*wire.Message, error) {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: "from", Value: r.from}, {Name: "place", Value: r.place}, {Name: "messages", Value: int32(r.messages)}})
 	return &wire.Message{Kind: wire.TypeTextMessage, Destination: cmp.Or(r.queue, recordQueue), Persistent: true, Priority: 4,
 		CorrelationID: r.name, Properties: properties, Content: wire.AppendText(nil, []byte(r.ids))}, err
 }
 
-// namesOf returns the ids of messages, one a line.
+// joinKeys returns the keys of the messages, one per line.
 func joinKeys(all []*wire.MessageDispatch) string {
 	var ids strings.Builder
 	for _, d := range all {
@@ -52,12 +53,12 @@ func readRecord(m *wire.Message) (*record, error) {
 	r := &record{name: m.CorrelationID, id: m.MessageID}
 	ids, err := wire.DecodeText(m.Content)
 	if err != nil {
-		return nil, fmt.Errorf("a record in %s: %w", Records, err)
+		return nil, fmt.Errorf("decode a record in %s: %w", Records, err)
 	}
 	r.ids = string(ids)
 	properties, err := wire.DecodeMap(m.Properties)
 	if err != nil {
-		return nil, fmt.Errorf("a record in %s: %w", Records, err)
+		return nil, fmt.Errorf("decode a record in %s: %w", Records, err)
 	}
 	for _, p := range properties {
 		switch p.Name {
@@ -73,13 +74,14 @@ func readRecord(m *wire.Message) (*record, error) {
 	return r, nil
 }
 
-// records are those of the new broker. Nobody else reads them meanwhile.
+// records holds the records of the new broker. The command must be the only consumer of their
+// queue.
 type records struct {
 	*consumer
-	byName map[string]*record // by name
+	byName map[string]*record
 }
 
-// openRecords reads what is there.
+// openRecords starts a consumer of the queue Records and reads all records.
 func openRecords(ctx context.Context, conn *connection) (*records, error) {
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, DispatchAsync: true})
 	if err != nil {
@@ -89,8 +91,9 @@ func openRecords(ctx context.Context, conn *connection) (*records, error) {
 	return rs, rs.refresh(ctx)
 }
 
-// refresh reads all that there is. A transaction of a killed command may still be on its way to the
-// broker's disk: it is there when something that was sent later is.
+// refresh reads all records. The last transaction of a killed run may not have reached the broker's
+// disk yet. So refresh sends a marker record and reads up to it, because the broker stores messages
+// in order.
 func (rs *records) refresh(ctx context.Context) error {
 	last := &record{name: newBatchName(), from: rs.conn.String()}
 	m, err := last.message()
@@ -103,9 +106,10 @@ func (rs *records) refresh(ctx context.Context) error {
 	return rs.deleteNew(ctx, last.name)
 }
 
-// pull takes the next record. It stays in its queue until it is forgotten.
+// pull reads the next record and reports whether there was one. The record stays in the queue until
+// delete acknowledges it.
 func (rs *records) pull(ctx context.Context) (more bool, err error) {
-	d, err := rs.any(ctx)
+	d, err := rs.pullOne(ctx)
 	if err != nil || d == nil {
 		return false, err
 	}
@@ -116,7 +120,7 @@ func (rs *records) pull(ctx context.Context) (more bool, err error) {
 	return true, err
 }
 
-// of returns the records of some places.
+// filter returns the records whose place is wanted.
 func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
 	for _, r := range rs.byName {
 		if wanted(r.place) {
@@ -126,8 +130,8 @@ func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
 	return selected
 }
 
-// ids returns the messages of some places that have arrived though the old broker may still have them,
-// and the records that say so.
+// ids returns the keys of the messages that have arrived although the old broker may still have
+// them, and the records that list those keys. It considers only the wanted places.
 func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*record, selected []*record) {
 	arrived, selected = map[string]*record{}, rs.filter(wanted)
 	for _, r := range selected {
@@ -138,15 +142,15 @@ func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*reco
 	return arrived, selected
 }
 
-// end forgets the record of a batch that has just arrived.
+// deleteNew waits for a record that was just written, and deletes it.
 func (rs *records) deleteNew(ctx context.Context, name string) error {
 	for began := time.Now(); rs.byName[name] == nil; {
 		more, err := rs.pull(ctx)
 		if err == nil && !more {
-			err = sleep(ctx, 10*time.Millisecond) // a broker may hand it out a little later
+			err = sleep(ctx, 10*time.Millisecond) // the broker may deliver the record with a short delay
 		}
 		if err == nil && time.Since(began) > responseTimeout {
-			err = fmt.Errorf("what was written to %s does not come: does somebody else read that queue?", Records)
+			err = fmt.Errorf("a record that was written to the queue %s was not delivered: check that no other consumer reads that queue", Records)
 		}
 		if err != nil {
 			return err
@@ -155,13 +159,13 @@ func (rs *records) deleteNew(ctx context.Context, name string) error {
 	return rs.delete(ctx, rs.byName[name])
 }
 
-// settle deletes those of some records that the old broker, or one of its messages, has told to be
-// over. Others may belong to the interrupted move of another broker.
+// deleteFinished deletes those of the given records that name the old broker or were matched at it.
+// The others may belong to an interrupted migration from another broker.
 func (rs *records) deleteFinished(ctx context.Context, from *connection, selected []*record) error {
 	return rs.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && r.from != from.String() })...)
 }
 
-// forget deletes records.
+// delete removes records from the queue by acknowledging them.
 func (rs *records) delete(ctx context.Context, selected ...*record) error {
 	for _, r := range selected {
 		if err := rs.conn.Ask(ctx, &wire.MessageAck{Destination: recordQueue, ConsumerID: rs.info.ConsumerID, AckType: wire.AckIndividual,

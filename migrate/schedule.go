@@ -12,20 +12,22 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A schedule takes part in no transaction, so its messages wait in a queue of the new broker on their
-// way, under the number that the old schedule gave them:
+// A scheduled message cannot be removed from a scheduler in a transaction. Scheduled messages
+// therefore pass through a staging queue at the new broker, where they keep their old job ids:
 //
 //  1. The messages are copied into the queue [Waiting].
-//  2. They are removed from the old schedule.
-//  3. They leave the queue and enter the new schedule, in one transaction.
+//  2. They are removed from the old broker's scheduler.
+//  3. One transaction removes them from the queue and schedules them at the new broker.
 //
-// An interrupted command goes on with what it finds in that queue. What is about to be delivered is
-// left to the old broker, and moves with its queue.
+// After an interruption, the next run continues with the messages in the staging queue. A message
+// that is about to be delivered is left to the old broker, and then moves with its destination.
 
-// Waiting is the queue of the new broker with scheduled messages on their way.
+// Waiting is the name of the staging queue at the new broker, which holds scheduled messages while
+// they are moved.
 const Waiting = Records + ".Scheduled"
 
-// soon is how long before its time a message is left to the old broker.
+// dueMargin is the time before its delivery from which a scheduled message is left to the old
+// broker.
 var dueMargin = 5 * time.Second
 
 var (
@@ -33,7 +35,7 @@ var (
 	schedulerTopic = &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Scheduler.Management"}
 )
 
-// schedule moves the scheduled messages.
+// moveSchedule moves the scheduled messages.
 func (m *mover) moveSchedule(ctx context.Context) error {
 	jobs, err := m.nextJobs(ctx)
 	if err == nil && len(jobs) > 0 {
@@ -48,7 +50,8 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	}
 	r.batchLimit = m.batchLimit
 	for err == nil {
-		// What an interruption has left is there at first.
+		// The first iteration handles the messages that an interrupted run has left in the staging
+		// queue.
 		if err = m.moveStagedJobs(ctx, r); err != nil {
 			break
 		}
@@ -60,29 +63,30 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	return errors.Join(err, r.close(ctx))
 }
 
-// keepsTime returns an error if a broker delivers scheduled messages at once. Without schedulerSupport ActiveMQ
-// takes what is for its scheduler for a message to a topic, which comes into being by that.
+// checkScheduler returns an error if the broker delivers scheduled messages immediately. Without
+// schedulerSupport, ActiveMQ treats a scheduler request as an ordinary message and creates its
+// topic.
 func (conn *connection) checkScheduler(ctx context.Context) error {
 	if err := conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""}); err != nil {
 		return err
 	}
 	state, err := conn.readAdvisories(ctx)
 	if err == nil && state.destinations[*schedulerTopic] {
-		err = &peer.Refused{Message: "the new broker would deliver them at once: its schedulerSupport is off"}
+		err = &peer.Refused{Message: "the new broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
 	}
 	return err
 }
 
-// browse returns scheduled messages that are not due soon, at most as many as move at once. The last ones
-// are the first to go: where ActiveMQ removes one before others it may fail with a NullPointerException,
-// forget what is due at the same time, and not start any more.
+// nextJobs returns the next batch of scheduled messages that are not due soon. The latest jobs move
+// first. If ActiveMQ removes a job before later ones, it may throw a NullPointerException, lose the
+// jobs that are due at the same time, and fail to start afterwards.
 func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 	return m.chooseJobs(func(f func(*job)) error { return m.from.eachJob(ctx, f) })
 }
 
-// chooseJobs selects the next batch from the jobs that list shows. Up to ActiveMQ 5.16 several jobs can have
-// one id, as the redeliveries of a virtual topic's message do. A removal by that id takes any of them, so
-// they move together or not at all.
+// chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
+// jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
+// by that id removes an arbitrary one, so such jobs move together or not at all.
 func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.listedJobs = 0, map[string]bool{}
 	shared, excluded, due := false, map[string]bool{}, map[string]bool{}
@@ -168,7 +172,7 @@ func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
 	return err
 }
 
-// manage asks a schedule for something.
+// sendSchedulerRequest sends a management request to the broker's scheduler.
 func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.Destination, request ...wire.Property) error {
 	properties, err := wire.AppendMap(nil, request)
 	if err != nil {
@@ -177,8 +181,9 @@ func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.De
 	return conn.Ask(ctx, conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: schedulerTopic, ReplyTo: reply, Priority: 4, Timestamp: time.Now().UnixMilli(), Properties: properties}))
 }
 
-// hold copies scheduled messages into the queue, the last one first. While they have the number of their
-// job they are not scheduled anew, and without an expiration and a time stamp they do not expire there: see record.message.
+// stageJobs copies scheduled messages into the staging queue, the latest first. The broker does not
+// schedule a message that has a job id. The copies have no expiration and no timestamp, so they do
+// not expire; see record.message.
 func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	m.lastBatch = len(jobs)
 	if err := m.checkImportedJobs(jobs); err != nil {
@@ -212,8 +217,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	return m.afterStep("held")
 }
 
-// enter has what is in the queue leave the old schedule and enter the new one. What has become due
-// meanwhile, and was not removed before, is left to the old broker after all.
+// moveStagedJobs removes the jobs in the staging queue from the old scheduler, and schedules them
+// at the new broker. A job that has become due and is still in the old scheduler is left to the old
+// broker.
 func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
 	for {
 		b, err := r.nextBatch(ctx)
@@ -227,7 +233,7 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
 				return err
 			}
 			if jobs[i].from != m.from.String() {
-				return fmt.Errorf("a move of scheduled messages from %s was interrupted: finish that one first", jobs[i].from)
+				return fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", jobs[i].from)
 			}
 			if m.listedJobs[jobs[i].id] && jobs[i].isDue(time.Now()) {
 				jobs[i] = nil
@@ -246,12 +252,12 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
 		}
 		m.confirmed += moved
 		m.count("schedule", moved, b.bytes)
-		m.moved++ // another pass finds what was left to the old broker
+		m.moved++ // forces another pass, which finds the messages that were left to the old broker
 	}
 }
 
-// removals is how often the removal of a scheduled message is tried. ActiveMQ 5.15 fails at some with a
-// NullPointerException, and does them the next time.
+// removeAttempts is the number of attempts to remove a scheduled message. ActiveMQ 5.15 sometimes
+// fails with a NullPointerException and succeeds at the next attempt.
 const removeAttempts = 20
 
 func (m *mover) removeJob(ctx context.Context, id string) (err error) {
@@ -267,7 +273,8 @@ func (m *mover) removeJob(ctx context.Context, id string) (err error) {
 	return fmt.Errorf("remove scheduled message %s from the old broker: %w", id, err)
 }
 
-// scheduleAt puts messages into the new schedule, the first one first, and takes them from the queue.
+// scheduleBatch schedules the jobs at the new broker, the earliest first, and removes them from the
+// staging queue.
 func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
 	if !m.to.isQuorate() || m.opt.asActiveMQ {
 		return m.scheduleEach(ctx, r, b, jobs)
@@ -276,7 +283,7 @@ func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs [
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	now := time.Now() // the same for all keeps their order
+	now := time.Now() // the same time for all jobs preserves their order
 	for i, j := range slices.Backward(jobs) {
 		if j == nil {
 			continue
@@ -296,9 +303,10 @@ func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs [
 	return m.to.step(ctx, tx, wire.CommitOnePhase)
 }
 
-// scheduleEach does the same one by one. ActiveMQ schedules after a commit, and forgets that when it is
-// killed in between, so it gets them without a transaction. What an interrupted command has scheduled is
-// known by its id: up to 5.16 a job has that of its message.
+// scheduleEach is scheduleBatch for ActiveMQ, and sends each job without a transaction. ActiveMQ
+// schedules a transacted message after the commit, and loses it if it is killed in between. A job
+// that an interrupted run has scheduled is recognized by its id, which up to 5.16 is the message
+// id.
 func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
 	scheduled := map[string]bool{}
 	if err := m.to.eachJob(ctx, func(j *job) { scheduled[j.id] = true }); err != nil {
@@ -332,8 +340,8 @@ func (m *mover) scheduleOne(ctx context.Context, staged *wire.MessageDispatch, j
 	return m.afterStep("scheduled")
 }
 
-// restamp has a scheduled message be sent now: nothing else at an ActiveMQ tells when its delay began. It keeps its
-// time to live, which begins with the delivery.
+// restamp sets the timestamp of a scheduled message to now, because ActiveMQ has no other record of
+// when the delay began. The time to live, which begins at the delivery, stays the same.
 func restamp(m *wire.Message, now time.Time) {
 	at := now.UnixMilli()
 	if m.Expiration > 0 {
@@ -342,7 +350,7 @@ func restamp(m *wire.Message, now time.Time) {
 	m.Timestamp = at
 }
 
-// scheduling returns what has the new broker schedule a message that waits in the queue.
+// scheduledMessage returns the message that schedules a staged job at the new broker.
 func (m *mover) scheduledMessage(staged *wire.MessageDispatch, j *job, now time.Time) (*wire.Message, error) {
 	w, err := j.message(now)
 	if err != nil {

@@ -19,23 +19,23 @@ const (
 	propJob    = "scheduledJobId"
 	propAction = "AMQ_SCHEDULER_ACTION"
 
-	propDue  = "QuorateDue"  // what a Quorate tells of a scheduled message: the next delivery
-	propLeft = "QuorateLeft" // and how many are behind that one
+	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
+	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propExpiration = "QuorateExpiration" // of a message on its way
-	propSent       = "QuorateSent"       // its time stamp
-	propFrom       = "QuorateFrom"       // the broker that it comes from
+	propExpiration = "QuorateExpiration" // in the staging queue: the original expiration
+	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
+	propFrom       = "QuorateFrom"       // in the staging queue: the old broker
 )
 
-// A job is a scheduled message as a broker shows it.
+// A job is a scheduled message from a broker's list or from the staging queue.
 type job struct {
 	id                    string
-	from                  string // the old broker, if the message is on its way
-	delay, period, repeat int64  // milliseconds; repeat is -1 for ever
-	due, remaining        int64  // the next delivery and how many are behind it, if the broker tells
+	from                  string // the old broker, for a job in the staging queue
+	delay, period, repeat int64  // delay and period are in milliseconds; a repeat of -1 means forever
+	due, remaining        int64  // the next delivery and the number of later ones, if the broker reports them
 	cron                  string
 	expiration            int64
-	properties            []wire.Property // those of the application
+	properties            []wire.Property // the application's properties
 	verbatim              string          // see wire.DecodeProperties
 	listed                *wire.Message
 }
@@ -43,7 +43,7 @@ type job struct {
 func readJob(m *wire.Message) (*job, error) {
 	all, verbatim, err := wire.DecodeProperties(m.Properties)
 	if err != nil {
-		return nil, fmt.Errorf("a scheduled message: %w", err)
+		return nil, fmt.Errorf("read a scheduled message: %w", err)
 	}
 	j := &job{listed: m, verbatim: verbatim, expiration: m.Expiration}
 	for _, p := range all {
@@ -78,17 +78,17 @@ func readJob(m *wire.Message) (*job, error) {
 	return j, nil
 }
 
-// farthest is the longest time that is reckoned with, in milliseconds: 10,000 years.
+// maxMillis limits the times of a job to 10,000 years, in milliseconds.
 const maxMillis = 10_000 * 365 * 86_400_000
 
-// whole reads a number as ActiveMQ converts it.
+// parseNumber converts a property value to a number as ActiveMQ does, and limits it to ±maxMillis.
 func parseNumber(v any) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(fmt.Sprint(v)), 10, 64)
 	return max(min(n, maxMillis), -maxMillis), err
 }
 
-// next returns when a message without a cron entry is delivered after now, and how many deliveries
-// are left behind that one. A time that is over says that it is late.
+// next returns the time of the next delivery of a job without a cron entry, and the number of
+// deliveries after it. A time in the past means that the job is overdue.
 func (j *job) next(now time.Time) (at, left int64) {
 	if at, left = j.due, j.remaining; at == 0 {
 		at, left = j.estimateDue(now), j.repeat
@@ -106,8 +106,9 @@ func (j *job) next(now time.Time) (at, left int64) {
 	return at, left
 }
 
-// guess returns when the first delivery of a message is due at an ActiveMQ, which does not tell: its delay began when
-// it was sent. Where the sender has left the time stamp out it begins now, as nothing may come too early.
+// estimateDue returns the time of the first delivery at ActiveMQ, which does not report it. The
+// delay counts from the message's timestamp. Without a timestamp it counts from now, so that the
+// message is never delivered early.
 func (j *job) estimateDue(now time.Time) int64 {
 	first := j.delay
 	if first <= 0 {
@@ -116,11 +117,12 @@ func (j *job) estimateDue(now time.Time) int64 {
 	return cmp.Or(j.listed.Timestamp, now.UnixMilli()) + first
 }
 
-// overdue is how long after its time a message is still awaited from the old broker.
+// maxOverdue is how long the command waits for the old broker to deliver an overdue job.
 const maxOverdue = time.Minute
 
-// isDue reports whether a delivery is so near that the old broker makes it. One that comes again
-// within that time is never far from a delivery.
+// isDue reports whether the next delivery is so close that it is left to the old broker. For a
+// repeating job the margin is at most half the period, because the job would otherwise always be
+// due.
 func (j *job) isDue(now time.Time) bool {
 	if j.cron != "" {
 		return false
@@ -134,15 +136,16 @@ func (j *job) isDue(now time.Time) bool {
 	return wait < margin && wait > -maxOverdue.Milliseconds()
 }
 
-// message returns what has the new broker schedule it. ActiveMQ does not show the type of a
-// scheduled message, nor whether it is persistent: it is, on its disk.
+// message returns the message that schedules the job at the new broker. ActiveMQ's list has neither
+// the JMSType nor the delivery mode of a scheduled message. The result is persistent, because
+// ActiveMQ keeps all scheduled messages on disk.
 func (j *job) message(now time.Time) (*wire.Message, error) {
 	m := *j.listed
 	m.Destination, m.OriginalDestination = m.OriginalDestination, nil
 	m.JMSType, m.Persistent, m.Expiration = "", true, j.expiration
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime = 0, 0, 0
-	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ shows the one that it came in
+	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ lists the transaction in which the message was sent
 	delay, left := j.delay, j.repeat
 	if j.cron == "" {
 		var at int64

@@ -7,14 +7,14 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// What is left of a job's times at a later moment.
+// TestJobTimes checks the next delivery and the remaining repetitions of a job at a later time.
 func TestJobTimes(t *testing.T) {
 	const sent = 1_000_000
 	for _, c := range []struct {
 		name                  string
 		delay, period, repeat int64
 		now, at, left         int64
-		due                   int64 // as a Quorate tells, with one repetition left
+		due                   int64 // as Quorate reports it, with one repetition left
 	}{
 		{"not yet", 5000, 0, 0, 1000, 5000, 0, 0},
 		{"late", 5000, 0, 0, 9000, 5000, 0, 0},
@@ -22,10 +22,10 @@ func TestJobTimes(t *testing.T) {
 		{"after the first", 5000, 100, 3, 5050, 5100, 2, 0},
 		{"after the third", 5000, 100, 3, 5250, 5300, 0, 0},
 		{"after all", 5000, 100, 3, 9000, 5300, 0, 0},
-		{"for ever", 0, 100, -1, 1050, 1100, -1, 0},
+		{"forever", 0, 100, -1, 1050, 1100, -1, 0},
 		{"the period is the delay", 0, 100, 2, 50, 100, 2, 0},
-		{"told", 5000, 100, 3, 50, 700, 1, 700},
-		{"told, and late", 5000, 100, 3, 750, 800, 0, 700},
+		{"reported", 5000, 100, 3, 50, 700, 1, 700},
+		{"reported and late", 5000, 100, 3, 750, 800, 0, 700},
 	} {
 		j := &job{delay: c.delay, period: c.period, repeat: c.repeat, listed: &wire.Message{Timestamp: sent}}
 		if c.due > 0 {
@@ -37,7 +37,7 @@ func TestJobTimes(t *testing.T) {
 	}
 }
 
-// Whatever a broker shows as a job becomes a message that can be sent, or an error.
+// Any job that a broker lists results in a valid message or an error.
 func FuzzJob(f *testing.F) {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: int64(1)}, {Name: propPeriod, Value: "2"}, {Name: propRepeat, Value: int32(3)}, {Name: propCron, Value: "* * * * *"}})
 	if err != nil {

@@ -13,7 +13,7 @@ func TestJobsWithOneIDMoveTogether(t *testing.T) {
 	add := func(id, to string) {
 		all = append(all, &job{id: id, due: time.Now().Add(time.Hour).UnixMilli(), listed: &wire.Message{OriginalDestination: queue(to)}})
 	}
-	add("same", "a") // before the last batch
+	add("same", "a") // too early in the list to be chosen for the batch by its position
 	for i := range maxPrefetch / 2 {
 		add(fmt.Sprint(i), "b")
 	}

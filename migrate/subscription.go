@@ -11,16 +11,17 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// open begins to consume a subscription with all that makes it the same one: a broker empties a
-// subscription whose topic, selector or noLocal changes.
+// open starts a consumer of the subscription with its complete definition. A broker empties a
+// subscription whose topic, selector or noLocal flag changes.
 func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
 	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
 
-// subscription moves what waits for a durable subscription, which comes into being at the new
-// broker if it is not there. Nobody else reads it meanwhile, so the names of the messages are enough
-// to know after an interruption what has arrived.
+// moveSubscription moves the pending messages of a durable subscription, and creates the
+// subscription at the new broker if necessary. The subscription has no other consumer during the
+// move. A record of the message ids is therefore enough to determine after an interruption which
+// messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
@@ -50,7 +51,8 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.
 var errRedefined = errors.New("the new broker has pending messages for a subscription of this name with another topic, selector or noLocal")
 
-// sameAs returns errRedefined unless the subscription has the same definition at the new broker.
+// checkSameDefinition returns errRedefined unless the existing subscription at the new broker has
+// the same definition.
 func (s *Subscription) checkSameDefinition(existing *Subscription) error {
 	if s.Topic == existing.Topic && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
@@ -68,19 +70,21 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connec
 	if err != nil {
 		return err
 	}
-	d, err := r.any(ctx)
+	d, err := r.pullOne(ctx)
 	if err = errors.Join(err, r.close(ctx)); err != nil || d == nil {
 		return err
 	}
 	return s.checkSameDefinition(existing)
 }
 
-// shared reports whether several MQTT or AMQP consumers share the subscription. Only a Quorate has those.
+// isShared reports whether several MQTT or AMQP consumers share the subscription. Only Quorate has
+// shared subscriptions.
 func (s *Subscription) isShared() bool {
 	return strings.HasPrefix(s.Client, "$share/") || strings.HasPrefix(s.Client, "$share-live/")
 }
 
-// movable returns the plan's subscriptions that the new broker can hold, and notes the others unless they are empty.
+// movable returns the plan's subscriptions that the new broker supports. It adds the others to
+// Plan.Left unless they are empty.
 func (m *mover) movable() []Subscription {
 	return slices.DeleteFunc(slices.Clone(m.plan.Subscriptions), func(s Subscription) bool {
 		if !s.isShared() || m.to.isQuorate() && !m.opt.asActiveMQ {
@@ -93,7 +97,8 @@ func (m *mover) movable() []Subscription {
 	})
 }
 
-// undelivered notes the subscriptions that still have messages although the old broker delivered none, as during a redelivery delay.
+// reportUndelivered adds to Plan.Left the subscriptions that have pending messages although the old
+// broker delivered none. This happens during a redelivery delay.
 func (m *mover) reportUndelivered(ctx context.Context) error {
 	if !m.from.isQuorate() || len(m.plan.Subscriptions) == 0 {
 		return nil
@@ -107,14 +112,15 @@ func (m *mover) reportUndelivered(ctx context.Context) error {
 	return err
 }
 
-// ofBridge reports whether a network connector has made the subscription.
+// isBridge reports whether a network connector created the subscription.
 func (s *Subscription) isBridge() bool { return strings.HasPrefix(s.Name, "NC-DS_") }
 
-// both connects to both brokers under the client id of a subscription, unless its application has.
+// connectBoth connects to both brokers with the client id of a subscription. It returns errInUse if
+// the subscription's application is connected to either broker.
 func (m *mover) connectBoth(ctx context.Context, s *Subscription) (from, to *connection, err error) {
 	switch {
 	case s.InUse:
-		return nil, nil, fmt.Errorf("%w: stop its application, or have it connect to the new broker, and run this again", errInUse)
+		return nil, nil, fmt.Errorf("%w: stop its application or connect it to the new broker, and run this again", errInUse)
 	case m.busy[[2]string{s.Client, s.Name}]:
 		return nil, nil, fmt.Errorf("%w at the new broker: stop its application and run this again", errInUse)
 	}
@@ -127,11 +133,13 @@ func (m *mover) connectBoth(ctx context.Context, s *Subscription) (from, to *con
 	return from, to, err
 }
 
-// place is what records call a subscription.
+// place returns the name of the subscription in records and reports. Brokers store this text, so it
+// must not change.
 func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + s.String() }
 
-// drain moves batch by batch. What an interrupted command has sent and not acknowledged comes first,
-// and is in the records that it left; they go when there is nothing more.
+// drain moves the messages of a subscription in batches. An interrupted run may have sent messages
+// without acknowledging them. The old broker delivers those first, and drain skips them because the
+// records of that run list them. The records are deleted when the subscription is empty.
 func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
 	for {
@@ -155,7 +163,8 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 	}
 }
 
-// copy sends what is fresh of a batch, and acknowledges all of it.
+// copyBatch sends the fresh messages of a batch to the new broker, and acknowledges the whole batch
+// at the old broker.
 func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
 	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
 		return err

@@ -23,7 +23,7 @@ func newFilter(s *Subscription) filter {
 	return filter{s, compiled}
 }
 
-// wants reports whether the subscription would receive a message that is published again.
+// matches reports whether the subscription would receive the message if it were published again.
 func (f filter) matches(d *wire.MessageDispatch) bool {
 	to := cmp.Or(d.Message.Destination, d.Destination)
 	if to == nil || !wildcard.Overlap(f.sub.Topic, to.Name) {
@@ -32,7 +32,7 @@ func (f filter) matches(d *wire.MessageDispatch) bool {
 	return f.selector == nil || f.selector.Match(func(name string) any { return selectorValue(d.Message, name) })
 }
 
-// field returns a header or property as a selector sees it.
+// selectorValue returns the value of a header or property for the evaluation of a selector.
 func selectorValue(m *wire.Message, name string) any {
 	text := func(s string) any {
 		if s == "" {
@@ -72,7 +72,8 @@ func selectorValue(m *wire.Message, name string) any {
 	return nil
 }
 
-// lacks reports whether a stream would receive a message at the new broker that is not among its pending ones.
+// lacks reports whether the subscription would receive the message at the new broker although the
+// message is not pending for it.
 func (s *stream) lacks(d *wire.MessageDispatch) bool {
 	if !s.filter.matches(d) {
 		return false
@@ -81,8 +82,8 @@ func (s *stream) lacks(d *wire.MessageDispatch) bool {
 	return !slices.ContainsFunc(s.pending[s.taken:], func(own *wire.MessageDispatch) bool { return messageKey(own) == key })
 }
 
-// checkAudience returns errCopies if publishing a message would give it to a durable subscription that does not have it pending.
-// of are the streams that begin with the message.
+// checkRecipients returns errCopies if publishing the message would deliver it to a durable
+// subscription for which it is not pending. leading lists the streams whose next message it is.
 func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bystanders []filter) error {
 	for _, s := range g.streams {
 		if s.exists && !slices.Contains(leading, s) && s.lacks(d) {
@@ -99,8 +100,9 @@ func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bys
 	return nil
 }
 
-// premature reports whether a message would create a subscription at the new broker before the
-// next message of another stream, which that subscription must not get.
+// premature reports whether publishing the message would create a subscription at the new broker
+// too early. That subscription would then receive the next message of another stream, which is not
+// pending for it.
 func (g *merger) premature(d *wire.MessageDispatch) bool {
 	for _, s := range g.streams {
 		if s.exists || s.head() == nil || messageKey(s.head()) != messageKey(d) {
@@ -113,7 +115,8 @@ func (g *merger) premature(d *wire.MessageDispatch) bool {
 	return false
 }
 
-// groups returns the sets of subscriptions whose topics overlap, directly or through other subscriptions.
+// groupByTopic returns the sets of subscriptions whose topics overlap, directly or through other
+// subscriptions.
 func groupByTopic(all []Subscription) (sets [][]*Subscription) {
 	parent := map[string]string{} // a disjoint-set forest of topics
 	root := func(topic string) string {

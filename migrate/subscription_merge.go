@@ -12,21 +12,22 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ActiveMQ cannot be given a message for one durable subscription: all that exist for its topic get
-// it. So the subscriptions of a topic move to it together, message by message in their common order,
-// and each of them is created there right before the first message that is its own. From then on
-// it wants what the others want, or its selector says otherwise there as it did here.
+// ActiveMQ cannot accept a message for a single durable subscription: every existing subscription
+// of the topic receives it. The subscriptions of a topic therefore move to ActiveMQ together,
+// message by message in their common order. Each subscription is created there just before its
+// first pending message. From then on it needs the same messages as the others, except those that
+// its selector rejects at both brokers.
 
 // A stream is a durable subscription that moves together with others.
 type stream struct {
 	sub     *Subscription
 	filter  filter
-	source  *consumer   // at the old broker
-	to      *connection // under its client id
-	exists  bool        // it exists at the new broker
-	removed bool        // it existed at the new broker before clear
+	source  *consumer   // the consumer at the old broker
+	to      *connection // the connection to the new broker, with the subscription's client id
+	exists  bool        // the subscription exists at the new broker
+	removed bool        // removeIfEmpty has removed the subscription at the new broker
 	pending []*wire.MessageDispatch
-	taken   int // of ahead, by the present batch
+	taken   int // the number of messages in pending that belong to the current batch
 }
 
 // head returns the next message of the stream, or nil.
@@ -37,14 +38,14 @@ func (s *stream) head() *wire.MessageDispatch {
 	return s.pending[s.taken]
 }
 
-// together moves subscriptions that may want the same messages. If one of them cannot move, none does:
-// it would get the messages of the others at the new broker.
+// moveTogether moves subscriptions that may have messages in common. If one of them cannot move,
+// none does, because it would receive the messages of the others at the new broker.
 func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 	clients := map[string][2]*connection{} // a client id has one connection at each broker
 	var streams []*stream
 	defer func() {
 		for _, s := range streams {
-			_ = s.source.close(ctx) // if it fails, the connection is gone with all that it had
+			_ = s.source.close(ctx) // an error means that the connection is lost, which closes the consumer too
 		}
 		for _, conns := range clients {
 			conns[0].disconnect()
@@ -67,7 +68,8 @@ func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 	return m.recordGroupRefusal(all, all[0], err)
 }
 
-// stay notes that a set of subscriptions stays because of one of them. It returns errors that end the run.
+// recordGroupRefusal adds a set of subscriptions to Plan.Left because one of them, cause, was
+// refused. It returns errors that end the run.
 func (m *mover) recordGroupRefusal(all []*Subscription, cause *Subscription, err error) error {
 	if fatal := m.recordRefusal(cause.place(), err); fatal != nil || err == nil {
 		return fatal
@@ -111,7 +113,8 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 	return m.records.deleteFinished(ctx, m.from, slices.DeleteFunc(left, func(r *record) bool { return r.place != place && r.place != groupPrefix }))
 }
 
-// publisher clears the streams, and returns the writer that publishes their messages at the new broker.
+// newPublisher removes the streams' empty subscriptions at the new broker, and returns the writer
+// that publishes their messages there.
 func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, error) {
 	existing, err := m.targetSubscriptions(ctx)
 	if err != nil {
@@ -126,7 +129,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 			}
 			w.subscribed = w.subscribed || streams[n].exists
 		} else if slices.ContainsFunc(streams, func(s *stream) bool { return wildcard.Overlap(k.Topic, s.sub.Topic) }) {
-			if w.subscribed = true; !k.isBridge() { // the broker path keeps messages from a bridge
+			if w.subscribed = true; !k.isBridge() { // the broker path prevents a bridge from forwarding the messages
 				w.otherSubscriptions = append(w.otherSubscriptions, newFilter(k))
 			}
 		}
@@ -134,15 +137,17 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	return w, nil
 }
 
-// topics begins what records call the place of subscriptions that move together.
+// groupPrefix is the prefix of the place in the records of subscriptions that move together.
 const groupPrefix = "topics"
 
-// common returns that place. It has the first of their topics, which no other set has.
+// groupPlace returns the place in the records of a set of subscriptions. It contains the set's
+// first topic, which no other set has.
 func groupPlace(all []*Subscription) string {
 	return groupPrefix + " " + slices.MinFunc(all, func(a, b *Subscription) int { return cmp.Compare(a.Topic, b.Topic) }).Topic
 }
 
-// stream opens a subscription at the old broker. clients holds the connections to the old and the new broker by client id.
+// openStream opens a subscription at the old broker. clients holds the connections to the old and
+// the new broker by client id.
 func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[string][2]*connection) (*stream, error) {
 	conns, connected := clients[sub.Client]
 	if !connected {
@@ -157,14 +162,14 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 	return &stream{sub: sub, filter: newFilter(sub), source: r, to: conns[1]}, err
 }
 
-// clear removes the subscription at the new broker, where it is defined as kept, unless it has pending messages.
-// It is created again before its first message.
+// removeIfEmpty removes the subscription at the new broker unless it has pending messages. existing
+// is its definition there. The subscription is created again before its first message.
 func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) error {
 	r, err := existing.open(ctx, s.to)
 	if err != nil {
 		return err
 	}
-	d, err := r.any(ctx)
+	d, err := r.pullOne(ctx)
 	if err != nil {
 		return err
 	}
@@ -176,7 +181,7 @@ func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) erro
 	return s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.sub.Client, SubscriptionName: s.sub.Name})
 }
 
-// create has the new broker keep messages for the subscription.
+// create creates the subscription at the new broker unless it exists.
 func (s *stream) create(ctx context.Context) error {
 	if s.exists {
 		return nil
@@ -189,7 +194,7 @@ func (s *stream) create(ctx context.Context) error {
 	return r.close(ctx)
 }
 
-// fill sees to it that each stream knows what comes next, and reports whether anything does.
+// fill reads the next messages of each stream, and reports whether any stream has messages.
 func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err error) {
 	for _, s := range streams {
 		for d := s.source.poll(); d != nil; d = s.source.poll() {
@@ -210,7 +215,7 @@ func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err err
 // A merger finds the common order of streams.
 type merger struct {
 	streams    []*stream
-	laterCount map[string]int // how many streams have a message behind another one
+	laterCount map[string]int // for each message, the number of streams in which it is not the next message
 }
 
 func newMerger(streams []*stream) *merger {
@@ -223,9 +228,9 @@ func newMerger(streams []*stream) *merger {
 	return g
 }
 
-// next returns the message that comes first, and the streams that begin with it: none has it behind
-// another one, unless priorities have brought the streams into different orders. Of several such
-// messages the oldest is taken.
+// next returns the first message in the common order, and the streams whose next message it is. No
+// stream has that message at a later position, unless priorities have ordered the streams
+// differently. Among several such messages, next chooses the oldest.
 func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
 	var heads []*wire.MessageDispatch
 	for _, s := range g.streams {
@@ -248,8 +253,8 @@ func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
 	return first, leading
 }
 
-// take goes on behind the message that some streams begin with, and reports whether one of them
-// has to be filled.
+// advance moves the given streams past their next message, and reports whether one of them needs to
+// be filled.
 func (g *merger) advance(leading []*stream) (exhausted bool) {
 	for _, s := range leading {
 		if s.taken++; s.taken == len(s.pending) {
@@ -261,7 +266,8 @@ func (g *merger) advance(leading []*stream) (exhausted bool) {
 	return exhausted
 }
 
-// merge moves the next messages, until a stream has to be filled or comes into being.
+// merge moves one batch. The batch ends when a stream needs to be filled or a subscription must be
+// created.
 func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string, arrived map[string]*record) error {
 	b, g := &batch{}, newMerger(streams)
 	var lines strings.Builder
@@ -273,14 +279,14 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		if arrived[messageKey(d)] == nil && len(w.published[messageKey(d)]) == 0 && !m.opt.AllowCopies {
 			if err := g.checkRecipients(d, leading, w.otherSubscriptions); err != nil && w.recheckedID == messageKey(d) {
 				return err
-			} else if err != nil { // a new message may not have reached all streams yet: fill them once more
+			} else if err != nil { // a new message may not have reached all streams yet, so fill them and check again
 				w.recheckedID = messageKey(d)
 				break
 			}
 		}
 		if slices.ContainsFunc(leading, func(s *stream) bool { return !s.exists }) {
 			if len(b.messages) > 0 {
-				break // what came before is not for the new one
+				break // the new subscription must not receive the earlier messages of the batch
 			}
 			for _, s := range leading {
 				if err := s.create(ctx); err != nil {
@@ -332,7 +338,8 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 	return m.records.deleteNew(ctx, sent.name)
 }
 
-// topicMark separates a message id from a topic in a line of a record. A line without it applies to all topics.
+// topicSeparator separates a message key from a topic in a line of a record. A line without it
+// applies to all topics.
 const topicSeparator = "\x1f"
 
 // recordLines returns one line for each topic that a message is published to.
@@ -347,7 +354,7 @@ func recordLines(d *wire.MessageDispatch) (lines string) {
 	return lines
 }
 
-// resume notes the topics to which an interrupted migration has published its messages.
+// resume records the topics to which an interrupted migration has published its messages.
 func (w *writer) resume(arrived map[string]*record) {
 	for line := range arrived {
 		if id, name, ok := strings.Cut(line, topicSeparator); ok {
@@ -356,9 +363,10 @@ func (w *writer) resume(arrived map[string]*record) {
 	}
 }
 
-// unpublished addresses a message to the topics on which the streams received it, except those that it was already published to.
-// It returns nil if no topic is left. The copies of a message that was sent to several topics share one identity.
-// again says that a stream has the message once more.
+// unpublished addresses a message to the topics on which the streams received it, except those to
+// which it was already published. It returns nil if no topic is left. The copies of a message that
+// was sent to several topics share one identity. repeated means that a stream has the message again
+// at a later position.
 func (w *writer) unpublished(d *wire.MessageDispatch, leading []*stream, repeated bool) *wire.MessageDispatch {
 	all := w.published[messageKey(d)]
 	before := len(all)
@@ -385,7 +393,7 @@ func (w *writer) unpublished(d *wire.MessageDispatch, leading []*stream, repeate
 	return &dispatch
 }
 
-// done acknowledges what a stream has given to the batch.
+// acknowledgeStream acknowledges the stream's messages of the current batch at the old broker.
 func (m *mover) acknowledgeStream(ctx context.Context, s *stream) error {
 	if s.taken == 0 {
 		return nil

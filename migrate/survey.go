@@ -14,33 +14,34 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Plan is what a broker has that can be moved, and what stays.
+// A Plan lists the contents of a broker that can be moved, and the contents that stay.
 type Plan struct {
 	Queues        []Queue        `json:"queues"`
 	Subscriptions []Subscription `json:"subscriptions"`
 	Scheduled     int            `json:"scheduled"`
-	Temporary     []string       `json:"temporary"` // these end with their connections
+	Temporary     []string       `json:"temporary"` // temporary queues, which end with their connections
 	Left          []Left         `json:"left"`
 	Prepared      []string       `json:"prepared"` // XA branches of applications, as format:global:branch; each is also in Left
 
-	bridges []Subscription // by which other brokers get messages for durable subscribers of their own
+	bridges []Subscription // subscriptions through which other brokers receive messages for their durable subscribers
 
-	// unmarked says that an earlier release may have moved messages to this broker. It did not mark them,
-	// and the ActiveMQ that they came from may still remember them.
+	// unmarked means that an earlier release may have moved messages to this broker. That release
+	// did not tag them, and the duplicate detection of the ActiveMQ that they came from may still
+	// have their identities.
 	unmarked bool
 }
 
-// A Queue is one of the old broker.
+// A Queue describes a queue of the old broker.
 type Queue struct {
 	Name      string `json:"name"`
 	Messages  int    `json:"messages"`
-	More      bool   `json:"more"`      // there are at least so many messages: ActiveMQ shows no more to who looks
-	Consumers int    `json:"consumers"` // that applications have there
+	More      bool   `json:"more"`      // Messages is a lower bound, because browsing stopped at a limit
+	Consumers int    `json:"consumers"` // the number of application consumers
 
 	refused bool // Plan.Left already names it
 }
 
-// A Subscription is a durable one.
+// A Subscription describes a durable subscription.
 type Subscription struct {
 	Client   string `json:"client"`
 	Name     string `json:"name"`
@@ -49,8 +50,8 @@ type Subscription struct {
 	NoLocal  bool   `json:"noLocal,omitempty"`
 	InUse    bool   `json:"inUse"` // its application is connected
 
-	// Messages is the number of pending messages if Counted is set; see [Options.CountSubscriptions].
-	// More says that there may be more than that.
+	// Messages is the number of pending messages if Counted is set; see
+	// [Options.CountSubscriptions]. More means that Messages is a lower bound.
 	Messages int  `json:"messages"`
 	Counted  bool `json:"counted"`
 	More     bool `json:"more"`
@@ -58,13 +59,13 @@ type Subscription struct {
 
 func (s *Subscription) String() string { return fmt.Sprintf("%s of %s", s.Name, s.Client) }
 
-// Left is what is not moved.
+// A Left names a queue, subscription or transaction that is not moved, and the reason.
 type Left struct {
 	Place string `json:"place"`
 	Why   string `json:"why"`
 }
 
-// survey finds out what there is.
+// survey lists the queues, durable subscriptions and prepared branches of the old broker.
 func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	seen, err := conn.readAdvisories(ctx)
 	if err != nil {
@@ -99,7 +100,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 			p.Temporary = append(p.Temporary, destinationURI(&d))
 		case d.Kind != wire.TypeQueue || isInternal(d.Name) || !o.includes(&d):
 		case strings.ContainsAny(d.Name, "*>"):
-			p.Left = append(p.Left, Left{destinationURI(&d), "its name is a pattern: whoever reads it gets the messages of other queues"})
+			p.Left = append(p.Left, Left{destinationURI(&d), "its name contains a wildcard, so a consumer would receive the messages of other queues"})
 		default:
 			p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
 		}
@@ -110,8 +111,8 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	return p, nil
 }
 
-// finished returns an error if a move to this broker was interrupted. What belongs to that is at both brokers,
-// or at none.
+// checkNotInterrupted returns an error if a migration to this broker was interrupted. The last
+// batch of that migration may be at both brokers or at neither.
 func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerState) error {
 	for _, d := range []*wire.Destination{recordQueue, stagingQueue} {
 		if !seen.destinations[*d] {
@@ -122,45 +123,47 @@ func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerSta
 			return err
 		}
 		if q.Messages > 0 {
-			return fmt.Errorf("a move to %s was interrupted, and its queue %s is not empty: finish that one first", conn, d.Name)
+			return fmt.Errorf("a migration to %s was interrupted, and its queue %s is not empty: finish that migration first", conn, d.Name)
 		}
 	}
 	return nil
 }
 
-// internal reports whether a queue belongs to a broker, not to applications.
+// isInternal reports whether a queue belongs to the broker or to this package, and not to
+// applications.
 func isInternal(name string) bool {
 	return name == Records || name == Waiting || name == Ledger || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
 }
 
-// shown is how people know a destination.
+// destinationURI returns the name of a destination with its scheme, such as queue://a.
 func destinationURI(d *wire.Destination) string {
 	return map[wire.Type]string{wire.TypeQueue: "queue://", wire.TypeTopic: "topic://", wire.TypeTempQueue: "temp-queue://", wire.TypeTempTopic: "temp-topic://"}[d.Kind] + d.Name
 }
 
-// advised is what a broker tells in its advisories.
+// A brokerState holds the destinations and consumers that a broker reports in its advisories.
 type brokerState struct {
 	destinations map[wire.Destination]bool
 	consumers    map[wire.Destination]int
-	durables     map[[2]string]bool   // client and name of those in use
-	clients      map[string]string    // by connection: ActiveMQ does not name the client of a consumer
+	durables     map[[2]string]bool   // client id and name of the durable subscriptions that are in use
+	clients      map[string]string    // client ids by connection id, because ActiveMQ's consumer advisories omit the client id
 	bridges      []*wire.ConsumerInfo // network subscriptions of queues
-	hidden       bool                 // durables has found that permissions hide a subscription or a prepared transaction
+	hidden       bool                 // listDurables has found that permissions hide a subscription or a prepared transaction
 }
 
-// silence is how long a broker may take to tell what it has.
+// responseTimeout limits the wait for advisories, records and other expected messages.
 const responseTimeout = 20 * time.Second
 
-// advised listens to the advisories of destinations and consumers. A broker first tells what is
-// there already, in order, so that a temporary queue of our own is the last of it.
+// readAdvisories reads the advisories of destinations and consumers. A broker first replays its
+// current state in order, so the advisory of a temporary queue that is created afterwards marks the
+// end.
 func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error) {
 	const topics = "ActiveMQ.Advisory.Connection,ActiveMQ.Advisory.Queue,ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"
 	all := &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
-	ctx, cancel := context.WithTimeoutCause(ctx, responseTimeout, errors.New("it does not tell which queues it has: it needs advisorySupport, and this user the right to read ActiveMQ.Advisory.>"))
+	ctx, cancel := context.WithTimeoutCause(ctx, responseTimeout, errors.New("the broker does not list its queues: advisorySupport must be on, and the user needs permission to read ActiveMQ.Advisory.>"))
 	defer cancel()
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: 1 << 30})
 	if err != nil {
-		return nil, fmt.Errorf("listen to the advisories of %s: %w", conn, err)
+		return nil, fmt.Errorf("subscribe to the advisories of %s: %w", conn, err)
 	}
 	last, err := conn.createTempQueue(ctx)
 	if err != nil {
@@ -182,7 +185,7 @@ func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error
 	return all, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: last, OperationType: wire.RemoveDestination})
 }
 
-// take notes what an advisory tells, and returns the destination that it says is there.
+// apply adds an advisory to the state. It returns the destination if the advisory announces one.
 func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 	if m == nil {
 		return added
@@ -199,7 +202,7 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 		}
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
-			break // of a command that was killed just now
+			break // a consumer of a run that was just killed
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++
@@ -214,7 +217,8 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 	return added
 }
 
-// durables asks for the durable subscriptions as a broker of a network does, on a connection of its own.
+// listDurables requests the durable subscriptions on a separate connection, as a network bridge
+// does.
 func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscription, error) {
 	conn, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
 		NetworkProperties: "consumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
@@ -222,9 +226,9 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 		return nil, err
 	}
 	defer conn.disconnect()
-	list := conn.subscriptions.Load() // it comes before the last answer of connect, or not at all
+	list := conn.subscriptions.Load() // the list arrives before the last response of connect, or not at all
 	if list == nil {
-		return nil, fmt.Errorf("%s does not tell its durable subscriptions: that needs version 12 of the protocol, ActiveMQ 5.15", conn)
+		return nil, fmt.Errorf("%s does not list its durable subscriptions: this requires OpenWire version 12 (ActiveMQ 5.15 or later)", conn)
 	}
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {

@@ -30,7 +30,7 @@ func TestSubscriptionsOfOneClient(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ = true
 	for name, topicName := range map[string]string{"early": "t.a", "other": "t.b", "all": "t.>"} {
-		to.pending("c", name, topicName) // from before the move
+		to.pending("c", name, topicName) // the subscription exists before the migration
 	}
 	from.pending("c", "early", "t.a")
 	from.pending("c", "other", "t.b")
@@ -40,14 +40,14 @@ func TestSubscriptionsOfOneClient(t *testing.T) {
 	from.pending("c", "all", "t.>")
 	from.send(text(topic("t.a"), "2"), text(topic("t.b"), "3"))
 	if p := move(t, o); len(p.Left) > 0 {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	to.expectPending("c", "early", "t.a", "2")
 	to.expectPending("c", "other", "t.b", "1", "3")
 	to.expectPending("c", "all", "t.>", "2", "3")
 }
 
-// One subscription in use keeps those that share messages with it, and no others.
+// A subscription that is in use blocks only the subscriptions that share messages with it.
 func TestSubscriptionsStayTogether(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ = true
@@ -59,7 +59,7 @@ func TestSubscriptionsStayTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := move(t, o); len(p.Left) != 2 {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 	to.expectPending("busy", "s", "t.*")
 	to.expectPending("apart", "s", "u.>", "2")
@@ -79,12 +79,12 @@ func TestNoSubscriptionGetsExtraMessages(t *testing.T) {
 				from.pending("b", "s", "t")
 			}
 			if p := move(t, o); len(p.Left) == 0 || !strings.Contains(p.Left[0].Why, "s of b") {
-				t.Errorf("left: %v", p.Left)
+				t.Errorf("Plan.Left = %v", p.Left)
 			}
 			to.expectPending("b", "s", "t", "old")
 			o.AllowCopies = !moves
 			if p := move(t, o); len(p.Left) > 0 {
-				t.Errorf("left in the second run: %v", p.Left)
+				t.Errorf("Plan.Left = %v after the second run", p.Left)
 			}
 			to.expectPending("a", "s", "t", "1")
 		})
@@ -100,7 +100,7 @@ func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
 		to.pending("c", "s", "b")
 		to.send(text(topic("b"), "1"))
 		if p := move(t, o); len(p.Left) != 1 {
-			t.Errorf("left: %v", p.Left)
+			t.Errorf("Plan.Left = %v", p.Left)
 		}
 		to.expectPending("c", "s", "b", "1")
 	}
@@ -128,7 +128,7 @@ func TestPreparedBranchStays(t *testing.T) {
 		t.Errorf("survey: %+v, %v", p, err)
 	}
 	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "XA transaction 7:67:62" {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestSubscriptionWithEmptyName(t *testing.T) {
 	}
 }
 
-// A message in a redelivery delay is not delivered to the command, but it is still there.
+// A message in a redelivery delay is not delivered to the command, and is reported as not moved.
 func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
 	policy := broker.DefaultPolicy()
 	policy.RedeliveryDelay = time.Hour
@@ -185,7 +185,7 @@ func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
 	}
 	conn.disconnect()
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); len(p.Left) != 1 || !strings.Contains(p.Left[0].Why, "1 messages cannot be delivered yet") {
-		t.Errorf("left: %v", p.Left)
+		t.Errorf("Plan.Left = %v", p.Left)
 	}
 }
 

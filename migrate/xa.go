@@ -10,28 +10,30 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// format marks the branches of this package among those of transaction managers.
+// xaFormatID distinguishes the XA branches of this package from those of transaction managers.
 const xaFormatID = 0x51756f72
 
-// longest is how many bytes each of the two names of a branch may have [XA §4.2].
+// maxXIDPart is the maximum length in bytes of a global transaction id or a branch qualifier [XA
+// §4.2].
 const maxXIDPart = 64
 
-// newName returns a name that no batch has had.
+// newBatchName returns a unique name for a batch.
 func newBatchName() string { return "migrate-" + rand.Text() }
 
-// newBranch names a branch at the old broker, whose other part is at the new one.
+// newBranch returns a new XA id for a batch at the old broker. The branch qualifier is the name of
+// the new broker.
 func newBranch(to *connection) *wire.XATransactionID {
 	name := to.name()
 	return &wire.XATransactionID{FormatID: xaFormatID, GlobalTransactionID: newBatchName(), BranchQualifier: name[:min(len(name), maxXIDPart)]}
 }
 
-// prepare prepares a branch in which messages are acknowledged: from now on nobody else
-// gets them, unless it is rolled back.
+// prepare prepares an XA branch that contains the acknowledgement. No other consumer receives the
+// acknowledged messages unless the branch is rolled back.
 func (conn *connection) prepare(ctx context.Context, x *wire.XATransactionID, ack *wire.MessageAck) error {
 	if err := conn.step(ctx, x, wire.Begin); err != nil {
 		return err
 	}
-	if err := conn.Send(ack, nil); err != nil { // see consume
+	if err := conn.Send(ack, nil); err != nil { // see commitAck
 		return fmt.Errorf("acknowledge: %w", err)
 	}
 	if err := conn.step(ctx, x, wire.End); err != nil {
@@ -43,7 +45,7 @@ func (conn *connection) prepare(ctx context.Context, x *wire.XATransactionID, ac
 var stepNames = map[wire.TransactionStep]string{wire.Begin: "begin", wire.End: "end", wire.Prepare: "prepare",
 	wire.CommitOnePhase: "commit", wire.CommitTwoPhase: "commit", wire.Rollback: "roll back"}
 
-// step takes a transaction one step further.
+// step sends a transaction command, such as begin or commit, and waits for the response.
 func (conn *connection) step(ctx context.Context, id wire.TransactionID, s wire.TransactionStep) error {
 	answer, err := conn.Answer(ctx, &wire.TransactionInfo{ConnectionID: conn.ID(), TransactionID: id, Step: s})
 	if err != nil {
@@ -51,20 +53,20 @@ func (conn *connection) step(ctx context.Context, id wire.TransactionID, s wire.
 	}
 	const readOnly = 3 // XA_RDONLY: the branch has ended [XA §3.8]
 	if vote, ok := answer.(*wire.IntegerResponse); ok && s == wire.Prepare && vote.Result == readOnly {
-		return fmt.Errorf("the broker has forgotten what was acknowledged in a transaction")
+		return fmt.Errorf("the broker has lost the acknowledgements of a transaction: it reports the XA branch as read-only")
 	}
 	return nil
 }
 
-// prepared returns the prepared branches: those of this package, and those of applications.
+// listPrepared returns the prepared XA branches of this package and those of applications.
 func (conn *connection) listPrepared(ctx context.Context) (own, others []*wire.XATransactionID, err error) {
 	answer, err := conn.Answer(ctx, &wire.TransactionInfo{ConnectionID: conn.ID(), Step: wire.Recover})
 	if err != nil {
-		return nil, nil, fmt.Errorf("ask for prepared transactions: %w", err)
+		return nil, nil, fmt.Errorf("list prepared transactions: %w", err)
 	}
 	list, ok := answer.(*wire.DataArrayResponse)
 	if !ok {
-		return nil, nil, fmt.Errorf("ask for prepared transactions: %s answers with %T instead of a list", conn, answer)
+		return nil, nil, fmt.Errorf("list prepared transactions: %s returned %T instead of a list", conn, answer)
 	}
 	for _, d := range list.Data {
 		if x, ok := d.(*wire.XATransactionID); ok && x.FormatID == xaFormatID {
@@ -76,12 +78,12 @@ func (conn *connection) listPrepared(ctx context.Context) (own, others []*wire.X
 	return own, others, nil
 }
 
-// surveyPrepared adds the prepared branches to a plan. No broker lists the messages of a branch, so
-// a branch counts whichever destinations are moved.
+// surveyPrepared adds the prepared branches to a plan. Brokers do not list the messages of a
+// branch, so every branch is reported, regardless of which destinations are moved.
 func (conn *connection) surveyPrepared(ctx context.Context, p *Plan) error {
 	own, others, err := conn.listPrepared(ctx)
 	for _, x := range own {
-		p.Left = append(p.Left, Left{"transaction " + x.GlobalTransactionID, "it holds a batch of an interrupted move: run that command again"})
+		p.Left = append(p.Left, Left{"transaction " + x.GlobalTransactionID, "it holds a batch of an interrupted migration: run that migration again"})
 	}
 	for _, x := range others {
 		name := fmt.Sprintf("%d:%x:%x", x.FormatID, x.GlobalTransactionID, x.BranchQualifier)
@@ -92,8 +94,8 @@ func (conn *connection) surveyPrepared(ctx context.Context, p *Plan) error {
 	return err
 }
 
-// finish ends the branches that an interruption has left: committed if the new broker has their
-// record, else rolled back.
+// recoverBranches ends the XA branches of an interrupted migration. It commits a branch if the new
+// broker has its record, and rolls it back otherwise.
 func (m *mover) recoverBranches(ctx context.Context) error {
 	open, _, err := m.from.listPrepared(ctx)
 	if err != nil {
@@ -101,7 +103,7 @@ func (m *mover) recoverBranches(ctx context.Context) error {
 	}
 	name := newBranch(m.to).BranchQualifier
 	if i := slices.IndexFunc(open, func(x *wire.XATransactionID) bool { return x.BranchQualifier != name }); i >= 0 {
-		return fmt.Errorf("a move from %s to a broker called %q was interrupted: finish that one first", m.from, open[i].BranchQualifier)
+		return fmt.Errorf("a migration from %s to the broker %q was interrupted: finish that migration first", m.from, open[i].BranchQualifier)
 	}
 	for _, x := range open {
 		r := m.records.byName[x.GlobalTransactionID]

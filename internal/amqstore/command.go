@@ -8,7 +8,7 @@ import (
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// Command returns the command line of quorate import with some arguments, quoted for a shell.
+// Command returns the command line of quorate import with the given arguments, quoted for a shell.
 func Command(args ...string) string {
 	line := "quorate import"
 	for _, arg := range args {
@@ -20,10 +20,11 @@ func Command(args ...string) string {
 	return line
 }
 
-// Leftover looks for ActiveMQ's stores in the store directory of a node, and then in its data directory. It returns
-// the directory that has one, and the command that imports the stores into the node. Both are empty if there is none.
+// Leftover looks for ActiveMQ's stores in the store directory of a node, and then in its data
+// directory. It returns the directory that contains a store, and the command that imports the
+// stores into the node. Both results are empty if there is no store.
 func Leftover(store, data string) (dir, command string) {
-	// Opening the node's own store reports an unreadable directory.
+	// An unreadable directory is reported when the node opens its own store.
 	if names, _, _ := list(store); Recognize(names) != None {
 		return store, Command(slices.Concat([]string{store}, Schedulers(data), []string{"--data", data})...)
 	}

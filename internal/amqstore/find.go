@@ -1,5 +1,5 @@
-// Package amqstore finds and reads the stores of a stopped ActiveMQ. It opens their files only for reading.
-// DESIGN.md explains the decisions.
+// Package amqstore finds and reads the stores of a stopped ActiveMQ. It opens their files only for
+// reading. DESIGN.md describes the design.
 package amqstore
 
 import (
@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/leveldb"
 )
 
-// A Format is a kind of store.
+// A Format is a kind of ActiveMQ store.
 type Format int
 
-// The formats.
+// The store formats.
 const (
 	None Format = iota
 	LevelDB
@@ -54,7 +54,8 @@ func isJournal(name string) bool {
 	return ok
 }
 
-// searchDepth reaches data/BROKER/scheduler from the directory of an installation.
+// searchDepth is the depth of the search for stores. It reaches data/BROKER/scheduler from the
+// directory of an installation.
 const searchDepth = 3
 
 // Find returns the stores in a directory and below it.
@@ -62,7 +63,7 @@ func Find(dir string) ([]Location, error) { return new(search).find(filepath.Cle
 
 // A search walks the directories that may hold stores.
 type search struct {
-	broken []string // links without a target, in places where a store or a part of one can be
+	broken []string // broken symbolic links in directories that may contain a store or a part of one
 }
 
 func (s *search) find(dir string, depth int) (all []Location, err error) {
@@ -106,7 +107,7 @@ func (s *search) noteBrokenLinks(dir string, names []string) {
 	}
 }
 
-// findAll is Find for an import. It fails where the search may have missed a store.
+// findAll is like Find, but returns an error if the search may have missed a store.
 func findAll(dir string) ([]Location, error) {
 	var s search
 	all, err := s.find(filepath.Clean(dir), searchDepth)

@@ -21,7 +21,7 @@ type Options struct {
 	Reading      func(dir string) // is called before each store is read
 }
 
-// A Source is the stores to import.
+// A Source holds the stores to import.
 type Source struct {
 	Stores   []*content.Store
 	Replicas []Replica // all replicas, if several were given
@@ -39,8 +39,8 @@ func (s *Source) warn(format string, args ...any) {
 	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
 }
 
-// Open reads the stores in some directories and verifies their messages. Of several replicas it keeps the newest.
-// Damage is no error: the stores list it.
+// Open reads the stores in the given directories and verifies their messages. Of several replicas
+// it keeps the newest. Damage is not an error; each store lists its own.
 func Open(ctx context.Context, dirs []string, o Options) (*Source, error) {
 	s := &Source{}
 	if err := s.open(ctx, dirs, o); err != nil {
@@ -64,7 +64,7 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 	if n := len(slices.DeleteFunc(slices.Clone(all), func(l Location) bool { return l.Format != LevelDB })); o.LogDirectory != "" && n != 1 {
 		return fmt.Errorf("--log-directory needs exactly one LevelDB store, and %d were found", n)
 	}
-	var unreadable []error // replicas
+	var unreadable []error // errors of replicas
 	for i, group := range found {
 		first := len(s.Stores)
 		for _, l := range group {
@@ -92,7 +92,7 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 	return s.chooseReplicas(ctx)
 }
 
-// locate returns the stores of each directory, each store once.
+// locate returns the stores of each directory, without duplicates.
 func locate(dirs []string) (found [][]Location, err error) {
 	seen := map[Location]bool{}
 	for _, dir := range dirs {
@@ -110,7 +110,7 @@ func locate(dirs []string) (found [][]Location, err error) {
 	return found, nil
 }
 
-// canonical returns a path for comparisons.
+// canonical returns the absolute path with symbolic links resolved, for comparing paths.
 func canonical(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
@@ -161,8 +161,9 @@ func isReplica(dir string) bool {
 	return err == nil
 }
 
-// unambiguous refuses a directory in which unrelated stores have messages. A broker uses one store, so the
-// others are backups or left over from an earlier configuration, and their messages may have been consumed.
+// checkUnambiguous returns an error for a directory in which unrelated stores have messages. A
+// broker uses one store. The others are backups or left over from an earlier configuration, and
+// their messages may have been consumed.
 func checkUnambiguous(dir string, stores []*content.Store) error {
 	var filled []string
 	replicas := 0
@@ -180,7 +181,8 @@ func checkUnambiguous(dir string, stores []*content.Store) error {
 	return fmt.Errorf("%s has several stores with messages: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one", dir, strings.Join(filled, ", "))
 }
 
-// warnSchedulers points to scheduler stores beside the stores that were named.
+// warnSchedulers warns about scheduler stores that are next to the given stores but are not
+// included.
 func (s *Source) warnSchedulers(all []Location) {
 	known := map[string]bool{}
 	for _, l := range all {

@@ -31,10 +31,10 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// A reading is what Open has made of some directories.
+// An openResult holds the result of Open and a summary of its messages.
 type openResult struct {
 	*amqstore.Source
-	messages []string // target, id and checksum of each
+	messages []string // the target, id and checksum of each message
 	damage   []content.Damage
 }
 
@@ -90,7 +90,7 @@ func rewrite(t testing.TB, path string, change func([]byte) []byte) (restore fun
 
 func used(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
 
-// Whatever happens to one file, the result is an error, reported damage, or the same messages.
+// Any corruption of one file results in an error, in reported damage, or in unchanged messages.
 func TestNoDamageIsSilent(t *testing.T) {
 	corruptions := map[string]func([]byte) []byte{
 		"truncated": func(b []byte) []byte { return b[:used(b)/2] },
@@ -120,8 +120,8 @@ func TestNoDamageIsSilent(t *testing.T) {
 						case err != nil || len(got.damage) > 0:
 							reported++
 						case slices.Equal(got.messages, want.messages):
-						case filepath.Base(path) == "db.data" && (corruption == "flipped" || corruption == "zeroed"): // it has no checksums
-						case name == crashedKahaDB && path == newest && (corruption == "missing" || corruption == "empty"): // as after an earlier crash
+						case filepath.Base(path) == "db.data" && (corruption == "flipped" || corruption == "zeroed"): // the index has no checksums
+						case name == crashedKahaDB && path == newest && (corruption == "missing" || corruption == "empty"): // indistinguishable from an earlier crash
 						default:
 							t.Errorf("%s %s: %d of %d messages, and no damage; warnings %q", corruption, strings.TrimPrefix(path, data), len(got.messages), len(want.messages), got.Warnings)
 						}
@@ -159,7 +159,7 @@ func TestForeignDirectories(t *testing.T) {
 		"has no ActiveMQ store":              {"notes.txt": "x", "tmp_storage/db-1.log": "x"},
 		"but an ActiveMQ LevelDB store has":  {"store-version.txt": "other:2"},
 		"pass it with --log-directory":       {"store-version.txt": "activemq_leveldb_store:1"},
-		"is not an ActiveMQ store, or is de": {"db.data": "SQLite format 3", "db-1.log": "some text of a log that is not a journal"},
+		"is not an ActiveMQ store, or is se": {"db.data": "SQLite format 3", "db-1.log": "some text of a log that is not a journal"},
 		"has no journal files":               {"db.data": "x"},
 	} {
 		dir := t.TempDir()
@@ -204,7 +204,8 @@ func TestLayouts(t *testing.T) {
 	}
 }
 
-// replica returns a replica of the crashed LevelDB store. change gets its last log, and the offsets of the messages there.
+// replica returns a replica of the crashed LevelDB store. change receives the last log file and the
+// offsets of its messages.
 func replica(t *testing.T, change func(log []byte, messages []int)) string {
 	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	dir := filepath.Join(data, "leveldb")
@@ -237,7 +238,7 @@ func TestReplicas(t *testing.T) {
 		return mustRead(t, replica(t, change)).Stores[0].Lineage
 	}
 	if shorter := lineage(behind); !shorter.Diverges(lineage(diverged)) || shorter.Diverges(lineage(whole)) || shorter.Diverges(lineage(damaged)) {
-		t.Error("the tails of the logs do not tell a divergent replica from one that is behind or damaged")
+		t.Error("the log tails do not distinguish a divergent replica from one that is behind or damaged")
 	}
 	for _, c := range []struct {
 		name    string

@@ -52,8 +52,9 @@ func (s *Source) chooseReplicas(ctx context.Context) error {
 // A comparison holds the position at which each pair of replicas diverges, or -1.
 type comparison map[[2]*content.Store]int64
 
-// confirmed reports whether a replica may be chosen. Positions have no term, so a deposed master can be longer
-// and wrong. Where two replicas diverge, a third one must have the same record as this one.
+// confirmed reports whether a replica may be chosen. Log positions have no election term, so the
+// log of a former master can be longer and still wrong. Where two replicas diverge, a third replica
+// must have the same record as s.
 func (c comparison) confirmed(s *content.Store, all []*content.Store) bool {
 	for _, rival := range all {
 		at := c[[2]*content.Store{s, rival}]
@@ -87,7 +88,7 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 	if len(all) > 2 && !slices.ContainsFunc(all, func(store *content.Store) bool {
 		return store != chosen && store.Lineage.End >= chosen.Lineage.Logs[0].Start
 	}) {
-		// A quorum has every write, so a second replica would reach into this log.
+		// A quorum has every write, so the log of a second replica would overlap this log.
 		return fmt.Errorf("%s has the highest log position, but its log begins at %d, after the end of every other replica. "+
 			"It may be left over from an earlier cluster, or belong to another one. Import only the replica of the last master, which ActiveMQ's logs name", chosen.Dir, chosen.Lineage.Logs[0].Start)
 	}
@@ -134,7 +135,7 @@ func describe(store, chosen *content.Store, divergence int64) string {
 	return text
 }
 
-// maxListed bounds the messages that onlyIn names.
+// maxListed limits the number of messages that onlyIn lists.
 const maxListed = 20
 
 // onlyIn describes the messages that are pending in a and not in b.

@@ -48,7 +48,7 @@ func startNode(t *testing.T) *node {
 }
 
 func (n *node) stop() {
-	_ = n.cmd.Process.Kill() // it may have ended
+	_ = n.cmd.Process.Kill() // the process may have exited
 	_ = n.cmd.Wait()
 }
 
@@ -116,7 +116,7 @@ func TestKilledImport(t *testing.T) {
 		before, cmd := list(), exec.Command(n.binary, "import", dir, "--data", n.data)
 		check(t, cmd.Start())
 		eventually(t, "progress", func() bool { now := list(); return now != before || now == fmt.Sprint(total) })
-		_ = cmd.Process.Kill() // it may have finished
+		_ = cmd.Process.Kill() // the process may have exited
 		_ = cmd.Wait()
 	}
 	imported, before, _ := n.run(t, dir)

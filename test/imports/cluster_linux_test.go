@@ -41,7 +41,7 @@ const clusterXML = `<beans xmlns="http://www.springframework.org/schema/beans" x
   </broker>
 </beans>`
 
-// A machine is an installation with ports of its own.
+// A machine is a broker installation with its own ports.
 type machine struct {
 	name, home           string
 	openWire, mqtt, amqp string
@@ -60,7 +60,7 @@ func freePort(t testing.TB) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// eventually polls the state of other processes.
+// eventually polls until done returns true, and fails the test after two minutes.
 func eventually(t testing.TB, condition string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -120,7 +120,7 @@ func (c *cluster) run(m *machine, commands string) string {
 func (m *machine) log() (text string) {
 	files, _ := filepath.Glob(m.home + "/data/*.log") // the pattern is valid
 	for _, file := range files {
-		b, _ := os.ReadFile(file) // only a part may be there
+		b, _ := os.ReadFile(file) // the log may be incomplete
 		text += string(b)
 	}
 	return text
@@ -211,15 +211,17 @@ func TestReplicatedCluster(t *testing.T) {
 		t.Log(c.run(m, "/opt/activemq/bin/quorate import /opt/activemq/old/data --to tcp://"+master.openWire))
 	}
 	if n := len(client.Drain(&wire.ConsumerInfo{Destination: orders}, nil)); n != 0 {
-		t.Errorf("importing each replica again has brought %d messages", n)
+		t.Errorf("importing each replica again has added %d messages", n)
 	}
 	client.Close()
 	master.kill(t)
-	// The killed process can accept connections for a moment after its command line has gone.
+	// The killed process can still accept connections for a moment after its /proc command line has
+	// become empty.
 	eventually(t, "another master", func() bool { return c.master() != master })
 }
 
-// follow runs the numbered steps of the page and returns the output of the last one.
+// followManual runs the numbered steps of docs/importing.md and returns the output of the last
+// step.
 func (c *cluster) followManual() (out string) {
 	page, err := os.ReadFile("../../docs/importing.md")
 	check(c.t, err)

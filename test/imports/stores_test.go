@@ -78,7 +78,7 @@ func (a *activeMQ) await(t testing.TB) {
 }
 
 func (a *activeMQ) kill() {
-	_ = a.cmd.Process.Kill() // it may have ended
+	_ = a.cmd.Process.Kill() // the process may have exited
 	_ = a.cmd.Wait()
 }
 
@@ -119,7 +119,7 @@ var storeCases = []storeCase{
 	{"6.1.8", "mkahadb", "stop", false},
 }
 
-// TestStores compares the import of a store with what the ActiveMQ that wrote it delivers from a copy.
+// TestStores compares the import of a store with the messages that the ActiveMQ that wrote it delivers from a copy.
 func TestStores(t *testing.T) {
 	if !*withActiveMQ {
 		t.Skip("make import-stores runs this")

@@ -1,4 +1,4 @@
-// Package content describes the contents of an ActiveMQ store, whatever its format, and has the decoders
+// Package content describes the contents of an ActiveMQ store, in any format, and has the decoders
 // that the formats share. A Store holds the positions of messages. Bodies are read one at a time.
 package content
 
@@ -33,7 +33,7 @@ type Store struct {
 
 // A Reader reads the messages of a store. It is not safe for concurrent use.
 type Reader interface {
-	// Read returns a message that belongs to the caller. An unreadable message gives a *Damage.
+	// Read returns a message that the caller owns. For an unreadable message it returns a *Damage.
 	Read(Ref) (*wire.Message, error)
 	Close()
 }
@@ -67,7 +67,8 @@ type Backlog struct {
 	Target
 	Messages []Ref
 
-	// Doubtful lists older messages that ActiveMQ would not deliver although no acknowledgement of them is known.
+	// Doubtful lists older messages that ActiveMQ would not deliver although the store has no
+	// acknowledgement of them.
 	Doubtful []Ref
 }
 

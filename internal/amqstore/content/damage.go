@@ -26,8 +26,8 @@ func (d *Damage) Error() string {
 // Covers reports whether an offset of the file is in the range.
 func (d *Damage) Covers(offset int64) bool { return d.To == 0 || d.From <= offset && offset < d.To }
 
-// lose records an unreadable message. Ranges of one file with the same reason are joined, so a
-// truncated file gives one entry.
+// addUnreadable records an unreadable message. It joins the ranges of one file that have the same
+// reason, so a truncated file results in one entry.
 func (s *Store) addUnreadable(d *Damage) {
 	for i := len(s.Damage) - 1; i >= 0; i-- {
 		if old := &s.Damage[i]; old.File == d.File && (old.Covers(d.From) || old.Reason == d.Reason && old.Messages > 0) {

@@ -86,7 +86,7 @@ func (f *File) Copy(to io.Writer, offset, n int64) bool {
 		if b == nil {
 			return false
 		}
-		_, _ = to.Write(b) // a hash does not fail
+		_, _ = to.Write(b) // writing to a hash cannot fail
 		offset, n = offset+int64(len(b)), n-int64(len(b))
 	}
 	return true
@@ -125,7 +125,8 @@ type Files struct{ open map[string]*File }
 
 const maxOpenFiles = 32
 
-// Get returns an open file, which is valid until the next call. A missing file gives a *Damage.
+// Get returns an open file, which is valid until the next call. For a missing file it returns a
+// *Damage.
 func (c *Files) Get(path string) (*File, error) {
 	if f := c.open[path]; f != nil {
 		return f, nil

@@ -22,8 +22,9 @@ func NewKey(parts ...string) Key {
 	return Key(sum[:])
 }
 
-// KeyOf returns the key of a message in a target. A message that a client resent after a failover has the same key.
-// One that quorate migrate has brought back to ActiveMQ has another producer, and so another key.
+// KeyOf returns the key of a message in a target. A message that a client resent after a failover
+// has the same key. A message that quorate migrate has moved back to ActiveMQ has another producer,
+// and therefore another key.
 func KeyOf(t Target, m *wire.Message) Key {
 	producer := ""
 	if m.ProducerID != nil {

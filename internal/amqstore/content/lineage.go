@@ -2,8 +2,8 @@ package content
 
 import "slices"
 
-// A Lineage identifies the log of a store. Replicas and backups share their log files byte for byte, but no
-// file names the broker.
+// A Lineage identifies the log of a store by its contents. No file names the broker, but replicas
+// and backups have identical log files.
 type Lineage struct {
 	End  int64 `json:"end"` // position after the last complete unit
 	Logs []Log `json:"logs"`
@@ -14,13 +14,15 @@ type Lineage struct {
 // A Mark is the position and the checksum of a message record.
 type Mark [2]int64
 
-// maxTail bounds Lineage.Tail. A deposed master has only the writes that it could not replicate, so a divergence is near its end.
+// maxTail limits the length of Lineage.Tail. A former master diverges only by the writes that it
+// could not replicate, so a divergence is near the end of its log.
 const maxTail = 2048
 
 // LastMarks returns the marks that Lineage.Tail keeps.
 func LastMarks(all []Mark) []Mark { return all[max(len(all)-maxTail, 0):] }
 
-// Diverges reports whether this log has a message where the tail of a longer log has something else.
+// Diverges reports whether this log has a message at a position where the tail of a longer log has
+// a different record.
 func (l *Lineage) Diverges(longer *Lineage) bool {
 	return len(longer.Tail) > 0 && slices.ContainsFunc(l.Tail, func(m Mark) bool {
 		return m[0] >= longer.Tail[0][0] && !slices.Contains(longer.Tail, m)
@@ -34,10 +36,10 @@ type Log struct {
 	First uint64 `json:"first"` // offset and checksum of the first message; 0 if there is none
 }
 
-// A Relation says whether two logs come from the same cluster.
+// A Relation states whether two logs come from the same cluster.
 type Relation int
 
-// The relations.
+// The results of Lineage.Relation.
 const (
 	Unknown Relation = iota // the logs have no message position in common
 	Same

@@ -64,8 +64,8 @@ func (v *verifier) resolveDoubtful(b *Backlog, include bool) {
 	}
 }
 
-// matches applies a selector. One that does not parse matches everything here, and the target broker
-// refuses its subscription.
+// matches applies a selector. A selector that does not parse matches every message here, and the
+// target broker refuses its subscription.
 func (v *verifier) matches(text string, m *wire.Message) bool {
 	if text == "" {
 		return true
@@ -90,7 +90,8 @@ func (v *verifier) matches(text string, m *wire.Message) bool {
 	})
 }
 
-// headers gives the header fields as selector.Selector.Match expects them.
+// headers maps header names to functions that return the values in the form that
+// selector.Selector.Match expects.
 var headers = map[string]func(*wire.Message) any{
 	"JMSMessageID":      func(m *wire.Message) any { return m.MessageID.String() },
 	"JMSCorrelationID":  func(m *wire.Message) any { return optional(m.CorrelationID, m.Blank&wire.BlankCorrelationID) },

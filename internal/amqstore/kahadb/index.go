@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 )
 
-// The versions of the index that this package reads: ActiveMQ 5.7 wrote the oldest.
+// The versions of the index that this package reads. ActiveMQ 5.7 wrote the oldest.
 const oldestVersion, newestVersion = 4, 7
 
 // load reads the index into the state.
@@ -23,7 +23,7 @@ func (s *state) load(p *pages) error {
 	readOptionalLocation(c) // the producer audit
 	version := c.Int(4)
 	if version < oldestVersion || version > newestVersion {
-		return fmt.Errorf("its version is %d, and versions %d to %d are supported", version, oldestVersion, newestVersion)
+		return fmt.Errorf("the index has version %d, but only versions %d to %d are supported", version, oldestVersion, newestVersion)
 	}
 	return walkTree(p, root, readText, func(key string, c *content.Cursor) error {
 		if len(key) < 2 || key[1] != ':' || key[0] < '0' || key[0] > '3' {
@@ -36,7 +36,7 @@ func (s *state) load(p *pages) error {
 // load reads the trees of one destination.
 func (d *destination) load(p *pages, c *content.Cursor, version int64, s *state) error {
 	orders := []int64{c.Int(8)}
-	c.Take(16) // the trees of locations and ids repeat the trees of the order
+	c.Take(16) // the roots of the location and id trees, which duplicate the order trees
 	subscriptions, pending, locations := int64(-1), int64(-1), int64(-1)
 	if c.Bool() {
 		subscriptions = c.Int(8)

@@ -68,7 +68,7 @@ type segment struct {
 	source         int64 // the file from which a compaction copied the records, or 0
 }
 
-// A badRange has no valid batch.
+// A badRange is a range of a journal file without a valid batch.
 type badRange struct {
 	content.Damage
 	end  location
@@ -122,7 +122,8 @@ func (j *journal) path(file int64) string {
 	return j.paths[file]
 }
 
-// batchAt returns the end that the batch at an offset claims, or 0, and whether its checksum is right.
+// batchAt returns the end offset in the header of the batch at an offset, or 0 if there is no
+// header. It also reports whether the checksum is correct.
 func batchAt(f *content.File, at int64) (end int64, valid bool) {
 	h := f.At(at, batchHeaderSize)
 	if !bytes.HasPrefix(h, batchPrefix) {
@@ -214,7 +215,7 @@ func (j *journal) skip(f *content.File, n, at, claimed int64) int64 {
 		bad(end, "the file is not a KahaDB journal", false)
 	default:
 		if bytes.Equal(f.At(f.Size-int64(len(endMarker)), int64(len(endMarker))), endMarker) {
-			end = max(claimed, at+1) // zeros preallocation ends with a marker
+			end = max(claimed, at+1) // the preallocation strategy "zeros" ends the file with a marker
 		}
 		bad(max(end, claimed), "no valid journal batch", claimed-at > 32 && bytes.Equal(f.At(claimed-32, 32), make([]byte, 32)))
 	}
@@ -227,10 +228,11 @@ type record struct {
 	end     int64
 	command byte
 	data    []byte
-	copied  bool // by a compaction
+	copied  bool // a compaction has copied the record
 }
 
-// recordAt reads the record at an offset. ok is false if it is no command; end is 0 if it is no record.
+// recordAt reads the record at an offset. ok is false if the record is not a command. r.end is 0 if
+// no record begins at the offset.
 func recordAt(f *content.File, file, at int64) (r record, ok bool) {
 	c := content.Cursor{Rest: f.At(at, recordHeaderSize)}
 	size, kind := c.Int(4), c.Int(1)
@@ -284,8 +286,8 @@ func (j *journal) replay(ctx context.Context, from location, apply func(record) 
 	return malformed, nil
 }
 
-// report adds the bad ranges and the missing files to a store. Those after from hold records that the replay
-// needs. The index has applied the records up to checkpoint.
+// report adds the bad ranges and the missing files to a store. Ranges after from hold records that
+// the replay needs, and count as damage. The index includes the records up to checkpoint.
 func (j *journal) report(s *content.Store, from, checkpoint location, clean bool) {
 	for i, b := range j.bad {
 		last := i == len(j.bad)-1 && !slices.ContainsFunc(j.segments, func(s segment) bool { return s.source == 0 && s.to > s.from && locate(s.file, s.from) >= b.end })
@@ -336,7 +338,7 @@ func (j *journal) damaged(at location) *content.Damage {
 	return nil
 }
 
-// read returns the record at a location. An unreadable one gives a *content.Damage.
+// read returns the record at a location. For an unreadable record it returns a *content.Damage.
 func (j *journal) read(at location) (record, error) {
 	if d := j.damaged(at); d != nil {
 		return record{}, d

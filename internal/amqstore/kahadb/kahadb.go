@@ -25,7 +25,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// The names by which a directory is recognised.
+// The file names that identify the format of a directory.
 const (
 	IndexFile            = "db.data"
 	SchedulerIndexFile   = "scheduleDB.data"
@@ -112,7 +112,7 @@ func (o *opener) loadIndex(j *journal, file string, load func(*pages) error) (lo
 	case os.IsPermission(err) || err == errOldScheduler:
 		return false, false, fmt.Errorf("%s: %w", path, err)
 	case len(j.segments) == 0:
-		return false, false, fmt.Errorf("%s is not an ActiveMQ store, or is destroyed: %s has no valid batch, and the index %s is unreadable: %w", j.dir, filepath.Base(j.path(j.numbers[0])), file, err)
+		return false, false, fmt.Errorf("%s is not an ActiveMQ store, or is severely damaged: %s has no valid batch, and the index %s is unreadable: %w", j.dir, filepath.Base(j.path(j.numbers[0])), file, err)
 	case j.complete():
 		o.Warn("the index %s is unreadable, so only the journal is used. It has all messages, but it does not list the queues that never had one: %v", path, err)
 	default:
@@ -281,7 +281,7 @@ func decodeMessage(r record) (*wire.Message, error) {
 	case r.command == cmdAddJob:
 		return content.Message(bytes.Clone(f[8].Bytes))
 	case r.command != cmdAdd && r.command != cmdUpdate:
-		return nil, fmt.Errorf("the record has the command %d", r.command)
+		return nil, fmt.Errorf("the record has the unexpected command %d", r.command)
 	}
 	m, err := content.Message(bytes.Clone(f[4].Bytes))
 	if n, bad := parseName(f[2].Bytes); err == nil && bad == nil && n.kind == kindTopic {

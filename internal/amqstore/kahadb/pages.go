@@ -21,9 +21,9 @@ const (
 // pages is an index file, with the last batch of writes from its redo file.
 type pages struct {
 	data, redo *content.File
-	size       int64           // of a page
+	size       int64           // the page size in bytes
 	clean      bool            // ActiveMQ stopped normally
-	redone     map[int64]int64 // offsets in redo by page
+	redone     map[int64]int64 // offsets in the redo file, by page number
 	seen       map[int64]bool  // each page has one owner, so a second visit is a cycle
 }
 
@@ -118,7 +118,8 @@ func (p *pages) read(page int64) (*content.Cursor, error) {
 	}
 }
 
-// finished checks that a page was decoded exactly. The index has no checksums.
+// checkFullyRead returns an error unless decoding has consumed exactly the whole page. The index
+// has no checksums.
 func checkFullyRead(c *content.Cursor, page int64) error {
 	if c.Short || len(c.Rest) > 0 {
 		return fmt.Errorf("page %d is malformed", page)
@@ -184,7 +185,7 @@ func readLong(c *content.Cursor) int64 { return c.Int(8) }
 // readText reads a string in Java's modified UTF-8.
 func readText(c *content.Cursor) string {
 	b := c.Take(c.Int(2) & 0xffff)
-	if bytes.IndexByte(b, 0xc0) >= 0 || bytes.IndexByte(b, 0xed) >= 0 { // it differs from UTF-8 only there
+	if bytes.IndexByte(b, 0xc0) >= 0 || bytes.IndexByte(b, 0xed) >= 0 { // modified UTF-8 differs from UTF-8 only in sequences with these bytes
 		if text, err := wire.DecodeText(append([]byte{0, 0, byte(len(b) >> 8), byte(len(b))}, b...)); err == nil {
 			b = text
 		}
@@ -194,7 +195,7 @@ func readText(c *content.Cursor) string {
 
 func readLocation(c *content.Cursor) location { return locate(c.Int(4), c.Int(4)) }
 
-// readOptionalLocation returns 0 for none.
+// readOptionalLocation returns 0 if the location is absent.
 func readOptionalLocation(c *content.Cursor) location {
 	if !c.Bool() {
 		return 0

@@ -17,8 +17,8 @@ var errOldScheduler = errors.New("the scheduler store has the format of ActiveMQ
 // A schedule is the scheduler's index with its journal applied.
 type schedule struct {
 	checkpoint location
-	// jobs has the jobs of each id. Up to ActiveMQ 5.16 the id is that of the message, so the redeliveries of
-	// the copies of a virtual topic's message share it.
+	// jobs holds the jobs by id. Up to ActiveMQ 5.16 the job id is the message id, so the
+	// redeliveries of all copies of a virtual topic's message have the same id.
 	jobs map[string][]content.Job
 }
 

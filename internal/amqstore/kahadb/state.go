@@ -37,7 +37,7 @@ type destination struct {
 
 type subscription struct {
 	content.Target
-	since   location // its latest record
+	since   location // the location of the latest subscription record
 	pending map[int64]struct{}
 }
 
@@ -46,12 +46,12 @@ type operation struct {
 	command      byte
 	destination  name
 	id           messageID
-	subscription string // the key of the one that acknowledges
+	subscription string // the key of the acknowledging subscription
 	at           location
 }
 
 type transaction struct {
-	xid        *wire.XATransactionID // nil for a local one
+	xid        *wire.XATransactionID // nil for a local transaction
 	operations []operation
 	prepared   bool
 }
@@ -59,7 +59,7 @@ type transaction struct {
 // A state is the index with the journal applied. After a crash the index may already have some of the
 // records after its checkpoint, so applying a record twice must give the same result.
 type state struct {
-	checkpoint   location // the index has all records up to this one
+	checkpoint   location // the index includes all records up to this location
 	firstOpen    location // the first record of a transaction that was open at the checkpoint
 	destinations map[name]*destination
 	transactions map[string]*transaction // by the encoded id, because the schema of a local id is ambiguous
@@ -94,12 +94,12 @@ func (s *state) destination(n name) *destination {
 func parseName(b []byte) (name, error) {
 	var f content.Fields
 	if err := f.Parse(b); err != nil || len(f[2].Bytes) == 0 {
-		return name{}, cmp.Or(err, errors.New("it has no destination"))
+		return name{}, cmp.Or(err, errors.New("the record has no destination"))
 	}
 	return name{f[1].Int, f[2].Text()}, nil
 }
 
-// parseXid returns nil for a local transaction.
+// parseXid decodes the XA id of a transaction. It returns nil for a local transaction.
 func parseXid(info []byte) *wire.XATransactionID {
 	var f content.Fields
 	if f.Parse(info) != nil || !f[2].Set || f.Parse(f[2].Bytes) != nil {
@@ -108,7 +108,8 @@ func parseXid(info []byte) *wire.XATransactionID {
 	return &wire.XATransactionID{FormatID: int32(f[1].Int), BranchQualifier: f[2].Text(), GlobalTransactionID: f[3].Text()}
 }
 
-// apply applies a record. One that the index already has only matters for the state of its transaction.
+// apply applies a record. A record that the index already includes affects only the state of its
+// transaction.
 func (s *state) apply(r record) error {
 	if r.command == 0 || r.command > cmdSubscription && r.command != cmdUpdate {
 		return nil
@@ -257,7 +258,7 @@ func (d *destination) subscribe(key string, encoded []byte) (*subscription, erro
 	return sub, nil
 }
 
-// renew applies a subscription record. Checkpoints repeat these records.
+// applySubscription applies a subscription record. Checkpoints repeat these records.
 func (d *destination) applySubscription(key string, encoded []byte, retroactive bool, at location) error {
 	repeated := d.subscriptions[key] != nil
 	sub, err := d.subscribe(key, encoded)

@@ -50,7 +50,7 @@ func TestPreparedLocalTransaction(t *testing.T) {
 	}
 }
 
-// FuzzRecords reaches the decoders that checksums protect in a file.
+// FuzzRecords calls the decoders directly, because checksums keep a fuzzed file from reaching them.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte{cmdAdd, cmdPrepare, cmdRemove}, []byte(inLocal+onQueue+text(3, "id")), []byte(inLocal))
 	f.Add([]byte{cmdAddJob, cmdRescheduleJob, cmdSubscription}, []byte(text(1, "JMS")+text(2, "job")), []byte(text(1, text(2, "t"))+text(4, "info")))

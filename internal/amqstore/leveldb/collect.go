@@ -21,8 +21,8 @@ type subscription struct {
 // A collector turns the state into backlogs and branches.
 type collector struct {
 	*opener
-	names         map[int64]string // of queues and topics
-	parts         map[int64]int32  // Ref.Part of topics
+	names         map[int64]string // names of queues and topics, by collection key
+	parts         map[int64]int32  // the Ref.Part of each topic, by collection key
 	subscriptions map[int64]*subscription
 	held          map[[2]int64]bool // subscription and sequence that a branch has acknowledged
 }
@@ -55,7 +55,8 @@ func (c *collector) damaged(format string, args ...any) {
 	c.Damage = append(c.Damage, content.Damage{File: c.Dir, Reason: fmt.Sprintf(format, args...)})
 }
 
-// identify names the collections. If two have the same name, ActiveMQ uses the later one.
+// identify finds the names of the collections. If two have the same name, ActiveMQ uses the later
+// one.
 func (c *collector) identify(keys []int64) {
 	seen := map[string]bool{}
 	for _, key := range slices.Backward(keys) {
@@ -177,7 +178,7 @@ func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	in.Take(12) // position and length of the message
 	key, seq, subKey := in.Int(8), in.Int(8), in.Int(8)
 	if in.Short {
-		c.damaged("%s has acknowledged a message, but the index does not say which. The message stays pending", b)
+		c.damaged("%s has acknowledged a message that the index does not identify. The message stays pending", b)
 		return
 	}
 	from := c.state.collections[key]

@@ -19,8 +19,8 @@ import (
 // An index snapshot is a database in Google's LevelDB format. This file reads it without a library, because
 // the libraries create a lock file in the directory.
 
-// A visitor gets the writes of an index from the oldest to the newest. A nil value is a deletion. The arguments
-// are valid during the call.
+// A visitor receives the writes of an index from the oldest to the newest. A nil value is a
+// deletion. The arguments are valid only during the call.
 type visitor func(key, value []byte) error
 
 // readIndex visits the tables from the deepest level up, and then the write-ahead logs.
@@ -120,14 +120,15 @@ func (m *manifest) edit(b []byte) error {
 
 func checkComplete(c *content.Cursor) error {
 	if c.Short {
-		return errors.New("a record is cut short")
+		return errors.New("a record is truncated")
 	}
 	return nil
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksumHolds compares data with a stored checksum, which is rotated and offset.
+// checksumMatches compares the CRC-32C of data with a stored checksum, which LevelDB masks by a
+// rotation and an offset.
 func checksumMatches(stored, data []byte) bool {
 	sum := crc32.Checksum(data, castagnoli)
 	return binary.LittleEndian.Uint32(stored) == (sum>>15|sum<<17)+0xa282ead8

@@ -103,7 +103,7 @@ func (o *opener) replay(ctx context.Context) error {
 	var tail int64
 	for _, start := range o.reader.logs {
 		if start != end {
-			clear(o.state.staleRemovals) // the missing log may create them again
+			clear(o.state.staleRemovals) // the missing log file may have created the collections again
 			o.gap(max(end, o.snapshot), start)
 		}
 		f, err := o.reader.files.Get(o.reader.path(start))
@@ -220,7 +220,7 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	b := bytes.Clone(f.At(at+headerSize, h.length))
 	m, err := content.Message(b)
 	if err != nil {
-		plain, notSnappy := uncompress(b) // nothing records logCompression
+		plain, notSnappy := uncompress(b) // the store does not record whether logCompression was on
 		if notSnappy == nil {
 			m, err = content.Message(plain)
 		}

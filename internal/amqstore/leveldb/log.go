@@ -65,7 +65,7 @@ type record struct {
 type scan struct {
 	content.Log
 	damage []content.Damage
-	tail   int64          // bytes after the last complete unit that a crash explains
+	tail   int64          // the length of an incomplete write after the last complete unit
 	marks  []content.Mark // the last messages of complete units after the last damage
 }
 
@@ -74,7 +74,7 @@ type scan struct {
 func scanLog(ctx context.Context, f *content.File, start int64, apply func(end int64, unit []record)) (*scan, error) {
 	s := &scan{Log: content.Log{Start: start, End: start}}
 	var unit []record
-	var marks []content.Mark // of the unit
+	var marks []content.Mark // the messages of the current unit
 	for at := int64(0); at < f.Size && ctx.Err() == nil; {
 		h, ok := recordAt(f, at)
 		if !ok {

@@ -10,7 +10,7 @@ import (
 
 // The types of collections.
 const (
-	typeUnknown      = 0 // its record is lost
+	typeUnknown      = 0 // the collection's record is lost
 	typeQueue        = 1
 	typeTopic        = 2
 	typeBranch       = 3
@@ -108,9 +108,9 @@ func (c *collection) put(key []byte, f *content.Fields, update bool) {
 	seq := int64(binary.BigEndian.Uint64(key))
 	ref, known := c.entries[seq]
 	switch meta := (content.Cursor{Rest: f[6].Bytes}); {
-	case f[4].Int == 0: // no message
+	case f[4].Int == 0: // an acknowledgement, which has no message data
 		c.acks[seq] = bytes.Clone(f[6].Bytes)
-	case update && known: // the log does not have the count
+	case update && known: // the log does not have the redelivery count
 		ref.Redeliveries++
 		c.entries[seq] = ref
 	case !update:

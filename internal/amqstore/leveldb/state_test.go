@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 )
 
-// proto encodes the fields from 1 on. nil leaves one out.
+// proto encodes the values as protobuf fields, numbered from 1. A nil value omits its field.
 func proto(values ...any) (b []byte) {
 	for i, v := range values {
 		switch v := v.(type) {
@@ -33,7 +33,7 @@ func collected(s *state) *content.Store {
 	return o.Store
 }
 
-// The snapshot of a slave can have a queue that the log before it removes.
+// The snapshot of a slave can contain a queue that an earlier log record removes.
 func TestRemovalThatTheSnapshotMissed(t *testing.T) {
 	remove := record{kindRemoveCollection, []byte{1}}
 	add := record{kindAddEntry, proto(1, long(2), 200, 50)}
@@ -72,7 +72,7 @@ func TestRemovalThatTheSnapshotMissed(t *testing.T) {
 	}
 }
 
-// FuzzRecords reaches the decoders that checksums protect in a file.
+// FuzzRecords calls the decoders directly, because checksums keep a fuzzed file from reaching them.
 func FuzzRecords(f *testing.F) {
 	f.Add(proto(1, typeSubscription, string(proto(2, "client", "name", "a = 1"))), proto(1, "p", 5), []byte("\x00\x01\x01kv\x00\x00\x00\x00\x01\x00\x00\x00"))
 	f.Add(proto(1, typeBranch, "\x00\x00\x00\x07\x70\x00\x00\x00\x07\x00\x00"), proto(1, long(1), nil, nil, nil, "meta"), []byte("\x02\x05\x06\x01\x02"))

@@ -71,7 +71,8 @@ func readBlock(f *content.File, handle []byte, visit visitor) error {
 	return readEntries(b, visit)
 }
 
-// uncompress decodes a Snappy block. Snappy expands by a factor of less than 32.
+// uncompress decodes a Snappy block. It rejects a claimed length above 32 times the input, which
+// Snappy cannot produce.
 func uncompress(b []byte) ([]byte, error) {
 	if n, err := snappy.DecodedLen(b); err != nil || n/32 > len(b) {
 		return nil, snappy.ErrCorrupt
@@ -82,7 +83,7 @@ func uncompress(b []byte) ([]byte, error) {
 // readEntries decodes a block, whose keys share prefixes.
 func readEntries(b []byte, visit visitor) error {
 	if len(b) < 4 {
-		return errors.New("a block is cut short")
+		return errors.New("a block is truncated")
 	}
 	restarts := int64(binary.LittleEndian.Uint32(b[len(b)-4:]))
 	c := content.Cursor{Rest: b}

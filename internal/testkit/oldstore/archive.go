@@ -100,7 +100,8 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// Names lists the recorded stores. Each name has the format, the version of ActiveMQ, and how that broker ended.
+// Names lists the recorded stores. Each name consists of the format, the version of ActiveMQ, and
+// the way that broker was stopped.
 func Names(t testing.TB) (names []string) {
 	t.Helper()
 	entries, err := recorded.ReadDir("testdata")

@@ -15,6 +15,6 @@ func Target(t testing.TB, cfg broker.Config) string {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: "new"}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: "new"}) // the client reports any error
 	})
 }

@@ -1,5 +1,5 @@
-// Package oldstore helps to test quorate import: it describes what a broker delivers, and packs the stores
-// that real ActiveMQ brokers have written.
+// Package oldstore supports the tests of quorate import. It lists the messages that a broker
+// delivers, and packs and unpacks stores that real ActiveMQ brokers have written.
 package oldstore
 
 import (
@@ -22,7 +22,7 @@ type Client struct {
 	*peer.Peer
 	t      testing.TB
 	inbox  chan *wire.MessageDispatch
-	number int64 // of the last consumer or message
+	number int64 // the last number given to a consumer or message
 }
 
 // Connect logs in at tcp://host:port.
@@ -45,7 +45,7 @@ func Connect(t testing.TB, url, clientID string) *Client {
 	return c
 }
 
-// Must sends a command and returns the answer.
+// Must sends a command and returns the response. It fails the test on an error.
 func (c *Client) Must(command wire.Command) wire.Data {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
@@ -65,7 +65,7 @@ func (c *Client) Drain(info *wire.ConsumerInfo, start func()) (all []*wire.Messa
 	if c.Must(info); start != nil {
 		start()
 	}
-	timeout := int64(-1) // at once
+	timeout := int64(-1) // do not wait
 	if c.Offered().ProviderName != "Quorate" {
 		timeout = 500 // ActiveMQ loads messages in the background
 	}
@@ -95,8 +95,8 @@ func (c *Client) Jobs() []*wire.Message {
 	})
 }
 
-// Inventory consumes everything that a broker has, and describes it with one line for each destination, message,
-// job and branch. It commits the branch whose global id is "commit" and rolls the others back.
+// Inventory consumes all messages of a broker, and returns one line for each destination, message,
+// job and XA branch. It commits the branch whose global id is "commit" and rolls the others back.
 func Inventory(t testing.TB, url string) string {
 	t.Helper()
 	return RestartedInventory(t, url, func() string { return url })
@@ -161,8 +161,8 @@ func (c *Client) drainAll(out *strings.Builder, url string, wanted func(name str
 	}
 }
 
-// describe names a message's destination only for a wildcard: LevelDB gives all copies of a fan-out the
-// destination of the first.
+// describe writes one line for each message. It includes the destination only for a wildcard
+// subscription, because LevelDB gives all copies of a fan-out the destination of the first.
 func describe(out *strings.Builder, wildcard bool, all []*wire.Message) {
 	if wildcard { // ActiveMQ has no order across topics
 		slices.SortStableFunc(all, func(a, b *wire.Message) int { return strings.Compare(a.Destination.Name, b.Destination.Name) })

@@ -8,10 +8,11 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Body returns the text of the message with a number.
+// Body returns the body of the message with the given number.
 func Body(number int) string { return fmt.Sprintf("%-500d.", number) }
 
-// Publish sends the numbers from first to before end. Each is the correlation id of its message.
+// Publish sends one message for each number from first up to but not including end. The number is
+// the correlation id.
 func (c *Client) Publish(to *wire.Destination, first, end int, properties ...wire.Property) {
 	c.t.Helper()
 	encoded, err := wire.AppendMap(nil, properties)
@@ -46,7 +47,7 @@ func (c *Client) pull(info *wire.ConsumerInfo, timeout int64) *wire.MessageDispa
 	case d := <-c.inbox:
 		return d
 	case <-time.After(time.Minute):
-		c.t.Fatalf("no answer to a pull from %s", info.Destination.Name)
+		c.t.Fatalf("no response to a pull from %s", info.Destination.Name)
 		return nil
 	}
 }
