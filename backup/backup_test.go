@@ -102,10 +102,10 @@ func TestRestore(t *testing.T) {
 			t.Errorf("%+v: the contents differ", want.until)
 		}
 		disk := vfs.NewMem()
-		if err := c.Restore(t.Context(), both{disk, fs}, lone.Dir, to); err != nil {
+		if err := c.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, to); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Restore(t.Context(), both{disk, fs}, lone.Dir, to); err == nil || !strings.Contains(err.Error(), "not empty") {
+		if err := c.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, to); err == nil || !strings.Contains(err.Error(), "not empty") {
 			t.Errorf("a second time: %v", err)
 		}
 		again := start(t, disk)
@@ -128,7 +128,7 @@ func TestKilledRestore(t *testing.T) {
 	made := makeCopy(t, open(t, fs), h)
 	for killed := int64(1); ; killed++ {
 		disk, ops := vfs.NewMem(), atomic.Int64{}
-		dying := errorfs.Wrap(both{disk, fs}, errorfs.InjectorFunc(func(errorfs.Op) error {
+		dying := errorfs.Wrap(splitFS{disk, fs}, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if ops.Add(1) >= killed {
 				return errorfs.ErrInjected
 			}
@@ -141,7 +141,7 @@ func TestKilledRestore(t *testing.T) {
 		if _, err := seat.LoadIdentity(disk, lone.Dir); err != nil && len(names) > 0 && replica.Finished(disk, lone.Dir) == nil {
 			t.Fatalf("killed at operation %d: a node would start with %v", killed, names)
 		} else if err != nil && slices.Contains(names, storedir.Log) { // between its last steps
-			if err := made.Restore(t.Context(), both{disk, fs}, lone.Dir, made.Position); err != nil {
+			if err := made.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, made.Position); err != nil {
 				t.Fatalf("killed at operation %d, and repeated: %v", killed, err)
 			}
 		}
@@ -205,12 +205,12 @@ func TestCopyOfLaggard(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, fs)
 	makeCopy(t, r, h)
-	laggard, err := OpenStopped(old, lone.Dir, "")
+	lagging, err := OpenStopped(old, lone.Dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer laggard.Close()
-	if _, err := r.Make(t.Context(), laggard, Options{}); !errors.Is(err, ErrBehind) {
+	defer lagging.Close()
+	if _, err := r.Make(t.Context(), lagging, Options{}); !errors.Is(err, ErrBehind) {
 		t.Errorf("a copy that has less: %v", err)
 	}
 	copies(t, fs, 1)
@@ -243,35 +243,35 @@ func TestStoppedWhileInstalling(t *testing.T) {
 }
 
 // both has the backup on one disk, and everything else on another.
-type both struct {
+type splitFS struct {
 	*vfs.MemFS
 	backup vfs.FS
 }
 
-func (b both) of(name string) vfs.FS {
+func (b splitFS) of(name string) vfs.FS {
 	if strings.HasPrefix(name, "/backup") {
 		return b.backup
 	}
 	return b.MemFS
 }
-func (b both) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (b splitFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return b.of(name).Open(name, o...)
 }
-func (b both) List(name string) ([]string, error) { return b.of(name).List(name) }
+func (b splitFS) List(name string) ([]string, error) { return b.of(name).List(name) }
 
 // moody fails at the n-th call.
-type moody struct {
+type flakySource struct {
 	Source
 	left int
 }
 
-var errMood = errors.New("the line broke")
+var errLinkDown = errors.New("the line broke")
 
-func (m *moody) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
+func (m *flakySource) Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error) {
 	if m.left--; m.left < 0 {
-		return nil, errMood
+		return nil, errLinkDown
 	}
-	return m.Source.Read(ctx, shot, file)
+	return m.Source.Read(ctx, checkpointID, file)
 }
 
 // However often it is broken off, there is no half copy, and what has come is not sent again.
@@ -281,7 +281,7 @@ func TestBrokenOff(t *testing.T) {
 	r := open(t, fs)
 	h.Send(300)
 	for n := range 5 {
-		if _, err := r.Make(t.Context(), &moody{h, n + 1}, Options{}); !errors.Is(err, errMood) {
+		if _, err := r.Make(t.Context(), &flakySource{h, n + 1}, Options{}); !errors.Is(err, errLinkDown) {
 			t.Fatalf("attempt %d: %v", n, err)
 		}
 		copies(t, fs, 0)
@@ -308,7 +308,7 @@ func TestBrokenOff(t *testing.T) {
 func TestBrokenOffBesideStore(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(300)
-	if _, err := open(t, h.FS).Make(t.Context(), &moody{h, 2}, Options{Shared: true}); !errors.Is(err, errMood) {
+	if _, err := open(t, h.FS).Make(t.Context(), &flakySource{h, 2}, Options{Shared: true}); !errors.Is(err, errLinkDown) {
 		t.Fatal(err)
 	}
 	if names, _ := h.FS.List("/backup"); len(names) != 1 {
@@ -317,13 +317,13 @@ func TestBrokenOffBesideStore(t *testing.T) {
 }
 
 // A small disk has room for so many bytes.
-type small struct {
+type smallDisk struct {
 	vfs.FS
-	room int64
+	capacity int64
 }
 
-func (s small) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: uint64(max(s.room-bytesIn(s.FS, "/backup"), 0)), TotalBytes: uint64(s.room)}, nil
+func (s smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: uint64(max(s.capacity-bytesIn(s.FS, "/backup"), 0)), TotalBytes: uint64(s.capacity)}, nil
 }
 
 func bytesIn(fs vfs.FS, dir string) (n int64) {
@@ -344,7 +344,7 @@ func TestRoomOfRest(t *testing.T) {
 	h.Send(300)
 	disk := vfs.NewMem()
 	r := open(t, disk)
-	if _, err := r.Make(t.Context(), &moody{h, 1000}, Options{}); err != nil {
+	if _, err := r.Make(t.Context(), &flakySource{h, 1000}, Options{}); err != nil {
 		t.Fatal(err)
 	}
 	all := copies(t, disk, 1)
@@ -352,7 +352,7 @@ func TestRoomOfRest(t *testing.T) {
 	if err := disk.Rename(all[0].dir, all[0].dir+partial); err != nil { // it was being removed
 		t.Fatal(err)
 	}
-	r.fs = small{disk, roomBesides + whole*3/2}
+	r.fs = smallDisk{disk, extraSpace + whole*3/2}
 	makeCopy(t, r, h)
 }
 
@@ -503,12 +503,12 @@ func TestShort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.look()
+		h.tick()
 		if err := read(s); err != nil {
 			t.Error(err)
 		}
 		short = true
-		h.look()
+		h.tick()
 		if err := read(s); !errors.Is(err, want) {
 			t.Errorf("on a full disk: %v, want %v", err, want)
 		}
@@ -516,13 +516,13 @@ func TestShort(t *testing.T) {
 }
 
 // unlocked is what NFS is where nobody runs its service for locks.
-type unlocked struct{ vfs.FS }
+type noLockFS struct{ vfs.FS }
 
-func (unlocked) Lock(string) (io.Closer, error) { return nil, syscall.ENOLCK }
+func (noLockFS) Lock(string) (io.Closer, error) { return nil, syscall.ENOLCK }
 
 // Where there are no locks nobody is waited for.
 func TestNoLocks(t *testing.T) {
-	if _, err := Open(unlocked{vfs.NewMem()}, "/backup"); err == nil || errors.Is(err, ErrBusy) {
+	if _, err := Open(noLockFS{vfs.NewMem()}, "/backup"); err == nil || errors.Is(err, ErrBusy) {
 		t.Error(err)
 	}
 }
@@ -536,11 +536,11 @@ func TestPrune(t *testing.T) {
 		makeCopy(t, r, h)
 	}
 	// They go before the next copy is made, which may need their room.
-	if made, err := r.Make(t.Context(), &moody{h, 0}, Options{Keep: 2}); len(made.Gone) != 1 || !errors.Is(err, errMood) {
+	if made, err := r.Make(t.Context(), &flakySource{h, 0}, Options{Keep: 2}); len(made.Gone) != 1 || !errors.Is(err, errLinkDown) {
 		t.Fatalf("%v, %v", made.Gone, err)
 	}
-	if gone, err := r.Prune(1); len(gone) != 1 || err != nil {
-		t.Fatalf("%v, %v", gone, err)
+	if removed, err := r.Prune(1); len(removed) != 1 || err != nil {
+		t.Fatalf("%v, %v", removed, err)
 	}
 	if err := copies(t, fs, 1)[0].Check(t.Context(), fs, io.Discard); err != nil {
 		t.Error(err)
@@ -559,8 +559,8 @@ func TestPruneAfterLoss(t *testing.T) {
 	empty := start(t, vfs.NewMem())
 	for range 2 {
 		makeCopy(t, r, empty)
-		if gone, err := r.Prune(1); len(gone) != 1 || err != nil {
-			t.Errorf("%v, %v", gone, err)
+		if removed, err := r.Prune(1); len(removed) != 1 || err != nil {
+			t.Errorf("%v, %v", removed, err)
 		}
 	}
 	if all := copies(t, fs, 2); all[0].Name != last.Name {
@@ -569,9 +569,9 @@ func TestPruneAfterLoss(t *testing.T) {
 }
 
 // A tardy node has a clock that is an hour late.
-type tardy struct{ Source }
+type slowClockSource struct{ Source }
 
-func (n tardy) Begin(ctx context.Context) (Shot, error) {
+func (n slowClockSource) Begin(ctx context.Context) (Shot, error) {
 	s, err := n.Source.Begin(ctx)
 	s.Time = s.Time.Add(-time.Hour)
 	return s, err
@@ -584,7 +584,7 @@ func TestClockSetBack(t *testing.T) {
 	r := open(t, fs)
 	makeCopy(t, r, h)
 	h.Send(1)
-	newest := makeCopy(t, r, tardy{h})
+	newest := makeCopy(t, r, slowClockSource{h})
 	if c, _, err := Find(copies(t, fs, 2), Until{}); err != nil || c.Name != newest.Name {
 		t.Errorf("%s would be restored, want %s, %v", c.Name, newest.Name, err)
 	}

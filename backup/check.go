@@ -23,12 +23,12 @@ func (c *Copy) Check(ctx context.Context, disk vfs.FS, w io.Writer) error {
 			return err
 		}
 	}
-	holds, err := store.Summarize(ctx, disk, disk.PathJoin(c.dir, stateDir), true, w)
+	summary, err := store.Summarize(ctx, disk, disk.PathJoin(c.dir, stateDir), true, w)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if c.Holds = &holds; holds.Applied != c.Position || holds.Term != c.Term {
-		return fmt.Errorf("%w: its state is at entry %d, not %d", ErrDamaged, holds.Applied, c.Position)
+	if c.Holds = &summary; summary.Applied != c.Position || summary.Term != c.Term {
+		return fmt.Errorf("%w: its state is at entry %d, not %d", ErrDamaged, summary.Applied, c.Position)
 	}
 	return c.checkLog(disk)
 }
@@ -40,7 +40,7 @@ func (c *Copy) checkLog(disk vfs.FS) error {
 	}
 	next := c.Position + 1
 	for n := range c.part + 1 {
-		r, err := wal.Verify(disk, disk.PathJoin(c.dir, nth(logDir, n)))
+		r, err := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, n)))
 		if err != nil {
 			return fmt.Errorf("%w: log: %w", ErrDamaged, err)
 		}

@@ -19,16 +19,16 @@ const logPause = 500 * time.Millisecond
 // takes no longer the more there is.
 
 // A size is that of a part of a log.
-type size struct {
+type partLimit struct {
 	bytes int64
 	marks int
 }
 
 // full is how long a part gets before the next one begins.
-var full = size{64 << 20, 4096}
+var defaultPartLimit = partLimit{64 << 20, 4096}
 
 // nth returns the name of a part of a log, or of its times.
-func nth(name string, part int) string {
+func partName(name string, part int) string {
 	if part == 0 {
 		return name
 	}
@@ -37,7 +37,7 @@ func nth(name string, part int) string {
 
 // openLog opens the last part of the log of a copy. The first one begins behind its state.
 func (r *Repository) openLog(c *Copy) (*wal.Log, error) {
-	l, err := r.openPart(r.fs.PathJoin(c.dir, nth(logDir, c.part)))
+	l, err := r.openPart(r.fs.PathJoin(c.dir, partName(logDir, c.part)))
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (r *Repository) openPart(dir string) (*wal.Log, error) {
 }
 
 // a tail is the log of a copy that is growing.
-type tail struct {
+type archiver struct {
 	r    *Repository
 	copy *Copy
 	log  *wal.Log
@@ -64,32 +64,32 @@ type tail struct {
 }
 
 // extend opens the log of a copy, lets f add to it, and notes what was added.
-func (r *Repository) extend(c *Copy, src Source, o Options, f func(*tail) error) error {
+func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) error) error {
 	l, err := r.openLog(c)
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", c.Name, err)
 	}
-	t := &tail{r, c, l, src, o}
+	t := &archiver{r, c, l, src, o}
 	return errors.Join(f(t), t.close())
 }
 
 // close closes the part that grows, and notes its times.
-func (t *tail) close() error {
+func (t *archiver) close() error {
 	c := t.copy
-	if err := t.log.Close(); err != nil || len(c.times) == c.before { // times of entries that are not there would be damage
+	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // times of entries that are not there would be damage
 		return err
 	}
-	text, err := json.Marshal(c.times[c.before:])
+	text, err := json.Marshal(c.times[c.earlierMarks:])
 	if err != nil {
 		return err
 	}
-	return writeSealed(t.r.fs, c.dir, nth(timesFile, c.part), append(text, '\n'))
+	return writeMetaFile(t.r.fs, c.dir, partName(timesFile, c.part), append(text, '\n'))
 }
 
 // turn begins the next part when one is full.
-func (t *tail) turn() error {
+func (t *archiver) rotate() error {
 	fs, c := t.r.fs, t.copy
-	if t.log.Size() < t.r.full.bytes && len(c.times)-c.before < t.r.full.marks {
+	if t.log.Size() < t.r.partLimit.bytes && len(c.times)-c.earlierMarks < t.r.partLimit.marks {
 		return nil
 	}
 	at := t.log.LastIndex()
@@ -97,7 +97,7 @@ func (t *tail) turn() error {
 	if err = errors.Join(err, t.close()); err != nil {
 		return err
 	}
-	name := fs.PathJoin(c.dir, nth(logDir, c.part+1))
+	name := fs.PathJoin(c.dir, partName(logDir, c.part+1))
 	if err := fs.RemoveAll(name + partial); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (t *tail) turn() error {
 	if err := errors.Join(fs.Rename(name+partial, name), durable.SyncDir(fs, c.dir)); err != nil {
 		return err
 	}
-	c.part, c.before = c.part+1, len(c.times)
+	c.part, c.earlierMarks = c.part+1, len(c.times)
 	if l, err = t.r.openLog(c); err == nil {
 		t.log = l
 	}
@@ -121,7 +121,7 @@ func (t *tail) turn() error {
 // follow adds to the log of a copy what the node commits, until over is closed and nothing
 // is missing. A node that has dropped what comes next has no more: the copy ends there.
 func (r *Repository) follow(ctx context.Context, src Source, c *Copy, o Options, over <-chan struct{}) error {
-	return r.extend(c, src, o, func(t *tail) error {
+	return r.extend(c, src, o, func(t *archiver) error {
 		for last := false; ; {
 			end, err := t.pull(ctx, 0)
 			if errors.Is(err, ErrCut) {
@@ -146,28 +146,28 @@ func (r *Repository) follow(ctx context.Context, src Source, c *Copy, o Options,
 
 // close brings the log of the copy before up to where the next one begins. It reports
 // whether entries between them are missing. ErrBehind: the next one would have less.
-func (r *Repository) close(ctx context.Context, src Source, c *Copy, next *Shot, o Options) (gap bool, err error) {
+func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Shot, o Options) (gap bool, err error) {
 	if c.Cluster != next.Cluster {
 		return true, nil
 	}
-	err = r.extend(c, src, o, func(t *tail) error {
+	err = r.extend(c, src, o, func(t *archiver) error {
 		if term, err := t.log.Term(next.Position); err == nil && term != next.Term {
 			return ErrCut // what a stopped node had there was never committed
 		}
-		err := t.all(ctx, next.Position)
+		err := t.pullAll(ctx, next.Position)
 		for range 3 { // a slave hears a moment later what is committed
 			if !errors.Is(err, ErrBehind) {
 				break
 			}
 			select {
 			case <-time.After(logPause):
-				err = t.all(ctx, next.Position)
+				err = t.pullAll(ctx, next.Position)
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
 		if err == nil && t.log.LastIndex() == next.Position {
-			c.note(Mark{next.Position, next.Time}) // nothing may have come for long
+			c.addMark(Mark{next.Position, next.Time}) // nothing may have come for long
 		}
 		return err
 	})
@@ -184,14 +184,14 @@ func (r *Repository) Grow(ctx context.Context, src Source, c *Copy, upTo wal.Ind
 	if _, err := r.fs.Stat(r.fs.PathJoin(c.dir, manifestFile)); err != nil {
 		return false, err // somebody has removed the copy, and a log alone would look like a damaged one
 	}
-	err = r.extend(c, src, o, func(t *tail) error { return t.all(ctx, upTo) })
+	err = r.extend(c, src, o, func(t *archiver) error { return t.pullAll(ctx, upTo) })
 	if errors.Is(err, ErrCut) {
 		return true, nil
 	}
 	return false, err
 }
 
-func (t *tail) all(ctx context.Context, upTo wal.Index) error {
+func (t *archiver) pullAll(ctx context.Context, upTo wal.Index) error {
 	for {
 		if end, err := t.pull(ctx, upTo); end || err != nil {
 			return err
@@ -200,7 +200,7 @@ func (t *tail) all(ctx context.Context, upTo wal.Index) error {
 }
 
 // pull adds the next entries, up to one of them, and reports whether that was all.
-func (t *tail) pull(ctx context.Context, upTo wal.Index) (end bool, err error) {
+func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err error) {
 	from := t.log.LastIndex() + 1
 	part, err := t.src.Log(ctx, from, t.o.Reader)
 	if err != nil {
@@ -233,9 +233,9 @@ func (t *tail) pull(ctx context.Context, upTo wal.Index) (end bool, err error) {
 		if part.Stale { // others may have had more at that time
 			m.Time = t.copy.End().Time
 		}
-		t.copy.note(m)
+		t.copy.addMark(m)
 	}
-	if err := t.turn(); err != nil {
+	if err := t.rotate(); err != nil {
 		return false, fmt.Errorf("begin another part of the log: %w", err)
 	}
 	return at >= part.Last || upTo > 0 && at >= upTo || len(es) == 0, nil

@@ -15,17 +15,17 @@ import (
 )
 
 // A long copy is one that does something else before its first file comes.
-type long struct {
+type hookedSource struct {
 	Source
 	first func()
 }
 
-func (l *long) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
+func (l *hookedSource) Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error) {
 	if l.first != nil {
 		l.first()
 		l.first = nil
 	}
-	return l.Source.Read(ctx, shot, file)
+	return l.Source.Read(ctx, checkpointID, file)
 }
 
 // While a copy is made, the one before is what there is to restore: it goes on getting the log.
@@ -33,9 +33,9 @@ func TestLogBesideCopy(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)
-	r.grow = time.Millisecond
+	r.growInterval = time.Millisecond
 	makeCopy(t, r, h)
-	makeCopy(t, r, &long{h, func() {
+	makeCopy(t, r, &hookedSource{h, func() {
 		h.Send(10)
 		at, _ := h.Digest()
 		late := time.After(time.Minute)
@@ -58,7 +58,7 @@ func TestLogInParts(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)
-	r.full = size{100 << 10, 4}
+	r.partLimit = partLimit{100 << 10, 4}
 	makeCopy(t, r, h)
 	type moment struct {
 		at  wal.Index
@@ -84,7 +84,7 @@ func TestLogInParts(t *testing.T) {
 		t.Errorf("the log has %d parts", c.part+1)
 	}
 	for n := range c.part + 1 {
-		log, err := wal.Verify(fs, fs.PathJoin(c.dir, nth(logDir, n)))
+		log, err := wal.Verify(fs, fs.PathJoin(c.dir, partName(logDir, n)))
 		if err != nil || log.Bytes > 200<<10 {
 			t.Errorf("part %d has %d bytes, %v", n, log.Bytes, err)
 		}
@@ -103,18 +103,18 @@ func TestLogInParts(t *testing.T) {
 }
 
 // A quick one wants the first file soon after the checkpoint.
-type quick struct {
+type countingSource struct {
 	Source
 	begun   bool
 	entries int
 }
 
-func (q *quick) Begin(ctx context.Context) (Shot, error) {
+func (q *countingSource) Begin(ctx context.Context) (Shot, error) {
 	q.begun = true
 	return q.Source.Begin(ctx)
 }
 
-func (q *quick) Log(ctx context.Context, from wal.Index, reader string) (Part, error) {
+func (q *countingSource) Log(ctx context.Context, from wal.Index, reader string) (Part, error) {
 	p, err := q.Source.Log(ctx, from, reader)
 	if q.begun {
 		q.entries += len(p.Entries)
@@ -129,7 +129,7 @@ func TestLogBeforeCheckpoint(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	makeCopy(t, r, h)
 	h.Send(500)
-	q := &quick{Source: h}
+	q := &countingSource{Source: h}
 	makeCopy(t, r, q)
 	if q.entries > 10 {
 		t.Errorf("%d entries were brought while the checkpoint waited", q.entries)
@@ -165,7 +165,7 @@ func TestLogOfRestored(t *testing.T) {
 	}
 	h.Stop()
 	disk := vfs.NewMem()
-	if err := made.Restore(t.Context(), both{disk, fs}, lone.Dir, made.Position); err != nil {
+	if err := made.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, made.Position); err != nil {
 		t.Fatal(err)
 	}
 	again := start(t, disk)
@@ -178,12 +178,12 @@ func TestLogOfRestored(t *testing.T) {
 }
 
 // kept is a log that says from where on it was told to stay.
-type kept struct {
+type recordingLog struct {
 	Log
 	above wal.Index
 }
 
-func (k *kept) KeepLog(above wal.Index) { k.above = above }
+func (k *recordingLog) KeepLog(above wal.Index) { k.above = above }
 
 // A node that was restarted keeps its log for those who came before, until they have stayed away for a day.
 func TestReadersAfterRestart(t *testing.T) {
@@ -192,21 +192,21 @@ func TestReadersAfterRestart(t *testing.T) {
 	now := time.Now()
 	cfg := h.cfg
 	cfg.Now = func() time.Time { return now }
-	log := &kept{Log: cfg.Log}
+	log := &recordingLog{Log: cfg.Log}
 	cfg.Log = log
 	before := NewKeeper(cfg)
 	if _, err := before.Log(t.Context(), 8, "backup"); err != nil {
 		t.Fatal(err)
 	}
-	before.look()
+	before.tick()
 	for _, c := range []struct {
 		later time.Duration
 		want  wal.Index
-	}{{0, 7}, {-time.Hour, 7}, {readerIdle + time.Second, nobody}} {
+	}{{0, 7}, {-time.Hour, 7}, {readerIdle + time.Second, noReader}} {
 		now = now.Add(c.later)
 		after := NewKeeper(cfg)
 		after.Tidy()
-		if after.look(); log.above != c.want {
+		if after.tick(); log.above != c.want {
 			t.Errorf("%v later the log is kept above entry %d, want %d", c.later, log.above, c.want)
 		}
 	}

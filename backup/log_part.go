@@ -66,9 +66,9 @@ func DecodePart(b []byte) (p Part, err error) {
 	}
 	d := &varint.Reader{B: b[len(partMagic):end]}
 	p.Cluster, p.Stale = string(d.Bytes()), d.Byte() == 1
-	p.Last, p.Time, p.Before = wal.Index(d.Uvarint()), moment(d), d.Uvarint()
+	p.Last, p.Time, p.Before = wal.Index(d.Uvarint()), readTime(d), d.Uvarint()
 	for range d.Count(2) {
-		p.Marks = append(p.Marks, Mark{wal.Index(d.Uvarint()), moment(d)})
+		p.Marks = append(p.Marks, Mark{wal.Index(d.Uvarint()), readTime(d)})
 	}
 	n := d.Count(3)
 	var first wal.Index
@@ -84,4 +84,4 @@ func DecodePart(b []byte) (p Part, err error) {
 	return p, nil
 }
 
-func moment(d *varint.Reader) time.Time { return time.UnixMilli(int64(d.Uvarint() & (1<<62 - 1))) }
+func readTime(d *varint.Reader) time.Time { return time.UnixMilli(int64(d.Uvarint() & (1<<62 - 1))) }

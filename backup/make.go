@@ -37,7 +37,7 @@ type Made struct {
 	Gone   []string // copies that were removed, also if this one came to nothing
 }
 
-const roomBesides = 64 << 20 // for the log behind the checkpoint, and for what a disk keeps for itself
+const extraSpace = 64 << 20 // for the log behind the checkpoint, and for what a disk keeps for itself
 
 // Make makes a copy of a node. Files that the copies before have are linked. After an error
 // nothing looks like a copy; what has come is used the next time.
@@ -58,9 +58,9 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	if err != nil {
 		return made, fmt.Errorf("begin a copy: %w", err)
 	}
-	defer end(ctx, src, s.ID)
+	defer endCheckpoint(ctx, src, s.ID)
 	if len(all) > 0 {
-		made.Gap, err = r.close(ctx, src, all[len(all)-1], &s, o)
+		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {
 			err = fmt.Errorf("the copy before has more: copy another node, or wait until this one has caught up (%w)", err)
 		}
@@ -77,7 +77,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	c.ID = ""
 	m := &maker{r: r, src: src, shot: s.ID, copy: c, o: o, made: &made}
 	if len(all) > 0 && !made.Gap {
-		m.before = all[len(all)-1]
+		m.previous = all[len(all)-1]
 	}
 	if err := m.run(ctx, all); err != nil {
 		if o.Shared { // the node may have given up for want of room, which its clients need
@@ -91,67 +91,67 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 
 // A maker makes one copy.
 type maker struct {
-	r    *Repository
-	src  Source
-	shot string
-	copy *Copy
-	o    Options
-	made *Made
-	done vfs.File // lists what is there, for the next attempt
-	left []string // directories of attempts before
+	r         *Repository
+	src       Source
+	shot      string
+	copy      *Copy
+	o         Options
+	made      *Made
+	fileList  vfs.File // lists what is there, for the next attempt
+	leftovers []string // directories of attempts before
 
-	before *Copy // whose log reaches to this one; may be nil
+	previous *Copy // whose log reaches to this one; may be nil
 }
 
 // known are files that are there already, by their origin.
-type known map[string]knownFile
+type existingFiles map[string]existingFile
 
-type knownFile struct {
+type existingFile struct {
 	File
 	path string
 }
 
 func (m *maker) run(ctx context.Context, all []*Copy) error {
 	fs, c := m.r.fs, m.copy
-	have, err := m.known(all)
+	existing, err := m.findExisting(all)
 	if err != nil {
 		return err
 	}
-	if err := m.clear(have); err != nil {
+	if err := m.clear(existing); err != nil {
 		return fmt.Errorf("remove what an attempt before left: %w", err)
 	}
-	if err := m.room(have, len(all)); err != nil {
+	if err := m.checkSpace(existing, len(all)); err != nil {
 		return err
 	}
 	state := fs.PathJoin(c.dir, stateDir)
 	if err := durable.MakeDir(fs, state, 0o750); err != nil {
 		return err
 	}
-	if m.done, err = fs.Create(fs.PathJoin(c.dir, doneFile), category); err != nil {
+	if m.fileList, err = fs.Create(fs.PathJoin(c.dir, doneFile), category); err != nil {
 		return err
 	}
-	if err = m.link(state, have); err == nil {
+	if err = m.link(state, existing); err == nil {
 		err = m.files(ctx, state)
 	}
-	if err = errors.Join(err, m.done.Close()); err != nil {
+	if err = errors.Join(err, m.fileList.Close()); err != nil {
 		return err
 	}
-	holds, err := store.Summarize(ctx, fs, state, false, io.Discard)
+	summary, err := store.Summarize(ctx, fs, state, false, io.Discard)
 	if err != nil {
 		return fmt.Errorf("%w: the copy cannot be read: %w", ErrDamaged, err)
 	}
-	c.Holds = &holds
+	c.Holds = &summary
 	return m.finish()
 }
 
 // link takes over the files that are there already, and removes what attempts before left: there
 // is never more than one of them, however often it is broken off.
-func (m *maker) link(state string, have known) error {
+func (m *maker) link(state string, existing existingFiles) error {
 	fs := m.r.fs
 	for i := range m.copy.Files {
 		f := &m.copy.Files[i]
 		f.SHA256 = ""
-		k, ok := have[f.Origin]
+		k, ok := existing[f.Origin]
 		if !ok || k.Size != f.Size {
 			continue
 		}
@@ -161,15 +161,15 @@ func (m *maker) link(state string, have known) error {
 		if fs.Link(k.path, fs.PathJoin(state, f.Name)) == nil {
 			f.SHA256 = k.SHA256
 			m.made.Linked += f.Size
-			if err := m.note(f); err != nil {
+			if err := m.recordFile(f); err != nil {
 				return err
 			}
 		}
 	}
-	if err := errors.Join(durable.SyncDir(fs, state), m.done.Sync()); err != nil {
+	if err := errors.Join(durable.SyncDir(fs, state), m.fileList.Sync()); err != nil {
 		return err
 	}
-	for _, name := range m.left {
+	for _, name := range m.leftovers {
 		if err := fs.RemoveAll(fs.PathJoin(m.r.dir, name)); err != nil {
 			return fmt.Errorf("remove what an attempt before left: %w", err)
 		}
@@ -182,12 +182,12 @@ func (m *maker) link(state string, have known) error {
 func (m *maker) files(ctx context.Context, state string) error {
 	logged := make(chan error, 1)
 	over := make(chan struct{})
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { logged <- m.r.follow(ctx, m.src, m.copy, m.o, over) }()
-	beside.Go(func() { m.growBefore(ctx, over) })
+	wg.Go(func() { m.growPrevious(ctx, over) })
 	err := m.copyFiles(ctx, state)
 	close(over)
 	if err != nil {
@@ -201,16 +201,16 @@ func (m *maker) files(ctx context.Context, state string) error {
 
 // growBefore brings the log for the copy before as well: that one is restored if the site is lost
 // before this one is whole, which may take hours.
-func (m *maker) growBefore(ctx context.Context, over <-chan struct{}) {
-	if m.before == nil {
+func (m *maker) growPrevious(ctx context.Context, over <-chan struct{}) {
+	if m.previous == nil {
 		return
 	}
-	tick := time.NewTicker(m.r.grow)
+	tick := time.NewTicker(m.r.growInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if gap, err := m.r.Grow(ctx, m.src, m.before, 0, m.o); gap || err != nil {
+			if gap, err := m.r.Grow(ctx, m.src, m.previous, 0, m.o); gap || err != nil {
 				return // what is wrong with the node or the disk shows at this copy
 			}
 		case <-over:
@@ -227,13 +227,13 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 	for i := range m.copy.Files {
 		f := &m.copy.Files[i]
 		if f.SHA256 == "" {
-			sum, err := m.bring(ctx, f, fs.PathJoin(state, f.Name), p)
+			sum, err := m.copyFile(ctx, f, fs.PathJoin(state, f.Name), p)
 			if err != nil {
 				return fmt.Errorf("copy %s: %w", f.Name, err)
 			}
 			f.SHA256 = sum
 			m.made.Sent += f.Size
-			if err := m.note(f); err != nil {
+			if err := m.recordFile(f); err != nil {
 				return err
 			}
 		} else {
@@ -244,7 +244,7 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 }
 
 // bring copies one file and makes it durable.
-func (m *maker) bring(ctx context.Context, f *File, path string, p *pace) (string, error) {
+func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimiter) (string, error) {
 	from, err := m.src.Read(ctx, m.shot, f.Name)
 	if err != nil {
 		return "", err
@@ -255,7 +255,7 @@ func (m *maker) bring(ctx context.Context, f *File, path string, p *pace) (strin
 		return "", err
 	}
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(sum, &flushed{File: to}), p.reader(ctx, from))
+	n, err := io.Copy(io.MultiWriter(sum, &syncingFile{File: to}), p.reader(ctx, from))
 	if err == nil && n != f.Size {
 		err = fmt.Errorf("%d of %d bytes came", n, f.Size)
 	}
@@ -266,7 +266,7 @@ func (m *maker) bring(ctx context.Context, f *File, path string, p *pace) (strin
 }
 
 // flushed has the disk write a file steadily. A big flush would be in the way of a node's log.
-type flushed struct {
+type syncingFile struct {
 	vfs.File
 	size, written int64
 }
@@ -274,7 +274,7 @@ type flushed struct {
 const flushEvery = 1 << 20
 
 // Write implements io.Writer.
-func (f *flushed) Write(b []byte) (int, error) {
+func (f *syncingFile) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
 	if f.size += int64(n); err == nil && f.size-f.written >= flushEvery {
 		f.written = f.size
@@ -284,20 +284,20 @@ func (f *flushed) Write(b []byte) (int, error) {
 }
 
 // note says, for an attempt after this one, that a file is there.
-func (m *maker) note(f *File) error {
+func (m *maker) recordFile(f *File) error {
 	line, err := json.Marshal(f)
 	if err == nil {
-		_, err = m.done.Write(append(line, '\n'))
+		_, err = m.fileList.Write(append(line, '\n'))
 	}
 	return err
 }
 
 // known finds the files of the newest copy and of attempts that were broken off.
-func (m *maker) known(all []*Copy) (known, error) {
-	have := known{}
+func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
+	existing := existingFiles{}
 	add := func(f File, dir string) {
 		if f.Origin != "" && f.SHA256 != "" && plainName(f.Name) {
-			have[f.Origin] = knownFile{f, m.r.fs.PathJoin(dir, stateDir, f.Name)}
+			existing[f.Origin] = existingFile{f, m.r.fs.PathJoin(dir, stateDir, f.Name)}
 		}
 	}
 	names, err := m.r.fs.List(m.r.dir)
@@ -308,7 +308,7 @@ func (m *maker) known(all []*Copy) (known, error) {
 		if !strings.HasSuffix(name, partial) || name == m.copy.Name+partial {
 			continue
 		}
-		m.left = append(m.left, name)
+		m.leftovers = append(m.leftovers, name)
 		dir := m.r.fs.PathJoin(m.r.dir, name)
 		f, err := m.r.fs.Open(m.r.fs.PathJoin(dir, doneFile))
 		if err != nil {
@@ -331,16 +331,16 @@ func (m *maker) known(all []*Copy) (known, error) {
 			add(f, newest.dir)
 		}
 	}
-	return have, nil
+	return existing, nil
 }
 
 // clear removes what attempts before left and this one has no use for: it may be what fills the disk.
-func (m *maker) clear(have known) error {
+func (m *maker) clear(existing existingFiles) error {
 	disk, used := m.r.fs, map[string]bool{}
 	for _, f := range m.copy.Files {
-		used[have[f.Origin].path] = true
+		used[existing[f.Origin].path] = true
 	}
-	for _, name := range m.left {
+	for _, name := range m.leftovers {
 		dir := disk.PathJoin(m.r.dir, name)
 		names, err := disk.List(dir)
 		if err != nil {
@@ -369,10 +369,10 @@ func (m *maker) clear(have known) error {
 }
 
 // room compares what will come with what the disk has.
-func (m *maker) room(have known, copies int) error {
-	need := int64(roomBesides)
+func (m *maker) checkSpace(existing existingFiles, copies int) error {
+	need := int64(extraSpace)
 	for _, f := range m.copy.Files {
-		if k, ok := have[f.Origin]; !ok || k.Size != f.Size {
+		if k, ok := existing[f.Origin]; !ok || k.Size != f.Size {
 			need += f.Size
 		}
 	}
@@ -394,7 +394,7 @@ func (m *maker) finish() error {
 	if err != nil {
 		return err
 	}
-	if err := writeSealed(fs, c.dir, manifestFile, append(text, '\n')); err != nil {
+	if err := writeMetaFile(fs, c.dir, manifestFile, append(text, '\n')); err != nil {
 		return err
 	}
 	whole := fs.PathJoin(m.r.dir, c.Name)

@@ -20,7 +20,7 @@ const (
 )
 
 // writeSealed replaces a small file in one step, durably.
-func writeSealed(disk vfs.FS, dir, name string, text []byte) error {
+func writeMetaFile(disk vfs.FS, dir, name string, text []byte) error {
 	text = fmt.Appendf(text, sumLine, sha256.Sum256(text))
 	if err := atomicfile.Replace(disk, dir, name, text, category); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
@@ -29,7 +29,7 @@ func writeSealed(disk vfs.FS, dir, name string, text []byte) error {
 }
 
 // readSealed returns the text of a small file, nil if there is none.
-func readSealed(disk vfs.FS, dir, name string) ([]byte, error) {
+func readMetaFile(disk vfs.FS, dir, name string) ([]byte, error) {
 	f, err := disk.Open(disk.PathJoin(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -41,10 +41,10 @@ func readSealed(disk vfs.FS, dir, name string) ([]byte, error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
-	return unseal(disk.PathJoin(dir, name), b)
+	return verifyMetaFile(disk.PathJoin(dir, name), b)
 }
 
-func unseal(name string, b []byte) ([]byte, error) {
+func verifyMetaFile(name string, b []byte) ([]byte, error) {
 	end := len(b) - len(fmt.Sprintf(sumLine, sha256.Sum256(nil)))
 	if end < 0 || fmt.Sprintf(sumLine, sha256.Sum256(b[:end])) != string(b[end:]) {
 		return nil, fmt.Errorf("%w: %s: its checksum does not match", ErrDamaged, name)

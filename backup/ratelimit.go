@@ -8,7 +8,7 @@ import (
 
 // A pace lets bytes through at a rate. Time that was lost is not made up for: the node and the disk were busy then, and a
 // burst would be in their way.
-type pace struct {
+type rateLimiter struct {
 	rate int64     // bytes a second; 0: no limit
 	next time.Time // when the next bytes may come
 
@@ -16,8 +16,8 @@ type pace struct {
 }
 
 // progress returns a pace for copying files that reports to o.Tell. skip counts a file that needs no copying.
-func (o Options) progress(files []File) (p *pace, skip func(File)) {
-	p = &pace{rate: o.Rate}
+func (o Options) progress(files []File) (p *rateLimiter, skip func(File)) {
+	p = &rateLimiter{rate: o.Rate}
 	if o.Tell == nil {
 		return p, func(File) {}
 	}
@@ -36,16 +36,18 @@ func (o Options) progress(files []File) (p *pace, skip func(File)) {
 // slack is how late a timer may be without a loss of speed.
 const slack = 20 * time.Millisecond
 
-func (p *pace) reader(ctx context.Context, r io.Reader) io.Reader { return &paced{ctx, p, r} }
+func (p *rateLimiter) reader(ctx context.Context, r io.Reader) io.Reader {
+	return &limitedReader{ctx, p, r}
+}
 
-type paced struct {
+type limitedReader struct {
 	ctx context.Context
-	p   *pace
+	p   *rateLimiter
 	r   io.Reader
 }
 
 // Read implements io.Reader.
-func (r *paced) Read(b []byte) (n int, err error) {
+func (r *limitedReader) Read(b []byte) (n int, err error) {
 	p := r.p
 	if p.read != nil {
 		defer func() { p.read(n) }()

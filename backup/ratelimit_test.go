@@ -11,7 +11,7 @@ import (
 // TestPace: bytes come at the rate, also after a moment in which nothing could.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pace{rate: 1000}
+		p := rateLimiter{rate: 1000}
 		read := func() time.Duration {
 			began := time.Now()
 			if _, err := io.CopyBuffer(io.Discard, struct{ io.Reader }{p.reader(t.Context(), strings.NewReader(strings.Repeat("x", 10_000)))}, make([]byte, 100)); err != nil {

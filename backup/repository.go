@@ -33,11 +33,11 @@ const (
 
 // A Repository is a directory with copies.
 type Repository struct {
-	fs   vfs.FS
-	dir  string
-	lock io.Closer
-	grow time.Duration // how often the copy before gets the log while one is made
-	full size          // of a part of a log
+	fs           vfs.FS
+	dir          string
+	lock         io.Closer
+	growInterval time.Duration // how often the copy before gets the log while one is made
+	partLimit    partLimit     // of a part of a log
 }
 
 // A Manifest says what is in a copy, without the log behind it.
@@ -50,11 +50,11 @@ type Manifest struct {
 // A Copy is one copy of a store.
 type Copy struct {
 	Manifest
-	Name   string
-	dir    string
-	part   int    // the last one of its log, from 0 on
-	times  []Mark // of all parts, or of the last ones
-	before int    // how many of them are not of the last part
+	Name         string
+	dir          string
+	part         int    // the last one of its log, from 0 on
+	times        []Mark // of all parts, or of the last ones
+	earlierMarks int    // how many of them are not of the last part
 }
 
 // Open opens a directory for backups, which is created if need be. Nobody else may change it
@@ -76,7 +76,7 @@ func Open(disk vfs.FS, dir string) (*Repository, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w (%w)", dir, ErrBusy, err)
 	}
-	return &Repository{disk, dir, lock, time.Minute, full}, nil
+	return &Repository{disk, dir, lock, time.Minute, defaultPartLimit}, nil
 }
 
 // Close lets others change the directory.
@@ -85,11 +85,11 @@ func (r *Repository) Close() error { return r.lock.Close() }
 // Copies returns the copies in a directory, oldest first. What is not whole is none. dir may
 // also be that of one copy. Beside ErrDamaged it returns those that can be read.
 func Copies(disk vfs.FS, dir string) ([]*Copy, error) {
-	return those(disk, dir, func(c *Copy) error { return c.loadTimes(disk, true) })
+	return loadCopies(disk, dir, func(c *Copy) error { return c.loadTimes(disk, true) })
 }
 
 // those returns the copies in a directory that can be read, and with which f succeeds.
-func those(disk vfs.FS, dir string, f func(*Copy) error) ([]*Copy, error) {
+func loadCopies(disk vfs.FS, dir string, f func(*Copy) error) ([]*Copy, error) {
 	load := func(disk vfs.FS, dir string) (*Copy, error) {
 		c, err := load(disk, dir)
 		if err == nil {
@@ -131,7 +131,7 @@ func those(disk vfs.FS, dir string, f func(*Copy) error) ([]*Copy, error) {
 // readable returns the copies that can be read; of their logs, how far that of the last one reaches. What is
 // damaged is found by check, and is no reason to have no new copy.
 func (r *Repository) readable() ([]*Copy, error) {
-	all, err := those(r.fs, r.dir, func(*Copy) error { return nil })
+	all, err := loadCopies(r.fs, r.dir, func(*Copy) error { return nil })
 	if errors.Is(err, ErrDamaged) {
 		err = nil
 	}
@@ -156,7 +156,7 @@ func (r *Repository) Newest() (*Copy, error) {
 
 // CopiedFrom returns the node that the newest copy in a directory is from; "" if there is none.
 func CopiedFrom(disk vfs.FS, dir string) string {
-	all, _ := those(disk, dir, func(*Copy) error { return nil }) // what is wrong shows when the directory is opened
+	all, _ := loadCopies(disk, dir, func(*Copy) error { return nil }) // what is wrong shows when the directory is opened
 	if len(all) == 0 {
 		return ""
 	}
@@ -164,7 +164,7 @@ func CopiedFrom(disk vfs.FS, dir string) string {
 }
 
 func load(disk vfs.FS, dir string) (*Copy, error) {
-	text, err := readSealed(disk, dir, manifestFile)
+	text, err := readMetaFile(disk, dir, manifestFile)
 	if err == nil && text == nil {
 		err = fmt.Errorf("%w: %s has no file %s", ErrDamaged, dir, manifestFile)
 	}
@@ -190,8 +190,8 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	var parts [][]Mark
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
-		name := nth(timesFile, n)
-		text, err := readSealed(disk, c.dir, name)
+		name := partName(timesFile, n)
+		text, err := readMetaFile(disk, c.dir, name)
 		if err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 		}
 		found = len(marks) > 0
 		if parts = append(parts, marks); n < c.part {
-			c.before += len(marks)
+			c.earlierMarks += len(marks)
 		}
 	}
 	slices.Reverse(parts)
@@ -212,8 +212,8 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 }
 
 // note adds when an entry was the last one. Of the times of one entry the first and the last count.
-func (c *Copy) note(m Mark) {
-	if n := len(c.times); n-c.before > 1 && c.times[n-1].Position == m.Position && c.times[n-2].Position == m.Position {
+func (c *Copy) addMark(m Mark) {
+	if n := len(c.times); n-c.earlierMarks > 1 && c.times[n-1].Position == m.Position && c.times[n-2].Position == m.Position {
 		c.times = c.times[:n-1]
 	}
 	c.times = append(c.times, m)
@@ -278,7 +278,7 @@ func (r *Repository) remove(name string) error {
 // Prune removes the oldest copies until so many are left, and returns their names. The last copy of a
 // cluster stays where those behind it are of one that did not come out of it: the disks may have been
 // lost, and an empty cluster copied since.
-func (r *Repository) Prune(keep int) (gone []string, err error) {
+func (r *Repository) Prune(keep int) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {
 		return nil, err
@@ -288,11 +288,11 @@ func (r *Repository) Prune(keep int) (gone []string, err error) {
 			continue
 		}
 		if err := r.remove(c.Name); err != nil {
-			return gone, err
+			return removed, err
 		}
-		gone = append(gone, c.Name)
+		removed = append(removed, c.Name)
 	}
-	return gone, nil
+	return removed, nil
 }
 
 // marksUpTo returns the marks of entries up to one.

@@ -44,12 +44,12 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 			if u.Position <= end.Position {
 				return c, u.Position, nil
 			}
-			gap = cmp.Or(gap, missing(all, c, fmt.Sprintf("entry %d", u.Position)))
+			gap = cmp.Or(gap, gapError(all, c, fmt.Sprintf("entry %d", u.Position)))
 		case u.Position == 0 && !c.Time.After(u.Time):
 			if !u.Time.After(end.Time) {
 				return c, c.at(u.Time), nil
 			}
-			gap = cmp.Or(gap, missing(all, c, u.Time.Format(time.RFC3339)))
+			gap = cmp.Or(gap, gapError(all, c, u.Time.Format(time.RFC3339)))
 		}
 	}
 	if gap != nil {
@@ -59,9 +59,9 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 }
 
 // missing says what there is instead of a moment that no log reaches.
-func missing(all []*Copy, c *Copy, what string) error {
+func gapError(all []*Copy, c *Copy, target string) error {
 	end := c.End()
-	text := fmt.Sprintf("the backup does not have %s: it reaches to entry %d, %s", what, end.Position, end.Time.Format(time.RFC3339))
+	text := fmt.Sprintf("the backup does not have %s: it reaches to entry %d, %s", target, end.Position, end.Time.Format(time.RFC3339))
 	if i := slices.Index(all, c); i+1 < len(all) {
 		text += fmt.Sprintf(", and goes on with entry %d, %s", all[i+1].Position, all[i+1].Time.Format(time.RFC3339))
 	}
@@ -80,10 +80,10 @@ func (c *Copy) at(t time.Time) wal.Index {
 }
 
 // nodeNew is the subdirectory in which a restore builds the new store.
-const nodeNew = replica.Restoring
+const restoringDir = replica.Restoring
 
 // restored is what a restore has put into the directory before the store has an identity.
-var restored = []string{storedir.Log, storedir.State, "RESCUE", "RESCUE" + atomicfile.TempSuffix, "IDENTITY" + atomicfile.TempSuffix}
+var restoredNames = []string{storedir.Log, storedir.State, "RESCUE", "RESCUE" + atomicfile.TempSuffix, "IDENTITY" + atomicfile.TempSuffix}
 
 // Restore makes a store of a copy, up to an entry, in the directory of a node that has none.
 // It is that of a new cluster. Everything is compared with its checksum on the way. What is
@@ -96,11 +96,11 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 	if err := Vacant(disk, dir); err != nil {
 		return err
 	}
-	tmp := disk.PathJoin(dir, nodeNew) // no node opens the directory while that is there, and no identity
+	tmp := disk.PathJoin(dir, restoringDir) // no node opens the directory while that is there, and no identity
 	if err := disk.RemoveAll(tmp); err != nil {
 		return err
 	}
-	if err := c.room(disk, dir); err != nil {
+	if err := c.checkSpace(disk, dir); err != nil {
 		return err
 	}
 	if err := c.assemble(ctx, disk, tmp, upTo, false); err != nil {
@@ -126,7 +126,7 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 // Replace makes a copy the store in a directory that belongs to no cluster, in place of the one
 // there. Tables are linked where that works. A crash leaves the one before, the new one, or none.
 func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
-	tmp := disk.PathJoin(dir, nodeNew)
+	tmp := disk.PathJoin(dir, restoringDir)
 	if err := disk.RemoveAll(tmp); err != nil {
 		return err
 	}
@@ -156,9 +156,9 @@ func Vacant(disk vfs.FS, dir string) error {
 		return err
 	}
 	_, err = seat.LoadIdentity(disk, dir)
-	begun := slices.Contains(names, nodeNew) && errors.Is(err, fs.ErrNotExist) // by a command that was interrupted
+	begun := slices.Contains(names, restoringDir) && errors.Is(err, fs.ErrNotExist) // by a command that was interrupted
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return name == nodeNew || name == "lost+found" || begun && slices.Contains(restored, name)
+		return name == restoringDir || name == "lost+found" || begun && slices.Contains(restoredNames, name)
 	})
 	if len(names) > 0 {
 		slices.Sort(names)
@@ -167,13 +167,13 @@ func Vacant(disk vfs.FS, dir string) error {
 	return nil
 }
 
-func (c *Copy) room(disk vfs.FS, dir string) error {
-	need := int64(roomBesides)
+func (c *Copy) checkSpace(disk vfs.FS, dir string) error {
+	need := int64(extraSpace)
 	for _, f := range c.Files {
 		need += f.Size
 	}
 	for n := range c.part + 1 {
-		log := disk.PathJoin(c.dir, nth(logDir, n))
+		log := disk.PathJoin(c.dir, partName(logDir, n))
 		names, _ := disk.List(log) // what is wrong with it shows when it is read
 		for _, name := range names {
 			if info, err := disk.Stat(disk.PathJoin(log, name)); err == nil {
@@ -226,7 +226,7 @@ func (c *Copy) read(ctx context.Context, disk vfs.FS, f File, to string) error {
 		}
 		out = io.MultiWriter(sum, copied)
 	}
-	n, err := io.Copy(out, (&pace{}).reader(ctx, from))
+	n, err := io.Copy(out, (&rateLimiter{}).reader(ctx, from))
 	if copied != nil {
 		if err == nil {
 			err = copied.Sync()
@@ -275,7 +275,7 @@ func (c *Copy) entries(disk vfs.FS, tmp string, upTo wal.Index, f func([]wal.Ent
 
 // entriesOf hands the entries of a part of the log to f, from one on, and returns which one comes next.
 func (c *Copy) entriesOf(disk vfs.FS, part int, tmp string, i, upTo wal.Index, f func([]wal.Entry) error) (wal.Index, error) {
-	from := disk.PathJoin(c.dir, nth(logDir, part))
+	from := disk.PathJoin(c.dir, partName(logDir, part))
 	names, err := disk.List(from)
 	if err != nil {
 		return i, fmt.Errorf("%w: %w", ErrDamaged, err)

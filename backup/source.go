@@ -16,8 +16,8 @@ type Source interface {
 	// Begin makes a checkpoint. It stays until End, or until nobody has read it for a minute.
 	Begin(ctx context.Context) (Shot, error)
 	// Read returns a file of a checkpoint, as long as Shot says.
-	Read(ctx context.Context, shot, file string) (io.ReadCloser, error)
-	End(ctx context.Context, shot string) error
+	Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error)
+	End(ctx context.Context, checkpointID string) error
 	// Log returns committed entries from one on. What is behind them is kept for the reader
 	// of that name, within the limit of the node's log. ErrCut: they are gone. A node that
 	// has not got so far says so in Last.
@@ -87,7 +87,7 @@ type Mark struct {
 }
 
 // end gives up a checkpoint, also where ctx is over. A node that does not answer gives it up itself.
-func end(ctx context.Context, src Source, id string) {
+func endCheckpoint(ctx context.Context, src Source, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	_ = src.End(ctx, id)

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	shotIdle  = time.Minute  // how long a checkpoint is kept that nobody reads
-	mostShots = 4            // each may keep the room of tables that the node has given up
-	mostMarks = 24 * 60 * 60 // one a second
-	nobody    = wal.Index(math.MaxUint64)
+	checkpointIdle = time.Minute  // how long a checkpoint is kept that nobody reads
+	maxCheckpoints = 4            // each may keep the room of tables that the node has given up
+	maxMarks       = 24 * 60 * 60 // one a second
+	noReader       = wal.Index(math.MaxUint64)
 )
 
 // A State is a node's store.
@@ -56,18 +56,18 @@ type KeeperConfig struct {
 type Keeper struct {
 	cfg KeeperConfig
 
-	short bool // of Run
+	lowSpace bool // of Run
 
-	mu      sync.Mutex
-	count   int
-	shots   map[string]*shot
-	marks   []Mark
-	readers map[string]reader
-	saved   map[string]reader // as the file has them
-	savedAt time.Time
+	mu          sync.Mutex
+	count       int
+	checkpoints map[string]*checkpoint
+	marks       []Mark
+	readers     map[string]reader
+	saved       map[string]reader // as the file has them
+	savedAt     time.Time
 }
 
-type shot struct {
+type checkpoint struct {
 	dir   string
 	at    wal.Index
 	files map[string]int64
@@ -77,14 +77,14 @@ type shot struct {
 
 // NewKeeper returns a Keeper; Run runs it.
 func NewKeeper(cfg KeeperConfig) *Keeper {
-	return &Keeper{cfg: cfg, shots: map[string]*shot{}, readers: map[string]reader{}}
+	return &Keeper{cfg: cfg, checkpoints: map[string]*checkpoint{}, readers: map[string]reader{}}
 }
 
 // Tidy goes on behind an earlier run, before anybody asks for something: it removes the checkpoints that are left,
 // and finds out for whom the log is kept.
 func (k *Keeper) Tidy() {
 	k.remove(k.cfg.Dir)
-	k.recall()
+	k.loadReaders()
 }
 
 // Run notes the time of what is committed, and gives up what nobody reads, until ctx ends.
@@ -94,33 +94,33 @@ func (k *Keeper) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			k.look()
+			k.tick()
 		case <-ctx.Done():
-			k.expire(func(*shot) bool { return true })
+			k.expire(func(*checkpoint) bool { return true })
 			return nil
 		}
 	}
 }
 
-func (k *Keeper) look() {
+func (k *Keeper) tick() {
 	now := k.cfg.Now()
 	if k.cfg.Near() {
-		if _, last, err := k.cfg.Log.Committed(nobody, 0); err == nil {
+		if _, last, err := k.cfg.Log.Committed(noReader, 0); err == nil {
 			k.mark(Mark{last, now})
 		}
 	}
-	k.expire(func(s *shot) bool { return s.users == 0 && now.Sub(s.used) > shotIdle })
-	k.spare()
-	k.cfg.Log.KeepLog(k.wanted(now))
-	k.remember(now)
+	k.expire(func(s *checkpoint) bool { return s.users == 0 && now.Sub(s.used) > checkpointIdle })
+	k.dropOnLowSpace()
+	k.cfg.Log.KeepLog(k.retainAbove(now))
+	k.storeReaders(now)
 }
 
 // spare gives up all checkpoints when the disk comes to its end: they keep what the store has
 // given up, and clients go first. One that is made later is wanted nevertheless.
-func (k *Keeper) spare() {
-	was := k.short
-	k.short = k.cfg.Short != nil && k.cfg.Short()
-	if k.short && !was && k.expire(func(s *shot) bool { return s.files != nil }) > 0 {
+func (k *Keeper) dropOnLowSpace() {
+	wasLow := k.lowSpace
+	k.lowSpace = k.cfg.Short != nil && k.cfg.Short()
+	if k.lowSpace && !wasLow && k.expire(func(s *checkpoint) bool { return s.files != nil }) > 0 {
 		k.cfg.Logger.Warn("The disk is nearly full: copies of this node that were being made are given up")
 	}
 }
@@ -132,16 +132,16 @@ func (k *Keeper) mark(m Mark) {
 	if n := len(k.marks); n > 0 && k.marks[n-1].Position >= m.Position {
 		return
 	}
-	if k.marks = append(k.marks, m); len(k.marks) > mostMarks {
-		k.marks = append([]Mark(nil), k.marks[mostMarks/8:]...)
+	if k.marks = append(k.marks, m); len(k.marks) > maxMarks {
+		k.marks = append([]Mark(nil), k.marks[maxMarks/8:]...)
 	}
 }
 
 // wanted returns the entry above which somebody will ask for the log.
-func (k *Keeper) wanted(now time.Time) wal.Index {
+func (k *Keeper) retainAbove(now time.Time) wal.Index {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	low := nobody
+	low := noReader
 	for name, r := range k.readers {
 		if now.Sub(r.At) > readerIdle {
 			delete(k.readers, name)
@@ -149,20 +149,20 @@ func (k *Keeper) wanted(now time.Time) wal.Index {
 		}
 		low = min(low, r.Has)
 	}
-	for _, s := range k.shots {
+	for _, s := range k.checkpoints {
 		low = min(low, s.at)
 	}
 	return low
 }
 
 // expire removes checkpoints that are over, and returns how many.
-func (k *Keeper) expire(over func(*shot) bool) int {
+func (k *Keeper) expire(over func(*checkpoint) bool) int {
 	k.mu.Lock()
 	var old []string
-	for id, s := range k.shots {
+	for id, s := range k.checkpoints {
 		if over(s) {
 			old = append(old, s.dir)
-			delete(k.shots, id)
+			delete(k.checkpoints, id)
 		}
 	}
 	k.mu.Unlock()
@@ -181,30 +181,30 @@ func (k *Keeper) remove(dir string) {
 // Begin implements Source.
 func (k *Keeper) Begin(ctx context.Context) (Shot, error) {
 	k.mu.Lock()
-	if len(k.shots) >= mostShots {
+	if len(k.checkpoints) >= maxCheckpoints {
 		k.mu.Unlock()
-		return Shot{}, fmt.Errorf("%d copies of this node are being made: try it again when one is done", mostShots)
+		return Shot{}, fmt.Errorf("%d copies of this node are being made: try it again when one is done", maxCheckpoints)
 	}
 	k.count++
 	id := fmt.Sprintf("%d-%d", k.cfg.Now().UnixMilli(), k.count)
-	s := &shot{dir: k.cfg.FS.PathJoin(k.cfg.Dir, id), users: 1}
-	k.shots[id] = s
+	s := &checkpoint{dir: k.cfg.FS.PathJoin(k.cfg.Dir, id), users: 1}
+	k.checkpoints[id] = s
 	k.mu.Unlock()
-	k.cfg.Log.KeepLog(k.wanted(k.cfg.Now())) // what comes behind the checkpoint
+	k.cfg.Log.KeepLog(k.retainAbove(k.cfg.Now())) // what comes behind the checkpoint
 	made, err := k.make(ctx, s)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s.users--
 	s.used = k.cfg.Now()
 	if err != nil {
-		delete(k.shots, id)
+		delete(k.checkpoints, id)
 		return Shot{}, errors.Join(err, k.cfg.FS.RemoveAll(s.dir))
 	}
 	made.ID = id
 	return made, nil
 }
 
-func (k *Keeper) make(ctx context.Context, s *shot) (Shot, error) {
+func (k *Keeper) make(ctx context.Context, s *checkpoint) (Shot, error) {
 	if err := durable.MakeDir(k.cfg.FS, k.cfg.Dir, 0o750); err != nil {
 		return Shot{}, err
 	}
@@ -257,7 +257,7 @@ func list(fs vfs.FS, dir, node string) ([]File, error) {
 func (k *Keeper) Read(_ context.Context, id, file string) (io.ReadCloser, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s := k.shots[id]
+	s := k.checkpoints[id]
 	if s == nil {
 		return nil, ErrNoShot
 	}
@@ -270,20 +270,20 @@ func (k *Keeper) Read(_ context.Context, id, file string) (io.ReadCloser, error)
 		return nil, err
 	}
 	s.users++
-	return &reading{Reader: io.LimitReader(f, size), file: f, k: k, s: s}, nil
+	return &checkpointReader{Reader: io.LimitReader(f, size), file: f, k: k, s: s}, nil
 }
 
 // A reading keeps a checkpoint until it is closed.
-type reading struct {
+type checkpointReader struct {
 	io.Reader
 	file io.Closer
 	k    *Keeper
-	s    *shot
+	s    *checkpoint
 	once sync.Once
 }
 
 // Close implements io.Closer.
-func (r *reading) Close() error {
+func (r *checkpointReader) Close() error {
 	r.once.Do(func() {
 		r.k.mu.Lock()
 		defer r.k.mu.Unlock()
@@ -296,8 +296,8 @@ func (r *reading) Close() error {
 // End implements Source.
 func (k *Keeper) End(_ context.Context, id string) error {
 	k.mu.Lock()
-	s := k.shots[id]
-	delete(k.shots, id)
+	s := k.checkpoints[id]
+	delete(k.checkpoints, id)
 	k.mu.Unlock()
 	if s != nil {
 		k.remove(s.dir)
@@ -323,7 +323,7 @@ func (k *Keeper) Log(_ context.Context, from wal.Index, name string) (Part, erro
 	p := Part{Cluster: k.cfg.About().Cluster, Stale: stale, Entries: es, Before: before, Last: last, Time: k.cfg.Now()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if name = strings.TrimSpace(name); name != "" && (len(k.readers) < mostReaders || k.readers[name] != reader{}) {
+	if name = strings.TrimSpace(name); name != "" && (len(k.readers) < maxReaders || k.readers[name] != reader{}) {
 		k.readers[name] = reader{Has: from - 1, At: k.cfg.Now()}
 	}
 	if len(es) > 0 {

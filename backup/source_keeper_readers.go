@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	readerIdle  = 24 * time.Hour // how long the log is kept for somebody who does not come
-	mostReaders = 16
-	readersFile = "READERS" // beside the Keeper's directory
-	saveReaders = time.Minute
+	readerIdle          = 24 * time.Hour // how long the log is kept for somebody who does not come
+	maxReaders          = 16
+	readersFile         = "READERS" // beside the Keeper's directory
+	saveReadersInterval = time.Minute
 )
 
 // A reader comes for the log now and then.
@@ -24,9 +24,9 @@ type reader struct {
 
 // recall reads who came before this node was restarted. They would find a gap otherwise, and need all of the store
 // again.
-func (k *Keeper) recall() {
+func (k *Keeper) loadReaders() {
 	fs := k.cfg.FS
-	text, err := readSealed(fs, fs.PathDir(k.cfg.Dir), readersFile)
+	text, err := readMetaFile(fs, fs.PathDir(k.cfg.Dir), readersFile)
 	var all map[string]reader
 	if err == nil && text != nil {
 		err = json.Unmarshal(text, &all)
@@ -47,9 +47,9 @@ func (k *Keeper) recall() {
 }
 
 // remember notes who reads the log: new ones at once, and how far each is from time to time.
-func (k *Keeper) remember(now time.Time) {
+func (k *Keeper) storeReaders(now time.Time) {
 	k.mu.Lock()
-	same := func(a, b reader) bool { return a == b || now.Sub(k.savedAt) < saveReaders }
+	same := func(a, b reader) bool { return a == b || now.Sub(k.savedAt) < saveReadersInterval }
 	if maps.EqualFunc(k.readers, k.saved, same) {
 		k.mu.Unlock()
 		return
@@ -58,7 +58,7 @@ func (k *Keeper) remember(now time.Time) {
 	text, err := json.Marshal(k.saved)
 	k.mu.Unlock()
 	fs := k.cfg.FS
-	if err = errors.Join(err, writeSealed(fs, fs.PathDir(k.cfg.Dir), readersFile, append(text, '\n'))); err != nil {
+	if err = errors.Join(err, writeMetaFile(fs, fs.PathDir(k.cfg.Dir), readersFile, append(text, '\n'))); err != nil {
 		k.cfg.Logger.Debug("It is not noted who reads the log of this node", "error", err)
 	}
 }

@@ -23,30 +23,30 @@ type Remote struct {
 
 // silence is how long a node may send nothing of an answer that it has begun: one that hangs, or
 // is behind a broken line, would be waited for without end.
-const silence = time.Minute
+const readTimeout = time.Minute
 
-var errSilent = fmt.Errorf("the node has sent nothing for %v", silence)
+var errReadTimeout = fmt.Errorf("the node has sent nothing for %v", readTimeout)
 
 // An answer ends when nothing comes.
-type answer struct {
+type responseBody struct {
 	io.ReadCloser
 	ctx  context.Context
 	stop context.CancelCauseFunc
 }
 
 // Read implements io.Reader.
-func (b *answer) Read(p []byte) (int, error) {
-	t := time.AfterFunc(silence, func() { b.stop(errSilent) })
+func (b *responseBody) Read(p []byte) (int, error) {
+	t := time.AfterFunc(readTimeout, func() { b.stop(errReadTimeout) })
 	defer t.Stop()
 	n, err := b.ReadCloser.Read(p)
-	if err != nil && context.Cause(b.ctx) == errSilent {
-		err = errSilent
+	if err != nil && context.Cause(b.ctx) == errReadTimeout {
+		err = errReadTimeout
 	}
 	return n, err
 }
 
 // Close implements io.Closer.
-func (b *answer) Close() error {
+func (b *responseBody) Close() error {
 	defer b.stop(nil)
 	return b.ReadCloser.Close()
 }
@@ -74,7 +74,7 @@ func (r *Remote) get(ctx context.Context, method, path string) (_ io.ReadCloser,
 		return nil, err
 	}
 	if resp.StatusCode/100 == 2 {
-		return &answer{resp.Body, ctx, stop}, nil
+		return &responseBody{resp.Body, ctx, stop}, nil
 	}
 	defer resp.Body.Close()
 	var p struct {
@@ -106,13 +106,13 @@ func (r *Remote) Begin(ctx context.Context) (s Shot, err error) {
 }
 
 // Read implements Source.
-func (r *Remote) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
-	return r.get(ctx, http.MethodGet, "/copies/"+url.PathEscape(shot)+"/"+url.PathEscape(file))
+func (r *Remote) Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error) {
+	return r.get(ctx, http.MethodGet, "/copies/"+url.PathEscape(checkpointID)+"/"+url.PathEscape(file))
 }
 
 // End implements Source.
-func (r *Remote) End(ctx context.Context, shot string) error {
-	body, err := r.get(ctx, http.MethodDelete, "/copies/"+url.PathEscape(shot))
+func (r *Remote) End(ctx context.Context, checkpointID string) error {
+	body, err := r.get(ctx, http.MethodDelete, "/copies/"+url.PathEscape(checkpointID))
 	if err != nil {
 		return err
 	}

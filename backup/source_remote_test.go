@@ -10,15 +10,15 @@ import (
 )
 
 // A hanging node has begun an answer, and sends nothing more.
-type hanging struct{}
+type hangingTransport struct{}
 
-func (hanging) RoundTrip(r *http.Request) (*http.Response, error) {
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(silent{r.Context()})}, nil
+func (hangingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(blockedReader{r.Context()})}, nil
 }
 
-type silent struct{ ctx context.Context }
+type blockedReader struct{ ctx context.Context }
 
-func (s silent) Read([]byte) (int, error) {
+func (s blockedReader) Read([]byte) (int, error) {
 	<-s.ctx.Done()
 	return 0, s.ctx.Err()
 }
@@ -26,15 +26,15 @@ func (s silent) Read([]byte) (int, error) {
 // A node that hangs in the middle of an answer is given up, so that another one is asked.
 func TestSilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Remote{Client: &http.Client{Transport: hanging{}}, URL: "http://node"}
-		if _, err := r.Log(t.Context(), 1, ""); !errors.Is(err, errSilent) {
+		r := &Remote{Client: &http.Client{Transport: hangingTransport{}}, URL: "http://node"}
+		if _, err := r.Log(t.Context(), 1, ""); !errors.Is(err, errReadTimeout) {
 			t.Errorf("the log: %v", err)
 		}
 		file, err := r.Read(t.Context(), "1", "a.sst")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.ReadAll(file); !errors.Is(err, errSilent) {
+		if _, err := io.ReadAll(file); !errors.Is(err, errReadTimeout) {
 			t.Errorf("a file: %v", err)
 		}
 	})

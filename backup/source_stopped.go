@@ -31,7 +31,7 @@ type Stopped struct {
 
 // OpenStopped opens the directory of a node's store. version is this program's.
 func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
-	who, err := seat.LoadIdentity(disk, dir)
+	identity, err := seat.LoadIdentity(disk, dir)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not the directory of a store: %w", dir, err)
 	}
@@ -48,7 +48,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 		return nil, err
 	}
 	for _, part := range []string{storedir.Log, storedir.State} {
-		if err := twin(disk, disk.PathJoin(dir, part), disk.PathJoin(s.tmp, part)); err != nil {
+		if err := cloneDir(disk, disk.PathJoin(dir, part), disk.PathJoin(s.tmp, part)); err != nil {
 			return nil, err
 		}
 	}
@@ -69,7 +69,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	if err := replica.Align(s.log, s.state); err != nil {
 		return nil, err
 	}
-	about := Shot{Node: who.Seat, Cluster: hex.EncodeToString(who.Cluster[:]), Version: version}
+	about := Shot{Node: identity.Seat, Cluster: hex.EncodeToString(identity.Cluster[:]), Version: version}
 	s.Keeper = NewKeeper(KeeperConfig{
 		FS: disk, Dir: disk.PathJoin(s.tmp, "shots"), State: s.state, Log: stoppedLog{Offline{s.log}}, About: func() Shot { return about },
 		Near: func() bool { return true }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
@@ -103,7 +103,7 @@ func (l stoppedLog) TermOf(i wal.Index) (uint64, error) { return l.Term(i) }
 func (stoppedLog) KeepLog(wal.Index)                    {}
 
 // twin copies a directory. Tables, which never change, are linked where that works.
-func twin(disk vfs.FS, from, to string) error {
+func cloneDir(disk vfs.FS, from, to string) error {
 	names, err := disk.List(from)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func twin(disk vfs.FS, from, to string) error {
 		switch {
 		case err != nil:
 		case info.IsDir():
-			err = twin(disk, src, dst)
+			err = cloneDir(disk, src, dst)
 		case store.Lasts(name):
 			err = vfs.LinkOrCopy(disk, src, dst)
 		case name != lockFile:

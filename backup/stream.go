@@ -24,7 +24,7 @@ func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, e
 	if err != nil {
 		return nil, fmt.Errorf("begin a copy: %w", err)
 	}
-	defer end(ctx, src, s.ID)
+	defer endCheckpoint(ctx, src, s.ID)
 	c = &Copy{Name: s.Time.UTC().Format(nameLayout), Manifest: Manifest{Format: format, Shot: s}}
 	c.ID = ""
 	out := tar.NewWriter(w)
@@ -54,8 +54,8 @@ func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, e
 	return c, errors.Join(err, out.Close())
 }
 
-func send(ctx context.Context, src Source, shot string, f *File, w io.Writer, p *pace) (string, error) {
-	from, err := src.Read(ctx, shot, f.Name)
+func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Writer, p *rateLimiter) (string, error) {
+	from, err := src.Read(ctx, checkpointID, f.Name)
 	if err != nil {
 		return "", err
 	}

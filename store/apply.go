@@ -8,15 +8,15 @@ import (
 
 // scratch is memory that Apply uses again and again.
 type scratch struct {
-	ops    []op
-	nested []op
-	found  map[place]found
-	nearby nearby
-	jobs   map[JobPos]*Job // of the index; by the due time that the operation names
+	ops        []op
+	nested     []op
+	found      map[queuePos]messageInfo
+	entryCache entryCache
+	jobs       map[JobPos]*Job // of the index; by the due time that the operation names
 }
 
 // place is a message's place among all queues.
-type place struct {
+type queuePos struct {
 	queue QueueID
 	pos   Pos
 }
@@ -95,8 +95,8 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 		return s.applyStage(at, offset, o)
 	case opDrop:
 		return s.applyDrop(at, o)
-	case opReign:
-		return s.applyReign(at, o)
+	case opTermRecord:
+		return s.applyTermRecord(at, o)
 	case opLimits:
 		s.mu.producers.limit = o.n
 		s.evictProducers()
@@ -146,7 +146,7 @@ func (s *Store) applyDelete(at wal.Index, o *op) Outcome {
 	if q == nil {
 		return Outcome{Code: NoQueue, Queue: o.queue, Index: at}
 	}
-	if q.held() {
+	if q.neededByBranch() {
 		return Outcome{Code: Locked, Queue: o.queue, Index: at}
 	}
 	d := s.delta(q)
@@ -164,7 +164,7 @@ func (s *Store) applyDelete(at wal.Index, o *op) Outcome {
 
 // applyDeleteIdle deletes a queue that nothing is pending in.
 func (s *Store) applyDeleteIdle(at wal.Index, o *op) Outcome {
-	if q := s.mu.queues[o.queue]; q != nil && (q.depth > 0 || q.held()) {
+	if q := s.mu.queues[o.queue]; q != nil && (q.depth > 0 || q.neededByBranch()) {
 		return Outcome{Code: NotEmpty, Queue: o.queue, Index: at}
 	}
 	return s.applyDelete(at, o)
@@ -214,7 +214,7 @@ func (s *Store) emptyDelta(d *delta) {
 			}
 			return true
 		})
-		g.memory -= int64(len(d.lanes[i].gone.pages)) * gonePageMemory
+		g.memory -= int64(len(d.lanes[i].removed.pages)) * removedPageMemory
 	}
 	d.lanes, d.counts = nil, nil
 }
@@ -263,7 +263,7 @@ func (s *Store) enqueue(at wal.Index, o *op, src bodySource) Outcome {
 	for i := range o.ntargets {
 		var t Target
 		t, rest = nextTarget(rest)
-		if q := s.mu.taking(t.Queue); q != nil {
+		if q := s.mu.enqueueTarget(t.Queue); q != nil {
 			out.Seqs[i] = s.add(q, t.Lane, e)
 		}
 	}
@@ -279,7 +279,7 @@ func (s *Store) resolve(o *op, out *Outcome) (live int) {
 		if i == 0 {
 			out.Queue = t.Queue
 		}
-		if s.mu.taking(t.Queue) != nil {
+		if s.mu.enqueueTarget(t.Queue) != nil {
 			live++
 		}
 	}
@@ -364,7 +364,7 @@ func (s *Store) add(q *queue, lane Lane, e entry) Seq {
 
 func (s *Store) applyRemove(at wal.Index, o *op) Outcome {
 	out := Outcome{Queue: o.queue, Index: at}
-	q := s.mu.holder(o.queue, o.pos)
+	q := s.mu.queueHolding(o.queue, o.pos)
 	if q == nil {
 		out.Code = NoQueue
 		return out
@@ -384,7 +384,7 @@ func (s *Store) applyRemove(at wal.Index, o *op) Outcome {
 }
 
 // remove takes the message that lookup found out of q.
-func (s *Store) remove(q *queue, p Pos, m *found) {
+func (s *Store) remove(q *queue, p Pos, m *messageInfo) {
 	d, g := s.delta(q), s.mu.active
 	q.depth--
 	q.bytes -= m.bytes()
@@ -398,7 +398,7 @@ func (s *Store) remove(q *queue, p Pos, m *found) {
 		}
 		l.added.remove(p.Seq)
 	} else {
-		g.memory += int64(d.laneFor(p.Lane).gone.add(p.Seq))
+		g.memory += int64(d.laneFor(p.Lane).removed.add(p.Seq))
 		g.freed += int64(m.bytes())
 		delete(d.counts, p)
 	}
@@ -444,7 +444,7 @@ func (s *Store) move(at wal.Index, o *op, q, to *queue) Outcome {
 
 func (s *Store) applySetCount(at wal.Index, o *op) Outcome {
 	out := Outcome{Queue: o.queue, Index: at}
-	q := s.mu.holder(o.queue, o.pos)
+	q := s.mu.queueHolding(o.queue, o.pos)
 	if q == nil {
 		out.Code = NoQueue
 		return out

@@ -29,11 +29,11 @@ func TestDrainGivesDiskBack(t *testing.T) {
 		t.Fatalf("%d messages of %d", got, n)
 	}
 	settle(t, s)
-	late := time.After(2 * time.Minute)
+	deadline := time.After(2 * time.Minute)
 	for s.Usage().Disk > full/4 {
 		select {
 		case <-deleted:
-		case <-late:
+		case <-deadline:
 			t.Fatalf("%d bytes of %d are left", s.Usage().Disk, full)
 		}
 	}
@@ -56,11 +56,11 @@ func TestDrainNeedsNoTraffic(t *testing.T) {
 	if got := drain(t, s, q, false); got != n {
 		t.Fatalf("%d messages of %d", got, n)
 	}
-	late := time.After(2 * time.Minute)
+	deadline := time.After(2 * time.Minute)
 	for s.Usage().Disk > 20<<20 {
 		select {
 		case <-deleted:
-		case <-late:
+		case <-deadline:
 			t.Fatalf("%d bytes are left of what is gone", s.Usage().Disk)
 		}
 	}

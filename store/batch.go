@@ -25,21 +25,21 @@ type Enqueue struct {
 // A Batch collects operations that are applied together or not at all. The zero
 // value is empty. A Batch is used by one goroutine and ends with Propose.
 type Batch struct {
-	buf     []byte
-	ends    []int // where each operation ends in buf
-	uploads []pendingUpload
-	bytes   int          // with the bodies that go ahead
-	solo    bool         // has an operation that cannot be staged
-	raises  bool         // has a level
-	prepare *preparation // nil: the operations take effect at once
-	version byte         // the lowest that knows its operations
-	err     error
+	buf         []byte
+	ends        []int // where each operation ends in buf
+	uploads     []pendingUpload
+	bytes       int          // with the bodies that go ahead
+	unstageable bool         // has an operation that cannot be staged
+	raisesLevel bool         // has a level
+	prepare     *preparation // nil: the operations take effect at once
+	version     byte         // the lowest that knows its operations
+	err         error
 }
 
 // Grow makes room for about n bytes, so that a large batch is not copied while it grows.
 func (b *Batch) Grow(n int) {
 	if b.buf == nil {
-		b.buf = make([]byte, headRoom, headRoom+n)
+		b.buf = make([]byte, batchHeadSize, batchHeadSize+n)
 		return
 	}
 	b.buf = slices.Grow(b.buf, n)
@@ -53,7 +53,7 @@ type pendingUpload struct {
 
 // headRoom is kept at the start of buf for magic, version and number of
 // operations, which are known at the end.
-const headRoom = 2 + binary.MaxVarintLen32
+const batchHeadSize = 2 + binary.MaxVarintLen32
 
 // Len is the number of operations.
 func (b *Batch) Len() int { return len(b.ends) }
@@ -63,10 +63,10 @@ func (b *Batch) Size() int { return b.bytes }
 
 // begin starts an operation whose payload has n bytes.
 func (b *Batch) begin(t opType, n int) {
-	b.solo = b.solo || t == opReign || t == opLimits || t == opLimitIDs || t == opLevel || t == opBin || t >= opPrepare && t <= opForgetBranch
+	b.unstageable = b.unstageable || t == opTermRecord || t == opLimits || t == opLimitIDs || t == opLevel || t == opBin || t >= opPrepare && t <= opForgetBranch
 	b.version = max(b.version, t.since())
 	if b.buf == nil {
-		b.buf = make([]byte, headRoom, headRoom+6+n)
+		b.buf = make([]byte, batchHeadSize, batchHeadSize+6+n)
 	}
 	b.buf = append(b.buf, byte(t))
 	b.buf = binary.AppendUvarint(b.buf, uint64(n))
@@ -86,13 +86,13 @@ func (b *Batch) beginOnce(id string, t opType, n int) {
 
 func (b *Batch) checkID(id string) bool {
 	if len(id) > MaxSentID {
-		b.refuse("an id of %d bytes, at most %d are allowed", len(id), MaxSentID)
+		b.tooLarge("an id of %d bytes, at most %d are allowed", len(id), MaxSentID)
 	}
 	return len(id) <= MaxSentID
 }
 
 func (b *Batch) end() {
-	from := headRoom
+	from := batchHeadSize
 	if n := len(b.ends); n > 0 {
 		from = b.ends[n-1]
 	}
@@ -100,7 +100,7 @@ func (b *Batch) end() {
 	b.ends = append(b.ends, len(b.buf))
 }
 
-func (b *Batch) refuse(format string, args ...any) {
+func (b *Batch) tooLarge(format string, args ...any) {
 	if b.err == nil {
 		b.err = fmt.Errorf("%w: "+format, append([]any{ErrTooLarge}, args...)...)
 	}
@@ -161,7 +161,7 @@ func (b *Batch) CreateQueue(kind Kind, name string, sub *Subscription) {
 
 func (b *Batch) checkName(s string) {
 	if len(s) > MaxName {
-		b.refuse("a name of %d bytes, at most %d are allowed", len(s), MaxName)
+		b.tooLarge("a name of %d bytes, at most %d are allowed", len(s), MaxName)
 	}
 }
 
@@ -222,9 +222,9 @@ func (b *Batch) checkMessage(header, body []byte, producer string) bool {
 	b.checkName(producer)
 	switch {
 	case len(header) > MaxHeader:
-		b.refuse("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
 	case uint64(len(body)) > 1<<32-1:
-		b.refuse("a body of %d bytes", len(body))
+		b.tooLarge("a body of %d bytes", len(body))
 	default:
 		return true
 	}
@@ -233,7 +233,7 @@ func (b *Batch) checkMessage(header, body []byte, producer string) bool {
 
 func (b *Batch) checkTargets(targets []Target) bool {
 	if len(targets) > MaxTargets {
-		b.refuse("%d targets, at most %d are allowed", len(targets), MaxTargets)
+		b.tooLarge("%d targets, at most %d are allowed", len(targets), MaxTargets)
 		return false
 	}
 	for _, t := range targets {
@@ -299,7 +299,7 @@ func (b *Batch) Remove(q QueueID, p Pos) {
 // that queue is gone, nothing happens.
 func (b *Batch) Move(q QueueID, p Pos, to QueueID, lane Lane, header []byte) {
 	if len(header) > MaxHeader {
-		b.refuse("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {
@@ -328,7 +328,7 @@ func (b *Batch) SetCount(q QueueID, p Pos, count uint32) {
 // and not finished. The wall time is recorded, never compared between nodes.
 func (b *Batch) Reign(term, node uint64, wall int64) {
 	w := zigzag(wall)
-	b.begin(opReign, uvarintLen(term)+uvarintLen(node)+uvarintLen(w))
+	b.begin(opTermRecord, uvarintLen(term)+uvarintLen(node)+uvarintLen(w))
 	b.uvarint(term)
 	b.uvarint(node)
 	b.uvarint(w)
@@ -352,7 +352,7 @@ func (b *Batch) LimitIDs(ids uint64) {
 // Level notes that all members read batches up to a version, which are then accepted. It
 // cannot be taken back: a node of an earlier version stops at the entry.
 func (b *Batch) Level(version uint64) {
-	b.raises = true
+	b.raisesLevel = true
 	b.begin(opLevel, uvarintLen(version))
 	b.uvarint(version)
 	b.end()
@@ -393,10 +393,10 @@ func appendWide(b []byte, v uint64) []byte {
 // batch that ends at to. A batch says the lowest version that knows its
 // operations, so that nodes that were not updated yet follow as long as they can.
 func frame(buf []byte, version byte, n int) []byte {
-	var head [headRoom]byte
+	var head [batchHeadSize]byte
 	h := append(head[:0], batchMagic, max(version, 1))
 	h = binary.AppendUvarint(h, uint64(n))
-	start := headRoom - len(h)
+	start := batchHeadSize - len(h)
 	copy(buf[start:], h)
 	return buf[start:]
 }

@@ -57,16 +57,16 @@ func decodeBinned(r *reader) *Binned {
 	return &Binned{How: how, Kind: Kind(r.byte()), Queue: QueueID(r.uvarint()), Wall: r.varint(), User: r.string(MaxName)}
 }
 
-func (r *reader) how(least How) How {
+func (r *reader) how(lowest How) How {
 	h := How(r.byte())
-	if h < least || h > HowRemoved {
+	if h < lowest || h > HowRemoved {
 		r.fail("%s", h)
 	}
 	return h
 }
 
 // whereabouts describes what only version 3 of a record has.
-func (q *queueRecord) whereabouts() string {
+func (q *queueRecord) describeBin() string {
 	text := ""
 	if q.home != 0 {
 		text = fmt.Sprintf(", its messages stand under %d", q.home)
@@ -102,7 +102,7 @@ func (o *op) decodeBin(r *reader) {
 // delivered in vain.
 func (b *Batch) Shift(q QueueID, p Pos, to QueueID, lane Lane, count uint32, header []byte) {
 	if len(header) > MaxHeader {
-		b.refuse("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {
@@ -151,7 +151,7 @@ func (st *state) open(id QueueID) *queue {
 
 // taking gives a queue that a message may be sent to: one that is open, or a place in the bin
 // for what was removed.
-func (st *state) taking(id QueueID) *queue {
+func (st *state) enqueueTarget(id QueueID) *queue {
 	if q := st.queues[id]; q != nil && (q.binned == nil || q.binned.How == HowRemoved) {
 		return q
 	}
@@ -160,7 +160,7 @@ func (st *state) taking(id QueueID) *queue {
 
 // holder gives the queue that has a message which was in the queue id: a consumer may still
 // acknowledge it after a purge, and then it must not come back.
-func (st *state) holder(id QueueID, p Pos) *queue {
+func (st *state) queueHolding(id QueueID, p Pos) *queue {
 	q := st.queues[id]
 	if q != nil && p.Seq > q.purged {
 		return q
@@ -174,7 +174,7 @@ func (st *state) holder(id QueueID, p Pos) *queue {
 }
 
 func (st *state) lockedAt(id QueueID, p Pos) bool {
-	q := st.holder(id, p)
+	q := st.queueHolding(id, p)
 	return q != nil && q.locked(p)
 }
 
@@ -219,17 +219,17 @@ func (s *Store) applyBin(at wal.Index, o *op) Outcome {
 	switch {
 	case q == nil:
 		out.Code = NoQueue
-	case o.how == HowDeleted && q.held():
+	case o.how == HowDeleted && q.neededByBranch():
 		out.Code = Locked
 	case o.how == HowRemoved:
-		out.Bin = s.place(q, o)
+		out.Bin = s.createBinQueue(q, o)
 	case q.depth == 0 && o.how == HowPurged:
 		return s.applyPurge(at, o)
 	case q.depth == 0:
 		return s.applyDelete(at, o)
 	case o.how == HowPurged:
 		out.Messages = q.depth
-		out.Bin = s.clearOut(q, o)
+		out.Bin = s.purgeToBin(q, o)
 	default:
 		s.delta(q)
 		delete(s.mu.byName, queueName{q.kind, q.name})
@@ -254,7 +254,7 @@ func (o *op) binned(q *queue) *Binned {
 }
 
 // place makes an empty queue in the bin.
-func (s *Store) place(from *queue, o *op) QueueID {
+func (s *Store) createBinQueue(from *queue, o *op) QueueID {
 	s.mu.lastQueue++
 	q := &queue{id: s.mu.lastQueue, home: s.mu.lastQueue, kind: KindBinned, name: from.name, sub: from.sub, paused: from.paused, next: 1, binned: o.binned(from)}
 	s.mu.queues[q.id] = q
@@ -265,11 +265,11 @@ func (s *Store) place(from *queue, o *op) QueueID {
 
 // clearOut puts what a queue holds into the bin, under a new id, and gives the queue the place that
 // belongs to that id. So the queue keeps its id, and goes on counting its messages.
-func (s *Store) clearOut(old *queue, o *op) QueueID {
+func (s *Store) purgeToBin(old *queue, o *op) QueueID {
 	s.mu.lastQueue++
 	id := s.mu.lastQueue
 	q := &queue{
-		id: old.id, home: id, kind: old.kind, name: old.name, sub: old.sub, paused: old.paused, promised: old.promised,
+		id: old.id, home: id, kind: old.kind, name: old.name, sub: old.sub, paused: old.paused, preparedSends: old.preparedSends,
 		next: old.next, purged: old.next - 1, flushed: old.next - 1,
 	}
 	s.mu.queues[q.id] = q
@@ -277,7 +277,7 @@ func (s *Store) clearOut(old *queue, o *op) QueueID {
 	s.delta(q).created = created
 
 	old.binned = o.binned(old)
-	old.id, old.kind, old.promised = id, KindBinned, 0
+	old.id, old.kind, old.preparedSends = id, KindBinned, 0
 	s.mu.queues[id] = old
 	s.mu.bin(old)
 	return id
@@ -286,5 +286,5 @@ func (s *Store) clearOut(old *queue, o *op) QueueID {
 // applyShift moves a message from or to the bin. What was purged or deleted takes none: its places would be
 // those of messages that the queue got later.
 func (s *Store) applyShift(at wal.Index, o *op) Outcome {
-	return s.move(at, o, s.mu.queues[o.queue], s.mu.taking(o.to.Queue))
+	return s.move(at, o, s.mu.queues[o.queue], s.mu.enqueueTarget(o.to.Queue))
 }

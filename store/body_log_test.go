@@ -55,10 +55,10 @@ func TestBodiesOfOneEntry(t *testing.T) {
 
 // TestHeldLogIsBounded: what is held keeps to its bytes and its number.
 func TestHeldLogIsBounded(t *testing.T) {
-	var h heldLog
+	var h logCache
 	for i := range 1000 {
 		h.put(wal.Index(i), make([]byte, 1<<20>>(i%12)))
-		if h.bytes > heldBytes || len(h.entries) > heldEntries {
+		if h.bytes > logCacheBytes || len(h.entries) > logCacheEntries {
 			t.Fatalf("%d bytes in %d entries are held", h.bytes, len(h.entries))
 		}
 		if h.get(wal.Index(i)) == nil {

@@ -114,8 +114,8 @@ func (ix *index) ownBodies(q QueueID, p Pos) ([][]byte, error) {
 	select {
 	case r := <-done:
 		return r.bodies, r.err
-	case <-ix.died:
-		return nil, errDied
+	case <-ix.aborted:
+		return nil, errIndexFailed
 	}
 }
 
@@ -129,12 +129,12 @@ func (ix *index) scanBodies(q QueueID, p Pos) ([][]byte, error) {
 			return fmt.Errorf("%w: body key %x", ErrCorrupt, key)
 		}
 		if bytes += len(v); bytes > runBytes && at != p {
-			return errEnough
+			return errStopScan
 		}
 		bodies[at.Seq-p.Seq] = slices.Clone(v)
 		return nil
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errStopScan) {
 		err = nil
 	}
 	return bodies, err

@@ -64,7 +64,7 @@ func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
 	s.mu.RUnlock()
 	s.applying.Unlock()
 	if !ok {
-		return metaRecord{}, s.down()
+		return metaRecord{}, s.stopReason()
 	}
 	select {
 	case r := <-done:
@@ -77,7 +77,7 @@ func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
 			return metaRecord{}, errReplaced
 		}
 	case <-s.failing:
-		return metaRecord{}, s.down()
+		return metaRecord{}, s.stopReason()
 	case <-s.closing:
 		return metaRecord{}, ErrClosed
 	}
@@ -103,8 +103,8 @@ func readCheckpointMeta(fs vfs.FS, dir string) (metaRecord, error) {
 }
 
 func decodeCheckpointMeta(b []byte) (metaRecord, error) {
-	bad := func(what string) (metaRecord, error) {
-		return metaRecord{}, fmt.Errorf("%w: %s: %s", ErrCorrupt, metaFile, what)
+	bad := func(label string) (metaRecord, error) {
+		return metaRecord{}, fmt.Errorf("%w: %s: %s", ErrCorrupt, metaFile, label)
 	}
 	if len(b) < checkpointHead+4 || string(b[:4]) != checkpointTag {
 		return bad("not a checkpoint")

@@ -37,7 +37,7 @@ func (s *Store) CheckpointBeside(ctx context.Context, dir string) (applied wal.I
 		case <-ctx.Done():
 			return 0, 0, nil, ctx.Err()
 		case <-s.failing:
-			return 0, 0, nil, s.down()
+			return 0, 0, nil, s.stopReason()
 		case <-s.closing:
 			return 0, 0, nil, ErrClosed
 		}
@@ -62,7 +62,7 @@ func Summarize(ctx context.Context, fs vfs.FS, dir string, verify bool, w io.Wri
 	if err != nil {
 		return Summary{}, fmt.Errorf("checkpoint: %w", err)
 	}
-	ix, po := newIndex(fs, dir, Options{FS: unlocked{fs}}.withDefaults(), func(error) {})
+	ix, po := newIndex(fs, dir, Options{FS: noLockFS{fs}}.withDefaults(), func(error) {})
 	po.ReadOnly = true
 	if err := ix.open(dir, po); err != nil {
 		return Summary{}, fmt.Errorf("checkpoint: %w", err)
@@ -101,9 +101,9 @@ func (ix *index) summary(meta *metaRecord) (Summary, error) {
 }
 
 // unlocked locks nothing, for a directory that nobody writes.
-type unlocked struct{ vfs.FS }
+type noLockFS struct{ vfs.FS }
 
-func (unlocked) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+func (noLockFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
 // Membership returns the membership that the checkpoint in dir was made with.
 func Membership(fs vfs.FS, dir string) ([]byte, error) {
@@ -140,7 +140,7 @@ type Newer struct {
 // NewerThan lists the pending messages of the checkpoint in dir that entered behind an entry, by
 // queue.
 func NewerThan(ctx context.Context, fs vfs.FS, dir string, than wal.Index) (all []Newer, err error) {
-	ix, po := newIndex(fs, dir, Options{FS: unlocked{fs}}.withDefaults(), func(error) {})
+	ix, po := newIndex(fs, dir, Options{FS: noLockFS{fs}}.withDefaults(), func(error) {})
 	po.ReadOnly = true
 	if err := ix.open(dir, po); err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)

@@ -18,10 +18,10 @@ import (
 // which stop when their levels are small enough. What is left after them is tidied
 // up piece by piece, down to tidyGarbage or to an eighth of what is pending: less
 // would cost more writing than it gives back.
-const tidyGarbage = 16 << 20
+const minGarbage = 16 << 20
 
 // A tidier gives disk back while the writer has nothing to write.
-type tidier struct {
+type idleCompactor struct {
 	s       *Store
 	steps   sync.WaitGroup
 	running atomic.Bool
@@ -34,13 +34,13 @@ type tidier struct {
 const busyGarbage = 64 << 20
 
 // tidyEvery is how often the writer looks whether there is disk to give back.
-const tidyEvery = time.Second
+const compactInterval = time.Second
 
-func (t *tidier) wait() { t.steps.Wait() }
+func (t *idleCompactor) wait() { t.steps.Wait() }
 
 // start gives back what there is, piece by piece, unless that is under way. It does not
 // keep the writer, which may have a generation to write meanwhile.
-func (t *tidier) start(ctx context.Context) {
+func (t *idleCompactor) start(ctx context.Context) {
 	if t.running.Swap(true) {
 		return
 	}
@@ -53,7 +53,7 @@ func (t *tidier) start(ctx context.Context) {
 
 // step gives a piece of the index back if enough of it is garbage, and reports whether
 // the next one can follow at once.
-func (t *tidier) step(ctx context.Context) (more bool) {
+func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	if t.s.failed.Load() != nil || ctx.Err() != nil {
 		return false
 	}
@@ -62,12 +62,12 @@ func (t *tidier) step(ctx context.Context) (more bool) {
 	t.s.mu.RUnlock()
 	u := t.s.Usage()
 	u.Used += u.Bin
-	busy := !t.quiet.Load() && u.Disk-u.Used < min(t.s.ample.Load(), busyGarbage+u.Used/4)
-	if busy || !untidy(u.Disk, u.Used) {
+	busy := !t.quiet.Load() && u.Disk-u.Used < min(t.s.garbageLimit.Load(), busyGarbage+u.Used/4)
+	if busy || !hasGarbage(u.Disk, u.Used) {
 		return false
 	}
-	more, err := ix.tidy(ctx)
-	if err != nil && !errors.Is(err, context.Canceled) && !noRoom(err) {
+	more, err := ix.compactStep(ctx)
+	if err != nil && !errors.Is(err, context.Canceled) && !isNoSpace(err) {
 		t.s.fail(fmt.Errorf("compact the index: %w", err))
 	}
 	return more && err == nil
@@ -76,11 +76,11 @@ func (t *tidier) step(ctx context.Context) (more bool) {
 // look begins a step if it is time for one. Where nothing was applied since the last look,
 // and the generation has removed messages, it ends the generation: nothing else may come
 // that does.
-func (t *tidier) look(ctx context.Context) {
+func (t *idleCompactor) poll(ctx context.Context) {
 	s := t.s
 	s.mu.RLock()
 	t.quiet.Store(s.mu.applied == t.seen)
-	idle := t.quiet.Load() && s.mu.active.freed >= tidyGarbage/4 && s.mu.closing == nil
+	idle := t.quiet.Load() && s.mu.active.freed >= minGarbage/4 && s.mu.closing == nil
 	t.seen = s.mu.applied
 	s.mu.RUnlock()
 	if idle && s.applying.TryLock() { // who holds it may be waiting for the writer
@@ -93,15 +93,15 @@ func (t *tidier) look(ctx context.Context) {
 		s.applying.Unlock()
 	}
 	t.start(ctx)
-	s.ample.Store(t.ample())
+	s.garbageLimit.Store(t.garbageLimit())
 }
 
 // mostGarbage is what consumed messages may take of a large disk until a generation ends
 // for their sake: to write that they are gone costs a drain a third of its speed.
-const mostGarbage = 512 << 20
+const maxGarbage = 512 << 20
 
 // ample returns how much they may take of this disk.
-func (t *tidier) ample() int64 {
+func (t *idleCompactor) garbageLimit() int64 {
 	t.s.mu.RLock()
 	ix := t.s.mu.ix
 	t.s.mu.RUnlock()
@@ -109,15 +109,15 @@ func (t *tidier) ample() int64 {
 	if err != nil {
 		return 0
 	}
-	return int64(min(u.AvailBytes/8, mostGarbage))
+	return int64(min(u.AvailBytes/8, maxGarbage))
 }
 
 // untidy reports whether the files have much more than the bytes that are used.
-func untidy(files, used int64) bool { return files > used+max(used/8, tidyGarbage) }
+func hasGarbage(files, used int64) bool { return files > used+max(used/8, minGarbage) }
 
 // tidy compacts the tables whose tombstones free most. It reports whether it found any.
-func (ix *index) tidy(ctx context.Context) (bool, error) {
-	lo, hi, err := ix.buried()
+func (ix *index) compactStep(ctx context.Context) (bool, error) {
+	lo, hi, err := ix.nextCompactionRange()
 	if lo == nil || err != nil {
 		return false, err
 	}
@@ -128,7 +128,7 @@ func (ix *index) tidy(ctx context.Context) (bool, error) {
 // there is none. Such a table overlaps a bounded part of the level below, so a step
 // needs little room. A table that was flushed just now may span everything: one key of
 // it is enough to bring it a level down, in pieces.
-func (ix *index) buried() (lo, hi []byte, err error) {
+func (ix *index) nextCompactionRange() (lo, hi []byte, err error) {
 	levels, err := await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
 	if err != nil {
 		return nil, nil, err
@@ -136,7 +136,7 @@ func (ix *index) buried() (lo, hi []byte, err error) {
 	for level := len(levels) - 2; level >= 0; level-- {
 		var best *pebble.SSTableInfo
 		for i := range levels[level] {
-			if t := &levels[level][i]; t.TableStats.NumDeletions > 0 && (best == nil || frees(t) > frees(best)) {
+			if t := &levels[level][i]; t.TableStats.NumDeletions > 0 && (best == nil || reclaimableBytes(t) > reclaimableBytes(best)) {
 				best = t
 			}
 		}
@@ -153,6 +153,6 @@ func (ix *index) buried() (lo, hi []byte, err error) {
 }
 
 // frees returns about how many bytes the tombstones of a table free.
-func frees(t *pebble.SSTableInfo) uint64 {
+func reclaimableBytes(t *pebble.SSTableInfo) uint64 {
 	return t.TableStats.PointDeletionsBytesEstimate + t.TableStats.RangeDeletionsBytesEstimate
 }

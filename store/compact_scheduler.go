@@ -11,7 +11,7 @@ import (
 // itself, like its own scheduler, but none before allow was called. One that
 // began within an Open that then failed would go on without the database, and
 // panic [pebble.CompactionScheduler].
-type compactions struct {
+type compactionScheduler struct {
 	db pebble.DBForCompaction
 	mu struct {
 		sync.Mutex
@@ -19,7 +19,7 @@ type compactions struct {
 		running int
 		until   time.Time // none begins before it
 	}
-	poke chan struct{}
+	wake chan struct{}
 	stop chan struct{}
 	done chan struct{}
 }
@@ -28,19 +28,19 @@ type compactions struct {
 // moments at which one ends or more are allowed.
 const compactionsTick = 100 * time.Millisecond
 
-func newCompactions() *compactions {
-	return &compactions{poke: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+func newCompactionScheduler() *compactionScheduler {
+	return &compactionScheduler{wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
 // Register tells the database, which is not open yet.
-func (c *compactions) Register(_ int, db pebble.DBForCompaction) { c.db = db }
+func (c *compactionScheduler) Register(_ int, db pebble.DBForCompaction) { c.db = db }
 
 // start is called when the database is open. Unregister, which closing it calls,
 // ends what it starts.
-func (c *compactions) start() { go c.run() }
+func (c *compactionScheduler) start() { go c.run() }
 
 // allow lets compactions begin.
-func (c *compactions) allow() {
+func (c *compactionScheduler) allow() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.allowed = true
@@ -48,23 +48,23 @@ func (c *compactions) allow() {
 
 // noRoomPause is how long no compaction begins after one that found no room: Pebble
 // would try the same one at once.
-const noRoomPause = time.Second
+const noSpacePause = time.Second
 
 // rest keeps compactions from beginning for a while.
-func (c *compactions) rest() {
+func (c *compactionScheduler) pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.until = time.Now().Add(noRoomPause)
+	c.mu.until = time.Now().Add(noSpacePause)
 }
 
-func (c *compactions) run() {
+func (c *compactionScheduler) run() {
 	defer close(c.done)
 	t := time.NewTicker(compactionsTick)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-		case <-c.poke:
+		case <-c.wake:
 		case <-c.stop:
 			return
 		}
@@ -74,7 +74,7 @@ func (c *compactions) run() {
 }
 
 // Unregister returns when nothing will be asked of the database any more.
-func (c *compactions) Unregister() {
+func (c *compactionScheduler) Unregister() {
 	c.mu.Lock()
 	c.mu.allowed = false
 	c.mu.Unlock()
@@ -83,7 +83,7 @@ func (c *compactions) Unregister() {
 }
 
 // reserve takes a place for one compaction if there is one.
-func (c *compactions) reserve() bool {
+func (c *compactionScheduler) reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.allowed || c.db.GetAllowedWithoutPermission() <= c.mu.running || time.Now().Before(c.mu.until) {
@@ -93,14 +93,14 @@ func (c *compactions) reserve() bool {
 	return true
 }
 
-func (c *compactions) release() {
+func (c *compactionScheduler) release() {
 	c.mu.Lock()
 	c.mu.running--
 	c.mu.Unlock()
 }
 
 // grant begins a waiting compaction and reports whether there was one.
-func (c *compactions) grant() bool {
+func (c *compactionScheduler) grant() bool {
 	if !c.reserve() {
 		return false
 	}
@@ -112,7 +112,7 @@ func (c *compactions) grant() bool {
 }
 
 // TrySchedule is asked by the database when it has something to compact.
-func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+func (c *compactionScheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	if !c.reserve() {
 		return false, nil
 	}
@@ -120,21 +120,21 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 // UpdateGetAllowedWithoutPermission says that more may be allowed now.
-func (c *compactions) UpdateGetAllowedWithoutPermission() {
+func (c *compactionScheduler) UpdateGetAllowedWithoutPermission() {
 	select {
-	case c.poke <- struct{}{}:
+	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
 // Done ends a compaction that was granted.
-func (c *compactions) Done() {
+func (c *compactionScheduler) Done() {
 	c.release()
 	c.UpdateGetAllowedWithoutPermission()
 }
 
 // The rest of a grant is of no interest here.
 
-func (c *compactions) Started()                                          {}
-func (c *compactions) MeasureCPU(pebble.CompactionGoroutineKind)         {}
-func (c *compactions) CumulativeStats(pebble.CompactionGrantHandleStats) {}
+func (c *compactionScheduler) Started()                                          {}
+func (c *compactionScheduler) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (c *compactionScheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}

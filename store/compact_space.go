@@ -16,34 +16,34 @@ import (
 const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 
 // frugalStep is how many bytes are written between two looks at the disk.
-const frugalStep = 1 << 20
+const spaceCheckBytes = 1 << 20
 
-type frugalFile struct {
+type spaceLimitedFile struct {
 	vfs.File
-	fs     *dirFS
-	name   string
-	least  uint64 // free bytes that it leaves
-	unseen int    // bytes written since the last look
+	fs        *indexFS
+	name      string
+	minFree   uint64 // free bytes that it leaves
+	unchecked int    // bytes written since the last look
 }
 
 // frugal returns f as a file that leaves what is spared, if it is one of those.
-func (f *dirFS) frugal(file vfs.File, name string, c vfs.DiskWriteCategory) vfs.File {
-	if c != compactionCategory && !f.always {
+func (f *indexFS) limitSpace(file vfs.File, name string, c vfs.DiskWriteCategory) vfs.File {
+	if c != compactionCategory && !f.reserveAlways {
 		return file
 	}
-	least := uint64(f.spare())
-	if u, err := f.GetDiskUsage(name); err == nil && !f.always {
-		least = min(least, u.AvailBytes/2) // what it writes gives room back
+	lowest := uint64(f.reserved())
+	if u, err := f.GetDiskUsage(name); err == nil && !f.reserveAlways {
+		lowest = min(lowest, u.AvailBytes/2) // what it writes gives room back
 	}
-	return &frugalFile{File: file, fs: f, name: name, least: least, unseen: frugalStep}
+	return &spaceLimitedFile{File: file, fs: f, name: name, minFree: lowest, unchecked: spaceCheckBytes}
 }
 
 // Write writes if there is room.
-func (f *frugalFile) Write(p []byte) (int, error) {
-	if f.unseen += len(p); f.unseen >= frugalStep {
-		f.unseen = 0
-		if u, err := f.fs.GetDiskUsage(f.name); err == nil && u.AvailBytes < f.least {
-			return 0, fmt.Errorf("write %s: %d bytes are free, %d are spared: %w", f.name, u.AvailBytes, f.least, syscall.ENOSPC)
+func (f *spaceLimitedFile) Write(p []byte) (int, error) {
+	if f.unchecked += len(p); f.unchecked >= spaceCheckBytes {
+		f.unchecked = 0
+		if u, err := f.fs.GetDiskUsage(f.name); err == nil && u.AvailBytes < f.minFree {
+			return 0, fmt.Errorf("write %s: %d bytes are free, %d are spared: %w", f.name, u.AvailBytes, f.minFree, syscall.ENOSPC)
 		}
 	}
 	return f.File.Write(p)

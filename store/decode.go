@@ -189,7 +189,7 @@ func (o *op) decode(r *reader, nested bool) error {
 		o.queue, o.on = QueueID(r.uvarint()), r.bool()
 	case opSchedule, opFire, opUnschedule:
 		o.decodeJob(r)
-	case opPart, opStage, opCommit, opDrop, opReign, opLimits, opLimitIDs, opLevel,
+	case opPart, opStage, opCommit, opDrop, opTermRecord, opLimits, opLimitIDs, opLevel,
 		opPrepare, opCommitBranch, opRollbackBranch, opForgetBranch, opBin:
 		if nested {
 			return fmt.Errorf("%w: not allowed within a transaction", ErrMalformed)
@@ -223,7 +223,7 @@ func (o *op) decodeControl(r *reader) error {
 			r.fail("drop of kind %d", o.kind)
 		}
 		o.id = r.opaqueID()
-	case opReign:
+	case opTermRecord:
 		o.size, o.n, o.wall = r.uvarint(), r.uvarint(), r.varint()
 	case opLimits, opLimitIDs, opLevel:
 		o.n = r.uvarint()

@@ -191,11 +191,11 @@ func (s *Store) Limits() (producers, ids uint64) {
 }
 
 // evict removes the oldest windows above the limit and gives each to gone.
-func (p *producers) evict(gone func(name string)) {
+func (p *producers) evict(removed func(name string)) {
 	for uint64(len(p.byName)) > p.limit {
 		w := p.oldest
 		p.unlink(w)
 		delete(p.byName, w.name)
-		gone(w.name)
+		removed(w.name)
 	}
 }

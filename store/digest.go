@@ -64,12 +64,12 @@ func (d *digester) run() error {
 	if err != nil {
 		return err
 	}
-	d.numbers(uint64(st.applied), st.term, uint64(st.reign.index), st.reign.term, st.reign.node, uint64(st.reign.wall),
+	d.numbers(uint64(st.applied), st.term, uint64(st.leaderTerm.index), st.leaderTerm.term, st.leaderTerm.node, uint64(st.leaderTerm.wall),
 		uint64(st.lastQueue), st.producers.clock, st.producers.limit,
 		uint64(st.lastJob), st.jobs, st.jobBytes, st.sentIDs.first, st.sentIDs.next, st.sentIDs.limit)
-	if st.level != 0 || st.endings.next != 0 { // a node of an earlier version has none
-		d.numbers(st.level, st.endings.next)
-		for _, list := range [][]*ending{st.endings.recent, st.endings.forced} {
+	if st.level != 0 || st.branchOutcomes.next != 0 { // a node of an earlier version has none
+		d.numbers(st.level, st.branchOutcomes.next)
+		for _, list := range [][]*branchOutcome{st.branchOutcomes.recent, st.branchOutcomes.forced} {
 			for _, e := range list {
 				d.numbers(e.n)
 				d.bytes(e.append(nil))

@@ -36,7 +36,7 @@ func describe(k, v []byte) string {
 			return bad(err)
 		}
 		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, reign %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, level %d, %d branches ended",
-			m.applied, m.term, len(m.membership), m.reign, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.endings)
+			m.applied, m.term, len(m.membership), m.leaderTerm, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.branchOutcomes)
 	case k[0] == keyAhead:
 		q, err := decodeAhead(v)
 		if err != nil {
@@ -49,7 +49,7 @@ func describe(k, v []byte) string {
 			return bad(err)
 		}
 		return fmt.Sprintf("queue %d: %s %q %+v, next %d, purged %d, %d messages, %d bytes, heads %d, paused %t%s",
-			binary.BigEndian.Uint64(k[1:]), q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.heads, q.paused, q.whereabouts())
+			binary.BigEndian.Uint64(k[1:]), q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.heads, q.paused, q.describeBin())
 	case (k[0] == inEntries || k[0] == inBodies) && len(k) == posKeyLen:
 		return describeIn(k, v)
 	case k[0] == keyChunk && len(k) == 17:
@@ -129,13 +129,13 @@ func describeOpaque(k, v []byte) string {
 			}
 		}
 	}
-	if k[0] == keyEnding && len(k) == 9 {
+	if k[0] == keyBranchOutcome && len(k) == 9 {
 		n := binary.BigEndian.Uint64(k[1:])
-		if e, err := decodeEnding(n, v); err == nil {
+		if e, err := decodeBranchOutcome(n, v); err == nil {
 			return fmt.Sprintf("branch %d that ended: %s %s at %d", n, e.Xid, e.State, e.Wall)
 		}
 	}
-	if k[0] == keyGrave && len(k) == 9 {
+	if k[0] == keyTombstone && len(k) == 9 {
 		return fmt.Sprintf("grave of queue %d: %x", binary.BigEndian.Uint64(k[1:]), v)
 	}
 	return fmt.Sprintf("key %x: %d bytes", k, len(v))

@@ -11,11 +11,11 @@ import (
 // who drains a backlog takes its messages one after the other, and to read a
 // block of entries at once costs little more than to find one of them. What it
 // remembers holds until the next generation has gone to the index.
-type nearby struct {
+type entryCache struct {
 	ix     *index
 	epoch  uint64
-	blocks map[blockAt]*block
-	order  []blockAt // of reading, the oldest first
+	blocks map[blockKey]*block
+	order  []blockKey // of reading, the oldest first
 }
 
 // Blocks are aligned, so that several consumers of a lane, each at its own
@@ -27,7 +27,7 @@ const (
 )
 
 // blockAt names the entries from n*blockEntries on of a lane.
-type blockAt struct {
+type blockKey struct {
 	queue QueueID
 	lane  Lane
 	n     Seq
@@ -35,21 +35,21 @@ type blockAt struct {
 
 type block struct {
 	known Seq // how many of them were read; the rest is read one by one
-	found [blockEntries]found
+	found [blockEntries]messageInfo
 }
 
 // at gives what the index has at p, missing if nothing. The epoch is the one
 // of ix.
-func (c *nearby) at(ix *index, epoch uint64, q QueueID, p Pos) (found, error) {
+func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos) (messageInfo, error) {
 	if c.ix != ix || c.epoch != epoch || c.blocks == nil {
-		*c = nearby{ix: ix, epoch: epoch, blocks: make(map[blockAt]*block, maxBlocks), order: c.order[:0]}
+		*c = entryCache{ix: ix, epoch: epoch, blocks: make(map[blockKey]*block, maxBlocks), order: c.order[:0]}
 	}
-	k := blockAt{q, p.Lane, p.Seq / blockEntries}
+	k := blockKey{q, p.Lane, p.Seq / blockEntries}
 	b := c.blocks[k]
 	if b == nil {
 		var err error
 		if b, err = ix.block(k); err != nil {
-			return found{}, err
+			return messageInfo{}, err
 		}
 		c.keep(k, b)
 	}
@@ -60,19 +60,19 @@ func (c *nearby) at(ix *index, epoch uint64, q QueueID, p Pos) (found, error) {
 }
 
 // find reads one entry.
-func (ix *index) find(q QueueID, p Pos) (found, error) {
+func (ix *index) find(q QueueID, p Pos) (messageInfo, error) {
 	rec, err := ix.entry(q, p)
 	if errors.Is(err, pebble.ErrNotFound) {
-		return found{missing: true}, nil
+		return messageInfo{missing: true}, nil
 	}
 	return rec.found(), err
 }
 
-func (e *entryRecord) found() found {
-	return found{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared}
+func (e *entryRecord) found() messageInfo {
+	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared}
 }
 
-func (c *nearby) keep(k blockAt, b *block) {
+func (c *entryCache) keep(k blockKey, b *block) {
 	if len(c.order) == maxBlocks {
 		delete(c.blocks, c.order[0])
 		c.order = append(c.order[:0], c.order[1:]...)
@@ -83,7 +83,7 @@ func (c *nearby) keep(k blockAt, b *block) {
 
 // block reads a block of entries. As with get, whoever applies the log does not
 // stand still with an index that gave up.
-func (ix *index) block(k blockAt) (*block, error) {
+func (ix *index) block(k blockKey) (*block, error) {
 	type result struct {
 		b   *block
 		err error
@@ -96,12 +96,12 @@ func (ix *index) block(k blockAt) (*block, error) {
 	select {
 	case r := <-done:
 		return r.b, r.err
-	case <-ix.died:
-		return nil, errDied
+	case <-ix.aborted:
+		return nil, errIndexFailed
 	}
 }
 
-func (ix *index) scanBlock(k blockAt) (*block, error) {
+func (ix *index) scanBlock(k blockKey) (*block, error) {
 	b := &block{known: blockEntries}
 	for i := range b.found {
 		b.found[i].missing = true
@@ -117,7 +117,7 @@ func (ix *index) scanBlock(k blockAt) (*block, error) {
 		}
 		if bytes += len(v); bytes > blockBytes {
 			b.known = p.Seq - first
-			return errEnough
+			return errStopScan
 		}
 		rec, err := decodeEntry(v)
 		if err != nil {
@@ -126,7 +126,7 @@ func (ix *index) scanBlock(k blockAt) (*block, error) {
 		b.found[p.Seq-first] = rec.found()
 		return nil
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errStopScan) {
 		err = nil
 	}
 	return b, err

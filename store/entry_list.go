@@ -22,9 +22,9 @@ type entry struct {
 type entryState uint8
 
 const (
-	entryGone   entryState = 1 << iota // was removed within this generation
-	entryShared                        // the body is in the shared range
-	entryMemory                        // data has the body too
+	entryRemoved entryState = 1 << iota // was removed within this generation
+	entryShared                         // the body is in the shared range
+	entryMemory                         // data has the body too
 )
 
 // entryMemory is what an entry costs besides its data.
@@ -106,7 +106,7 @@ func (l *entryList) find(seq Seq) *entry {
 		return nil
 	}
 	c := l.chunks[n]
-	if e := &c.e[c.at(seq)]; e.seq == seq && e.state&entryGone == 0 {
+	if e := &c.e[c.at(seq)]; e.seq == seq && e.state&entryRemoved == 0 {
 		return e
 	}
 	return nil
@@ -117,7 +117,7 @@ func (l *entryList) remove(seq Seq) {
 	n := l.chunk(seq)
 	c := l.chunks[n]
 	e := &c.e[c.at(seq)]
-	e.state |= entryGone
+	e.state |= entryRemoved
 	e.data = nil
 	c.live--
 	l.live--
@@ -132,7 +132,7 @@ func (l *entryList) from(seq Seq, f func(e *entry) bool) {
 	for ; n < len(l.chunks); n++ {
 		c := l.chunks[n]
 		for i := c.at(seq + 1); i < len(c.e); i++ {
-			if c.e[i].state&entryGone == 0 && !f(&c.e[i]) {
+			if c.e[i].state&entryRemoved == 0 && !f(&c.e[i]) {
 				return
 			}
 		}

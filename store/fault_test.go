@@ -24,23 +24,23 @@ var errInjected = errors.New("injected")
 
 // nth fails the n-th operation that changes something, and with stay all
 // behind it.
-type nth struct {
-	n, seen int64
-	stay    bool
+type nthFault struct {
+	n, seen    int64
+	persistent bool
 }
 
-func (x *nth) MaybeError(op errorfs.Op) error {
+func (x *nthFault) MaybeError(op errorfs.Op) error {
 	if op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
 		return nil
 	}
 	at := atomic.AddInt64(&x.seen, 1)
-	if at == x.n || x.stay && at > x.n {
+	if at == x.n || x.persistent && at > x.n {
 		return errInjected
 	}
 	return nil
 }
 
-func (x *nth) String() string { return "nth" }
+func (x *nthFault) String() string { return "nth" }
 
 // modelOf is what the log says.
 func modelOf(t *testing.T, l *memLog) *model {
@@ -69,10 +69,10 @@ func TestFailingDisk(t *testing.T) {
 func failAt(t *testing.T, seed uint64, n int64) int64 {
 	r := rand.New(rand.NewPCG(seed, uint64(n)))
 	mem := memdisk.New()
-	inj := &nth{n: n, stay: r.IntN(2) == 0}
+	inj := &nthFault{n: n, persistent: r.IntN(2) == 0}
 	fs := mem.WithFaults(inj)
 	dead := &memLog{t: t}
-	faultyLife(dead, fs, rand.New(rand.NewPCG(seed, 0)))
+	runUntilFailure(dead, fs, rand.New(rand.NewPCG(seed, 0)))
 	log := dead.inherit()
 
 	clone := mem.Cut(memdisk.Any(rand.New(rand.NewPCG(seed, uint64(n)))))
@@ -94,7 +94,7 @@ func failAt(t *testing.T, seed uint64, n int64) int64 {
 }
 
 // faultyLife lives until something fails.
-func faultyLife(log *memLog, fs vfs.FS, r *rand.Rand) {
+func runUntilFailure(log *memLog, fs vfs.FS, r *rand.Rand) {
 	o := smallOptions(r)
 	o.FS, o.GenerationEntries = fs, 15
 	s, err := Open("store", o)
@@ -130,9 +130,9 @@ func faultyRestore(s *Store, o Options) {
 }
 
 // lockless is a file system on which nobody can write.
-type lockless struct{ vfs.FS }
+type readOnlyFS struct{ vfs.FS }
 
-func (lockless) Lock(string) (io.Closer, error) { return nil, syscall.EROFS }
+func (readOnlyFS) Lock(string) (io.Closer, error) { return nil, syscall.EROFS }
 
 // TestVerifySnapshot: a store is verified where it cannot be locked.
 func TestVerifySnapshot(t *testing.T) {
@@ -141,7 +141,7 @@ func TestVerifySnapshot(t *testing.T) {
 	if err := log.open(t, fs, "store", Options{}).Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := Verify(lockless{fs}, "store", io.Discard); err != nil {
+	if err := Verify(readOnlyFS{fs}, "store", io.Discard); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,17 +17,17 @@ const aheadBatch = 1 << 20
 
 // flush writes one generation.
 type flush struct {
-	s      *Store
-	ctx    context.Context
-	ix     *index
-	sl     *sealed
-	live   map[bodyID]bool // shared bodies that the generation touched: held by somebody
-	b      *pebble.Batch
-	k, v   []byte           // scratch
-	tabled map[QueueID]bool // queues whose bodies are in tables of their own
-	err    error
+	s        *Store
+	ctx      context.Context
+	ix       *index
+	sl       *sealed
+	live     map[bodyID]bool // shared bodies that the generation touched: held by somebody
+	b        *pebble.Batch
+	k, v     []byte           // scratch
+	inTables map[QueueID]bool // queues whose bodies are in tables of their own
+	err      error
 
-	records, entries, bodies emptied
+	records, entries, bodies emptiedQueues
 
 	entry     []byte // data of the log's entry that was read last
 	entryFrom uint64
@@ -38,10 +38,10 @@ type flush struct {
 // log index, then a flush. The log is not cut before this returned nil.
 func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) error {
 	f := &flush{s: s, ctx: ctx, ix: ix, sl: sl, live: make(map[bodyID]bool)}
-	if err := f.decideShared(); err != nil {
+	if err := f.findLiveShared(); err != nil {
 		return err
 	}
-	if err := f.bodiesAhead(); err != nil {
+	if err := f.writeBodies(); err != nil {
 		return fmt.Errorf("bodies: %w", err)
 	}
 	f.b = ix.db.NewBatch()
@@ -51,14 +51,14 @@ func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) erro
 			return errors.Join(fmt.Errorf("queue %d: %w", sl.queues[i].id, err), f.b.Close())
 		}
 	}
-	for _, part := range []*emptied{&f.records, &f.entries, &f.bodies} {
+	for _, part := range []*emptiedQueues{&f.records, &f.entries, &f.bodies} {
 		part.ranges(f.delRange)
 	}
 	f.sharedRefs()
 	f.producers()
 	f.sentIDs()
 	f.stages()
-	f.endings()
+	f.branchOutcomes()
 	f.uploads()
 	if err := f.jobs(); err != nil {
 		return errors.Join(err, f.b.Close())
@@ -89,11 +89,11 @@ func (s *Store) flushIndex(ctx context.Context, ix *index) error {
 			return s.Failed()
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(roomPause):
+		case <-time.After(noSpaceRetryInterval):
 		}
 		if !ix.full.Load() {
 			full = 0
-		} else if full++; full > int(roomPatience/roomPause) {
+		} else if full++; full > int(noSpaceTimeout/noSpaceRetryInterval) {
 			s.fail(fmt.Errorf("flush the index: %w", syscall.ENOSPC))
 		}
 	}
@@ -143,7 +143,7 @@ func (f *flush) queue(i int) error {
 		}
 	default:
 		for j := range d.lanes {
-			if l := &d.lanes[j]; l.gone.n > 0 {
+			if l := &d.lanes[j]; l.removed.n > 0 {
 				if err := f.removed(home, l, d.first, rec); err != nil {
 					return err
 				}
@@ -163,26 +163,26 @@ func (f *flush) queue(i int) error {
 
 // consumed reports whether messages that entered before were consumed.
 func (d *delta) consumed() bool {
-	return slices.ContainsFunc(d.lanes, func(l laneDelta) bool { return l.gone.n > 0 })
+	return slices.ContainsFunc(d.lanes, func(l laneDelta) bool { return l.removed.n > 0 })
 }
 
 // empty removes all that the index has of a queue in which nothing is left. upTo
 // is for the grave.
 func (f *flush) empty(d *delta, rec *sealedQueue, upTo Seq) {
-	had := d.first > 1
-	if rec.shared && had {
-		f.dig(d.queue.home, upTo)
+	hasKeys := d.first > 1
+	if rec.shared && hasKeys {
+		f.writeTombstone(d.queue.home, upTo)
 	} else {
-		f.entries.add(d.queue.home, had)
+		f.entries.add(d.queue.home, hasKeys)
 	}
-	f.bodies.add(d.queue.home, had)
+	f.bodies.add(d.queue.home, hasKeys)
 }
 
 // dig makes a grave: the entries up to a sequence may refer to shared bodies, so
 // somebody has to look at them before they go.
-func (f *flush) dig(id QueueID, upTo Seq) {
+func (f *flush) writeTombstone(id QueueID, upTo Seq) {
 	f.v = binary.AppendUvarint(append(f.v[:0], recordVersion), uint64(upTo))
-	f.set(appendGraveKey(nil, id), f.v)
+	f.set(appendTombstoneKey(nil, id), f.v)
 }
 
 // purge removes what entered before the generation from a queue that has new
@@ -194,7 +194,7 @@ func (f *flush) purge(d *delta, rec *sealedQueue) {
 		return
 	}
 	if rec.shared {
-		f.dig(id, d.first-1)
+		f.writeTombstone(id, d.first-1)
 	} else {
 		f.delRange(partRange(id, inEntries))
 	}
@@ -226,7 +226,7 @@ func (f *flush) removed(id QueueID, l *laneDelta, first Seq, rec *sealedQueue) e
 	if head > old {
 		f.deleteRun(id, l.lane, old, head-1)
 	}
-	return l.gone.runs(func(lo, hi Seq) error {
+	return l.removed.runs(func(lo, hi Seq) error {
 		lo = max(lo, head)
 		if lo <= hi {
 			f.deleteRun(id, l.lane, lo, hi)
@@ -272,11 +272,11 @@ func (f *flush) newHead(id QueueID, l *laneDelta, old, first Seq) (Seq, error) {
 		if !good {
 			return 0, errors.Join(fmt.Errorf("%w: entry key %x", ErrCorrupt, it.Key()), it.Close())
 		}
-		if !l.gone.has(p.Seq) {
+		if !l.removed.has(p.Seq) {
 			head = p.Seq
 			break
 		}
-		if next := l.gone.next(p.Seq); next > p.Seq+shortRun {
+		if next := l.removed.next(p.Seq); next > p.Seq+shortRun {
 			ok = it.SeekGE(appendPosKey(nil, id, inEntries, Pos{l.lane, next}))
 		} else {
 			ok = it.Next()

@@ -8,10 +8,10 @@ import (
 // decideShared finds out which of the shared bodies that the generation touched
 // are still held by somebody at its end, and by how many holders fewer or more than
 // at its beginning.
-func (f *flush) decideShared() error {
+func (f *flush) findLiveShared() error {
 	for id, b := range f.sl.gen.shared {
 		refs := make(map[ref]struct{})
-		if !b.born {
+		if !b.isNew {
 			if err := f.ix.refs(id, func(r ref) bool { refs[r] = struct{}{}; return true }); err != nil {
 				return err
 			}
@@ -25,8 +25,8 @@ func (f *flush) decideShared() error {
 			}
 		}
 		f.live[id] = len(refs) > 0
-		if !b.born {
-			f.sl.twice += int64(b.size) * int64(max(len(refs), 1)-max(before, 1))
+		if !b.isNew {
+			f.sl.overcount += int64(b.size) * int64(max(len(refs), 1)-max(before, 1))
 		}
 	}
 	return nil
@@ -41,11 +41,11 @@ func (ix *index) refs(id bodyID, fn func(ref) bool) error {
 			return fmt.Errorf("%w: reference key %x", ErrCorrupt, k)
 		}
 		if !fn(r) {
-			return errEnough
+			return errStopScan
 		}
 		return nil
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errStopScan) {
 		return nil
 	}
 	return err
@@ -63,7 +63,7 @@ func (f *flush) sharedRefs() {
 				f.del(f.k)
 			}
 		}
-		if !f.live[id] && !b.born {
+		if !f.live[id] && !b.isNew {
 			f.k = appendBodyID(append(f.k[:0], keyChunk), id)
 			f.delRange(f.k, after(f.k))
 		}
@@ -71,18 +71,18 @@ func (f *flush) sharedRefs() {
 }
 
 // bodiesAhead writes the bodies of what the generation leaves pending.
-func (f *flush) bodiesAhead() error {
-	if err := f.tablesAhead(); err != nil {
+func (f *flush) writeBodies() error {
+	if err := f.writeBodyTables(); err != nil {
 		return err
 	}
 	f.b = f.ix.db.NewBatch()
-	f.set([]byte{keyAhead}, f.ahead())
+	f.set([]byte{keyAhead}, f.aheadMarker())
 	set := func(k, v []byte) error {
 		f.set(k, v)
 		return f.push(aheadBatch)
 	}
 	for _, d := range f.sl.gen.deltas {
-		if d.deleted || f.tabled[d.queue.home] {
+		if d.deleted || f.inTables[d.queue.home] {
 			continue
 		}
 		for i := range d.lanes {
@@ -111,7 +111,7 @@ func (f *flush) bodiesAhead() error {
 
 // ahead names the queues that bodies are written for, for the case that the
 // generation does not get to its end.
-func (f *flush) ahead() []byte {
+func (f *flush) aheadMarker() []byte {
 	var queues []QueueID
 	for _, d := range f.sl.gen.deltas {
 		if !d.deleted && !d.created && d.bodies() > 0 {

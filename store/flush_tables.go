@@ -105,14 +105,14 @@ func (ix *index) sweep() error {
 
 // tablesAhead writes the bodies of queues that have many. With them comes the
 // mark that tells an open after a crash to cut them.
-func (f *flush) tablesAhead() error {
+func (f *flush) writeBodyTables() error {
 	t := &tables{ix: f.ix}
-	f.tabled = make(map[QueueID]bool)
+	f.inTables = make(map[QueueID]bool)
 	for _, d := range f.sl.gen.deltas {
 		if d.deleted || d.bodies() < f.s.o.Table {
 			continue
 		}
-		f.tabled[d.queue.home] = true
+		f.inTables[d.queue.home] = true
 		for i := range d.lanes {
 			if err := f.ownBodies(d.queue.home, &d.lanes[i], t.set); err != nil {
 				return t.abandon(err)
@@ -125,7 +125,7 @@ func (f *flush) tablesAhead() error {
 	if len(t.paths) == 0 {
 		return nil
 	}
-	if err := t.set([]byte{keyAhead}, f.ahead()); err != nil {
+	if err := t.set([]byte{keyAhead}, f.aheadMarker()); err != nil {
 		return t.abandon(err)
 	}
 	return t.ingest(f.ctx)

@@ -27,11 +27,11 @@ func (f removeFS) Remove(name string) error {
 // they come, and nobody would ever remove their bodies.
 func TestCrashBehindTables(t *testing.T) {
 	for _, kept := range []int{0, 100} {
-		t.Run(fmt.Sprintf("unsynced=%d", kept), func(t *testing.T) { crashBehindTables(t, kept) })
+		t.Run(fmt.Sprintf("unsynced=%d", kept), func(t *testing.T) { crashAfterTables(t, kept) })
 	}
 }
 
-func crashBehindTables(t *testing.T, kept int) {
+func crashAfterTables(t *testing.T, kept int) {
 	mem := vfs.NewCrashableMem()
 	var clone *vfs.MemFS
 	fs := removeFS{mem, func(name string) {

@@ -34,7 +34,7 @@ func FuzzBatch(f *testing.F) {
 	b.Bin(1, HowDeleted, "user", -9)
 	f.Add(bytes.Clone(frame(b.buf, b.version, b.Len())))
 	p := proposal{}
-	ops := b.buf[headRoom:b.ends[4]]
+	ops := b.buf[batchHeadSize:b.ends[4]]
 	f.Add(frame(append(p.control(opStage, opaqueID{1, 1}, 0, len(ops)), ops...), 1, 1))
 	ops = b.buf[b.ends[10]:]
 	f.Add(frame(append(p.control(opStage, opaqueID{1, 1}, 0, len(ops)), ops...), b.version, 1))
@@ -83,7 +83,7 @@ func FuzzBatch(f *testing.F) {
 // the same again.
 func FuzzRecords(f *testing.F) {
 	e := entryRecord{index: 9, count: 1, size: 5, shared: true, body: bodyID{3, 4}, header: []byte("h")}
-	m := metaRecord{applied: 5, term: 1, membership: []byte("m"), reign: reign{1, 2, 3, -4}, lastQueue: 7, clock: 8, limit: 9}
+	m := metaRecord{applied: 5, term: 1, membership: []byte("m"), leaderTerm: termRecord{1, 2, 3, -4}, lastQueue: 7, clock: 8, limit: 9}
 	q := queueRecord{kind: KindSubscription, name: "n", sub: &Subscription{Client: "c"}, next: 3, depth: 1, heads: []Seq{1, 2}}
 	w := window{last: 70}
 	w.mark(70)
@@ -99,18 +99,18 @@ func FuzzRecords(f *testing.F) {
 	m3.level = 3
 	for _, b := range [][]byte{sj.append(nil), j.append(nil), appendJobDue(nil, 5), q2.append(nil), m2.append(nil), m3.append(nil), e.append(nil), m.append(nil), q.append(nil), w.append(nil), u.append(nil), so.append(nil),
 		appendAhead(nil, []QueueID{1, 2}), (&stageHead{pieces: 1, ops: 2}).append(nil), (&stageHead{1, 2, true, Xid{1, "g", "b"}, 5}).append(nil),
-		(&ending{n: 1, Branch: Branch{Xid: Xid{1, "g", "b"}, State: BranchForced, Wall: 5}}).append(nil),
-		(&ending{1, Branch{Xid: Xid{1, "g", "b"}, State: BranchRolledBack, Wall: 5}, []Use{{3, false}, {3, true}}}).append(nil)} {
+		(&branchOutcome{n: 1, Branch: Branch{Xid: Xid{1, "g", "b"}, State: BranchForced, Wall: 5}}).append(nil),
+		(&branchOutcome{1, Branch{Xid: Xid{1, "g", "b"}, State: BranchRolledBack, Wall: 5}, []Use{{3, false}, {3, true}}}).append(nil)} {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again := func(what string, err error, enc func() []byte, dec func([]byte) error) {
+		again := func(label string, err error, enc func() []byte, dec func([]byte) error) {
 			if err != nil {
 				return
 			}
 			x := enc()
 			if err := dec(x); err != nil {
-				t.Fatalf("%s: what was read cannot be read again: %v", what, err)
+				t.Fatalf("%s: what was read cannot be read again: %v", label, err)
 			}
 		}
 		e, err := decodeEntry(b)
@@ -132,10 +132,10 @@ func FuzzRecords(f *testing.F) {
 		_, _ = decodeAhead(b)
 		h, err := decodeStageHead(b)
 		again("stage", err, func() []byte { return h.append(nil) }, func(b []byte) error { _, err := decodeStageHead(b); return err })
-		end, err := decodeEnding(1, b)
-		again("ending", err, func() []byte { return end.append(nil) }, func(b []byte) error { _, err := decodeEnding(1, b); return err })
+		end, err := decodeBranchOutcome(1, b)
+		again("ending", err, func() []byte { return end.append(nil) }, func(b []byte) error { _, err := decodeBranchOutcome(1, b); return err })
 		_, _ = decodeCheckpointMeta(b)
-		for _, k := range []byte{keyMeta, keyAhead, keyQueue, inEntries, inBodies, keyChunk, keyRef, keyWindow, keyStage, keyUpload, keyGrave, keyJobPos, keyJob, keySentID, keyEnding} {
+		for _, k := range []byte{keyMeta, keyAhead, keyQueue, inEntries, inBodies, keyChunk, keyRef, keyWindow, keyStage, keyUpload, keyTombstone, keyJobPos, keyJob, keySentID, keyBranchOutcome} {
 			_ = describe(append([]byte{k}, b...), b)
 		}
 	})

@@ -8,37 +8,37 @@ import (
 // The active one is changed by Apply; a closing one is not changed any more and
 // is being written to the index.
 type generation struct {
-	number  uint64
-	deltas  []*delta
-	shared  map[bodyID]*sharedBody
-	windows []*window // changed
-	evicted map[string]struct{}
-	stages  map[opaqueID]*stageDelta
-	uploads map[opaqueID]uploadState // as it stands; parts 0: gone
-	endings map[uint64]*ending       // of branches, by number; nil: forgotten
-	jobs    jobChanges
-	firstID uint64 // the first that was remembered when it began
-	nextID  uint64 // the ids from this number on are new
+	number         uint64
+	deltas         []*delta
+	shared         map[bodyID]*sharedBody
+	windows        []*window // changed
+	evicted        map[string]struct{}
+	stages         map[opaqueID]*stageDelta
+	uploads        map[opaqueID]uploadState  // as it stands; parts 0: gone
+	branchOutcomes map[uint64]*branchOutcome // of branches, by number; nil: forgotten
+	jobs           jobChanges
+	firstID        uint64 // the first that was remembered when it began
+	nextID         uint64 // the ids from this number on are new
 
-	memory  int64 // what it holds
-	bodies  int64 // of that, bytes of bodies
-	log     int64 // bytes of the log's entries in it
-	entries int64 // added or removed
-	freed   int64 // bytes of older messages that are gone: the index takes their room until this generation is written
-	twice   int64 // bytes of shared bodies that came in it, counted once for each holder but the first
-	last    wal.Index
+	memory    int64 // what it holds
+	bodies    int64 // of that, bytes of bodies
+	log       int64 // bytes of the log's entries in it
+	entries   int64 // added or removed
+	freed     int64 // bytes of older messages that are gone: the index takes their room until this generation is written
+	overcount int64 // bytes of shared bodies that came in it, counted once for each holder but the first
+	last      wal.Index
 }
 
 func newGeneration(number uint64, ids *sentIDs) *generation {
 	return &generation{
-		number:  number,
-		firstID: ids.first,
-		nextID:  ids.next,
-		shared:  make(map[bodyID]*sharedBody),
-		evicted: make(map[string]struct{}),
-		stages:  make(map[opaqueID]*stageDelta),
-		uploads: make(map[opaqueID]uploadState),
-		endings: make(map[uint64]*ending),
+		number:         number,
+		firstID:        ids.first,
+		nextID:         ids.next,
+		shared:         make(map[bodyID]*sharedBody),
+		evicted:        make(map[string]struct{}),
+		stages:         make(map[opaqueID]*stageDelta),
+		uploads:        make(map[opaqueID]uploadState),
+		branchOutcomes: make(map[uint64]*branchOutcome),
 	}
 }
 
@@ -57,9 +57,9 @@ const deltaMemory = 256
 
 // laneDelta is the part of a delta in one lane.
 type laneDelta struct {
-	lane  Lane
-	added entryList
-	gone  goneSet // messages that entered before
+	lane    Lane
+	added   entryList
+	removed removedSet // messages that entered before
 }
 
 // lane gives the part of d in lane l or nil.
@@ -93,7 +93,7 @@ func (d *delta) removed(p Pos) bool {
 		return true
 	}
 	l := d.lane(p.Lane)
-	return l != nil && l.gone.has(p.Seq)
+	return l != nil && l.removed.has(p.Seq)
 }
 
 // find gives the live message of that place that entered in this generation.
@@ -107,7 +107,7 @@ func (d *delta) find(p Pos) *entry {
 // A sharedBody is what a generation knows of a body in the shared range: one
 // that several queues hold, one that was uploaded, or one that is staged.
 type sharedBody struct {
-	born   bool             // its first byte came in this generation
+	isNew  bool             // its first byte came in this generation
 	chunks map[uint32]chunk // those that came in this generation
 	refs   []refChange      // in the order of the log
 	live   int              // references added less those removed
@@ -162,8 +162,8 @@ func (g *generation) refer(id bodyID, r ref, size uint32) {
 	b := g.body(id)
 	b.refs = append(b.refs, refChange{r, true})
 	b.size = max(b.size, size)
-	if b.live++; b.born && b.live > 1 {
-		g.twice += int64(b.size)
+	if b.live++; b.isNew && b.live > 1 {
+		g.overcount += int64(b.size)
 	}
 	g.memory += refMemory
 }
@@ -174,12 +174,12 @@ func (g *generation) release(id bodyID, r ref, size uint32) {
 	b := g.body(id)
 	b.size = max(b.size, size)
 	b.live--
-	if b.born && b.live == 0 {
+	if b.isNew && b.live == 0 {
 		g.forget(id, b)
 		return
 	}
-	if b.born {
-		g.twice -= int64(b.size)
+	if b.isNew {
+		g.overcount -= int64(b.size)
 	}
 	b.refs = append(b.refs, refChange{r, false})
 	g.memory += refMemory
@@ -197,9 +197,9 @@ func (g *generation) forget(id bodyID, b *sharedBody) {
 const chunkMemory = 96
 
 // addChunk adds the bytes of a part. data is kept if there is room for it.
-func (g *generation) addChunk(id bodyID, n uint32, at bodyID, data []byte, room int64) {
+func (g *generation) addChunk(id bodyID, n uint32, at bodyID, data []byte, limit int64) {
 	c := chunk{at: at, size: uint32(len(data))}
-	if g.bodies+int64(len(data)) <= room {
+	if g.bodies+int64(len(data)) <= limit {
 		c.data = append([]byte(nil), data...)
 		g.bodies += int64(len(data))
 		g.memory += int64(len(data))
@@ -211,6 +211,6 @@ func (g *generation) addChunk(id bodyID, n uint32, at bodyID, data []byte, room 
 	}
 	b.chunks[n] = c
 	if n == 0 {
-		b.born = true
+		b.isNew = true
 	}
 }

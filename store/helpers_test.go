@@ -26,10 +26,10 @@ func large(everyTime, sometimes int) int {
 // memLog is a log in memory that commits at once. An entry holds one or more
 // batches behind a head of 16 bytes, each with its length before it.
 type memLog struct {
-	mu      sync.Mutex
-	entries [][]byte
-	refuse  func(i wal.Index) bool // of reading
-	needs   wal.Index              // the next store that is opened must have it: the log may have dropped what is below
+	mu         sync.Mutex
+	entries    [][]byte
+	refuse     func(i wal.Index) bool // of reading
+	minApplied wal.Index              // the next store that is opened must have it: the log may have dropped what is below
 
 	store *Store
 	model *model
@@ -55,7 +55,7 @@ func (l *memLog) inherit() *memLog {
 	defer l.mu.Unlock()
 	next := &memLog{entries: slices.Clone(l.entries), t: l.t}
 	if l.store != nil {
-		next.needs = l.store.Low()
+		next.minApplied = l.store.Low()
 	}
 	return next
 }
@@ -129,10 +129,10 @@ func (l *memLog) open(t *testing.T, fs vfs.FS, dir string, o Options) *Store {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at, _, _ := s.Applied(); at < l.needs {
-		t.Fatalf("the store is at %d, it was durable at %d", at, l.needs)
+	if at, _, _ := s.Applied(); at < l.minApplied {
+		t.Fatalf("the store is at %d, it was durable at %d", at, l.minApplied)
 	}
-	l.needs = 0
+	l.minApplied = 0
 	l.mu.Lock()
 	l.store = s
 	l.refuse = func(i wal.Index) bool { return i <= s.Low() }
@@ -364,7 +364,7 @@ func (g *generator) branch(id opaqueID) []byte {
 		if st := g.m.stages[id]; st != nil {
 			n = st.pieces
 		}
-		return frame(appendPrepare(make([]byte, headRoom), id, n, &preparation{x, int64(g.n)}), BatchVersion, 1)
+		return frame(appendPrepare(make([]byte, batchHeadSize), id, n, &preparation{x, int64(g.n)}), BatchVersion, 1)
 	}
 	return frame(b.buf, b.version, 1)
 }
@@ -395,13 +395,13 @@ func (g *generator) staged(p *proposal) []byte {
 	for range 1 + g.r.IntN(5) {
 		g.op(b)
 	}
-	if len(b.uploads) > 0 || len(b.buf) < headRoom { // goes ahead in parts, or is empty
+	if len(b.uploads) > 0 || len(b.buf) < batchHeadSize { // goes ahead in parts, or is empty
 		return nil
 	}
 	n := uint64(0)
 	if st := g.m.stages[id]; st != nil {
 		n = st.pieces
 	}
-	ops := b.buf[headRoom:]
+	ops := b.buf[batchHeadSize:]
 	return frame(append(p.control(opStage, id, n, len(ops)), ops...), b.version, 1)
 }

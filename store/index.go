@@ -29,15 +29,15 @@ type index struct {
 	table       sstable.WriterOptions // of tables that are made beside it
 	tableSize   uint64                // about what one of them holds at most
 	db          *pebble.DB
-	compactions *compactions
+	compactions *compactionScheduler
 	users       sync.WaitGroup // readers; added to under Store.mu while it is the current one
 	once        sync.Once
-	died        chan struct{} // closed when Pebble gave up: nothing is written any more, closing would wait forever
+	aborted     chan struct{} // closed when Pebble gave up: nothing is written any more, closing would wait forever
 	full        atomic.Bool   // a flush found no room, and is tried again
 }
 
 func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
-	ix, err := openQuietIndex(fs, dir, o, fail)
+	ix, err := openIndexNoCompaction(fs, dir, o, fail)
 	if err == nil {
 		ix.compactions.allow()
 	}
@@ -46,12 +46,12 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 
 // newIndex returns an index that is not open, and the options to open it with.
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
-	ix := &index{dir: dir, died: make(chan struct{}), compactions: newCompactions()}
-	return ix, indexOptions(fs, o, &pebbleLogger{log: o.Logger, fail: fail, died: ix.died, full: &ix.full, compactions: ix.compactions})
+	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
+	return ix, indexOptions(fs, o, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
 }
 
 // openQuietIndex opens an index that does not compact yet.
-func openQuietIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
+func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
 	ix, po := newIndex(fs, dir, o, fail)
 	ix.tableSize = fitDisk(po, fs, dir)
 	if err := ix.open(dir, po); err != nil {
@@ -68,7 +68,7 @@ func openQuietIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index,
 func (ix *index) open(dir string, po *pebble.Options) error {
 	c := ix.compactions
 	po.Experimental.CompactionScheduler = c
-	return ix.unlessDead(func() (err error) {
+	return ix.unlessAborted(func() (err error) {
 		// Pebble's own cache would take 64 files at least.
 		po.FileCache = pebble.NewFileCache(1, po.MaxOpenFiles)
 		defer po.FileCache.Unref() // the database has a hold of its own
@@ -79,25 +79,25 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 	})
 }
 
-var errDied = errors.New("the index gave up")
+var errIndexFailed = errors.New("the index gave up")
 
 // unlessDead waits for f, or for a Fatalf, whose goroutine may be the one that
 // f runs on, or hold the lock that f waits for.
-func (ix *index) unlessDead(f func() error) error {
+func (ix *index) unlessAborted(f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
 	select {
 	case err := <-done:
 		return err
-	case <-ix.died:
-		return errDied
+	case <-ix.aborted:
+		return errIndexFailed
 	}
 }
 
 func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
 	po := &pebble.Options{
 		CacheSize:                   o.Cache,
-		FS:                          &dirFS{fs, l.Fatalf, l.died, l.full, o.Spare, o.spareAlways},
+		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.reserveAlways},
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,
 		MemTableSize:                uint64(o.MemTable),
@@ -137,9 +137,9 @@ func (ix *index) close() error {
 	var err error
 	ix.once.Do(func() {
 		select {
-		case <-ix.died:
+		case <-ix.aborted:
 		default:
-			err = ix.unlessDead(func() error {
+			err = ix.unlessAborted(func() error {
 				ix.users.Wait()
 				return ix.db.Close()
 			})
@@ -169,8 +169,8 @@ func (ix *index) get(key []byte) ([]byte, error) {
 	select {
 	case r := <-done:
 		return r.b, r.err
-	case <-ix.died:
-		return nil, errDied
+	case <-ix.aborted:
+		return nil, errIndexFailed
 	}
 }
 
@@ -214,15 +214,15 @@ func scan(r pebble.Reader, lo, hi []byte, f func(k, v []byte) error) error {
 
 // pebbleLogger takes Pebble's words: news to debug, what ends it to fail.
 type pebbleLogger struct {
-	log  *slog.Logger
-	fail func(error)
-	died chan struct{}
-	die  sync.Once
-	full *atomic.Bool // see index
+	log       *slog.Logger
+	fail      func(error)
+	aborted   chan struct{}
+	abortOnce sync.Once
+	full      *atomic.Bool // see index
 
-	compactions *compactions
-	late        error     // of the last compaction; Pebble's lock guards what follows
-	told        time.Time // when it was logged that one finds no room
+	compactions   *compactionScheduler
+	compactionErr error     // of the last compaction; Pebble's lock guards what follows
+	lastWarned    time.Time // when it was logged that one finds no room
 }
 
 func (l *pebbleLogger) Infof(format string, args ...any) {
@@ -239,51 +239,51 @@ func (l *pebbleLogger) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("index: "+format, args...)
 	for _, a := range args {
 		if cause, ok := a.(error); ok && !errors.Is(err, cause) {
-			err = because{err.Error(), cause} // Pebble's %v has lost it
+			err = causeError{err.Error(), cause} // Pebble's %v has lost it
 		}
 	}
-	l.giveUp(err)
+	l.abort(err)
 	select {}
 }
 
 // because is an error whose text has that of its cause already.
-type because struct {
+type causeError struct {
 	text  string
 	cause error
 }
 
 // Error and Unwrap implement error.
-func (b because) Error() string { return b.text }
-func (b because) Unwrap() error { return b.cause }
+func (b causeError) Error() string { return b.text }
+func (b causeError) Unwrap() error { return b.cause }
 
 // noRoomTold is how long it is not logged again that compactions find no room.
-const noRoomTold = 30 * time.Second
+const noSpaceLogInterval = 30 * time.Second
 
 // waits reports whether Pebble may try again what it could not do, because it found no
 // room: a compaction, which it does not repeat for a while, or a flush.
-func (l *pebbleLogger) waits(err error) bool {
-	if !noRoom(err) {
+func (l *pebbleLogger) mayRetry(err error) bool {
+	if !isNoSpace(err) {
 		return false
 	}
-	tell := false
-	if err == l.late {
-		l.compactions.rest()
-		if tell = time.Since(l.told) > noRoomTold; tell {
-			l.told = time.Now()
+	notify := false
+	if err == l.compactionErr {
+		l.compactions.pause()
+		if notify = time.Since(l.lastWarned) > noSpaceLogInterval; notify {
+			l.lastWarned = time.Now()
 		}
 	} else {
-		tell = !l.full.Swap(true)
+		notify = !l.full.Swap(true)
 	}
-	if tell {
+	if notify {
 		l.log.Warn("index: there is no room on the disk", "error", err)
 	}
 	return true
 }
 
 // giveUp says that the index writes nothing any more.
-func (l *pebbleLogger) giveUp(err error) {
+func (l *pebbleLogger) abort(err error) {
 	l.fail(err)
-	l.die.Do(func() { close(l.died) })
+	l.abortOnce.Do(func() { close(l.aborted) })
 }
 
 func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
@@ -292,11 +292,11 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 		// lets it stand still at its next file. It holds a lock here, so this
 		// returns: what is there can still be read.
 		BackgroundError: func(err error) {
-			if !l.waits(err) {
-				l.giveUp(fmt.Errorf("index: %w", err))
+			if !l.mayRetry(err) {
+				l.abort(fmt.Errorf("index: %w", err))
 			}
 		},
-		CompactionEnd: func(i pebble.CompactionInfo) { l.late = i.Err },
+		CompactionEnd: func(i pebble.CompactionInfo) { l.compactionErr = i.Err },
 		FlushEnd: func(i pebble.FlushInfo) {
 			if i.Err == nil {
 				l.full.Store(false)
@@ -316,6 +316,6 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 }
 
 // noRoom reports whether an error says that a disk, or a user's part of it, is full.
-func noRoom(err error) bool {
+func isNoSpace(err error) bool {
 	return platform.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

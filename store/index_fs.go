@@ -25,19 +25,19 @@ import (
 //
 // Pebble asks how much room there is after each file that it removes, and takes a
 // failed answer for an error of its own background work, which ends the index.
-type dirFS struct {
+type indexFS struct {
 	vfs.FS
-	fatal  func(format string, args ...any) // does not return
-	died   <-chan struct{}                  // closed when the index gave up
-	full   *atomic.Bool                     // see index
-	spare  func() int64                     // see Options
-	always bool                             // all files leave it
+	fatal         func(format string, args ...any) // does not return
+	aborted       <-chan struct{}                  // closed when the index gave up
+	full          *atomic.Bool                     // see index
+	reserved      func() int64                     // see Options
+	reserveAlways bool                             // all files leave it
 }
 
 // fullPause is how long a flush waits that found no room, before it is tried again.
 const fullPause = 100 * time.Millisecond
 
-func (f *dirFS) OpenDir(name string) (vfs.File, error) {
+func (f *indexFS) OpenDir(name string) (vfs.File, error) {
 	d, err := f.FS.OpenDir(name)
 	if err != nil {
 		return nil, err
@@ -47,9 +47,9 @@ func (f *dirFS) OpenDir(name string) (vfs.File, error) {
 
 // Create makes a file, while the index lives: later it does not return, so that
 // what failed is not tried again.
-func (f *dirFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	select {
-	case <-f.died:
+	case <-f.aborted:
 		select {}
 	default:
 	}
@@ -61,7 +61,7 @@ func (f *dirFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 		if err != nil {
 			return nil, err
 		}
-		return f.frugal(file, name, c), nil
+		return f.limitSpace(file, name, c), nil
 	}
 	dir := f.PathDir(name)
 	if err := durable.SyncDir(f, dir); err != nil {
@@ -81,7 +81,7 @@ func (f *dirFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 // GetDiskUsage returns how much room there is. Where that is not known, Pebble
 // goes on with the last value if it is told ErrUnsupported, and with no other
 // error.
-func (f *dirFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+func (f *indexFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	if u, known := durable.Room(f.FS, path); known {
 		return u, nil
 	}
@@ -89,7 +89,7 @@ func (f *dirFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 }
 
 // Unwrap gives the file system below [vfs.FS].
-func (f *dirFS) Unwrap() vfs.FS { return f.FS }
+func (f *indexFS) Unwrap() vfs.FS { return f.FS }
 
 type directory struct {
 	vfs.File

@@ -11,14 +11,14 @@ import (
 )
 
 // mute is a file system that cannot say how much room it has: once, or never.
-type mute struct {
+type noUsageFS struct {
 	vfs.FS
 	err   error
 	times int64
 	asked atomic.Int64
 }
 
-func (m *mute) GetDiskUsage(string) (vfs.DiskUsage, error) {
+func (m *noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	if m.asked.Add(1) <= m.times {
 		return vfs.DiskUsage{}, m.err
 	}
@@ -27,7 +27,7 @@ func (m *mute) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // A store works on while nobody can tell how much room its disk has.
 func TestDiskUsageIsUnknown(t *testing.T) {
-	for _, disk := range []*mute{
+	for _, disk := range []*noUsageFS{
 		{err: syscall.EINTR, times: 1}, {err: syscall.EIO, times: 1 << 60}, {err: syscall.EPERM, times: 1 << 60}, {err: syscall.EINTR, times: 1 << 60},
 	} {
 		disk.FS = vfs.NewMem()

@@ -10,10 +10,10 @@ import (
 // What ends Pebble is told with its cause, though Pebble writes it by %v: a full
 // disk is mended in another way than a broken one.
 func TestFatalKeepsItsCause(t *testing.T) {
-	told := make(chan error, 1)
-	l := &pebbleLogger{fail: func(err error) { told <- err }, died: make(chan struct{})}
+	reported := make(chan error, 1)
+	l := &pebbleLogger{fail: func(err error) { reported <- err }, aborted: make(chan struct{})}
 	go l.Fatalf("MANIFEST write failed: %v", fmt.Errorf("write: %w", syscall.ENOSPC)) // stands still, as it must
-	err := <-told
+	err := <-reported
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("%v is no ENOSPC", err)
 	}

@@ -54,8 +54,8 @@ func jobRef(id JobID) ref { return ref{kind: refJob, a: uint64(id)} }
 // jobDelta is what a generation changed of a job: only where it stood at the
 // beginning and where it stands at the end matter.
 type jobDelta struct {
-	was int64 // its due time when the generation began, 0: it was not there
-	now *Job  // nil: it is gone; never changed
+	oldDue  int64 // its due time when the generation began, 0: it was not there
+	current *Job  // nil: it is gone; never changed
 }
 
 const jobDeltaMemory = 64
@@ -70,7 +70,7 @@ type jobChanges struct {
 // that it is gone.
 func (c *jobChanges) find(id JobID) (j *Job, known bool) {
 	if d := c.byID[id]; d != nil {
-		return d.now, true
+		return d.current, true
 	}
 	return nil, false
 }
@@ -82,23 +82,23 @@ func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 	if d == nil {
 		d = &jobDelta{}
 		if before != nil {
-			d.was = before.Due
+			d.oldDue = before.Due
 		}
 		if c.byID == nil {
 			c.byID = make(map[JobID]*jobDelta)
 		}
 		c.byID[id] = d
 		memory += jobDeltaMemory
-	} else if d.now != nil {
-		c.live.remove(d.now.JobPos)
-		memory -= d.now.memory()
+	} else if d.current != nil {
+		c.live.remove(d.current.JobPos)
+		memory -= d.current.memory()
 	}
-	d.now = next
+	d.current = next
 	switch {
 	case next != nil:
 		c.live.insert(next)
 		memory += next.memory()
-	case d.was == 0: // it came and went
+	case d.oldDue == 0: // it came and went
 		delete(c.byID, id)
 		memory -= jobDeltaMemory
 	}

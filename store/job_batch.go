@@ -18,7 +18,7 @@ func (b *Batch) Schedule(s Schedule) {
 		return
 	}
 	if len(s.Header) > MaxHeader-JobRoom {
-		b.refuse("a header of %d bytes in a job, at most %d are allowed", len(s.Header), MaxHeader-JobRoom)
+		b.tooLarge("a header of %d bytes in a job, at most %d are allowed", len(s.Header), MaxHeader-JobRoom)
 		return
 	}
 	upload := len(s.Body) > PartSize
@@ -71,7 +71,7 @@ func (b *Batch) Unschedule(id JobID) {
 
 func (b *Batch) checkSpec(spec []byte) bool {
 	if len(spec) > MaxSpec {
-		b.refuse("a spec of %d bytes, at most %d are allowed", len(spec), MaxSpec)
+		b.tooLarge("a spec of %d bytes, at most %d are allowed", len(spec), MaxSpec)
 	}
 	return len(spec) <= MaxSpec
 }

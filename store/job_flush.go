@@ -13,51 +13,51 @@ import (
 // before what is written into them.
 func (f *flush) jobs() error {
 	changed := f.sl.gen.jobs.byID
-	var gone []JobPos
+	var removed []JobPos
 	for id, d := range changed {
-		if d.was != 0 && (d.now == nil || d.now.Due != d.was) {
-			gone = append(gone, JobPos{d.was, id})
+		if d.oldDue != 0 && (d.current == nil || d.current.Due != d.oldDue) {
+			removed = append(removed, JobPos{d.oldDue, id})
 		}
 	}
-	if err := f.jobsGone(gone); err != nil {
+	if err := f.deleteOldPositions(removed); err != nil {
 		return fmt.Errorf("jobs: %w", err)
 	}
 	for id, d := range changed {
-		if d.now == nil {
+		if d.current == nil {
 			f.del(appendJobKey(nil, id))
 			continue
 		}
-		f.v = appendJobDue(f.v[:0], d.now.Due)
+		f.v = appendJobDue(f.v[:0], d.current.Due)
 		f.set(appendJobKey(nil, id), f.v)
-		f.v = d.now.append(f.v[:0])
-		f.set(appendJobPosKey(nil, d.now.JobPos), f.v)
+		f.v = d.current.append(f.v[:0])
+		f.set(appendJobPosKey(nil, d.current.JobPos), f.v)
 	}
 	return f.err
 }
 
 // jobsGone deletes the places that jobs left, neighbours as one range: jobs go
 // at the front, and who looks for the next must not walk over those before.
-func (f *flush) jobsGone(gone []JobPos) error {
-	if len(gone) == 0 {
+func (f *flush) deleteOldPositions(removed []JobPos) error {
+	if len(removed) == 0 {
 		return nil
 	}
-	slices.SortFunc(gone, compareJobs)
+	slices.SortFunc(removed, compareJobs)
 	it, err := f.ix.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyJobPos}, UpperBound: []byte{keyJobPos + 1}})
 	if err != nil {
 		return err
 	}
-	for i, ok := 0, it.SeekGE(appendJobPosKey(nil, gone[0])); i < len(gone); {
+	for i, ok := 0, it.SeekGE(appendJobPosKey(nil, removed[0])); i < len(removed); {
 		from := i
-		for ok && i < len(gone) && string(it.Key()) == string(appendJobPosKey(f.k[:0], gone[i])) {
+		for ok && i < len(removed) && string(it.Key()) == string(appendJobPosKey(f.k[:0], removed[i])) {
 			i++
 			ok = it.Next()
 		}
 		if i == from {
-			return errors.Join(fmt.Errorf("%w: job %s is missing", ErrCorrupt, gone[i]), it.Error(), it.Close())
+			return errors.Join(fmt.Errorf("%w: job %s is missing", ErrCorrupt, removed[i]), it.Error(), it.Close())
 		}
-		f.deleteJobs(gone[from:i])
-		if i < len(gone) {
-			ok = it.SeekGE(appendJobPosKey(nil, gone[i]))
+		f.deleteJobs(removed[from:i])
+		if i < len(removed) {
+			ok = it.SeekGE(appendJobPosKey(nil, removed[i]))
 		}
 	}
 	return errors.Join(it.Error(), it.Close())

@@ -91,7 +91,7 @@ func TestFireSharesTheBody(t *testing.T) {
 
 func TestScheduleRefuses(t *testing.T) {
 	s, _, _ := newRig(t, vfs.NewMem(), Options{})
-	for what, c := range map[string]struct {
+	for label, c := range map[string]struct {
 		add  func(*Batch)
 		want error
 	}{
@@ -105,7 +105,7 @@ func TestScheduleRefuses(t *testing.T) {
 		c.add(b)
 		s.Propose(b, func(_ Result, err error) {
 			if !errors.Is(err, c.want) {
-				t.Errorf("%s: %v, %v expected", what, err, c.want)
+				t.Errorf("%s: %v, %v expected", label, err, c.want)
 			}
 		})
 	}

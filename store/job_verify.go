@@ -72,13 +72,13 @@ func (v *verifier) jobBody(j *Job) error {
 
 // jobRef checks that the job which holds a body is there and has that body.
 func (v *verifier) jobRef(id bodyID, r ref) error {
-	gone := func() error {
+	removed := func() error {
 		v.report("body %d/%d is held by job %d, which is gone or has another", id.index, id.offset, r.a)
 		return nil
 	}
 	b, c, err := v.db.Get(binary.BigEndian.AppendUint64([]byte{keyJob}, r.a))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return gone()
+		return removed()
 	}
 	if err != nil {
 		return err
@@ -89,10 +89,10 @@ func (v *verifier) jobRef(id bodyID, r ref) error {
 	}
 	p := JobPos{due, JobID(r.a)}
 	if b, c, err = v.db.Get(appendJobPosKey(nil, p)); err != nil {
-		return gone()
+		return removed()
 	}
 	if j, err := decodeJob(p, b); err != nil || j.body != id || j.BodySize == 0 {
-		return errors.Join(gone(), c.Close())
+		return errors.Join(removed(), c.Close())
 	}
 	return c.Close()
 }

@@ -24,19 +24,19 @@ import (
 //	'i' n:8                               id of a message, the n-th that is remembered
 //	'x' n:8                               the n-th branch that ended, if it is remembered
 const (
-	keyMeta   = 'm'
-	keyAhead  = 'a'
-	keyQueue  = 'Q'
-	keyChunk  = 'b'
-	keyRef    = 'r'
-	keyWindow = 'p'
-	keyStage  = 't'
-	keyUpload = 'u'
-	keyGrave  = 'g'
-	keyJobPos = 'J'
-	keyJob    = 'j'
-	keySentID = 'i'
-	keyEnding = 'x'
+	keyMeta          = 'm'
+	keyAhead         = 'a'
+	keyQueue         = 'Q'
+	keyChunk         = 'b'
+	keyRef           = 'r'
+	keyWindow        = 'p'
+	keyStage         = 't'
+	keyUpload        = 'u'
+	keyTombstone     = 'g'
+	keyJobPos        = 'J'
+	keyJob           = 'j'
+	keySentID        = 'i'
+	keyBranchOutcome = 'x'
 
 	// Own bodies stand behind everything, so that tables of other keys do not
 	// span them and compactions of the small do not rewrite the big.
@@ -48,8 +48,8 @@ func appendQueueKey(b []byte, q QueueID) []byte {
 	return binary.BigEndian.AppendUint64(append(b, keyQueue), uint64(q))
 }
 
-func appendGraveKey(b []byte, q QueueID) []byte {
-	return binary.BigEndian.AppendUint64(append(b, keyGrave), uint64(q))
+func appendTombstoneKey(b []byte, q QueueID) []byte {
+	return binary.BigEndian.AppendUint64(append(b, keyTombstone), uint64(q))
 }
 
 // appendPosKey gives the key of an entry or an own body, as part says.

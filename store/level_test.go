@@ -17,7 +17,7 @@ func TestLevel(t *testing.T) {
 		s.Propose(b, func(_ Result, e error) { err = e })
 		return err
 	}
-	later := func() *Batch { return &Batch{version: plainVersion + 1} }
+	later := func() *Batch { return &Batch{version: baseVersion + 1} }
 	if err := propose(later()); !errors.Is(err, ErrLevel) || len(log.entries) != 0 {
 		t.Errorf("before: %v, %d entries", err, len(log.entries))
 	}

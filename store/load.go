@@ -263,7 +263,7 @@ func (q *queue) skip(p Pos) Pos {
 		from := seq
 		for _, d := range []*delta{q.closing, q.active} {
 			if d != nil && d.lane(p.Lane) != nil {
-				seq = d.lane(p.Lane).gone.next(seq)
+				seq = d.lane(p.Lane).removed.next(seq)
 			}
 		}
 		if seq == from {

@@ -3,7 +3,7 @@ package store
 import "fmt"
 
 // found is what Apply needs to know of a message.
-type found struct {
+type messageInfo struct {
 	body     bodyID
 	size     uint32
 	hlen     uint32
@@ -13,24 +13,24 @@ type found struct {
 	missing  bool   // the index does not have it
 }
 
-func (m *found) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
+func (m *messageInfo) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
 
 // lookup finds the live message at p: in the overlay, or in what prefetch read
 // from the index. Store.mu is held.
-func (s *Store) lookup(q *queue, p Pos) (found, bool) {
+func (s *Store) lookup(q *queue, p Pos) (messageInfo, bool) {
 	if e := q.find(p); e != nil {
-		m := found{body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
+		m := messageInfo{body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
 		if m.inMemory = e.state&entryMemory != 0; m.inMemory {
 			m.data = e.data[e.hlen:]
-		} else if f, ok := s.scratch.found[place{q.home, p}]; ok && f.inMemory {
+		} else if f, ok := s.scratch.found[queuePos{q.home, p}]; ok && f.inMemory {
 			m.data, m.inMemory = f.data, true // read from the log by prefetch, for a move
 		}
 		return m, true
 	}
 	if !q.maybeIndexed(p) {
-		return found{}, false
+		return messageInfo{}, false
 	}
-	m, ok := s.scratch.found[place{q.home, p}]
+	m, ok := s.scratch.found[queuePos{q.home, p}]
 	return m, ok && !m.missing
 }
 
@@ -122,7 +122,7 @@ func (s *Store) prefetchStage(id opaqueID) error {
 // an older one wrote may go together with the message that is moved.
 func (s *Store) prefetchOne(o *op) error {
 	s.mu.RLock()
-	q := s.mu.holder(o.queue, o.pos)
+	q := s.mu.queueHolding(o.queue, o.pos)
 	var id, home QueueID
 	var fromIndex, fromOverlay bool
 	if q != nil {
@@ -136,13 +136,13 @@ func (s *Store) prefetchOne(o *op) error {
 	}
 	ix, epoch := s.mu.ix, s.mu.epoch
 	s.mu.RUnlock()
-	at := place{home, o.pos}
+	at := queuePos{home, o.pos}
 	if fromOverlay {
 		body, err := s.Body(id, &Stored{Pos: o.pos})
 		if err != nil {
 			return err
 		}
-		s.remember(at, found{inMemory: true, data: body})
+		s.remember(at, messageInfo{inMemory: true, data: body})
 	}
 	if !fromIndex {
 		return nil
@@ -153,8 +153,8 @@ func (s *Store) prefetchOne(o *op) error {
 	return s.prefetchIndexed(ix, epoch, o, at)
 }
 
-func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at place) error {
-	m, err := s.scratch.nearby.at(ix, epoch, at.queue, o.pos)
+func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) error {
+	m, err := s.scratch.entryCache.at(ix, epoch, at.queue, o.pos)
 	if err != nil {
 		return fmt.Errorf("read message %s of queue %d: %w", o.pos, o.queue, err)
 	}
@@ -168,9 +168,9 @@ func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at place) error 
 	return nil
 }
 
-func (s *Store) remember(at place, m found) {
+func (s *Store) remember(at queuePos, m messageInfo) {
 	if s.scratch.found == nil {
-		s.scratch.found = make(map[place]found)
+		s.scratch.found = make(map[queuePos]messageInfo)
 	}
 	s.scratch.found[at] = m
 }

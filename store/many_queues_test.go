@@ -126,7 +126,7 @@ func heapPeak() func() uint64 {
 		return m.HeapInuse
 	}
 	first := use()
-	stop, most := make(chan struct{}), make(chan uint64)
+	stop, result := make(chan struct{}), make(chan uint64)
 	go func() {
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
@@ -136,12 +136,12 @@ func heapPeak() func() uint64 {
 			case <-tick.C:
 				peak = max(peak, use())
 			case <-stop:
-				most <- peak - first
+				result <- peak - first
 				return
 			}
 		}
 	}()
-	return func() uint64 { close(stop); return <-most }
+	return func() uint64 { close(stop); return <-result }
 }
 
 // TestManyQueuesGo deletes, purges and empties neighbouring queues. That writes at most

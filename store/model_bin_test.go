@@ -16,7 +16,7 @@ func (m *model) open(id QueueID) *modelQueue {
 }
 
 // taking gives a queue that takes messages from senders.
-func (m *model) taking(id QueueID) *modelQueue {
+func (m *model) enqueueTarget(id QueueID) *modelQueue {
 	if q := m.queues[id]; q != nil && (q.binned == nil || q.binned.How == HowRemoved) {
 		return q
 	}
@@ -25,7 +25,7 @@ func (m *model) taking(id QueueID) *modelQueue {
 
 // holder looks for who has the message that was at a place of a queue: the queue, or else what
 // was purged from it.
-func (m *model) holder(id QueueID, p Pos) *modelQueue {
+func (m *model) queueHolding(id QueueID, p Pos) *modelQueue {
 	q := m.queues[id]
 	if q != nil && p.Seq > q.purged {
 		return q
@@ -44,9 +44,9 @@ func (m *model) ends(o *op) (from, to *modelQueue) {
 	case opMove:
 		return m.open(o.queue), m.open(o.to.Queue)
 	case opShift:
-		return m.queues[o.queue], m.taking(o.to.Queue)
+		return m.queues[o.queue], m.enqueueTarget(o.to.Queue)
 	}
-	return m.holder(o.queue, o.pos), nil
+	return m.queueHolding(o.queue, o.pos), nil
 }
 
 // bin has a copy in the bin, and empties or deletes the queue.
@@ -57,7 +57,7 @@ func (m *model) bin(at wal.Index, o *op) Outcome {
 	case q == nil:
 		out.Code = NoQueue
 		return out
-	case o.how == HowDeleted && m.held(o.queue):
+	case o.how == HowDeleted && m.neededByBranch(o.queue):
 		out.Code = Locked
 		return out
 	case o.how == HowDeleted && len(q.msgs) == 0:

@@ -14,18 +14,18 @@ import (
 // model is the store as one would write it without a thought for memory or
 // disk: maps, copies, one message after the other.
 type model struct {
-	last    QueueID
-	queues  map[QueueID]*modelQueue
-	windows []*modelWindow // by last use, oldest first
-	limit   int
-	stages  map[opaqueID]*modelStage
-	uploads map[opaqueID][][]byte
-	reign   wal.Index
-	lastJob JobID
-	ids     []string // remembered, the oldest first
-	idLimit int
-	jobs    map[JobID]*modelJob
-	endings []Branch // of branches, in order
+	last           QueueID
+	queues         map[QueueID]*modelQueue
+	windows        []*modelWindow // by last use, oldest first
+	limit          int
+	stages         map[opaqueID]*modelStage
+	uploads        map[opaqueID][][]byte
+	leaderTerm     wal.Index
+	lastJob        JobID
+	ids            []string // remembered, the oldest first
+	idLimit        int
+	jobs           map[JobID]*modelJob
+	branchOutcomes []Branch // of branches, in order
 }
 
 type modelJob struct {
@@ -140,9 +140,9 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 		out.Queue = o.queue
 		if q == nil || o.typ == opPurgeQueue && q.binned != nil {
 			out.Code = NoQueue
-		} else if o.typ == opDeleteIdle && (len(q.msgs) > 0 || m.held(o.queue)) {
+		} else if o.typ == opDeleteIdle && (len(q.msgs) > 0 || m.neededByBranch(o.queue)) {
 			out.Code = NotEmpty
-		} else if o.typ == opDeleteQueue && m.held(o.queue) {
+		} else if o.typ == opDeleteQueue && m.neededByBranch(o.queue) {
 			out.Code = Locked
 		} else if o.typ != opPurgeQueue {
 			out.Messages = uint64(len(q.msgs))
@@ -189,8 +189,8 @@ func (m *model) one(at wal.Index, o modelOp) Outcome {
 	case opRollbackBranch, opForgetBranch:
 		return m.endBranch(at, &o.op)
 	case opLevel:
-	case opReign:
-		m.reign = at
+	case opTermRecord:
+		m.leaderTerm = at
 		maps.DeleteFunc(m.stages, func(_ opaqueID, st *modelStage) bool { return st.branch == nil })
 		clear(m.uploads)
 	case opLimitIDs:
@@ -243,7 +243,7 @@ func (m *model) enqueue(at wal.Index, o modelOp) Outcome {
 		var t Target
 		t, rest = nextTarget(rest)
 		targets = append(targets, t)
-		if m.taking(t.Queue) != nil {
+		if m.enqueueTarget(t.Queue) != nil {
 			live++
 		}
 	}
@@ -259,7 +259,7 @@ func (m *model) enqueue(at wal.Index, o modelOp) Outcome {
 		return out
 	}
 	for i, t := range targets {
-		if q := m.taking(t.Queue); q != nil {
+		if q := m.enqueueTarget(t.Queue); q != nil {
 			out.Seqs[i] = q.next
 			q.msgs[Pos{t.Lane, q.next}] = modelMessage{at, 0, o.header, o.body}
 			q.next++
@@ -365,8 +365,8 @@ func (m *model) check(s *Store) error {
 	if len(infos) != len(m.queues) {
 		return fmt.Errorf("%d queues, %d expected", len(infos), len(m.queues))
 	}
-	if s.ReignIndex() != m.reign {
-		return fmt.Errorf("reign at %d, %d expected", s.ReignIndex(), m.reign)
+	if s.ReignIndex() != m.leaderTerm {
+		return fmt.Errorf("reign at %d, %d expected", s.ReignIndex(), m.leaderTerm)
 	}
 	for _, info := range infos {
 		q := m.queues[info.ID]

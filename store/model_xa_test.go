@@ -25,25 +25,25 @@ func (m *model) branches() (all []*modelStage) {
 
 // locked looks through all branches for one that takes the message.
 func (m *model) locked(id QueueID, p Pos) bool {
-	return m.lockedIn(m.holder(id, p), p)
+	return m.lockedIn(m.queueHolding(id, p), p)
 }
 
 // lockedIn is locked for who knows the queue that has the message now.
 func (m *model) lockedIn(q *modelQueue, p Pos) bool {
 	return q != nil && p.Seq > q.purged && slices.ContainsFunc(m.branches(), func(st *modelStage) bool {
-		return slices.ContainsFunc(st.ops, func(o modelOp) bool { return o.takes(o.queue, p) && m.holder(o.queue, p) == q })
+		return slices.ContainsFunc(st.ops, func(o modelOp) bool { return o.takes(o.queue, p) && m.queueHolding(o.queue, p) == q })
 	})
 }
 
 // held looks through all branches for one that needs the queue.
-func (m *model) held(id QueueID) bool {
+func (m *model) neededByBranch(id QueueID) bool {
 	if m.queues[id].kind != KindQueue {
 		return false
 	}
 	for _, st := range m.branches() {
 		for i := range st.ops {
 			o := &st.ops[i].op
-			if slices.Contains(o.sendsTo(), id) || o.takes(id, o.pos) && m.holder(id, o.pos) == m.queues[id] && m.locked(id, o.pos) {
+			if slices.Contains(o.sendsTo(), id) || o.takes(id, o.pos) && m.queueHolding(id, o.pos) == m.queues[id] && m.locked(id, o.pos) {
 				return true
 			}
 		}
@@ -60,8 +60,8 @@ func (m *model) branch(x Xid) (opaqueID, *modelStage) {
 	return opaqueID{}, nil
 }
 
-func (m *model) ending(x Xid) int {
-	return slices.IndexFunc(m.endings, func(b Branch) bool { return b.Xid == x })
+func (m *model) outcomeIndex(x Xid) int {
+	return slices.IndexFunc(m.branchOutcomes, func(b Branch) bool { return b.Xid == x })
 }
 
 func (m *model) prepare(at wal.Index, o *op) Outcome {
@@ -77,8 +77,8 @@ func (m *model) prepare(at wal.Index, o *op) Outcome {
 		delete(m.stages, o.id)
 		return out
 	}
-	if i := m.ending(*o.xid); i >= 0 {
-		m.endings = slices.Delete(m.endings, i, i+1)
+	if i := m.outcomeIndex(*o.xid); i >= 0 {
+		m.branchOutcomes = slices.Delete(m.branchOutcomes, i, i+1)
 	}
 	st.branch = &Branch{Xid: *o.xid, State: BranchPrepared, Wall: o.wall}
 	for i := range st.ops {
@@ -96,8 +96,8 @@ func (m *model) mayPrepare(at wal.Index, o *op, st *modelStage) Outcome {
 	if _, other := m.branch(*o.xid); other != nil {
 		return Outcome{Code: KnownBranch, Branch: BranchPrepared, Index: at}
 	}
-	if i := m.ending(*o.xid); i >= 0 && m.endings[i].State != BranchCommitted {
-		return Outcome{Code: KnownBranch, Branch: m.endings[i].State, Index: at}
+	if i := m.outcomeIndex(*o.xid); i >= 0 && m.branchOutcomes[i].State != BranchCommitted {
+		return Outcome{Code: KnownBranch, Branch: m.branchOutcomes[i].State, Index: at}
 	}
 	for i := range st.ops {
 		so := &st.ops[i]
@@ -130,18 +130,18 @@ func (m *model) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	if o.on {
 		state = BranchForced
 	}
-	m.endings = append(m.endings, Branch{Xid: *o.xid, State: state, Wall: o.wall})
+	m.branchOutcomes = append(m.branchOutcomes, Branch{Xid: *o.xid, State: state, Wall: o.wall})
 	return append(outs, Outcome{Index: at})
 }
 
 // endBranch rolls back or forgets.
 func (m *model) endBranch(at wal.Index, o *op) Outcome {
 	if o.typ == opForgetBranch {
-		i := m.ending(*o.xid)
-		if i < 0 || m.endings[i].State == BranchCommitted {
+		i := m.outcomeIndex(*o.xid)
+		if i < 0 || m.branchOutcomes[i].State == BranchCommitted {
 			return m.noBranch(at, o)
 		}
-		m.endings = slices.Delete(m.endings, i, i+1)
+		m.branchOutcomes = slices.Delete(m.branchOutcomes, i, i+1)
 		return Outcome{Index: at}
 	}
 	id, st := m.branch(*o.xid)
@@ -150,7 +150,7 @@ func (m *model) endBranch(at wal.Index, o *op) Outcome {
 	}
 	delete(m.stages, id)
 	if o.on {
-		m.endings = append(m.endings, Branch{Xid: *o.xid, State: BranchRolledBack, Wall: o.wall})
+		m.branchOutcomes = append(m.branchOutcomes, Branch{Xid: *o.xid, State: BranchRolledBack, Wall: o.wall})
 	}
 	return Outcome{Index: at}
 }
@@ -159,8 +159,8 @@ func (m *model) noBranch(at wal.Index, o *op) Outcome {
 	if _, st := m.branch(*o.xid); st != nil {
 		return Outcome{Code: KnownBranch, Branch: BranchPrepared, Index: at}
 	}
-	if i := m.ending(*o.xid); i >= 0 {
-		return Outcome{Code: KnownBranch, Branch: m.endings[i].State, Index: at}
+	if i := m.outcomeIndex(*o.xid); i >= 0 {
+		return Outcome{Code: KnownBranch, Branch: m.branchOutcomes[i].State, Index: at}
 	}
 	return Outcome{Code: NoBranch, Index: at}
 }
@@ -176,7 +176,7 @@ func (m *model) checkBranches(s *Store) error {
 			return fmt.Errorf("branch %s touches %d, %d expected", st.branch.Xid, n, len(st.ops))
 		}
 	}
-	for _, b := range m.endings {
+	for _, b := range m.branchOutcomes {
 		if got := s.Branch(b.Xid); got != b {
 			return fmt.Errorf("branch %+v, %+v expected", got, b)
 		}

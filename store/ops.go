@@ -16,7 +16,7 @@ const (
 	opStage       opType = 9  // transaction, number, a batch of its own
 	opCommit      opType = 10 // transaction, number of pieces
 	opDrop        opType = 11 // transaction or upload
-	opReign       opType = 12 // term, node, wall time (zigzag)
+	opTermRecord  opType = 12 // term, node, wall time (zigzag)
 	opLimits      opType = 13 // producers
 
 	opPause      opType = 14 // queue, flag
@@ -55,7 +55,7 @@ var opNames = [...]string{
 	opCreateQueue: "create-queue", opDeleteQueue: "delete-queue", opPurgeQueue: "purge-queue",
 	opEnqueue: "enqueue", opRemove: "remove", opMove: "move", opSetCount: "set-count",
 	opPart: "part", opStage: "stage", opCommit: "commit", opDrop: "drop",
-	opReign: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
+	opTermRecord: "reign", opLimits: "limits", opPause: "pause", opDeleteIdle: "delete-idle-queue",
 	opSchedule: "schedule", opFire: "fire", opUnschedule: "unschedule",
 	opBin: "bin", opShift: "shift",
 	opOnce: "once", opLimitIDs: "limit-ids", opLevel: "level",
@@ -84,7 +84,7 @@ const (
 	// It adds no operation, so batches keep their version.
 	PayloadVersion = 4
 	// plainVersion is what every node reads that can be a member.
-	plainVersion = 2
+	baseVersion = 2
 )
 
 // Limits of the format. They keep an entry of the log within 1 MiB.

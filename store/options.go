@@ -42,9 +42,9 @@ type Options struct {
 	// From then on nothing is applied. The default only logs it.
 	Fatal func(error)
 
-	tableDeleted func() // for tests: told when disk was given back
-	memTables    int    // of the index, before writes wait; 2
-	spareAlways  bool   // memtables leave as much
+	tableDeleted  func() // for tests: told when disk was given back
+	memTables     int    // of the index, before writes wait; 2
+	reserveAlways bool   // memtables leave as much
 }
 
 func (o Options) withDefaults() Options {

@@ -54,7 +54,7 @@ func (s *Store) propose(l Log, b *Batch, done func(Result, error)) {
 		}
 	}
 	if len(b.ends) == 0 {
-		b.buf = make([]byte, headRoom)
+		b.buf = make([]byte, batchHeadSize)
 	}
 	l.Propose(frame(b.buf, b.version, len(b.ends)), func(r any, err error) { finish(r, err, done) })
 }
@@ -63,7 +63,7 @@ func (s *Store) check(b *Batch) error {
 	if b.err != nil {
 		return b.err
 	}
-	if level := s.Level(); uint64(b.version) > level && !b.raises {
+	if level := s.Level(); uint64(b.version) > level && !b.raisesLevel {
 		return fmt.Errorf("%w: version %d, the cluster is at %d", ErrLevel, b.version, level)
 	}
 	if int64(b.bytes) > s.o.MaxTransaction {
@@ -72,7 +72,7 @@ func (s *Store) check(b *Batch) error {
 	if len(b.ends) > s.o.MaxTransactionOps {
 		return fmt.Errorf("%w: a transaction of %d operations, at most %d are allowed", ErrTooLarge, len(b.ends), s.o.MaxTransactionOps)
 	}
-	if b.solo && len(b.buf) > stageSize {
+	if b.unstageable && len(b.buf) > stageSize {
 		return fmt.Errorf("%w: a reign or limits in a transaction of %d bytes", ErrTooLarge, len(b.buf))
 	}
 	if b.prepare != nil {
@@ -91,13 +91,13 @@ func (s *Store) check(b *Batch) error {
 // checkPrepare bounds what prepared branches hold in the memory of every node.
 func (s *Store) checkPrepare(b *Batch) error {
 	s.mu.RLock()
-	promised := s.mu.promised
+	prepared := s.mu.preparedOps
 	s.mu.RUnlock()
-	if b.solo {
+	if b.unstageable {
 		return fmt.Errorf("%w: a branch cannot have that", ErrInvalid)
 	}
-	if n := len(b.ends); promised+n > s.o.MaxPrepared {
-		return fmt.Errorf("%w: a branch of %d operations beside %d of other prepared branches, at most %d are allowed", ErrTooLarge, n, promised, s.o.MaxPrepared)
+	if n := len(b.ends); prepared+n > s.o.MaxPrepared {
+		return fmt.Errorf("%w: a branch of %d operations beside %d of other prepared branches, at most %d are allowed", ErrTooLarge, n, prepared, s.o.MaxPrepared)
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ type proposal struct {
 
 func (p *proposal) newID() opaqueID {
 	p.s.mu.RLock()
-	term := p.s.mu.reign.term
+	term := p.s.mu.leaderTerm.term
 	p.s.mu.RUnlock()
 	return opaqueID{term, p.s.counter.Add(1)}
 }
@@ -152,7 +152,7 @@ func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
 	if t != opCommit {
 		size += stringLen(n)
 	}
-	buf := make([]byte, headRoom, headRoom+1+uvarintLen(uint64(size))+size)
+	buf := make([]byte, batchHeadSize, batchHeadSize+1+uvarintLen(uint64(size))+size)
 	buf = append(buf, byte(t))
 	for _, v := range []uint64{uint64(size), id.term, id.counter, number} {
 		buf = binary.AppendUvarint(buf, v)
@@ -166,7 +166,7 @@ func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
 // stage sends the operations ahead in pieces, and then the commit.
 func (p *proposal) stage(done func(Result, error)) {
 	id := p.newID()
-	last, pieces := p.ahead(id)
+	last, pieces := p.sendPieces(id)
 	p.log.Propose(frame(last, p.b.version, 1), ignore)
 	n := len(p.b.ends)
 	p.b = nil // the pieces have all of it
@@ -177,8 +177,8 @@ func (p *proposal) stage(done func(Result, error)) {
 
 // ahead sends the operations ahead in pieces, but for the last one, which it returns with
 // the number of all.
-func (p *proposal) ahead(id opaqueID) (last []byte, pieces uint64) {
-	from := headRoom
+func (p *proposal) sendPieces(id opaqueID) (last []byte, pieces uint64) {
+	from := batchHeadSize
 	piece := func(to int) []byte {
 		buf := append(p.control(opStage, id, pieces, to-from), p.b.buf[from:to]...)
 		pieces++

@@ -93,7 +93,7 @@ func TestReignDropsStages(t *testing.T) {
 	b := &Batch{}
 	b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Body: []byte("b"), Producer: "p", Sequence: 5})
 	id := opaqueID{1, 1}
-	ops := b.buf[headRoom:]
+	ops := b.buf[batchHeadSize:]
 	log.commit(frame(append(p.control(opStage, id, 0, len(ops)), ops...), 1, 1))
 	b = &Batch{}
 	b.Reign(2, 1, 0)
@@ -160,14 +160,14 @@ func TestUnknownOperation(t *testing.T) {
 		{batchMagic, BatchVersion + 1, 0},
 		{batchMagic, BatchVersion, 1, 99, 0},
 	} {
-		told := make(chan error, 1)
+		reported := make(chan error, 1)
 		fs := vfs.NewMem()
 		log := &memLog{t: t}
-		s := log.open(t, fs, "store", Options{Fatal: func(err error) { told <- err }})
+		s := log.open(t, fs, "store", Options{Fatal: func(err error) { reported <- err }})
 		if r := log.commit(batch)[0]; r != nil {
 			t.Errorf("%x gave %v", batch, r)
 		}
-		if err := <-told; !errors.Is(err, ErrVersion) || !errors.Is(s.Failed(), ErrVersion) {
+		if err := <-reported; !errors.Is(err, ErrVersion) || !errors.Is(s.Failed(), ErrVersion) {
 			t.Error(err)
 		}
 		s.Propose(&Batch{}, func(_ Result, err error) {
@@ -210,9 +210,9 @@ func TestFoldedGeneration(t *testing.T) {
 
 // Room that was made beforehand changes nothing of a batch.
 func TestGrownBatch(t *testing.T) {
-	var plain, grown, late Batch
+	var plain, grown, deadline Batch
 	grown.Grow(1000)
-	for i, b := range []*Batch{&plain, &grown, &late} {
+	for i, b := range []*Batch{&plain, &grown, &deadline} {
 		b.Remove(1, Pos{Seq: 1})
 		if i == 2 {
 			b.Grow(1000)

@@ -19,8 +19,8 @@ type queue struct {
 	indexDepth uint64 // depth at the index's state: 0 means nothing to look up there
 	heads      []Seq  // per lane: the index has nothing of this queue before it
 
-	promised int              // messages that prepared branches send to it
-	locks    map[Pos]struct{} // messages that prepared branches remove; nil for none
+	preparedSends int              // messages that prepared branches send to it
+	locks         map[Pos]struct{} // messages that prepared branches remove; nil for none
 
 	binned *Binned // of a queue in the bin
 

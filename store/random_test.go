@@ -113,7 +113,7 @@ func (x *randomRun) restart(fs *memdisk.FS) {
 func (x *randomRun) crash() {
 	low := x.log.store.Low()
 	clone := x.fs.Cut(memdisk.Any(rand.New(rand.NewPCG(x.r.Uint64(), 0))))
-	x.log.needs = low
+	x.log.minApplied = low
 	x.restart(clone)
 }
 
@@ -133,7 +133,7 @@ func (x *randomRun) checkpoint() {
 		x.t.Fatalf("checkpoint at %d, applied is %d", at, applied)
 	}
 	want := digest(x.t, x.log.store)
-	mine, refuse := x.log.store, x.log.refuse
+	original, refuse := x.log.store, x.log.refuse
 	other := x.log.open(x.t, x.fs, "other", smallOptions(x.r))
 	if err := other.Restore("checkpoint"); err != nil {
 		x.t.Fatal(err)
@@ -148,14 +148,14 @@ func (x *randomRun) checkpoint() {
 	if err := x.fs.RemoveAll("other"); err != nil {
 		x.t.Fatal(err)
 	}
-	x.log.store, x.log.refuse = mine, refuse
+	x.log.store, x.log.refuse = original, refuse
 }
 
 // compare replays the whole log into a store with other generations.
 func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)
-	mine, refuse := x.log.store, x.log.refuse
+	original, refuse := x.log.store, x.log.refuse
 	second := x.log.open(x.t, vfs.NewMem(), "second", smallOptions(x.r))
 	if got := digest(x.t, second); got != want {
 		x.t.Fatal("the replayed store has another digest")
@@ -163,7 +163,7 @@ func (x *randomRun) compare() {
 	if err := second.Close(); err != nil {
 		x.t.Fatal(err)
 	}
-	x.log.store, x.log.refuse = mine, refuse
+	x.log.store, x.log.refuse = original, refuse
 }
 
 func digest(t *testing.T, s *Store) [32]byte {

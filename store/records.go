@@ -72,17 +72,17 @@ func (r *reader) uint32() uint32 {
 // metaRecord is what the index holds besides queues, producers, stages and
 // uploads. It is written with each generation, in one batch with it.
 type metaRecord struct {
-	applied    wal.Index
-	term       uint64
-	membership []byte
-	reign      reign
-	lastQueue  QueueID
-	clock      uint64 // of the producers
-	limit      uint64
-	jobs       jobCounters
-	ids        idCounters
-	level      uint64
-	endings    uint64 // number of the next branch that ends
+	applied        wal.Index
+	term           uint64
+	membership     []byte
+	leaderTerm     termRecord
+	lastQueue      QueueID
+	clock          uint64 // of the producers
+	limit          uint64
+	jobs           jobCounters
+	ids            idCounters
+	level          uint64
+	branchOutcomes uint64 // number of the next branch that ends
 }
 
 // jobCounters are what the state has of jobs in all.
@@ -100,12 +100,12 @@ func (m *metaRecord) append(b []byte) []byte {
 	if m.jobs.lastJob != 0 || m.ids != (idCounters{limit: defaultSentIDs}) {
 		version = 2
 	}
-	if m.level != 0 || m.endings != 0 {
+	if m.level != 0 || m.branchOutcomes != 0 {
 		version = 3
 	}
 	b = append(b, version)
-	for _, v := range []uint64{uint64(m.applied), m.term, uint64(m.reign.index), m.reign.term, m.reign.node,
-		uint64(m.reign.wall), uint64(m.lastQueue), m.clock, m.limit, uint64(len(m.membership))} {
+	for _, v := range []uint64{uint64(m.applied), m.term, uint64(m.leaderTerm.index), m.leaderTerm.term, m.leaderTerm.node,
+		uint64(m.leaderTerm.wall), uint64(m.lastQueue), m.clock, m.limit, uint64(len(m.membership))} {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = append(b, m.membership...)
@@ -115,7 +115,7 @@ func (m *metaRecord) append(b []byte) []byte {
 		}
 	}
 	if version == 3 {
-		b = binary.AppendUvarint(binary.AppendUvarint(b, m.level), m.endings)
+		b = binary.AppendUvarint(binary.AppendUvarint(b, m.level), m.branchOutcomes)
 	}
 	return b
 }
@@ -124,7 +124,7 @@ func decodeMeta(b []byte) (metaRecord, error) {
 	r := reader{b: b}
 	version := r.versionUpTo(3)
 	m := metaRecord{applied: wal.Index(r.uvarint()), term: r.uvarint(), ids: idCounters{limit: defaultSentIDs}}
-	m.reign = reign{wal.Index(r.uvarint()), r.uvarint(), r.uvarint(), int64(r.uvarint())}
+	m.leaderTerm = termRecord{wal.Index(r.uvarint()), r.uvarint(), r.uvarint(), int64(r.uvarint())}
 	m.lastQueue, m.clock, m.limit = QueueID(r.uvarint()), r.uvarint(), r.uvarint()
 	if n := r.uvarint(); n > 0 {
 		m.membership = slices.Clone(r.take(n))
@@ -134,7 +134,7 @@ func decodeMeta(b []byte) (metaRecord, error) {
 		m.ids = idCounters{r.uvarint(), r.uvarint(), r.uvarint()}
 	}
 	if version == 3 {
-		m.level, m.endings = r.uvarint(), r.uvarint()
+		m.level, m.branchOutcomes = r.uvarint(), r.uvarint()
 	}
 	return m, r.end()
 }

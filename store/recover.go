@@ -16,7 +16,7 @@ func (ix *index) recover() (state, error) {
 	if err != nil {
 		return st, fmt.Errorf("recover: %w", err)
 	}
-	if err := ix.cutAhead(&st); err != nil {
+	if err := ix.dropBodiesAhead(&st); err != nil {
 		return st, fmt.Errorf("recover: %w", err)
 	}
 	return st, nil
@@ -28,7 +28,7 @@ func readState(r pebble.Reader) (state, error) {
 	if err := readMeta(r, &st); err != nil {
 		return st, err
 	}
-	for _, f := range []func(pebble.Reader, *state) error{readQueues, readWindows, readStages, readUploads, readSentIDs, readEndings} {
+	for _, f := range []func(pebble.Reader, *state) error{readQueues, readWindows, readStages, readUploads, readSentIDs, readBranchOutcomes} {
 		if err := f(r, &st); err != nil {
 			return st, err
 		}
@@ -49,11 +49,11 @@ func readMeta(r pebble.Reader, st *state) error {
 		return fmt.Errorf("meta: %w", err)
 	}
 	st.applied, st.term, st.membership = m.applied, m.term, m.membership
-	st.reign, st.lastQueue = m.reign, m.lastQueue
+	st.leaderTerm, st.lastQueue = m.leaderTerm, m.lastQueue
 	st.producers.clock, st.producers.limit = m.clock, m.limit
 	st.jobCounters = m.jobs
 	st.sentIDs.idCounters = m.ids
-	st.level, st.endings.next = m.level, m.endings
+	st.level, st.branchOutcomes.next = m.level, m.branchOutcomes
 	return nil
 }
 
@@ -143,7 +143,7 @@ func readStages(r pebble.Reader, st *state) error {
 	for _, t := range st.stages {
 		if t.prepared {
 			st.branches[t.xid] = t
-			st.hold(t, 1)
+			st.adjustLocks(t, 1)
 		}
 	}
 	return nil
@@ -166,7 +166,7 @@ func readUploads(r pebble.Reader, st *state) error {
 // cutAhead removes bodies of a generation that did not get to its end. The log
 // brings them again, but perhaps folded differently: some never come back, and
 // nobody would ever remove them.
-func (ix *index) cutAhead(st *state) error {
+func (ix *index) dropBodiesAhead(st *state) error {
 	v, err := ix.get([]byte{keyAhead})
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil

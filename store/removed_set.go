@@ -8,48 +8,48 @@ import (
 
 // goneSet is a set of sequences, dense where a consumer works in order: a
 // million removed in a row cost 1/8 MB.
-type goneSet struct {
-	pages map[uint64]*gonePage
+type removedSet struct {
+	pages map[uint64]*removedPage
 	last  uint64 // number of page, for runs
-	page  *gonePage
+	page  *removedPage
 	n     int
 }
 
-const gonePageBits = 512
+const removedPageBits = 512
 
-type gonePage [gonePageBits / 64]uint64
+type removedPage [removedPageBits / 64]uint64
 
 // gonePageMemory is what a page costs with its place in the map.
-const gonePageMemory = gonePageBits/8 + 48
+const removedPageMemory = removedPageBits/8 + 48
 
-func (g *goneSet) find(seq Seq) *gonePage {
-	no := uint64(seq) / gonePageBits
+func (g *removedSet) find(seq Seq) *removedPage {
+	no := uint64(seq) / removedPageBits
 	if g.page != nil && g.last == no {
 		return g.page
 	}
 	return g.pages[no]
 }
 
-func (g *goneSet) has(seq Seq) bool {
+func (g *removedSet) has(seq Seq) bool {
 	p := g.find(seq)
-	bit := uint64(seq) % gonePageBits
+	bit := uint64(seq) % removedPageBits
 	return p != nil && p[bit/64]&(1<<(bit%64)) != 0
 }
 
 // add gives the memory that it took.
-func (g *goneSet) add(seq Seq) (memory int) {
+func (g *removedSet) add(seq Seq) (memory int) {
 	p := g.find(seq)
-	no := uint64(seq) / gonePageBits
+	no := uint64(seq) / removedPageBits
 	if p == nil {
 		if g.pages == nil {
-			g.pages = make(map[uint64]*gonePage)
+			g.pages = make(map[uint64]*removedPage)
 		}
-		p = new(gonePage)
+		p = new(removedPage)
 		g.pages[no] = p
-		memory = gonePageMemory
+		memory = removedPageMemory
 	}
 	g.last, g.page = no, p
-	bit := uint64(seq) % gonePageBits
+	bit := uint64(seq) % removedPageBits
 	if p[bit/64]&(1<<(bit%64)) == 0 {
 		p[bit/64] |= 1 << (bit % 64)
 		g.n++
@@ -58,13 +58,13 @@ func (g *goneSet) add(seq Seq) (memory int) {
 }
 
 // next gives the first sequence from seq on that is not in the set.
-func (g *goneSet) next(seq Seq) Seq {
+func (g *removedSet) next(seq Seq) Seq {
 	for {
-		p := g.pages[uint64(seq)/gonePageBits]
+		p := g.pages[uint64(seq)/removedPageBits]
 		if p == nil {
 			return seq
 		}
-		bit := uint64(seq) % gonePageBits
+		bit := uint64(seq) % removedPageBits
 		for w := bit / 64; w < uint64(len(p)); w++ {
 			free := ^p[w]
 			if w == bit/64 {
@@ -74,20 +74,20 @@ func (g *goneSet) next(seq Seq) Seq {
 				return seq - Seq(bit) + Seq(w*64) + Seq(bits.TrailingZeros64(free))
 			}
 		}
-		seq += Seq(gonePageBits - bit)
+		seq += Seq(removedPageBits - bit)
 	}
 }
 
 // runs calls f for each run of consecutive sequences from lo to hi, both in the
 // set, in order.
-func (g *goneSet) runs(f func(lo, hi Seq) error) error {
+func (g *removedSet) runs(f func(lo, hi Seq) error) error {
 	var lo, hi Seq
 	for _, no := range slices.Sorted(maps.Keys(g.pages)) {
 		for w, v := range g.pages[no] {
 			for v != 0 {
 				b := bits.TrailingZeros64(v)
 				n := bits.TrailingZeros64(^(v >> b))
-				from := Seq(no*gonePageBits) + Seq(w*64+b)
+				from := Seq(no*removedPageBits) + Seq(w*64+b)
 				to := from + Seq(n) - 1
 				if b+n >= 64 {
 					v = 0

@@ -16,7 +16,7 @@ import (
 
 // successor is an index that Restore can switch to: opened and checked, beside
 // the one in use.
-type successor struct {
+type preparedIndex struct {
 	from string // the checkpoint's directory
 	ix   *index
 	st   state
@@ -73,7 +73,7 @@ func (s *Store) Restore(dir string) error {
 	old := s.swap(next.ix, next.st)
 	next.ix.compactions.allow()
 	s.writer.start(s)
-	s.leaving.Go(func() { s.leave(old) })
+	s.removing.Go(func() { s.removeIndex(old) })
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (s *Store) prepare(ctx context.Context, dir string) error {
 	if err := errors.Join(s.Failed(), s.abandon()); err != nil {
 		return err
 	}
-	s.leaving.Wait()
+	s.removing.Wait()
 	s.mu.RLock()
 	present := s.mu.ix.name
 	s.mu.RUnlock()
@@ -91,7 +91,7 @@ func (s *Store) prepare(ctx context.Context, dir string) error {
 		return err
 	}
 	path := s.fs.PathJoin(s.dir, name)
-	next := &successor{from: dir}
+	next := &preparedIndex{from: dir}
 	if err := s.adopt(ctx, next, path); err != nil {
 		return errors.Join(err, s.fs.RemoveAll(path))
 	}
@@ -101,7 +101,7 @@ func (s *Store) prepare(ctx context.Context, dir string) error {
 }
 
 // adopt brings the checkpoint to path, opens it and checks that it is what it says.
-func (s *Store) adopt(ctx context.Context, next *successor, path string) error {
+func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) error {
 	meta, err := readCheckpointMeta(s.fs, next.from)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (s *Store) adopt(ctx context.Context, next *successor, path string) error {
 	if err := durable.SyncDir(s.fs, s.dir); err != nil {
 		return err
 	}
-	next.ix, err = openQuietIndex(s.fs, path, s.o, func(err error) {
+	next.ix, err = openIndexNoCompaction(s.fs, path, s.o, func(err error) {
 		if next.used.Load() || !errors.Is(err, ErrCorrupt) { // damage in a checkpoint is not the store's; verify finds it
 			s.fail(err)
 		}
@@ -162,7 +162,7 @@ func (s *Store) swap(next *index, st state) (old *index) {
 	s.mu.state, s.mu.ix, s.mu.low = st, next, st.applied
 	s.mu.active, s.mu.closing = newGeneration(1, &st.sentIDs), nil
 	s.mu.epoch++
-	s.held.clear()
+	s.logCache.clear()
 	s.runs.clear()
 	close(s.retired)
 	close(s.replaced)
@@ -172,7 +172,7 @@ func (s *Store) swap(next *index, st state) (old *index) {
 
 // leave closes an index that is not used any more and removes it, a file at a time:
 // it may be big. What a Close leaves of it goes at the next open.
-func (s *Store) leave(old *index) {
+func (s *Store) removeIndex(old *index) {
 	err := old.close()
 	names, lerr := s.fs.List(old.dir)
 	err = errors.Join(err, lerr)

@@ -66,7 +66,7 @@ func TestPrepare(t *testing.T) {
 	if info, _ := s.Queue(q); info.Depth != 50 {
 		t.Errorf("%d messages, 50 are in the checkpoint", info.Depth)
 	}
-	s.leaving.Wait()
+	s.removing.Wait()
 	if got := indexes(t, fs); len(got) != 1 {
 		t.Errorf("the store keeps %v", got)
 	}
@@ -74,7 +74,7 @@ func TestPrepare(t *testing.T) {
 
 func TestAbandon(t *testing.T) {
 	fs, s, _ := checkpointed(t, 1)
-	was := indexes(t, fs)
+	before := indexes(t, fs)
 	for range 2 {
 		if err := s.Prepare(t.Context(), "checkpoint"); err != nil {
 			t.Fatal(err)
@@ -83,8 +83,8 @@ func TestAbandon(t *testing.T) {
 	if err := s.Abandon(); err != nil {
 		t.Fatal(err)
 	}
-	if got := indexes(t, fs); !slices.Equal(got, was) {
-		t.Errorf("the store keeps %v, it had %v", got, was)
+	if got := indexes(t, fs); !slices.Equal(got, before) {
+		t.Errorf("the store keeps %v, it had %v", got, before)
 	}
 	if err := s.Restore("checkpoint"); err != nil {
 		t.Errorf("a restore after what was abandoned: %v", err)
@@ -93,14 +93,14 @@ func TestAbandon(t *testing.T) {
 
 func TestPrepareEndsWithItsContext(t *testing.T) {
 	fs, s, _ := checkpointed(t, 1)
-	was := indexes(t, fs)
+	before := indexes(t, fs)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Prepare(ctx, "checkpoint"); !errors.Is(err, context.Canceled) {
 		t.Errorf("prepare: %v", err)
 	}
-	if got := indexes(t, fs); !slices.Equal(got, was) {
-		t.Errorf("the store keeps %v, it had %v", got, was)
+	if got := indexes(t, fs); !slices.Equal(got, before) {
+		t.Errorf("the store keeps %v, it had %v", got, before)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestCheckpointBesideRestore(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if holds, err := Summarize(t.Context(), fs, "copy", true, io.Discard); err != nil || holds.Messages != 50 {
-		t.Errorf("the copy has %d messages, want 50, %v", holds.Messages, err)
+	if summary, err := Summarize(t.Context(), fs, "copy", true, io.Discard); err != nil || summary.Messages != 50 {
+		t.Errorf("the copy has %d messages, want 50, %v", summary.Messages, err)
 	}
 }

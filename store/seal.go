@@ -10,15 +10,15 @@ import (
 // sealed is a closed generation with the small state as it stood at its last
 // entry: all that the writer needs while Apply goes on.
 type sealed struct {
-	gen     *generation
-	meta    metaRecord
-	queues  []sealedQueue // for each delta of gen
-	windows []window
-	evicted []string
-	stages  []sealedStage
-	uploads map[opaqueID]uploadState
-	ids     sealedIDs
-	twice   int64 // how many bytes more than before are counted for more than one holder; of bodies that are older
+	gen       *generation
+	meta      metaRecord
+	queues    []sealedQueue // for each delta of gen
+	windows   []window
+	evicted   []string
+	stages    []sealedStage
+	uploads   map[opaqueID]uploadState
+	ids       sealedIDs
+	overcount int64 // how many bytes more than before are counted for more than one holder; of bodies that are older
 }
 
 // sealedQueue is a queue's record with the id that it has: the queue may go to the bin, under
@@ -74,7 +74,7 @@ func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 func (s *Store) fullLocked() bool {
 	g := s.mu.active
 	return g.memory >= s.o.GenerationMemory || g.log >= s.o.GenerationLog ||
-		g.entries >= s.o.GenerationEntries || g.freed >= max(s.o.GenerationFreed, s.ample.Load())
+		g.entries >= s.o.GenerationEntries || g.freed >= max(s.o.GenerationFreed, s.garbageLimit.Load())
 }
 
 // closeGeneration hands the active generation to the writer, which then calls
@@ -86,7 +86,7 @@ func (s *Store) closeGeneration(after func(*index, metaRecord)) bool {
 		return false
 	}
 	s.mu.Lock()
-	j := job{after: after, sealed: s.sealLocked()}
+	j := flushJob{after: after, sealed: s.sealLocked()}
 	s.mu.Unlock()
 	s.writer.jobs <- j
 	return true
@@ -129,9 +129,9 @@ func (s *Store) awaitWriter() bool {
 func (s *Store) sealLocked() *sealed {
 	g, st := s.mu.active, &s.mu.state
 	sl := &sealed{gen: g, uploads: g.uploads, meta: metaRecord{
-		applied: st.applied, term: st.term, membership: st.membership, reign: st.reign,
+		applied: st.applied, term: st.term, membership: st.membership, leaderTerm: st.leaderTerm,
 		lastQueue: st.lastQueue, clock: st.producers.clock, limit: st.producers.limit, jobs: st.jobCounters, ids: st.sentIDs.idCounters,
-		level: st.level, endings: st.endings.next,
+		level: st.level, branchOutcomes: st.branchOutcomes.next,
 	}}
 	sl.queues = make([]sealedQueue, len(g.deltas))
 	for i, d := range g.deltas {
@@ -175,7 +175,7 @@ func (s *Store) retire(sl *sealed, took time.Duration) {
 	}
 	s.mu.closing = nil
 	s.mu.low = sl.meta.applied
-	s.mu.twice += sl.gen.twice + sl.twice
+	s.mu.overcount += sl.gen.overcount + sl.overcount
 	s.mu.epoch++
 	s.mu.usage.generations++
 	s.mu.usage.flushing += took

@@ -26,7 +26,7 @@ type SpillOptions struct {
 
 	OpenTables int // as in Options
 
-	tidied       func() // for tests: told when a tidying ended
+	compacted    func() // for tests: told when a tidying ended
 	tableDeleted func() // for tests: told when disk was given back
 }
 
@@ -40,21 +40,21 @@ type Spill struct {
 	dir string
 	o   SpillOptions
 
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	tidier sync.WaitGroup
+	ctx        context.Context // ends with Close
+	cancel     context.CancelFunc
+	background sync.WaitGroup
 
 	failed atomic.Pointer[error] // why the index is broken
 	mu     struct {
 		sync.Mutex
-		ix      *index
-		opened  uint64 // how many indexes were opened; each has a directory of its own
-		lists   map[uint64]*spillList
-		lost    map[uint64]*SpillLostError // of indexes that broke; told once
-		bytes   int64
-		freed   int64 // removed since the last tidying
-		tidying bool
-		closed  bool
+		ix         *index
+		opened     uint64 // how many indexes were opened; each has a directory of its own
+		lists      map[uint64]*spillList
+		lost       map[uint64]*SpillLostError // of indexes that broke; told once
+		bytes      int64
+		freed      int64 // removed since the last tidying
+		compacting bool
+		closed     bool
 	}
 }
 
@@ -88,7 +88,7 @@ func spillKey(key uint64, p SpillPlace) []byte {
 }
 
 // behindSpillKey gives the first key behind that of p.
-func behindSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0) }
+func afterSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0) }
 
 func spillPlaceOf(k []byte) (SpillPlace, error) {
 	if len(k) != spillKeyLen {
@@ -135,7 +135,7 @@ func (s *Spill) useLocked() (*index, error) {
 		return nil, ErrClosed
 	}
 	if s.mu.ix == nil {
-		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: 4 << 20, OpenTables: s.o.OpenTables, tableDeleted: s.o.tableDeleted, memTables: 4, Spare: s.o.Spare, spareAlways: true}.withDefaults()
+		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: 4 << 20, OpenTables: s.o.OpenTables, tableDeleted: s.o.tableDeleted, memTables: 4, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
 		dir := s.o.FS.PathJoin(s.dir, strconv.FormatUint(s.mu.opened, 10))
 		if err := errors.Join(s.o.FS.RemoveAll(dir), s.o.FS.MkdirAll(dir, 0o750)); err != nil {
 			return nil, err
@@ -173,7 +173,7 @@ func (s *Spill) Append(key uint64, p SpillPlace, header, body []byte) error {
 func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mendLocked()
+	s.resetIfFailedLocked()
 	if size > s.o.Limit-s.mu.bytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes of %d", ErrSpillFull, s.mu.bytes, s.o.Limit)
 	}
@@ -227,7 +227,7 @@ func (s *Spill) Close() error {
 	s.mu.closed = true
 	s.mu.Unlock()
 	s.cancel()
-	s.tidier.Wait()
+	s.background.Wait()
 	if closed {
 		return nil
 	}
@@ -241,7 +241,7 @@ func (s *Spill) Close() error {
 // Clear drops all lists and gives their disk back. Nothing else may be called meanwhile.
 func (s *Spill) Clear() error {
 	s.mu.Lock()
-	s.mendLocked()
+	s.resetIfFailedLocked()
 	ix := s.mu.ix
 	s.mu.ix, s.mu.bytes, s.mu.freed = nil, 0, 0
 	clear(s.mu.lists)

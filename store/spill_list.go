@@ -12,7 +12,7 @@ import (
 func (s *Spill) use(key uint64) (*index, spillList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mendLocked()
+	s.resetIfFailedLocked()
 	l := s.mu.lists[key]
 	if l == nil {
 		return nil, spillList{}, nil
@@ -43,22 +43,22 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 		return nil, nil
 	}
 	defer ix.users.Done()
-	lo := behindSpillKey(key, after)
+	lo := afterSpillKey(key, after)
 	if after.Less(l.head) {
 		lo = spillKey(key, l.head)
 	}
 	var out []Spilled
 	size := 0
-	err = scan(ix.db, lo, behindSpillList(key), func(k, v []byte) error {
+	err = scan(ix.db, lo, afterSpillList(key), func(k, v []byte) error {
 		if len(out) == n || len(out) > 0 && size+len(v) > maxBytes {
-			return errEnough
+			return errStopScan
 		}
 		m, err := decodeSpilled(k, v)
 		out = append(out, m)
 		size += len(v)
 		return err
 	})
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errStopScan) {
 		s.fail(err) // it would be the same the next time, and hold up what is behind it
 		return nil, fmt.Errorf("spill: %w", err)
 	}
@@ -66,7 +66,7 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 }
 
 // behindSpillList gives the end of a list's range.
-func behindSpillList(key uint64) []byte { return after(binary.BigEndian.AppendUint64(nil, key)) }
+func afterSpillList(key uint64) []byte { return after(binary.BigEndian.AppendUint64(nil, key)) }
 
 func decodeSpilled(k, v []byte) (m Spilled, err error) {
 	if m.Place, err = spillPlaceOf(k); err != nil {
@@ -93,8 +93,8 @@ func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 		return nil
 	}
 	slices.SortFunc(places, comparePlaces)
-	c := spillCut{key: key, head: l.head}
-	err = c.cut(ix, places)
+	c := spillRemoval{key: key, head: l.head}
+	err = c.remove(ix, places)
 	ix.users.Done()
 	if err != nil {
 		return fmt.Errorf("spill: %w", err)
@@ -113,7 +113,7 @@ func comparePlaces(a, b SpillPlace) int {
 	return 0
 }
 
-func (s *Spill) removed(key uint64, c *spillCut) {
+func (s *Spill) removed(key uint64, c *spillRemoval) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.mu.lists[key]
@@ -134,7 +134,7 @@ func (s *Spill) removed(key uint64, c *spillCut) {
 func (s *Spill) Drop(key uint64) error {
 	ix, l, err := s.use(key)
 	if err == nil && ix != nil {
-		err = ix.db.DeleteRange(spillKey(key, l.head), behindSpillList(key), noSync)
+		err = ix.db.DeleteRange(spillKey(key, l.head), afterSpillList(key), noSync)
 		ix.users.Done()
 	}
 	if err != nil {

@@ -27,7 +27,7 @@ func (s *Spill) takeLost(key uint64) *SpillLostError {
 }
 
 // mendLocked lets go of an index that is broken: the next message makes another one.
-func (s *Spill) mendLocked() {
+func (s *Spill) resetIfFailedLocked() {
 	cause := s.failed.Swap(nil)
 	if cause == nil || s.mu.closed {
 		return
@@ -42,7 +42,7 @@ func (s *Spill) mendLocked() {
 	if ix == nil {
 		return
 	}
-	s.tidier.Go(func() {
+	s.background.Go(func() {
 		if err := ix.close(); err != nil {
 			s.o.Logger.Warn("cannot close the broken index of spilled messages", "err", err)
 		}

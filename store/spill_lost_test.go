@@ -26,14 +26,14 @@ func (d *badDisk) fs() vfs.FS {
 }
 
 func (d *badDisk) fail(err error) { d.err.Store(&err) }
-func (d *badDisk) mend()          { d.err.Store(nil) }
+func (d *badDisk) repair()        { d.err.Store(nil) }
 
 // spillUntil appends messages until one is refused, and returns how many were taken.
 func spillUntil(t *testing.T, s *Spill, key uint64) (n uint64, err error) {
 	t.Helper()
 	body := make([]byte, 64<<10)
-	for late := time.Now().Add(2 * time.Minute); err == nil; n++ {
-		if time.Now().After(late) {
+	for deadline := time.Now().Add(2 * time.Minute); err == nil; n++ {
+		if time.Now().After(deadline) {
 			t.Fatal("nothing is refused")
 		}
 		err = s.Append(key, SpillPlace{Seq: n + 1}, fmt.Append(nil, n), body)
@@ -68,11 +68,11 @@ func TestSpillOnAFullDisk(t *testing.T) {
 	if got, err := s.count(2); got != n || err != nil {
 		t.Errorf("%d of %d messages can be read: %v", got, n, err)
 	}
-	disk.mend()
-	for late := time.Now().Add(2 * time.Minute); ; {
+	disk.repair()
+	for deadline := time.Now().Add(2 * time.Minute); ; {
 		if err = s.Append(1, SpillPlace{Seq: 2}, nil, nil); err == nil {
 			break
-		} else if time.Now().After(late) {
+		} else if time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestSpillOnABrokenDisk(t *testing.T) {
 	if _, err := spillUntil(t, s, 2); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
-	disk.mend()
+	disk.repair()
 	if err := s.Append(1, SpillPlace{Seq: 9}, nil, nil); err != nil {
 		t.Fatal(err)
 	}

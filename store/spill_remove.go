@@ -7,7 +7,7 @@ import (
 )
 
 // A spillCut removes messages of a list, those that are neighbours as one range.
-type spillCut struct {
+type spillRemoval struct {
 	key   uint64
 	head  SpillPlace // of the list; moves behind what goes at the front
 	n     uint64
@@ -22,8 +22,8 @@ type spillCut struct {
 }
 
 // cut removes what stands at places, which are in order.
-func (c *spillCut) cut(ix *index, places []SpillPlace) error {
-	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: spillKey(c.key, c.head), UpperBound: behindSpillList(c.key)})
+func (c *spillRemoval) remove(ix *index, places []SpillPlace) error {
+	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: spillKey(c.key, c.head), UpperBound: afterSpillList(c.key)})
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (c *spillCut) cut(ix *index, places []SpillPlace) error {
 		if c.front, err = spillPlaceOf(it.Key()); err == nil {
 			err = c.pick(it, places)
 		}
-		c.gap()
+		c.endRun()
 	}
 	if err = errors.Join(err, c.err, it.Error(), it.Close()); err != nil {
 		return errors.Join(err, c.b.Close())
@@ -42,7 +42,7 @@ func (c *spillCut) cut(ix *index, places []SpillPlace) error {
 
 // pick walks over the messages from the first place to the last, and jumps over
 // those between that stay.
-func (c *spillCut) pick(it *pebble.Iterator, places []SpillPlace) error {
+func (c *spillRemoval) pick(it *pebble.Iterator, places []SpillPlace) error {
 	ok := it.SeekGE(spillKey(c.key, places[0]))
 	for i := 0; ok && i < len(places); {
 		p, err := spillPlaceOf(it.Key())
@@ -58,7 +58,7 @@ func (c *spillCut) pick(it *pebble.Iterator, places []SpillPlace) error {
 			ok = it.Next()
 			continue
 		}
-		c.gap()
+		c.endRun()
 		if i < len(places) {
 			ok = it.SeekGE(spillKey(c.key, places[i]))
 		}
@@ -67,7 +67,7 @@ func (c *spillCut) pick(it *pebble.Iterator, places []SpillPlace) error {
 }
 
 // take adds the message at the iterator to the run.
-func (c *spillCut) take(it *pebble.Iterator, p SpillPlace) {
+func (c *spillRemoval) take(it *pebble.Iterator, p SpillPlace) {
 	v, err := it.ValueAndErr()
 	c.err = errors.Join(c.err, err)
 	c.n++
@@ -83,7 +83,7 @@ func (c *spillCut) take(it *pebble.Iterator, p SpillPlace) {
 
 // gap ends the run: a message follows that stays. A short run goes one by one,
 // since a range costs whoever reads more than a few messages do.
-func (c *spillCut) gap() {
+func (c *spillRemoval) endRun() {
 	if c.last == (SpillPlace{}) {
 		return
 	}
@@ -92,7 +92,7 @@ func (c *spillCut) gap() {
 			c.err = errors.Join(c.err, c.b.Delete(spillKey(c.key, p), nil))
 		}
 	} else {
-		c.err = errors.Join(c.err, c.b.DeleteRange(spillKey(c.key, c.first), behindSpillKey(c.key, c.last), nil))
+		c.err = errors.Join(c.err, c.b.DeleteRange(spillKey(c.key, c.first), afterSpillKey(c.key, c.last), nil))
 	}
 	if c.first == c.front {
 		c.head = c.last

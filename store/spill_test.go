@@ -126,14 +126,14 @@ func (x *spillRun) step(key uint64) {
 			}
 		}
 	case k < 80: // what is at the front, with a hole now and then, and one that is not there
-		gone := []SpillPlace{{9, 9, 9}}
+		removed := []SpillPlace{{9, 9, 9}}
 		for len(list) > 0 && x.r.IntN(12) > 0 {
 			i := min(x.r.IntN(10)/9, len(list)-1)
-			gone = append(gone, list[i])
+			removed = append(removed, list[i])
 			list = slices.Delete(list, i, i+1)
 		}
-		x.r.Shuffle(len(gone), func(i, j int) { gone[i], gone[j] = gone[j], gone[i] })
-		err = x.s.Remove(key, gone...)
+		x.r.Shuffle(len(removed), func(i, j int) { removed[i], removed[j] = removed[j], removed[i] })
+		err = x.s.Remove(key, removed...)
 	case k < 90 && len(list) > 0:
 		i := x.r.IntN(len(list))
 		err = x.s.Remove(key, slices.Clone(list[:i+1])...)
@@ -176,8 +176,8 @@ func (x *spillRun) check(key uint64, list []SpillPlace) {
 func TestSpillDisk(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
-	tidied, deleted := make(chan struct{}, 100), make(chan struct{}, 1)
-	s := openTestSpill(t, SpillOptions{FS: fs, tidied: func() { tidied <- struct{}{} }, tableDeleted: func() {
+	compacted, deleted := make(chan struct{}, 100), make(chan struct{}, 1)
+	s := openTestSpill(t, SpillOptions{FS: fs, compacted: func() { compacted <- struct{}{} }, tableDeleted: func() {
 		select {
 		case deleted <- struct{}{}:
 		default:
@@ -194,19 +194,19 @@ func TestSpillDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var gone []SpillPlace
+	var removed []SpillPlace
 	for i := range uint64(n - 100) {
-		gone = append(gone, SpillPlace{Seq: i + 1})
+		removed = append(removed, SpillPlace{Seq: i + 1})
 	}
-	if err := s.Remove(1, gone...); err != nil {
+	if err := s.Remove(1, removed...); err != nil {
 		t.Fatal(err)
 	}
-	<-tidied
-	late := time.After(2 * time.Minute)
+	<-compacted
+	deadline := time.After(2 * time.Minute)
 	for spillFiles(t, fs) > 32<<20 { // files go behind the compaction
 		select {
 		case <-deleted:
-		case <-late:
+		case <-deadline:
 			t.Fatalf("%d MiB of files for %d MiB of messages", spillFiles(t, fs)>>20, s.Usage()>>20)
 		}
 	}
@@ -221,7 +221,7 @@ func TestSpillDisk(t *testing.T) {
 	if err := s.Drop(2); err != nil {
 		t.Fatal(err)
 	}
-	<-tidied
+	<-compacted
 	if got := spillFiles(t, fs); got != 0 {
 		t.Errorf("%d bytes of files for nothing", got)
 	}
@@ -262,8 +262,8 @@ func TestTidyNothing(t *testing.T) {
 	if err := s.Clear(); err != nil {
 		t.Fatal(err)
 	}
-	s.tidier.Add(1)
-	s.tidy()
+	s.background.Add(1)
+	s.reclaim()
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {
 		t.Fatal(err)
 	}

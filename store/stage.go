@@ -204,8 +204,8 @@ func (s *Store) applyDrop(at wal.Index, o *op) Outcome {
 
 // applyReign drops what the master before had not finished. The order does not
 // matter: every drop touches its own.
-func (s *Store) applyReign(at wal.Index, o *op) Outcome {
-	s.mu.reign = reign{at, o.size, o.n, o.wall}
+func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
+	s.mu.leaderTerm = termRecord{at, o.size, o.n, o.wall}
 	for _, st := range s.mu.stages {
 		if !st.prepared {
 			s.dropStage(st)

@@ -32,12 +32,12 @@ type Store struct {
 	log  *slog.Logger
 	wlog atomic.Pointer[Log]
 
-	ample   atomic.Int64 // see tidier
-	failed  atomic.Pointer[error]
-	failing chan struct{} // closed when failed is set
-	closing chan struct{} // closed by Close
-	once    sync.Once
-	counter atomic.Uint64 // of uploads and transactions
+	garbageLimit atomic.Int64 // see tidier
+	failed       atomic.Pointer[error]
+	failing      chan struct{} // closed when failed is set
+	closing      chan struct{} // closed by Close
+	once         sync.Once
+	counter      atomic.Uint64 // of uploads and transactions
 
 	applying sync.Mutex // held while an entry's batch is applied or a generation closes
 	settled  *sync.Cond // on applying: between two entries
@@ -47,25 +47,25 @@ type Store struct {
 	mu struct {
 		sync.RWMutex
 		state
-		active  *generation
-		closing *generation // nil: none
-		epoch   uint64      // raised when a closing one has gone to the index
-		low     wal.Index
-		ix      *index
-		closed  bool
-		usage   overlayUsage
-		twice   int64 // bytes of shared bodies in the index that queues and jobs count more than once
+		active    *generation
+		closing   *generation // nil: none
+		epoch     uint64      // raised when a closing one has gone to the index
+		low       wal.Index
+		ix        *index
+		closed    bool
+		usage     overlayUsage
+		overcount int64 // bytes of shared bodies in the index that queues and jobs count more than once
 	}
 	retired  chan struct{} // under mu: closed and made anew when closing becomes nil
 	replaced chan struct{} // under mu: closed and made anew when a Restore has put another state in place
-	held     heldLog
+	logCache logCache
 	runs     bodyRuns
-	packing  packing
-	pending  atomic.Pointer[pending] // under mu, for reading at least
+	sizes    sizeEstimator
+	totals   atomic.Pointer[queueTotals] // under mu, for reading at least
 
 	restoring sync.Mutex     // held while an index is prepared or switched to; before applying
-	next      *successor     // guarded by restoring; nil: none is prepared
-	leaving   sync.WaitGroup // removes indexes that were replaced
+	next      *preparedIndex // guarded by restoring; nil: none is prepared
+	removing  sync.WaitGroup // removes indexes that were replaced
 
 	writer writer
 }
@@ -75,7 +75,7 @@ type state struct {
 	applied    wal.Index
 	term       uint64
 	membership []byte
-	reign      reign
+	leaderTerm termRecord
 	lastQueue  QueueID
 	queues     map[QueueID]*queue
 	byName     map[queueName]QueueID
@@ -88,13 +88,13 @@ type state struct {
 	sentIDs sentIDs
 	level   uint64 // as a Level operation said last, 0: none
 
-	branches map[Xid]*stage // of stages, those that are prepared
-	promised int            // operations of all of them
-	endings  endings
+	branches       map[Xid]*stage // of stages, those that are prepared
+	preparedOps    int            // operations of all of them
+	branchOutcomes branchOutcomes
 }
 
 // reign is the last reign record.
-type reign struct {
+type termRecord struct {
 	index wal.Index
 	term  uint64
 	node  uint64
@@ -105,7 +105,7 @@ func newState() state {
 	return state{
 		queues: make(map[QueueID]*queue), byName: make(map[queueName]QueueID), binned: make(map[QueueID]*queue), purges: make(map[QueueID][]*queue),
 		producers: newProducers(), sentIDs: newSentIDs(),
-		branches: make(map[Xid]*stage), endings: newEndings(),
+		branches: make(map[Xid]*stage), branchOutcomes: newBranchOutcomes(),
 		stages: make(map[opaqueID]*stage), uploads: make(map[opaqueID]uploadState),
 	}
 }
@@ -147,10 +147,10 @@ func (s *Store) openCurrent() error {
 	s.mu.state, s.mu.ix, s.mu.low = st, ix, st.applied
 	s.mu.active, s.mu.closing = newGeneration(1, &st.sentIDs), nil
 	s.mu.epoch++
-	s.mu.twice = 0
-	s.packing.begin()
-	s.pending.Store(nil)
-	s.held.clear()
+	s.mu.overcount = 0
+	s.sizes.reset()
+	s.totals.Store(nil)
+	s.logCache.clear()
 	s.runs.clear()
 	return nil
 }
@@ -191,7 +191,7 @@ func (s *Store) Failed() error {
 }
 
 // down gives why nothing is done any more.
-func (s *Store) down() error {
+func (s *Store) stopReason() error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (s *Store) Close() error {
 		ix := s.mu.ix
 		s.mu.Unlock()
 		err = errors.Join(err, ix.close())
-		s.leaving.Wait()
+		s.removing.Wait()
 	})
 	return err
 }
@@ -240,7 +240,7 @@ func (s *Store) Low() wal.Index {
 func (s *Store) Level() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return max(s.mu.level, plainVersion)
+	return max(s.mu.level, baseVersion)
 }
 
 // ReignIndex gives the index of the last reign record. A message that entered
@@ -248,7 +248,7 @@ func (s *Store) Level() uint64 {
 func (s *Store) ReignIndex() wal.Index {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.mu.reign.index
+	return s.mu.leaderTerm.index
 }
 
 // Queues lists all queues that are not in the bin, in no order.

@@ -9,23 +9,23 @@ import (
 )
 
 // graveStep is how many entries of a grave are cleaned at once.
-const graveStep = 2000
+const tombstoneStep = 2000
 
-var errEnough = errors.New("enough")
+var errStopScan = errors.New("enough")
 
 // cleanGrave cleans a piece of one grave: entries of a queue that was purged or
 // deleted, whose references to shared bodies have to go with them. It reports
 // whether there may be more. A crash at any point leaves the rest to the next.
-func (ix *index) cleanGrave() (more bool, err error) {
-	id, upTo, ok, err := ix.firstGrave()
+func (ix *index) cleanTombstone() (more bool, err error) {
+	id, upTo, ok, err := ix.firstTombstone()
 	if err != nil || !ok {
 		return false, err
 	}
-	c := cleaner{ix: ix, b: ix.db.NewBatch(), dead: make(map[bodyID]map[ref]struct{})}
-	if err := c.collect(id, upTo); err != nil && !errors.Is(err, errEnough) {
+	c := tombstoneCleaner{ix: ix, b: ix.db.NewBatch(), dropped: make(map[bodyID]map[ref]struct{})}
+	if err := c.collect(id, upTo); err != nil && !errors.Is(err, errStopScan) {
 		return false, errors.Join(err, c.b.Close())
 	} else if err == nil {
-		err = c.b.Delete(appendGraveKey(nil, id), nil)
+		err = c.b.Delete(appendTombstoneKey(nil, id), nil)
 		if err != nil {
 			return false, err
 		}
@@ -36,8 +36,8 @@ func (ix *index) cleanGrave() (more bool, err error) {
 	return true, ix.db.Apply(c.b, noSync)
 }
 
-func (ix *index) firstGrave() (id QueueID, upTo Seq, ok bool, err error) {
-	err = scan(ix.db, []byte{keyGrave}, []byte{keyGrave + 1}, func(k, v []byte) error {
+func (ix *index) firstTombstone() (id QueueID, upTo Seq, ok bool, err error) {
+	err = scan(ix.db, []byte{keyTombstone}, []byte{keyTombstone + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
 			return fmt.Errorf("%w: grave key of %d bytes", ErrCorrupt, len(k))
 		}
@@ -45,30 +45,30 @@ func (ix *index) firstGrave() (id QueueID, upTo Seq, ok bool, err error) {
 		r := reader{b: v}
 		r.version()
 		upTo = Seq(r.uvarint())
-		return errors.Join(r.end(), errEnough)
+		return errors.Join(r.end(), errStopScan)
 	})
-	if errors.Is(err, errEnough) && !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) {
+	if errors.Is(err, errStopScan) && !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) {
 		err = nil
 	}
 	return id, upTo, ok, err
 }
 
-type cleaner struct {
-	ix   *index
-	b    *pebble.Batch
-	dead map[bodyID]map[ref]struct{}
-	n    int
+type tombstoneCleaner struct {
+	ix      *index
+	b       *pebble.Batch
+	dropped map[bodyID]map[ref]struct{}
+	n       int
 }
 
 // collect deletes entries up to a sequence; errEnough says that some are left.
-func (c *cleaner) collect(id QueueID, upTo Seq) error {
+func (c *tombstoneCleaner) collect(id QueueID, upTo Seq) error {
 	for l := Lane(0); l < Lanes; l++ {
 		lo := appendPosKey(nil, id, inEntries, Pos{l, 0})
 		hi := appendPosKey(nil, id, inEntries, Pos{l, upTo + 1})
 		var last Pos
 		err := scan(c.ix.db, lo, hi, func(k, v []byte) error {
-			if c.n == graveStep {
-				return errEnough
+			if c.n == tombstoneStep {
+				return errStopScan
 			}
 			c.n++
 			e, err := decodeEntry(v)
@@ -91,21 +91,21 @@ func (c *cleaner) collect(id QueueID, upTo Seq) error {
 	return nil
 }
 
-func (c *cleaner) drop(id bodyID, r ref) {
-	if c.dead[id] == nil {
-		c.dead[id] = make(map[ref]struct{})
+func (c *tombstoneCleaner) drop(id bodyID, r ref) {
+	if c.dropped[id] == nil {
+		c.dropped[id] = make(map[ref]struct{})
 	}
-	c.dead[id][r] = struct{}{}
+	c.dropped[id][r] = struct{}{}
 }
 
 // bodies deletes the references, and the bodies that nobody else holds.
-func (c *cleaner) bodies() error {
-	for id, dead := range c.dead {
+func (c *tombstoneCleaner) bodies() error {
+	for id, dead := range c.dropped {
 		held := false
 		err := c.ix.refs(id, func(r ref) bool {
-			_, gone := dead[r]
-			held = !gone
-			return gone
+			_, removed := dead[r]
+			held = !removed
+			return removed
 		})
 		if err != nil {
 			return err

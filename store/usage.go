@@ -50,14 +50,14 @@ func (s *Store) Usage() Usage {
 		Generations: s.mu.usage.generations, Flushing: s.mu.usage.flushing,
 		Stalls: s.mu.usage.stalls, Stalled: s.mu.usage.stalled,
 	}
-	logged, twice := s.mu.active.log, s.mu.twice+s.mu.active.twice
+	logged, overcount := s.mu.active.log, s.mu.overcount+s.mu.active.overcount
 	if g := s.mu.closing; g != nil {
 		u.Overlay += g.memory
 		u.Bodies += g.bodies
 		logged += g.log
-		twice += g.twice
+		overcount += g.overcount
 	}
-	p := s.pendingLocked()
+	p := s.totalsLocked()
 	u.Messages, u.Bytes, u.Queues = p.messages, p.bytes, u.Queues-p.bins
 	binned := p.binned
 	ix, closed := s.mu.ix, s.mu.closed
@@ -71,7 +71,7 @@ func (s *Store) Usage() Usage {
 	defer ix.users.Done()
 	counted := int64(u.Bytes+u.JobBytes) + int64(u.Messages+u.Jobs)*entryCost + binned
 	u.Disk = ix.diskUsage()
-	u.Used = s.packing.pack(s, ix, counted, twice, logged)
+	u.Used = s.sizes.estimate(s, ix, counted, overcount, logged)
 	if binned > 0 {
 		u.Bin = int64(float64(u.Used) * (float64(binned) / float64(counted)))
 		u.Used -= u.Bin
@@ -80,7 +80,7 @@ func (s *Store) Usage() Usage {
 }
 
 // A pending is what all queues held when an entry was the last one that was applied.
-type pending struct {
+type queueTotals struct {
 	applied         wal.Index
 	messages, bytes uint64
 	bins            int   // queues that were deleted and can be brought back, which count apart
@@ -89,11 +89,11 @@ type pending struct {
 
 // pendingLocked returns what all queues hold. There may be 100,000, so that they are counted only if something was applied
 // since the last time.
-func (s *Store) pendingLocked() *pending {
-	if p := s.pending.Load(); p != nil && p.applied == s.mu.applied {
+func (s *Store) totalsLocked() *queueTotals {
+	if p := s.totals.Load(); p != nil && p.applied == s.mu.applied {
 		return p
 	}
-	p := &pending{applied: s.mu.applied}
+	p := &queueTotals{applied: s.mu.applied}
 	for _, q := range s.mu.queues {
 		if q.binned != nil {
 			p.bins++
@@ -103,24 +103,24 @@ func (s *Store) pendingLocked() *pending {
 		p.messages += q.depth
 		p.bytes += q.bytes
 	}
-	s.pending.Store(p)
+	s.totals.Store(p)
 	return p
 }
 
 // packing knows how the bytes of messages and the bytes of the index's files
 // compare: tables are compressed, and a shared body stands in them once, however
 // many queues count it.
-type packing struct {
+type sizeEstimator struct {
 	mu     sync.Mutex
 	tables tableSizes
 	at     time.Time // of the last look at the tables
 }
 
 // packingAge is how long a look at the tables is good for.
-const packingAge = 5 * time.Second
+const tableSizesMaxAge = 5 * time.Second
 
 // begin forgets everything, for another index.
-func (p *packing) begin() {
+func (p *sizeEstimator) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tables, p.at = tableSizes{}, time.Time{}
@@ -128,25 +128,25 @@ func (p *packing) begin() {
 
 // pack returns the bytes of files that messages need which are counted bytes long,
 // twice of them for a second time. logged bytes of the log are not in the index yet.
-func (p *packing) pack(s *Store, ix *index, counted, twice, logged int64) int64 {
+func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.tables.known || time.Since(p.at) > packingAge {
+	if !p.tables.known || time.Since(p.at) > tableSizesMaxAge {
 		first := !p.tables.known
 		p.tables, p.at = ix.tableSizes(), time.Now()
-		switch more := counted - twice - p.tables.raw - logged; {
+		switch more := counted - overcount - p.tables.raw - logged; {
 		case more <= 0 || !first:
 		case p.tables.known:
 			// What the tables cannot hold was counted twice before the index was opened.
 			s.mu.Lock()
-			s.mu.twice += more
+			s.mu.overcount += more
 			s.mu.Unlock()
-			twice += more
+			overcount += more
 		default:
-			twice += more
+			overcount += more
 		}
 	}
-	need := max(counted-twice, 0)
+	need := max(counted-overcount, 0)
 	if t := &p.tables; t.files < t.raw {
 		need = int64(float64(need) / float64(t.raw) * float64(t.files))
 	}
@@ -202,8 +202,8 @@ func await[T any](ix *index, f func() (T, error)) (T, error) {
 	select {
 	case r := <-done:
 		return r.v, r.err
-	case <-ix.died:
+	case <-ix.aborted:
 		var none T
-		return none, errDied
+		return none, errIndexFailed
 	}
 }

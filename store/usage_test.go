@@ -32,13 +32,13 @@ func fillRandom(t *testing.T, s *Store, n, size int, queues ...QueueID) {
 }
 
 // within waits until a number is at most want, as often as the index gave disk back.
-func within(t *testing.T, what string, want int64, n func() int64, deleted <-chan struct{}) {
+func within(t *testing.T, label string, want int64, n func() int64, deleted <-chan struct{}) {
 	t.Helper()
-	for late := time.After(2 * time.Minute); n() > want; {
+	for deadline := time.After(2 * time.Minute); n() > want; {
 		select {
 		case <-deleted:
-		case <-late:
-			t.Fatalf("%s: %d, want %d at most", what, n(), want)
+		case <-deadline:
+			t.Fatalf("%s: %d, want %d at most", label, n(), want)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func within(t *testing.T, what string, want int64, n func() int64, deleted <-cha
 // though nothing else is written.
 func TestHalfConsumed(t *testing.T) {
 	const n, size = 500, 100 << 10
-	for name, gone := range map[string]func(i int) bool{
+	for name, removed := range map[string]func(i int) bool{
 		"every second": func(i int) bool { return i%2 == 0 },
 		"blocks":       func(i int) bool { return i/20%2 == 0 },
 		"the first":    func(i int) bool { return i < n/2 },
@@ -68,7 +68,7 @@ func TestHalfConsumed(t *testing.T) {
 			for i := 0; i < n; i += 50 {
 				b := &Batch{}
 				for k := i; k < i+50; k++ {
-					if gone(k) {
+					if removed(k) {
 						b.Remove(q, Pos{0, Seq(k + 1)})
 					}
 				}
@@ -79,7 +79,7 @@ func TestHalfConsumed(t *testing.T) {
 			if u := s.Usage(); u.Used > n*size*6/10 {
 				t.Errorf("%d bytes are used by %d", u.Used, n*size/2)
 			}
-			within(t, "bytes of files", n*size/2+tidyGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
+			within(t, "bytes of files", n*size/2+minGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
 		})
 	}
 }
@@ -130,9 +130,9 @@ func TestUsedOfSharedBodies(t *testing.T) {
 	s, _ = benchStore(t, fs, "store", Options{})
 	for known := false; !known; { // the index looks into its tables
 		s.Usage()
-		s.packing.mu.Lock()
-		known = s.packing.tables.known
-		s.packing.mu.Unlock()
+		s.sizes.mu.Lock()
+		known = s.sizes.tables.known
+		s.sizes.mu.Unlock()
 	}
 	if u := s.Usage(); u.Used < n*size || u.Used > u.Disk*11/10 { // what is garbage then cannot be told from them
 		t.Errorf("opened again: %d bytes are used of %d", u.Used, u.Disk)
@@ -149,7 +149,7 @@ func TestUsedIsCompressed(t *testing.T) {
 		propose(t, s, b)
 	}
 	settle(t, s)
-	s.packing.begin()
+	s.sizes.reset()
 	if u := s.Usage(); u.Used > 10<<20 {
 		t.Errorf("%d bytes are used of %d on the disk", u.Used, u.Disk)
 	}
@@ -159,7 +159,7 @@ func TestUsedIsCompressed(t *testing.T) {
 func TestCompactionOnAFullDisk(t *testing.T) {
 	const n, size = 500, 100 << 10
 	deleted, refused := make(chan struct{}, 1), make(chan struct{}, 1)
-	tell := func(ch chan struct{}) {
+	notify := func(ch chan struct{}) {
 		select {
 		case ch <- struct{}{}:
 		default:
@@ -168,12 +168,12 @@ func TestCompactionOnAFullDisk(t *testing.T) {
 	var full atomic.Bool
 	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && op.Kind == errorfs.OpFileWrite {
-			tell(refused)
+			notify(refused)
 			return syscall.ENOSPC
 		}
 		return nil
 	}))
-	s, q := benchStore(t, disk, "store", Options{tableDeleted: func() { tell(deleted) }})
+	s, q := benchStore(t, disk, "store", Options{tableDeleted: func() { notify(deleted) }})
 	fillRandom(t, s, n, size, q)
 	b := &Batch{}
 	for i := Seq(1); i <= n; i += 2 {
@@ -185,19 +185,19 @@ func TestCompactionOnAFullDisk(t *testing.T) {
 	}
 	<-refused
 	full.Store(false)
-	within(t, "bytes of files", n*size/2+tidyGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
+	within(t, "bytes of files", n*size/2+minGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
 	if err := s.Failed(); err != nil {
 		t.Error(err)
 	}
 }
 
 // A bareDisk is a file system that knows its size only where a directory is, as statfs does.
-type bareDisk struct {
+type statfsDisk struct {
 	vfs.FS
 	total uint64
 }
 
-func (d bareDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+func (d statfsDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	if _, err := d.Stat(path); err != nil {
 		return vfs.DiskUsage{}, err
 	}
@@ -207,7 +207,7 @@ func (d bareDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // A new index on a small disk has small tables, like one that is opened again.
 func TestIndexFitsItsDisk(t *testing.T) {
 	for total, want := range map[uint64]uint64{200 << 20: 512 << 10, 100 << 30: tableSize} {
-		fs := bareDisk{vfs.NewMem(), total}
+		fs := statfsDisk{vfs.NewMem(), total}
 		for range 2 {
 			s, err := Open("store", Options{FS: fs})
 			if err != nil {

@@ -61,8 +61,8 @@ func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	v := verifier{ctx: ctx, db: db, w: w, st: &st, graves: make(map[QueueID]Seq), homes: st.homes()}
-	for _, f := range []func() error{v.readGraves, v.queues, v.strays, v.jobs, v.refs, v.chunks} {
+	v := verifier{ctx: ctx, db: db, w: w, st: &st, tombstones: make(map[QueueID]Seq), homes: st.homes()}
+	for _, f := range []func() error{v.readTombstones, v.queues, v.strays, v.jobs, v.refs, v.chunks} {
 		if err := f(); err != nil {
 			return fmt.Errorf("verify: %w", err)
 		}
@@ -76,15 +76,15 @@ func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
 }
 
 type verifier struct {
-	ctx      context.Context // of the whole run
-	db       pebble.Reader
-	w        io.Writer
-	st       *state
-	graves   map[QueueID]Seq // by home
-	homes    map[QueueID]*queue
-	findings int
-	messages uint64
-	bytes    uint64
+	ctx        context.Context // of the whole run
+	db         pebble.Reader
+	w          io.Writer
+	st         *state
+	tombstones map[QueueID]Seq // by home
+	homes      map[QueueID]*queue
+	findings   int
+	messages   uint64
+	bytes      uint64
 }
 
 // scan is the function of that name, until the run is given up.
@@ -102,8 +102,8 @@ func (v *verifier) report(format string, args ...any) {
 	fmt.Fprintf(v.w, format+"\n", args...)
 }
 
-func (v *verifier) readGraves() error {
-	return v.scan([]byte{keyGrave}, []byte{keyGrave + 1}, func(k, val []byte) error {
+func (v *verifier) readTombstones() error {
+	return v.scan([]byte{keyTombstone}, []byte{keyTombstone + 1}, func(k, val []byte) error {
 		r := reader{b: val}
 		r.version()
 		upTo := Seq(r.uvarint())
@@ -111,7 +111,7 @@ func (v *verifier) readGraves() error {
 			v.report("grave %x: malformed", k)
 			return nil
 		}
-		v.graves[QueueID(binary.BigEndian.Uint64(k[1:]))] = upTo
+		v.tombstones[QueueID(binary.BigEndian.Uint64(k[1:]))] = upTo
 		return nil
 	})
 }
@@ -151,7 +151,7 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 			v.report("queue %d: entry %x: %v", q.id, k, derr)
 			return nil
 		case p.Seq <= q.purged:
-			if p.Seq > v.graves[q.home] {
+			if p.Seq > v.tombstones[q.home] {
 				v.report("queue %d: message %s was purged and is not in a grave", q.id, p)
 			}
 			return nil
@@ -248,8 +248,8 @@ func (v *verifier) straysIn(part byte) error {
 			continue
 		}
 		id := QueueID(binary.BigEndian.Uint64(k[1:]))
-		_, grave := v.graves[id]
-		if v.homes[id] == nil && !grave && id <= v.st.lastQueue {
+		_, hasTombstone := v.tombstones[id]
+		if v.homes[id] == nil && !hasTombstone && id <= v.st.lastQueue {
 			v.report("queue %d does not exist and has messages", id)
 		}
 		_, hi := partRange(id, part)
@@ -322,8 +322,8 @@ func (v *verifier) chunks() error {
 		last = id
 		held := false
 		lo := appendRefPrefix(nil, id)
-		err := v.scan(lo, after(lo), func(_, _ []byte) error { held = true; return errEnough })
-		if err != nil && !errors.Is(err, errEnough) {
+		err := v.scan(lo, after(lo), func(_, _ []byte) error { held = true; return errStopScan })
+		if err != nil && !errors.Is(err, errStopScan) {
 			return err
 		}
 		if !held {

@@ -11,28 +11,28 @@ import (
 // and between them the cleaning of graves and the tidying behind a drain.
 type writer struct {
 	s    *Store
-	jobs chan job
+	jobs chan flushJob
 	stop func() // ends it and waits, unless the index died on it; may be called twice
 }
 
 // job is a closed generation to be written, and what to do at that state.
-type job struct {
+type flushJob struct {
 	sealed *sealed
 	after  func(*index, metaRecord)
 }
 
 func (w *writer) start(s *Store) {
 	ctx, cancel := context.WithCancel(context.Background())
-	w.s, w.jobs = s, make(chan job, 1)
+	w.s, w.jobs = s, make(chan flushJob, 1)
 	done := make(chan struct{})
 	s.mu.RLock()
-	died := s.mu.ix.died
+	aborted := s.mu.ix.aborted
 	s.mu.RUnlock()
 	w.stop = func() {
 		cancel()
 		select {
 		case <-done:
-		case <-died:
+		case <-aborted:
 		}
 	}
 	go func() {
@@ -42,20 +42,20 @@ func (w *writer) start(s *Store) {
 }
 
 func (w *writer) run(ctx context.Context) {
-	tick := time.NewTicker(tidyEvery)
+	tick := time.NewTicker(compactInterval)
 	defer tick.Stop()
-	t := tidier{s: w.s}
+	t := idleCompactor{s: w.s}
 	defer t.wait()
-	graves := true // there may be some
+	tombstones := true // there may be some
 	for {
-		if graves {
+		if tombstones {
 			select {
 			case <-ctx.Done():
 				return
 			case j := <-w.jobs:
 				w.handle(ctx, j)
 			default:
-				if graves = w.clean(); !graves {
+				if tombstones = w.clean(); !tombstones {
 					t.start(ctx)
 				}
 			}
@@ -66,9 +66,9 @@ func (w *writer) run(ctx context.Context) {
 			return
 		case j := <-w.jobs:
 			w.handle(ctx, j)
-			graves = true
+			tombstones = true
 		case <-tick.C:
-			t.look(ctx)
+			t.poll(ctx)
 		}
 	}
 }
@@ -76,8 +76,8 @@ func (w *writer) run(ctx context.Context) {
 // A compaction or another program may take the last room of a disk for a moment, so a
 // generation that finds none is written again until roomPatience is over.
 const (
-	roomPatience = 5 * time.Second
-	roomPause    = 100 * time.Millisecond
+	noSpaceTimeout       = 5 * time.Second
+	noSpaceRetryInterval = 100 * time.Millisecond
 )
 
 // pause waits for d, and reports false if ctx ended meanwhile.
@@ -90,7 +90,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (w *writer) handle(ctx context.Context, j job) {
+func (w *writer) handle(ctx context.Context, j flushJob) {
 	s := w.s
 	if s.failed.Load() != nil {
 		return
@@ -100,8 +100,8 @@ func (w *writer) handle(ctx context.Context, j job) {
 	s.mu.RUnlock()
 	begin := time.Now()
 	err := s.writeGeneration(ctx, ix, j.sealed)
-	for noRoom(err) && s.failed.Load() == nil && time.Since(begin) < roomPatience && pause(ctx, roomPause) {
-		j.sealed.twice = 0
+	for isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && pause(ctx, noSpaceRetryInterval) {
+		j.sealed.overcount = 0
 		err = s.writeGeneration(ctx, ix, j.sealed)
 	}
 	if err != nil {
@@ -123,7 +123,7 @@ func (w *writer) clean() bool {
 	w.s.mu.RLock()
 	ix := w.s.mu.ix
 	w.s.mu.RUnlock()
-	more, err := ix.cleanGrave()
+	more, err := ix.cleanTombstone()
 	if err != nil {
 		w.s.fail(fmt.Errorf("clean the index: %w", err))
 		return false

@@ -62,7 +62,7 @@ func (s *Store) Branch(x Xid) Branch {
 	if st := s.mu.branches[x]; st != nil {
 		return st.describe()
 	}
-	if e := s.mu.endings.byXid[x]; e != nil {
+	if e := s.mu.branchOutcomes.byXid[x]; e != nil {
 		return e.Branch
 	}
 	return Branch{Xid: x}
@@ -72,11 +72,11 @@ func (s *Store) Branch(x Xid) Branch {
 // transaction managers have not said that they know; the oldest first.
 func (s *Store) Branches() []Branch {
 	s.mu.RLock()
-	all := make([]Branch, 0, len(s.mu.branches)+len(s.mu.endings.forced))
+	all := make([]Branch, 0, len(s.mu.branches)+len(s.mu.branchOutcomes.forced))
 	for _, st := range s.mu.branches {
 		all = append(all, st.describe())
 	}
-	for _, e := range s.mu.endings.forced {
+	for _, e := range s.mu.branchOutcomes.forced {
 		all = append(all, e.Branch)
 	}
 	s.mu.RUnlock()
@@ -148,13 +148,13 @@ func (s *Store) applyPrepare(at wal.Index, o *op) Outcome {
 		s.dropStage(st)
 		return out
 	}
-	if e := s.mu.endings.byXid[*o.xid]; e != nil {
-		s.forget(e) // its transaction manager uses the name again
+	if e := s.mu.branchOutcomes.byXid[*o.xid]; e != nil {
+		s.forgetBranchOutcome(e) // its transaction manager uses the name again
 	}
 	s.stageDelta(st.id, st)
 	st.prepared, st.xid, st.wall = true, *o.xid, o.wall
 	s.mu.branches[st.xid] = st
-	s.mu.hold(st, 1)
+	s.mu.adjustLocks(st, 1)
 	return out
 }
 
@@ -163,7 +163,7 @@ func (st *state) mayPrepare(x Xid, t *stage) (Code, BranchState) {
 	if st.branches[x] != nil {
 		return KnownBranch, BranchPrepared
 	}
-	if e := st.endings.byXid[x]; e != nil && e.State != BranchCommitted {
+	if e := st.branchOutcomes.byXid[x]; e != nil && e.State != BranchCommitted {
 		return KnownBranch, e.State
 	}
 	for i := range t.ops {
@@ -206,16 +206,16 @@ func (o *op) sendsTo() []QueueID {
 
 // hold locks the messages that a prepared branch removes and keeps the queues that it sends
 // to, for n 1; for -1 it lets them go.
-func (st *state) hold(t *stage, n int) {
-	st.promised += n * len(t.ops)
+func (st *state) adjustLocks(t *stage, n int) {
+	st.preparedOps += n * len(t.ops)
 	for i := range t.ops {
 		o := &t.ops[i].op
 		for _, id := range o.sendsTo() {
 			if q := st.queues[id]; q != nil {
-				q.promised += n
+				q.preparedSends += n
 			}
 		}
-		if q := st.holder(o.queue, o.pos); q == nil || o.typ != opRemove && o.typ != opMove || o.pos.Seq <= q.purged {
+		if q := st.queueHolding(o.queue, o.pos); q == nil || o.typ != opRemove && o.typ != opMove || o.pos.Seq <= q.purged {
 			continue
 		} else if n < 0 {
 			delete(q.locks, o.pos)
@@ -239,7 +239,9 @@ func (q *queue) locked(p Pos) bool {
 
 // held reports whether a prepared branch needs the queue. A durable subscription may go at
 // any time: its subscriber does not want what is in it.
-func (q *queue) held() bool { return q.kind == KindQueue && (q.promised > 0 || len(q.locks) > 0) }
+func (q *queue) neededByBranch() bool {
+	return q.kind == KindQueue && (q.preparedSends > 0 || len(q.locks) > 0)
+}
 
 // commitBranch has the operations of a branch take effect. Their outcomes come before its own.
 func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
@@ -249,9 +251,9 @@ func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	}
 	s.release(st)
 	if o.on {
-		s.ended(o, BranchForced, st.uses())
+		s.recordBranchOutcome(o, BranchForced, st.uses())
 	} else {
-		s.ended(o, BranchCommitted, nil)
+		s.recordBranchOutcome(o, BranchCommitted, nil)
 	}
 	for i := range st.ops {
 		outs = append(outs, s.applyStaged(at, &st.ops[i]))
@@ -262,7 +264,7 @@ func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 
 // release ends that a branch is one: what it needs is free.
 func (s *Store) release(st *stage) {
-	s.mu.hold(st, -1)
+	s.mu.adjustLocks(st, -1)
 	delete(s.mu.branches, st.xid)
 }
 
@@ -273,7 +275,7 @@ func (s *Store) applyRollback(at wal.Index, o *op) Outcome {
 	}
 	s.release(st)
 	if o.on {
-		s.ended(o, BranchRolledBack, st.uses())
+		s.recordBranchOutcome(o, BranchRolledBack, st.uses())
 	}
 	s.dropStage(st)
 	return Outcome{Index: at}
@@ -281,11 +283,11 @@ func (s *Store) applyRollback(at wal.Index, o *op) Outcome {
 
 // applyForget ends the memory of what an operator decided.
 func (s *Store) applyForget(at wal.Index, o *op) Outcome {
-	e := s.mu.endings.byXid[*o.xid]
+	e := s.mu.branchOutcomes.byXid[*o.xid]
 	if e == nil || e.State == BranchCommitted {
 		return s.noBranch(at, o)
 	}
-	s.forget(e)
+	s.forgetBranchOutcome(e)
 	return Outcome{Index: at}
 }
 
@@ -294,7 +296,7 @@ func (s *Store) noBranch(at wal.Index, o *op) Outcome {
 	if s.mu.branches[*o.xid] != nil {
 		return Outcome{Code: KnownBranch, Branch: BranchPrepared, Index: at}
 	}
-	if e := s.mu.endings.byXid[*o.xid]; e != nil {
+	if e := s.mu.branchOutcomes.byXid[*o.xid]; e != nil {
 		return Outcome{Code: KnownBranch, Branch: e.State, Index: at}
 	}
 	return Outcome{Code: NoBranch, Index: at}

@@ -70,9 +70,9 @@ func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }
 func (p *proposal) prepare(done func(Result, error)) {
 	id := p.newID()
 	var pieces uint64
-	buf, n := make([]byte, headRoom), 1
+	buf, n := make([]byte, batchHeadSize), 1
 	if len(p.b.ends) > 0 {
-		buf, pieces = p.ahead(id)
+		buf, pieces = p.sendPieces(id)
 		n = 2
 	}
 	buf = appendPrepare(buf, id, pieces, p.b.prepare)

@@ -12,10 +12,10 @@ import (
 
 // maxEndings is how many committed branches are remembered, and how many that operators
 // ended. It is part of the format: every node forgets the same.
-const maxEndings = 10_000
+const maxBranchOutcomes = 10_000
 
 // An ending is how a branch ended. It does not change.
-type ending struct {
+type branchOutcome struct {
 	n uint64 // in the order of the log
 	Branch
 	uses []Use // of one that an operator ended
@@ -32,7 +32,7 @@ type Use struct {
 func (s *Store) Uses(x Xid) []Use {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if e := s.mu.endings.byXid[x]; e != nil {
+	if e := s.mu.branchOutcomes.byXid[x]; e != nil {
 		return e.uses
 	}
 	return nil
@@ -56,72 +56,74 @@ func (st *stage) uses() []Use {
 func (u Use) number() uint64 { return uint64(u.Queue)<<1 | uint64(bit(u.Takes)) }
 
 // endings are those that are remembered.
-type endings struct {
+type branchOutcomes struct {
 	next   uint64 // number of the next
 	limit  int    // maxEndings
-	byXid  map[Xid]*ending
-	recent []*ending // committed by their transaction managers, the oldest first
-	forced []*ending // by operators
+	byXid  map[Xid]*branchOutcome
+	recent []*branchOutcome // committed by their transaction managers, the oldest first
+	forced []*branchOutcome // by operators
 }
 
-func newEndings() endings { return endings{limit: maxEndings, byXid: make(map[Xid]*ending)} }
+func newBranchOutcomes() branchOutcomes {
+	return branchOutcomes{limit: maxBranchOutcomes, byXid: make(map[Xid]*branchOutcome)}
+}
 
 // listOf returns the list that an ending is in.
-func (l *endings) listOf(e *ending) *[]*ending {
+func (l *branchOutcomes) listOf(e *branchOutcome) *[]*branchOutcome {
 	if e.State == BranchCommitted {
 		return &l.recent
 	}
 	return &l.forced
 }
 
-func (l *endings) add(e *ending) {
+func (l *branchOutcomes) add(e *branchOutcome) {
 	list := l.listOf(e)
 	*list = append(*list, e)
 	l.byXid[e.Xid] = e
 }
 
 // remove forgets an ending.
-func (l *endings) remove(e *ending) {
+func (l *branchOutcomes) remove(e *branchOutcome) {
 	list := l.listOf(e)
 	i := slices.Index(*list, e)
 	*list = slices.Delete(*list, i, i+1)
 	delete(l.byXid, e.Xid)
 }
 
-const endingMemory = 256
+const branchOutcomeMemory = 256
 
 // ended notes how the branch of o ended.
-func (s *Store) ended(o *op, state BranchState, uses []Use) {
-	l := &s.mu.endings
-	e := &ending{l.next, Branch{Xid: *o.xid, State: state, Wall: o.wall}, uses}
+func (s *Store) recordBranchOutcome(o *op, state BranchState, uses []Use) {
+	l := &s.mu.branchOutcomes
+	e := &branchOutcome{l.next, Branch{Xid: *o.xid, State: state, Wall: o.wall}, uses}
 	l.next++
 	l.add(e)
-	s.mu.active.endings[e.n] = e
-	s.mu.active.memory += endingMemory
+	s.mu.active.branchOutcomes[e.n] = e
+	s.mu.active.memory += branchOutcomeMemory
 	if list := l.listOf(e); len(*list) > l.limit {
-		s.forget((*list)[0])
+		s.forgetBranchOutcome((*list)[0])
 	}
 }
 
-func (s *Store) forget(e *ending) {
-	s.mu.endings.remove(e)
-	s.mu.active.endings[e.n] = nil
-	s.mu.active.memory += endingMemory
+func (s *Store) forgetBranchOutcome(e *branchOutcome) {
+	s.mu.branchOutcomes.remove(e)
+	s.mu.active.branchOutcomes[e.n] = nil
+	s.mu.active.memory += branchOutcomeMemory
 }
 
-func appendEndingKey(b []byte, n uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(b, keyEnding), n)
+func appendBranchOutcomeKey(b []byte, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(b, keyBranchOutcome), n)
 }
 
 // endingWithUses is the version of an ending behind whose name the queues stand that its branch
 // used: their number, and for each its id, doubled, and one more if messages were taken from it.
-const endingWithUses = 2
+const branchOutcomeWithUses = 2
 
 // append encodes an ending: version, state, time, name.
-func (e *ending) append(b []byte) []byte {
+func (e *branchOutcome) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if len(e.uses) > 0 {
-		version = endingWithUses
+		version = branchOutcomeWithUses
 	}
 	b = append(b, version, byte(e.State))
 	b = binary.AppendVarint(b, e.Wall)
@@ -136,16 +138,16 @@ func (e *ending) append(b []byte) []byte {
 	return b
 }
 
-func decodeEnding(n uint64, b []byte) (*ending, error) {
+func decodeBranchOutcome(n uint64, b []byte) (*branchOutcome, error) {
 	r := reader{b: b}
-	version := r.versionUpTo(endingWithUses)
-	e := &ending{n: n}
+	version := r.versionUpTo(branchOutcomeWithUses)
+	e := &branchOutcome{n: n}
 	if e.State = BranchState(r.byte()); e.State < BranchCommitted || e.State > BranchRolledBack {
 		r.fail("a branch that ended in state %d", e.State)
 	}
 	e.Wall = r.varint()
 	e.Xid = r.xid()
-	if version == endingWithUses {
+	if version == branchOutcomeWithUses {
 		for left := r.uvarint(); left > 0 && r.err == nil; left-- {
 			n := r.uvarint()
 			e.uses = append(e.uses, Use{QueueID(n >> 1), n&1 != 0})
@@ -155,9 +157,9 @@ func decodeEnding(n uint64, b []byte) (*ending, error) {
 }
 
 // endings writes what the generation changed of them.
-func (f *flush) endings() {
-	for n, e := range f.sl.gen.endings {
-		k := appendEndingKey(nil, n)
+func (f *flush) branchOutcomes() {
+	for n, e := range f.sl.gen.branchOutcomes {
+		k := appendBranchOutcomeKey(nil, n)
 		if e == nil {
 			f.del(k)
 			continue
@@ -167,19 +169,19 @@ func (f *flush) endings() {
 	}
 }
 
-func readEndings(r pebble.Reader, st *state) error {
-	return scan(r, []byte{keyEnding}, []byte{keyEnding + 1}, func(k, v []byte) error {
+func readBranchOutcomes(r pebble.Reader, st *state) error {
+	return scan(r, []byte{keyBranchOutcome}, []byte{keyBranchOutcome + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
 			return fmt.Errorf("%w: key of %d bytes of a branch that ended", ErrCorrupt, len(k))
 		}
-		e, err := decodeEnding(binary.BigEndian.Uint64(k[1:]), v)
+		e, err := decodeBranchOutcome(binary.BigEndian.Uint64(k[1:]), v)
 		if err != nil {
 			return fmt.Errorf("branch that ended: %w", err)
 		}
-		if e.n >= st.endings.next {
-			return fmt.Errorf("%w: branch that ended as number %d, the next is %d", ErrCorrupt, e.n, st.endings.next)
+		if e.n >= st.branchOutcomes.next {
+			return fmt.Errorf("%w: branch that ended as number %d, the next is %d", ErrCorrupt, e.n, st.branchOutcomes.next)
 		}
-		st.endings.add(e)
+		st.branchOutcomes.add(e)
 		return nil
 	})
 }

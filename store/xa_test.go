@@ -9,7 +9,7 @@ import (
 )
 
 // raised opens a store that takes branches.
-func raised(t *testing.T, o Options) (*Store, *memLog) {
+func openAtLatestLevel(t *testing.T, o Options) (*Store, *memLog) {
 	t.Helper()
 	log := &memLog{t: t}
 	s := log.open(t, vfs.NewMem(), "store", o)
@@ -35,7 +35,7 @@ func do(t *testing.T, s *Store, b *Batch) []Outcome {
 
 // TestLargeBranch is prepared in pieces, and is a branch with the last of them.
 func TestLargeBranch(t *testing.T) {
-	s, log := raised(t, Options{})
+	s, log := openAtLatestLevel(t, Options{})
 	x := Xid{Format: 1, Global: "g", Branch: "b"}
 	before := len(log.entries)
 	b := &Batch{}
@@ -67,8 +67,8 @@ func TestLargeBranch(t *testing.T) {
 
 // TestManyBranches: what is prepared is bounded, and so is what is remembered.
 func TestManyBranches(t *testing.T) {
-	s, _ := raised(t, Options{MaxPrepared: 3})
-	s.mu.endings.limit = 2
+	s, _ := openAtLatestLevel(t, Options{MaxPrepared: 3})
+	s.mu.branchOutcomes.limit = 2
 	prepare := func(i int) (err error) {
 		b := &Batch{}
 		for range 2 {

@@ -26,11 +26,11 @@ const (
 	arrivingDir = "arriving" // a checkpoint of the first site
 	lockFile    = "LOCK"
 
-	pause = 100 * time.Millisecond // between looks at a log of which everything is there
-	retry = time.Second            // after an error
-	rate  = 50 << 20               // bytes of a checkpoint a second: the clients of the first site go first
+	pollInterval   = 100 * time.Millisecond // between looks at a log of which everything is there
+	retryInterval  = time.Second            // after an error
+	checkpointRate = 50 << 20               // bytes of a checkpoint a second: the clients of the first site go first
 
-	beyond = wal.Index(1 << 62) // no log gets there
+	unreachableIndex = wal.Index(1 << 62) // no log gets there
 )
 
 // A Leader is a node of the cluster that is followed.
@@ -53,14 +53,14 @@ type Config struct {
 
 // A Follower follows another cluster. Open makes it, Run runs it, once.
 type Follower struct {
-	cfg     Config
-	lock    io.Closer
-	store   *store.Store // guarded by mu where Run is not the reader
-	log     *wal.Log
-	dropped wal.Index
-	rest    bool            // a checkpoint may be there that did not arrive as a whole
-	vain    int             // checkpoints that did not arrive, in a row: each is work for its leader
-	told    map[string]bool // leaders of whose trouble the log has a line
+	cfg            Config
+	lock           io.Closer
+	store          *store.Store // guarded by mu where Run is not the reader
+	log            *wal.Log
+	dropped        wal.Index
+	mayHavePartial bool            // a checkpoint may be there that did not arrive as a whole
+	failedFetches  int             // checkpoints that did not arrive, in a row: each is work for its leader
+	warned         map[string]bool // leaders of whose trouble the log has a line
 
 	mu sync.Mutex
 	st Status
@@ -91,7 +91,7 @@ func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 
 // Open opens what the directory of a node has of another cluster. It may be empty.
 func Open(cfg Config) (*Follower, error) {
-	f := &Follower{cfg: cfg, told: map[string]bool{}, rest: true}
+	f := &Follower{cfg: cfg, warned: map[string]bool{}, mayHavePartial: true}
 	f.st.Same = cfg.Now() // it is behind for so long at least, if nothing is heard
 	if err := durable.MakeDir(cfg.FS, cfg.Dir, 0o750); err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func Open(cfg Config) (*Follower, error) {
 	}
 	err = f.open()
 	if err == nil && f.log == nil {
-		err = f.settle()
+		err = f.installPending()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open what was followed: %w", err), f.Close())
@@ -112,7 +112,7 @@ func Open(cfg Config) (*Follower, error) {
 
 // settle opens the checkpoint that has come, if this node was killed while that took the place of its
 // store: the first site may be lost since.
-func (f *Follower) settle() error {
+func (f *Follower) installPending() error {
 	all, _ := backup.Copies(f.cfg.FS, f.path(arrivingDir)) // what is not whole comes again
 	if len(all) == 0 {
 		return nil
@@ -124,11 +124,11 @@ func (f *Follower) settle() error {
 }
 
 // forget removes what has come of a checkpoint: the log goes on without it.
-func (f *Follower) forget() error {
-	if !f.rest {
+func (f *Follower) removePartial() error {
+	if !f.mayHavePartial {
 		return nil
 	}
-	f.rest = false
+	f.mayHavePartial = false
 	return f.cfg.FS.RemoveAll(f.path(arrivingDir))
 }
 
@@ -149,7 +149,7 @@ func (f *Follower) open() error {
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}
-	s.SetLog(reading{log})
+	s.SetLog(readOnlyLog{log})
 	f.mu.Lock()
 	f.store, f.log = s, log
 	f.mu.Unlock()
@@ -157,7 +157,7 @@ func (f *Follower) open() error {
 }
 
 // shut closes store and log.
-func (f *Follower) shut() error {
+func (f *Follower) closeStore() error {
 	f.mu.Lock()
 	s, log := f.store, f.log
 	f.store, f.log = nil, nil
@@ -169,7 +169,7 @@ func (f *Follower) shut() error {
 }
 
 // Close releases the directory. Run must have returned.
-func (f *Follower) Close() error { return errors.Join(f.shut(), f.lock.Close()) }
+func (f *Follower) Close() error { return errors.Join(f.closeStore(), f.lock.Close()) }
 
 // apply applies what the log has behind the state.
 func (f *Follower) apply() error {
@@ -192,38 +192,38 @@ func (f *Follower) Run(ctx context.Context) error {
 	for i := 0; ctx.Err() == nil; {
 		l := &f.cfg.Leaders[i%len(f.cfg.Leaders)]
 		end, err := f.step(ctx, l)
-		var own *ownError
+		var own *localError
 		switch {
 		case errors.As(err, &own):
 			return own.error
 		case err != nil:
-			f.trouble(l, err)
+			f.recordProblem(l, err)
 			i++
-			wait(ctx, retry<<min(f.vain, 5))
+			wait(ctx, retryInterval<<min(f.failedFetches, 5))
 		case end:
-			wait(ctx, pause)
+			wait(ctx, pollInterval)
 		}
 	}
 	return ctx.Err()
 }
 
 // An ownError is one of this node's disk.
-type ownError struct{ error }
+type localError struct{ error }
 
 // step brings the next part of the log, or a checkpoint, and reports whether that was all.
 func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	if f.log == nil {
-		return false, f.begin(ctx, l, "this node has nothing of it yet")
+		return false, f.fetchCheckpoint(ctx, l, "this node has nothing of it yet")
 	}
 	part, err := f.next(ctx, l)
 	if errors.Is(err, backup.ErrCut) {
-		return false, f.begin(ctx, l, err.Error())
+		return false, f.fetchCheckpoint(ctx, l, err.Error())
 	}
 	if err != nil {
 		return false, err
 	}
-	if err := f.forget(); err != nil {
-		return false, &ownError{err}
+	if err := f.removePartial(); err != nil {
+		return false, &localError{err}
 	}
 	if n := len(part.Entries); n > 0 {
 		last := part.Entries[n-1]
@@ -235,10 +235,10 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 			err = f.apply()
 		}
 		if err != nil {
-			return false, &ownError{err}
+			return false, &localError{err}
 		}
 	}
-	return f.heard(l, &part), nil
+	return f.recordProgress(l, &part), nil
 }
 
 // next reads what comes behind the own log. Only the node that was read last keeps its log for
@@ -259,18 +259,18 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 	at := f.log.LastIndex()
 	term, err := f.log.Term(at)
 	if err != nil {
-		return backup.Part{}, &ownError{err}
+		return backup.Part{}, &localError{err}
 	}
 	_, _, membership := f.store.Applied()
 	cluster, err := replica.ClusterOf(membership)
 	if err != nil {
-		return backup.Part{}, &ownError{err}
+		return backup.Part{}, &localError{err}
 	}
 	own := hex.EncodeToString(cluster[:])
 	part, err := l.Log(ctx, at+1, f.cfg.Reader)
 	cut := err
 	if errors.Is(cut, backup.ErrCut) { // that does not say whose log it is; an empty part of it does
-		part, err = l.Log(ctx, beyond, "")
+		part, err = l.Log(ctx, unreachableIndex, "")
 	}
 	if err != nil {
 		return part, err
@@ -292,7 +292,7 @@ var (
 )
 
 // heard notes how far the follower is.
-func (f *Follower) heard(l *Leader, p *backup.Part) (end bool) {
+func (f *Follower) recordProgress(l *Leader, p *backup.Part) (end bool) {
 	now, at := f.cfg.Now(), f.log.LastIndex()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -308,58 +308,58 @@ func (f *Follower) heard(l *Leader, p *backup.Part) (end bool) {
 	if end && !p.Stale {
 		f.st.Same = p.Time
 	}
-	f.vain = 0
-	clear(f.told)
+	f.failedFetches = 0
+	clear(f.warned)
 	return end
 }
 
-func (f *Follower) trouble(l *Leader, err error) {
+func (f *Follower) recordProblem(l *Leader, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.st.Problem, f.st.Fetching = l.Name+": "+err.Error(), false
-	if !f.told[l.Name] {
-		f.told[l.Name] = true
+	if !f.warned[l.Name] {
+		f.warned[l.Name] = true
 		f.cfg.Logger.Warn("Nothing comes from the cluster that this node follows; it is tried again", "leader", l.Name, "error", err)
 	}
 }
 
 // begin takes a checkpoint in place of what is here.
-func (f *Follower) begin(ctx context.Context, l *Leader, why string) error {
-	f.cfg.Logger.Info("This node begins with a checkpoint of the cluster that it follows", "leader", l.Name, "reason", why)
+func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string) error {
+	f.cfg.Logger.Info("This node begins with a checkpoint of the cluster that it follows", "leader", l.Name, "reason", reason)
 	f.mu.Lock()
 	f.st.Leader, f.st.Fetching = l.Name, f.st.Problem == ""
 	f.mu.Unlock()
 	r, err := backup.Open(f.cfg.FS, f.path(arrivingDir))
 	if err != nil {
-		return &ownError{err}
+		return &localError{err}
 	}
-	f.rest = true
-	f.vain++
-	made, err := r.Make(ctx, l, backup.Options{Reader: f.cfg.Reader, Rate: rate, Keep: 1, Tell: func(int64, int64) { f.comes() }})
+	f.mayHavePartial = true
+	f.failedFetches++
+	made, err := r.Make(ctx, l, backup.Options{Reader: f.cfg.Reader, Rate: checkpointRate, Keep: 1, Tell: func(int64, int64) { f.markFetching() }})
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
-	f.vain = 0
-	if err := f.shut(); err != nil {
-		return &ownError{err}
+	f.failedFetches = 0
+	if err := f.closeStore(); err != nil {
+		return &localError{err}
 	}
 	// Whoever promotes this node now wants a store that is whole.
 	err = made.Replace(context.WithoutCancel(ctx), f.cfg.FS, f.cfg.Dir)
 	if err == nil {
-		err = f.forget()
+		err = f.removePartial()
 	}
 	if err == nil {
 		f.dropped = 0
 		err = f.open()
 	}
 	if err != nil {
-		return &ownError{err}
+		return &localError{err}
 	}
 	return nil
 }
 
 // comes notes that a checkpoint is on its way, after trouble as well.
-func (f *Follower) comes() {
+func (f *Follower) markFetching() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.st.Problem, f.st.Fetching = "", true
@@ -386,13 +386,13 @@ func wait(ctx context.Context, d time.Duration) {
 }
 
 // reading is the log of a store that nobody can propose to.
-type reading struct{ *wal.Log }
+type readOnlyLog struct{ *wal.Log }
 
 // Propose refuses.
-func (reading) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
+func (readOnlyLog) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
 
 // Entry reads an entry for the store.
-func (l reading) Entry(i wal.Index) ([]byte, error) {
+func (l readOnlyLog) Entry(i wal.Index) ([]byte, error) {
 	es, err := l.Entries(i, i+1, 0)
 	if err != nil {
 		return nil, err

@@ -23,36 +23,36 @@ import (
 )
 
 // A line is one to a first site that can break, and whose log can be cut.
-type line struct {
+type testLink struct {
 	backup.Source
-	broken, cut, alone atomic.Bool
-	dies               atomic.Bool // with the next checkpoint
-	shots              atomic.Int32
-	last               func() wal.Index
+	broken, cut, isolated atomic.Bool
+	breakOnCheckpoint     atomic.Bool // with the next checkpoint
+	checkpoints           atomic.Int32
+	last                  func() wal.Index
 }
 
 var errBroken = errors.New("the line is broken")
 
-func (l *line) Begin(ctx context.Context) (backup.Shot, error) {
+func (l *testLink) Begin(ctx context.Context) (backup.Shot, error) {
 	if l.broken.Load() {
 		return backup.Shot{}, errBroken
 	}
-	l.shots.Add(1)
+	l.checkpoints.Add(1)
 	l.cut.Store(false)
-	if l.dies.Load() {
+	if l.breakOnCheckpoint.Load() {
 		l.broken.Store(true)
 	}
 	return l.Source.Begin(ctx)
 }
 
-func (l *line) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
+func (l *testLink) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
 	if l.broken.Load() {
 		return nil, errBroken
 	}
 	return l.Source.Read(ctx, shot, file)
 }
 
-func (l *line) Log(ctx context.Context, from wal.Index, reader string) (backup.Part, error) {
+func (l *testLink) Log(ctx context.Context, from wal.Index, reader string) (backup.Part, error) {
 	switch {
 	case l.broken.Load():
 		return backup.Part{}, errBroken
@@ -62,24 +62,24 @@ func (l *line) Log(ctx context.Context, from wal.Index, reader string) (backup.P
 	return l.Source.Log(ctx, from, reader)
 }
 
-func lineTo(h *lone.Host) *line {
-	l := &line{last: func() wal.Index { at, _, _ := h.Store.Applied(); return at }}
-	l.Source = backup.NewKeeper(backup.KeeperConfig{FS: h.FS, Dir: lone.Dir + "/copies", State: h.Store, Log: h.Replica, Near: func() bool { return !l.alone.Load() }, Now: time.Now,
+func linkTo(h *lone.Host) *testLink {
+	l := &testLink{last: func() wal.Index { at, _, _ := h.Store.Applied(); return at }}
+	l.Source = backup.NewKeeper(backup.KeeperConfig{FS: h.FS, Dir: lone.Dir + "/copies", State: h.Store, Log: h.Replica, Near: func() bool { return !l.isolated.Load() }, Now: time.Now,
 		About: func() backup.Shot { return backup.Shot{Cluster: h.Cluster()} }, Logger: slog.New(slog.DiscardHandler)})
 	return l
 }
 
 // A second is a site that follows.
-type second struct {
+type standby struct {
 	*Follower
 	t    *testing.T
 	stop func()
 }
 
-func follow(t *testing.T, fs *vfs.MemFS, lines ...*line) *second {
+func follow(t *testing.T, fs *vfs.MemFS, links ...*testLink) *standby {
 	t.Helper()
 	var leaders []Leader
-	for i, l := range lines {
+	for i, l := range links {
 		leaders = append(leaders, Leader{fmt.Sprint("node ", i), l})
 	}
 	f, err := Open(Config{FS: fs, Dir: lone.Dir, Leaders: leaders, Store: store.Options{FS: fs, GenerationLog: 64 << 10, Table: 1 << 10}, Log: wal.Options{FS: fs, SegmentSize: 64 << 10}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
@@ -89,7 +89,7 @@ func follow(t *testing.T, fs *vfs.MemFS, lines ...*line) *second {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- f.Run(ctx) }()
-	s := &second{Follower: f, t: t}
+	s := &standby{Follower: f, t: t}
 	s.stop = func() {
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
@@ -102,18 +102,18 @@ func follow(t *testing.T, fs *vfs.MemFS, lines ...*line) *second {
 }
 
 // until waits for a condition of the status.
-func (s *second) until(what string, ok func(Status) bool) {
+func (s *standby) until(condition string, ok func(Status) bool) {
 	s.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(s.Status()); {
 		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: %+v", what, s.Status())
+			s.t.Fatalf("%s: %+v", condition, s.Status())
 		}
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
 // same expects that both sites have the same state at the same entry. The second stops.
-func (s *second) same(h *lone.Host) {
+func (s *standby) expectSameState(h *lone.Host) {
 	s.t.Helper()
 	s.until("it hears the first site", func(st Status) bool { return !st.Heard.IsZero() })
 	for {
@@ -144,12 +144,12 @@ func (s *second) same(h *lone.Host) {
 // when it is promoted.
 func TestFollow(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	l, fs := lineTo(h), vfs.NewMem()
+	l, fs := linkTo(h), vfs.NewMem()
 	h.Send(200)
 	s := follow(t, fs, l)
 	s.until("a checkpoint has come", func(st Status) bool { return st.Position > 0 })
 	h.Send(100)
-	s.same(h)
+	s.expectSameState(h)
 
 	h.Send(100) // while it is down
 	s = follow(t, fs, l)
@@ -158,16 +158,16 @@ func TestFollow(t *testing.T) {
 	h.Send(100)
 	s.until("it says so", func(st Status) bool { return st.Problem != "" })
 	l.broken.Store(false)
-	s.same(h)
-	if n := l.shots.Load(); n != 1 {
+	s.expectSameState(h)
+	if n := l.checkpoints.Load(); n != 1 {
 		t.Errorf("%d checkpoints were sent, want 1: the log had everything", n)
 	}
 
 	h.Send(100)
 	l.cut.Store(true)
 	s = follow(t, fs, l)
-	s.same(h)
-	if n := l.shots.Load(); n != 2 {
+	s.expectSameState(h)
+	if n := l.checkpoints.Load(); n != 2 {
 		t.Errorf("%d checkpoints were sent, want 2: the log was cut", n)
 	}
 
@@ -176,9 +176,9 @@ func TestFollow(t *testing.T) {
 	at, _ := h.Digest()
 	old := h.Cluster()
 	h.Stop()
-	was, err := s.Promote()
-	if err = errors.Join(err, s.Close()); err != nil || was.Position != at || hex.EncodeToString(was.Cluster[:]) != old {
-		t.Fatalf("%+v, %v", was, err)
+	succession, err := s.Promote()
+	if err = errors.Join(err, s.Close()); err != nil || succession.Position != at || hex.EncodeToString(succession.Cluster[:]) != old {
+		t.Fatalf("%+v, %v", succession, err)
 	}
 	if member, err := Member(fs, lone.Dir); !member || err != nil {
 		t.Errorf("after the promotion: member %v, %v", member, err)
@@ -197,7 +197,7 @@ func TestFollow(t *testing.T) {
 func TestLogOfFollower(t *testing.T) {
 	h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
 	h.Send(10)
-	s := follow(t, fs, lineTo(h))
+	s := follow(t, fs, linkTo(h))
 	s.until("a checkpoint has come", func(st Status) bool { return st.Position > 0 })
 	h.Send(1000)
 	s.until("what the store has is dropped from the log", func(Status) bool {
@@ -222,7 +222,7 @@ func TestFollowRestored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := r.Make(t.Context(), lineTo(h), backup.Options{})
+	made, err := r.Make(t.Context(), linkTo(h), backup.Options{})
 	if err = errors.Join(err, r.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -230,8 +230,8 @@ func TestFollowRestored(t *testing.T) {
 	h = lone.Start(t, h.FS) // another term, which the restored cluster gets too
 	h.Send(100)
 	fs := vfs.NewMem()
-	s := follow(t, fs, lineTo(h))
-	s.same(h)
+	s := follow(t, fs, linkTo(h))
+	s.expectSameState(h)
 	end, _ := h.Digest()
 	h.Stop()
 
@@ -239,14 +239,14 @@ func TestFollowRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := lone.Start(t, disk)
-	l := lineTo(again)
+	l := linkTo(again)
 	s = follow(t, fs, l)
-	s.same(again) // though it has less
+	s.expectSameState(again) // though it has less
 	again.Send(200)
 	if at, _ := again.Digest(); at <= end {
 		t.Fatalf("the restored cluster is at entry %d, and has to get beyond %d", at, end)
 	}
-	follow(t, fs, l).same(again)
+	follow(t, fs, l).expectSameState(again)
 }
 
 // A first site whose disks were lost and that was founded anew does not take the copy with it: that
@@ -255,7 +255,7 @@ func TestFollowFoundedAnew(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	h.Send(100)
 	fs := vfs.NewMem()
-	follow(t, fs, lineTo(h)).same(h)
+	follow(t, fs, linkTo(h)).expectSameState(h)
 	h.Stop()
 	for _, c := range []struct {
 		sent int
@@ -263,7 +263,7 @@ func TestFollowFoundedAnew(t *testing.T) {
 	}{{1, false}, {300, false}, {300, true}} { // it has less, then more, and at last it has dropped what would come next
 		empty := lone.Start(t, vfs.NewMem())
 		empty.Send(c.sent)
-		l := lineTo(empty)
+		l := linkTo(empty)
 		l.cut.Store(c.cut)
 		s := follow(t, fs, l)
 		s.until("it says so", func(st Status) bool { return strings.Contains(st.Problem, errOther.Error()) })
@@ -272,7 +272,7 @@ func TestFollowFoundedAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := follow(t, fs, lineTo(h))
+	s := follow(t, fs, linkTo(h))
 	s.stop()
 	if _, err := s.Promote(); err != nil {
 		t.Fatal(err)
@@ -290,11 +290,11 @@ func TestFollowFoundedAnew(t *testing.T) {
 // dropped the log is no reason for a checkpoint while another one has it.
 func TestOtherLeaders(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	a, b, fs := lineTo(h), lineTo(h), vfs.NewMem()
+	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
 	h.Send(10)
 	s := follow(t, fs, a, b)
 	s.until("it follows", func(st Status) bool { return !st.Heard.IsZero() && st.Leader == "node 0" })
-	a.alone.Store(true)
+	a.isolated.Store(true)
 	s.until("it reads the other node", func(st Status) bool { return st.Leader == "node 1" && st.Problem == "" })
 	b.broken.Store(true)
 	s.until("it says that nobody has a master", func(st Status) bool { return st.Problem != "" })
@@ -303,12 +303,12 @@ func TestOtherLeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	a.alone.Store(false)
+	a.isolated.Store(false)
 	b.broken.Store(false)
 	a.cut.Store(true)
 	h.Send(10)
-	follow(t, fs, a, b).same(h)
-	if n := a.shots.Load() + b.shots.Load(); n != 1 {
+	follow(t, fs, a, b).expectSameState(h)
+	if n := a.checkpoints.Load() + b.checkpoints.Load(); n != 1 {
 		t.Errorf("%d checkpoints were sent, want 1", n)
 	}
 }
@@ -317,12 +317,12 @@ func TestOtherLeaders(t *testing.T) {
 // of that does not stay in the store of the node that leads then.
 func TestLostWhileFetching(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	l, fs := lineTo(h), vfs.NewMem()
+	l, fs := linkTo(h), vfs.NewMem()
 	h.Send(10)
-	follow(t, fs, l).same(h)
+	follow(t, fs, l).expectSameState(h)
 	h.Send(1) // the follower needs a checkpoint only if it lacks an entry
 	l.cut.Store(true)
-	l.dies.Store(true)
+	l.breakOnCheckpoint.Store(true)
 	s := follow(t, fs, l)
 	s.until("it says so", func(st Status) bool { return st.Problem != "" && !st.Fetching })
 	s.stop()
@@ -341,7 +341,7 @@ func TestLostWhileFetching(t *testing.T) {
 // the first site is lost by now.
 func TestKilledBetweenStores(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	l, fs := lineTo(h), vfs.NewMem()
+	l, fs := linkTo(h), vfs.NewMem()
 	h.Send(10)
 	r, err := backup.Open(fs, lone.Dir+"/"+arrivingDir)
 	if err != nil {
@@ -354,8 +354,8 @@ func TestKilledBetweenStores(t *testing.T) {
 	l.broken.Store(true)
 	s := follow(t, fs, l)
 	s.stop()
-	if was, err := s.Promote(); err != nil || was.Position != made.End().Position {
-		t.Errorf("promoted at entry %d, want %d: %v", was.Position, made.End().Position, err)
+	if succession, err := s.Promote(); err != nil || succession.Position != made.End().Position {
+		t.Errorf("promoted at entry %d, want %d: %v", succession.Position, made.End().Position, err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
@@ -365,25 +365,25 @@ func TestKilledBetweenStores(t *testing.T) {
 // What has come of a checkpoint goes when the log of another node makes it needless.
 func TestRestOfCheckpoint(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	a, b, fs := lineTo(h), lineTo(h), vfs.NewMem()
+	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
 	h.Send(10)
-	follow(t, fs, a, b).same(h)
+	follow(t, fs, a, b).expectSameState(h)
 	a.cut.Store(true)
-	a.dies.Store(true)
+	a.breakOnCheckpoint.Store(true)
 	b.broken.Store(true)
 	s := follow(t, fs, a, b)
 	s.until("the checkpoint is broken off", func(st Status) bool { return a.broken.Load() && st.Problem != "" })
 	b.broken.Store(false)
-	s.same(h)
+	s.expectSameState(h)
 	if names, err := fs.List(lone.Dir); err != nil || slices.Contains(names, arrivingDir) {
 		t.Errorf("%v, %v", names, err)
 	}
 }
 
 // crammed is a disk that a checkpoint has filled on its way.
-type crammed struct{ vfs.FS }
+type fullDisk struct{ vfs.FS }
 
-func (c crammed) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (c fullDisk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if _, err := c.Stat(lone.Dir + "/" + arrivingDir); err == nil {
 		return nil, syscall.ENOSPC
 	}
@@ -395,13 +395,13 @@ func TestPromoteOnFullDisk(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	h.Send(10)
-	s := follow(t, fs, lineTo(h))
+	s := follow(t, fs, linkTo(h))
 	s.until("it follows", func(st Status) bool { return !st.Heard.IsZero() })
 	s.stop()
 	if err := fs.MkdirAll(lone.Dir+"/"+arrivingDir, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	s.cfg.FS = crammed{fs}
+	s.cfg.FS = fullDisk{fs}
 	if _, err := s.Promote(); err != nil {
 		t.Error(err)
 	}
@@ -413,7 +413,7 @@ func TestPromoteOnFullDisk(t *testing.T) {
 // Nothing can be promoted where nothing has come.
 func TestPromoteNothing(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
-	l, fs := lineTo(h), vfs.NewMem()
+	l, fs := linkTo(h), vfs.NewMem()
 	l.broken.Store(true)
 	s := follow(t, fs, l)
 	s.until("it says so", func(st Status) bool { return st.Problem != "" })

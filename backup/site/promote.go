@@ -50,7 +50,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if s.Cluster, err = replica.ClusterOf(membership); err != nil {
 		return s, err
 	}
-	if err := f.shut(); err != nil {
+	if err := f.closeStore(); err != nil {
 		return s, err
 	}
 	// Before something is written: it may be what fills the disk.

@@ -37,7 +37,7 @@ func (m *Machine) Seize(s *Seizure, n int) {
 			return
 		}
 	}
-	m.ask(&Query{Source: s.source, After: s.at, N: n, Bytes: pageBytes, Look: scanLook, Text: s.Text, Header: s.Header, seizure: s,
+	m.request(&Query{Source: s.source, After: s.at, N: n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, seizure: s,
 		Match: func(e *Entry) bool { return !s.beyond(e.Place) && s.Match(e) }})
 }
 
@@ -107,11 +107,11 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 // hold takes e, which waits, out of the way of all consumers.
 func (m *Machine) hold(e *Entry) {
 	group := e.state == Delayed && e.Group != ""
-	e.deferred = e.heaped > 0 // Release continues the delay
+	e.deferred = e.heapIndex > 0 // Release continues the delay
 	m.set(e, Held)
 	e.consumer = nil
 	if group {
-		m.groupGoesOn(e)
+		m.groupResumed(e)
 	}
 }
 

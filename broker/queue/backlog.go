@@ -31,7 +31,7 @@ func (b *backlog) begin() { b.loading, b.missed = true, Place{} }
 
 // leave notes that p is left to the source: everything from it on is not known
 // to be in the window.
-func (b *backlog) leave(p Place) {
+func (b *backlog) exclude(p Place) {
 	if b.complete || p.Compare(b.frontier) <= 0 {
 		b.frontier = p.Before()
 	}

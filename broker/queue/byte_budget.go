@@ -35,8 +35,8 @@ func (r *Room) Part(limit int64, wake func()) *Room {
 
 // Suspend moves n bytes from the shared room to the part r, where they stop no other receiver. It
 // reports false and moves nothing if the parts have suspended most bytes together.
-func (r *Room) Suspend(n, most int64) bool {
-	if r.shared.suspended.Load() >= most {
+func (r *Room) Suspend(n, limit int64) bool {
+	if r.shared.suspended.Load() >= limit {
 		return false
 	}
 	r.shared.suspended.Add(n)

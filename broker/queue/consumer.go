@@ -21,26 +21,26 @@ type Consumer struct {
 	Selector string
 	Match    func(*Entry) bool
 
-	machine *Machine
-	view    *view
-	served  uint64 // when it was served last, as the machine counts
-	owns    int    // groups
-	parked  groupHeap
-	once    int // of Credit, what does not come back when a delivery is settled
-	removed bool
+	machine    *Machine
+	view       *view
+	served     uint64 // when it was served last, as the machine counts
+	owns       int    // groups
+	parked     groupHeap
+	flowCredit int // of Credit, what does not come back when a delivery is settled
+	removed    bool
 
 	arrival    uint64 // orders the consumers of the machine
 	membership uint64 // orders the members of its view
 
-	lent  atomic.Int64  // credit of the pool that is for it alone
-	place *list.Element // in the pool's line, nil: in none; the pool's
+	lent     atomic.Int64  // credit of the pool that is for it alone
+	waitElem *list.Element // in the pool's line, nil: in none; the pool's
 }
 
 // Gone reports whether c has left its machine. Called by who calls the machine.
 func (c *Consumer) Gone() bool { return c.removed }
 
 // able reports whether c may get a message.
-func (c *Consumer) able() bool {
+func (c *Consumer) canReceive() bool {
 	if c.Room.Full() {
 		return false
 	}
@@ -52,11 +52,11 @@ func (c *Consumer) able() bool {
 
 // consumers are all those of a machine.
 type consumers struct {
-	all       []*Consumer // in order of coming
-	exclusive int
-	claimants []*Consumer // the exclusive ones, by precedence
-	pooled    int         // those with a pool
-	clock     uint64      // counts deliveries
+	all        []*Consumer // in order of coming
+	exclusive  int
+	exclusives []*Consumer // the exclusive ones, by precedence
+	pooled     int         // those with a pool
+	clock      uint64      // counts deliveries
 }
 
 func (cs *consumers) add(c *Consumer) {
@@ -68,8 +68,8 @@ func (cs *consumers) add(c *Consumer) {
 	}
 	if c.Exclusive {
 		cs.exclusive++
-		i, _ := slices.BinarySearchFunc(cs.claimants, c, byPrecedence)
-		cs.claimants = slices.Insert(cs.claimants, i, c)
+		i, _ := slices.BinarySearchFunc(cs.exclusives, c, byPrecedence)
+		cs.exclusives = slices.Insert(cs.exclusives, i, c)
 	}
 }
 
@@ -83,7 +83,7 @@ func (cs *consumers) remove(c *Consumer) bool {
 	}
 	if c.Exclusive {
 		cs.exclusive--
-		cs.claimants, _ = removeSorted(cs.claimants, c, byPrecedence)
+		cs.exclusives, _ = removeSorted(cs.exclusives, c, byPrecedence)
 	}
 	c.removed = true
 	return true
@@ -94,7 +94,7 @@ func (cs *consumers) owner() *Consumer {
 	if cs.exclusive == 0 {
 		return nil
 	}
-	return cs.claimants[0]
+	return cs.exclusives[0]
 }
 
 // Add lets c take messages.
@@ -129,7 +129,7 @@ func (m *Machine) Remove(c *Consumer, failed bool) { m.Leave(c, reason(failed)) 
 
 // Leave ends c. What it holds unacknowledged goes back to its place for the reason
 // given.
-func (m *Machine) Leave(c *Consumer, why Reason) {
+func (m *Machine) Leave(c *Consumer, reason Reason) {
 	if !m.cs.remove(c) {
 		return
 	}
@@ -139,14 +139,14 @@ func (m *Machine) Leave(c *Consumer, why Reason) {
 	m.disownAll(c)
 	v := c.view
 	v.remove(c)
-	var with []*Entry
+	var delivered []*Entry
 	for _, e := range m.window.live() {
 		if e.state == Delivered && e.consumer == c {
-			with = append(with, e)
+			delivered = append(delivered, e)
 		}
 	}
-	for _, e := range with {
-		m.GiveBack(e, c, why)
+	for _, e := range delivered {
+		m.GiveBack(e, c, reason)
 	}
 	if len(v.members) == 0 {
 		m.dropView(v)
@@ -169,7 +169,7 @@ func (m *Machine) Close() {
 		}
 	}
 	for _, e := range m.window.live() {
-		if e.state == Delivered && e.owed && e.consumer.Pool != nil {
+		if e.state == Delivered && e.holdsCredit && e.consumer.Pool != nil {
 			e.consumer.Pool.Give(1)
 		}
 	}
@@ -185,7 +185,7 @@ func (m *Machine) Dry(c *Consumer) bool {
 	if v.active || m.reloading || len(c.parked) > 0 {
 		return false
 	}
-	if m.stalled && !v.waits && !v.poor && !m.loading(v) {
+	if m.stalled && !v.wantsMore && !v.noCredit && !m.loading(v) {
 		return true // nobody looks further while so much is put aside
 	}
 	for s := range m.source {
@@ -193,7 +193,7 @@ func (m *Machine) Dry(c *Consumer) bool {
 			return false
 		}
 	}
-	return v.cursor == last
+	return v.cursor == endOfQueue
 }
 
 // loading reports whether something is being read that v may have.

@@ -10,7 +10,7 @@ func (m *Machine) Grant(c *Consumer, n int) {
 		before := c.Credit > 0
 		c.Credit += n
 		if now := c.Credit > 0; now != before {
-			c.view.lend(now)
+			c.view.countCredit(now)
 		}
 	}
 	if !c.removed {
@@ -22,17 +22,17 @@ func (m *Machine) Grant(c *Consumer, n int) {
 // room for another one.
 func (m *Machine) Extend(e *Entry, c *Consumer) {
 	if e.state == Delivered && e.consumer == c {
-		m.back(e)
+		m.returnCredit(e)
 	}
 }
 
 // back returns the credit of a delivery that is over, and reports whether it was
 // still out.
-func (m *Machine) back(e *Entry) bool {
-	if !e.owed {
+func (m *Machine) returnCredit(e *Entry) bool {
+	if !e.holdsCredit {
 		return false
 	}
-	e.owed = false
+	e.holdsCredit = false
 	m.Grant(e.consumer, 1)
 	return true
 }
@@ -47,10 +47,10 @@ func (m *Machine) take(c *Consumer) (ok, owed bool) {
 		return false, false
 	}
 	if c.Credit--; c.Credit == 0 {
-		c.view.lend(false)
+		c.view.countCredit(false)
 	}
-	if c.once > 0 {
-		c.once--
+	if c.flowCredit > 0 {
+		c.flowCredit--
 		return true, false
 	}
 	return true, true
@@ -65,7 +65,7 @@ func (m *Machine) Flow(c *Consumer, n int) {
 		c.Pool.Flow(n)
 		m.activate(c.view)
 	default:
-		n, c.once = n-c.once, n
+		n, c.flowCredit = n-c.flowCredit, n
 		m.Grant(c, n)
 	}
 }
@@ -78,7 +78,7 @@ func (m *Machine) Flowing(c *Consumer) int {
 	case c.Pool != nil:
 		return c.Pool.Flowing()
 	}
-	return c.once
+	return c.flowCredit
 }
 
 // Pull lets c, whose credit is 0, have one message. It reports false if it waits

@@ -17,9 +17,9 @@ type Pool struct {
 	wake func(*Consumer)
 	free atomic.Int64 // changed under mu; below 0 if the consumers have more than they should
 
-	mu   sync.Mutex
-	once int       // of the credit, what does not come back when a delivery is settled
-	line list.List // consumers that wait; while there are any, free is 0 or the room full
+	mu         sync.Mutex
+	flowCredit int       // of the credit, what does not come back when a delivery is settled
+	waiters    list.List // consumers that wait; while there are any, free is 0 or the room full
 }
 
 // NewPool gives a pool of n credits for consumers that all have this room, which
@@ -37,8 +37,8 @@ func (p *Pool) Free() int { return int(p.free.Load()) }
 // Flow is Machine.Flow for all consumers of the pool together.
 func (p *Pool) Flow(n int) {
 	p.mu.Lock()
-	p.free.Add(int64(n - p.once))
-	p.once = n
+	p.free.Add(int64(n - p.flowCredit))
+	p.flowCredit = n
 	p.lend()
 }
 
@@ -46,7 +46,7 @@ func (p *Pool) Flow(n int) {
 func (p *Pool) Flowing() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.once
+	return p.flowCredit
 }
 
 // Give puts n credits back, or takes as many if n is below 0.
@@ -63,9 +63,9 @@ func (p *Pool) Reopened() { p.Give(0) }
 func (p *Pool) lend() {
 	var one [1]*Consumer
 	woken := one[:0]
-	for p.free.Load() > 0 && p.line.Len() > 0 && !p.room.Full() {
-		c := p.line.Remove(p.line.Front()).(*Consumer)
-		c.place = nil
+	for p.free.Load() > 0 && p.waiters.Len() > 0 && !p.room.Full() {
+		c := p.waiters.Remove(p.waiters.Front()).(*Consumer)
+		c.waitElem = nil
 		c.lent.Add(1)
 		c.machine.borrowed.Store(true)
 		p.free.Add(-1)
@@ -93,8 +93,8 @@ func (p *Pool) take(c *Consumer) (ok, owed bool) {
 	default:
 		return false, false
 	}
-	if p.once > 0 {
-		p.once--
+	if p.flowCredit > 0 {
+		p.flowCredit--
 		return true, false
 	}
 	return true, true
@@ -108,14 +108,14 @@ func (p *Pool) wait(c *Consumer) bool {
 	if c.lent.Load() > 0 || p.free.Load() > 0 && !p.room.Full() {
 		return false
 	}
-	if c.place == nil {
-		c.place = p.line.PushBack(c)
+	if c.waitElem == nil {
+		c.waitElem = p.waiters.PushBack(c)
 	}
 	return true
 }
 
 // back returns what was lent to c and not used.
-func (p *Pool) back(c *Consumer) {
+func (p *Pool) returnLoan(c *Consumer) {
 	if c.lent.Load() == 0 {
 		return
 	}
@@ -127,10 +127,10 @@ func (p *Pool) back(c *Consumer) {
 // leave takes c, which is done, out of the line. Nothing is lent to it any more.
 func (p *Pool) leave(c *Consumer) {
 	p.mu.Lock()
-	if c.place != nil {
-		p.line.Remove(c.place)
-		c.place = nil
+	if c.waitElem != nil {
+		p.waiters.Remove(c.waitElem)
+		c.waitElem = nil
 	}
 	p.mu.Unlock()
-	p.back(c)
+	p.returnLoan(c)
 }

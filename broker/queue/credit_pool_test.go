@@ -9,7 +9,7 @@ import (
 
 // A sharing is several machines whose consumers share pools. A machine looks at
 // what it has only when something happens to it, or a pool has lent it credit.
-type sharing struct {
+type poolRig struct {
 	t          *testing.T
 	machines   []*Machine
 	dirty      map[*Machine]bool
@@ -19,40 +19,40 @@ type sharing struct {
 	seqs       map[*Machine]uint64
 }
 
-func newSharing(t *testing.T, machines int) *sharing {
-	w := &sharing{t: t, dirty: map[*Machine]bool{}, seqs: map[*Machine]uint64{}}
+func newPoolRig(t *testing.T, machines int) *poolRig {
+	w := &poolRig{t: t, dirty: map[*Machine]bool{}, seqs: map[*Machine]uint64{}}
 	for range machines {
 		w.machines = append(w.machines, New(Limits{Messages: 1000, Bytes: 1 << 20, MaxRedeliveries: -1}, 0, false))
 	}
 	return w
 }
 
-func (w *sharing) pool(n int, room *Room) *Pool {
+func (w *poolRig) pool(n int, room *Room) *Pool {
 	return NewPool(n, room, func(c *Consumer) { w.mark(c.Value.(*Machine)) })
 }
 
-func (w *sharing) mark(m *Machine) {
+func (w *poolRig) mark(m *Machine) {
 	if !w.dirty[m] {
 		w.dirty[m] = true
 		w.queue = append(w.queue, m)
 	}
 }
 
-func (w *sharing) join(m *Machine, p *Pool, exclusive bool) *Consumer {
+func (w *poolRig) join(m *Machine, p *Pool, exclusive bool) *Consumer {
 	c := &Consumer{Value: m, Pool: p, Room: p.room, Exclusive: exclusive}
 	m.Add(c)
 	w.mark(m)
 	return c
 }
 
-func (w *sharing) arrive(m *Machine, group string) {
+func (w *poolRig) arrive(m *Machine, group string) {
 	w.seqs[m]++
 	m.Arrive(&Entry{Place: Place{Seq: w.seqs[m]}, Size: 1, Value: m, Group: group})
 	w.mark(m)
 }
 
 // settle lets all machines act that have something to do.
-func (w *sharing) settle() {
+func (w *poolRig) settle() {
 	for n := 0; len(w.queue) > 0; n++ {
 		if n > 100000 {
 			w.t.Fatal("the machines wake each other for ever")
@@ -71,7 +71,7 @@ func (w *sharing) settle() {
 }
 
 // take takes one of the deliveries.
-func (w *sharing) take(i int) *Effect {
+func (w *poolRig) take(i int) *Effect {
 	f := w.out[i]
 	w.out = append(w.out[:i:i], w.out[i+1:]...)
 	if f.Consumer.Room != nil {
@@ -80,7 +80,7 @@ func (w *sharing) take(i int) *Effect {
 	return f
 }
 
-func (w *sharing) ack(i int) {
+func (w *poolRig) ack(i int) {
 	f := w.take(i)
 	m := f.Consumer.Value.(*Machine)
 	m.Ack(f.Entry, f.Consumer)
@@ -91,7 +91,7 @@ func (w *sharing) ack(i int) {
 // A credit that comes back to a consumer of very many queues wakes one of them.
 func TestCreditWakesOneMachine(t *testing.T) {
 	const n = 1000
-	w := newSharing(t, n)
+	w := newPoolRig(t, n)
 	p := w.pool(1, nil)
 	for _, m := range w.machines {
 		w.join(m, p, false)
@@ -113,7 +113,7 @@ func TestCreditWakesOneMachine(t *testing.T) {
 
 // A queue with a large backlog does not starve the others.
 func TestCreditGoesAround(t *testing.T) {
-	w := newSharing(t, 3)
+	w := newPoolRig(t, 3)
 	p := w.pool(1, nil)
 	busy := w.machines[0]
 	for _, m := range w.machines {
@@ -139,7 +139,7 @@ func TestCreditGoesAround(t *testing.T) {
 
 // Credit that another machine brings while this one is at it is not overlooked.
 func TestCreditComesMeanwhile(t *testing.T) {
-	w := newSharing(t, 1)
+	w := newPoolRig(t, 1)
 	m, p := w.machines[0], w.pool(0, nil)
 	w.join(m, p, false)
 	bring := false
@@ -165,7 +165,7 @@ func TestPoolsAtRandom(t *testing.T) {
 }
 
 func poolsAtRandom(t *testing.T, rnd *rand.Rand) {
-	w := newSharing(t, 1+rnd.IntN(5))
+	w := newPoolRig(t, 1+rnd.IntN(5))
 	sizes := map[*Pool]int{}
 	var pools []*Pool
 	for range 1 + rnd.IntN(3) {
@@ -233,7 +233,7 @@ func poolsAtRandom(t *testing.T, rnd *rand.Rand) {
 	}
 }
 
-func (w *sharing) check(members []*Consumer, sizes map[*Pool]int) {
+func (w *poolRig) check(members []*Consumer, sizes map[*Pool]int) {
 	w.t.Helper()
 	for p, n := range sizes {
 		for _, f := range w.out {
@@ -247,7 +247,7 @@ func (w *sharing) check(members []*Consumer, sizes map[*Pool]int) {
 	}
 	for _, c := range members {
 		m := c.Value.(*Machine)
-		if o := m.cs.owner(); !c.able() || m.paused || o != nil && o != c {
+		if o := m.cs.owner(); !c.canReceive() || m.paused || o != nil && o != c {
 			continue
 		}
 		for _, e := range m.window.live() {

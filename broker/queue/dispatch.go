@@ -3,22 +3,22 @@ package queue
 // Dispatch gives what is ready to those who have credit, in order, and asks
 // for more where the window drains. now is in milliseconds since 1970.
 func (m *Machine) Dispatch(now int64) {
-	m.revive(now)
-	if m.crowded {
+	m.releaseDue(now)
+	if m.overLimit {
 		m.evict()
 	}
 	m.trim()
 	if m.halted = m.blocked(now); m.halted {
-		m.lendOn()
+		m.returnLoans()
 		if m.trimming() {
 			m.load()
 		}
 		return
 	}
 	for again := true; again; {
-		m.hand(now)
-		again = m.queueUp()
-		again = m.scanOn() || again
+		m.deliverReady(now)
+		again = m.waitForCredit()
+		again = m.startQueuedScans() || again
 	}
 	m.shed()
 	m.load()
@@ -26,7 +26,7 @@ func (m *Machine) Dispatch(now int64) {
 }
 
 // hand gives out what it can.
-func (m *Machine) hand(now int64) {
+func (m *Machine) deliverReady(now int64) {
 	for _, v := range m.pooledViews() {
 		if v.pooled > 0 {
 			m.activate(v) // others may have brought credit
@@ -38,7 +38,7 @@ func (m *Machine) hand(now int64) {
 			return
 		}
 		if !m.serve(v, c, now) {
-			m.rest(v)
+			m.deactivate(v)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func (m *Machine) hand(now int64) {
 // and not used goes on to the next who waits. Such a consumer waits again after
 // the next Dispatch, which comes when something happens here: those who find
 // nothing do not wake each other in turn.
-func (m *Machine) queueUp() (more bool) {
+func (m *Machine) waitForCredit() (more bool) {
 	for _, v := range m.pooledViews() {
 		if v.pooled == 0 {
 			continue
@@ -57,22 +57,22 @@ func (m *Machine) queueUp() (more bool) {
 		for _, c := range v.members {
 			switch {
 			case c.Pool == nil || m.Dry(c):
-			case c.able():
-				more = more || v.active || v.poor // it has become so since it was passed by
+			case c.canReceive():
+				more = more || v.active || v.noCredit // it has become so since it was passed by
 			default:
-				c.Pool.back(c) // the room is full
+				c.Pool.returnLoan(c) // the room is full
 				more = !c.Pool.wait(c) || more
 			}
 		}
 	}
 	if !more {
-		m.lendOn()
+		m.returnLoans()
 	}
 	return more
 }
 
 // lendOn gives back what was lent and not used.
-func (m *Machine) lendOn() {
+func (m *Machine) returnLoans() {
 	if !m.borrowed.Load() {
 		return
 	}
@@ -83,7 +83,7 @@ func (m *Machine) lendOn() {
 		}
 		for _, c := range v.members {
 			if c.Pool != nil {
-				c.Pool.back(c)
+				c.Pool.returnLoan(c)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (m *Machine) skip(v *view) {
 	for i < len(m.window.list) && m.window.list[i].state != Ready {
 		i++
 	}
-	m.at(v, i)
+	m.setCursor(v, i)
 }
 
 // blocked reports whether nothing may go out now.
@@ -109,7 +109,7 @@ func (m *Machine) blocked(now int64) bool {
 // something may be: the one with the highest priority that waits longest.
 func (m *Machine) candidate() (*view, *Consumer) {
 	if o := m.cs.owner(); o != nil {
-		if o.view.active && o.able() {
+		if o.view.active && o.canReceive() {
 			return o.view, o
 		}
 		return nil, nil
@@ -120,8 +120,8 @@ func (m *Machine) candidate() (*view, *Consumer) {
 		v := m.active[i]
 		c := v.pick(m.limits.StrictOrder)
 		if c == nil {
-			v.poor = true
-			m.retire(i)
+			v.noCredit = true
+			m.removeActive(i)
 			continue
 		}
 		if bc == nil || c.Priority > bc.Priority || c.Priority == bc.Priority && c.served < bc.served {
@@ -132,22 +132,22 @@ func (m *Machine) candidate() (*view, *Consumer) {
 	return bv, bc
 }
 
-func (m *Machine) retire(i int) {
+func (m *Machine) removeActive(i int) {
 	m.active[i].active = false
 	m.active = append(m.active[:i], m.active[i+1:]...)
 }
 
 // rest lets go of v, which has credit and finds nothing, until something
 // happens to it, and asks for what it lacks.
-func (m *Machine) rest(v *view) {
+func (m *Machine) deactivate(v *view) {
 	for i, o := range m.active {
 		if o == v {
-			m.retire(i)
+			m.removeActive(i)
 			break
 		}
 	}
-	v.waits = !m.reloading && (!m.stalled || m.behind(v))
-	if v.match != nil && v.waits {
+	v.wantsMore = !m.reloading && (!m.stalled || m.parkedBeyondReach(v))
+	if v.match != nil && v.wantsMore {
 		m.scan(v)
 	}
 }
@@ -172,7 +172,7 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			break
 		}
 		if e.Expires != 0 && now >= e.Expires {
-			m.die(e, Expired)
+			m.deadLetter(e, Expired)
 			continue
 		}
 		if e.Value == nil {
@@ -182,7 +182,7 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view starts again further ahead, and needs them
 				m.dropPassed(i)
 			}
-			m.at(v, i)
+			m.setCursor(v, i)
 			m.reload(i)
 			break
 		}
@@ -191,26 +191,26 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 		}
 		to := c
 		if e.Group != "" {
-			if to = m.member(v, c, e, &stuck, i); to == nil {
+			if to = m.groupConsumer(v, c, e, &stuck, i); to == nil {
 				continue
 			}
 		}
 		if g := to.parked.first(); g != nil && g.parked[0].Place.Less(e.Place) {
-			m.at(v, stuck.or(i))
+			m.setCursor(v, stuck.or(i))
 			return m.catchUpWith(to, g, now)
 		}
 		if !m.deliver(e, to) || !alone {
-			m.at(v, stuck.or(i))
+			m.setCursor(v, stuck.or(i))
 			return true
 		}
 		if c = v.pick(m.limits.StrictOrder); c == nil || len(c.parked) > 0 {
-			m.at(v, stuck.or(i))
+			m.setCursor(v, stuck.or(i))
 			return true
 		}
 	}
-	m.at(v, i)
+	m.setCursor(v, i)
 	searched := v.cursor
-	m.at(v, stuck.or(i))
+	m.setCursor(v, stuck.or(i))
 	return m.parked > 0 && m.catchUp(v, searched, now)
 }
 
@@ -221,7 +221,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer) bool {
 	if !ok {
 		return false
 	}
-	e.owed, e.tried = owed, false
+	e.holdsCredit, e.tried = owed, false
 	if c.Room != nil {
 		c.Room.Fill(int64(e.Size))
 	}
@@ -231,7 +231,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer) bool {
 	c.served = m.cs.clock
 	c.view.next(c)
 	if e.Group != "" {
-		m.joined(e, c)
+		m.groupDelivered(e, c)
 	}
 	m.emit(Effect{Action: Deliver, Entry: e, Consumer: c})
 	return true

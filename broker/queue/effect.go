@@ -30,22 +30,22 @@ type Limits struct {
 }
 
 const (
-	standardAside  = 20000
-	standardGroups = 1024
+	defaultAside  = 20000
+	defaultGroups = 1024
 )
 
 func (l *Limits) aside() int {
 	if l.Aside > 0 {
 		return l.Aside
 	}
-	return standardAside
+	return defaultAside
 }
 
 func (l *Limits) groups() int {
 	if l.Groups > 0 {
 		return l.Groups
 	}
-	return standardGroups
+	return defaultGroups
 }
 
 // An Eviction chooses what a subscription with too many waiting messages loses.

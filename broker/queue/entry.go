@@ -114,14 +114,14 @@ type Entry struct {
 	// it: JMSXGroupFirstForConsumer. Set by the machine.
 	FirstInGroup bool
 
-	state   State
-	counted bool // Size is in the machine's sums
-	trimmed bool // dead because the queue was full
-	joined  bool // counted as outstanding in its group
-	purged  bool // the queue was purged while it was with a consumer
-	tried   bool // Delivered: its consumer has failed at it and was not counted
-	owed    bool // Delivered: its consumer has a credit less until it is settled
-	paid    bool // Held: that credit came back with the acknowledgement
+	state          State
+	counted        bool // Size is in the machine's sums
+	trimmed        bool // dead because the queue was full
+	joined         bool // counted as outstanding in its group
+	purged         bool // the queue was purged while it was with a consumer
+	tried          bool // Delivered: its consumer has failed at it and was not counted
+	holdsCredit    bool // Delivered: its consumer has a credit less until it is settled
+	creditReturned bool // Held: that credit came back with the acknowledgement
 
 	offloaded bool // volatile, and has a copy in the source Offloaded
 
@@ -139,10 +139,10 @@ type Entry struct {
 	Trace uint64 // identifies an offloaded message; the caller's
 	Note  string // why its consumer rejected it; the caller's
 
-	consumer *Consumer
-	view     *view // of an island: whom it came for
-	when     int64 // Delayed: not before, milliseconds since 1970; Gone: how many reads had begun by then
-	heaped   int   // its place among those that wait for their time, from 1; 0: none
+	consumer  *Consumer
+	view      *view // of an island: whom it came for
+	when      int64 // Delayed: not before, milliseconds since 1970; Gone: how many reads had begun by then
+	heapIndex int   // its place among those that wait for their time, from 1; 0: none
 }
 
 // State of the entry, as the machine sees it.

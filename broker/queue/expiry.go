@@ -30,7 +30,7 @@ func (w *sweep) init(unknown bool) {
 }
 
 // left notes that a message is behind the window.
-func (w *sweep) left(e *Entry) {
+func (w *sweep) track(e *Entry) {
 	if e.Expires != 0 {
 		w.next = min(w.next, e.Expires)
 		w.first = min(w.first, e.Expires)
@@ -50,7 +50,7 @@ func (m *Machine) Expire(now int64) {
 		}
 	}
 	for _, e := range dead {
-		m.die(e, Expired)
+		m.deadLetter(e, Expired)
 	}
 	for s := range m.sweeps {
 		w := &m.sweeps[s]
@@ -88,27 +88,27 @@ func (m *Machine) sweep(s Source, now int64) {
 	if after.Less(b.frontier) {
 		after = b.frontier
 	}
-	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: math.MaxInt, Look: m.limits.ExpirePage, Header: true, sweep: w, soon: never, now: now}
+	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: math.MaxInt, Look: m.limits.ExpirePage, Header: true, sweep: w, nextExpiry: never, now: now}
 	q.Match = func(e *Entry) bool {
 		if e.Expires != 0 && now < e.Expires {
-			q.soon = min(q.soon, e.Expires)
+			q.nextExpiry = min(q.nextExpiry, e.Expires)
 		}
 		return e.Expires != 0 && now >= e.Expires
 	}
-	m.ask(q)
+	m.request(q)
 }
 
 // swept takes what a step has found, and goes on.
 func (m *Machine) swept(q *Query, page []*Entry, last Place, end bool) {
 	w := q.sweep
 	w.running = false
-	w.first = min(w.first, q.soon)
+	w.first = min(w.first, q.nextExpiry)
 	w.found += len(page)
 	for _, e := range page {
 		i, known := m.window.find(e.Place)
 		if known {
 			if old := m.window.list[i]; old.state.waiting() {
-				m.die(old, Expired)
+				m.deadLetter(old, Expired)
 			}
 			continue
 		}

@@ -67,29 +67,29 @@ func (s *stuck) or(i int) int {
 // member gives the consumer that e, which is list[i] and whose turn has come in v
 // with c, is for. It gives nil if e was parked, or put to what is stuck because
 // too many are parked.
-func (m *Machine) member(v *view, c *Consumer, e *Entry, s *stuck, i int) *Consumer {
+func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int) *Consumer {
 	if s.at >= 0 && s.groups[e.Group] {
 		return nil
 	}
 	g := m.groupOf(e)
 	if g.owner == nil && g.out == 0 && g.delayed == 0 {
-		m.own(g, m.lightest(v, c), e)
+		m.own(g, m.leastLoaded(v, c), e)
 		return g.owner
 	}
 	g.prune()
 	ahead := isAhead(e, g.others)
-	goes := ahead && isAhead(e, g.parked) && g.delayed == 0
+	isNext := ahead && isAhead(e, g.parked) && g.delayed == 0
 	o := g.owner
-	mine := o != nil && (o.view.match == nil || o.view.match(e))
+	forOwner := o != nil && (o.view.match == nil || o.view.match(e))
 	switch {
-	case o != nil && !mine && goes && g.out == 0:
+	case o != nil && !forOwner && isNext && g.out == 0:
 		m.release(g)
-		m.own(g, m.lightest(v, c), e)
+		m.own(g, m.leastLoaded(v, c), e)
 		return g.owner
-	case mine && goes && o.view == v && o.able() && (m.cs.exclusive == 0 || o == c):
+	case forOwner && isNext && o.view == v && o.canReceive() && (m.cs.exclusive == 0 || o == c):
 		return o
 	}
-	if !m.park(g, e, mine && ahead) {
+	if !m.park(g, e, forOwner && ahead) {
 		s.add(e, i)
 	}
 	return nil
@@ -97,7 +97,7 @@ func (m *Machine) member(v *view, c *Consumer, e *Entry, s *stuck, i int) *Consu
 
 // lightest gives the consumer of v that owns the fewest groups, of those with
 // credit and the priority of c; c is the one whose turn it is.
-func (m *Machine) lightest(v *view, c *Consumer) *Consumer {
+func (m *Machine) leastLoaded(v *view, c *Consumer) *Consumer {
 	if m.cs.exclusive > 0 {
 		return c
 	}
@@ -105,7 +105,7 @@ func (m *Machine) lightest(v *view, c *Consumer) *Consumer {
 	n := len(v.members)
 	for i := range n {
 		o := v.members[(v.turn+i)%n]
-		if o.owns < best.owns && o.Priority == c.Priority && o.able() {
+		if o.owns < best.owns && o.Priority == c.Priority && o.canReceive() {
 			best = o
 		}
 	}
@@ -225,18 +225,18 @@ func (gs *groups) busy(g *group) {
 // park puts e, which is ready, aside until its group can go on: it keeps its
 // place, but not its message if there are many. It reports false if too many
 // wait already.
-func (m *Machine) park(g *group, e *Entry, mine bool) bool {
+func (m *Machine) park(g *group, e *Entry, forOwner bool) bool {
 	if m.parked+m.delayed >= m.limits.aside() || e.Volatile && m.pending > m.limits.Pending && m.parked > 0 {
 		m.stalled = true
 		return false
 	}
 	m.groups.busy(g)
 	m.set(e, Parked)
-	if !e.Volatile && m.bytes+m.isleBytes > m.limits.Bytes/2 {
+	if !e.Volatile && m.bytes+m.islandBytes > m.limits.Bytes/2 {
 		m.uncount(e)
 		e.Value = nil
 	}
-	if mine {
+	if forOwner {
 		g.parked = parkIn(g.parked, e)
 	} else {
 		g.others = parkIn(g.others, e)
@@ -251,7 +251,7 @@ func (m *Machine) unpark(list []*Entry) {
 	for _, e := range list {
 		if e.state == Parked {
 			m.set(e, Ready)
-			m.crowded = true
+			m.overLimit = true
 		}
 	}
 }
@@ -275,7 +275,7 @@ func (g *group) prune() {
 }
 
 // joined notes that c got e.
-func (m *Machine) joined(e *Entry, c *Consumer) {
+func (m *Machine) groupDelivered(e *Entry, c *Consumer) {
 	g := m.groupOf(e)
 	m.groups.busy(g)
 	g.out++
@@ -287,7 +287,7 @@ func (m *Machine) joined(e *Entry, c *Consumer) {
 }
 
 // left notes that e, which was with a consumer, is not any more.
-func (m *Machine) left(e *Entry) {
+func (m *Machine) groupReturned(e *Entry) {
 	if !e.joined {
 		return
 	}
@@ -298,7 +298,7 @@ func (m *Machine) left(e *Entry) {
 }
 
 // groupWaits notes that e waits for its time.
-func (m *Machine) groupWaits(e *Entry) {
+func (m *Machine) groupDelayed(e *Entry) {
 	g := m.groupOf(e)
 	m.groups.busy(g)
 	g.delayed++
@@ -306,7 +306,7 @@ func (m *Machine) groupWaits(e *Entry) {
 }
 
 // groupGoesOn notes that the time of e has come, or that it has died.
-func (m *Machine) groupGoesOn(e *Entry) {
+func (m *Machine) groupResumed(e *Entry) {
 	g := m.groupOf(e)
 	if g.delayed--; g.delayed > 0 {
 		return
@@ -332,7 +332,7 @@ func (m *Machine) catchUp(v *view, searched Place, now int64) bool {
 	var best *group
 	exclusive := m.cs.owner()
 	for _, c := range v.members {
-		if len(c.parked) == 0 || !c.able() || exclusive != nil && c != exclusive {
+		if len(c.parked) == 0 || !c.canReceive() || exclusive != nil && c != exclusive {
 			continue
 		}
 		if g := c.parked.first(); g != nil && (best == nil || g.parked[0].Place.Less(best.parked[0].Place)) {
@@ -350,7 +350,7 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 	case !m.reaches(c.view, e.Place):
 		return false
 	case e.Expires != 0 && now >= e.Expires:
-		m.die(e, Expired)
+		m.deadLetter(e, Expired)
 	case e.Value == nil:
 		m.reloadParked(c)
 		return false
@@ -363,9 +363,9 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 
 // behind reports whether something is parked for a member of v that lies behind
 // what v knows.
-func (m *Machine) behind(v *view) bool {
+func (m *Machine) parkedBeyondReach(v *view) bool {
 	for _, c := range v.members {
-		if g := c.parked.first(); g != nil && c.able() && !m.reaches(v, g.parked[0].Place) {
+		if g := c.parked.first(); g != nil && c.canReceive() && !m.reaches(v, g.parked[0].Place) {
 			return true
 		}
 	}
@@ -378,12 +378,12 @@ func (m *Machine) reloadParked(c *Consumer) {
 		return
 	}
 	var want []*Entry
-	for round := 0; len(want) < pageLeast; round++ {
+	for round := 0; len(want) < minPage; round++ {
 		more := false
 		for _, g := range c.parked {
 			if round < len(g.parked) {
 				more = true
-				if e := g.parked[round]; e.state == Parked && e.Value == nil && len(want) < pageLeast {
+				if e := g.parked[round]; e.state == Parked && e.Value == nil && len(want) < minPage {
 					want = append(want, e)
 				}
 			}
@@ -393,5 +393,5 @@ func (m *Machine) reloadParked(c *Consumer) {
 		}
 	}
 	slices.SortFunc(want, compareEntries)
-	m.askEntries(want)
+	m.requestEntries(want)
 }

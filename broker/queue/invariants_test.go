@@ -28,12 +28,12 @@ func check(t testing.TB, m *Machine) {
 			n.add(e, e.Size)
 		}
 	}
-	if n.ready != m.ready || n.isles != m.isles || n.parked != m.parked || n.delayed != m.delayed || gone != m.window.gone {
+	if n.ready != m.ready || n.islands != m.islands || n.parked != m.parked || n.delayed != m.delayed || gone != m.window.gone {
 		t.Fatalf("sums: ready %d is %d, isles %d is %d, parked %d is %d, delayed %d is %d, gone %d is %d",
-			m.ready, n.ready, m.isles, n.isles, m.parked, n.parked, m.delayed, n.delayed, m.window.gone, gone)
+			m.ready, n.ready, m.islands, n.islands, m.parked, n.parked, m.delayed, n.delayed, m.window.gone, gone)
 	}
-	if n.bytes != m.bytes || n.isleBytes != m.isleBytes || n.pending != m.pending {
-		t.Fatalf("bytes %d are %d, of isles %d are %d, pending %d are %d", m.bytes, n.bytes, m.isleBytes, n.isleBytes, m.pending, n.pending)
+	if n.bytes != m.bytes || n.islandBytes != m.islandBytes || n.pending != m.pending {
+		t.Fatalf("bytes %d are %d, of isles %d are %d, pending %d are %d", m.bytes, n.bytes, m.islandBytes, n.islandBytes, m.pending, n.pending)
 	}
 	checkDelays(t, m)
 	checkViews(t, m)
@@ -42,10 +42,10 @@ func check(t testing.TB, m *Machine) {
 
 func checkDelays(t testing.TB, m *Machine) {
 	t.Helper()
-	h := m.later.heap
+	h := m.delays.heap
 	for i, e := range h {
-		if e.state != Delayed || e.heaped != i+1 || h.Less(i, max(0, (i-1)/2)) {
-			t.Fatalf("%v, which is %v and due at %d, is at %d of those that wait, and says %d", e.Place, e.state, e.when, i, e.heaped-1)
+		if e.state != Delayed || e.heapIndex != i+1 || h.Less(i, max(0, (i-1)/2)) {
+			t.Fatalf("%v, which is %v and due at %d, is at %d of those that wait, and says %d", e.Place, e.state, e.when, i, e.heapIndex-1)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func checkViews(t testing.TB, m *Machine) {
 		if free != v.free || pooled != v.pooled {
 			t.Fatalf("%q has %d free and %d pooled, not %d and %d", v.selector, free, pooled, v.free, v.pooled)
 		}
-		if v.gen == m.window.gen && v.cursor != last {
+		if v.gen == m.window.gen && v.cursor != endOfQueue {
 			if i, _ := m.window.find(v.cursor); max(i, m.window.head) != max(v.index, m.window.head) {
 				t.Fatalf("the cursor of %q, %v, is at %d, not at %d", v.selector, v.cursor, i, v.index)
 			}

@@ -11,44 +11,44 @@ type Machine struct {
 	cs        consumers
 	selective map[string]*view // those of views that have a selector
 
-	views   []*view // in order of coming
-	plain   *view   // the one without a selector; nil: there is none
-	active  []*view
-	groups  groups
-	later   delays
-	gate    gate
-	sweeps  [2]sweep
-	tail    uint64 // last Seq that arrived; a page may be ahead of it
-	sub     uint64 // last counter given to a volatile message
-	epoch   uint64 // raised by Purge: pages asked for before are void
-	out     []Effect
-	paused  bool
-	halted  bool // nothing could go out at the last Dispatch, to nobody
-	stalled bool // something could not be parked
-	crowded bool // the window may hold more than its limits allow
+	views     []*view // in order of coming
+	plain     *view   // the one without a selector; nil: there is none
+	active    []*view
+	groups    groups
+	delays    delays
+	gate      gate
+	sweeps    [2]sweep
+	tail      uint64 // last Seq that arrived; a page may be ahead of it
+	sub       uint64 // last counter given to a volatile message
+	epoch     uint64 // raised by Purge: pages asked for before are void
+	out       []Effect
+	paused    bool
+	halted    bool // nothing could go out at the last Dispatch, to nobody
+	stalled   bool // something could not be parked
+	overLimit bool // the window may hold more than its limits allow
 
 	idleViews int         // so many views at the front of views have nothing to deliver; see pooledViews
 	borrowed  atomic.Bool // a pool has lent credit to a consumer since the last lendOn
 
-	ready     int // entries that are Ready, islands not counted
-	bytes     int // of counted stored ones, islands not counted
-	isles     int // islands that are Ready
-	isleBytes int
-	pending   int // bytes of volatile entries
-	parked    int // entries that are Parked
-	delayed   int // entries that are Delayed
-	spilled   int // messages in the spill
-	offloaded int // entries that have a copy in the source Offloaded
+	ready       int // entries that are Ready, islands not counted
+	bytes       int // of counted stored ones, islands not counted
+	islands     int // islands that are Ready
+	islandBytes int
+	pending     int // bytes of volatile entries
+	parked      int // entries that are Parked
+	delayed     int // entries that are Delayed
+	spilled     int // messages in the spill
+	offloaded   int // entries that have a copy in the source Offloaded
 
 	scanning  int     // scans under way
 	scans     []*view // that wait for their turn to scan
 	reloading bool
 
-	excess    int // messages and bytes that the queue has too many, see Trim
-	fat       int
-	dying     int // of those, dead and not settled
-	dyingFat  int
-	discarded int
+	excess       int // messages and bytes that the queue has too many, see Trim
+	excessBytes  int
+	trimmedCount int // of those, dead and not settled
+	trimmedBytes int
+	discarded    int
 }
 
 // New gives the machine of a queue. tail is the last Seq that arrived in it
@@ -94,27 +94,27 @@ func (m *Machine) arrive(e *Entry) bool {
 	case known:
 		return false // a page was quicker
 	case b.covers(e.Place):
-		if m.room(e) {
+		if m.fits(e) {
 			m.insertAt(i, e)
 			return true
 		}
 		if i == len(m.window.list) {
-			m.leave(Stored, e.Place)
+			m.leaveInSource(Stored, e.Place)
 			break
 		}
 		m.insertAt(i, e)
 		m.evict()
 		return e.state != Gone
-	case b.loading && b.missed == (Place{}) && m.room(e):
+	case b.loading && b.missed == (Place{}) && m.fits(e):
 		m.insertAt(i, e) // waits behind the frontier for the page
 		return true
 	case b.loading:
-		b.leave(e.Place)
+		b.exclude(e.Place)
 	}
 	if m.offer(Stored, e) {
 		return true
 	}
-	m.sweeps[Stored].left(e)
+	m.sweeps[Stored].track(e)
 	return false
 }
 
@@ -129,12 +129,12 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 		return
 	}
 	if b.loading || b.covers(e.Place) {
-		m.leave(Spilled, e.Place)
+		m.leaveInSource(Spilled, e.Place)
 	}
 	if m.offer(Spilled, e) {
 		return
 	}
-	m.sweeps[Spilled].left(e)
+	m.sweeps[Spilled].track(e)
 	m.spilled++
 	m.emit(Effect{Action: Spill, Entry: e})
 }
@@ -147,10 +147,10 @@ func (m *Machine) Restore(p Place) {
 	if _, known := m.window.find(p); known {
 		return // a page was quicker
 	}
-	m.leave(Stored, p)
+	m.leaveInSource(Stored, p)
 	for _, v := range m.views {
 		if b := &v.seen[Stored]; v.match != nil && (b.loading || b.covers(p)) {
-			b.leave(p)
+			b.exclude(p)
 		}
 	}
 	m.sweeps[Stored].next, m.sweeps[Stored].first = 0, 0 // it may have expired
@@ -158,7 +158,7 @@ func (m *Machine) Restore(p Place) {
 }
 
 // room reports whether one more stored message fits into the window.
-func (m *Machine) room(e *Entry) bool {
+func (m *Machine) fits(e *Entry) bool {
 	return m.caches() && (m.ready == 0 || m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
 }
 
@@ -181,12 +181,12 @@ func (m *Machine) insertAt(i int, e *Entry) {
 		m.continueDelay(e)
 		return
 	}
-	m.note(e, i)
+	m.notifyViews(e, i)
 }
 
 func (m *Machine) countReady(e *Entry, n int) {
 	if e.view != nil {
-		m.isles += n
+		m.islands += n
 	} else {
 		m.ready += n
 	}
@@ -212,7 +212,7 @@ func (m *Machine) add(e *Entry, n int) {
 	case e.Volatile:
 		m.pending += n
 	case e.view != nil:
-		m.isleBytes += n
+		m.islandBytes += n
 	default:
 		m.bytes += n
 	}
@@ -228,7 +228,7 @@ func (m *Machine) set(e *Entry, s State) {
 		m.resume()
 	case Delayed:
 		m.delayed--
-		m.later.drop(e)
+		m.delays.drop(e)
 		m.resume()
 	}
 	e.state = s
@@ -237,14 +237,14 @@ func (m *Machine) set(e *Entry, s State) {
 		m.countReady(e, 1)
 		m.count(e)
 		if i, ok := m.window.find(e.Place); ok {
-			m.note(e, i)
+			m.notifyViews(e, i)
 		}
 	case Parked:
 		m.parked++
 	case Gone:
 		m.uncount(e)
 		m.window.gone++
-		e.when = int64(m.reads.asked)
+		e.when = int64(m.reads.started)
 		if e.offloaded {
 			m.erase(e)
 		}
@@ -270,28 +270,28 @@ func (m *Machine) resume() {
 // within its limits again. Of one that was delivered in vain, or is parked, only
 // the message goes: that it was delivered the store does not know [M9].
 func (m *Machine) evict() {
-	m.crowded = false
+	m.overLimit = false
 	for i := len(m.window.list) - 1; i >= m.window.head; i-- {
 		plain := m.ready > m.limits.Messages || m.bytes > m.limits.Bytes
-		isles := m.isles > m.limits.Messages || m.isleBytes > m.limits.Bytes
-		if !plain && !isles {
+		islands := m.islands > m.limits.Messages || m.islandBytes > m.limits.Bytes
+		if !plain && !islands {
 			break
 		}
 		e := m.window.list[i]
 		switch {
-		case e.Volatile || e.view == nil && !plain || e.view != nil && !isles:
+		case e.Volatile || e.view == nil && !plain || e.view != nil && !islands:
 		case e.state == Parked, e.state == Ready && e.Redelivered:
 			m.uncount(e)
 			e.Value = nil
 		case e.state == Ready:
-			m.leave(Stored, e.Place)
+			m.leaveInSource(Stored, e.Place)
 			for _, v := range m.views {
 				b := &v.seen[Stored]
 				if v.match != nil && (b.loading || b.covers(e.Place)) && (e.Value == nil || v.match(e)) {
-					b.leave(e.Place)
+					b.exclude(e.Place)
 				}
 			}
-			m.sweeps[Stored].left(e)
+			m.sweeps[Stored].track(e)
 			m.forget(i)
 		}
 	}
@@ -319,7 +319,7 @@ func (m *Machine) Ack(e *Entry, c *Consumer) {
 		return
 	}
 	m.set(e, Held)
-	e.paid = m.back(e)
+	e.creditReturned = m.returnCredit(e)
 }
 
 // Settle tells that e has left the queue for good.
@@ -328,21 +328,21 @@ func (m *Machine) Settle(e *Entry) {
 	case Gone:
 		return
 	case Delivered:
-		m.back(e)
+		m.returnCredit(e)
 	case Held:
-		m.trimmed(e)
+		m.settleTrimmed(e)
 	}
 	group := e.state == Delayed && e.Group != ""
 	m.set(e, Gone)
 	if group {
-		m.groupGoesOn(e)
+		m.groupResumed(e)
 	}
-	m.left(e)
+	m.groupReturned(e)
 	e.Value, e.consumer = nil, nil
-	m.tidy()
+	m.compactWindow()
 }
 
-func (m *Machine) tidy() { m.window.compact(m.reads.oldest()) }
+func (m *Machine) compactWindow() { m.window.compact(m.reads.oldest()) }
 
 // Purge drops all that waits. What is delivered stays with its consumers, and is gone
 // if they give it back; what was acknowledged or died stays until it is settled. Of
@@ -376,10 +376,10 @@ func (m *Machine) Purge() (volatile int) {
 		m.sweeps[s].purge()
 	}
 	m.scanning, m.scans, m.reloading, m.spilled = 0, nil, false, 0
-	m.excess, m.fat = 0, 0
+	m.excess, m.excessBytes = 0, 0
 	m.regroup()
 	m.activateAll()
-	m.tidy()
+	m.compactWindow()
 	return volatile
 }
 

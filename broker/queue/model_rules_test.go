@@ -7,9 +7,9 @@ import (
 
 // deliver holds one delivery to the rules.
 func (w *model) deliver(e *Entry, c *Consumer) {
-	n := e.Value.(*note)
-	var d *drinker
-	for _, o := range w.drinks {
+	n := e.Value.(*modelMessage)
+	var d *modelConsumer
+	for _, o := range w.consumers {
 		if o.c == c {
 			d = o
 		}
@@ -35,7 +35,7 @@ func (w *model) deliver(e *Entry, c *Consumer) {
 	}
 	w.visible = cut(w.visible, n)
 	w.inOrder(n, d)
-	h := holding{n: n, e: e, d: d, owed: w.credit(e, d)}
+	h := delivery{n: n, e: e, d: d, owed: w.credit(e, d)}
 	w.out[e.Place] = h
 	d.list = append(d.list, h)
 	if !e.Volatile && w.rnd.IntN(2) == 0 {
@@ -44,24 +44,24 @@ func (w *model) deliver(e *Entry, c *Consumer) {
 }
 
 // credit holds that d may have one more, and reports whether it counts for the prefetch.
-func (w *model) credit(e *Entry, d *drinker) (owed bool) {
-	asked, out, most := &d.pulls, &d.owed, d.prefetch
+func (w *model) credit(e *Entry, d *modelConsumer) (owed bool) {
+	asked, out, limit := &d.pulls, &d.owed, d.prefetch
 	if d.c.Pool != nil {
-		asked, out, most = &w.flow, &w.lent, 0
+		asked, out, limit = &w.flow, &w.lent, 0
 	}
 	if *asked > 0 {
 		*asked--
 		return false
 	}
-	if *out++; *out > most {
-		w.t.Fatalf("%v goes to %v, who has %d and may have %d", e.Place, d.c.Value, *out, most)
+	if *out++; *out > limit {
+		w.t.Fatalf("%v goes to %v, who has %d and may have %d", e.Place, d.c.Value, *out, limit)
 	}
 	return true
 }
 
 // inOrder holds that d could have nothing before n, and that the group of n is
 // with nobody else and in order.
-func (w *model) inOrder(n *note, d *drinker) {
+func (w *model) inOrder(n *modelMessage, d *modelConsumer) {
 	for _, u := range w.visible {
 		if !u.at.Less(n.at) {
 			break
@@ -70,7 +70,7 @@ func (w *model) inOrder(n *note, d *drinker) {
 			continue
 		}
 		if u.group != "" && u.group == n.group || !w.delayed(u) && w.couldHave(d, u) {
-			w.t.Fatalf("%v (%+v) is delivered before %v (%+v)\n%s", n.at, *n, u.at, *u, w.look())
+			w.t.Fatalf("%v (%+v) is delivered before %v (%+v)\n%s", n.at, *n, u.at, *u, w.dump())
 		}
 		if w.m.limits.StrictOrder && w.delayed(u) {
 			w.t.Fatalf("%v does not wait for %v", n.at, u.at)
@@ -87,14 +87,14 @@ func (w *model) inOrder(n *note, d *drinker) {
 }
 
 // delayed reports whether u waits for its time.
-func (w *model) delayed(u *note) bool {
+func (w *model) delayed(u *modelMessage) bool {
 	i, known := w.m.window.find(u.at)
 	return known && w.m.window.list[i].state == Delayed
 }
 
 // couldHave reports whether the group of u, if it has one, lets d have it: it
 // does not while an earlier message is for another consumer.
-func (w *model) couldHave(d *drinker, u *note) bool {
+func (w *model) couldHave(d *modelConsumer, u *modelMessage) bool {
 	if u.group == "" {
 		return true
 	}
@@ -104,7 +104,7 @@ func (w *model) couldHave(d *drinker, u *note) bool {
 
 // quiet lets all that is under way happen, and holds that nobody with credit
 // lacks a message that it could have.
-func (w *model) quiet() {
+func (w *model) quiesce() {
 	for {
 		for len(w.log)+len(w.posted)+len(w.inbox)+len(w.loader) > 0 {
 			w.next(&w.log)
@@ -121,15 +121,15 @@ func (w *model) quiet() {
 	if w.m.blocked(w.now) {
 		return
 	}
-	for _, d := range w.drinks {
-		if o := w.m.cs.owner(); !d.c.able() || o != nil && o != d.c {
+	for _, d := range w.consumers {
+		if o := w.m.cs.owner(); !d.c.canReceive() || o != nil && o != d.c {
 			continue
 		}
 		for _, u := range w.visible {
 			if w.m.stalled || d.c.Match != nil && !d.c.Match(&Entry{Value: u}) || w.delayed(u) || !w.free(u) && !w.couldHave(d, u) {
 				continue
 			}
-			w.t.Fatalf("%v (%+v) is delivered to nobody, %v has credit\n%s", u.at, *u, d.c.Value, w.look())
+			w.t.Fatalf("%v (%+v) is delivered to nobody, %v has credit\n%s", u.at, *u, d.c.Value, w.dump())
 		}
 		if d.prefetch == 0 && d.c.Pool == nil && !w.m.Dry(d.c) && len(d.c.parked) == 0 {
 			w.t.Fatalf("nothing is there for %v, and that is not known", d.c.Value)
@@ -138,7 +138,7 @@ func (w *model) quiet() {
 }
 
 // free reports whether nobody owns the group of u, if it has one.
-func (w *model) free(u *note) bool {
+func (w *model) free(u *modelMessage) bool {
 	g := w.m.groups.byName[u.group]
 	return u.group != "" && (g == nil || g.owner == nil && g.out == 0 && g.delayed == 0)
 }
@@ -147,16 +147,16 @@ func (w *model) free(u *note) bool {
 func (w *model) drain() {
 	w.finish(true)
 	w.m.Pause(false)
-	for len(w.drinks) > 0 {
-		w.leave(w.drinks[0])
+	for len(w.consumers) > 0 {
+		w.leave(w.consumers[0])
 	}
 	w.trims = 1 << 30 // what was asked for may still happen
 	for range 2 {
-		d := &drinker{c: &Consumer{Credit: 3, Value: "last"}, prefetch: 3}
-		if len(w.drinks) == 0 && w.rnd.IntN(2) == 0 {
+		d := &modelConsumer{c: &Consumer{Credit: 3, Value: "last"}, prefetch: 3}
+		if len(w.consumers) == 0 && w.rnd.IntN(2) == 0 {
 			d.selects("a")
 		}
-		w.drinks = append(w.drinks, d)
+		w.consumers = append(w.consumers, d)
 		w.m.Add(d.c)
 	}
 	for range 20000 {
@@ -165,7 +165,7 @@ func (w *model) drain() {
 		w.next(&w.posted)
 		w.next(&w.inbox)
 		w.next(&w.loader)
-		if h, ok := w.some(); ok {
+		if h, ok := w.takeDelivery(); ok {
 			w.m.Ack(h.e, h.d.c)
 			w.consume(h, "consumed")
 		}
@@ -178,7 +178,7 @@ func (w *model) drain() {
 	}
 	if len(w.ended) != w.sent || len(w.store)+len(w.spill) != 0 {
 		w.t.Fatalf("%d sent, %d consumed or dead, %d in the store, %d in the spill, %d visible\n%s",
-			w.sent, len(w.ended), len(w.store), len(w.spill), len(w.visible), w.look())
+			w.sent, len(w.ended), len(w.store), len(w.spill), len(w.visible), w.dump())
 	}
 	if st := w.m.Status(); st.Ready+st.Parked+st.Delayed+st.Delivered+st.Held != 0 || st.Bytes != 0 {
 		w.t.Fatalf("left over: %+v", st)
@@ -193,7 +193,7 @@ func (w *model) drain() {
 }
 
 // look shows the machine, for a run that has failed.
-func (w *model) look() string {
+func (w *model) dump() string {
 	var b strings.Builder
 	for _, e := range w.m.window.live() {
 		fmt.Fprintf(&b, "%v %v, message %v, group %q, island %v\n", e.Place, e.state, e.Value != nil, e.Group, e.view != nil)

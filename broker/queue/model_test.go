@@ -23,7 +23,7 @@ func TestModel(t *testing.T) {
 }
 
 // A note is a message of the model; it is its own Value.
-type note struct {
+type modelMessage struct {
 	at       Place
 	volatile bool
 	kind     string
@@ -41,60 +41,60 @@ type model struct {
 	m   *Machine
 	now int64
 
-	with struct { // what this run has
+	features struct { // what this run has
 		lanes, groups, kinds, expiry, exclusive, priorities, pull, trim, topic bool
 	}
-	log     []func() // proposed, not applied: changes to the store, each posting events
-	posted  []func() // applied, its event not yet in the inbox
-	inbox   []func() // events that the machine has not seen
-	loader  []func() // what the loader is to do
-	store   []*note  // pending in the store, in order
-	spill   []*note  // in the spill, in order
-	locked  []*note  // have a place, and are for nobody yet
-	seq     uint64
-	visible []*note // that the machine was told of and that nobody has
-	drinks  []*drinker
-	pool    *Pool
-	lent    int  // of the pool
-	flow    int  // deliveries asked for through the pool
-	woken   bool // the pool has lent a credit, and the machine has not looked since
-	held    []holding
-	out     map[Place]holding // with a consumer, or acknowledged and not settled
-	ended   map[Place]string
-	sent    int
-	trims   int
+	log       []func()        // proposed, not applied: changes to the store, each posting events
+	posted    []func()        // applied, its event not yet in the inbox
+	inbox     []func()        // events that the machine has not seen
+	loader    []func()        // what the loader is to do
+	store     []*modelMessage // pending in the store, in order
+	spill     []*modelMessage // in the spill, in order
+	locked    []*modelMessage // have a place, and are for nobody yet
+	seq       uint64
+	visible   []*modelMessage // that the machine was told of and that nobody has
+	consumers []*modelConsumer
+	pool      *Pool
+	lent      int  // of the pool
+	flow      int  // deliveries asked for through the pool
+	woken     bool // the pool has lent a credit, and the machine has not looked since
+	held      []delivery
+	out       map[Place]delivery // with a consumer, or acknowledged and not settled
+	ended     map[Place]string
+	sent      int
+	trims     int
 }
 
 // A drinker is a consumer.
-type drinker struct {
+type modelConsumer struct {
 	c        *Consumer
 	prefetch int
 	owed     int // deliveries that count for it
 	pulls    int // deliveries asked for
-	list     []holding
+	list     []delivery
 }
 
-type holding struct {
-	n    *note
+type delivery struct {
+	n    *modelMessage
 	e    *Entry
-	d    *drinker
+	d    *modelConsumer
 	owed bool // it counts for the prefetch
 
 	tried bool // its acknowledgement was undone
 }
 
 func newModel(t *testing.T, seed uint64) *model {
-	w := &model{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), out: map[Place]holding{}, ended: map[Place]string{}, now: 1000}
+	w := &model{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), out: map[Place]delivery{}, ended: map[Place]string{}, now: 1000}
 	for _, f := range []*bool{
-		&w.with.lanes, &w.with.groups, &w.with.kinds, &w.with.expiry, &w.with.exclusive, &w.with.priorities, &w.with.pull, &w.with.trim,
+		&w.features.lanes, &w.features.groups, &w.features.kinds, &w.features.expiry, &w.features.exclusive, &w.features.priorities, &w.features.pull, &w.features.trim,
 	} {
 		*f = w.rnd.IntN(3) == 0
 	}
-	w.with.topic = w.rnd.IntN(10) == 0
+	w.features.topic = w.rnd.IntN(10) == 0
 	w.pool = NewPool(1+w.rnd.IntN(5), nil, func(*Consumer) { w.woken = true })
 	w.lent = -w.pool.Free()
 	backlog := w.rnd.IntN(2) * w.rnd.IntN(30)
-	if w.with.topic {
+	if w.features.topic {
 		backlog = 0
 	}
 	for range backlog {
@@ -113,11 +113,11 @@ func newModel(t *testing.T, seed uint64) *model {
 	}
 	l.Groups, l.Aside = 1+w.rnd.IntN(4), 1+w.rnd.IntN(20)
 	l.MaxWaiting = -1
-	if w.with.topic {
+	if w.features.topic {
 		l.MaxWaiting = w.rnd.IntN(6)
 		l.Evict = Eviction(w.rnd.IntN(3))
-		l.Rank = func(v any) int { return int(v.(*note).kind[0]) }
-		l.Key = func(v any) any { return v.(*note).kind }
+		l.Rank = func(v any) int { return int(v.(*modelMessage).kind[0]) }
+		l.Key = func(v any) any { return v.(*modelMessage).kind }
 	}
 	w.m = New(l, w.seq, backlog > 0)
 	return w
@@ -133,23 +133,23 @@ func (w *model) limits() Limits {
 	return l
 }
 
-func (w *model) message() *note {
+func (w *model) message() *modelMessage {
 	w.sent++
-	n := &note{kind: string(rune('a' + w.rnd.IntN(3)))}
-	if w.with.groups && w.rnd.IntN(3) > 0 {
+	n := &modelMessage{kind: string(rune('a' + w.rnd.IntN(3)))}
+	if w.features.groups && w.rnd.IntN(3) > 0 {
 		n.group = string(rune('x' + w.rnd.IntN(3)))
 		n.last = w.rnd.IntN(8) == 0
 	}
-	if w.with.lanes {
+	if w.features.lanes {
 		n.at.Lane = uint8(w.rnd.IntN(3))
 	}
-	if w.with.expiry && w.rnd.IntN(4) == 0 {
+	if w.features.expiry && w.rnd.IntN(4) == 0 {
 		n.expires = w.now + int64(w.rnd.IntN(300))
 	}
 	return n
 }
 
-func (n *note) entry() *Entry {
+func (n *modelMessage) entry() *Entry {
 	e := &Entry{
 		Place: n.at, Size: 10, Value: n, Group: n.group, Expires: n.expires, Count: n.failed, Redelivered: n.failed > 0,
 		Volatile: n.volatile,
@@ -160,9 +160,9 @@ func (n *note) entry() *Entry {
 	return e
 }
 
-func byPlace(a, b *note) int { return a.at.Compare(b.at) }
+func byPlace(a, b *modelMessage) int { return a.at.Compare(b.at) }
 
-func put(list []*note, n *note) []*note {
+func put(list []*modelMessage, n *modelMessage) []*modelMessage {
 	i, dup := slices.BinarySearchFunc(list, n, byPlace)
 	if dup {
 		return list
@@ -170,17 +170,17 @@ func put(list []*note, n *note) []*note {
 	return slices.Insert(slices.Clone(list), i, n)
 }
 
-func cut(list []*note, n *note) []*note {
-	return slices.DeleteFunc(slices.Clone(list), func(o *note) bool { return o == n })
+func cut(list []*modelMessage, n *modelMessage) []*modelMessage {
+	return slices.DeleteFunc(slices.Clone(list), func(o *modelMessage) bool { return o == n })
 }
 
-func (w *model) add(n *note) {
+func (w *model) add(n *modelMessage) {
 	w.seq++
 	n.at.Seq = w.seq
 	w.store = put(w.store, n)
 }
 
-func (w *model) see(n *note) {
+func (w *model) see(n *modelMessage) {
 	if w.ended[n.at] == "" {
 		w.visible = put(w.visible, n)
 	}
@@ -213,9 +213,9 @@ func (w *model) step(n int) {
 	case n < 66:
 		w.join()
 	case n < 68:
-		w.leave(w.anyone())
+		w.leave(w.randomConsumer())
 	case n < 69:
-		w.reselect(w.anyone())
+		w.reselect(w.randomConsumer())
 	case n < 79:
 		w.ack()
 	case n < 83:
@@ -233,7 +233,7 @@ func (w *model) step(n int) {
 	case n < 91 && w.rnd.IntN(2) == 0:
 		w.retry()
 	case n < 92 && w.rnd.IntN(2) == 0:
-		w.quiet()
+		w.quiesce()
 	default:
 		w.dispatch()
 	}
@@ -247,9 +247,9 @@ func (w *model) rare(n int) {
 		w.m.Pause(w.rnd.IntN(2) == 0)
 	case n < 5:
 		w.m.DropGroups()
-	case n < 6 && w.with.trim:
+	case n < 6 && w.features.trim:
 		w.trims += 3
-		w.m.Trim(1+w.rnd.IntN(3)+w.m.dying, 0)
+		w.m.Trim(1+w.rnd.IntN(3)+w.m.trimmedCount, 0)
 	case n < 7:
 		w.m.DropGroup("x")
 	default:
@@ -274,7 +274,7 @@ func (w *model) dispatch() {
 }
 
 func (w *model) enqueue() {
-	if w.with.topic {
+	if w.features.topic {
 		return
 	}
 	n := w.message()
@@ -293,7 +293,7 @@ func (w *model) enqueue() {
 
 // lock has a message enter the store that nobody may have, or unlocks one.
 func (w *model) lock() {
-	if w.with.topic {
+	if w.features.topic {
 		return
 	}
 	if w.rnd.IntN(2) == 0 {
@@ -327,7 +327,7 @@ func (w *model) unlock() {
 	})
 }
 
-func (w *model) volatile(n *note) func() {
+func (w *model) volatile(n *modelMessage) func() {
 	n.volatile = true
 	return func() {
 		e := n.entry()
@@ -346,20 +346,20 @@ func (w *model) perform() {
 		case Load:
 			w.loader = append(w.loader, func() { w.read(f.Query) })
 		case Spill:
-			w.loader = append(w.loader, func() { w.spill = put(w.spill, f.Entry.Value.(*note)) })
+			w.loader = append(w.loader, func() { w.spill = put(w.spill, f.Entry.Value.(*modelMessage)) })
 		case Count:
 			w.noteAt(f.Entry.Place).failed = f.Entry.Count
 		case DeadLetter:
-			w.bury(f.Entry, f.Cause)
+			w.deadLetter(f.Entry, f.Cause)
 		case Discard:
-			w.end(f.Entry.Value.(*note), "discarded")
+			w.end(f.Entry.Value.(*modelMessage), "discarded")
 		}
 	}
 }
 
-func (w *model) noteAt(p Place) *note {
-	for _, list := range [][]*note{w.store, w.spill, w.visible} {
-		if i, ok := slices.BinarySearchFunc(list, &note{at: p}, byPlace); ok {
+func (w *model) noteAt(p Place) *modelMessage {
+	for _, list := range [][]*modelMessage{w.store, w.spill, w.visible} {
+		if i, ok := slices.BinarySearchFunc(list, &modelMessage{at: p}, byPlace); ok {
 			return list[i]
 		}
 	}
@@ -371,15 +371,15 @@ func (w *model) noteAt(p Place) *note {
 }
 
 // end notes that a message has left the queue for good.
-func (w *model) end(n *note, how string) {
-	if was := w.ended[n.at]; was != "" {
-		w.t.Fatalf("%v is %s, and was %s before", n.at, how, was)
+func (w *model) end(n *modelMessage, how string) {
+	if earlier := w.ended[n.at]; earlier != "" {
+		w.t.Fatalf("%v is %s, and was %s before", n.at, how, earlier)
 	}
 	w.ended[n.at] = how
 	w.visible = cut(w.visible, n)
 }
 
-func (w *model) bury(e *Entry, cause Cause) {
+func (w *model) deadLetter(e *Entry, cause Cause) {
 	n := w.noteAt(e.Place)
 	switch cause {
 	case Expired:
@@ -394,11 +394,11 @@ func (w *model) bury(e *Entry, cause Cause) {
 			w.t.Fatalf("%v was dropped, the first is %v", e.Place, w.visible[0].at)
 		}
 	}
-	w.consume(holding{n: n, e: e}, cause.String())
+	w.consume(delivery{n: n, e: e}, cause.String())
 }
 
 // consume logs the removal of a message; the machine hears of it later.
-func (w *model) consume(h holding, how string) {
+func (w *model) consume(h delivery, how string) {
 	w.end(h.n, how)
 	settle := func() {
 		w.inbox = append(w.inbox, func() {
@@ -429,7 +429,7 @@ func (w *model) read(q *Query) {
 	answer := func() {
 		for _, e := range page {
 			if i, known := w.m.window.find(e.Place); !known || w.m.window.list[i].state.waiting() {
-				w.see(e.Value.(*note))
+				w.see(e.Value.(*modelMessage))
 			}
 		}
 		w.m.Loaded(q, page, at, end)
@@ -446,19 +446,19 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 	}
 	if q.Entries != nil {
 		for _, e := range q.Entries {
-			if i, ok := slices.BinarySearchFunc(list, &note{at: e.Place}, byPlace); ok {
+			if i, ok := slices.BinarySearchFunc(list, &modelMessage{at: e.Place}, byPlace); ok {
 				page = append(page, list[i].entry())
 			}
 		}
 		return page, at, true
 	}
 	at = q.After
-	most, looks := min(q.N, 1+w.rnd.IntN(6)), 1+w.rnd.IntN(8)
+	limit, looks := min(q.N, 1+w.rnd.IntN(6)), 1+w.rnd.IntN(8)
 	for _, n := range list {
 		if !q.After.Less(n.at) {
 			continue
 		}
-		if len(page) == most || q.Match != nil && looks == 0 {
+		if len(page) == limit || q.Match != nil && looks == 0 {
 			return page, at, false
 		}
 		at = n.at
@@ -476,33 +476,33 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 }
 
 func (w *model) join() {
-	if len(w.drinks) >= 4 {
+	if len(w.consumers) >= 4 {
 		return
 	}
-	d := &drinker{prefetch: 1 + w.rnd.IntN(5)}
+	d := &modelConsumer{prefetch: 1 + w.rnd.IntN(5)}
 	d.c = &Consumer{Credit: d.prefetch, Value: fmt.Sprint(w.rnd.IntN(1000))}
-	if w.with.kinds && w.rnd.IntN(3) > 0 {
+	if w.features.kinds && w.rnd.IntN(3) > 0 {
 		d.selects([]string{"a", "b", "ab", "bc"}[w.rnd.IntN(4)])
 	}
-	if w.with.priorities {
+	if w.features.priorities {
 		d.c.Priority = w.rnd.IntN(3)
 	}
 	switch {
-	case w.with.pull && w.rnd.IntN(3) == 0:
+	case w.features.pull && w.rnd.IntN(3) == 0:
 		d.c.Credit, d.prefetch = 0, 0
 	case w.rnd.IntN(6) == 0:
 		d.c.Credit, d.c.Pool = 0, w.pool
 	}
-	d.c.Exclusive = w.with.exclusive && w.rnd.IntN(4) == 0
-	w.drinks = append(w.drinks, d)
+	d.c.Exclusive = w.features.exclusive && w.rnd.IntN(4) == 0
+	w.consumers = append(w.consumers, d)
 	w.m.Add(d.c)
 }
 
-func (d *drinker) selects(kinds string) {
+func (d *modelConsumer) selects(kinds string) {
 	d.c.Selector = kinds
 	d.c.Match = func(e *Entry) bool {
 		for _, k := range kinds {
-			if string(k) == e.Value.(*note).kind {
+			if string(k) == e.Value.(*modelMessage).kind {
 				return true
 			}
 		}
@@ -511,8 +511,8 @@ func (d *drinker) selects(kinds string) {
 }
 
 // reselect has a consumer want something else.
-func (w *model) reselect(d *drinker) {
-	if d == nil || !w.with.kinds {
+func (w *model) reselect(d *modelConsumer) {
+	if d == nil || !w.features.kinds {
 		return
 	}
 	d.selects([]string{"a", "b", "ab", "bc"}[w.rnd.IntN(4)])
@@ -520,40 +520,40 @@ func (w *model) reselect(d *drinker) {
 }
 
 // anyone gives a consumer at random, always the same for the same seed.
-func (w *model) anyone() *drinker {
-	if len(w.drinks) == 0 {
+func (w *model) randomConsumer() *modelConsumer {
+	if len(w.consumers) == 0 {
 		return nil
 	}
-	return w.drinks[w.rnd.IntN(len(w.drinks))]
+	return w.consumers[w.rnd.IntN(len(w.consumers))]
 }
 
-func (w *model) leave(d *drinker) {
+func (w *model) leave(d *modelConsumer) {
 	if d == nil {
 		return
 	}
-	w.drinks = slices.DeleteFunc(slices.Clone(w.drinks), func(o *drinker) bool { return o == d })
-	why := w.reason()
+	w.consumers = slices.DeleteFunc(slices.Clone(w.consumers), func(o *modelConsumer) bool { return o == d })
+	reason := w.reason()
 	for _, h := range d.list {
-		w.returned(h, why)
-		w.paid(h)
+		w.returned(h, reason)
+		w.releaseCredit(h)
 	}
 	d.list = nil
-	w.m.Leave(d.c, why)
+	w.m.Leave(d.c, reason)
 	w.perform()
 }
 
 func (w *model) reason() Reason { return Reason(w.rnd.IntN(int(Failed) + 1)) }
 
 // returned notes that nobody has the message of h any more.
-func (w *model) returned(h holding, why Reason) {
+func (w *model) returned(h delivery, reason Reason) {
 	delete(w.out, h.n.at)
 	if h.tried {
-		why = max(why, Tried)
+		reason = max(reason, Tried)
 	}
 	switch {
-	case why == Lost && h.n.volatile:
+	case reason == Lost && h.n.volatile:
 		h.n.failed = max(h.n.failed, 1)
-	case why == Failed:
+	case reason == Failed:
 		if int(h.e.Attempts) < w.m.limits.MaxRedeliveries {
 			h.n.due = w.now + w.m.limits.Delay(h.e.Attempts+1)
 		}
@@ -561,14 +561,14 @@ func (w *model) returned(h holding, why Reason) {
 			h.n.failed = h.e.Attempts
 		}
 	}
-	if h.n.volatile && (why == Failed || why == Tried) {
+	if h.n.volatile && (reason == Failed || reason == Tried) {
 		h.n.failed++
 	}
 	w.see(h.n)
 }
 
 // paid notes that a delivery does not count for the prefetch any more.
-func (w *model) paid(h holding) {
+func (w *model) releaseCredit(h delivery) {
 	switch {
 	case !h.owed:
 	case h.d.c.Pool != nil:
@@ -579,7 +579,7 @@ func (w *model) paid(h holding) {
 }
 
 func (w *model) pull() {
-	d := w.anyone()
+	d := w.randomConsumer()
 	if d == nil {
 		return
 	}
@@ -600,13 +600,13 @@ func (w *model) pull() {
 
 // credits has a consumer give a credit back before its time, or changes its prefetch.
 func (w *model) credits(n int) {
-	d := w.anyone()
+	d := w.randomConsumer()
 	switch {
 	case d == nil:
 	case n == 0 && len(d.list) > 0:
 		h := &d.list[w.rnd.IntN(len(d.list))]
 		w.m.Extend(h.e, d.c)
-		w.paid(*h)
+		w.releaseCredit(*h)
 		h.owed = false
 	case n > 0:
 		more := w.rnd.IntN(6) - min(d.prefetch, 3)
@@ -621,7 +621,7 @@ func (w *model) credits(n int) {
 
 // retry has a consumer fail to handle what it has, and keep it.
 func (w *model) retry() {
-	if d := w.anyone(); d != nil && len(d.list) > 0 {
+	if d := w.randomConsumer(); d != nil && len(d.list) > 0 {
 		h := &d.list[w.rnd.IntN(len(d.list))]
 		w.m.Retry(h.e, d.c)
 		h.tried = false
@@ -633,20 +633,20 @@ func (w *model) retry() {
 }
 
 // some takes one delivery of a consumer.
-func (w *model) some() (h holding, ok bool) {
-	d := w.anyone()
+func (w *model) takeDelivery() (h delivery, ok bool) {
+	d := w.randomConsumer()
 	if d == nil || len(d.list) == 0 {
 		return h, false
 	}
 	i := w.rnd.IntN(len(d.list))
 	h = d.list[i]
 	d.list = slices.Delete(slices.Clone(d.list), i, i+1)
-	w.paid(h)
+	w.releaseCredit(h)
 	return h, true
 }
 
 func (w *model) ack() {
-	h, ok := w.some()
+	h, ok := w.takeDelivery()
 	if !ok {
 		return
 	}
@@ -659,10 +659,10 @@ func (w *model) ack() {
 }
 
 func (w *model) giveBack() {
-	if h, ok := w.some(); ok {
-		why := w.reason()
-		w.returned(h, why)
-		w.m.GiveBack(h.e, h.d.c, why)
+	if h, ok := w.takeDelivery(); ok {
+		reason := w.reason()
+		w.returned(h, reason)
+		w.m.GiveBack(h.e, h.d.c, reason)
 		w.perform()
 	}
 }
@@ -679,7 +679,7 @@ func (w *model) finish(commit bool) {
 			w.returned(h, Failed)
 			w.m.Return(h.e, h.d.c, true)
 			continue
-		case !slices.Contains(w.drinks, h.d):
+		case !slices.Contains(w.consumers, h.d):
 			w.returned(h, Tried)
 		default:
 			h.tried = true

@@ -35,7 +35,7 @@ func (m *Machine) erase(e *Entry) {
 // the window is within its limits. A selector would otherwise bring all of them into memory.
 func (m *Machine) dropPassed(i int) {
 	for i--; i >= m.window.head; i-- {
-		volatile, stored := m.pending > m.limits.Pending, m.bytes+m.isleBytes > m.limits.Bytes
+		volatile, stored := m.pending > m.limits.Pending, m.bytes+m.islandBytes > m.limits.Bytes
 		if !volatile && !stored {
 			return
 		}

@@ -6,10 +6,10 @@ import "slices"
 // that are first in order of delivery are dropped, whatever their lane. What was
 // dropped before and is not settled counts as gone already.
 func (m *Machine) Trim(n, bytes int) {
-	m.excess, m.fat = n-m.dying, bytes-m.dyingFat
+	m.excess, m.excessBytes = n-m.trimmedCount, bytes-m.trimmedBytes
 }
 
-func (m *Machine) trimming() bool { return m.excess > 0 || m.fat > 0 }
+func (m *Machine) trimming() bool { return m.excess > 0 || m.excessBytes > 0 }
 
 // trim drops as much as is in excess and in the window.
 func (m *Machine) trim() {
@@ -24,26 +24,26 @@ func (m *Machine) trim() {
 		if e.state.waiting() {
 			drop = append(drop, e)
 			m.excess--
-			m.fat -= e.Size
+			m.excessBytes -= e.Size
 		}
 	}
 	for _, e := range drop {
-		m.dying++
-		m.dyingFat += e.Size
+		m.trimmedCount++
+		m.trimmedBytes += e.Size
 		e.trimmed = true
-		m.die(e, Overflow)
+		m.deadLetter(e, Overflow)
 	}
 	if m.source[Stored].complete && m.source[Spilled].complete {
-		m.excess, m.fat = 0, 0 // the rest is with consumers
+		m.excess, m.excessBytes = 0, 0 // the rest is with consumers
 	}
 }
 
 // trimmed notes that e, which was dropped, is gone.
-func (m *Machine) trimmed(e *Entry) {
+func (m *Machine) settleTrimmed(e *Entry) {
 	if e.trimmed {
 		e.trimmed = false
-		m.dying--
-		m.dyingFat -= e.Size
+		m.trimmedCount--
+		m.trimmedBytes -= e.Size
 	}
 }
 
@@ -73,7 +73,7 @@ func (m *Machine) shed() {
 		m.discarded++
 		m.emit(Effect{Action: Discard, Entry: e, N: m.discarded})
 	}
-	m.tidy()
+	m.compactWindow()
 }
 
 // outdated gives those that are followed by another one with the same key.

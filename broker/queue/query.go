@@ -3,10 +3,10 @@ package queue
 import "slices"
 
 const (
-	pageMessages = 500  // of one Query, at most
-	pageLeast    = 64   // even if the window has no room: it is what is needed next
-	scanLook     = 2000 // messages that one scan for a selector looks at
-	scansAtOnce  = 4    // of one machine; the others wait for their turn
+	maxPage   = 500  // of one Query, at most
+	minPage   = 64   // even if the window has no room: it is what is needed next
+	scanLimit = 2000 // messages that one scan for a selector looks at
+	maxScans  = 4    // of one machine; the others wait for their turn
 )
 
 // A Query is something to be read. It is answered once, with Loaded or
@@ -29,25 +29,25 @@ type Query struct {
 	Header  bool              // the bodies are not needed
 	Entries []*Entry          // in order; only Place may be read
 
-	view    *view
-	sweep   *sweep
-	seizure *Seizure
-	now     int64 // of a sweep
-	soon    int64 // of a sweep: the first expiration seen that is still to come
-	id      int64
-	epoch   uint64
+	view       *view
+	sweep      *sweep
+	seizure    *Seizure
+	now        int64 // of a sweep
+	nextExpiry int64 // of a sweep: the first expiration seen that is still to come
+	id         int64
+	epoch      uint64
 }
 
 // reads are the queries under way that may bring back what is Gone.
 type reads struct {
-	asked int64   // how many were begun
-	open  []int64 // the numbers of those that are not answered, rising
+	started int64   // how many were begun
+	open    []int64 // the numbers of those that are not answered, rising
 }
 
 func (r *reads) begin() int64 {
-	r.asked++
-	r.open = append(r.open, r.asked)
-	return r.asked
+	r.started++
+	r.open = append(r.open, r.started)
+	return r.started
 }
 
 func (r *reads) end(id int64) {
@@ -65,7 +65,7 @@ func (r *reads) oldest() int64 {
 	return never
 }
 
-func (m *Machine) ask(q *Query) {
+func (m *Machine) request(q *Query) {
 	q.epoch = m.epoch
 	if q.Entries == nil {
 		q.id = m.reads.begin()
@@ -79,10 +79,10 @@ func (m *Machine) load() {
 	if v == nil && !m.trimming() {
 		return
 	}
-	waits := m.trimming() || v.waits
+	waits := m.trimming() || v.wantsMore
 	for _, s := range [...]Source{Stored, Spilled} {
 		if b := &m.source[s]; !b.complete && !b.loading && (waits || m.low(s)) {
-			m.askPage(s, waits)
+			m.requestPage(s, waits)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (m *Machine) low(s Source) bool {
 	return m.ready <= m.limits.Messages/2 && m.bytes <= m.limits.Bytes/2
 }
 
-func (m *Machine) askPage(s Source, waits bool) {
+func (m *Machine) requestPage(s Source, waits bool) {
 	b := &m.source[s]
 	b.begin()
 	n, bytes := m.limits.Messages-m.ready, m.limits.Bytes-m.bytes
@@ -103,9 +103,9 @@ func (m *Machine) askPage(s Source, waits bool) {
 		n, bytes = m.limits.Messages, m.limits.Pending-m.pending
 	}
 	if waits {
-		n = max(n, pageLeast)
+		n = max(n, minPage)
 	}
-	m.ask(&Query{Source: s, After: b.frontier, N: min(max(n, 1), pageMessages), Bytes: max(bytes, 1)})
+	m.request(&Query{Source: s, After: b.frontier, N: min(max(n, 1), maxPage), Bytes: max(bytes, 1)})
 }
 
 // scan asks for what view v lacks behind its part of the window.
@@ -115,7 +115,7 @@ func (m *Machine) scan(v *view) {
 		if m.source[s].complete || b.complete || b.loading {
 			continue
 		}
-		if m.scanning >= scansAtOnce {
+		if m.scanning >= maxScans {
 			if !v.queued {
 				v.queued = true
 				m.scans = append(m.scans, v)
@@ -126,15 +126,15 @@ func (m *Machine) scan(v *view) {
 		b.begin()
 		b.frontier = m.reach(v, s)
 		n := max(v.credit(), 1)
-		if m.isles < m.limits.Messages {
-			n = max(n, pageLeast)
+		if m.islands < m.limits.Messages {
+			n = max(n, minPage)
 		}
-		bytes := m.limits.Bytes - m.isleBytes
+		bytes := m.limits.Bytes - m.islandBytes
 		if s == Spilled {
 			bytes = m.limits.Pending - m.pending
 		}
-		m.ask(&Query{
-			Source: s, After: b.frontier, N: min(n, pageMessages), Bytes: max(bytes, 1), Look: scanLook, view: v,
+		m.request(&Query{
+			Source: s, After: b.frontier, N: min(n, maxPage), Bytes: max(bytes, 1), Look: scanLimit, view: v,
 			Match: v.match,
 		})
 	}
@@ -149,7 +149,7 @@ func (m *Machine) scanned(v *view) {
 		next.queued = false
 		m.activate(next)
 	}
-	if !v.gone {
+	if !v.dropped {
 		m.activate(v)
 	}
 }
@@ -157,8 +157,8 @@ func (m *Machine) scanned(v *view) {
 // scanOn lets those who wait for their turn to scan have the places that are free: the
 // one whose turn it was may have had no use for its own. It reports whether there are
 // any.
-func (m *Machine) scanOn() (more bool) {
-	for free := scansAtOnce - m.scanning; free > 0 && len(m.scans) > 0; {
+func (m *Machine) startQueuedScans() (more bool) {
+	for free := maxScans - m.scanning; free > 0 && len(m.scans) > 0; {
 		v := m.scans[0]
 		m.scans = m.scans[1:]
 		v.queued = false
@@ -228,7 +228,7 @@ func (m *Machine) LoadFailed(q *Query) {
 		q.sweep.running = false
 	case q.seizure != nil:
 		m.reads.end(q.id)
-		m.ask(q)
+		m.request(q)
 		return
 	case q.view != nil:
 		q.view.seen[q.Source].loading = false
@@ -247,16 +247,16 @@ func (m *Machine) merge(q *Query, e *Entry) {
 		if old := m.window.list[i]; (old.state == Ready || old.state == Parked) && old.Value == nil {
 			old.Value, old.Size = e.Value, e.Size
 			m.count(old)
-			m.note(old, i)
+			m.notifyViews(old, i)
 		}
 		return
 	}
 	e.Volatile = q.Source == Spilled
 	if v := q.view; v != nil {
-		if v.gone && !e.Volatile {
+		if v.dropped && !e.Volatile {
 			return // nobody waits for it
 		}
-		if !v.gone {
+		if !v.dropped {
 			e.view = v
 		}
 	}
@@ -272,17 +272,17 @@ func (m *Machine) reload(i int) {
 	var want []*Entry
 	for _, e := range m.window.list[i:] {
 		if e.state == Ready && e.Value == nil {
-			if want = append(want, e); len(want) == pageLeast {
+			if want = append(want, e); len(want) == minPage {
 				break
 			}
 		}
 	}
-	m.askEntries(want)
+	m.requestEntries(want)
 }
 
-func (m *Machine) askEntries(want []*Entry) {
+func (m *Machine) requestEntries(want []*Entry) {
 	m.reloading = true
-	m.ask(&Query{Source: Stored, Entries: want, N: len(want)})
+	m.request(&Query{Source: Stored, Entries: want, N: len(want)})
 }
 
 // reloaded gives entries their messages back; those that are not in the store
@@ -308,5 +308,5 @@ func (m *Machine) reloaded(q *Query, page []*Entry) {
 		m.count(e)
 	}
 	m.activateAll()
-	m.tidy()
+	m.compactWindow()
 }

@@ -32,57 +32,57 @@ func (m *Machine) Return(e *Entry, c *Consumer, failed bool) { m.GiveBack(e, c, 
 // its time if there is a delay, and a dead letter if it was one too many: a lost
 // connection says nothing about the messages that it had. Nothing happens if e is
 // not with c any more.
-func (m *Machine) GiveBack(e *Entry, c *Consumer, why Reason) {
-	if !e.with(c) {
+func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
+	if !e.heldBy(c) {
 		return
 	}
 	if e.state == Delivered {
-		m.back(e)
+		m.returnCredit(e)
 	}
 	e.consumer = nil
 	if e.purged {
-		m.left(e)
+		m.groupReturned(e)
 		m.set(e, Gone)
 		if e.Volatile {
 			m.emit(Effect{Action: Purged, Entry: e})
 		}
 		e.Value = nil
-		m.tidy()
+		m.compactWindow()
 		return
 	}
-	if e.tried && why < Tried {
-		why = Tried
+	if e.tried && reason < Tried {
+		reason = Tried
 	}
-	if why != Unread {
+	if reason != Unread {
 		e.Redelivered, e.Inherited = true, false
 	}
-	if why == Lost && e.Count == 0 {
+	if reason == Lost && e.Count == 0 {
 		e.Count = 1
 		if !e.Volatile {
 			m.emit(Effect{Action: Count, Entry: e})
 		}
 	}
-	if why == Tried || why == Failed {
+	if reason == Tried || reason == Failed {
 		e.Count++
-		if why == Failed && m.limits.RedeliveryDelay > 0 {
+		if reason == Failed && m.limits.RedeliveryDelay > 0 {
 			// The queue has its own budget. As in ActiveMQ, the client's count starts again from it.
 			e.Attempts++
 			e.Count = e.Attempts
 		}
-		if why == Failed && m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
-			m.die(e, Exhausted)
+		if reason == Failed && m.limits.MaxRedeliveries >= 0 && e.Count > uint32(m.limits.MaxRedeliveries) {
+			m.deadLetter(e, Exhausted)
 			return
 		}
 		if !e.Volatile {
 			m.emit(Effect{Action: Count, Entry: e})
 		}
-		if d := m.limits.delay(e); d > 0 && why == Failed {
-			m.wait(e, d)
-			m.left(e)
+		if d := m.limits.delay(e); d > 0 && reason == Failed {
+			m.startDelay(e, d)
+			m.groupReturned(e)
 			return
 		}
 	}
-	m.left(e)
+	m.groupReturned(e)
 	m.set(e, Ready)
 }
 
@@ -97,8 +97,8 @@ func (m *Machine) Resume(e *Entry, c *Consumer) {
 	default:
 		m.set(e, Delivered)
 		e.tried = true
-		if e.paid {
-			e.paid, e.owed = false, true
+		if e.creditReturned {
+			e.creditReturned, e.holdsCredit = false, true
 			m.Grant(c, -1)
 		}
 	}
@@ -106,7 +106,7 @@ func (m *Machine) Resume(e *Entry, c *Consumer) {
 
 // Retry notes that c failed to handle e, which it has, and tries again by itself.
 func (m *Machine) Retry(e *Entry, c *Consumer) {
-	if !e.with(c) {
+	if !e.heldBy(c) {
 		return
 	}
 	e.Redelivered, e.Inherited, e.tried = true, false, false
@@ -118,37 +118,37 @@ func (m *Machine) Retry(e *Entry, c *Consumer) {
 
 // Reject makes e, which is with c, or which c has acknowledged, a dead letter at once.
 func (m *Machine) Reject(e *Entry, c *Consumer) {
-	if !e.with(c) {
+	if !e.heldBy(c) {
 		return
 	}
 	if e.state == Delivered {
-		m.back(e)
+		m.returnCredit(e)
 	}
-	m.die(e, Rejected)
+	m.deadLetter(e, Rejected)
 }
 
 // Lapse tells that e, which is with c, had expired when c looked at it. Its clock may
 // be ahead, but it has dropped the message. One that does not expire goes back.
 func (m *Machine) Lapse(e *Entry, c *Consumer) {
 	switch {
-	case !e.with(c):
+	case !e.heldBy(c):
 	case e.Expires == 0:
 		m.GiveBack(e, c, Unread)
 	default:
 		if e.state == Delivered {
-			m.back(e)
+			m.returnCredit(e)
 		}
-		m.die(e, Expired)
+		m.deadLetter(e, Expired)
 	}
 }
 
 // with reports whether c has e, acknowledged or not.
-func (e *Entry) with(c *Consumer) bool {
+func (e *Entry) heldBy(c *Consumer) bool {
 	return e.consumer == c && (e.state == Delivered || e.state == Held)
 }
 
-func (m *Machine) die(e *Entry, c Cause) {
+func (m *Machine) deadLetter(e *Entry, c Cause) {
 	m.hold(e)
 	m.emit(Effect{Action: DeadLetter, Entry: e, Cause: c})
-	m.left(e)
+	m.groupReturned(e)
 }

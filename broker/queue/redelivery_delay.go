@@ -11,8 +11,8 @@ type delays struct {
 // drop takes e, which does not wait any more, out of the heap, where its time would
 // hold up those behind it. In fresh it is passed over.
 func (d *delays) drop(e *Entry) {
-	if e.heaped > 0 {
-		heap.Remove(&d.heap, e.heaped-1)
+	if e.heapIndex > 0 {
+		heap.Remove(&d.heap, e.heapIndex-1)
 	}
 }
 
@@ -27,19 +27,19 @@ func (h dueHeap) Less(i, j int) bool {
 }
 func (h dueHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].heaped, h[j].heaped = i+1, j+1
+	h[i].heapIndex, h[j].heapIndex = i+1, j+1
 }
 func (h *dueHeap) Push(x any) {
 	e := x.(*Entry)
 	*h = append(*h, e)
-	e.heaped = len(*h)
+	e.heapIndex = len(*h)
 }
 func (h *dueHeap) Pop() any {
 	old := *h
 	e := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	e.heaped = 0
+	e.heapIndex = 0
 	return e
 }
 
@@ -65,10 +65,10 @@ func (l *Limits) Delay(attempt uint32) int64 {
 
 // wait puts e, which has come back, aside for d milliseconds. Its group waits
 // with it.
-func (m *Machine) wait(e *Entry, d int64) {
+func (m *Machine) startDelay(e *Entry, d int64) {
 	m.setDelayed(e)
 	e.when = d
-	m.later.fresh = append(m.later.fresh, e)
+	m.delays.fresh = append(m.delays.fresh, e)
 	if !e.Volatile {
 		m.emit(Effect{Action: Delay, Entry: e, N: int(d)})
 	}
@@ -82,12 +82,12 @@ func (e *Entry) DelayUntil(due int64) { e.when, e.deferred = due, true }
 func (m *Machine) continueDelay(e *Entry) {
 	e.deferred = false
 	m.setDelayed(e)
-	heap.Push(&m.later.heap, e)
+	heap.Push(&m.delays.heap, e)
 }
 
 func (m *Machine) setDelayed(e *Entry) {
 	if e.Group != "" {
-		m.groupWaits(e)
+		m.groupDelayed(e)
 	}
 	m.set(e, Delayed)
 	if !e.Volatile {
@@ -96,20 +96,20 @@ func (m *Machine) setDelayed(e *Entry) {
 }
 
 // revive makes ready what has waited long enough.
-func (m *Machine) revive(now int64) {
-	for _, e := range m.later.fresh {
+func (m *Machine) releaseDue(now int64) {
+	for _, e := range m.delays.fresh {
 		if e.state == Delayed {
 			e.when += now
-			heap.Push(&m.later.heap, e)
+			heap.Push(&m.delays.heap, e)
 		}
 	}
-	clear(m.later.fresh)
-	m.later.fresh = m.later.fresh[:0]
-	for len(m.later.heap) > 0 && m.later.heap[0].when <= now {
-		e := m.later.heap[0]
+	clear(m.delays.fresh)
+	m.delays.fresh = m.delays.fresh[:0]
+	for len(m.delays.heap) > 0 && m.delays.heap[0].when <= now {
+		e := m.delays.heap[0]
 		m.set(e, Ready) // takes it out of the heap
 		if e.Group != "" {
-			m.groupGoesOn(e)
+			m.groupResumed(e)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (m *Machine) revive(now int64) {
 // SetBack tells that the clock was set back by ms milliseconds: what waits for its
 // time does not wait longer.
 func (m *Machine) SetBack(ms int64) {
-	for _, e := range m.later.heap {
+	for _, e := range m.delays.heap {
 		e.when -= ms
 	}
 	if m.gate.since != 0 {
@@ -129,8 +129,8 @@ func (m *Machine) SetBack(ms int64) {
 // milliseconds since 1970; 0: not at all.
 func (m *Machine) Due() int64 {
 	due := m.gate.due(m)
-	if len(m.later.heap) > 0 {
-		if d := m.later.heap[0].when; due == 0 || d < due {
+	if len(m.delays.heap) > 0 {
+		if d := m.delays.heap[0].when; due == 0 || d < due {
 			due = d
 		}
 	}

@@ -207,8 +207,8 @@ func (s *scenario) consumer(name string, a args) {
 	s.m.Add(c)
 }
 
-func (s *scenario) pull(out *strings.Builder, what string, c *Consumer) {
-	switch what {
+func (s *scenario) pull(out *strings.Builder, cmd string, c *Consumer) {
+	switch cmd {
 	case "pull":
 		fmt.Fprintln(out, s.m.Pull(c))
 	case "unpull":
@@ -227,7 +227,7 @@ func (s *scenario) entry(a args, p Place) *Entry {
 	return e
 }
 
-func (s *scenario) consumed(t *testing.T, what, place string, a args) {
+func (s *scenario) consumed(t *testing.T, cmd, place string, a args) {
 	e := s.entries[place]
 	if e == nil {
 		t.Fatalf("no message at %s", place)
@@ -236,7 +236,7 @@ func (s *scenario) consumed(t *testing.T, what, place string, a args) {
 	if a.has("by") {
 		c = s.consumers[a["by"]]
 	}
-	switch what {
+	switch cmd {
 	case "ack":
 		s.m.Ack(e, c)
 	case "return":
@@ -258,12 +258,12 @@ func (s *scenario) consumed(t *testing.T, what, place string, a args) {
 
 // page answers the first query that asked for it; words that begin with a digit
 // are the places of the messages found.
-func (s *scenario) page(t *testing.T, what string, words []string, a args) {
-	q := s.query(what, a)
+func (s *scenario) page(t *testing.T, cmd string, words []string, a args) {
+	q := s.query(cmd, a)
 	if q == nil {
-		t.Fatalf("nobody asked for %s %v", what, words)
+		t.Fatalf("nobody asked for %s %v", cmd, words)
 	}
-	if what == "failed" {
+	if cmd == "failed" {
 		s.m.LoadFailed(q)
 		return
 	}
@@ -291,7 +291,7 @@ func (s *scenario) page(t *testing.T, what string, words []string, a args) {
 
 // query takes the first query under way of that kind, with the source, place
 // and selector given.
-func (s *scenario) query(what string, a args) *Query {
+func (s *scenario) query(cmd string, a args) *Query {
 	for i, q := range s.queries {
 		kind := "page"
 		switch {
@@ -302,7 +302,7 @@ func (s *scenario) query(what string, a args) *Query {
 		case q.sweep != nil:
 			kind = "swept"
 		}
-		if what != kind && what != "failed" || a.has("spilled") != (q.Source == Spilled) {
+		if cmd != kind && cmd != "failed" || a.has("spilled") != (q.Source == Spilled) {
 			continue
 		}
 		if p, ok := a["after"]; ok && q.After.String() != p {
@@ -331,7 +331,7 @@ func (s *scenario) effect(out *strings.Builder, f Effect) {
 		fmt.Fprintln(out)
 	case Load:
 		s.queries = append(s.queries, f.Query)
-		asked(out, f.Query)
+		printQuery(out, f.Query)
 	case Spill:
 		fmt.Fprintf(out, "spill %v\n", f.Entry.Place)
 	case DeadLetter:
@@ -346,7 +346,7 @@ func (s *scenario) effect(out *strings.Builder, f Effect) {
 	}
 }
 
-func asked(out *strings.Builder, q *Query) {
+func printQuery(out *strings.Builder, q *Query) {
 	switch {
 	case q.Entries != nil:
 		fmt.Fprint(out, "reload")

@@ -33,7 +33,7 @@ func (m *Machine) Status() Status {
 }
 
 // Bytes gives the bytes in memory.
-func (m *Machine) Bytes() int { return m.bytes + m.isleBytes + m.pending }
+func (m *Machine) Bytes() int { return m.bytes + m.islandBytes + m.pending }
 
 // Consumers gives the number of consumers.
 func (m *Machine) Consumers() int { return len(m.cs.all) }

@@ -6,7 +6,7 @@ import (
 )
 
 // last is behind every message.
-var last = Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
+var endOfQueue = Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
 
 // A view is what consumers with the same selector share: what of the queue they
 // have seen. Within the window it has a cursor, behind the window it has places
@@ -21,14 +21,14 @@ type view struct {
 	match    func(*Entry) bool // nil: everything
 	seen     [2]backlog        // beside what the machine's backlog covers
 
-	cursor Place  // no Ready entry before it is for this view
-	index  int    // of the cursor, valid if gen is the window's
-	gen    uint64 //
-	active bool   // something may be there for a member
-	poor   bool   // likewise, but no member could take it
-	waits  bool   // a member could have more than is in the window
-	queued bool   // waits for its turn to scan
-	gone   bool   // nobody is left
+	cursor    Place  // no Ready entry before it is for this view
+	index     int    // of the cursor, valid if gen is the window's
+	gen       uint64 //
+	active    bool   // something may be there for a member
+	noCredit  bool   // likewise, but no member could take it
+	wantsMore bool   // a member could have more than is in the window
+	queued    bool   // waits for its turn to scan
+	dropped   bool   // nobody is left
 
 	members []*Consumer // in order of coming
 	turn    int         // where the search for the next one begins
@@ -67,7 +67,7 @@ func (m *Machine) viewOf(c *Consumer) *view {
 // dropView forgets a view that nobody has any more. The islands that came for
 // it leave the window again, unless another one counts on them.
 func (m *Machine) dropView(v *view) {
-	v.gone = true
+	v.dropped = true
 	drop := func(o *view) bool { return o == v }
 	var at int
 	if m.views, at = removeSorted(m.views, v, byCreation); at < m.idleViews {
@@ -112,11 +112,11 @@ func (m *Machine) wanted(e *Entry) bool {
 // adopt makes an island an entry like all others.
 func (m *Machine) adopt(e *Entry) {
 	if e.state == Ready {
-		m.isles--
+		m.islands--
 		m.ready++
 	}
 	if e.counted && !e.Volatile {
-		m.isleBytes -= e.Size
+		m.islandBytes -= e.Size
 		m.bytes += e.Size
 	}
 	e.view = nil
@@ -153,7 +153,7 @@ func (v *view) remove(c *Consumer) {
 }
 
 // lend notes that a member has its first credit, or has lost its last.
-func (v *view) lend(has bool) {
+func (v *view) countCredit(has bool) {
 	if has {
 		v.free++
 	} else {
@@ -162,13 +162,13 @@ func (v *view) lend(has bool) {
 }
 
 // able reports whether a member may get a message, if it has room.
-func (v *view) able() bool {
+func (v *view) canReceive() bool {
 	if v.free > 0 {
 		return true
 	}
 	if v.pooled > 0 {
 		for _, c := range v.members {
-			if c.able() {
+			if c.canReceive() {
 				return true
 			}
 		}
@@ -186,8 +186,8 @@ func (v *view) credit() int {
 		} else {
 			n += max(c.Credit, 0)
 		}
-		if n >= pageMessages {
-			return pageMessages
+		if n >= maxPage {
+			return maxPage
 		}
 	}
 	return n
@@ -211,7 +211,7 @@ func (v *view) pick(strict bool) *Consumer {
 		}
 		c := v.members[at]
 		at++
-		if !c.able() {
+		if !c.canReceive() {
 			continue
 		}
 		if !v.mixed {
@@ -242,12 +242,12 @@ func (v *view) next(c *Consumer) {
 // activate makes the next Dispatch look at v.
 func (m *Machine) activate(v *view) {
 	switch {
-	case v.active || v.gone:
-	case v.able():
-		v.active, v.poor, v.waits = true, false, false
+	case v.active || v.dropped:
+	case v.canReceive():
+		v.active, v.noCredit, v.wantsMore = true, false, false
 		m.active = append(m.active, v)
 	default:
-		v.poor = true
+		v.noCredit = true
 	}
 }
 
@@ -258,18 +258,18 @@ func (m *Machine) activateAll() {
 }
 
 // at puts the cursor of v on list[i].
-func (m *Machine) at(v *view, i int) {
+func (m *Machine) setCursor(v *view, i int) {
 	v.index, v.gen = i, m.window.gen
 	if i < len(m.window.list) {
 		v.cursor, m.idleViews = m.window.list[i].Place, 0
 	} else {
-		v.cursor = last
+		v.cursor = endOfQueue
 	}
 }
 
 // seek gives the index of the cursor of v.
 func (m *Machine) seek(v *view) int {
-	if v.cursor == last {
+	if v.cursor == endOfQueue {
 		return len(m.window.list)
 	}
 	if v.gen != m.window.gen {
@@ -281,17 +281,17 @@ func (m *Machine) seek(v *view) int {
 
 // note lets the views know of list[i], which is e and has become ready. Those
 // that would come to it anyway need not be asked.
-func (m *Machine) note(e *Entry, i int) {
+func (m *Machine) notifyViews(e *Entry, i int) {
 	for _, v := range m.views {
 		if !e.Place.Less(v.cursor) {
 			continue
 		}
-		able := v.able()
-		if able && v.match != nil && e.Value != nil && !v.match(e) {
+		canReceive := v.canReceive()
+		if canReceive && v.match != nil && e.Value != nil && !v.match(e) {
 			continue
 		}
-		m.at(v, i)
-		if able {
+		m.setCursor(v, i)
+		if canReceive {
 			m.activate(v)
 		}
 	}
@@ -300,7 +300,7 @@ func (m *Machine) note(e *Entry, i int) {
 // reach gives the place up to which v knows source s.
 func (m *Machine) reach(v *view, s Source) Place {
 	if m.source[s].complete || v.seen[s].complete {
-		return last
+		return endOfQueue
 	}
 	if p := v.seen[s].frontier; m.source[s].frontier.Less(p) {
 		return p
@@ -324,12 +324,12 @@ func (m *Machine) offer(s Source, e *Entry) bool {
 		if v.match == nil || !b.loading && !b.covers(e.Place) || !v.match(e) {
 			continue
 		}
-		if !taken && (m.isleRoom(e) || v.cursor == last && v.able()) {
+		if !taken && (m.islandFits(e) || v.cursor == endOfQueue && v.canReceive()) {
 			e.view = v
 			taken = true
 		}
 		if !taken {
-			b.leave(e.Place)
+			b.exclude(e.Place)
 		}
 	}
 	if taken {
@@ -338,16 +338,16 @@ func (m *Machine) offer(s Source, e *Entry) bool {
 	return taken
 }
 
-func (m *Machine) isleRoom(e *Entry) bool {
+func (m *Machine) islandFits(e *Entry) bool {
 	if e.Volatile {
 		return m.pending+e.Size <= m.limits.Pending
 	}
-	return m.isles < m.limits.Messages && m.isleBytes+e.Size <= m.limits.Bytes
+	return m.islands < m.limits.Messages && m.islandBytes+e.Size <= m.limits.Bytes
 }
 
 // leave notes that p is left to source s. What the views knew by the machine's
 // backlog they keep.
-func (m *Machine) leave(s Source, p Place) {
+func (m *Machine) leaveInSource(s Source, p Place) {
 	b := &m.source[s]
 	if b.covers(p) {
 		for _, v := range m.views {
@@ -356,5 +356,5 @@ func (m *Machine) leave(s Source, p Place) {
 			}
 		}
 	}
-	b.leave(p)
+	b.exclude(p)
 }

@@ -27,7 +27,7 @@ func (m *Machine) countIdleViews() {
 		return
 	}
 	for ; m.idleViews < len(m.views); m.idleViews++ {
-		if v := m.views[m.idleViews]; v.cursor != last || v.active || !v.waits {
+		if v := m.views[m.idleViews]; v.cursor != endOfQueue || v.active || !v.wantsMore {
 			return
 		}
 	}

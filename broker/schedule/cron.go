@@ -42,7 +42,7 @@ func ParseCron(entry string) (*Cron, error) {
 	}
 	var sets [len(fields)]uint64
 	for i, text := range f {
-		set, err := values(text, fields[i].lo, fields[i].hi)
+		set, err := parseField(text, fields[i].lo, fields[i].hi)
 		if err != nil {
 			return nil, fmt.Errorf("%w %q: %s: %w", ErrCron, entry, fields[i].name, err)
 		}
@@ -65,7 +65,7 @@ const maxStep = 100000
 func wrap(set uint64, end int) uint64 { return set&^(1<<end) | set>>end&1 }
 
 // values reads one field.
-func values(text string, lo, hi int) (set uint64, err error) {
+func parseField(text string, lo, hi int) (set uint64, err error) {
 	list, step, stepped := strings.Cut(text, "/")
 	parts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 	if len(parts) == 0 {
@@ -74,7 +74,7 @@ func values(text string, lo, hi int) (set uint64, err error) {
 	for _, part := range parts {
 		from, to := lo, hi
 		if part != "*" {
-			if from, to, err = span(part, lo, hi); err != nil {
+			if from, to, err = parseRange(part, lo, hi); err != nil {
 				return 0, err
 			}
 		}
@@ -85,7 +85,7 @@ func values(text string, lo, hi int) (set uint64, err error) {
 	if !stepped {
 		return set, nil
 	}
-	n, err := number(step, 1, maxStep)
+	n, err := parseNumber(step, 1, maxStep)
 	if err != nil {
 		return 0, err
 	}
@@ -101,18 +101,18 @@ func values(text string, lo, hi int) (set uint64, err error) {
 }
 
 // span reads a number or a range.
-func span(text string, lo, hi int) (from, to int, err error) {
+func parseRange(text string, lo, hi int) (from, to int, err error) {
 	first, last, isRange := strings.Cut(text, "-")
-	if from, err = number(first, lo, hi); err != nil || !isRange {
+	if from, err = parseNumber(first, lo, hi); err != nil || !isRange {
 		return from, from, err
 	}
-	if to, err = number(last, lo, hi); err == nil && to < from {
+	if to, err = parseNumber(last, lo, hi); err == nil && to < from {
 		err = fmt.Errorf("the range %q ends before it begins", text)
 	}
 	return from, to, err
 }
 
-func number(text string, lo, hi int) (int, error) {
+func parseNumber(text string, lo, hi int) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < lo || n > hi {
 		return 0, fmt.Errorf("%q is not a number from %d to %d", text, lo, hi)
@@ -122,7 +122,7 @@ func number(text string, lo, hi int) (int, error) {
 
 // horizon is how many years Next looks ahead: a 29th of February is at most
 // eight years away.
-const horizon = 9
+const horizonYears = 9
 
 // Next returns the first minute after t that the entry names, in t's time zone, and
 // reports false if there is none. Where the zone puts its clocks forward, the minutes that
@@ -131,7 +131,7 @@ const horizon = 9
 func (c *Cron) Next(t time.Time) (time.Time, bool) {
 	loc := t.Location()
 	t = t.Add(time.Minute - time.Duration(t.Second())*time.Second - time.Duration(t.Nanosecond()))
-	for end := t.Year() + horizon; t.Year() < end; {
+	for end := t.Year() + horizonYears; t.Year() < end; {
 		before := t
 		switch {
 		case !has(c.month, int(t.Month())):
@@ -142,7 +142,7 @@ func (c *Cron) Next(t time.Time) (time.Time, bool) {
 			t = t.Add(time.Hour - time.Duration(t.Minute())*time.Minute)
 		case !has(c.minute, t.Minute()):
 			t = t.Add(time.Duration(c.toMinute(t.Minute())) * time.Minute)
-		case c.hour != everyHour && again(t):
+		case c.hour != everyHour && isRepeatedTime(t):
 			t = t.Add(time.Minute)
 		default:
 			return t, true
@@ -157,14 +157,14 @@ func (c *Cron) Next(t time.Time) (time.Time, bool) {
 const everyHour = 1<<24 - 1
 
 // again reports whether the clocks of t's zone were put back a while ago, and showed t's time before that, too.
-func again(t time.Time) bool {
-	turn, _ := t.ZoneBounds()
-	if turn.IsZero() {
+func isRepeatedTime(t time.Time) bool {
+	transition, _ := t.ZoneBounds()
+	if transition.IsZero() {
 		return false
 	}
 	_, now := t.Zone()
-	_, before := turn.Add(-time.Nanosecond).Zone()
-	return t.Sub(turn) < time.Duration(before-now)*time.Second
+	_, before := transition.Add(-time.Nanosecond).Zone()
+	return t.Sub(transition) < time.Duration(before-now)*time.Second
 }
 
 // toMinute gives how far the next minute is, at most to the end of the hour.

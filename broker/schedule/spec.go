@@ -41,9 +41,9 @@ func Decode(b []byte) (*Plan, error) {
 	if v := d.Byte(); v != specVersion {
 		return nil, fmt.Errorf("%w: version %d, this one knows %d", ErrSpec, v, specVersion)
 	}
-	r := Request{Delay: d.Varint(), Period: d.Varint(), Repeat: count(d)}
-	r.Cron = text(d)
-	left, cronNext, n := count(d), d.Varint(), d.Varint()
+	r := Request{Delay: d.Varint(), Period: d.Varint(), Repeat: readCount(d)}
+	r.Cron = readCron(d)
+	left, cronNext, n := readCount(d), d.Varint(), d.Varint()
 	if d.Bad || n < 0 || n > maxBursts || cronNext < 0 || left < -1 {
 		return nil, fmt.Errorf("%w: %d bytes", ErrSpec, len(b))
 	}
@@ -53,7 +53,7 @@ func Decode(b []byte) (*Plan, error) {
 	}
 	p.left, p.cronNext = left, cronNext
 	for range n {
-		p.bursts = append(p.bursts, burst{d.Varint(), count(d)})
+		p.bursts = append(p.bursts, burst{d.Varint(), readCount(d)})
 	}
 	if d.Bad || len(d.B) > 0 {
 		return nil, fmt.Errorf("%w: %d bytes", ErrSpec, len(b))
@@ -62,7 +62,7 @@ func Decode(b []byte) (*Plan, error) {
 }
 
 // count reads a number that is small.
-func count(d *varint.Reader) int {
+func readCount(d *varint.Reader) int {
 	v := d.Varint()
 	if int64(int32(v)) != v {
 		d.Bad = true
@@ -70,7 +70,7 @@ func count(d *varint.Reader) int {
 	return int(int32(v))
 }
 
-func text(d *varint.Reader) string {
+func readCron(d *varint.Reader) string {
 	n := d.Varint()
 	if n > MaxCron { // a length below 0 is more than there is
 		d.Bad = true
