@@ -13,10 +13,10 @@ import (
 // applier is the goroutine that applies. Everything that touches the Machine
 // or ends proposals comes by here, in order.
 type applier struct {
-	node *Node
-	mu   sync.Mutex
-	wait []applyTask
-	wake chan struct{}
+	node  *Node
+	mu    sync.Mutex
+	queue []applyTask
+	wake  chan struct{}
 
 	applied wal.Index // the applier's own
 	results []any     // the applier's own
@@ -26,7 +26,7 @@ type applier struct {
 type applyTask struct {
 	msg     *pb.Message
 	members map[uint64][]byte // membership after an entry of msg, by its index
-	end     *reign
+	end     *leaderTerm
 	call    func()
 }
 
@@ -38,7 +38,7 @@ func (a *applier) init(n *Node, applied wal.Index) {
 
 func (a *applier) push(t applyTask) {
 	a.mu.Lock()
-	a.wait = append(a.wait, t)
+	a.queue = append(a.queue, t)
 	a.mu.Unlock()
 	select {
 	case a.wake <- struct{}{}:
@@ -55,7 +55,7 @@ func (a *applier) run(ctx context.Context) {
 		case <-a.wake:
 		}
 		a.mu.Lock()
-		tasks, a.wait = a.wait, tasks[:0]
+		tasks, a.queue = a.queue, tasks[:0]
 		a.mu.Unlock()
 		for i := range tasks {
 			a.do(&tasks[i])

@@ -114,10 +114,10 @@ func benchReplicate(b *testing.B, nodes, window int) {
 	}
 }
 
-func addressesBut(all []*Node, but *Node) []string {
+func addressesBut(all []*Node, except *Node) []string {
 	var out []string
 	for _, n := range all {
-		if n != but {
+		if n != except {
 			out = append(out, n.Address())
 		}
 	}

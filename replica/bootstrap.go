@@ -18,16 +18,16 @@ import (
 // Every voter of a new cluster starts from the same state, as if an entry at
 // index 1 of term 1 had set the table.
 const (
-	foundingIndex wal.Index = 1
-	foundingTerm  uint64    = 1
+	bootstrapIndex wal.Index = 1
+	bootstrapTerm  uint64    = 1
 
-	foundingPending = 0
-	foundingDone    = 1
-	foundingPatient = 10 * time.Second
+	bootstrapPending = 0
+	bootstrapDone    = 1
+	bootstrapTimeout = 10 * time.Second
 )
 
 // founding is one founding that is under way.
-type founding struct {
+type pendingBootstrap struct {
 	table   []byte
 	waiters []func(error)
 }
@@ -38,7 +38,7 @@ type founding struct {
 // ErrFounded.
 func (n *Node) Found(table []byte) error {
 	done := make(chan error, 1)
-	n.inbox.call(func(l *loop) { l.found(bytes.Clone(table), func(err error) { done <- err }) })
+	n.inbox.call(func(l *loop) { l.bootstrap(bytes.Clone(table), func(err error) { done <- err }) })
 	select {
 	case err := <-done:
 		return err
@@ -63,25 +63,25 @@ func (n *Node) FoundAll(table []byte) error {
 	for _, s := range t.Seats {
 		if id := ID(s.ID); !s.Vacant && id != n.self.id() {
 			waits[id] = make(chan struct{})
-			n.mu.founders[id] = waits[id]
+			n.mu.bootstrapAcks[id] = waits[id]
 		}
 	}
 	n.mu.Unlock()
-	return n.sendFounding(table, waits)
+	return n.sendBootstrap(table, waits)
 }
 
-func (n *Node) sendFounding(table []byte, waits map[ID]chan struct{}) error {
-	ctx, cancel := context.WithTimeout(n.stopping, foundingPatient)
+func (n *Node) sendBootstrap(table []byte, waits map[ID]chan struct{}) error {
+	ctx, cancel := context.WithTimeout(n.stopping, bootstrapTimeout)
 	defer cancel()
-	again := time.NewTicker(2 * beat)
-	defer again.Stop()
+	retry := time.NewTicker(2 * tickInterval)
+	defer retry.Stop()
 	for id, held := range waits {
 		for waiting := true; waiting; {
-			n.mesh.Send(id, link.Bulk, append([]byte{kindFound}, table...))
+			n.mesh.Send(id, link.Bulk, append([]byte{kindBootstrap}, table...))
 			select {
 			case <-held:
 				waiting = false
-			case <-again.C:
+			case <-retry.C:
 			case <-ctx.Done():
 				return fmt.Errorf("founding: node %s does not confirm the record: %w", idText(id), ctx.Err())
 			}
@@ -90,121 +90,121 @@ func (n *Node) sendFounding(table []byte, waits map[ID]chan struct{}) error {
 	return nil
 }
 
-func (n *Node) foundingHeld(peer ID) {
+func (n *Node) handleBootstrapAck(peer ID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if c := n.mu.founders[peer]; c != nil {
+	if c := n.mu.bootstrapAcks[peer]; c != nil {
 		close(c)
-		delete(n.mu.founders, peer)
+		delete(n.mu.bootstrapAcks, peer)
 	}
 }
 
 // foundBy takes a founding record from a peer.
-func (n *Node) foundBy(peer ID, table []byte) {
+func (n *Node) handleBootstrap(peer ID, table []byte) {
 	n.inbox.call(func(l *loop) {
-		l.found(table, func(err error) {
-			if errors.Is(err, errTakenIn) {
+		l.bootstrap(table, func(err error) {
+			if errors.Is(err, errJoining) {
 				return // the record comes again, and finds a member
 			}
 			if err != nil {
 				n.log.Warn("Founding record is refused", "peer", idText(peer), "error", err)
 				return
 			}
-			n.mesh.Send(peer, link.Urgent, []byte{kindFoundAnswer})
+			n.mesh.Send(peer, link.Urgent, []byte{kindBootstrapAck})
 		})
 	})
 }
 
 // errTakenIn says that a master was faster than the founding record: its snapshot
 // is being installed, and to begin behind the founding would undo that.
-var errTakenIn = fmt.Errorf("%w: a master is taking it in", ErrFounded)
+var errJoining = fmt.Errorf("%w: a master is taking it in", ErrFounded)
 
 // found starts a founding. Until it is durable the node takes no part in raft;
 // done is called on the loop.
-func (l *loop) found(table []byte, done func(error)) {
+func (l *loop) bootstrap(table []byte, done func(error)) {
 	t, err := seat.Decode(table)
-	switch me := l.n.self.get(); {
+	switch self := l.n.self.get(); {
 	case err != nil:
 		done(fmt.Errorf("found a cluster: %w", err))
 	case l.table != nil && l.table.Cluster == t.Cluster:
 		done(nil)
 	case l.table == nil && l.installing:
-		done(errTakenIn)
-	case l.founding != nil && bytes.Equal(l.founding.table, table):
-		l.founding.waiters = append(l.founding.waiters, done)
-	case l.table != nil || l.founding != nil || l.n.remains():
+		done(errJoining)
+	case l.bootstrapping != nil && bytes.Equal(l.bootstrapping.table, table):
+		l.bootstrapping.waiters = append(l.bootstrapping.waiters, done)
+	case l.table != nil || l.bootstrapping != nil || l.n.hasOrphanedState():
 		done(ErrFounded)
 	case t.Replicas != l.n.cfg.Replicas || len(t.Seats) != t.Replicas:
 		done(fmt.Errorf("found a cluster: record has %d seats for replicas=%d, this node is configured for %d", len(t.Seats), t.Replicas, l.n.cfg.Replicas))
-	case !slices.ContainsFunc(t.Seats, func(s seat.Seat) bool { return s.ID == me.ID && !s.Vacant }):
-		done(fmt.Errorf("found a cluster: record has no seat for %s", idText(ID(me.ID))))
+	case !slices.ContainsFunc(t.Seats, func(s seat.Seat) bool { return s.ID == self.ID && !s.Vacant }):
+		done(fmt.Errorf("found a cluster: record has no seat for %s", idText(ID(self.ID))))
 	case l.rn == nil:
 		done(errors.New("found a cluster: node has failed"))
 	default:
-		l.founding = &founding{table: table, waiters: []func(error){done}}
+		l.bootstrapping = &pendingBootstrap{table: table, waiters: []func(error){done}}
 		l.rn = nil
-		l.n.writer.push(writeTask{call: func() error { return l.n.writeFounding(t, table) }})
+		l.n.writer.push(writeTask{call: func() error { return l.n.writeBootstrap(t, table) }})
 	}
 }
 
 // writeFounding makes the founding durable; it runs on the writer. The record
 // comes first, marked as pending, then the identity, which decides, then the
 // log. finishFounding goes on after a crash.
-func (n *Node) writeFounding(t *seat.Table, table []byte) error {
-	if err := n.writeSealed(fileFounding, append([]byte{foundingPending}, table...)); err != nil {
+func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
+	if err := n.writeMeta(fileBootstrap, append([]byte{bootstrapPending}, table...)); err != nil {
 		return err
 	}
-	who := n.self.get()
-	who.Cluster = t.Cluster
-	if err := n.saveIdentity(who); err != nil {
+	ident := n.self.get()
+	ident.Cluster = t.Cluster
+	if err := n.saveIdentity(ident); err != nil {
 		return err
 	}
 	n.mesh.UpdateSelf() // who was founded elsewhere since the link was made breaks it
-	if err := n.enterFounded(table); err != nil {
+	if err := n.bootstrapLog(table); err != nil {
 		return err
 	}
-	conf, membership := foundingMembership(t)
+	conf, membership := bootstrapMembership(t)
 	return n.applier.await(n.stopping, func() error {
-		n.cfg.Machine.Settle(foundingIndex, foundingTerm, membership)
-		n.applier.applied = foundingIndex
-		n.inbox.call(func(l *loop) { l.founded(t, conf, table) })
+		n.cfg.Machine.Settle(bootstrapIndex, bootstrapTerm, membership)
+		n.applier.applied = bootstrapIndex
+		n.inbox.call(func(l *loop) { l.bootstrapped(t, conf, table) })
 		return nil
 	})
 }
 
 // enterFounded makes the log begin behind the founding. Term and vote stay: an
 // empty node may have been asked for its vote by those founded before it.
-func (n *Node) enterFounded(table []byte) error {
-	if n.wal.LastIndex() < foundingIndex {
-		if err := n.wal.Reset(foundingIndex, foundingTerm); err != nil {
+func (n *Node) bootstrapLog(table []byte) error {
+	if n.wal.LastIndex() < bootstrapIndex {
+		if err := n.wal.Reset(bootstrapIndex, bootstrapTerm); err != nil {
 			return err
 		}
 	}
-	if st := n.wal.State(); st.Term < foundingTerm {
-		if err := n.wal.Append(&wal.State{Term: foundingTerm, Commit: st.Commit}, nil); err != nil {
+	if st := n.wal.State(); st.Term < bootstrapTerm {
+		if err := n.wal.Append(&wal.State{Term: bootstrapTerm, Commit: st.Commit}, nil); err != nil {
 			return err
 		}
 	}
 	if err := n.wal.Sync(); err != nil {
 		return err
 	}
-	return n.writeSealed(fileFounding, append([]byte{foundingDone}, table...))
+	return n.writeMeta(fileBootstrap, append([]byte{bootstrapDone}, table...))
 }
 
 // founded brings the node into raft.
-func (l *loop) founded(t *seat.Table, conf *pb.ConfState, table []byte) {
-	f := l.founding
-	l.founding = nil
+func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
+	f := l.bootstrapping
+	l.bootstrapping = nil
 	if l.n.failure() != nil {
 		return
 	}
-	l.table, l.conf, l.confIndex, l.record = t, conf, foundingIndex, table
-	if err := l.join(foundingIndex); err != nil {
+	l.table, l.conf, l.confIndex, l.record = t, conf, bootstrapIndex, table
+	if err := l.join(bootstrapIndex); err != nil {
 		l.n.fail(err)
 		return
 	}
 	l.observe()
-	l.urgent = true
+	l.reportDue = true
 	l.publish()
 	l.n.log.Info("Cluster is founded", "cluster", fmt.Sprintf("%x", t.Cluster), "seat", l.n.cfg.Seat, "id", idText(l.id))
 	for _, done := range f.waiters {
@@ -215,33 +215,33 @@ func (l *loop) founded(t *seat.Table, conf *pb.ConfState, table []byte) {
 // finishFounding reads the founding record at open, goes on with a founding
 // that a crash interrupted, and returns the membership that it set. Nil when
 // this node was no founder.
-func (n *Node) finishFounding() ([]byte, error) {
-	b, err := n.readSealed(fileFounding)
+func (n *Node) resumeBootstrap() ([]byte, error) {
+	b, err := n.readMeta(fileBootstrap)
 	if errors.Is(err, errDamaged) {
-		return nil, forgot("%v", err)
+		return nil, lostLogf("%v", err)
 	}
 	if err != nil || b == nil {
 		return nil, err
 	}
 	if n.self.get().Cluster == [16]byte{} {
-		return nil, n.removeSealed(fileFounding) // it was not decided
+		return nil, n.removeMeta(fileBootstrap) // it was not decided
 	}
 	phase, table := b[0], b[1:]
 	t, err := seat.Decode(table)
 	if err != nil {
-		return nil, forgot("founding record: %v", err)
+		return nil, lostLogf("founding record: %v", err)
 	}
-	if phase == foundingPending {
-		if err := n.enterFounded(table); err != nil {
+	if phase == bootstrapPending {
+		if err := n.bootstrapLog(table); err != nil {
 			return nil, err
 		}
 	}
 	n.record = table
-	_, membership := foundingMembership(t)
+	_, membership := bootstrapMembership(t)
 	return membership, nil
 }
 
-func foundingMembership(t *seat.Table) (*pb.ConfState, []byte) {
+func bootstrapMembership(t *seat.Table) (*pb.ConfState, []byte) {
 	conf := &pb.ConfState{}
 	for _, s := range t.Seats {
 		conf.Voters = append(conf.Voters, s.ID)
@@ -254,15 +254,15 @@ func foundingMembership(t *seat.Table) (*pb.ConfState, []byte) {
 // the one who sent it around may have stopped half-way. Such a peer's identity
 // was durable before it was put into the record, and it has acknowledged
 // nothing under it.
-func (l *loop) healFounding() {
+func (l *loop) resendBootstrap() {
 	if l.record == nil || l.table == nil || l.table.Version != l.recordVersion() {
 		return
 	}
 	for _, s := range l.table.Seats {
-		if s.Vacant || ID(s.ID) == l.id || !l.n.unfounded(ID(s.ID)) {
+		if s.Vacant || ID(s.ID) == l.id || !l.n.peerLacksCluster(ID(s.ID)) {
 			continue
 		}
-		l.n.mesh.Send(ID(s.ID), link.Bulk, append([]byte{kindFound}, l.record...))
+		l.n.mesh.Send(ID(s.ID), link.Bulk, append([]byte{kindBootstrap}, l.record...))
 	}
 }
 
@@ -275,24 +275,24 @@ func (l *loop) recordVersion() uint64 {
 }
 
 // unfounded reports whether a peer with a link says that it has no cluster.
-func (n *Node) unfounded(id ID) bool {
+func (n *Node) peerLacksCluster(id ID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	q := n.mu.peers[id]
 	return q != nil && q.up && q.reportedAt > q.since && !q.report.Founded
 }
 
-func (n *Node) remains() bool {
+func (n *Node) hasOrphanedState() bool {
 	n.self.mu.Lock()
 	defer n.self.mu.Unlock()
-	return n.self.remains
+	return n.self.orphaned
 }
 
 // keepsFrom reports whether this node has the state of another cluster than the given one. That may be
 // the only copy, and a snapshot would replace it.
-func (n *Node) keepsFrom(cluster [16]byte) bool {
+func (n *Node) hasOtherState(cluster [16]byte) bool {
 	n.self.mu.Lock()
 	defer n.self.mu.Unlock()
 	none := [16]byte{}
-	return n.self.remains && n.self.former != none && cluster != none && cluster != n.self.former
+	return n.self.orphaned && n.self.former != none && cluster != none && cluster != n.self.former
 }

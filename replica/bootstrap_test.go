@@ -11,7 +11,7 @@ import (
 
 // [M6] The one who sends the founding record around stops half-way: all get it
 // all the same, by healFounding, or as members who lack the log, by a snapshot.
-func TestFoundingIsCompleted(t *testing.T) {
+func TestBootstrapIsCompleted(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
 			h.start()
@@ -28,13 +28,13 @@ func TestFoundingIsCompleted(t *testing.T) {
 			}
 			return true
 		})
-		c.even()
+		c.converge()
 	})
 }
 
 // [M6] Nodes that found different clusters at the same time leave each other alone
 // from then on. Otherwise they serve until the next restart, and never again.
-func TestFoundedApart(t *testing.T) {
+func TestConflictingBootstraps(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
 			h.start()
@@ -64,7 +64,7 @@ func TestFoundedApart(t *testing.T) {
 
 // [M6] The founding record reaches a founder that the master is taking in already:
 // the snapshot stays.
-func TestFoundingComesLate(t *testing.T) {
+func TestLateBootstrapRecord(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
 			h.start()
@@ -97,12 +97,12 @@ func TestFoundingComesLate(t *testing.T) {
 			t.Errorf("founding: %v", err)
 		}
 		c.eventually("a member", func() bool { return late.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }
 
 // [M6] A power cut at any point of a founding leaves an empty node or a founder.
-func TestFoundingIsAtomic(t *testing.T) {
+func TestBootstrapIsAtomic(t *testing.T) {
 	for step := range 12 {
 		inCluster(t, 1, func(t *testing.T, c *cluster) {
 			h := c.hosts[0]

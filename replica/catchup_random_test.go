@@ -16,27 +16,27 @@ import (
 // is load, and are caught up with trouble: links, slaves and masters go at any moment
 // of it, disks are slow or nearly full. When the trouble ends all are up to date soon,
 // and there was a master whenever a majority was there.
-func TestFeeding(t *testing.T) {
-	search(t, 1, 2, feeding)
+func TestRandomCatchUp(t *testing.T) {
+	search(t, 1, 2, randomCatchUp)
 }
 
-func feeding(t *testing.T, seed uint64, absences int) {
+func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	c := newCluster(t, seed, 3+2*int(seed%2))
 	defer c.closeAll()
 	released := c.rng.IntN(2 * len(c.hosts)) // one host, or none
-	takes := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
+	delay := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
 	begun := new(atomic.Int32)
 	for i, h := range c.hosts {
 		h.tweak = func(cfg *Config) {
 			cfg.Limits = Limits{SegmentBytes: 4 << 10, LogBytes: 12 << 10, CatchUpBytes: 256 << 10}
-			cfg.FS = slowReads{cfg.FS, takes}
-			slow := sluggish{Machine: cfg.Machine, takes: takes, begun: begun}
+			cfg.FS = slowReads{cfg.FS, delay}
+			slow := slowMachine{Machine: cfg.Machine, delay: delay, begun: begun}
 			if cfg.Machine = slow; i != released {
-				cfg.Machine = preparing{slow}
+				cfg.Machine = preparingMachine{slow}
 			}
 		}
 	}
-	c.found()
+	c.bootstrap()
 	c.leader()
 	for _, a := range c.hosts {
 		for _, b := range c.hosts {
@@ -51,19 +51,19 @@ func feeding(t *testing.T, seed uint64, absences int) {
 	defer stop()
 	load.Go(func() { c.trickle(ctx, rand.New(rand.NewPCG(seed, 7))) })
 	for range absences {
-		c.absence()
+		c.outage()
 	}
-	c.calm()
+	c.heal()
 	began := time.Now()
 	for _, h := range c.hosts {
 		h.disk.slow.Store(0)
 		h.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 40})
-		c.within(time.Minute+6*takes, h.name+" has caught up", func() bool { return h.node.Leased() || h.caughtUp() })
+		c.within(time.Minute+6*delay, h.name+" has caught up", func() bool { return h.node.Leased() || h.caughtUp() })
 	}
 	t.Logf("%d nodes, %d snapshots, even %v after the trouble", len(c.hosts), begun.Load(), time.Since(began).Round(time.Second))
 	stop()
 	load.Wait()
-	c.even()
+	c.converge()
 }
 
 // trickle proposes a KB now and then to whoever leads.
@@ -73,7 +73,7 @@ func (c *cluster) trickle(ctx context.Context, rng *rand.Rand) {
 		for _, h := range c.hosts {
 			if n := h.live.Load(); n != nil && n.Status().Role == Leader {
 				b := c.batch() + strings.Repeat(".", 1<<10)
-				n.Propose([]byte(b), func(_ any, err error) { c.judge.outcome(b, err) })
+				n.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err) })
 				break
 			}
 		}
@@ -81,19 +81,19 @@ func (c *cluster) trickle(ctx context.Context, rng *rand.Rand) {
 }
 
 // absence has a minority fall behind, and troubles its return.
-func (c *cluster) absence() {
+func (c *cluster) outage() {
 	all := c.rng.Perm(len(c.hosts))
 	for _, i := range all[:1+c.rng.IntN(len(all)/2)] {
 		h := c.hosts[i]
 		h.kill(c.rng.IntN(101))
-		if c.rng.IntN(4) == 0 && (c.lost == nil || c.lost == h || c.seated(c.lost)) {
+		if c.rng.IntN(4) == 0 && (c.lost == nil || c.lost == h || c.isVoter(c.lost)) {
 			c.lost = h
 			h.wipe()
 			c.wipes++
 		}
 	}
-	<-time.After(shotIdle)
-	c.pass(30 * time.Second)
+	<-time.After(checkpointIdle)
+	c.sleepUpTo(30 * time.Second)
 	for _, h := range c.hosts {
 		if h.node == nil {
 			h.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: uint64(c.rng.Int64N(2 << 20))})
@@ -104,10 +104,10 @@ func (c *cluster) absence() {
 	for range 3 {
 		h := c.hosts[c.rng.IntN(len(c.hosts))]
 		if c.rng.IntN(2) == 0 {
-			c.pass(15 * time.Second)
+			c.sleepUpTo(15 * time.Second)
 		} else if f := c.fetching(); f != nil {
 			h = f
-			c.pass(400 * time.Millisecond)
+			c.sleepUpTo(400 * time.Millisecond)
 		}
 		o := others(c, h)[c.rng.IntN(len(c.hosts)-1)]
 		switch c.rng.IntN(6) {
@@ -115,13 +115,13 @@ func (c *cluster) absence() {
 			c.net.Reset(h.name, o.name)
 		case 2, 3:
 			h.kill(c.rng.IntN(101))
-			c.pass(time.Second)
+			c.sleepUpTo(time.Second)
 			h.start()
 		case 4:
 			go func() { _ = o.node.Resign(c.t.Context()) }()
 		case 5:
 			c.net.Cut(h.name, o.name, true)
-			c.pass(20 * time.Second)
+			c.sleepUpTo(20 * time.Second)
 			c.net.Cut(h.name, o.name, false)
 		}
 		h.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 40})
@@ -145,4 +145,6 @@ func (c *cluster) fetching() *host {
 }
 
 // pass lets up to a time pass.
-func (c *cluster) pass(most time.Duration) { <-time.After(time.Duration(c.rng.Int64N(int64(most)))) }
+func (c *cluster) sleepUpTo(limit time.Duration) {
+	<-time.After(time.Duration(c.rng.Int64N(int64(limit))))
+}

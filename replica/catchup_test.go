@@ -12,61 +12,61 @@ import (
 
 // sluggish is a Machine that takes long to take in a snapshot, and does all of it in
 // Restore, as the store of the first releases did.
-type sluggish struct {
+type slowMachine struct {
 	Machine
-	takes   time.Duration
-	begun   *atomic.Int32 // snapshots
-	lasting []string      // files
+	delay     time.Duration
+	begun     *atomic.Int32 // snapshots
+	immutable []string      // files
 }
 
-func (m sluggish) take(ctx context.Context) error {
+func (m slowMachine) wait(ctx context.Context) error {
 	m.begun.Add(1)
 	select {
-	case <-time.After(m.takes):
+	case <-time.After(m.delay):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (m sluggish) Restore(dir string) error {
-	if err := m.take(context.Background()); err != nil {
+func (m slowMachine) Restore(dir string) error {
+	if err := m.wait(context.Background()); err != nil {
 		return err
 	}
 	return m.Machine.Restore(dir)
 }
 
 // preparing does the long part beforehand.
-type preparing struct{ sluggish }
+type preparingMachine struct{ slowMachine }
 
-func (m preparing) Prepare(ctx context.Context, _ string) error { return m.take(ctx) }
-func (m preparing) Restore(dir string) error                    { return m.Machine.Restore(dir) }
-func (m preparing) Abandon() error                              { return nil }
-func (m preparing) Lasting() ([]string, error)                  { return m.lasting, nil }
+func (m preparingMachine) Prepare(ctx context.Context, _ string) error { return m.wait(ctx) }
+func (m preparingMachine) Restore(dir string) error                    { return m.Machine.Restore(dir) }
+func (m preparingMachine) Abandon() error                              { return nil }
+func (m preparingMachine) Lasting() ([]string, error)                  { return m.immutable, nil }
 
 // latecomer is a slave that needs a snapshot, in a cluster whose logs are short.
-type latecomer struct {
+type laggingSlave struct {
 	*host
-	begun   atomic.Int32 // snapshots
-	lasting []string     // files of its state that never change
+	begun     atomic.Int32 // snapshots
+	immutable []string     // files of its state that never change
 }
 
 // late founds a cluster and lets one slave fall behind what the logs hold. It is not
 // started again yet; then it takes that long to take in a snapshot.
-func late(c *cluster, released bool, takes time.Duration) (l *host, s *latecomer) {
+func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s *laggingSlave) {
 	c.t.Helper()
 	for _, h := range c.hosts {
 		h.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 24<<10 }
 	}
-	c.found()
+	c.bootstrap()
 	l = c.leader()
-	s = &latecomer{host: others(c, l)[1]}
+	s = &laggingSlave{host: others(c, l)[1]}
 	small := s.tweak
 	s.tweak = func(cfg *Config) {
 		small(cfg)
-		slow := sluggish{cfg.Machine, takes, &s.begun, s.lasting}
+		slow := slowMachine{cfg.Machine, delay, &s.begun, s.immutable}
 		if cfg.Machine = slow; !released {
-			cfg.Machine = preparing{slow}
+			cfg.Machine = preparingMachine{slow}
 		}
 	}
 	last := s.node.Status().LastIndex
@@ -108,7 +108,7 @@ func TestLogWaitsForInstallation(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		for _, wiped := range []bool{false, true} {
 			inCluster(t, 3, func(t *testing.T, c *cluster) {
-				l, s := late(c, released, 40*time.Second)
+				l, s := newLaggingSlave(c, released, 40*time.Second)
 				if wiped {
 					s.wipe()
 				}
@@ -117,7 +117,7 @@ func TestLogWaitsForInstallation(t *testing.T) {
 				if n := s.begun.Load(); n != 1 {
 					t.Errorf("released %v, wiped %v: %d snapshots", released, wiped, n)
 				}
-				c.even()
+				c.converge()
 			})
 		}
 	}
@@ -127,7 +127,7 @@ func TestLogWaitsForInstallation(t *testing.T) {
 // more of it each time, as its disk allows.
 func TestLogWaitsLonger(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := late(c, false, time.Minute)
+		l, s := newLaggingSlave(c, false, time.Minute)
 		l.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 30})
 		_ = l.node.do(func(l *loop) error { l.n.cfg.Limits.CatchUpBytes = 32 << 10; return nil })
 		s.start()
@@ -135,7 +135,7 @@ func TestLogWaitsLonger(t *testing.T) {
 		if n := s.begun.Load(); n < 2 || n > 5 {
 			t.Errorf("%d snapshots", n)
 		}
-		c.even()
+		c.converge()
 	})
 }
 
@@ -144,7 +144,7 @@ func TestLogWaitsLonger(t *testing.T) {
 // has everything that is in it, and the log behind it.
 func TestMasterDiesDuringInstallation(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := late(c, false, time.Minute)
+		l, s := newLaggingSlave(c, false, time.Minute)
 		s.start()
 		c.load(l, 500*time.Millisecond, func() bool { return s.begun.Load() > 0 })
 		l.kill(0)
@@ -160,25 +160,25 @@ func TestMasterDiesDuringInstallation(t *testing.T) {
 		if _, err := next.put(c.batch()); err != nil {
 			t.Error(err)
 		}
-		c.even()
+		c.converge()
 	})
 }
 
 // slowReads is a disk that takes long to read what lies in the staging directory.
 type slowReads struct {
 	vfs.FS
-	takes time.Duration
+	delay time.Duration
 }
 
 type slowFile struct {
 	vfs.File
-	takes time.Duration
+	delay time.Duration
 }
 
 func (f *slowFile) Read(b []byte) (int, error) {
-	if f.takes > 0 {
-		<-time.After(f.takes)
-		f.takes = 0
+	if f.delay > 0 {
+		<-time.After(f.delay)
+		f.delay = 0
 	}
 	return f.File.Read(b)
 }
@@ -186,16 +186,16 @@ func (f *slowFile) Read(b []byte) (int, error) {
 func (d slowReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := d.FS.Open(name, o...)
 	if err == nil && strings.Contains(name, dirStaging) {
-		return &slowFile{f, d.takes}, nil
+		return &slowFile{f, d.delay}, nil
 	}
 	return f, err
 }
 
 // What a broken transfer has left is read before the slave answers. That takes as
 // long as it takes: a master that lost its patience would try again, for ever.
-func TestLongReadingOfWhatIsHeld(t *testing.T) {
+func TestSlowReadOfStagedFiles(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := late(c, false, 0)
+		l, s := newLaggingSlave(c, false, 0)
 		if err := writeBig(s.mem, s.mem.PathJoin("/node", dirStaging)); err != nil {
 			t.Fatal(err)
 		}
@@ -209,19 +209,19 @@ func TestLongReadingOfWhatIsHeld(t *testing.T) {
 		if !s.lines.has("Slave skipping download of: sub/BIG") || l.lines.has("Unexpected session error") {
 			t.Error("what was held is sent again")
 		}
-		c.even()
+		c.converge()
 	})
 }
 
 // A slave without room for the snapshot says so, and leaves the disk alone: it comes
 // in when there is room.
-func TestNoRoomForSnapshot(t *testing.T) {
+func TestNoSpaceForSnapshot(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := late(c, false, 0)
+		l, s := newLaggingSlave(c, false, 0)
 		disk := func(free uint64) { s.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: 1 << 20}) }
 		disk(60 << 10)
 		s.start()
-		c.eventually("it says why it is behind", func() bool { return strings.Contains(s.node.Status().Behind, errNoRoom.Error()) })
+		c.eventually("it says why it is behind", func() bool { return strings.Contains(s.node.Status().Behind, errNoSpace.Error()) })
 		<-time.After(time.Minute)
 		if n := l.lines.count("Unexpected session error"); n > 5 {
 			t.Errorf("%d attempts in a minute", n)
@@ -231,7 +231,7 @@ func TestNoRoomForSnapshot(t *testing.T) {
 		}
 		disk(1 << 20)
 		c.eventually("it has caught up", s.caughtUp)
-		c.even()
+		c.converge()
 	})
 }
 
@@ -239,18 +239,18 @@ func TestNoRoomForSnapshot(t *testing.T) {
 // stored again: a store that takes more than half of its disk can be caught up.
 func TestSharedFiles(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := late(c, false, 0)
+		l, s := newLaggingSlave(c, false, 0)
 		if err := writeBig(s.mem, "/store"); err != nil {
 			t.Fatal(err)
 		}
-		s.lasting = []string{"/store/STATE", "/store/gone", "/store/sub/BIG"}
+		s.immutable = []string{"/store/STATE", "/store/gone", "/store/sub/BIG"}
 		s.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 << 10, TotalBytes: 1 << 20}) // BIG has more
 		s.start()
 		c.load(l, 500*time.Millisecond, s.caughtUp)
 		if !s.lines.has("Slave skipping download of: sub/BIG") {
 			t.Error("a file that is there is sent again")
 		}
-		c.even()
+		c.converge()
 	})
 }
 
@@ -259,8 +259,8 @@ func TestSharedFiles(t *testing.T) {
 func TestCaughtUpWithoutSnapshot(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		s := others(c, l)[0]
-		s.node.receivingBegins()
-		s.node.giveUp(errNoRoom)
+		s.node.claimStaging()
+		s.node.abortReceive(errNoSpace)
 		_ = s.node.do(func(l *loop) error { l.attach.near = false; return nil })
 		_ = s.node.do(func(*loop) error { return nil }) // the turn before is published
 		if s.caughtUp() {

@@ -30,12 +30,12 @@ var verbose = flag.Bool("lines", false, "print the nodes' log lines")
 // disk is a file system whose flushes can fail, hang or take time.
 type disk struct {
 	vfs.FS
-	mode atomic.Int32
-	once sync.Once
-	free chan struct{} // closed when a hanging disk is given up
-	slow atomic.Int64  // how long a flush takes, as a Duration
-	left atomic.Int64  // flushes until they fail, counted from 1; 0: never
-	held atomic.Int64  // removals that fail
+	mode         atomic.Int32
+	once         sync.Once
+	free         chan struct{} // closed when a hanging disk is given up
+	slow         atomic.Int64  // how long a flush takes, as a Duration
+	left         atomic.Int64  // flushes until they fail, counted from 1; 0: never
+	failRemovals atomic.Int64  // removals that fail
 }
 
 // failAfter lets n more flushes succeed.
@@ -93,7 +93,7 @@ func (d *disk) wrap(f vfs.File, err error) (vfs.File, error) {
 }
 
 func (d *disk) Remove(name string) error {
-	if d.held.Load() > 0 && d.held.Add(-1) >= 0 {
+	if d.failRemovals.Load() > 0 && d.failRemovals.Add(-1) >= 0 {
 		return errors.New("device or resource busy")
 	}
 	return d.FS.Remove(name)
@@ -136,57 +136,57 @@ func (l *lines) count(s string) int {
 
 // host is a machine of the test: a disk, and perhaps a running node.
 type host struct {
-	c     *cluster
-	name  string
-	mem   *memdisk.FS
-	disk  *disk
-	lines *lines
-	node  *Node                // the test's own goroutine
-	live  atomic.Pointer[Node] // everybody else's
-	toy   *toy
-	stop  context.CancelFunc
-	done  chan struct{}
-	lazy  bool // does not stand
-	tweak func(*Config)
-	apart *judge // of a history that is not the cluster's; nil: the cluster's
+	c          *cluster
+	name       string
+	mem        *memdisk.FS
+	disk       *disk
+	lines      *lines
+	node       *Node                // the test's own goroutine
+	live       atomic.Pointer[Node] // everybody else's
+	toy        *toy
+	stop       context.CancelFunc
+	done       chan struct{}
+	lazy       bool // does not stand
+	tweak      func(*Config)
+	ownChecker *checker // of a history that is not the cluster's; nil: the cluster's
 }
 
-func (h *host) judge() *judge {
-	if h.apart != nil {
-		return h.apart
+func (h *host) checker() *checker {
+	if h.ownChecker != nil {
+		return h.ownChecker
 	}
-	return h.c.judge
+	return h.c.checker
 }
 
 type cluster struct {
-	t     *testing.T
-	net   *memnet.Net
-	judge *judge
-	hosts []*host
-	rng   *rand.Rand
-	seats int
-	count int
-	lost  *host // lost its disk last
-	wipes int
+	t       *testing.T
+	net     *memnet.Net
+	checker *checker
+	hosts   []*host
+	rng     *rand.Rand
+	seats   int
+	count   int
+	lost    *host // lost its disk last
+	wipes   int
 }
 
 func newCluster(t *testing.T, seed uint64, hosts int) *cluster {
-	c := &cluster{t: t, net: memnet.New(seed), judge: newJudge(), rng: rand.New(rand.NewPCG(seed, 2)), seats: hosts}
+	c := &cluster{t: t, net: memnet.New(seed), checker: newChecker(), rng: rand.New(rand.NewPCG(seed, 2)), seats: hosts}
 	for i := range hosts {
 		c.hosts = append(c.hosts, &host{c: c, name: fmt.Sprintf("h%d", i), mem: memdisk.New(), lines: &lines{}})
 	}
 	t.Cleanup(func() {
-		for _, w := range c.judge.wrongs {
+		for _, w := range c.checker.violations {
 			t.Error(w)
 		}
 	})
 	return c
 }
 
-func (c *cluster) addresses(but *host) []string {
+func (c *cluster) addresses(except *host) []string {
 	var out []string
 	for _, h := range c.hosts {
-		if h != but {
+		if h != except {
 			out = append(out, h.name+":1")
 		}
 	}
@@ -194,14 +194,14 @@ func (c *cluster) addresses(but *host) []string {
 }
 
 func (h *host) open() error {
-	was := h.disk
+	prev := h.disk
 	h.disk = newDisk(h.mem)
-	if was != nil {
-		h.disk.slow.Store(was.slow.Load())
+	if prev != nil {
+		h.disk.slow.Store(prev.slow.Load())
 	}
 	// On the disk itself: the toy holds its lock over a flush, and virtual time
 	// stands still while somebody waits for a lock.
-	m, err := openToy(h.mem, "/store", h.name, h.judge())
+	m, err := openToy(h.mem, "/store", h.name, h.checker())
 	if err != nil {
 		return err
 	}
@@ -252,24 +252,24 @@ func (h *host) start() {
 // after a random time. Between two leaders there is a moment without one, so it looks twice.
 func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 	for alone := false; ; {
-		patience := 100*time.Millisecond + time.Duration(rng.Int64N(int64(300*time.Millisecond)))
+		timeout := 100*time.Millisecond + time.Duration(rng.Int64N(int64(300*time.Millisecond)))
 		if alone {
-			patience = 20 * time.Millisecond
+			timeout = 20 * time.Millisecond
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(patience):
+		case <-time.After(timeout):
 		}
 		st := n.Status()
 		if !st.Founded || st.Role == Leader || st.Role == Learner || st.Unfit != "" || st.Failed != nil {
-			if st.Role == Learner && st.Leader != 0 && gone(st) {
+			if st.Role == Learner && st.Leader != 0 && leaderLost(st) {
 				n.Forget()
 			}
 			alone = false
 			continue
 		}
-		lost := st.Leader == 0 || gone(st)
+		lost := st.Leader == 0 || leaderLost(st)
 		if lost && alone {
 			n.Stand()
 		}
@@ -278,7 +278,7 @@ func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 }
 
 // gone reports whether the link to the leader is broken or silent.
-func gone(st Status) bool {
+func leaderLost(st Status) bool {
 	for _, p := range st.Peers {
 		if p.ID == st.Leader {
 			return !p.Up || p.Heard > time.Second
@@ -335,7 +335,7 @@ func (c *cluster) table(hosts ...*host) []byte {
 }
 
 // found starts all hosts and founds the cluster.
-func (c *cluster) found() {
+func (c *cluster) bootstrap() {
 	c.t.Helper()
 	for _, h := range c.hosts {
 		h.start()
@@ -354,12 +354,12 @@ func (c *cluster) found() {
 }
 
 // eventually waits for a minute of virtual time.
-func (c *cluster) eventually(what string, ok func() bool) {
+func (c *cluster) eventually(desc string, ok func() bool) {
 	c.t.Helper()
-	c.within(time.Minute, what, ok)
+	c.within(time.Minute, desc, ok)
 }
 
-func (c *cluster) within(d time.Duration, what string, ok func() bool) {
+func (c *cluster) within(d time.Duration, desc string, ok func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		if ok() {
@@ -372,7 +372,7 @@ func (c *cluster) within(d time.Duration, what string, ok func() bool) {
 			c.t.Logf("%s: %+v", h.name, h.node.Status())
 		}
 	}
-	c.t.Fatalf("never: %s", what)
+	c.t.Fatalf("never: %s", desc)
 }
 
 func (c *cluster) leader() *host {
@@ -399,7 +399,7 @@ func (h *host) put(batches ...string) (any, error) {
 	done := make(chan outcome, len(batches))
 	for _, b := range batches {
 		h.node.Propose([]byte(b), func(v any, err error) {
-			h.judge().outcome(b, err)
+			h.checker().outcome(b, err)
 			done <- outcome{v, err}
 		})
 	}
@@ -416,7 +416,7 @@ func (c *cluster) batch() string {
 }
 
 // even waits until all running hosts have applied the same, and checks it.
-func (c *cluster) even() {
+func (c *cluster) converge() {
 	c.t.Helper()
 	c.eventually("all machines at the same index", func() bool {
 		l := c.leader()
@@ -437,10 +437,10 @@ func (c *cluster) even() {
 			continue
 		}
 		if got := h.toy.snapshot(); got.Index == want.Index && got.Sum != want.Sum {
-			c.judge.wrong("%s has another state at index %d than the leader", h.name, got.Index)
+			c.checker.violation("%s has another state at index %d than the leader", h.name, got.Index)
 		}
 	}
-	c.judge.final()
+	c.checker.final()
 }
 
 // inCluster runs f in virtual time, with so many hosts that are not started yet.
@@ -457,7 +457,7 @@ func inCluster(t *testing.T, hosts int, f func(t *testing.T, c *cluster)) {
 func withLeader(t *testing.T, f func(t *testing.T, c *cluster, l *host)) {
 	t.Helper()
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.found()
+		c.bootstrap()
 		f(t, c, c.leader())
 	})
 }
@@ -484,10 +484,10 @@ func search(t *testing.T, seeds uint64, steps int, f func(t *testing.T, seed uin
 	})
 }
 
-func others(c *cluster, but *host) []*host {
+func others(c *cluster, except *host) []*host {
 	var out []*host
 	for _, h := range c.hosts {
-		if h != but {
+		if h != except {
 			out = append(out, h)
 		}
 	}

@@ -11,16 +11,16 @@ import (
 
 // Kinds of payload, their first byte.
 const (
-	kindRaft        = 'R'
-	kindProbe       = 'P'
-	kindProbeAnswer = 'A'
-	kindReport      = 'S'
-	kindFound       = 'F'
-	kindFoundAnswer = 'f'
-	kindRefusal     = 'N' // why the master does not take the peer in: a text
-	kindBroker      = 'B' // name of the sender's broker
-	kindAbsences    = 'G' // how long the holders of seats have been without a link to the sender
-	kindList        = 'L' // names of all nodes that the sender is configured with, commas between them
+	kindRaft         = 'R'
+	kindProbe        = 'P'
+	kindProbeAnswer  = 'A'
+	kindReport       = 'S'
+	kindBootstrap    = 'F'
+	kindBootstrapAck = 'f'
+	kindRefusal      = 'N' // why the master does not take the peer in: a text
+	kindBroker       = 'B' // name of the sender's broker
+	kindDowntimes    = 'G' // how long the holders of seats have been without a link to the sender
+	kindList         = 'L' // names of all nodes that the sender is configured with, commas between them
 )
 
 var errMessage = errors.New("malformed message of raft")

@@ -67,8 +67,8 @@ func TestShortReport(t *testing.T) {
 		{2, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Settled: true}},
 		{3, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3}},
 		{4, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}}},
-		{6, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{Room: roomUnknown}}},
-		{7, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: nobody, Disk: Disk{Room: roomUnknown}}},
+		{6, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{Room: spaceUnknown}}},
+		{7, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: noIndex, Disk: Disk{Room: spaceUnknown}}},
 	} {
 		if got, err := decodeReport(b[:len(b)-c.less]); err != nil || got != c.want {
 			t.Errorf("without the last %d bytes: %+v, %v", c.less, got, err)
@@ -89,9 +89,9 @@ func FuzzEntry(f *testing.F) {
 
 func FuzzShipment(f *testing.F) {
 	m := &pb.Message{To: u(1), From: u(2), Term: u(3), Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: u(4), Term: u(2), ConfState: &pb.ConfState{Voters: []uint64{1, 2}}}}}
-	f.Add(encodeShipment(m, []shipFile{{name: "a/b", size: 5}}))
+	f.Add(encodeManifest(m, []snapshotFile{{name: "a/b", size: 5}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_, files, err := decodeShipment(b)
+		_, files, err := decodeManifest(b)
 		for _, file := range files {
 			if err == nil && (file.size < 0 || !localName(file.name)) {
 				t.Errorf("file %+v", file)

@@ -10,29 +10,29 @@ import (
 )
 
 // dawdler is a Machine that stands still behind an entry until it may go on.
-type dawdler struct {
+type blockingMachine struct {
 	Machine
-	at    wal.Index
-	there chan struct{}
-	on    chan struct{}
+	at      wal.Index
+	reached chan struct{}
+	resume  chan struct{}
 }
 
-func (m *dawdler) Settle(i wal.Index, term uint64, members []byte) {
+func (m *blockingMachine) Settle(i wal.Index, term uint64, members []byte) {
 	m.Machine.Settle(i, term, members)
 	if i == m.at {
-		close(m.there)
-		<-m.on
+		close(m.reached)
+		<-m.resume
 	}
 }
 
 // What a Machine has flushed is not needed by it any more, but by raft: it hears that
 // entries are applied when the last of many is, and looks at the others when the node
 // stands.
-func TestStandWhileApplying(t *testing.T) {
+func TestCampaignWhileApplying(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, seed.Of(t), 3)
 		defer c.closeAll()
-		c.found()
+		c.bootstrap()
 		master := c.leader()
 		slave := others(c, master)[0]
 		slave.close()
@@ -41,19 +41,19 @@ func TestStandWhileApplying(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m := &dawdler{at: master.node.Status().LastIndex - 5, there: make(chan struct{}), on: make(chan struct{})}
+		m := &blockingMachine{at: master.node.Status().LastIndex - 5, reached: make(chan struct{}), resume: make(chan struct{})}
 		slave.tweak = func(cfg *Config) {
 			m.Machine, cfg.Machine = cfg.Machine, m
 			cfg.Limits.SegmentBytes = 1 << 10
 		}
 		slave.start()
-		<-m.there
-		<-time.After(3 * houseEvery * beat) // the front of the log is dropped as far as may be
+		<-m.reached
+		<-time.After(3 * housekeepingEvery * tickInterval) // the front of the log is dropped as far as may be
 		master.kill(100)
 		slave.node.Stand()
 		c.leader()
-		close(m.on)
-		c.even()
+		close(m.resume)
+		c.converge()
 	})
 }
 
@@ -64,30 +64,30 @@ func TestRemovalFails(t *testing.T) {
 		for _, h := range c.hosts {
 			h.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 16<<10 }
 		}
-		c.found()
+		c.bootstrap()
 		l := c.leader()
 		for _, h := range c.hosts {
-			h.disk.held.Store(1)
+			h.disk.failRemovals.Store(1)
 		}
 		for range 60 {
 			if _, err := l.put(c.batch() + strings.Repeat(".", 1<<10)); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(beat)
+			<-time.After(tickInterval)
 		}
-		<-time.After(2 * houseEvery * beat)
+		<-time.After(2 * housekeepingEvery * tickInterval)
 		for _, h := range c.hosts {
-			if h.disk.held.Load() > 0 {
+			if h.disk.failRemovals.Load() > 0 {
 				t.Errorf("%s: nothing was removed", h.name)
 			}
 			if err := h.node.Status().Failed; err != nil {
 				t.Errorf("%s: %v", h.name, err)
 			}
-			if most := int64(40 << 10); h.node.wal.Size() > most {
-				t.Errorf("%s: the log has %d bytes, at most %d are expected", h.name, h.node.wal.Size(), most)
+			if limit := int64(40 << 10); h.node.wal.Size() > limit {
+				t.Errorf("%s: the log has %d bytes, at most %d are expected", h.name, h.node.wal.Size(), limit)
 			}
 		}
-		c.even()
+		c.converge()
 	})
 }
 
@@ -99,15 +99,15 @@ func TestLogOfAFastSender(t *testing.T) {
 				cfg.Limits = Limits{SegmentBytes: 8 << 10, LogBytes: 16 << 10, CatchUpBytes: 32 << 10}
 			}
 		}
-		c.found()
+		c.bootstrap()
 		l := c.leader()
-		c.even()
+		c.converge()
 		for range 500 {
 			if _, err := l.put(c.batch() + strings.Repeat(".", 1<<10)); err != nil {
 				t.Fatal(err)
 			}
-			if most := int64(80 << 10); l.node.LogSize() > most {
-				t.Fatalf("the log has %d bytes, at most %d are expected", l.node.LogSize(), most)
+			if limit := int64(80 << 10); l.node.LogSize() > limit {
+				t.Fatalf("the log has %d bytes, at most %d are expected", l.node.LogSize(), limit)
 			}
 		}
 	})

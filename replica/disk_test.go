@@ -17,7 +17,7 @@ func TestDiskHangs(t *testing.T) {
 		old.disk.mode.Store(diskHangs)
 		b := c.batch()
 		ended := make(chan error, 1)
-		old.node.Propose([]byte(b), func(_ any, err error) { c.judge.outcome(b, err); ended <- err })
+		old.node.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err); ended <- err })
 		begin := time.Now()
 		c.eventually("another leads", func() bool {
 			for _, h := range others(c, old) {
@@ -51,7 +51,7 @@ func TestDiskHangs(t *testing.T) {
 		})
 		old.kill(0)
 		old.start()
-		c.even()
+		c.converge()
 	})
 }
 
@@ -81,7 +81,7 @@ func TestDiskFails(t *testing.T) {
 		}
 		old.kill(0)
 		old.start()
-		c.even()
+		c.converge()
 	})
 }
 
@@ -102,6 +102,6 @@ func TestAllLosePower(t *testing.T) {
 				h.start()
 			}
 		}
-		c.even()
+		c.converge()
 	})
 }

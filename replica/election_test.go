@@ -22,7 +22,7 @@ func TestElectReplicateFailOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		first.start()
-		c.even()
+		c.converge()
 	})
 }
 

@@ -27,38 +27,38 @@ func (n *Node) hello() link.Hello {
 		Before:      link.Starts(id.Before),
 		Replicas:    n.cfg.Replicas,
 		Address:     n.address,
-		Empty:       id.Cluster == [16]byte{} && !n.remains() || n.probation.Load(),
+		Empty:       id.Cluster == [16]byte{} && !n.hasOrphanedState() || n.probation.Load(),
 	}
 }
 
 // Admit refuses strangers, clones and restored copies [S8].
 func (h *handler) Admit(p link.Hello) error {
 	n := (*Node)(h)
-	me := n.self.get()
+	self := n.self.get()
 	none := [16]byte{}
 	switch {
 	case p.ID == 0:
 		return errors.New("peer without an identity")
-	case p.ID == ID(me.ID):
+	case p.ID == ID(self.ID):
 		return fmt.Errorf("peer at %s has this node's own identity %s: a copy of this directory", p.Address, idText(p.ID))
-	case p.Cluster == none && me.Cluster == none && p.Replicas != n.cfg.Replicas:
+	case p.Cluster == none && self.Cluster == none && p.Replicas != n.cfg.Replicas:
 		return fmt.Errorf("peer at %s has replicas=%d, this node %d: give all nodes the same configuration", p.Address, p.Replicas, n.cfg.Replicas)
-	case n.keepsFrom(p.Cluster):
+	case n.hasOtherState(p.Cluster):
 		return fmt.Errorf("the node at %s has what is left of the store of another cluster, perhaps the only copy: to have it join, stop it, move its store directory away, and start it", n.address)
-	case p.Cluster != none && me.Cluster != none && p.Cluster != me.Cluster:
-		n.noteStranger(p)
-		if n.probation.Load() && seat.Related(me.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, me.Cluster) {
+	case p.Cluster != none && self.Cluster != none && p.Cluster != self.Cluster:
+		n.noteForeign(p)
+		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
 			return fmt.Errorf("a person made a new cluster out of one store, and nodes of the former one live at %s and %s: only one of the two can serve", n.address, p.Address)
 		}
-		if seat.Succeeds(me.Cluster, p.Cluster) {
+		if seat.Succeeds(self.Cluster, p.Cluster) {
 			return fmt.Errorf("peer at %s has the store of a cluster that a person gave up, and this node's was made out of it: move the store directory of %s away, and start it", p.Address, p.Seat)
 		}
-		if seat.Succeeds(p.Cluster, me.Cluster) {
+		if seat.Succeeds(p.Cluster, self.Cluster) {
 			return fmt.Errorf("peer at %s is of the cluster that a person made after giving up that of %s: move the store directory of %s away, and start it", p.Address, n.cfg.Seat, n.cfg.Seat)
 		}
-		return fmt.Errorf("peer at %s belongs to cluster %x, this node to %x: each has a store of its own, of which a cluster can have one", p.Address, p.Cluster, me.Cluster)
+		return fmt.Errorf("peer at %s belongs to cluster %x, this node to %x: each has a store of its own, of which a cluster can have one", p.Address, p.Cluster, self.Cluster)
 	}
-	if err := n.recall.check(p); err != nil {
+	if err := n.incarnations.check(p); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -71,16 +71,16 @@ func (h *handler) Admit(p link.Hello) error {
 
 func (h *handler) Up(p link.Hello) {
 	n := (*Node)(h)
-	n.recall.note(p)
+	n.incarnations.note(p)
 	n.mu.Lock()
 	q := n.peerLocked(p.ID)
 	q.hello, q.up, q.since = p, true, link.Now()
 	n.notifyLocked()
 	n.mu.Unlock()
-	n.introduce(p.ID)
+	n.sendConfig(p.ID)
 	n.inbox.call(func(l *loop) {
-		l.urgent = true
-		l.heardSeat(p)
+		l.reportDue = true
+		l.checkSeatName(p)
 		l.slaves.up(l, p.ID)
 	})
 }
@@ -102,9 +102,9 @@ func (l *loop) linkDown(id ID) {
 		l.promise.leader = 0
 	}
 	l.unreachable(id)
-	delete(l.pursuit.near, id)
+	delete(l.catchUp.near, id)
 	l.slaves.down(l, id)
-	if l.reign != nil {
+	if l.leaderTerm != nil {
 		l.quorumLost()
 	}
 }
@@ -143,7 +143,7 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		}
 		n.inbox.step(m)
 	case kindProbe:
-		n.inbox.call(func(l *loop) { l.probed(peer, payload) })
+		n.inbox.call(func(l *loop) { l.handleProbe(peer, payload) })
 	case kindProbeAnswer:
 		if len(payload) == 17 {
 			n.lease.answered(peer, binary.LittleEndian.Uint64(payload[1:]), time.Duration(binary.LittleEndian.Uint64(payload[9:])))
@@ -154,19 +154,19 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 			n.log.Warn("Report is dropped", "peer", idText(peer), "error", err)
 			return
 		}
-		n.reported(peer, r)
-	case kindFound:
-		n.foundBy(peer, payload[1:])
-	case kindFoundAnswer:
-		n.foundingHeld(peer)
-	case kindAbsences:
-		n.heardAbsences(payload[1:])
+		n.handleReport(peer, r)
+	case kindBootstrap:
+		n.handleBootstrap(peer, payload[1:])
+	case kindBootstrapAck:
+		n.handleBootstrapAck(peer)
+	case kindDowntimes:
+		n.handleDowntimes(payload[1:])
 	case kindBroker:
-		n.inbox.call(func(l *loop) { l.heardBroker(peer, string(payload[1:])) })
+		n.inbox.call(func(l *loop) { l.checkBrokerName(peer, string(payload[1:])) })
 	case kindList:
-		n.inbox.call(func(l *loop) { l.heardList(peer, string(payload[1:])) })
+		n.inbox.call(func(l *loop) { l.checkPeerList(peer, string(payload[1:])) })
 	case kindRefusal:
-		n.refusedBy(peer, string(payload[1:]))
+		n.handleRefusal(peer, string(payload[1:]))
 	}
 }
 
@@ -182,11 +182,11 @@ func (h *handler) Stream(p link.Hello, kind string, conn net.Conn) {
 // memory remembers the last incarnation of each identity, so that a copy of a
 // directory is recognised although it is not seen beside the original [S8]: it
 // does not descend from the start that was seen last.
-type memory struct {
+type incarnations struct {
 	n *Node
 }
 
-func (m *memory) check(p link.Hello) error {
+func (m *incarnations) check(p link.Hello) error {
 	m.n.self.mu.Lock()
 	defer m.n.self.mu.Unlock()
 	if known := m.n.self.seen[p.ID]; !descends(p, known) {
@@ -206,7 +206,7 @@ func descends(p link.Hello, seen uint64) bool {
 
 // note remembers a peer. The file is written by the goroutine that owns the
 // disk.
-func (m *memory) note(p link.Hello) {
+func (m *incarnations) note(p link.Hello) {
 	m.n.self.mu.Lock()
 	higher := p.Incarnation > m.n.self.seen[p.ID]
 	if higher {

@@ -8,28 +8,28 @@ import (
 // openIdentity reads the identity of this directory, or makes one, and raises
 // its incarnation durably: each start can be told from every other [S8].
 func (n *Node) openIdentity() error {
-	who, err := seat.LoadIdentity(n.fs, n.cfg.Dir)
+	ident, err := seat.LoadIdentity(n.fs, n.cfg.Dir)
 	if isNotExist(err) {
-		who, err = seat.NewIdentity(n.cfg.Seat), nil
-		if aerr := n.aside(storedir.Log); aerr != nil { // somebody else's, if anything
+		ident, err = seat.NewIdentity(n.cfg.Seat), nil
+		if aerr := n.moveAside(storedir.Log); aerr != nil { // somebody else's, if anything
 			return aerr
 		}
 	}
 	if err != nil {
 		return err
 	}
-	who.Begin()
-	who.Seat = n.cfg.Seat
-	return n.saveIdentity(who)
+	ident.Begin()
+	ident.Seat = n.cfg.Seat
+	return n.saveIdentity(ident)
 }
 
 // saveIdentity makes an identity durable, and then this node's.
-func (n *Node) saveIdentity(who seat.Identity) error {
-	if err := who.Save(n.fs, n.cfg.Dir); err != nil {
+func (n *Node) saveIdentity(ident seat.Identity) error {
+	if err := ident.Save(n.fs, n.cfg.Dir); err != nil {
 		return err
 	}
 	n.self.mu.Lock()
-	n.self.who = who
+	n.self.identity = ident
 	n.self.mu.Unlock()
 	return nil
 }

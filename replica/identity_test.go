@@ -96,17 +96,17 @@ func TestPortIsKept(t *testing.T) {
 // [S8] A copy that was made while the node ran is a start that the others know. The
 // leader, who remembers what the node acknowledged, gives it away. Without the
 // check raft panics, at each start anew.
-func TestPutBackFromACopy(t *testing.T) {
+func TestRestoredDirectoryFails(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		slave := others(c, l)[0]
-		c.even()
+		c.converge()
 		copied := slave.mem.Cut(memdisk.Loss{})
 		for range 5 {
 			if _, err := l.put(c.batch()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		c.even()
+		c.converge()
 		slave.kill(0)
 		slave.mem = copied
 		slave.start()
@@ -118,6 +118,6 @@ func TestPutBackFromACopy(t *testing.T) {
 		slave.wipe()
 		slave.start()
 		c.eventually("it is caught up", func() bool { return slave.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-func TestChase(t *testing.T) {
-	var c chase
+func TestLagTracker(t *testing.T) {
+	var c lagTracker
 	for _, step := range []struct {
 		at            int // seconds
 		slave, leader wal.Index
 		late          int
-		why           string
+		reason        string
 	}{
 		{1, 10, 10, 0, "it has everything"},
 		{2, 10, 20, 1, "it had everything a second ago"},
@@ -23,9 +23,9 @@ func TestChase(t *testing.T) {
 		{6, 50, 50, 0, "it has everything again"},
 		{9, 50, 50, 0, "nothing is sent"},
 	} {
-		c.look(step.slave, step.leader, time.Duration(step.at)*time.Second)
-		if want := time.Duration(step.late) * time.Second; c.late != want {
-			t.Errorf("at %d s it is late by %s, want %s: %s", step.at, c.late, want, step.why)
+		c.update(step.slave, step.leader, time.Duration(step.at)*time.Second)
+		if want := time.Duration(step.late) * time.Second; c.lag != want {
+			t.Errorf("at %d s it is late by %s, want %s: %s", step.at, c.lag, want, step.reason)
 		}
 	}
 }

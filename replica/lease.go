@@ -16,7 +16,7 @@ import (
 // leaseFor is half of the silence after which a follower forgets its leader
 // [M8]: a leader may deliver and confirm while a majority has answered a probe
 // that was sent less than that ago.
-const leaseFor = 500 * time.Millisecond
+const leaseDuration = 500 * time.Millisecond
 
 // lease is the leader's right to serve. Probes carry the time at which they
 // were sent and come back with it; a follower answers only the leader that it
@@ -119,21 +119,21 @@ func (s *lease) majority(voters []uint64) time.Duration {
 	for _, v := range voters {
 		switch t, ok := s.sent[v]; {
 		case v == uint64(s.self):
-			times = append(times, math.MaxInt64-leaseFor)
+			times = append(times, math.MaxInt64-leaseDuration)
 		case ok:
 			times = append(times, t)
 		}
 	}
 	if q := len(voters)/2 + 1; len(times) >= q {
 		slices.Sort(times)
-		return times[len(times)-q] + leaseFor
+		return times[len(times)-q] + leaseDuration
 	}
 	return 0
 }
 
 // probe asks the voters whether they follow this leader.
 func (l *loop) probe() {
-	if l.reign == nil {
+	if l.leaderTerm == nil {
 		return
 	}
 	payload := binary.LittleEndian.AppendUint64([]byte{kindProbe}, l.term)
@@ -147,7 +147,7 @@ func (l *loop) probe() {
 
 // probed answers the leader that this node follows, and promises not to forget
 // it for as long as its lease may last.
-func (l *loop) probed(peer ID, payload []byte) {
+func (l *loop) handleProbe(peer ID, payload []byte) {
 	if len(payload) != 17 || l.rn == nil {
 		return
 	}
@@ -155,7 +155,7 @@ func (l *loop) probed(peer ID, payload []byte) {
 	if st := l.rn.BasicStatus(); st.Lead != uint64(peer) || st.GetTerm() != term {
 		return
 	}
-	l.promise.leader, l.promise.until = peer, link.Now()+leaseFor
+	l.promise.leader, l.promise.until = peer, link.Now()+leaseDuration
 	payload[0] = kindProbeAnswer
 	l.n.mesh.Send(peer, link.Urgent, payload)
 }

@@ -19,7 +19,7 @@ func TestLeaseEndsInSilence(t *testing.T) {
 		}
 		begin := time.Now()
 		c.eventually("the old lease ends", func() bool { return !old.node.Leased() })
-		if d := time.Since(begin); d > leaseFor+100*time.Millisecond {
+		if d := time.Since(begin); d > leaseDuration+100*time.Millisecond {
 			t.Errorf("leased for %v after the last answer", d)
 		}
 		if next := c.leader(); next == old {
@@ -89,10 +89,10 @@ func TestLeaseJoint(t *testing.T) {
 	if s.lost(4); held() {
 		t.Error("leased by a lost link")
 	}
-	if s.answered(2, 3, now-leaseFor); held() {
+	if s.answered(2, 3, now-leaseDuration); held() {
 		t.Error("leased by an old answer")
 	}
-	if s.answered(2, 3, now-leaseFor+time.Millisecond); !held() {
+	if s.answered(2, 3, now-leaseDuration+time.Millisecond); !held() {
 		t.Error("one answer may count in both halves")
 	}
 	if s.suspend(); held() {

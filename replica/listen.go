@@ -50,7 +50,7 @@ func (n *Node) lastPort() (string, error) {
 	if port != "0" {
 		return n.cfg.Bind, nil
 	}
-	b, err := n.readSealed(filePort)
+	b, err := n.readMeta(filePort)
 	if b == nil || err != nil {
 		return n.cfg.Bind, nil // a hint, no more
 	}
@@ -66,7 +66,7 @@ func (n *Node) keepPort(bound net.Addr) error {
 	if err != nil {
 		return err
 	}
-	return n.writeSealed(filePort, []byte(port))
+	return n.writeMeta(filePort, []byte(port))
 }
 
 // advertised joins what the configuration says with what was bound.

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	beat         = 100 * time.Millisecond // raft's tick, probes [S19]
-	reportEvery  = 2                      // beats
-	houseEvery   = 10                     // beats
-	electionTick = 10                     // beats; CheckQuorum and hand-overs
-	standstill   = electionTick * beat    // after it the others count this node as silent [S19]
+	tickInterval      = 100 * time.Millisecond      // raft's tick, probes [S19]
+	reportEvery       = 2                           // beats
+	housekeepingEvery = 10                          // beats
+	electionTick      = 10                          // beats; CheckQuorum and hand-overs
+	maxPause          = electionTick * tickInterval // after it the others count this node as silent [S19]
 )
 
 // loop is the state of the goroutine that drives raft. Nothing else touches it
@@ -30,67 +30,67 @@ type loop struct {
 	st *storage
 
 	// as last observed
-	role   Role
-	term   uint64
-	leader ID
-	reign  *reign // while leading
-	commit uint64
-	proven bool // something was committed in this reign
+	role          Role
+	term          uint64
+	leader        ID
+	leaderTerm    *leaderTerm // while leading
+	commit        uint64
+	termCommitted bool // something was committed in this reign
 
-	crowned      time.Duration     // link.Now() when the reign began
-	confProposed uint64            // where this reign's last change of the configuration may be
-	reseated     bool              // the configuration has changed since the last tick
-	refused      map[uint64]string // why nodes are not taken in, as last logged
-	waiting      string            // why the seats are not as configured, as last logged
-	hold         string            // why the driver does not let the cluster grow
-	held         bool              // and nothing else is missing
-	ordered      []string          // seats that a person gave up in this reign
-	chosen       bool              // a person decided that this node goes on with what it has
-	served       bool              // … and it has served since
-	yielded      bool              // … or it has seen another such node serve, see yield
-	insisted     bool              // … and a person chose it nevertheless
-	former       [16]byte          // the cluster that its store is from
-	settled      bool              // it has had a leader for long, see succession.go
-	calm         time.Duration     // link.Now() since when it has one
-	heeds        time.Duration     // link.Now() since when a successor of the cluster is there
+	electedAt      time.Duration     // link.Now() when the reign began
+	confProposed   uint64            // where this reign's last change of the configuration may be
+	confChanged    bool              // the configuration has changed since the last tick
+	refused        map[uint64]string // why nodes are not taken in, as last logged
+	resizeReason   string            // why the seats are not as configured, as last logged
+	hold           string            // why the driver does not let the cluster grow
+	held           bool              // and nothing else is missing
+	released       []string          // seats that a person gave up in this reign
+	chosen         bool              // a person decided that this node goes on with what it has
+	served         bool              // … and it has served since
+	yielded        bool              // … or it has seen another such node serve, see yield
+	forced         bool              // … and a person chose it nevertheless
+	former         [16]byte          // the cluster that its store is from
+	settled        bool              // it has had a leader for long, see succession.go
+	leaderSince    time.Duration     // link.Now() since when it has one
+	successorSince time.Duration     // link.Now() since when a successor of the cluster is there
 
-	table     *seat.Table
-	conf      *pb.ConfState
-	rescued   bool      // the state has the membership of another cluster still
-	confIndex wal.Index // of the last change of conf
+	table           *seat.Table
+	conf            *pb.ConfState
+	recoveryPending bool      // the state has the membership of another cluster still
+	confIndex       wal.Index // of the last change of conf
 
 	promise struct {
 		leader ID
 		until  time.Duration
 	}
-	handover   *handover
-	replies    []func() // to callers, who look at the status next: it is published first
-	shots      checkpoints
-	slaves     slaves
-	news       news
-	attach     attachment
-	reach      reach
-	keep       wal.Index // the leader's word on how much of the log slaves need
-	pursuit    pursuit
-	dropped    wal.Index   // what compact asked for last
-	newest     wal.Index   // the first entry of the log's last segment at that time
-	founding   *founding   // under way
-	offered    *pb.Message // a snapshot that is ready and waits for a leader
-	installing bool        // raft has taken a snapshot that is not installed yet
-	record     []byte      // the founding record; nil when this node was no founder
+	transfer      *leaderTransfer
+	replies       []func() // to callers, who look at the status next: it is published first
+	checkpoints   checkpoints
+	slaves        slaves
+	notifier      commitNotifier
+	attach        attachment
+	peerCheck     peerCheck
+	keep          wal.Index // the leader's word on how much of the log slaves need
+	catchUp       catchUpState
+	dropped       wal.Index         // what compact asked for last
+	newest        wal.Index         // the first entry of the log's last segment at that time
+	bootstrapping *pendingBootstrap // under way
+	offered       *pb.Message       // a snapshot that is ready and waits for a leader
+	installing    bool              // raft has taken a snapshot that is not installed yet
+	record        []byte            // the founding record; nil when this node was no founder
 
-	beats  int
-	turned time.Duration // link.Now() when the last turn began
-	urgent bool          // peers should hear of a change at once
-	msgs   []*pb.Message
-	calls  []func(*loop)
+	ticks     int
+	lastTurn  time.Duration // link.Now() when the last turn began
+	reportDue bool          // peers should hear of a change at once
+	msgs      []*pb.Message
+	calls     []func(*loop)
 }
 
-func newLoop(n *Node, s start) (*loop, error) {
-	l := &loop{n: n, id: n.self.id(), table: s.table, conf: s.conf, rescued: s.rescued, chosen: s.chosen, served: s.served, yielded: s.yielded, former: s.former, confIndex: s.applied, record: n.record}
+func newLoop(n *Node, s startState) (*loop, error) {
+	l := &loop{n: n, id: n.self.id(), table: s.table, conf: s.conf, recoveryPending: s.recoveryPending, chosen: s.chosen, served: s.served, yielded: s.yielded, former: s.former, confIndex: s.applied, record: n.record}
 	l.slaves.init()
-	l.news.init()
-	l.shots.init(n)
+	l.notifier.init()
+	l.checkpoints.init(n)
 	if err := l.join(s.applied); err != nil {
 		return nil, err
 	}
@@ -139,20 +139,20 @@ func (l *loop) join(applied wal.Index) error {
 }
 
 func (l *loop) run(ctx context.Context) {
-	tick := time.NewTicker(beat)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			l.depose()
+			l.endLeadership()
 			l.publish()
 			return
 		case <-l.n.inbox.wake:
 			l.turn(false)
 		case <-tick.C:
 			l.turn(true)
-		case <-l.news.timer.C:
-			l.news.tell(l.n)
+		case <-l.notifier.timer.C:
+			l.notifier.flush(l.n)
 		}
 	}
 }
@@ -171,8 +171,8 @@ func (l *loop) turn(tick bool) {
 			panic(p)
 		}
 	}()
-	l.awake()
-	l.turned = link.Now()
+	l.checkPause()
+	l.lastTurn = link.Now()
 	l.msgs, l.calls = l.n.inbox.take(l.msgs, l.calls)
 	for _, f := range l.calls {
 		f(l)
@@ -187,11 +187,11 @@ func (l *loop) turn(tick bool) {
 	l.offer()
 	l.propose()
 	l.ready()
-	if l.handover != nil {
-		l.advanceHandover()
+	if l.transfer != nil {
+		l.advanceTransfer()
 		l.ready()
 	}
-	l.shots.make()
+	l.checkpoints.make()
 	if newest := l.n.wal.Tail(0); newest != l.newest {
 		l.newest = newest
 		l.compact()
@@ -204,11 +204,11 @@ func (l *loop) turn(tick bool) {
 // not time, so raft's CheckQuorum does not notice. The clients have given up and
 // sent elsewhere what lies unread in their old connections: it must not enter
 // the log behind that. It reports false if it did so.
-func (l *loop) awake() bool {
-	if l.reign == nil || link.Now()-l.turned < standstill || len(l.voters()) < 2 {
+func (l *loop) checkPause() bool {
+	if l.leaderTerm == nil || link.Now()-l.lastTurn < maxPause || len(l.voters()) < 2 {
 		return true
 	}
-	l.n.log.Warn("This node stood still and steps down", "for", (link.Now() - l.turned).Round(beat))
+	l.n.log.Warn("This node stood still and steps down", "for", (link.Now() - l.lastTurn).Round(tickInterval))
 	l.stepDown()
 	return false
 }
@@ -216,10 +216,10 @@ func (l *loop) awake() bool {
 // step gives raft one message. What an answer of a slave makes raft read of
 // the log is limited: the next answer goes on with it.
 func (l *loop) step(m *pb.Message) {
-	if l.rn == nil || asksVote(m) && l.barredBySuccessor() {
+	if l.rn == nil || isVoteRequest(m) && l.fenced() {
 		return
 	}
-	if err := l.putBack(m); err != nil {
+	if err := l.checkRolledBack(m); err != nil {
 		l.n.fail(err)
 		l.leave()
 		return
@@ -235,7 +235,7 @@ func (l *loop) step(m *pb.Message) {
 
 // putBack gives an error when a leader knows of entries that this node has
 // acknowledged, and does not have: a heartbeat never tells of others.
-func (l *loop) putBack(m *pb.Message) error {
+func (l *loop) checkRolledBack(m *pb.Message) error {
 	if last := l.n.wal.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > uint64(last) {
 		return fmt.Errorf("the log ends at %d, and this node has acknowledged entry %d: its directory was put back from a copy; empty it, and the node is caught up",
 			last, m.GetCommit())
@@ -244,39 +244,39 @@ func (l *loop) putBack(m *pb.Message) error {
 }
 
 func (l *loop) tick() {
-	l.beats++
-	if l.rn != nil && l.reign != nil {
+	l.ticks++
+	if l.rn != nil && l.leaderTerm != nil {
 		l.rn.Tick()
 		l.ready()
 		l.probe()
 	}
-	if l.beats%reportEvery == 0 {
-		l.urgent = true
+	if l.ticks%reportEvery == 0 {
+		l.reportDue = true
 	}
 	switch {
-	case l.beats%houseEvery == 0:
+	case l.ticks%housekeepingEvery == 0:
 		l.housekeeping()
-	case l.reseated:
+	case l.confChanged:
 		l.decide() // there may be a next step
 	}
-	l.reseated = false
-	if l.reign != nil {
+	l.confChanged = false
+	if l.leaderTerm != nil {
 		l.noteMatches()
-		l.slaves.look(l)
+		l.slaves.logChanges(l)
 	}
 	l.attach.progress(l)
-	l.n.lapseUnfit()
+	l.n.expireUnfit()
 }
 
 func (l *loop) housekeeping() {
-	l.healFounding()
-	l.halves()
-	l.heed()
-	l.tellAbsences()
+	l.resendBootstrap()
+	l.checkOneWay()
+	l.checkSuccessor()
+	l.sendDowntimes()
 	l.decide()
 	l.compact()
-	l.shots.expire()
-	l.tidy()
+	l.checkpoints.expire()
+	l.removeStaleStaging()
 }
 
 // ready hands out the work that raft has, until it has none.
@@ -309,11 +309,11 @@ func (l *loop) dispatch(m *pb.Message) {
 	default:
 		if m.GetType() == pb.MsgTimeoutNow {
 			l.n.lease.suspend()
-			if l.handover != nil {
-				l.handover.sent = true
+			if l.transfer != nil {
+				l.transfer.sent = true
 			}
 		}
-		if !l.news.hold(m) {
+		if !l.notifier.hold(m) {
 			l.n.send(m)
 		}
 	}
@@ -324,62 +324,62 @@ func (l *loop) dispatch(m *pb.Message) {
 func (l *loop) observe() {
 	st := l.rn.BasicStatus()
 	leading := st.RaftState == raft.StateLeader
-	if l.reign != nil && (!leading || st.GetTerm() != l.reign.term) {
-		l.depose()
+	if l.leaderTerm != nil && (!leading || st.GetTerm() != l.leaderTerm.term) {
+		l.endLeadership()
 	}
-	was := l.leader
+	prev := l.leader
 	l.role, l.term, l.leader = l.roleOf(st.RaftState), st.GetTerm(), ID(st.Lead)
-	if leading && l.reign == nil && l.n.failure() == nil {
-		l.crown()
+	if leading && l.leaderTerm == nil && l.n.failure() == nil {
+		l.becomeLeader()
 	}
-	if was != l.leader {
-		l.attach.follow(l)
-		l.urgent = true
-		if was != 0 && was != l.id {
-			l.n.writer.push(writeTask{call: func() error { return l.n.noteLoss(was) }})
+	if prev != l.leader {
+		l.attach.reset(l)
+		l.reportDue = true
+		if prev != 0 && prev != l.id {
+			l.n.writer.push(writeTask{call: func() error { return l.n.noteLoss(prev) }})
 		}
 	}
 	if c := st.GetCommit(); c != l.commit {
 		l.commit = c
-		if l.reign != nil && !l.proven {
-			l.proven = true
+		if l.leaderTerm != nil && !l.termCommitted {
+			l.termCommitted = true
 			l.probe()
 		}
 	}
 }
 
 // crown begins a reign.
-func (l *loop) crown() {
-	l.reign = l.n.props.begin(l.term)
-	l.proven, l.crowned, l.confProposed, l.refused, l.waiting, l.ordered = false, link.Now(), 0, nil, "", nil
-	l.pursuit.begin()
-	l.urgent = true
+func (l *loop) becomeLeader() {
+	l.leaderTerm = l.n.props.begin(l.term)
+	l.termCommitted, l.electedAt, l.confProposed, l.refused, l.resizeReason, l.released = false, link.Now(), 0, nil, "", nil
+	l.catchUp.begin()
+	l.reportDue = true
 	l.n.lease.lead(l.term, l.id, l.conf)
 	l.slaves.begin(l)
-	l.news.forget()
+	l.notifier.reset()
 	l.n.log.Info("Leads the log", "term", l.term, "id", idText(l.id))
 }
 
 // depose ends a reign: the lease first, then the proposals.
-func (l *loop) depose() {
-	if l.reign == nil {
+func (l *loop) endLeadership() {
+	if l.leaderTerm == nil {
 		return
 	}
 	l.n.lease.end()
-	l.n.props.end(l.reign)
-	l.n.log.Info("No longer leads the log", "term", l.reign.term, "id", idText(l.id))
-	l.reign, l.urgent = nil, true
+	l.n.props.end(l.leaderTerm)
+	l.n.log.Info("No longer leads the log", "term", l.leaderTerm.term, "id", idText(l.id))
+	l.leaderTerm, l.reportDue = nil, true
 	l.slaves.end()
-	l.news.forget()
-	l.shots.end()
-	l.endHandover()
+	l.notifier.reset()
+	l.checkpoints.end()
+	l.endTransfer()
 }
 
 // stepDown makes a leader a follower of nobody in the next term. A node may
 // enter a term at any time as long as it has not voted in it; raft does so on
 // any message of a higher term, and this is one.
 func (l *loop) stepDown() {
-	if l.rn == nil || l.reign == nil {
+	if l.rn == nil || l.leaderTerm == nil {
 		return
 	}
 	id, term := uint64(l.id), l.term+1
@@ -389,11 +389,11 @@ func (l *loop) stepDown() {
 
 // leave takes the node out of raft for good.
 func (l *loop) leave() {
-	l.depose()
+	l.endLeadership()
 	l.rn = nil
-	l.role, l.leader, l.urgent = Follower, 0, true
-	if f := l.founding; f != nil {
-		l.founding = nil
+	l.role, l.leader, l.reportDue = Follower, 0, true
+	if f := l.bootstrapping; f != nil {
+		l.bootstrapping = nil
 		for _, done := range f.waiters {
 			done(l.n.failure())
 		}
@@ -403,11 +403,11 @@ func (l *loop) leave() {
 // propose puts what waits into the log, unless enough is on its way to the
 // disk: then it gathers until that is done.
 func (l *loop) propose() {
-	r := l.reign
+	r := l.leaderTerm
 	if r == nil || r.paused || r.broken || l.rn == nil {
 		return
 	}
-	for l.n.writer.unsynced.Load() < maxUnflushed && l.awake() {
+	for l.n.writer.unsynced.Load() < maxUnflushed && l.checkPause() {
 		data := l.n.props.gather(r)
 		if data == nil {
 			return
@@ -432,8 +432,8 @@ func (l *loop) forget() {
 	}
 }
 
-func (l *loop) stand() {
-	if l.rn == nil || l.reign != nil || l.promised() {
+func (l *loop) campaign() {
+	if l.rn == nil || l.leaderTerm != nil || l.promised() {
 		return
 	}
 	l.forget()
@@ -449,7 +449,7 @@ func (l *loop) promised() bool {
 }
 
 func (l *loop) unreachable(id ID) {
-	if l.rn != nil && l.reign != nil {
+	if l.rn != nil && l.leaderTerm != nil {
 		l.rn.ReportUnreachable(uint64(id))
 	}
 }

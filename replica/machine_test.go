@@ -22,12 +22,12 @@ import (
 // judge knows what that was. Its durable state is a file that is written every few
 // entries, as the store writes its generations.
 type toy struct {
-	fs    vfs.FS
-	dir   string
-	judge *judge
-	name  string
-	every int
-	full  atomic.Bool // checkpoints find no room
+	fs      vfs.FS
+	dir     string
+	checker *checker
+	name    string
+	every   int
+	full    atomic.Bool // checkpoints find no room
 
 	mu      sync.Mutex
 	state   toyState
@@ -43,8 +43,8 @@ type toyState struct {
 	Sum        [32]byte
 }
 
-func openToy(fs vfs.FS, dir, name string, j *judge) (*toy, error) {
-	m := &toy{fs: fs, dir: dir, name: name, judge: j, every: 20}
+func openToy(fs vfs.FS, dir, name string, j *checker) (*toy, error) {
+	m := &toy{fs: fs, dir: dir, name: name, checker: j, every: 20}
 	if err := fs.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -114,20 +114,20 @@ func (m *toy) Apply(index wal.Index, term uint64, offset int, batch []byte) any 
 	h.Sum(m.state.Sum[:0])
 	name := nameOf(string(batch))
 	m.entry = append(m.entry, name)
-	return m.judge.before(name, index) + 1
+	return m.checker.before(name, index) + 1
 }
 
 func (m *toy) Settle(index wal.Index, term uint64, membership []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if index != m.state.Index+1 && m.state.Index != 0 {
-		m.judge.wrong("%s: entry %d settled after %d", m.name, index, m.state.Index)
+		m.checker.violation("%s: entry %d settled after %d", m.name, index, m.state.Index)
 	}
 	m.state.Index, m.state.Term = index, term
 	if membership != nil {
 		m.state.Membership = membership
 	}
-	m.judge.settled(m.name, index, term, m.state.Sum, m.entry)
+	m.checker.settled(m.name, index, term, m.state.Sum, m.entry)
 	m.entry = m.entry[:0]
 	if m.since++; m.since >= m.every {
 		m.flushLocked()
@@ -190,7 +190,7 @@ func (m *toy) Restore(dir string) error {
 		return err
 	}
 	m.state, m.durable, m.since = s, s, 0
-	m.judge.settled(m.name, s.Index, s.Term, s.Sum, nil)
+	m.checker.settled(m.name, s.Index, s.Term, s.Sum, nil)
 	return nil
 }
 
@@ -205,29 +205,29 @@ func nameOf(batch string) string { return strings.TrimRight(batch, ".") }
 
 // judge compares machines at equal index, and remembers what they applied and what
 // proposers were told.
-type judge struct {
-	mu     sync.Mutex
-	sums   map[wal.Index]string
-	log    map[string][]wal.Index // where each batch is
-	acked  map[string]bool
-	never  map[string]bool // refused
-	wrongs []string
+type checker struct {
+	mu         sync.Mutex
+	sums       map[wal.Index]string
+	log        map[string][]wal.Index // where each batch is
+	acked      map[string]bool
+	refused    map[string]bool // refused
+	violations []string
 }
 
-func newJudge() *judge {
-	return &judge{sums: make(map[wal.Index]string), log: make(map[string][]wal.Index), acked: make(map[string]bool), never: make(map[string]bool)}
+func newChecker() *checker {
+	return &checker{sums: make(map[wal.Index]string), log: make(map[string][]wal.Index), acked: make(map[string]bool), refused: make(map[string]bool)}
 }
 
-func (j *judge) wrong(format string, args ...any) {
+func (j *checker) violation(format string, args ...any) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.wrongs) < 20 {
-		j.wrongs = append(j.wrongs, fmt.Sprintf(format, args...))
+	if len(j.violations) < 20 {
+		j.violations = append(j.violations, fmt.Sprintf(format, args...))
 	}
 }
 
 // before returns how often a batch is in the log before an entry.
-func (j *judge) before(batch string, index wal.Index) (n int) {
+func (j *checker) before(batch string, index wal.Index) (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, at := range j.log[batch] {
@@ -238,7 +238,7 @@ func (j *judge) before(batch string, index wal.Index) (n int) {
 	return n
 }
 
-func (j *judge) settled(name string, index wal.Index, term uint64, sum [32]byte, batches []string) {
+func (j *checker) settled(name string, index wal.Index, term uint64, sum [32]byte, batches []string) {
 	s := fmt.Sprintf("%d/%x", term, sum[:8])
 	j.mu.Lock()
 	old, ok := j.sums[index]
@@ -250,34 +250,34 @@ func (j *judge) settled(name string, index wal.Index, term uint64, sum [32]byte,
 	}
 	j.mu.Unlock()
 	if ok && old != s {
-		j.wrong("%s at index %d: %s, another node had %s", name, index, s, old)
+		j.violation("%s at index %d: %s, another node had %s", name, index, s, old)
 	}
 }
 
-func (j *judge) outcome(batch string, err error) {
+func (j *checker) outcome(batch string, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
 	case err == nil:
 		j.acked[nameOf(batch)] = true
 	case errors.Is(err, ErrRefused):
-		j.never[nameOf(batch)] = true
+		j.refused[nameOf(batch)] = true
 	}
 }
 
 // final is called when all machines have everything, and so the same.
-func (j *judge) final() {
+func (j *checker) final() {
 	j.mu.Lock()
-	acked, never, log := j.acked, j.never, j.log
+	acked, never, log := j.acked, j.refused, j.log
 	j.mu.Unlock()
 	for b := range acked {
 		if len(log[b]) != 1 {
-			j.wrong("confirmed batch %q was applied %d times", b, len(log[b]))
+			j.violation("confirmed batch %q was applied %d times", b, len(log[b]))
 		}
 	}
 	for b := range never {
 		if len(log[b]) != 0 {
-			j.wrong("refused batch %q was applied", b)
+			j.violation("refused batch %q was applied", b)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 			l.n.log.Warn("Change of the configuration does not apply", "index", e.GetIndex())
 			continue
 		}
-		l.confIndex, l.reseated, l.rescued = wal.Index(e.GetIndex()), true, false
+		l.confIndex, l.confChanged, l.recoveryPending = wal.Index(e.GetIndex()), true, false
 		l.conf = l.rn.ApplyConfChange(cc)
 		l.table = table
 		if cc.LeaveJoint() {
@@ -69,11 +69,11 @@ func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 			members = make(map[uint64][]byte)
 		}
 		members[e.GetIndex()] = encodeMembership(l.conf, table)
-		if l.reign != nil {
+		if l.leaderTerm != nil {
 			l.n.lease.voters(l.conf)
 		}
 		l.role = l.roleOf(l.rn.BasicStatus().RaftState)
-		l.urgent = true
+		l.reportDue = true
 	}
 	return members
 }

@@ -17,43 +17,43 @@ import (
 )
 
 // caughtUp is how many entries a learner may be behind when it is made a voter.
-const caughtUp = 256
+const maxPromotionLag = 256
 
 // decide asks, while leading, what the seats need next, and proposes it: one
 // change at a time, the table in the context of raft's own [M6].
 func (l *loop) decide() {
-	if l.reign == nil || l.rn == nil || l.reign.paused || l.table == nil {
+	if l.leaderTerm == nil || l.rn == nil || l.leaderTerm.paused || l.table == nil {
 		return
 	}
-	if l.rescued {
-		l.keepRescue()
+	if l.recoveryPending {
+		l.commitRecovery()
 		return
 	}
 	l.serveAlone()
-	me := l.n.self.get()
+	self := l.n.self.get()
 	view := seat.View{
-		Self:     seat.Peer{ID: me.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Replicas: l.n.cfg.Replicas},
+		Self:     seat.Peer{ID: self.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Replicas: l.n.cfg.Replicas},
 		Peers:    l.seatPeers(),
 		Replicas: l.n.cfg.Replicas,
 		Names:    l.n.cfg.Names,
 		Learners: l.conf.GetLearners(),
 		Hold:     l.hold,
 		Chosen:   l.chosen && l.served,
-		Ordered:  l.stillGone(),
-		Gone:     l.gone,
+		Ordered:  l.releasedSeats(),
+		Gone:     l.downtime,
 		Surplus:  l.n.cfg.Limits.Surplus,
 		Changing: len(l.conf.GetVotersOutgoing()) > 0 || l.confProposed > l.commit,
 	}
 	if view.Changing {
 		return
 	}
-	l.tellRefused(seat.Refusals(l.table, view))
+	l.sendRefusals(seat.Refusals(l.table, view))
 	a := seat.Decide(l.table, view)
-	l.resizes(a)
+	l.noteResize(a)
 	if a.Kind == seat.None || a.Kind == seat.Wait || a.Kind == seat.Refuse {
 		return
 	}
-	t, changes := follow(l.table, a)
+	t, changes := applyAction(l.table, a)
 	if err := t.Check(); err != nil {
 		l.n.log.Warn("The seats cannot be changed", "change", a.Kind.String(), "error", err)
 		return
@@ -66,41 +66,41 @@ func (l *loop) decide() {
 // until the holder is back, or this node leads no more.
 func (n *Node) Order(seat string) error {
 	return n.do(func(l *loop) error {
-		if l.reign == nil {
+		if l.leaderTerm == nil {
 			return ErrNotLeader
 		}
-		l.ordered = append(l.ordered, seat)
+		l.released = append(l.released, seat)
 		return nil
 	})
 }
 
 // stillGone returns the seats that a person gave up, without those whose holders are back.
-func (l *loop) stillGone() []string {
-	l.ordered = slices.DeleteFunc(l.ordered, func(name string) bool {
+func (l *loop) releasedSeats() []string {
+	l.released = slices.DeleteFunc(l.released, func(name string) bool {
 		s := l.table.Named(name)
-		return s == nil || l.gone(s.ID) == 0
+		return s == nil || l.downtime(s.ID) == 0
 	})
-	return l.ordered
+	return l.released
 }
 
 // resizes tells why the seats are not as many as configured, when that changes.
-func (l *loop) resizes(a seat.Action) {
-	why := ""
+func (l *loop) noteResize(a seat.Action) {
+	reason := ""
 	switch {
 	case a.Kind == seat.Wait, a.Kind == seat.AddNewcomer, a.Kind == seat.Refuse && l.table.Replicas != l.n.cfg.Replicas:
-		why = a.Why
+		reason = a.Why
 	case a.Kind != seat.None && a.Kind != seat.Refuse:
 		return // the next look tells
 	}
-	if why != "" && why != l.waiting {
-		l.n.log.Info("The cluster does not have as many seats as configured", "seats", l.table.Replicas, "replicas", l.n.cfg.Replicas, "reason", why)
+	if reason != "" && reason != l.resizeReason {
+		l.n.log.Info("The cluster does not have as many seats as configured", "seats", l.table.Replicas, "replicas", l.n.cfg.Replicas, "reason", reason)
 	}
-	l.waiting, l.held = why, a.Held
+	l.resizeReason, l.held = reason, a.Held
 }
 
 // follow returns the table after an action, and the changes of raft's
 // configuration that go with it.
-func follow(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeSingle) {
+func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeSingle) {
 	t := nextTable(old)
 	s := t.Named(a.Seat)
 	switch a.Kind {
@@ -149,7 +149,7 @@ func (l *loop) seatPeers() []seat.Peer {
 	near := make(map[ID]bool)
 	last := l.n.wal.LastIndex()
 	l.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		near[ID(id)] = pr.State == tracker.StateReplicate && wal.Index(pr.Match)+caughtUp >= last
+		near[ID(id)] = pr.State == tracker.StateReplicate && wal.Index(pr.Match)+maxPromotionLag >= last
 	})
 	l.n.mu.Lock()
 	defer l.n.mu.Unlock()
@@ -175,7 +175,7 @@ func (l *loop) seatPeers() []seat.Peer {
 // gone returns how long an identity has had no link to this node; 0 when it has
 // one. One that neither this node nor another ever saw is gone since this reign
 // began, as far as this node knows.
-func (l *loop) gone(id uint64) time.Duration {
+func (l *loop) downtime(id uint64) time.Duration {
 	if ID(id) == l.id {
 		return 0
 	}
@@ -184,10 +184,10 @@ func (l *loop) gone(id uint64) time.Duration {
 	if l.vacant(id) {
 		return math.MaxInt64
 	}
-	if gone, known := l.n.absentLocked(ID(id)); known {
-		return gone
+	if downtime, known := l.n.downtimeLocked(ID(id)); known {
+		return downtime
 	}
-	return max(link.Now()-l.crowned, 1)
+	return max(link.Now()-l.electedAt, 1)
 }
 
 func (l *loop) vacant(id uint64) bool {

@@ -33,7 +33,7 @@ func (h *host) restart() {
 func TestWipedAfterRenaming(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.configured(3, sameName, c.hosts...)
-		c.found()
+		c.bootstrap()
 		c.configured(3, func(h *host) string { return "new-" + h.name }, c.hosts...)
 		for _, h := range c.hosts {
 			h.restart()
@@ -48,7 +48,7 @@ func TestWipedAfterRenaming(t *testing.T) {
 		lost.wipe()
 		lost.start()
 		c.eventually("it has its seat", func() bool { return lost.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }
 
@@ -59,7 +59,7 @@ func TestResize(t *testing.T) {
 		all, three := c.hosts, c.hosts[:3]
 		c.hosts, c.seats = three, 3
 		c.configured(3, sameName, three...)
-		c.found()
+		c.bootstrap()
 		c.configured(5, sameName, all...)
 		for _, h := range three {
 			h.restart()
@@ -75,7 +75,7 @@ func TestResize(t *testing.T) {
 		all[3].start()
 		all[4].start()
 		c.eventually("five seats", func() bool { return seatsOf(all[4]) == 5 && all[4].node.Status().Role == Follower })
-		c.even()
+		c.converge()
 
 		c.configured(3, sameName, three...)
 		c.hosts = three
@@ -94,19 +94,19 @@ func TestResize(t *testing.T) {
 		if _, err := c.leader().put(c.batch()); err != nil {
 			t.Errorf("two of three: %v", err)
 		}
-		c.even()
+		c.converge()
 	})
 }
 
 // A node that is given no seat hears why, and so does one that comes back to find
 // its own taken.
-func TestRefusedNodesHearWhy(t *testing.T) {
+func TestRefusedNodesGetReason(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
 		spare := c.hosts[3]
 		c.hosts = c.hosts[:3]
 		c.configured(3, sameName, c.hosts...)
-		c.found()
+		c.bootstrap()
 		c.hosts = append(c.hosts, spare)
 		for _, h := range c.hosts[:3] {
 			h.node.SetAddresses(c.addresses(h))
@@ -141,13 +141,13 @@ func TestRefusedNodesHearWhy(t *testing.T) {
 
 // A person gives up the seat of a node that is lost. A spare one takes it, though nobody's
 // patience is over, and a holder that is only restarted keeps its own.
-func TestSeatIsGivenUp(t *testing.T) {
+func TestSeatIsReleased(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
 		spare := c.hosts[3]
 		c.hosts = c.hosts[:3]
 		c.configured(3, sameName, c.hosts...)
-		c.found()
+		c.bootstrap()
 		l := c.leader()
 		lost := others(c, l)[0]
 		c.hosts = append(c.hosts, spare)
@@ -161,6 +161,6 @@ func TestSeatIsGivenUp(t *testing.T) {
 		c.eventually("the seat is given up", func() bool { return c.leader().node.Order(lost.name) == nil })
 		c.eventually("the spare node has it", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
 		c.hosts = others(c, lost)
-		c.even()
+		c.converge()
 	})
 }

@@ -8,7 +8,7 @@ import (
 // A holder of a seat has been away for long when the other nodes are restarted one
 // after the other. They tell each other, so that a spare node does not wait as long
 // once more.
-func TestAbsenceOutlivesRestarts(t *testing.T) {
+func TestDowntimeSurvivesRestarts(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
 		spare, lost := c.hosts[3], c.hosts[2]
@@ -16,7 +16,7 @@ func TestAbsenceOutlivesRestarts(t *testing.T) {
 			h.tweak = func(cfg *Config) { cfg.Limits.Surplus = 2 * time.Minute }
 		}
 		c.hosts = c.hosts[:3]
-		c.found()
+		c.bootstrap()
 		lost.close()
 		<-time.After(100 * time.Second)
 		c.hosts = []*host{c.hosts[0], c.hosts[1], spare}
@@ -31,6 +31,6 @@ func TestAbsenceOutlivesRestarts(t *testing.T) {
 			t.Errorf("the spare node has a seat before its time: %+v", st)
 		}
 		c.eventually("it has one", func() bool { return spare.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }

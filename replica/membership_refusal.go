@@ -11,7 +11,7 @@ import (
 
 // refusalLasts is how long what a master said of a node is true without being said
 // again, and how long a stranger counts as being there.
-const refusalLasts = 5 * time.Second
+const refusalTTL = 5 * time.Second
 
 // A Stranger is a node with a store of another cluster, which this one does not
 // link to.
@@ -25,40 +25,40 @@ type Stranger struct {
 
 // refusals are what a node knows of who does not fit to whom.
 type refusals struct {
-	strangers map[ID]refused // nodes of other clusters that called, or were called
-	own       refused        // why the master does not take this node in
+	foreign map[ID]refusal // nodes of other clusters that called, or were called
+	own     refusal        // why the master does not take this node in
 }
 
-type refused struct {
-	peer link.Hello
-	why  string
-	at   time.Duration // link.Now()
+type refusal struct {
+	peer   link.Hello
+	reason string
+	at     time.Duration // link.Now()
 }
 
-func (r *refused) current() bool { return r.at != 0 && link.Now()-r.at < refusalLasts }
+func (r *refusal) current() bool { return r.at != 0 && link.Now()-r.at < refusalTTL }
 
 // noteStranger remembers a node of another cluster. n.mu is not held.
-func (n *Node) noteStranger(p link.Hello) {
+func (n *Node) noteForeign(p link.Hello) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	old := n.mu.refusals.strangers[p.ID]
-	if n.mu.refusals.strangers == nil {
-		n.mu.refusals.strangers = make(map[ID]refused)
+	old := n.mu.refusals.foreign[p.ID]
+	if n.mu.refusals.foreign == nil {
+		n.mu.refusals.foreign = make(map[ID]refusal)
 	}
-	n.mu.refusals.strangers[p.ID] = refused{peer: p, at: link.Now()}
+	n.mu.refusals.foreign[p.ID] = refusal{peer: p, at: link.Now()}
 	if !old.current() {
 		n.notifyLocked()
-		n.inbox.call(func(l *loop) { l.heed() })
+		n.inbox.call(func(l *loop) { l.checkSuccessor() })
 	}
 }
 
 func (r *refusals) list(own [16]byte) []Stranger {
 	var out []Stranger
-	for id, s := range r.strangers {
+	for id, s := range r.foreign {
 		if s.current() {
 			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Waiting: s.peer.Empty})
 		} else {
-			delete(r.strangers, id)
+			delete(r.foreign, id)
 		}
 	}
 	slices.SortFunc(out, func(a, b Stranger) int { return cmp.Or(cmp.Compare(a.Seat, b.Seat), cmp.Compare(a.ID, b.ID)) })
@@ -67,29 +67,29 @@ func (r *refusals) list(own [16]byte) []Stranger {
 
 // tellRefused tells the nodes that have no seat why, in this node's log, once,
 // and in theirs. Nodes of an earlier version do not listen.
-func (l *loop) tellRefused(all []seat.Action) {
-	said := make(map[uint64]string, len(all))
+func (l *loop) sendRefusals(all []seat.Action) {
+	reasons := make(map[uint64]string, len(all))
 	for _, a := range all {
-		said[a.Peer.ID] = a.Why
+		reasons[a.Peer.ID] = a.Why
 		if l.refused[a.Peer.ID] != a.Why {
 			l.n.log.Warn("A node is not taken in", "seat", a.Peer.Seat, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
 		}
 		l.n.mesh.Send(ID(a.Peer.ID), link.Urgent, append([]byte{kindRefusal}, a.Why...))
 	}
-	l.refused = said
+	l.refused = reasons
 }
 
 // refusedBy takes in that a master does not give this node a seat.
-func (n *Node) refusedBy(master ID, why string) {
+func (n *Node) handleRefusal(master ID, reason string) {
 	n.mu.Lock()
-	was := n.mu.refusals.own
-	n.mu.refusals.own = refused{why: why, at: link.Now()}
-	news := !was.current() || was.why != why
-	if news {
+	prev := n.mu.refusals.own
+	n.mu.refusals.own = refusal{reason: reason, at: link.Now()}
+	changed := !prev.current() || prev.reason != reason
+	if changed {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()
-	if news && was.why != why {
-		n.log.Warn("The master does not take this node in", "master", n.addressOf(master), "reason", why)
+	if changed && prev.reason != reason {
+		n.log.Warn("The master does not take this node in", "master", n.addressOf(master), "reason", reason)
 	}
 }

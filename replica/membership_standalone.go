@@ -9,20 +9,20 @@ package replica
 
 // waits reports whether this node holds the only seat of what is to be a cluster,
 // and has not begun to feed others.
-func (l *loop) waits() bool {
+func (l *loop) waitingToGrow() bool {
 	if l.chosen && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 {
 		return !l.served
 	}
-	return l.table != nil && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 && (len(l.conf.GetLearners()) == 0 || l.n.elsewhere(l.conf.GetLearners()))
+	return l.table != nil && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 && (len(l.conf.GetLearners()) == 0 || l.n.anyForeign(l.conf.GetLearners()))
 }
 
 // elsewhere reports whether one of these nodes turned out to belong to another
 // cluster.
-func (n *Node) elsewhere(ids []uint64) bool {
+func (n *Node) anyForeign(ids []uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, id := range ids {
-		if r, ok := n.mu.refusals.strangers[ID(id)]; ok && r.current() {
+		if r, ok := n.mu.refusals.foreign[ID(id)]; ok && r.current() {
 			return true
 		}
 	}

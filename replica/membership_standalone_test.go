@@ -9,7 +9,7 @@ import (
 )
 
 // alone runs a host as a node alone, lets it confirm some batches, and stops it.
-func (c *cluster) alone(h *host) {
+func (c *cluster) runStandalone(h *host) {
 	c.t.Helper()
 	seats := c.seats
 	c.seats = 1
@@ -43,7 +43,7 @@ func seatsOf(h *host) int {
 func TestGrowFromOne(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]
-		c.alone(first)
+		c.runStandalone(first)
 		first.start()
 		c.hosts[1].start()
 		<-time.After(10 * time.Second)
@@ -61,10 +61,10 @@ func TestGrowFromOne(t *testing.T) {
 		first.kill(0)
 		first.wipe()
 		c.leader()
-		c.even()
+		c.converge()
 		first.start()
 		c.eventually("it is back", func() bool { return first.node.Status().Role == Follower && seatsOf(first) == 3 })
-		c.even()
+		c.converge()
 	})
 }
 
@@ -73,7 +73,7 @@ func TestGrowFromOne(t *testing.T) {
 func TestGrowFromOneAfterCrashes(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]
-		c.alone(first)
+		c.runStandalone(first)
 		for _, h := range c.hosts {
 			h.start()
 		}
@@ -87,7 +87,7 @@ func TestGrowFromOneAfterCrashes(t *testing.T) {
 			h.start()
 		}
 		c.eventually("three seats", func() bool { return seatsOf(first) == 3 && first.node.Status().Joining == 0 })
-		c.even()
+		c.converge()
 	})
 }
 
@@ -98,9 +98,9 @@ func TestThreeHistories(t *testing.T) {
 		kept := c.hosts[1]
 		for _, h := range c.hosts {
 			if h != kept {
-				h.apart = newJudge()
+				h.ownChecker = newChecker()
 			}
-			c.alone(h)
+			c.runStandalone(h)
 		}
 		for _, h := range c.hosts {
 			h.start()
@@ -114,10 +114,10 @@ func TestThreeHistories(t *testing.T) {
 		for _, h := range others(c, kept) {
 			h.close()
 			h.wipe()
-			h.apart = nil
+			h.ownChecker = nil
 			h.start()
 		}
 		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && !kept.node.Status().Alone })
-		c.even()
+		c.converge()
 	})
 }

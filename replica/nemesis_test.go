@@ -26,13 +26,13 @@ func nemesis(t *testing.T, seed uint64, steps int) {
 	for i, h := range c.hosts { // small, so that the log is cut and snapshots are sent
 		h.tweak = func(cfg *Config) {
 			cfg.Limits = Limits{SegmentBytes: 16 << 10, LogBytes: 48 << 10, CatchUpBytes: 256 << 10}
-			slow := sluggish{Machine: cfg.Machine, takes: time.Duration(c.rng.Int64N(int64(3 * time.Second))), begun: new(atomic.Int32)}
+			slow := slowMachine{Machine: cfg.Machine, delay: time.Duration(c.rng.Int64N(int64(3 * time.Second))), begun: new(atomic.Int32)}
 			if cfg.Machine = slow; i > 0 { // the first host is of a released version
-				cfg.Machine = preparing{slow}
+				cfg.Machine = preparingMachine{slow}
 			}
 		}
 	}
-	c.found()
+	c.bootstrap()
 	for _, h := range c.hosts {
 		h.disk.slow.Store(c.rng.Int64N(int64(3 * time.Millisecond)))
 	}
@@ -45,26 +45,26 @@ func nemesis(t *testing.T, seed uint64, steps int) {
 	}
 	wg.Go(func() { c.watchLease(ctx) })
 	for range steps {
-		c.trouble()
+		c.injectFault()
 		<-time.After(time.Duration(c.rng.Int64N(int64(1500 * time.Millisecond))))
-		if len(c.judge.wrongs) > 0 {
+		if len(c.checker.violations) > 0 {
 			break
 		}
 	}
-	c.calm()
+	c.heal()
 	c.leader()
 	<-time.After(time.Second)
 	stop()
 	wg.Wait()
-	c.even()
-	c.judge.mu.Lock()
-	defer c.judge.mu.Unlock()
+	c.converge()
+	c.checker.mu.Lock()
+	defer c.checker.mu.Unlock()
 	snapshots := 0
 	for _, h := range c.hosts {
 		snapshots += h.lines.count("Slave requested: STATE")
 	}
-	t.Logf("%d nodes, %d confirmed, %d refused, %d entries, %d snapshots, %d disks lost", size, len(c.judge.acked), len(c.judge.never), len(c.judge.sums), snapshots, c.wipes)
-	if len(c.judge.acked) == 0 {
+	t.Logf("%d nodes, %d confirmed, %d refused, %d entries, %d snapshots, %d disks lost", size, len(c.checker.acked), len(c.checker.refused), len(c.checker.sums), snapshots, c.wipes)
+	if len(c.checker.acked) == 0 {
 		t.Error("nothing was confirmed")
 	}
 }
@@ -80,7 +80,7 @@ func (c *cluster) work(ctx context.Context, name string, rng *rand.Rand) {
 			}
 			for k := range 1 + rng.IntN(4) {
 				b := fmt.Sprintf("%s-%d-%s-%d", name, i, h.name, k)
-				n.Propose([]byte(b), func(_ any, err error) { c.judge.outcome(b, err) })
+				n.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err) })
 			}
 		}
 	}
@@ -97,14 +97,14 @@ func (c *cluster) watchLease(ctx context.Context) {
 			}
 		}
 		if len(serving) > 1 {
-			c.judge.wrong("two masters: %v", serving)
+			c.checker.violation("two masters: %v", serving)
 			return
 		}
 	}
 }
 
 // trouble does one thing. Disks are lost only while nobody else's is.
-func (c *cluster) trouble() {
+func (c *cluster) injectFault() {
 	h := c.hosts[c.rng.IntN(len(c.hosts))]
 	o := others(c, h)[c.rng.IntN(len(c.hosts)-1)]
 	switch c.rng.IntN(12) {
@@ -133,7 +133,7 @@ func (c *cluster) trouble() {
 			h.kill(c.rng.IntN(101))
 		}
 	case 10, 11:
-		if c.lost != nil && !c.seated(c.lost) {
+		if c.lost != nil && !c.isVoter(c.lost) {
 			return
 		}
 		c.lost = h
@@ -150,7 +150,7 @@ func (c *cluster) trouble() {
 
 // seated reports whether a node that lost its disk is a voter again, under its
 // new identity: only then may another one lose its disk.
-func (c *cluster) seated(lost *host) bool {
+func (c *cluster) isVoter(lost *host) bool {
 	if lost.node == nil {
 		return false
 	}
@@ -167,7 +167,7 @@ func (c *cluster) seated(lost *host) bool {
 }
 
 // calm ends all trouble.
-func (c *cluster) calm() {
+func (c *cluster) heal() {
 	for _, a := range c.hosts {
 		for _, b := range c.hosts {
 			c.net.Cut(a.name, b.name, false)

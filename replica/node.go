@@ -34,20 +34,20 @@ type Node struct {
 	address string
 	lock    io.Closer
 
-	self    self
-	inbox   inbox
-	props   proposals
-	lease   lease
-	writer  writer
-	applier applier
-	loop    *loop
-	recall  memory
-	sums    sums
-	record  []byte // the founding record, as found at open
+	self         self
+	inbox        inbox
+	props        proposals
+	lease        lease
+	writer       writer
+	applier      applier
+	loop         *loop
+	incarnations incarnations
+	fingerprints fingerprintCache
+	record       []byte // the founding record, as found at open
 
-	disk    atomic.Pointer[Disk]   // see SetDisk
-	serving atomic.Pointer[string] // see SetServing
-	reader  atomic.Uint64          // see KeepLog
+	disk        atomic.Pointer[Disk]   // see SetDisk
+	serving     atomic.Pointer[string] // see SetServing
+	retainAbove atomic.Uint64          // see KeepLog
 
 	flushes, commits histogram.Histogram // see Latencies
 
@@ -55,24 +55,24 @@ type Node struct {
 
 	mu struct {
 		sync.Mutex
-		view      view
-		peers     map[ID]*peer
-		changed   chan struct{}
-		unfit     string
-		unfitTill time.Duration
-		failed    error
-		incoming  incoming
-		founders  map[ID]chan struct{}
-		refusals  refusals
-		absent    map[ID]time.Duration // link.Now() since when nodes are away that this one never saw, as others say
-		addrs     []string             // where the driver says that the others are
-		back      []string             // where members are that it does not know, or no longer
+		view          view
+		peers         map[ID]*peer
+		changed       chan struct{}
+		unfit         string
+		unfitUntil    time.Duration
+		failed        error
+		incoming      incoming
+		bootstrapAcks map[ID]chan struct{}
+		refusals      refusals
+		downSince     map[ID]time.Duration // link.Now() since when nodes are away that this one never saw, as others say
+		addrs         []string             // where the driver says that the others are
+		learnedAddrs  []string             // where members are that it does not know, or no longer
 	}
 
-	transfers sync.WaitGroup
-	stop      context.CancelFunc // ends what Run started
-	stopping  context.Context
-	stopped   chan struct{}
+	snapshotTasks sync.WaitGroup
+	stop          context.CancelFunc // ends what Run started
+	stopping      context.Context
+	stopped       chan struct{}
 }
 
 const (
@@ -102,13 +102,13 @@ func Open(cfg Config) (*Node, error) {
 	n.stopping, n.stop = context.WithCancel(context.Background())
 	n.mu.changed = make(chan struct{})
 	n.mu.peers = make(map[ID]*peer)
-	n.mu.founders = make(map[ID]chan struct{})
+	n.mu.bootstrapAcks = make(map[ID]chan struct{})
 	n.mu.incoming.staged = true // perhaps by an earlier run
 	n.inbox.init()
 	n.props.init(n)
-	n.disk.Store(&Disk{Room: roomUnknown})
+	n.disk.Store(&Disk{Room: spaceUnknown})
 	n.serving.Store(new(string))
-	n.KeepLog(nobody)
+	n.KeepLog(noIndex)
 	n.lease.init()
 	if err := n.open(); err != nil {
 		n.stop()
@@ -130,7 +130,7 @@ func (n *Node) open() error {
 	if err := Finished(n.fs, n.cfg.Dir); err != nil {
 		return err
 	}
-	start, err := n.recover()
+	start, err := n.loadState()
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (n *Node) open() error {
 	if n.loop, err = newLoop(n, start); err != nil {
 		return err
 	}
-	if b, err := n.readSealed(fileSucceeded); b != nil || err != nil {
+	if b, err := n.readMeta(fileSucceeded); b != nil || err != nil {
 		n.fail(errors.Join(n.errSucceeded(), err))
 	}
 	return n.listen()
@@ -168,9 +168,9 @@ func (n *Node) Run(ctx context.Context) error {
 	err := n.mesh.Run(n.stopping)
 	n.stop()
 	wg.Wait()
-	n.transfers.Wait()
+	n.snapshotTasks.Wait()
 	n.props.finish()
-	n.closeBehind(writer)
+	n.closeAfterWriter(writer)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -192,11 +192,11 @@ func (n *Node) Close() error {
 // closeBehind waits for the writer and closes the log. A writer that hangs in
 // the disk of a failed node is not waited for: the process should be able to
 // end, and nobody counts on what it writes any more.
-func (n *Node) closeBehind(writer <-chan struct{}) {
-	patience := time.NewTimer(n.cfg.Limits.AppendDead)
-	defer patience.Stop()
+func (n *Node) closeAfterWriter(writer <-chan struct{}) {
+	timeout := time.NewTimer(n.cfg.Limits.AppendDead)
+	defer timeout.Stop()
 	if n.failure() != nil {
-		patience.Reset(beat)
+		timeout.Reset(tickInterval)
 	}
 	select {
 	case <-writer:
@@ -204,7 +204,7 @@ func (n *Node) closeBehind(writer <-chan struct{}) {
 			_ = n.noteLoss(master)
 		}
 		n.release()
-	case <-patience.C:
+	case <-timeout.C:
 		n.log.Error("The disk still hangs; the log is left as it is")
 	}
 }
@@ -255,7 +255,7 @@ func (n *Node) Forget() { n.inbox.call(func(l *loop) { l.forget() }) }
 
 // Stand makes a node forget its leader and ask for votes. A wrong candidacy is
 // harmless: the others are asked whether they would vote, first.
-func (n *Node) Stand() { n.inbox.call(func(l *loop) { l.stand() }) }
+func (n *Node) Stand() { n.inbox.call(func(l *loop) { l.campaign() }) }
 
 // Table returns the seats of the cluster as of what is applied; nil before.
 func (n *Node) Table() *seat.Table { return n.Status().Table }

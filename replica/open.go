@@ -22,30 +22,30 @@ import (
 const dirStaging = "staging"
 
 // start is what raft begins with.
-type start struct {
-	applied wal.Index
-	table   *seat.Table // nil: no cluster yet
-	conf    *pb.ConfState
-	rescued bool     // table and conf are not in the state yet
-	chosen  bool     // a person decided that this node goes on with what it has, see rescue.go
-	served  bool     // … and it has served since
-	yielded bool     // … or it has seen another such node serve
-	former  [16]byte // the cluster that its store is from
+type startState struct {
+	applied         wal.Index
+	table           *seat.Table // nil: no cluster yet
+	conf            *pb.ConfState
+	recoveryPending bool     // table and conf are not in the state yet
+	chosen          bool     // a person decided that this node goes on with what it has, see rescue.go
+	served          bool     // … and it has served since
+	yielded         bool     // … or it has seen another such node serve
+	former          [16]byte // the cluster that its store is from
 }
 
 // self is this node's identity, and what it remembers of others'.
 type self struct {
-	mu      sync.Mutex
-	who     seat.Identity
-	remains bool     // no member of a cluster, but the Machine has the state of one
-	former  [16]byte // which one that is; zero: not known
-	seen    map[ID]uint64
+	mu       sync.Mutex
+	identity seat.Identity
+	orphaned bool     // no member of a cluster, but the Machine has the state of one
+	former   [16]byte // which one that is; zero: not known
+	seen     map[ID]uint64
 }
 
 func (s *self) get() seat.Identity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.who
+	return s.identity
 }
 
 func (s *self) id() ID { return ID(s.get().ID) }
@@ -54,27 +54,27 @@ func (s *self) id() ID { return ID(s.get().ID) }
 // an unfinished founding or installation, or one that may have forgotten what
 // it acknowledged. The last never speaks under its old identity again: it keeps
 // its files, takes a new identity, and is caught up like an empty node [M4].
-func (n *Node) recover() (start, error) {
+func (n *Node) loadState() (startState, error) {
 	if err := n.fs.RemoveAll(n.path(storedir.Snapshot)); err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	if err := n.openIdentity(); err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	if err := n.openPeers(); err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	s, err := n.openMember()
-	var lost *amnesia
+	var lost *lostLogError
 	if errors.As(err, &lost) {
 		n.log.Error("This node may have forgotten what it acknowledged: it keeps its files, takes a new identity and will be caught up", "reason", lost.reason, "identity", idText(n.self.id()))
-		s, err = n.reborn()
+		s, err = n.resetIdentity()
 	}
 	if err == nil {
 		n.self.mu.Lock()
 		index, _, membership := n.cfg.Machine.Applied()
-		n.self.remains = s.table == nil && (index > 0 || LostLog(n.fs, n.cfg.Dir) != "")
-		if n.self.remains && index > 0 {
+		n.self.orphaned = s.table == nil && (index > 0 || LostLog(n.fs, n.cfg.Dir) != "")
+		if n.self.orphaned && index > 0 {
 			n.self.former, _ = ClusterOf(membership) // what is damaged is of no use, either
 		}
 		n.self.mu.Unlock()
@@ -83,67 +83,67 @@ func (n *Node) recover() (start, error) {
 }
 
 // amnesia is why a node may not go on under its identity.
-type amnesia struct{ reason string }
+type lostLogError struct{ reason string }
 
-func (a *amnesia) Error() string { return "acknowledged entries may be lost: " + a.reason }
+func (a *lostLogError) Error() string { return "acknowledged entries may be lost: " + a.reason }
 
-func forgot(format string, args ...any) error {
-	return &amnesia{fmt.Sprintf(format, args...)}
+func lostLogf(format string, args ...any) error {
+	return &lostLogError{fmt.Sprintf(format, args...)}
 }
 
 // openMember opens the log and checks it against identity and state.
-func (n *Node) openMember() (start, error) {
+func (n *Node) openMember() (startState, error) {
 	log, err := n.openLog()
 	if errors.Is(err, wal.ErrCorrupt) {
-		return start{}, forgot("%v", err)
+		return startState{}, lostLogf("%v", err)
 	}
 	if err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	n.wal = log
 	if err := n.finishInstall(); err != nil {
-		return start{}, err
+		return startState{}, err
 	}
-	founding, err := n.finishFounding()
+	founding, err := n.resumeBootstrap()
 	if err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	index, term, membership := n.cfg.Machine.Applied()
 	switch last := log.LastIndex(); {
 	case n.self.get().Cluster == [16]byte{}:
 		if last > 0 {
-			return start{}, forgot("a log up to index %d without a cluster", last)
+			return startState{}, lostLogf("a log up to index %d without a cluster", last)
 		}
-		return start{conf: &pb.ConfState{}}, nil
+		return startState{conf: &pb.ConfState{}}, nil
 	case last == 0 || raft.IsEmptyHardState(hardState(log.State())):
-		return start{}, forgot("the log is missing")
+		return startState{}, lostLogf("the log is missing")
 	case index == 0 && founding != nil && log.FirstIndex() <= 2:
-		index, term, membership = foundingIndex, foundingTerm, founding
+		index, term, membership = bootstrapIndex, bootstrapTerm, founding
 		n.cfg.Machine.Settle(index, term, membership)
 	}
 	return n.checkLog(index, term, membership)
 }
 
 // checkLog sees to it that the log goes on where the state ends.
-func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (start, error) {
+func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startState, error) {
 	if index == 0 {
-		return start{}, forgot("the state is missing")
+		return startState{}, lostLogf("the state is missing")
 	}
 	if t, err := n.wal.Term(index); err != nil || t != term {
-		return start{}, forgot("the state is at index %d, term %d, and the log, from %d to %d, does not have it", index, term, n.wal.FirstIndex(), n.wal.LastIndex())
+		return startState{}, lostLogf("the state is at index %d, term %d, and the log, from %d to %d, does not have it", index, term, n.wal.FirstIndex(), n.wal.LastIndex())
 	}
 	conf, table, err := decodeMembership(membership)
 	if err != nil {
-		return start{}, forgot("the membership in the state: %v", err)
+		return startState{}, lostLogf("the membership in the state: %v", err)
 	}
-	s, err := n.rescued(start{applied: index, table: table, conf: conf})
-	if err == nil && !holds(s.conf, n.self.id()) {
-		return start{}, forgot("this identity was replaced")
+	s, err := n.applyRecovery(startState{applied: index, table: table, conf: conf})
+	if err == nil && !isMember(s.conf, n.self.id()) {
+		return startState{}, lostLogf("this identity was replaced")
 	}
 	return s, err
 }
 
-func holds(c *pb.ConfState, id ID) bool {
+func isMember(c *pb.ConfState, id ID) bool {
 	for _, set := range [][]uint64{c.GetVoters(), c.GetLearners(), c.GetVotersOutgoing(), c.GetLearnersNext()} {
 		for _, v := range set {
 			if v == uint64(id) {
@@ -168,36 +168,36 @@ func (n *Node) openLog() (*wal.Log, error) {
 
 // reborn puts the log aside and makes a new identity. The new identity comes
 // last: until it is durable the old one finds its log missing, and is reborn.
-func (n *Node) reborn() (start, error) {
+func (n *Node) resetIdentity() (startState, error) {
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
 			n.log.Warn("Closing the log", "error", err)
 		}
 		n.wal = nil // in case it cannot be opened anew
 	}
-	for _, name := range []string{storedir.Log, fileFounding, fileInstall, fileRescue, fileSucceeded} {
-		if err := n.aside(name); err != nil {
-			return start{}, err
+	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, fileSucceeded} {
+		if err := n.moveAside(name); err != nil {
+			return startState{}, err
 		}
 	}
 	if err := durable.SyncDir(n.fs, n.cfg.Dir); err != nil {
-		return start{}, err
+		return startState{}, err
 	}
-	who := seat.NewIdentity(n.cfg.Seat)
-	if err := n.saveIdentity(who); err != nil {
-		return start{}, err
+	ident := seat.NewIdentity(n.cfg.Seat)
+	if err := n.saveIdentity(ident); err != nil {
+		return startState{}, err
 	}
 	log, err := n.openLog()
 	if err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	n.wal = log
 	n.log.Warn("This node has a new identity", "identity", idText(n.self.id()))
-	return start{conf: &pb.ConfState{}}, nil
+	return startState{conf: &pb.ConfState{}}, nil
 }
 
 // aside renames a file or directory that is kept for a person to look at.
-func (n *Node) aside(name string) error {
+func (n *Node) moveAside(name string) error {
 	for i := 1; ; i++ {
 		to := n.path(fmt.Sprintf("%s.lost-%d", name, i))
 		if _, err := n.fs.Stat(to); err == nil {
@@ -214,7 +214,7 @@ func (n *Node) aside(name string) error {
 // LostLog returns the last log with entries that a node has put aside in dir, because it was
 // damaged, and "" if there is none. It may have what is nowhere else.
 func LostLog(fs vfs.FS, dir string) string {
-	all := asides(fs, dir, storedir.Log)
+	all := listMovedAside(fs, dir, storedir.Log)
 	for _, path := range slices.Backward(all) {
 		// A node that died before it had its new identity has put an empty one aside behind it.
 		// And there may be somebody else's directory of that name.
@@ -226,7 +226,7 @@ func LostLog(fs vfs.FS, dir string) string {
 }
 
 // asides returns what was put aside under a name, the last one last.
-func asides(fs vfs.FS, dir, name string) (all []string) {
+func listMovedAside(fs vfs.FS, dir, name string) (all []string) {
 	for i := 1; ; i++ {
 		path := fs.PathJoin(dir, fmt.Sprintf("%s.lost-%d", name, i))
 		if _, err := fs.Stat(path); err != nil {
@@ -241,11 +241,11 @@ func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 // openPeers reads the remembered incarnations. Without the file nothing is
 // remembered.
 func (n *Node) openPeers() error {
-	n.recall.n = n
+	n.incarnations.n = n
 	n.self.seen = make(map[ID]uint64)
-	b, err := n.readSealed(filePeers)
+	b, err := n.readMeta(filePeers)
 	if errors.Is(err, errDamaged) {
-		return n.aside(filePeers)
+		return n.moveAside(filePeers)
 	}
 	if err != nil {
 		return err
@@ -269,7 +269,7 @@ func (n *Node) savePeers() error {
 		b = binary.AppendUvarint(b, incarnation)
 	}
 	n.self.mu.Unlock()
-	if err := n.writeSealed(filePeers, b); err != nil {
+	if err := n.writeMeta(filePeers, b); err != nil {
 		n.log.Warn("The starts of other nodes are remembered until this process ends only", "error", err)
 	}
 	return nil

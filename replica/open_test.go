@@ -21,14 +21,14 @@ func TestLogIsGone(t *testing.T) {
 			}
 		}
 		victim := others(c, l)[0]
-		was := victim.node.Status().ID
+		prev := victim.node.Status().ID
 		victim.close()
 		if err := victim.mem.RemoveAll("/node/log"); err != nil {
 			t.Fatal(err)
 		}
 		victim.start()
 		st := victim.node.Status()
-		if st.ID == was || st.Founded || st.Empty {
+		if st.ID == prev || st.Founded || st.Empty {
 			t.Errorf("after losing its log: %+v", st)
 		}
 		if err := victim.node.Found(c.table(victim)); !errors.Is(err, ErrFounded) {
@@ -47,11 +47,11 @@ func TestLogIsDamaged(t *testing.T) {
 			}
 		}
 		victim := others(c, l)[0]
-		was := victim.node.Status().ID
+		prev := victim.node.Status().ID
 		victim.close()
 		damage(t, victim)
 		victim.start()
-		if st := victim.node.Status(); st.ID == was {
+		if st := victim.node.Status(); st.ID == prev {
 			t.Error("goes on under its old identity")
 		}
 		if _, err := victim.mem.Stat("/node/log.lost-1"); err != nil {
@@ -62,7 +62,7 @@ func TestLogIsDamaged(t *testing.T) {
 
 // What is left of a store may be the only copy. Empty nodes that have founded another cluster since do
 // not replace it.
-func TestRemainsOutliveAnotherCluster(t *testing.T) {
+func TestOrphanedStateIsNotReplaced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
 			if _, err := l.put(c.batch()); err != nil {
@@ -74,10 +74,10 @@ func TestRemainsOutliveAnotherCluster(t *testing.T) {
 		if err := kept.mem.RemoveAll("/node/log"); err != nil {
 			t.Fatal(err)
 		}
-		apart := newJudge()
+		separate := newChecker()
 		for _, h := range fresh {
 			h.wipe()
-			h.apart = apart
+			h.ownChecker = separate
 			h.start()
 		}
 		c.eventually("links", func() bool { return len(fresh[0].node.up()) == 1 && len(fresh[1].node.up()) == 1 })
@@ -160,6 +160,6 @@ func TestCommitIsClamped(t *testing.T) {
 		if st := l.node.Status(); st.Commit < low || st.Applied < low {
 			t.Errorf("state at %d, commit %d, applied %d", low, st.Commit, st.Applied)
 		}
-		c.even()
+		c.converge()
 	})
 }

@@ -15,7 +15,7 @@ func TestMovedMember(t *testing.T) {
 		moved.tweak = func(cfg *Config) { cfg.Bind = moved.name + ":2" }
 		moved.start()
 		c.eventually("it follows again", func() bool { return moved.node.Status().Leader != 0 })
-		c.even()
+		c.converge()
 		c.eventually("the table has its address", func() bool {
 			s := c.leader().node.Table().Seat(uint64(moved.node.Status().ID))
 			return s.Address == moved.name+":2"
@@ -31,7 +31,7 @@ func TestListsDiffer(t *testing.T) {
 		for i, h := range c.hosts {
 			h.tweak = func(cfg *Config) { cfg.Names = lists[i] }
 		}
-		c.found()
+		c.bootstrap()
 		<-time.After(time.Second)
 		for i, h := range c.hosts {
 			for j, o := range c.hosts {

@@ -11,16 +11,16 @@ import (
 // is announced when its link comes up, when it has what the log had then, and
 // when it goes.
 type slaves struct {
-	seen map[ID]*slaveLine
+	seen map[ID]*slaveProgress
 }
 
-type slaveLine struct {
+type slaveProgress struct {
 	barrier   wal.Index // the log's end when it connected
 	announced bool
-	caught    bool
+	caughtUp  bool
 }
 
-func (s *slaves) init() { s.seen = make(map[ID]*slaveLine) }
+func (s *slaves) init() { s.seen = make(map[ID]*slaveProgress) }
 
 // begin starts a reign: whoever has a link has connected. It is announced with the next
 // beat, when the node has told that it is the master, as ActiveMQ's log has it.
@@ -32,20 +32,20 @@ func (s *slaves) begin(l *loop) {
 func (s *slaves) end() { clear(s.seen) }
 
 func (s *slaves) up(l *loop, id ID) {
-	if l.reign != nil {
-		s.look(l)
+	if l.leaderTerm != nil {
+		s.logChanges(l)
 	}
 }
 
 func (s *slaves) down(l *loop, id ID) {
-	if line := s.seen[id]; line != nil && l.reign != nil {
+	if line := s.seen[id]; line != nil && l.leaderTerm != nil {
 		s.announce(l, id, line)
 		l.n.master.Info("Slave has disconnected: "+idText(id), "node", l.n.seatOf(id))
 	}
 	delete(s.seen, id)
 }
 
-func (s *slaves) announce(l *loop, id ID, line *slaveLine) {
+func (s *slaves) announce(l *loop, id ID, line *slaveProgress) {
 	if !line.announced {
 		line.announced = true
 		l.n.master.Info("Slave has connected: "+idText(id), "node", l.n.seatOf(id))
@@ -53,12 +53,12 @@ func (s *slaves) announce(l *loop, id ID, line *slaveLine) {
 }
 
 // look announces what changed.
-func (s *slaves) look(l *loop) {
+func (s *slaves) logChanges(l *loop) {
 	for id, match := range s.note(l) {
 		line := s.seen[id]
 		s.announce(l, id, line)
-		if !line.caught && match >= line.barrier {
-			line.caught = true
+		if !line.caughtUp && match >= line.barrier {
+			line.caughtUp = true
 			l.n.master.Info("Slave has now caught up: "+idText(id), "node", l.n.seatOf(id))
 		}
 	}
@@ -69,16 +69,16 @@ func (s *slaves) note(l *loop) map[ID]wal.Index {
 	if l.rn == nil {
 		return nil
 	}
-	up, last, there := l.n.up(), l.n.wal.LastIndex(), map[ID]wal.Index{}
+	up, last, matches := l.n.up(), l.n.wal.LastIndex(), map[ID]wal.Index{}
 	l.rn.WithProgress(func(v uint64, _ raft.ProgressType, pr tracker.Progress) {
 		id := ID(v)
 		if id == l.id || !up[id] {
 			return
 		}
 		if s.seen[id] == nil {
-			s.seen[id] = &slaveLine{barrier: last}
+			s.seen[id] = &slaveProgress{barrier: last}
 		}
-		there[id] = wal.Index(pr.Match)
+		matches[id] = wal.Index(pr.Match)
 	})
-	return there
+	return matches
 }

@@ -21,13 +21,13 @@ type attachment struct {
 	attached bool
 	end      wal.Index     // of the master's log, by its last report
 	near     bool          // this node was no more than a report behind
-	said     time.Duration // when progress was printed last
+	loggedAt time.Duration // when progress was printed last
 }
 
 const progressEvery = time.Second
 
 // follow begins anew with another leader.
-func (a *attachment) follow(l *loop) {
+func (a *attachment) reset(l *loop) {
 	if l.leader == 0 || l.leader == l.id {
 		*a = attachment{}
 		return
@@ -37,7 +37,7 @@ func (a *attachment) follow(l *loop) {
 }
 
 // reported takes the first report of the master as what has to be reached.
-func (a *attachment) reported(l *loop, r report) {
+func (a *attachment) handleReport(l *loop, r report) {
 	if a.master != l.leader || r.Role != Leader {
 		return
 	}
@@ -46,7 +46,7 @@ func (a *attachment) reported(l *loop, r report) {
 	if a.known {
 		return
 	}
-	a.known, a.target, a.said = true, r.LastIndex, link.Now()
+	a.known, a.target, a.loggedAt = true, r.LastIndex, link.Now()
 	for _, first := range l.n.wal.Files() {
 		if first <= min(a.from+1, a.target) { // it has that file, and needs no more than the end
 			l.n.slave.Info(fmt.Sprintf("Slave skipping download of: log/%016x.log", uint64(first)))
@@ -69,21 +69,21 @@ func (a *attachment) progress(l *loop) {
 	last := l.n.wal.LastIndex()
 	if last >= a.target {
 		if a.target > a.from {
-			a.say(l, a.target)
+			a.logProgress(l, a.target)
 		}
 		a.attached = true
 		l.n.slave.Info("Attached")
 		return
 	}
-	if link.Now()-a.said >= progressEvery {
-		a.say(l, max(last, a.from))
+	if link.Now()-a.loggedAt >= progressEvery {
+		a.logProgress(l, max(last, a.from))
 	}
 }
 
 // behind returns why this node has not been near the end of its leader's log yet, empty
 // if it has. Without a leader nobody knows.
-func (l *loop) behind() string {
-	if l.leader == 0 || l.reign != nil {
+func (l *loop) behindReason() string {
+	if l.leader == 0 || l.leaderTerm != nil {
 		return ""
 	}
 	l.n.mu.Lock()
@@ -94,14 +94,14 @@ func (l *loop) behind() string {
 		return "this node receives a snapshot of its master"
 	case l.attach.near:
 		return ""
-	case in.trouble != "":
-		return "this node needs a snapshot of its master and cannot take it: " + in.trouble
+	case in.lastError != "":
+		return "this node needs a snapshot of its master and cannot take it: " + in.lastError
 	}
 	return "this node is reading its master's log"
 }
 
-func (a *attachment) say(l *loop, at wal.Index) {
-	a.said = link.Now()
+func (a *attachment) logProgress(l *loop, at wal.Index) {
+	a.loggedAt = link.Now()
 	part := float64(at-a.from) / float64(a.target-a.from)
 	segment := l.n.cfg.Limits.SegmentBytes
 	files := int((a.bytes + segment - 1) / segment)

@@ -23,7 +23,7 @@ type proposal struct {
 }
 
 // Flying are the proposals of an entry that is in the log.
-type flying struct {
+type inflightEntry struct {
 	proposals []proposal
 	since     time.Duration // link.Now() when they were gathered for it
 }
@@ -31,17 +31,17 @@ type flying struct {
 // A reign is one term of this node as leader, as its proposers see it. Their
 // proposals end in the order in which they came: applied in log order, then, at
 // the end of the reign, unknown for those in the log and refused for the rest.
-type reign struct {
+type leaderTerm struct {
 	term  uint64
 	nonce uint64
 
 	// guarded by proposals.mu
-	waiting []proposal // not in the log
-	refused []proposal // taken from waiting, but raft would not have them
-	flight  []flying   // in the log, one element an entry, not applied
-	first   uint64     // sequence of the first batch of flight[0]
-	next    uint64     // sequence of the next batch
-	bytes   int64      // data of the entries in flight
+	waiting  []proposal      // not in the log
+	refused  []proposal      // taken from waiting, but raft would not have them
+	inflight []inflightEntry // in the log, one element an entry, not applied
+	first    uint64          // sequence of the first batch of flight[0]
+	next     uint64          // sequence of the next batch
+	bytes    int64           // data of the entries in flight
 
 	// loop's own
 	paused bool // a hand-over is under way: nothing enters the log
@@ -51,17 +51,17 @@ type reign struct {
 // proposals keeps the reigns. done functions are called by the applier's
 // goroutine, except for a refusal that has none to wait for.
 type proposals struct {
-	node   *Node
-	mu     sync.Mutex
-	reign  *reign            // the present one, nil when not leading
-	last   *reign            // ended, but not all of its proposals are
-	nonces map[uint64]*reign // those with proposals that have not ended
-	buf    []byte            // loop's own: the entry in the making
+	node    *Node
+	mu      sync.Mutex
+	current *leaderTerm            // the present one, nil when not leading
+	last    *leaderTerm            // ended, but not all of its proposals are
+	nonces  map[uint64]*leaderTerm // those with proposals that have not ended
+	buf     []byte                 // loop's own: the entry in the making
 }
 
 func (p *proposals) init(n *Node) {
 	p.node = n
-	p.nonces = make(map[uint64]*reign)
+	p.nonces = make(map[uint64]*leaderTerm)
 }
 
 // Propose puts batch into the log, together with others that wait. It never
@@ -94,7 +94,7 @@ func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err er
 func (p *proposals) add(term uint64, q proposal) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := p.reign
+	r := p.current
 	if r == nil || term != 0 && r.term != term {
 		r = p.last // refused, but not before those ahead of it have ended
 	}
@@ -105,24 +105,24 @@ func (p *proposals) add(term uint64, q proposal) bool {
 	return true
 }
 
-func (p *proposals) begin(term uint64) *reign {
+func (p *proposals) begin(term uint64) *leaderTerm {
 	var b [8]byte
 	_, _ = rand.Read(b[:])
-	r := &reign{term: term, nonce: binary.LittleEndian.Uint64(b[:])}
+	r := &leaderTerm{term: term, nonce: binary.LittleEndian.Uint64(b[:])}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.reign = r
+	p.current = r
 	p.nonces[r.nonce] = r
 	return r
 }
 
 // end closes the reign. Its proposals are ended by the applier, behind what is
 // committed already.
-func (p *proposals) end(r *reign) {
+func (p *proposals) end(r *leaderTerm) {
 	p.mu.Lock()
-	present := p.reign == r
+	present := p.current == r
 	if present {
-		p.reign, p.last = nil, r
+		p.current, p.last = nil, r
 	}
 	p.mu.Unlock()
 	if present {
@@ -133,7 +133,7 @@ func (p *proposals) end(r *reign) {
 // abort ends the present reign, if there is one, from any goroutine.
 func (p *proposals) abort() {
 	p.mu.Lock()
-	r := p.reign
+	r := p.current
 	p.mu.Unlock()
 	if r != nil {
 		p.end(r)
@@ -142,9 +142,9 @@ func (p *proposals) abort() {
 
 // gather builds the data of the next entry out of what waits; nil when nothing
 // does, or when enough is in flight. The slice is good until the next call.
-func (p *proposals) gather(r *reign) []byte {
+func (p *proposals) gather(r *leaderTerm) []byte {
 	p.mu.Lock()
-	if p.reign != r || len(r.waiting) == 0 || r.bytes >= p.node.cfg.Limits.InFlightBytes {
+	if p.current != r || len(r.waiting) == 0 || r.bytes >= p.node.cfg.Limits.InFlightBytes {
 		p.mu.Unlock()
 		return nil
 	}
@@ -161,12 +161,12 @@ func (p *proposals) gather(r *reign) []byte {
 	if len(r.waiting) == 0 {
 		r.waiting = nil
 	}
-	if len(r.flight) == 0 {
+	if len(r.inflight) == 0 {
 		r.first = r.next
 	}
 	first := r.next
 	r.next += uint64(n)
-	r.flight = append(r.flight, flying{taken, link.Now()})
+	r.inflight = append(r.inflight, inflightEntry{taken, link.Now()})
 	for _, q := range taken {
 		r.bytes += int64(uvarintLen(uint64(len(q.batch))) + len(q.batch))
 	}
@@ -182,12 +182,12 @@ func (p *proposals) gather(r *reign) []byte {
 }
 
 // drop takes back the entry that gather built last: raft would not have it.
-func (p *proposals) drop(r *reign, size int) {
+func (p *proposals) drop(r *leaderTerm, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k := len(r.flight) - 1
-	r.refused = append(r.refused, r.flight[k].proposals...)
-	r.flight = r.flight[:k]
+	k := len(r.inflight) - 1
+	r.refused = append(r.refused, r.inflight[k].proposals...)
+	r.inflight = r.inflight[:k]
 	r.bytes -= int64(size)
 }
 
@@ -197,12 +197,12 @@ func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.nonces[nonce]
-	if r == nil || len(r.flight) == 0 || r.first != first {
+	if r == nil || len(r.inflight) == 0 || r.first != first {
 		return nil
 	}
-	f := r.flight[0]
-	r.flight[0] = flying{}
-	r.flight = r.flight[1:]
+	f := r.inflight[0]
+	r.inflight[0] = inflightEntry{}
+	r.inflight = r.inflight[1:]
 	r.first += uint64(len(f.proposals))
 	r.bytes -= int64(size)
 	p.node.commits.Add(link.Now() - f.since)
@@ -210,21 +210,21 @@ func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 }
 
 // idle reports whether nothing of r is in the log and not applied.
-func (p *proposals) idle(r *reign) bool {
+func (p *proposals) idle(r *leaderTerm) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(r.flight) == 0
+	return len(r.inflight) == 0
 }
 
 // conclude ends what is left of r: unknown, then refused. Called by the
 // applier.
-func (p *proposals) conclude(r *reign) {
+func (p *proposals) conclude(r *leaderTerm) {
 	p.mu.Lock()
-	flight, refused := r.flight, r.refused
-	r.flight, r.refused = nil, nil
+	inflight, refused := r.inflight, r.refused
+	r.inflight, r.refused = nil, nil
 	delete(p.nonces, r.nonce)
 	p.mu.Unlock()
-	for _, f := range flight {
+	for _, f := range inflight {
 		endAll(f.proposals, ErrUnknown)
 	}
 	endAll(refused, ErrRefused)
@@ -247,8 +247,8 @@ func (p *proposals) conclude(r *reign) {
 // finish ends everything, after all goroutines have ended.
 func (p *proposals) finish() {
 	p.mu.Lock()
-	p.reign = nil
-	var open []*reign
+	p.current = nil
+	var open []*leaderTerm
 	for _, r := range p.nonces {
 		open = append(open, r)
 	}

@@ -11,7 +11,7 @@ import (
 // [M11] Who served in one reign of a node proposes nothing in the next, also
 // when the node leads again before that is known. Without the term "b", later
 // than the unknown "a" of the same connection, is in the log alone.
-func TestReignsDoNotMix(t *testing.T) {
+func TestTermsDoNotMix(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
 	n.applier.init(n, 0)
@@ -45,12 +45,12 @@ func TestReignsDoNotMix(t *testing.T) {
 // A leader whose process stood still steps down before it takes anything more,
 // though nobody else could be elected meanwhile. Without loop.awake it takes
 // what lies unread in connections that their clients have given up.
-func TestStandstillEndsReign(t *testing.T) {
+func TestPauseEndsLeadership(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		term := old.node.Status().Term
 		outcome := make(chan error, 1)
 		old.node.inbox.call(func(l *loop) {
-			l.turned -= standstill
+			l.lastTurn -= maxPause
 			l.n.ProposeIn(term, []byte("late"), func(_ any, err error) { outcome <- err })
 		})
 		if err := <-outcome; !errors.Is(err, ErrRefused) {
@@ -58,7 +58,7 @@ func TestStandstillEndsReign(t *testing.T) {
 		}
 		c.eventually("a new reign", func() bool { return c.leader().node.Status().Term > term })
 		<-time.After(time.Second)
-		c.even()
+		c.converge()
 	})
 }
 
@@ -76,7 +76,7 @@ func TestOutcomes(t *testing.T) {
 		got := make(chan outcome, 1000)
 		put := func(k int) {
 			b := fmt.Sprintf("k%d", k)
-			old.node.Propose([]byte(b), func(_ any, err error) { c.judge.outcome(b, err); got <- outcome{k, err} })
+			old.node.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err); got <- outcome{k, err} })
 		}
 		for k := range 40 {
 			put(k)
@@ -103,7 +103,7 @@ func TestOutcomes(t *testing.T) {
 		for _, h := range others(c, old) {
 			c.net.Cut(old.name, h.name, false)
 		}
-		c.even()
+		c.converge()
 	})
 }
 

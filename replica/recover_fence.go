@@ -22,7 +22,7 @@ import (
 
 const (
 	// heedAfter is how long a node has to see a successor before it gives up.
-	heedAfter = 10 * time.Second
+	fenceAfter = 10 * time.Second
 	// settledAfter is how long a node has a leader before it heeds successors no more. It
 	// has tried all addresses by then.
 	settledAfter = 30 * time.Second
@@ -38,7 +38,7 @@ func (n *Node) errSucceeded() error {
 
 // succeeded reports whether a node of a cluster is there that was made out of this one's.
 func (r *refusals) succeeded(own [16]byte) bool {
-	for _, s := range r.strangers {
+	for _, s := range r.foreign {
 		if s.current() && !s.peer.Empty && seat.Succeeds(s.peer.Cluster, own) {
 			return true
 		}
@@ -47,18 +47,18 @@ func (r *refusals) succeeded(own [16]byte) bool {
 }
 
 // meetsSuccessorOf reports whether a node is there that serves a cluster which was made out of former.
-func (n *Node) meetsSuccessorOf(former [16]byte) bool {
+func (n *Node) seesSuccessorOf(former [16]byte) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.refusals.succeeded(former)
 }
 
 // meetsKin reports whether a node is there whose store goes back to the same cluster.
-func (n *Node) meetsKin() bool {
+func (n *Node) seesRelatedCluster() bool {
 	own := n.self.get().Cluster
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, s := range n.mu.refusals.strangers {
+	for _, s := range n.mu.refusals.foreign {
 		if s.current() && seat.Related(s.peer.Cluster, own) {
 			return true
 		}
@@ -67,7 +67,7 @@ func (n *Node) meetsKin() bool {
 }
 
 // barredBySuccessor reports whether this node must leave the place to a successor.
-func (l *loop) barredBySuccessor() bool {
+func (l *loop) fenced() bool {
 	if l.table == nil || l.settled {
 		return false
 	}
@@ -82,36 +82,36 @@ func (l *loop) barredBySuccessor() bool {
 }
 
 // heed gives up when a successor has been there for long. That lasts.
-func (l *loop) heed() {
+func (l *loop) checkSuccessor() {
 	now := link.Now()
 	switch {
 	case l.rn == nil || l.settled:
-	case l.barredBySuccessor():
-		l.calm = 0
-		if l.heeds == 0 {
-			l.heeds = now
+	case l.fenced():
+		l.leaderSince = 0
+		if l.successorSince == 0 {
+			l.successorSince = now
 			l.stepDown()
 		}
-		if now-l.heeds >= heedAfter {
+		if now-l.successorSince >= fenceAfter {
 			l.n.writer.push(writeTask{call: l.n.retire})
 		}
 	case l.leader == 0:
-		l.calm, l.heeds = 0, 0
-	case l.calm == 0:
-		l.calm, l.heeds = now, 0
+		l.leaderSince, l.successorSince = 0, 0
+	case l.leaderSince == 0:
+		l.leaderSince, l.successorSince = now, 0
 	default:
-		l.settled = now-l.calm >= settledAfter
+		l.settled = now-l.leaderSince >= settledAfter
 	}
 }
 
 // retire takes the node out of raft, now and at each start.
 func (n *Node) retire() error {
-	err := n.writeSealed(fileSucceeded, nil)
+	err := n.writeMeta(fileSucceeded, nil)
 	n.fail(n.errSucceeded())
 	return err
 }
 
 // asksVote reports whether a message is a request that a node without a part ignores.
-func asksVote(m *pb.Message) bool {
+func isVoteRequest(m *pb.Message) bool {
 	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgPreVote
 }

@@ -20,26 +20,26 @@ import (
 //
 // The file RESCUE says so. It has the new cluster's identity, 16 bytes, the former
 // one's, 16 bytes, 1 when the node has served since, and 1 when it has yielded.
-type rescue struct {
+type recoveryRecord struct {
 	next, former [16]byte
 	served       bool
 	yielded      bool // see loop.yield
 }
 
-func (n *Node) readRescue() (*rescue, error) {
-	b, err := n.readSealed(fileRescue)
+func (n *Node) readRecovery() (*recoveryRecord, error) {
+	b, err := n.readMeta(fileRecovery)
 	if err != nil || b == nil {
 		return nil, err
 	}
 	if len(b) < 32 {
-		return nil, fmt.Errorf("read %s: %w", fileRescue, errDamaged)
+		return nil, fmt.Errorf("read %s: %w", fileRecovery, errDamaged)
 	}
-	return &rescue{next: [16]byte(b), former: [16]byte(b[16:]), served: len(b) > 32 && b[32] == 1, yielded: len(b) > 33 && b[33] == 1}, nil
+	return &recoveryRecord{next: [16]byte(b), former: [16]byte(b[16:]), served: len(b) > 32 && b[32] == 1, yielded: len(b) > 33 && b[33] == 1}, nil
 }
 
-func (n *Node) writeRescue(r rescue) error {
+func (n *Node) writeRecovery(r recoveryRecord) error {
 	b := append(r.next[:], r.former[:]...)
-	return n.writeSealed(fileRescue, appendBool(appendBool(b, r.served), r.yielded))
+	return n.writeMeta(fileRecovery, appendBool(appendBool(b, r.served), r.yielded))
 }
 
 const (
@@ -95,24 +95,24 @@ func (n *Node) GoOn() error {
 		return fmt.Errorf("%w: something that was confirmed may be on other disks only", ErrNoSurvivor)
 	}
 	former := st.Table.Cluster
-	return n.writeRescue(rescue{next: seat.Successor(former, time.Now()), former: former})
+	return n.writeRecovery(recoveryRecord{next: seat.Successor(former, time.Now()), former: former})
 }
 
 // Choose says that this node, which ran alone, has the messages that the cluster is to
 // go on with. It serves at once, and takes in the others when they are empty.
 func (n *Node) Choose() error {
 	return n.do(func(l *loop) error {
-		if !l.waits() {
+		if !l.waitingToGrow() {
 			return errors.New("this node does not wait for a decision")
 		}
 		if l.yielded { // it serves when no other node of its line runs
-			r := rescue{next: l.table.Cluster, former: l.former}
-			l.yielded, l.insisted = false, true
-			n.writer.push(writeTask{call: func() error { return n.writeRescue(r) }})
+			r := recoveryRecord{next: l.table.Cluster, former: l.former}
+			l.yielded, l.forced = false, true
+			n.writer.push(writeTask{call: func() error { return n.writeRecovery(r) }})
 			return nil
 		}
-		r := rescue{next: l.table.Cluster, former: l.table.Cluster, served: true}
-		if err := n.writeRescue(r); err != nil {
+		r := recoveryRecord{next: l.table.Cluster, former: l.table.Cluster, served: true}
+		if err := n.writeRecovery(r); err != nil {
 			return err
 		}
 		l.chosen, l.served, l.hold = true, true, ""
@@ -121,8 +121,8 @@ func (n *Node) Choose() error {
 }
 
 // rescued replaces the membership of the former cluster where a person decided so.
-func (n *Node) rescued(s start) (start, error) {
-	r, err := n.readRescue()
+func (n *Node) applyRecovery(s startState) (startState, error) {
+	r, err := n.readRecovery()
 	if err != nil || r == nil || s.table == nil {
 		return s, err
 	}
@@ -131,54 +131,54 @@ func (n *Node) rescued(s start) (start, error) {
 		s.chosen, s.served = true, r.served
 		return s, nil
 	}
-	who := n.self.get()
-	if who.Cluster != r.next && r.former != s.table.Cluster {
+	ident := n.self.get()
+	if ident.Cluster != r.next && r.former != s.table.Cluster {
 		return s, nil // of an earlier life of this directory
 	}
-	who.Cluster = r.next
-	if err := n.saveIdentity(who); err != nil {
+	ident.Cluster = r.next
+	if err := n.saveIdentity(ident); err != nil {
 		return s, err
 	}
-	s.conf = &pb.ConfState{Voters: []uint64{who.ID}}
-	s.table = &seat.Table{Cluster: who.Cluster, Replicas: 1, Version: s.table.Version + 1,
-		Seats: []seat.Seat{{Name: n.cfg.Seat, ID: who.ID, Incarnation: who.Incarnation}}}
-	s.rescued, s.chosen, s.served = true, true, r.served
-	n.log.Warn("This node goes on alone, as a person decided", "cluster", fmt.Sprintf("%x", who.Cluster))
+	s.conf = &pb.ConfState{Voters: []uint64{ident.ID}}
+	s.table = &seat.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1,
+		Seats: []seat.Seat{{Name: n.cfg.Seat, ID: ident.ID, Incarnation: ident.Incarnation}}}
+	s.recoveryPending, s.chosen, s.served = true, true, r.served
+	n.log.Warn("This node goes on alone, as a person decided", "cluster", fmt.Sprintf("%x", ident.Cluster))
 	return s, nil
 }
 
 // keepRescue puts the new membership into the log, and with it into the state.
-func (l *loop) keepRescue() {
-	if l.rescued && l.confProposed <= l.commit {
+func (l *loop) commitRecovery() {
+	if l.recoveryPending && l.confProposed <= l.commit {
 		l.reconfigure(nextTable(l.table), change(pb.ConfChangeAddNode, uint64(l.id)))
 	}
 }
 
 // lookout is how long a node that is to go on alone looks for nodes of the former
 // cluster before it serves: they may live, and serve.
-const lookout = 3 * time.Second
+const formerClusterWait = 3 * time.Second
 
 // yield notes that another node was made from the same former cluster and already serves, as after a
 // restore on two nodes. That node has confirmed messages that this one lacks. So this one must not take
 // over when that one restarts: it waits for Choose, also after its own restart.
 func (l *loop) yield() {
-	if !l.chosen || l.served || l.yielded || l.insisted || !l.n.meetsSuccessorOf(l.former) {
+	if !l.chosen || l.served || l.yielded || l.forced || !l.n.seesSuccessorOf(l.former) {
 		return
 	}
 	l.yielded = true
-	r := rescue{next: l.table.Cluster, former: l.former, yielded: true}
-	l.n.writer.push(writeTask{call: func() error { return l.n.writeRescue(r) }})
+	r := recoveryRecord{next: l.table.Cluster, former: l.former, yielded: true}
+	l.n.writer.push(writeTask{call: func() error { return l.n.writeRecovery(r) }})
 }
 
 // serveAlone lets a node that a person chose serve, unless a node of the former
 // cluster is there. Later ones do not matter any more: they are told, and heed it.
 func (l *loop) serveAlone() {
 	l.yield()
-	if !l.chosen || l.served || l.yielded || l.rescued || l.reign == nil || l.hold != "" || link.Now()-l.crowned < lookout || l.n.meetsKin() {
+	if !l.chosen || l.served || l.yielded || l.recoveryPending || l.leaderTerm == nil || l.hold != "" || link.Now()-l.electedAt < formerClusterWait || l.n.seesRelatedCluster() {
 		return
 	}
 	l.served = true
 	l.n.probation.Store(false)
-	r := rescue{next: l.table.Cluster, served: true}
-	l.n.writer.push(writeTask{call: func() error { return l.n.writeRescue(r) }})
+	r := recoveryRecord{next: l.table.Cluster, served: true}
+	l.n.writer.push(writeTask{call: func() error { return l.n.writeRecovery(r) }})
 }

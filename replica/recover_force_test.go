@@ -11,14 +11,14 @@ import (
 )
 
 // refound gives a stopped host's store a new cluster, as a person decides.
-func (c *cluster) refound(h *host) {
+func (c *cluster) forceRecover(h *host) {
 	c.t.Helper()
-	who, err := seat.LoadIdentity(h.mem, "/node")
+	ident, err := seat.LoadIdentity(h.mem, "/node")
 	if err == nil {
 		err = h.mem.Remove("/node/IDENTITY")
 	}
 	if err == nil {
-		err = Refound(h.mem, "/node", who.Cluster)
+		err = Refound(h.mem, "/node", ident.Cluster)
 	}
 	if err != nil {
 		c.t.Fatal(err)
@@ -40,7 +40,7 @@ func TestRefoundAfterLostMajority(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.even()
+		c.converge()
 		kept := others(c, l)[0]
 		lost := others(c, kept)
 		for _, h := range c.hosts {
@@ -60,7 +60,7 @@ func TestRefoundAfterLostMajority(t *testing.T) {
 			h.close()
 		}
 		for range 2 { // a person repeats it
-			c.refound(kept)
+			c.forceRecover(kept)
 		}
 		for range 3 { // the decision holds wherever it was interrupted
 			kept.start()
@@ -72,27 +72,27 @@ func TestRefoundAfterLostMajority(t *testing.T) {
 		c.eventually("it feeds the first that comes", func() bool { return len(kept.node.Status().Learners) == 1 })
 		lost[1].start()
 		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
-		c.even()
+		c.converge()
 	})
 }
 
 // Two members of a cluster that was given up come back with their disks. They are a
 // majority of it, and yet they must not serve what was given up: not beside the new
 // cluster, and not when that is away.
-func TestFormerMembersHeedTheSuccessor(t *testing.T) {
+func TestFormerMembersAreFenced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		c.even()
+		c.converge()
 		kept := others(c, l)[0]
 		former := others(c, kept)
 		for _, h := range c.hosts {
 			h.close()
 		}
-		c.refound(kept)
+		c.forceRecover(kept)
 		kept.start()
 		c.eventually("it serves alone", kept.serves)
-		apart := newJudge() // they may elect one of them before they see the successor
+		separate := newChecker() // they may elect one of them before they see the successor
 		for _, h := range former {
-			h.apart = apart
+			h.ownChecker = separate
 			h.start()
 		}
 		for _, h := range former {
@@ -113,33 +113,33 @@ func TestFormerMembersHeedTheSuccessor(t *testing.T) {
 		for _, h := range former {
 			h.close()
 			h.wipe()
-			h.apart = nil
+			h.ownChecker = nil
 			h.start()
 		}
 		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
-		c.even()
+		c.converge()
 	})
 }
 
 // A person gives up a cluster that lives. The node that was to go on alone finds the
 // others and does not serve, and they do not care.
-func TestGivenUpClusterLives(t *testing.T) {
+func TestRecoveryWhileClusterRuns(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		c.even()
-		wrong := others(c, l)[0]
+		c.converge()
+		recovered := others(c, l)[0]
 		<-time.After(2 * settledAfter)
-		wrong.close()
-		c.refound(wrong)
-		wrong.apart = newJudge()
-		wrong.start()
-		c.eventually("it leads its own log", func() bool { return wrong.node.Status().Role == Leader })
+		recovered.close()
+		c.forceRecover(recovered)
+		recovered.ownChecker = newChecker()
+		recovered.start()
+		c.eventually("it leads its own log", func() bool { return recovered.node.Status().Role == Leader })
 		<-time.After(20 * time.Second)
-		if wrong.serves() {
+		if recovered.serves() {
 			t.Error("two clusters serve")
 		}
 		l.restart()
-		c.hosts = others(c, wrong)
-		defer wrong.close()
+		c.hosts = others(c, recovered)
+		defer recovered.close()
 		l = c.leader()
 		if _, err := l.put(c.batch()); err != nil {
 			t.Errorf("the cluster that lives: %v", err)
@@ -149,28 +149,28 @@ func TestGivenUpClusterLives(t *testing.T) {
 
 // The same, but the line to the others is cut, and two clusters serve until it is whole again.
 // A member of the one that lives may restart then, and is not lost to it.
-func TestGivenUpClusterOutlivesItsSuccessor(t *testing.T) {
+func TestRunningClusterIsNotFenced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		c.even()
+		c.converge()
 		<-time.After(2 * settledAfter)
-		wrong := others(c, l)[0]
-		wrong.close()
-		c.refound(wrong)
-		wrong.apart = newJudge()
-		c.hosts = others(c, wrong)
+		recovered := others(c, l)[0]
+		recovered.close()
+		c.forceRecover(recovered)
+		recovered.ownChecker = newChecker()
+		c.hosts = others(c, recovered)
 		for _, h := range c.hosts {
-			c.net.Cut(h.name, wrong.name, true)
+			c.net.Cut(h.name, recovered.name, true)
 		}
-		wrong.start()
-		defer wrong.close()
-		c.eventually("it serves alone", wrong.serves)
+		recovered.start()
+		defer recovered.close()
+		c.eventually("it serves alone", recovered.serves)
 		for _, h := range c.hosts {
-			c.net.Cut(h.name, wrong.name, false)
+			c.net.Cut(h.name, recovered.name, false)
 		}
 		slave := others(c, l)[0]
 		slave.restart()
 		c.eventually("it sees the successor", func() bool { return len(slave.node.Status().Strangers) > 0 })
-		<-time.After(2 * heedAfter)
+		<-time.After(2 * fenceAfter)
 		if err := slave.node.Status().Failed; err != nil {
 			t.Error(err)
 		}
@@ -182,20 +182,20 @@ func TestGivenUpClusterOutlivesItsSuccessor(t *testing.T) {
 
 // A person takes one store, and later, while its node is away, another one. When the first
 // is back there are two clusters that serve alone, and the later decision holds.
-func TestSecondRecoveryHolds(t *testing.T) {
+func TestLaterRecoveryWins(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		c.even()
+		c.converge()
 		first, second := others(c, l)[0], others(c, l)[1]
 		for _, h := range c.hosts {
 			h.close()
 		}
-		c.refound(first)
-		first.apart = newJudge()
+		c.forceRecover(first)
+		first.ownChecker = newChecker()
 		first.start()
 		c.eventually("the first serves alone", first.serves)
 		first.close()
 		<-time.After(time.Minute)
-		c.refound(second)
+		c.forceRecover(second)
 		second.start()
 		c.eventually("the second serves alone", second.serves)
 		first.start()
@@ -210,16 +210,16 @@ func TestSecondRecoveryHolds(t *testing.T) {
 // one is away, even after its own restart, until a person chooses it.
 func TestSecondRestoreYields(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		c.even()
+		c.converge()
 		first, second := others(c, l)[0], others(c, l)[1]
 		for _, h := range c.hosts {
 			h.close()
 		}
-		c.refound(first)
-		first.apart = newJudge()
+		c.forceRecover(first)
+		first.ownChecker = newChecker()
 		first.start()
 		c.eventually("the first serves alone", first.serves)
-		c.refound(second)
+		c.forceRecover(second)
 		second.start()
 		c.eventually("the second yields", func() bool { return second.node.Status().Yielded })
 		first.close()
@@ -247,7 +247,7 @@ func TestRefoundWhileInstalling(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.even()
+		c.converge()
 		kept := others(c, l)[0]
 		for _, h := range c.hosts {
 			h.close()
@@ -257,10 +257,10 @@ func TestRefoundWhileInstalling(t *testing.T) {
 			t.Fatal(err)
 		}
 		mark := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(state.Index)), state.Term)
-		if err := (&Node{cfg: Config{Dir: "/node"}, fs: kept.mem}).writeSealed(fileInstall, mark); err != nil {
+		if err := (&Node{cfg: Config{Dir: "/node"}, fs: kept.mem}).writeMeta(fileInstall, mark); err != nil {
 			t.Fatal(err)
 		}
-		c.refound(kept)
+		c.forceRecover(kept)
 		kept.start()
 		c.eventually("it serves alone", kept.serves)
 	})
@@ -270,14 +270,14 @@ func TestRefoundWhileInstalling(t *testing.T) {
 // person says that the first is not to be waited for.
 func TestGoOn(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
-		c.found()
+		c.bootstrap()
 		l := c.leader()
 		for range 30 {
 			if _, err := l.put(c.batch()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		c.even()
+		c.converge()
 		lost, kept := c.hosts[0], c.hosts[1]
 		old := lost.mem.Cut(memdisk.Loss{})
 		lost.kill(0)
@@ -295,7 +295,7 @@ func TestGoOn(t *testing.T) {
 		lost.wipe()
 		lost.start()
 		c.eventually("two seats", func() bool { return seatsOf(kept) == 2 && kept.node.Status().Joining == 0 })
-		c.even()
+		c.converge()
 	})
 }
 

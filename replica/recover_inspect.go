@@ -45,18 +45,18 @@ type Survivor struct {
 // Survey reads what the store in dir tells of itself, and changes nothing.
 func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	who, err := seat.LoadIdentity(fs, dir)
+	ident, err := seat.LoadIdentity(fs, dir)
 	if err != nil {
 		return nil, err
 	}
-	s := &Survivor{Identity: who}
-	if b, err := n.readSealed(fileLoss); err == nil && b != nil {
+	s := &Survivor{Identity: ident}
+	if b, err := n.readMeta(fileLoss); err == nil && b != nil {
 		s.Loss = decodeLoss(b)
 	}
-	if r, err := n.readRescue(); err == nil && r != nil {
-		s.Chosen = !r.served && r.next == who.Cluster
+	if r, err := n.readRecovery(); err == nil && r != nil {
+		s.Chosen = !r.served && r.next == ident.Cluster
 	}
-	b, err := n.readSealed(fileSucceeded)
+	b, err := n.readMeta(fileSucceeded)
 	s.GivenUp = b != nil || err != nil
 	return s, nil
 }
@@ -66,7 +66,7 @@ func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 func SeatsOf(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership []byte) (*seat.Table, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	var t *seat.Table
-	if b, err := n.readSealed(fileFounding); err == nil && len(b) > 1 {
+	if b, err := n.readMeta(fileBootstrap); err == nil && len(b) > 1 {
 		t, _ = seat.Decode(b[1:])
 	}
 	if len(membership) > 0 {
@@ -114,7 +114,7 @@ func (n *Node) noteLoss(master ID) error {
 	}
 	b := binary.AppendUvarint(nil, uint64(at.UnixMilli()))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.LastTerm), uint64(r.LastIndex))
-	if err := n.writeSealed(fileLoss, b); err != nil {
+	if err := n.writeMeta(fileLoss, b); err != nil {
 		n.log.Warn("It is not kept how far the lost master was", "error", err)
 	}
 	return nil

@@ -32,32 +32,32 @@ func Refound(fs vfs.FS, dir string, old [16]byte) error {
 		return errors.Join(fmt.Errorf("%s has an identity: %w", dir, ErrFounded), err)
 	}
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	who := seat.NewIdentity("")
-	who.Cluster = seat.Successor(old, time.Now())
-	if err := n.writeRescue(rescue{next: who.Cluster, former: old}); err != nil {
+	ident := seat.NewIdentity("")
+	ident.Cluster = seat.Successor(old, time.Now())
+	if err := n.writeRecovery(recoveryRecord{next: ident.Cluster, former: old}); err != nil {
 		return err
 	}
-	return who.Save(fs, dir)
+	return ident.Save(fs, dir)
 }
 
 // TakeFounding puts the founding record of the store in dir into a copy of it, also one that
 // its node has put aside together with a damaged log. A damaged one is left out: because of it
 // the new store's node would take its log for damaged, too.
 func TakeFounding(fs vfs.FS, dir, to string) error {
-	path := fs.PathJoin(dir, fileFounding)
+	path := fs.PathJoin(dir, fileBootstrap)
 	if _, err := fs.Stat(path); isNotExist(err) {
-		all := asides(fs, dir, fileFounding)
+		all := listMovedAside(fs, dir, fileBootstrap)
 		if len(all) == 0 {
 			return nil
 		}
 		path = all[len(all)-1]
 	}
 	copied := &Node{cfg: Config{Dir: to}, fs: fs}
-	if err := vfs.Copy(fs, path, copied.path(fileFounding)); err != nil {
+	if err := vfs.Copy(fs, path, copied.path(fileBootstrap)); err != nil {
 		return err
 	}
-	if _, err := copied.readSealed(fileFounding); errors.Is(err, errDamaged) {
-		return fs.Remove(copied.path(fileFounding))
+	if _, err := copied.readMeta(fileBootstrap); errors.Is(err, errDamaged) {
+		return fs.Remove(copied.path(fileBootstrap))
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func TakeFounding(fs vfs.FS, dir, to string) error {
 // the node was no founder. Its state may not be there yet.
 func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership []byte, err error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	b, err := n.readSealed(fileFounding)
+	b, err := n.readMeta(fileBootstrap)
 	if err != nil || len(b) == 0 {
 		return 0, 0, nil, err
 	}
@@ -74,8 +74,8 @@ func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership [
 	if err != nil {
 		return 0, 0, nil, fmt.Errorf("founding record: %w", err)
 	}
-	_, membership = foundingMembership(t)
-	return foundingIndex, foundingTerm, membership, nil
+	_, membership = bootstrapMembership(t)
+	return bootstrapIndex, bootstrapTerm, membership, nil
 }
 
 // Committed returns committed entries from one on, as many as fit into maxBytes but at
@@ -92,7 +92,7 @@ func (n *Node) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal
 
 // KeepLog has the log above an entry kept for somebody who reads it now and then, as long
 // as it stays within Limits.LogBytes. Nobody reads it when above is the highest index.
-func (n *Node) KeepLog(above wal.Index) { n.reader.Store(uint64(above)) }
+func (n *Node) KeepLog(above wal.Index) { n.retainAbove.Store(uint64(above)) }
 
 // TermOf returns the term of an entry that is in the log, or is the one before it.
 func (n *Node) TermOf(i wal.Index) (uint64, error) { return n.wal.Term(i) }

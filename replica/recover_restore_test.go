@@ -16,7 +16,7 @@ func TestRefound(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.even()
+		c.converge()
 		old := l.node.Status().Table.Cluster
 		copied, empty := others(c, l)[0], others(c, l)[1]
 		copied.kill(0)
@@ -42,21 +42,21 @@ func TestRefound(t *testing.T) {
 		l.wipe()
 		l.start()
 		c.eventually("three seats", func() bool { return seatsOf(copied) == 3 && !copied.node.Status().Alone })
-		c.even()
+		c.converge()
 	})
 }
 
 // A founding record that a node has put aside because it was damaged does not get into the new
 // store: its node would put everything aside again, at each start after a recovery.
-func TestDamagedFoundingIsLeftOut(t *testing.T) {
+func TestDamagedBootstrapRecordIsSkipped(t *testing.T) {
 	for name, damaged := range map[string]bool{"sound": false, "damaged": true} {
 		fs := vfs.NewMem()
 		old, next := &Node{cfg: Config{Dir: "/old"}, fs: fs}, &Node{cfg: Config{Dir: "/new"}, fs: fs}
-		if err := errors.Join(fs.MkdirAll("/old", 0o755), fs.MkdirAll("/new", 0o755), old.writeSealed(fileFounding, []byte{foundingDone, 1, 2})); err != nil {
+		if err := errors.Join(fs.MkdirAll("/old", 0o755), fs.MkdirAll("/new", 0o755), old.writeMeta(fileBootstrap, []byte{bootstrapDone, 1, 2})); err != nil {
 			t.Fatal(err)
 		}
 		if damaged {
-			f, err := fs.OpenReadWrite(old.path(fileFounding), diskCategory)
+			f, err := fs.OpenReadWrite(old.path(fileBootstrap), diskCategory)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,10 +65,10 @@ func TestDamagedFoundingIsLeftOut(t *testing.T) {
 			}
 			_ = f.Close()
 		}
-		if err := errors.Join(old.aside(fileFounding), TakeFounding(fs, "/old", "/new")); err != nil {
+		if err := errors.Join(old.moveAside(fileBootstrap), TakeFounding(fs, "/old", "/new")); err != nil {
 			t.Fatal(err)
 		}
-		if b, err := next.readSealed(fileFounding); err != nil || (b == nil) != damaged {
+		if b, err := next.readMeta(fileBootstrap); err != nil || (b == nil) != damaged {
 			t.Errorf("%s: the new store has %v, %v", name, b, err)
 		}
 	}

@@ -21,9 +21,9 @@ func Align(l *wal.Log, m Machine) error {
 // that no node has open.
 func Replay(l *wal.Log, m Machine, upTo wal.Index) error {
 	from, _, _ := m.Applied()
-	if from == 0 && l.FirstIndex() == foundingIndex+1 { // the founding itself is not in the log
-		m.Settle(foundingIndex, foundingTerm, nil)
-		from = foundingIndex
+	if from == 0 && l.FirstIndex() == bootstrapIndex+1 { // the founding itself is not in the log
+		m.Settle(bootstrapIndex, bootstrapTerm, nil)
+		from = bootstrapIndex
 	}
 	for i := from + 1; i <= upTo; {
 		entries, err := l.Entries(i, upTo+1, 1<<20)

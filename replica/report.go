@@ -33,7 +33,7 @@ type report struct {
 }
 
 // roomUnknown is the room of a node that does not tell it.
-const roomUnknown = math.MaxInt64
+const spaceUnknown = math.MaxInt64
 
 const reportFormat = 1
 
@@ -75,12 +75,12 @@ func decodeReport(p []byte) (report, error) {
 	r.Weight = int(w)
 	r.Founded = d.uvarint() == 1
 	r.Seat, r.Address, r.Unfit = d.text(), d.text(), d.text()
-	r.Coming, r.Disk.Room = nobody, roomUnknown
+	r.Coming, r.Disk.Room = noIndex, spaceUnknown
 	if len(d.b) > 0 {
 		r.Coming = wal.Index(d.uvarint())
 	}
 	if len(d.b) > 0 {
-		if v := d.uvarint(); v <= roomUnknown {
+		if v := d.uvarint(); v <= spaceUnknown {
 			r.Disk.Room = int64(v) - 1
 		}
 		r.Disk.Used = int64(min(d.uvarint(), math.MaxInt64))
@@ -108,13 +108,13 @@ func (l *loop) report() {
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(),
 	}
-	r.Coming, r.Disk = nobody, *l.n.disk.Load()
+	r.Coming, r.Disk = noIndex, *l.n.disk.Load()
 	r.Disk.Room = max(r.Disk.Room, 0)
 	if v.Failed != nil {
 		r.Unfit, r.Disk.Room = v.Failed.Error(), -1
 	}
-	if l.reign != nil {
-		r.Keep, r.Coming = l.slowest(), l.pursuit.slowest(l)
+	if l.leaderTerm != nil {
+		r.Keep, r.Coming = l.slowest(), l.catchUp.slowest(l)
 		r.LogBytes, r.LogEntries = uint64(l.n.wal.Size()), uint64(v.LastIndex+1-l.n.wal.FirstIndex())
 	}
 	for _, p := range l.n.mesh.Peers() {
@@ -123,7 +123,7 @@ func (l *loop) report() {
 }
 
 // reported takes in a peer's report.
-func (n *Node) reported(id ID, r report) {
+func (n *Node) handleReport(id ID, r report) {
 	n.mu.Lock()
 	q := n.peerLocked(id)
 	old := q.report
@@ -132,17 +132,17 @@ func (n *Node) reported(id ID, r report) {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()
-	n.inbox.call(func(l *loop) { l.heardReport(id, r) })
+	n.inbox.call(func(l *loop) { l.handleLeaderReport(id, r) })
 }
 
 // heardReport takes a leader at its word that it leads no more: it never will
 // again in that term, so nobody needs to wait for it to fall silent.
-func (l *loop) heardReport(id ID, r report) {
-	if id != l.leader || l.rn == nil || l.reign != nil {
+func (l *loop) handleLeaderReport(id ID, r report) {
+	if id != l.leader || l.rn == nil || l.leaderTerm != nil {
 		return
 	}
-	l.keep, l.pursuit.before = r.Keep, r.Coming
-	l.attach.reported(l, r)
+	l.keep, l.catchUp.inherited = r.Keep, r.Coming
+	l.attach.handleReport(l, r)
 	if r.Term >= l.term && r.Role != Leader {
 		l.promise.leader = 0
 		l.forget()
@@ -156,9 +156,9 @@ type peer struct {
 	since      time.Duration // link.Now() when up changed
 	report     report
 	reportedAt time.Duration
-	match      wal.Index // while this node leads
-	behind     bool      // likewise
-	chase      chase     // likewise
+	match      wal.Index  // while this node leads
+	behind     bool       // likewise
+	lag        lagTracker // likewise
 }
 
 func (n *Node) peerLocked(id ID) *peer {

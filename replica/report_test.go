@@ -11,7 +11,7 @@ func TestReports(t *testing.T) {
 		for i, h := range c.hosts {
 			h.tweak = func(cfg *Config) { cfg.Weight = i + 1 }
 		}
-		c.found()
+		c.bootstrap()
 		l := c.leader()
 		if _, err := l.put(c.batch()); err != nil {
 			t.Fatal(err)
@@ -34,7 +34,7 @@ func TestReports(t *testing.T) {
 }
 
 // [S12] Operators read of slaves that come, catch up and go.
-func TestLines(t *testing.T) {
+func TestProgressLogLines(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		s := others(c, l)[0]
 		id := idText(s.node.Status().ID)
@@ -45,7 +45,7 @@ func TestLines(t *testing.T) {
 			}
 		}
 		s.start()
-		c.even()
+		c.converge()
 		<-time.After(time.Second)
 		for _, line := range []string{"Slave has connected: " + id, "Slave has now caught up: " + id, "Slave has disconnected: " + id} {
 			if !l.lines.has(line) {

@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	shotIdle  = 30 * time.Second // how long a checkpoint is kept when nobody needs it
-	shotPause = 5 * time.Second  // between one that could not be made and the next
+	checkpointIdle  = 30 * time.Second // how long a checkpoint is kept when nobody needs it
+	checkpointRetry = 5 * time.Second  // between one that could not be made and the next
 )
 
 // A checkpoint is a copy of the Machine's state that can be sent.
 type checkpoint struct {
-	dir   string
-	index wal.Index
-	term  uint64
-	conf  *pb.ConfState
-	users int           // transfers that read it
-	idle  time.Duration // link.Now() when it was made or last used
-	spent bool          // everybody who was sent it has it: no log is kept for the next one
-	size  int64         // of its files
-	free  int64         // half of what the disk had free when it was made, 0 if that is not known
+	dir       string
+	index     wal.Index
+	term      uint64
+	conf      *pb.ConfState
+	users     int           // transfers that read it
+	idle      time.Duration // link.Now() when it was made or last used
+	delivered bool          // everybody who was sent it has it: no log is kept for the next one
+	size      int64         // of its files
+	free      int64         // half of what the disk had free when it was made, 0 if that is not known
 }
 
 // checkpoints are the leader's; the loop owns them, the applier makes them.
@@ -53,9 +53,9 @@ func (s *checkpoints) init(n *Node) { s.n = n }
 // behind it, with room for what comes while it travels; a learner ignores one that
 // does not know it [M7]. Else one is made.
 func (l *loop) snapshot() (*pb.Snapshot, error) {
-	c := l.shots.current
+	c := l.checkpoints.current
 	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || c.index+1 < l.n.wal.Tail(l.catchUpBytes()/2) {
-		l.shots.wanted = true
+		l.checkpoints.wanted = true
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	c.idle = link.Now()
@@ -74,7 +74,7 @@ func (s *checkpoints) make() {
 	dir := s.n.path(storedir.Snapshot, fmt.Sprintf("%06d", s.count))
 	s.n.applier.push(applyTask{call: func() {
 		c, err := s.n.checkpoint(dir)
-		s.n.inbox.call(func(l *loop) { l.shots.made(l, c, err) })
+		s.n.inbox.call(func(l *loop) { l.checkpoints.made(l, c, err) })
 	}})
 }
 
@@ -119,14 +119,14 @@ func (c *checkpoint) measure(n *Node) error {
 func (s *checkpoints) made(l *loop, c *checkpoint, err error) {
 	s.making = false
 	if err != nil {
-		s.next = link.Now() + shotPause
+		s.next = link.Now() + checkpointRetry
 		s.n.log.Warn("Snapshot cannot be made", "error", err)
 		return
 	}
 	if s.current != nil {
 		s.old = append(s.old, s.current)
 	}
-	s.current, l.pursuit.size, l.pursuit.free = c, c.size, c.free
+	s.current, l.catchUp.size, l.catchUp.free = c, c.size, c.free
 	s.expire()
 }
 
@@ -141,14 +141,14 @@ func (s *checkpoints) expire() {
 		}
 	}
 	s.old = kept
-	if c := s.current; c != nil && c.users == 0 && link.Now()-c.idle > shotIdle {
+	if c := s.current; c != nil && c.users == 0 && link.Now()-c.idle > checkpointIdle {
 		s.current = nil
 		s.remove(c)
 	}
 }
 
 func (s *checkpoints) remove(c *checkpoint) {
-	s.n.transfers.Go(func() {
+	s.n.snapshotTasks.Go(func() {
 		if err := s.n.fs.RemoveAll(c.dir); err != nil {
 			s.n.log.Warn("Removing a snapshot", "dir", c.dir, "error", err)
 		}
@@ -158,9 +158,9 @@ func (s *checkpoints) remove(c *checkpoint) {
 // needed returns the index from which the log is kept for slaves that are being sent
 // a snapshot, or will be at once.
 func (s *checkpoints) needed() wal.Index {
-	low := nobody
+	low := noIndex
 	for _, c := range append([]*checkpoint{s.current}, s.old...) {
-		if c != nil && !c.spent {
+		if c != nil && !c.delivered {
 			low = min(low, c.index)
 		}
 	}
@@ -178,42 +178,42 @@ func (s *checkpoints) end() {
 // sendSnapshot sends the checkpoint of a MsgSnap on a connection of its own.
 // Every transfer ends with a word to raft.
 func (l *loop) sendSnapshot(m *pb.Message) {
-	to, c := ID(m.GetTo()), l.shots.current
+	to, c := ID(m.GetTo()), l.checkpoints.current
 	if c == nil || uint64(c.index) != m.GetSnapshot().GetMetadata().GetIndex() {
 		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
 		return
 	}
-	if l.shots.cancel == nil {
-		l.shots.ctx, l.shots.cancel = context.WithCancel(l.n.stopping)
+	if l.checkpoints.cancel == nil {
+		l.checkpoints.ctx, l.checkpoints.cancel = context.WithCancel(l.n.stopping)
 	}
 	c.users++
-	c.spent = false
-	l.pursuit.fed[to] = c.index
-	ctx, n := l.shots.ctx, l.n
-	n.transfers.Go(func() {
-		err := n.ship(ctx, m, c.dir)
+	c.delivered = false
+	l.catchUp.snapshotIndex[to] = c.index
+	ctx, n := l.checkpoints.ctx, l.n
+	n.snapshotTasks.Go(func() {
+		err := n.streamCheckpoint(ctx, m, c.dir)
 		if err != nil {
 			n.master.Warn(fmt.Sprintf("Unexpected session error: %v", err))
 		}
-		n.inbox.call(func(l *loop) { l.shipped(to, c, err) })
+		n.inbox.call(func(l *loop) { l.snapshotSent(to, c, err) })
 	})
 }
 
-func (l *loop) shipped(to ID, c *checkpoint, err error) {
+func (l *loop) snapshotSent(to ID, c *checkpoint, err error) {
 	c.users--
-	c.spent = c.users == 0 && err == nil
+	c.delivered = c.users == 0 && err == nil
 	c.idle = link.Now()
-	l.shots.expire()
+	l.checkpoints.expire()
 	if l.rn == nil {
 		return
 	}
 	status := raft.SnapshotFinish
 	if err == nil {
-		l.pursuit.rounds[to]++
+		l.catchUp.snapshots[to]++
 	} else {
-		delete(l.pursuit.fed, to)
+		delete(l.catchUp.snapshotIndex, to)
 		if errors.Is(err, errRefused) {
-			l.pursuit.size = 0 // it may be for good: its snapshot is not worth more of the disk
+			l.catchUp.size = 0 // it may be for good: its snapshot is not worth more of the disk
 		}
 		status = raft.SnapshotFailure
 	}

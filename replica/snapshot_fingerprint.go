@@ -16,18 +16,18 @@ type fingerprint [sha256.Size]byte
 // sums remembers the fingerprints of the files of snapshots while the process
 // lives, so that a transfer that is taken up again reads nothing twice. These files
 // are written once: name, size and time of the last change tell one from the next.
-type sums struct {
+type fingerprintCache struct {
 	mu    sync.Mutex
-	known map[string]knownSum // by name within the snapshot
+	known map[string]cachedFingerprint // by name within the snapshot
 }
 
-type knownSum struct {
+type cachedFingerprint struct {
 	size    int64
 	changed time.Time
 	sum     fingerprint
 }
 
-func (s *sums) get(fs vfs.FS, path, name string) (fingerprint, bool) {
+func (s *fingerprintCache) get(fs vfs.FS, path, name string) (fingerprint, bool) {
 	info, err := fs.Stat(path)
 	if err != nil {
 		return fingerprint{}, false
@@ -38,7 +38,7 @@ func (s *sums) get(fs vfs.FS, path, name string) (fingerprint, bool) {
 	return k.sum, ok && k.size == info.Size() && k.changed.Equal(info.ModTime())
 }
 
-func (s *sums) remember(fs vfs.FS, path, name string, sum fingerprint) {
+func (s *fingerprintCache) remember(fs vfs.FS, path, name string, sum fingerprint) {
 	info, err := fs.Stat(path)
 	if err != nil {
 		return
@@ -46,17 +46,17 @@ func (s *sums) remember(fs vfs.FS, path, name string, sum fingerprint) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known == nil {
-		s.known = make(map[string]knownSum)
+		s.known = make(map[string]cachedFingerprint)
 	}
-	s.known[name] = knownSum{info.Size(), info.ModTime(), sum}
+	s.known[name] = cachedFingerprint{info.Size(), info.ModTime(), sum}
 }
 
 // keep forgets what no file of a snapshot is called.
-func (s *sums) keep(files []shipFile) {
+func (s *fingerprintCache) keep(files []snapshotFile) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.known
-	s.known = make(map[string]knownSum, len(files))
+	s.known = make(map[string]cachedFingerprint, len(files))
 	for _, f := range files {
 		if k, ok := old[f.name]; ok {
 			s.known[f.name] = k
@@ -65,11 +65,11 @@ func (s *sums) keep(files []shipFile) {
 }
 
 // clear forgets everything: the disk may have other bytes than were written.
-func (s *sums) clear() { s.keep(nil) }
+func (s *fingerprintCache) clear() { s.keep(nil) }
 
 // fingerprint returns that of a file of a snapshot, which has the given name there.
 func (n *Node) fingerprint(path, name string) (fingerprint, error) {
-	if sum, ok := n.sums.get(n.fs, path, name); ok {
+	if sum, ok := n.fingerprints.get(n.fs, path, name); ok {
 		return sum, nil
 	}
 	file, err := n.fs.Open(path)
@@ -82,6 +82,6 @@ func (n *Node) fingerprint(path, name string) (fingerprint, error) {
 		return fingerprint{}, err
 	}
 	sum := fingerprint(h.Sum(nil))
-	n.sums.remember(n.fs, path, name, sum)
+	n.fingerprints.remember(n.fs, path, name, sum)
 	return sum, nil
 }

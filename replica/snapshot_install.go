@@ -20,7 +20,7 @@ func (l *loop) offer() {
 		return
 	}
 	l.offered, l.installing = nil, false
-	if l.rn != nil && l.reign == nil {
+	if l.rn != nil && l.leaderTerm == nil {
 		from, term := uint64(l.leader), l.term
 		m.From, m.Term = &from, &term
 		l.step(m)
@@ -39,7 +39,7 @@ func (l *loop) offer() {
 func (n *Node) install(s *pb.Snapshot) error {
 	index, term := wal.Index(s.GetMetadata().GetIndex()), s.GetMetadata().GetTerm()
 	mark := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(index)), term)
-	if err := n.writeSealed(fileInstall, mark); err != nil {
+	if err := n.writeMeta(fileInstall, mark); err != nil {
 		return err
 	}
 	err := n.applier.await(n.stopping, func() error {
@@ -82,16 +82,16 @@ func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *seat.Table)
 	if l.rn != nil {
 		l.role = l.roleOf(l.rn.BasicStatus().RaftState)
 	}
-	l.urgent = true
+	l.reportDue = true
 }
 
 // finishInstall makes log and identity follow the Machine if it stands where
 // the marker of an installation says, and removes the marker. A marker that it
 // does not match is of an installation that did not get to the Machine.
 func (n *Node) finishInstall() error {
-	b, err := n.readSealed(fileInstall)
+	b, err := n.readMeta(fileInstall)
 	if errors.Is(err, errDamaged) {
-		return forgot("%v", err)
+		return lostLogf("%v", err)
 	}
 	if err != nil || b == nil {
 		return err
@@ -103,13 +103,13 @@ func (n *Node) finishInstall() error {
 			return err
 		}
 	}
-	return n.removeSealed(fileInstall)
+	return n.removeMeta(fileInstall)
 }
 
 func (n *Node) followState(index wal.Index, term uint64, membership []byte) error {
 	_, table, err := decodeMembership(membership)
 	if err != nil {
-		return forgot("the membership in a snapshot: %v", err)
+		return lostLogf("the membership in a snapshot: %v", err)
 	}
 	if t, err := n.wal.Term(index); err != nil || t != term {
 		if err := n.wal.Reset(index, term); err != nil {
@@ -124,19 +124,19 @@ func (n *Node) followState(index wal.Index, term uint64, membership []byte) erro
 	if err := n.wal.Sync(); err != nil {
 		return err
 	}
-	who := n.self.get()
-	if who.Cluster == table.Cluster {
+	ident := n.self.get()
+	if ident.Cluster == table.Cluster {
 		return nil
 	}
-	if r, err := n.readRescue(); err != nil || r != nil && r.next == who.Cluster {
+	if r, err := n.readRecovery(); err != nil || r != nil && r.next == ident.Cluster {
 		return err // the state gets its new membership later, see rescue.go
 	}
-	if who.Cluster != [16]byte{} {
-		return fmt.Errorf("snapshot of cluster %x on a node of cluster %x", table.Cluster, who.Cluster)
+	if ident.Cluster != [16]byte{} {
+		return fmt.Errorf("snapshot of cluster %x on a node of cluster %x", table.Cluster, ident.Cluster)
 	}
-	who.Cluster = table.Cluster
+	ident.Cluster = table.Cluster
 	n.self.mu.Lock()
-	n.self.remains = false
+	n.self.orphaned = false
 	n.self.mu.Unlock()
-	return n.saveIdentity(who)
+	return n.saveIdentity(ident)
 }

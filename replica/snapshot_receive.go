@@ -35,13 +35,13 @@ func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(n.stopping, func() { _ = conn.Close() })()
 	s := stream{conn}
-	if busy := n.receivingBegins(); busy != nil {
+	if busy := n.claimStaging(); busy != nil {
 		n.refuse(s, "busy with another snapshot", busy)
 		return
 	}
-	d, err := n.expect(p, s)
+	d, err := n.readManifest(p, s)
 	if err != nil {
-		n.giveUp(err)
+		n.abortReceive(err)
 		if d != nil {
 			n.refuse(s, err.Error(), nil)
 		}
@@ -51,30 +51,30 @@ func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 		err = n.prepare(s)
 	}
 	if err != nil {
-		n.giveUp(err)
+		n.abortReceive(err)
 		return
 	}
 	n.inbox.call(func(l *loop) { l.offered = d.offer }) // the turn offers it
 }
 
 // giveUp ends the receiving of a snapshot that cannot be taken.
-func (n *Node) giveUp(err error) {
+func (n *Node) abortReceive(err error) {
 	n.slave.Warn(fmt.Sprintf("Unexpected session error: %v", err))
-	if errors.Is(err, errNoRoom) || platform.Is(err, syscall.ENOSPC) {
+	if errors.Is(err, errNoSpace) || platform.Is(err, syscall.ENOSPC) {
 		n.clearStaging() // the log needs the room
 	}
-	n.receivingEnds(err)
+	n.releaseStaging(err)
 }
 
 // patience are files without a name that a slave claims to hold, which no sender has.
 // They are there to be sent slowly: enough for hours.
-var patience = bytes.Repeat(appendText(appendText(nil, ""), string(make([]byte, sha256.Size))), 200)
+var keepAlivePadding = bytes.Repeat(appendText(appendText(nil, ""), string(make([]byte, sha256.Size))), 200)
 
 // refuse refuses a snapshot, and keeps its sender from trying again until a channel
 // is closed or a while has passed.
-func (n *Node) refuse(s stream, why string, until <-chan struct{}) {
-	b := appendText(nil, why)
-	err := s.slowly(len(b), func(put func([]byte)) error {
+func (n *Node) refuse(s stream, reason string, until <-chan struct{}) {
+	b := appendText(nil, reason)
+	err := s.sendSlowly(len(b), func(put func([]byte)) error {
 		put(b)
 		n.pause(retryAfter, until)
 		return nil
@@ -105,15 +105,15 @@ func (n *Node) prepare(s stream) error {
 		return nil
 	}
 	var failed error
-	payload := append(appendText(nil, ""), patience...)
-	err := s.slowly(len(payload), func(put func([]byte)) error {
+	payload := append(appendText(nil, ""), keepAlivePadding...)
+	err := s.sendSlowly(len(payload), func(put func([]byte)) error {
 		put(payload)
 		if failed = p.Prepare(n.stopping, n.path(dirStaging)); failed == nil {
 			return nil
 		}
 		failed = fmt.Errorf("prepare the snapshot: %w", failed)
-		n.troubled(failed)
-		n.sums.clear() // perhaps the disk has other bytes than were written
+		n.setReceiveError(failed)
+		n.fingerprints.clear() // perhaps the disk has other bytes than were written
 		n.pause(retryAfter, nil)
 		return failed
 	})
@@ -131,7 +131,7 @@ type download struct {
 	n     *Node
 	s     stream
 	offer *pb.Message // for raft
-	files []shipFile
+	files []snapshotFile
 	held  map[string]bool // files that an earlier transfer left, and are as long as they should be
 	bytes int64           // of all files
 	done  int64
@@ -140,12 +140,12 @@ type download struct {
 
 // expect reads what is to come, and looks whether it can be taken. Without a download
 // there is nobody to be told of the error.
-func (n *Node) expect(p link.Hello, s stream) (*download, error) {
+func (n *Node) readManifest(p link.Hello, s stream) (*download, error) {
 	head, err := s.receive()
 	if err != nil {
 		return nil, err
 	}
-	m, files, err := decodeShipment(head)
+	m, files, err := decodeManifest(head)
 	if err != nil {
 		return nil, err
 	}
@@ -198,8 +198,8 @@ func (d *download) begin() error {
 			return err
 		}
 	}
-	n.sums.keep(d.files)
-	if err := d.share(); err != nil {
+	n.fingerprints.keep(d.files)
+	if err := d.reuseLocalFiles(); err != nil {
 		return err
 	}
 	missing := int64(0)
@@ -208,19 +208,19 @@ func (d *download) begin() error {
 			missing += f.size
 		}
 	}
-	return n.room(missing)
+	return n.checkSpace(missing)
 }
 
 // reply tells what is here already. To know the fingerprints all of it may have to
 // be read, which can take long: the answer leaves slowly.
 func (d *download) reply() error {
-	size := len(appendText(nil, "")) + len(patience)
+	size := len(appendText(nil, "")) + len(keepAlivePadding)
 	for name := range d.held {
 		size += len(appendText(nil, name)) + len(appendText(nil, string(make([]byte, sha256.Size))))
 	}
-	return d.s.slowly(size, func(put func([]byte)) error {
+	return d.s.sendSlowly(size, func(put func([]byte)) error {
 		put(appendText(nil, ""))
-		put(patience)
+		put(keepAlivePadding)
 		for _, f := range d.files {
 			if !d.held[f.name] {
 				continue
@@ -240,12 +240,12 @@ func (d *download) reply() error {
 }
 
 // file receives one file, or learns that the one held is good.
-func (d *download) file(f shipFile) error {
-	word, err := d.s.receive()
+func (d *download) file(f snapshotFile) error {
+	record, err := d.s.receive()
 	if err != nil {
 		return err
 	}
-	if len(word) == 1 && word[0] == 1 {
+	if len(record) == 1 && record[0] == 1 {
 		if !d.held[f.name] {
 			return errStream
 		}
@@ -264,17 +264,17 @@ func (d *download) file(f shipFile) error {
 	if err != nil {
 		return err
 	}
-	word, err = d.s.receive()
+	record, err = d.s.receive()
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(word, sum[:]) {
+	if !bytes.Equal(record, sum[:]) {
 		return errors.New("checksum does not match")
 	}
 	if err := fs.Rename(path+partSuffix, path); err != nil {
 		return err
 	}
-	d.n.sums.remember(fs, path, f.name, sum)
+	d.n.fingerprints.remember(fs, path, f.name, sum)
 	return nil
 }
 
@@ -304,7 +304,7 @@ func (d *download) store(path string, size int64) (fingerprint, error) {
 	return fingerprint(sum.Sum(nil)), errors.Join(err, file.Close())
 }
 
-func (d *download) progress(f shipFile) {
+func (d *download) progress(f snapshotFile) {
 	d.done += f.size
 	d.count++
 	d.n.slave.Info(progressText(d.done, d.bytes, d.count, len(d.files)))

@@ -14,42 +14,42 @@ import (
 // A mark makes it likely that two files of the same size are the same. It is made of
 // their ends, where a table has its own contents listed. Whether they are is told by
 // their fingerprints.
-type mark [8]byte
+type tailHash [8]byte
 
 const (
-	markBytes  = 16 << 10 // of the end
-	shareBytes = 64 << 10 // shorter files are not worth it
+	tailHashBytes = 16 << 10 // of the end
+	minReuseBytes = 64 << 10 // shorter files are not worth it
 )
 
 // markOf returns the mark of a file, zero for a short one.
-func markOf(fs vfs.FS, path string, size int64) (mark, error) {
-	if size < shareBytes {
-		return mark{}, nil
+func tailHashOf(fs vfs.FS, path string, size int64) (tailHash, error) {
+	if size < minReuseBytes {
+		return tailHash{}, nil
 	}
 	f, err := fs.Open(path)
 	if err != nil {
-		return mark{}, err
+		return tailHash{}, err
 	}
-	b := make([]byte, markBytes)
-	_, err = f.ReadAt(b, size-markBytes)
+	b := make([]byte, tailHashBytes)
+	_, err = f.ReadAt(b, size-tailHashBytes)
 	sum := sha256.Sum256(b)
-	return mark(sum[:len(mark{})]), errors.Join(err, f.Close())
+	return tailHash(sum[:len(tailHash{})]), errors.Join(err, f.Close())
 }
 
 // share links files of the present state that the snapshot seems to have as well.
-func (d *download) share() error {
+func (d *download) reuseLocalFiles() error {
 	p, ok := d.n.cfg.Machine.(Preparer)
 	if !ok {
 		return nil
 	}
 	type kind struct {
 		size int64
-		mark mark
+		mark tailHash
 	}
 	wanted, sizes := make(map[kind]string), make(map[int64]bool)
 	for _, f := range d.files {
-		if f.mark != (mark{}) && !d.held[f.name] {
-			wanted[kind{f.size, f.mark}], sizes[f.size] = f.name, true
+		if f.tail != (tailHash{}) && !d.held[f.name] {
+			wanted[kind{f.size, f.tail}], sizes[f.size] = f.name, true
 		}
 	}
 	if len(wanted) == 0 {
@@ -65,8 +65,8 @@ func (d *download) share() error {
 		if err != nil || !sizes[info.Size()] {
 			continue // gone meanwhile, or another one
 		}
-		sign, err := markOf(fs, path, info.Size())
-		name, ok := wanted[kind{info.Size(), sign}]
+		tail, err := tailHashOf(fs, path, info.Size())
+		name, ok := wanted[kind{info.Size(), tail}]
 		if err != nil || !ok || d.held[name] {
 			continue
 		}

@@ -36,7 +36,7 @@ import (
 const (
 	streamSnapshot = "snapshot"
 	streamFormat   = 2                // 1 had CRCs of files
-	streamPatience = 10 * time.Second // without progress
+	streamTimeout  = 10 * time.Second // without progress
 	streamBuffer   = 64 << 10
 	maxRecord      = 16 << 20
 	maxFiles       = 1 << 20
@@ -47,10 +47,10 @@ var (
 	errRefused = errors.New("slave refuses the snapshot")
 )
 
-type shipFile struct {
+type snapshotFile struct {
 	name string
 	size int64
-	mark mark // zero: not known
+	tail tailHash // zero: not known
 }
 
 // stream reads and writes records with a deadline that progress moves.
@@ -59,12 +59,12 @@ type stream struct {
 }
 
 func (s stream) Read(p []byte) (int, error) {
-	_ = s.conn.SetReadDeadline(time.Now().Add(streamPatience))
+	_ = s.conn.SetReadDeadline(time.Now().Add(streamTimeout))
 	return s.conn.Read(p)
 }
 
 func (s stream) Write(p []byte) (int, error) {
-	_ = s.conn.SetWriteDeadline(time.Now().Add(streamPatience))
+	_ = s.conn.SetWriteDeadline(time.Now().Add(streamTimeout))
 	return s.conn.Write(p)
 }
 
@@ -79,7 +79,7 @@ func (s stream) send(payload []byte) error {
 // slowly sends a record of size bytes, which f puts together. Until f returns, a byte
 // of what it has put leaves now and then, which keeps the reader patient. After an
 // error of f the record is not complete.
-func (s stream) slowly(size int, f func(put func([]byte)) error) error {
+func (s stream) sendSlowly(size int, f func(put func([]byte)) error) error {
 	var out struct {
 		sync.Mutex
 		b []byte
@@ -95,7 +95,7 @@ func (s stream) slowly(size int, f func(put func([]byte)) error) error {
 	done := make(chan struct{})
 	var drip sync.WaitGroup
 	drip.Go(func() {
-		tick := time.NewTicker(streamPatience / 4)
+		tick := time.NewTicker(streamTimeout / 4)
 		defer tick.Stop()
 		for {
 			select {
@@ -141,12 +141,12 @@ func (s stream) receive() ([]byte, error) {
 }
 
 // ship sends the checkpoint in dir to the receiver of m.
-func (n *Node) ship(ctx context.Context, m *pb.Message, dir string) error {
+func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) error {
 	files, err := n.listFiles(dir, "")
 	if err != nil {
 		return err
 	}
-	n.sums.keep(files)
+	n.fingerprints.keep(files)
 	conn, err := n.mesh.Open(ctx, ID(m.GetTo()), streamSnapshot)
 	if err != nil {
 		return err
@@ -154,15 +154,15 @@ func (n *Node) ship(ctx context.Context, m *pb.Message, dir string) error {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	s := stream{conn}
-	head := encodeShipment(m, files)
-	err = s.slowly(len(head)+len(files)*len(mark{}), func(put func([]byte)) error {
+	head := encodeManifest(m, files)
+	err = s.sendSlowly(len(head)+len(files)*len(tailHash{}), func(put func([]byte)) error {
 		put(head)
 		for _, f := range files {
-			sign, err := markOf(n.fs, n.fs.PathJoin(dir, f.name), f.size)
+			tail, err := tailHashOf(n.fs, n.fs.PathJoin(dir, f.name), f.size)
 			if err != nil {
 				return err
 			}
-			put(sign[:])
+			put(tail[:])
 		}
 		return nil
 	})
@@ -174,7 +174,7 @@ func (n *Node) ship(ctx context.Context, m *pb.Message, dir string) error {
 		return err
 	}
 	for _, f := range files {
-		if err := n.shipFile(s, n.fs.PathJoin(dir, f.name), f, held); err != nil {
+		if err := n.streamFile(s, n.fs.PathJoin(dir, f.name), f, held); err != nil {
 			return fmt.Errorf("send %s: %w", f.name, err)
 		}
 	}
@@ -203,7 +203,7 @@ func (s stream) reply() (map[string]fingerprint, error) {
 	return held, nil
 }
 
-func (n *Node) shipFile(s stream, path string, f shipFile, held map[string]fingerprint) error {
+func (n *Node) streamFile(s stream, path string, f snapshotFile, held map[string]fingerprint) error {
 	if sum, ok := held[f.name]; ok {
 		if own, err := n.fingerprint(path, f.name); err == nil && own == sum {
 			return s.send([]byte{1})
@@ -225,18 +225,18 @@ func (n *Node) shipFile(s stream, path string, f shipFile, held map[string]finge
 	if k != f.size {
 		return fmt.Errorf("file has %d bytes, %d were announced", k, f.size)
 	}
-	n.sums.remember(n.fs, path, f.name, fingerprint(sum.Sum(nil)))
+	n.fingerprints.remember(n.fs, path, f.name, fingerprint(sum.Sum(nil)))
 	return s.send(sum.Sum(nil))
 }
 
 // listFiles returns the files below dir, by name.
-func (n *Node) listFiles(dir, prefix string) ([]shipFile, error) {
+func (n *Node) listFiles(dir, prefix string) ([]snapshotFile, error) {
 	names, err := n.fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(names)
-	var out []shipFile
+	var out []snapshotFile
 	for _, name := range names {
 		path := n.fs.PathJoin(dir, name)
 		info, err := n.fs.Stat(path)
@@ -244,7 +244,7 @@ func (n *Node) listFiles(dir, prefix string) ([]shipFile, error) {
 			return nil, err
 		}
 		if !info.IsDir() {
-			out = append(out, shipFile{name: prefix + name, size: info.Size()})
+			out = append(out, snapshotFile{name: prefix + name, size: info.Size()})
 			continue
 		}
 		below, err := n.listFiles(path, prefix+name+"/")
@@ -256,7 +256,7 @@ func (n *Node) listFiles(dir, prefix string) ([]shipFile, error) {
 	return out, nil
 }
 
-func encodeShipment(m *pb.Message, files []shipFile) []byte {
+func encodeManifest(m *pb.Message, files []snapshotFile) []byte {
 	meta := m.GetSnapshot().GetMetadata()
 	b := []byte{streamFormat}
 	for _, v := range [...]uint64{m.GetTerm(), m.GetFrom(), m.GetTo(), meta.GetIndex(), meta.GetTerm()} {
@@ -275,7 +275,7 @@ func encodeShipment(m *pb.Message, files []shipFile) []byte {
 }
 
 // decodeShipment returns the message for raft and the files that follow.
-func decodeShipment(b []byte) (*pb.Message, []shipFile, error) {
+func decodeManifest(b []byte) (*pb.Message, []snapshotFile, error) {
 	if len(b) == 0 || b[0] != streamFormat {
 		return nil, nil, errStream
 	}
@@ -289,17 +289,17 @@ func decodeShipment(b []byte) (*pb.Message, []shipFile, error) {
 	if d.bad || count > maxFiles {
 		return nil, nil, errStream
 	}
-	var files []shipFile
+	var files []snapshotFile
 	for range count {
-		f := shipFile{name: d.text(), size: int64(d.uvarint())}
+		f := snapshotFile{name: d.text(), size: int64(d.uvarint())}
 		if d.bad || f.size < 0 || !localName(f.name) {
 			return nil, nil, errStream
 		}
 		files = append(files, f)
 	}
-	if len(d.b) == len(files)*len(mark{}) {
+	if len(d.b) == len(files)*len(tailHash{}) {
 		for i := range files {
-			d.b = d.b[copy(files[i].mark[:], d.b):]
+			d.b = d.b[copy(files[i].tail[:], d.b):]
 		}
 	}
 	return &pb.Message{

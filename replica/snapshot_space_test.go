@@ -8,14 +8,14 @@ import (
 )
 
 // secretive is a file system that does not tell how much room it has.
-type secretive struct{ vfs.FS }
+type noUsageFS struct{ vfs.FS }
 
-func (secretive) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
+func (noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
 
 // Snapshots are made and taken also where nobody tells how full the disk is.
-func TestUnknownRoom(t *testing.T) {
-	n := &Node{fs: secretive{vfs.NewMem()}}
-	if err := n.room(1 << 50); err != nil {
+func TestUnknownFreeSpace(t *testing.T) {
+	n := &Node{fs: noUsageFS{vfs.NewMem()}}
+	if err := n.checkSpace(1 << 50); err != nil {
 		t.Error(err)
 	}
 	if err := (&checkpoint{dir: "/"}).measure(n); err != nil {

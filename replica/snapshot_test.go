@@ -18,7 +18,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 			}
 		}
 		// A checkpoint from before the change is at hand.
-		_ = l.node.do(func(l *loop) error { l.shots.wanted = true; return nil })
+		_ = l.node.do(func(l *loop) error { l.checkpoints.wanted = true; return nil })
 		<-time.After(100 * time.Millisecond)
 		victim := others(c, l)[1]
 		old := victim.node.Status().ID
@@ -38,7 +38,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.eventually("a voter", func() bool { return victim.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 		for _, line := range []string{"Slave requested: STATE", "Slave requested: sub/BIG", "2/2 files"} {
 			if !victim.lines.has(line) {
 				t.Errorf("the slave does not say %q", line)
@@ -53,7 +53,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 
 // [S12, M7] What an interrupted transfer left and is verified is not sent
 // again; what differs is.
-func TestTransferGoesOn(t *testing.T) {
+func TestSnapshotResumes(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		victim := others(c, l)[1]
 		victim.kill(0)
@@ -70,7 +70,7 @@ func TestTransferGoesOn(t *testing.T) {
 		}
 		victim.start()
 		c.eventually("a voter", func() bool { return victim.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 		for _, line := range []string{"Slave skipping download of: sub/BIG", "Slave requested: STATE", "2/2 files"} {
 			if !victim.lines.has(line) {
 				t.Errorf("the slave does not say %q", line)
@@ -81,7 +81,7 @@ func TestTransferGoesOn(t *testing.T) {
 
 // A transfer that breaks off is reported, and begun again: without the report
 // the slave stays in raft's snapshot state for ever [M7].
-func TestTransferBreaks(t *testing.T) {
+func TestSnapshotInterrupted(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		victim := others(c, l)[1]
 		victim.kill(0)
@@ -95,7 +95,7 @@ func TestTransferBreaks(t *testing.T) {
 			<-time.After(10 * time.Millisecond)
 		}
 		c.eventually("a voter", func() bool { return victim.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }
 
@@ -118,6 +118,6 @@ func TestSnapshotCannotBeMade(t *testing.T) {
 		}
 		l.toy.full.Store(false)
 		c.eventually("a voter", func() bool { return victim.node.Status().Role == Follower })
-		c.even()
+		c.converge()
 	})
 }

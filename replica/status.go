@@ -112,20 +112,20 @@ type view struct {
 
 // Status returns a copy of the node's state.
 func (n *Node) Status() Status {
-	who, remains := n.self.get(), n.remains()
+	ident, remains := n.self.get(), n.hasOrphanedState()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	v := n.mu.view
 	s := Status{
-		ID: ID(who.ID), Seat: n.cfg.Seat, Role: v.role, Term: v.term, Leader: v.leader,
+		ID: ID(ident.ID), Seat: n.cfg.Seat, Role: v.role, Term: v.term, Leader: v.leader,
 		LastIndex: v.last, LastTerm: v.lastTerm, Commit: v.commit, Applied: v.applied,
-		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(who.Cluster),
+		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(ident.Cluster),
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
 	}
 	if n.mu.refusals.own.current() {
-		s.Refused = n.mu.refusals.own.why
+		s.Refused = n.mu.refusals.own.reason
 	}
-	if link.Now() < n.mu.unfitTill {
+	if link.Now() < n.mu.unfitUntil {
 		s.Unfit = n.mu.unfit
 	}
 	if since := n.writer.since.Load(); since != 0 {
@@ -153,7 +153,7 @@ func (q *peer) status(id ID) PeerStatus {
 	r := &q.report
 	s := PeerStatus{
 		ID: id, Seat: q.hello.Seat, Address: q.hello.Address, Up: q.up, Reported: q.reportedAt != 0,
-		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Match: q.match, Behind: q.behind, Late: q.chase.late, Weight: r.Weight,
+		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Match: q.match, Behind: q.behind, Late: q.lag.lag, Weight: r.Weight,
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
 	if q.reportedAt >= q.since {
@@ -161,7 +161,7 @@ func (q *peer) status(id ID) PeerStatus {
 	}
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {
-		s.Disk.Room = roomUnknown
+		s.Disk.Room = spaceUnknown
 	}
 	return s
 }
@@ -202,7 +202,7 @@ type Disk struct {
 // PeerStatus. Where there is less than no room, the log is kept shorter.
 func (n *Node) SetDisk(d Disk) {
 	if old := n.disk.Swap(&d); old.Room > 0 != (d.Room > 0) {
-		n.inbox.call(func(l *loop) { l.urgent = true })
+		n.inbox.call(func(l *loop) { l.reportDue = true })
 	}
 }
 
@@ -210,7 +210,7 @@ func (n *Node) SetDisk(d Disk) {
 // find them in their PeerStatus.
 func (n *Node) SetServing(where string) {
 	if old := n.serving.Swap(&where); *old != where {
-		n.inbox.call(func(l *loop) { l.urgent = true })
+		n.inbox.call(func(l *loop) { l.reportDue = true })
 	}
 }
 
@@ -221,20 +221,20 @@ func (n *Node) Leave(err error) { n.fail(err) }
 // reason ends it.
 func (n *Node) SetUnfit(reason string, d time.Duration) {
 	n.mu.Lock()
-	n.mu.unfit, n.mu.unfitTill = reason, 0
+	n.mu.unfit, n.mu.unfitUntil = reason, 0
 	if reason != "" {
-		n.mu.unfitTill = link.Now() + d
+		n.mu.unfitUntil = link.Now() + d
 	}
 	n.notifyLocked()
 	n.mu.Unlock()
-	n.inbox.call(func(l *loop) { l.urgent = true })
+	n.inbox.call(func(l *loop) { l.reportDue = true })
 }
 
 // lapseUnfit tells when the time of SetUnfit is over.
-func (n *Node) lapseUnfit() {
+func (n *Node) expireUnfit() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.mu.unfit != "" && link.Now() >= n.mu.unfitTill {
+	if n.mu.unfit != "" && link.Now() >= n.mu.unfitUntil {
 		n.mu.unfit = ""
 		n.notifyLocked()
 	}
@@ -267,7 +267,7 @@ func (n *Node) failure() error {
 // publish makes the loop's state visible at the end of a turn.
 func (l *loop) publish() {
 	n := l.n
-	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waits(), held: l.held, chosen: l.chosen, yielded: l.yielded, succeeded: l.barredBySuccessor(), resizing: l.waiting, behind: l.behind()}
+	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, succeeded: l.fenced(), resizing: l.resizeReason, behind: l.behindReason()}
 	for _, id := range l.conf.GetLearners() {
 		v.learners = append(v.learners, ID(id))
 	}
@@ -290,8 +290,8 @@ func (l *loop) publish() {
 		reply()
 	}
 	l.replies = nil
-	if l.urgent && n.mesh != nil {
-		l.urgent = false
+	if l.reportDue && n.mesh != nil {
+		l.reportDue = false
 		l.report()
 	}
 }
@@ -303,8 +303,8 @@ func (l *loop) noteMatches() {
 	defer l.n.mu.Unlock()
 	l.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if q := l.n.mu.peers[ID(id)]; q != nil {
-			q.match, q.behind = wal.Index(pr.Match), !l.pursuit.near[ID(id)]
-			q.chase.look(q.match, last, now)
+			q.match, q.behind = wal.Index(pr.Match), !l.catchUp.near[ID(id)]
+			q.lag.update(q.match, last, now)
 		}
 	})
 }

@@ -69,14 +69,14 @@ func (s *storage) FirstIndex() (uint64, error) { return uint64(s.log.FirstIndex(
 // Snapshot returns the checkpoint that is ready, or has one made.
 func (s *storage) Snapshot() (*pb.Snapshot, error) { return s.prepare() }
 
-func storageError(what string, i uint64, err error) error {
+func storageError(desc string, i uint64, err error) error {
 	switch {
 	case errors.Is(err, wal.ErrCompacted):
 		return raft.ErrCompacted
 	case errors.Is(err, wal.ErrUnavailable):
 		return raft.ErrUnavailable
 	}
-	panic(readError{fmt.Errorf("read %s at index %d: %w", what, i, err)})
+	panic(readError{fmt.Errorf("read %s at index %d: %w", desc, i, err)})
 }
 
 func max0(n int) int { return max(n, 0) }

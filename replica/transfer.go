@@ -16,7 +16,7 @@ import (
 )
 
 // handOverPatience bounds a hand-over: proposals wait while it goes on.
-const handOverPatience = 5 * time.Second
+const transferTimeout = 5 * time.Second
 
 // ErrNobody is returned when no other node can lead, or none did in time.
 var ErrNobody = errors.New("no other node can take over")
@@ -28,7 +28,7 @@ var ErrCatchingUp = fmt.Errorf("%w: it is being caught up, wait until its lag is
 // is in it is applied here and held by the slave, then the slave stands at once.
 // Proposals that come meanwhile wait; they are refused when the reign ends, and
 // go on when the hand-over fails before the slave was told.
-type handover struct {
+type leaderTransfer struct {
 	to       ID
 	deadline time.Duration
 	drain    bool // wait for what is in the log
@@ -40,13 +40,13 @@ type handover struct {
 
 // Transfer hands the leadership on to a voter. Nil: this node leads no more.
 func (n *Node) Transfer(ctx context.Context, to ID) error {
-	return n.handOver(ctx, func(*loop) (ID, error) { return to, nil })
+	return n.transferLeadership(ctx, func(*loop) (ID, error) { return to, nil })
 }
 
 // HandOver hands the leadership on to the slave that is furthest. If there is
 // none, this node goes on leading and the error is ErrNobody.
 func (n *Node) HandOver(ctx context.Context) error {
-	return n.handOver(ctx, func(l *loop) (ID, error) {
+	return n.transferLeadership(ctx, func(l *loop) (ID, error) {
 		if to := l.bestSlave(); to != 0 {
 			return to, nil
 		}
@@ -65,14 +65,14 @@ func (n *Node) Resign(ctx context.Context) error {
 	return n.do(func(l *loop) error { l.stepDown(); return nil })
 }
 
-func (n *Node) handOver(ctx context.Context, choose func(*loop) (ID, error)) error {
-	deadline := link.Now() + handOverPatience
+func (n *Node) transferLeadership(ctx context.Context, choose func(*loop) (ID, error)) error {
+	deadline := link.Now() + transferTimeout
 	if t, ok := ctx.Deadline(); ok {
 		deadline = min(deadline, link.Now()+time.Until(t))
 	}
 	done := make(chan error, 1)
 	n.inbox.call(func(l *loop) {
-		if l.reign == nil {
+		if l.leaderTerm == nil {
 			l.reply(done, ErrNotLeader)
 			return
 		}
@@ -81,7 +81,7 @@ func (n *Node) handOver(ctx context.Context, choose func(*loop) (ID, error)) err
 			l.reply(done, err)
 			return
 		}
-		l.beginHandover(&handover{to: to, deadline: deadline, drain: true, done: func(err error) { l.reply(done, err) }})
+		l.beginTransfer(&leaderTransfer{to: to, deadline: deadline, drain: true, done: func(err error) { l.reply(done, err) }})
 	})
 	select {
 	case err := <-done:
@@ -93,31 +93,31 @@ func (n *Node) handOver(ctx context.Context, choose func(*loop) (ID, error)) err
 	}
 }
 
-func (l *loop) beginHandover(h *handover) {
+func (l *loop) beginTransfer(h *leaderTransfer) {
 	_, voter := l.voters()[uint64(h.to)]
 	switch {
-	case l.reign == nil:
+	case l.leaderTerm == nil:
 		h.done(ErrNotLeader)
-	case l.handover != nil:
+	case l.transfer != nil:
 		h.done(errors.New("a hand-over is under way"))
 	case h.to == l.id:
 		h.done(nil)
-	case !voter || !l.answers(h.to):
+	case !voter || !l.responsive(h.to):
 		h.done(fmt.Errorf("%w: node %s does not answer", ErrNobody, idText(h.to)))
 	case l.progress(h.to).State == tracker.StateSnapshot:
 		h.done(ErrCatchingUp)
 	default:
-		l.reign.paused = true
-		l.handover = h
+		l.leaderTerm.paused = true
+		l.transfer = h
 	}
 }
 
 // advanceHandover does what a hand-over waits for.
-func (l *loop) advanceHandover() {
-	h := l.handover
+func (l *loop) advanceTransfer() {
+	h := l.transfer
 	late := link.Now() >= h.deadline
 	if !h.asked && !late {
-		if h.drain && (!l.n.props.idle(l.reign) || l.match(h.to) < l.n.wal.LastIndex()) {
+		if h.drain && (!l.n.props.idle(l.leaderTerm) || l.match(h.to) < l.n.wal.LastIndex()) {
 			return
 		}
 		h.asked = true
@@ -133,35 +133,35 @@ func (l *loop) advanceHandover() {
 		l.stepDown() // the slave may still hear that it should stand, and the others would vote for it
 		return
 	}
-	l.reign.paused = false
-	l.endHandover()
+	l.leaderTerm.paused = false
+	l.endTransfer()
 	if h.asked && !aborted {
 		l.rn.TransferLeader(uint64(l.id)) // takes it back
 	}
 }
 
 // endHandover tells who waits for it. Without an error the leadership is gone.
-func (l *loop) endHandover() {
-	if h := l.handover; h != nil {
-		l.handover = nil
+func (l *loop) endTransfer() {
+	if h := l.transfer; h != nil {
+		l.transfer = nil
 		h.done(h.err)
 	}
 }
 
 // abdicate gives the leadership up without waiting for this node's own disk.
-func (l *loop) abdicate() {
-	if l.reign == nil || l.handover != nil && l.handover.asked {
+func (l *loop) resignNow() {
+	if l.leaderTerm == nil || l.transfer != nil && l.transfer.asked {
 		return
 	}
-	l.endHandover()
+	l.endTransfer()
 	to := l.bestSlave()
 	if to == 0 {
 		l.stepDown()
 		return
 	}
-	l.beginHandover(&handover{
+	l.beginTransfer(&leaderTransfer{
 		to:       to,
-		deadline: link.Now() + electionTick*beat,
+		deadline: link.Now() + electionTick*tickInterval,
 		done: func(err error) {
 			if err != nil {
 				l.stepDown()
@@ -172,8 +172,8 @@ func (l *loop) abdicate() {
 
 // answers reports whether a node has a link, and has not been silent on it for so
 // long that it may be frozen.
-func (l *loop) answers(id ID) bool {
-	return l.n.up()[id] && l.n.mesh.Heard(id) < standstill/2
+func (l *loop) responsive(id ID) bool {
+	return l.n.up()[id] && l.n.mesh.Heard(id) < maxPause/2
 }
 
 func (l *loop) match(id ID) wal.Index { return wal.Index(l.progress(id).Match) }
@@ -205,7 +205,7 @@ func (l *loop) bestSlave() ID {
 		}
 	}
 	l.n.mu.Unlock()
-	all = slices.DeleteFunc(all, func(s slave) bool { return !l.answers(s.id) || l.progress(s.id).State == tracker.StateSnapshot })
+	all = slices.DeleteFunc(all, func(s slave) bool { return !l.responsive(s.id) || l.progress(s.id).State == tracker.StateSnapshot })
 	if len(all) == 0 {
 		return 0
 	}

@@ -20,7 +20,7 @@ func TestTransfer(t *testing.T) {
 			outcomes := make(chan error, 300)
 			for range 100 {
 				b := c.batch()
-				l.node.Propose([]byte(b), func(_ any, err error) { c.judge.outcome(b, err); outcomes <- err })
+				l.node.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err); outcomes <- err })
 			}
 			<-time.After(10 * time.Millisecond)
 			to := others(c, l)[c.rng.IntN(2)]
@@ -39,7 +39,7 @@ func TestTransfer(t *testing.T) {
 				t.Errorf("%s leads, %s was to", got.name, to.name)
 			}
 		}
-		c.even()
+		c.converge()
 	})
 }
 
@@ -71,7 +71,7 @@ func TestHandOverToSilentSlaves(t *testing.T) {
 		for _, h := range others(c, l) {
 			c.net.Hold(h.name, l.name, true)
 		}
-		<-time.After(standstill * 3 / 4)
+		<-time.After(maxPause * 3 / 4)
 		if err := l.node.HandOver(context.Background()); !errors.Is(err, ErrNobody) {
 			t.Errorf("hand-over: %v", err)
 		}

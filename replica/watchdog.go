@@ -23,7 +23,7 @@ func (n *Node) watch(ctx context.Context) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	var warned int64
-	w := waiting{every: every, looked: link.Now()}
+	w := appendTimer{every: every, lastCheck: link.Now()}
 	for {
 		select {
 		case <-ctx.Done():
@@ -31,18 +31,18 @@ func (n *Node) watch(ctx context.Context) {
 		case <-tick.C:
 		}
 		since := n.writer.since.Load()
-		age := w.look(link.Now(), since)
+		age := w.update(link.Now(), since)
 		switch {
 		case since == 0:
 		case age >= lim.AppendDead:
-			n.fail(fmt.Errorf("%w: an append to the log is not durable after %v", ErrStalled, age.Round(beat)))
+			n.fail(fmt.Errorf("%w: an append to the log is not durable after %v", ErrStalled, age.Round(tickInterval)))
 			return
 		case age >= lim.AppendSlow && warned != since:
 			warned = since
-			reason := fmt.Sprintf("disk: an append to the log is not durable after %v", age.Round(beat))
+			reason := fmt.Sprintf("disk: an append to the log is not durable after %v", age.Round(tickInterval))
 			n.log.Warn("Disk is slow", "reason", reason)
 			n.SetUnfit(reason, lim.Unfit)
-			n.inbox.call(func(l *loop) { l.abdicate() })
+			n.inbox.call(func(l *loop) { l.resignNow() })
 		}
 	}
 }
@@ -50,17 +50,17 @@ func (n *Node) watch(ctx context.Context) {
 // waiting tells how long the writer has been at one append while this process ran.
 // A process that stood still, or a machine that was suspended, learns nothing
 // about its disk: it is not to blame for that time.
-type waiting struct {
-	every  time.Duration // between two looks
-	looked time.Duration // when it looked last
-	since  int64         // of the append
-	age    time.Duration
+type appendTimer struct {
+	every     time.Duration // between two looks
+	lastCheck time.Duration // when it looked last
+	since     int64         // of the append
+	age       time.Duration
 }
 
 // look gives the time for an append that began at since, 0 for none.
-func (w *waiting) look(now time.Duration, since int64) time.Duration {
-	passed := min(now-w.looked, 2*w.every)
-	w.looked = now
+func (w *appendTimer) update(now time.Duration, since int64) time.Duration {
+	passed := min(now-w.lastCheck, 2*w.every)
+	w.lastCheck = now
 	switch {
 	case since == 0:
 		w.age = 0

@@ -6,8 +6,8 @@ import (
 )
 
 // The time in which the whole process stood still is not the disk's.
-func TestWaiting(t *testing.T) {
-	w := waiting{every: time.Second, looked: 100 * time.Second}
+func TestAppendTimer(t *testing.T) {
+	w := appendTimer{every: time.Second, lastCheck: 100 * time.Second}
 	for i, c := range []struct{ now, since, age time.Duration }{
 		{101 * time.Second, 0, 0},
 		{102 * time.Second, 101500 * time.Millisecond, 500 * time.Millisecond},
@@ -18,7 +18,7 @@ func TestWaiting(t *testing.T) {
 		{300 * time.Second, 202 * time.Second, 2 * time.Second},
 		{301 * time.Second, 0, 0},
 	} {
-		if age := w.look(c.now, int64(c.since)); age != c.age {
+		if age := w.update(c.now, int64(c.since)); age != c.age {
 			t.Errorf("look %d: %v, want %v", i, age, c.age)
 		}
 	}

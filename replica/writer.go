@@ -17,10 +17,10 @@ import (
 // once, and then delivers the answers that waited for it: that is where
 // batches of several turns become one flush.
 type writer struct {
-	node *Node
-	mu   sync.Mutex
-	wait []writeTask
-	wake chan struct{}
+	node  *Node
+	mu    sync.Mutex
+	queue []writeTask
+	wake  chan struct{}
 
 	dirty bool        // the writer's own: something that answers depend on is not flushed
 	buf   []wal.Entry // the writer's own
@@ -47,11 +47,11 @@ func (w *writer) push(t writeTask) {
 	if len(t.msg.GetEntries()) > 0 {
 		w.unsynced.Add(1)
 	}
-	if gives(t.msg) {
+	if grantsVote(t.msg) {
 		w.votes.Add(1)
 	}
 	w.mu.Lock()
-	w.wait = append(w.wait, t)
+	w.queue = append(w.queue, t)
 	w.mu.Unlock()
 	select {
 	case w.wake <- struct{}{}:
@@ -68,7 +68,7 @@ func (w *writer) run(ctx context.Context) {
 		case <-w.wake:
 		}
 		w.mu.Lock()
-		tasks, w.wait = w.wait, tasks[:0]
+		tasks, w.queue = w.queue, tasks[:0]
 		w.mu.Unlock()
 		if err := w.write(tasks); err != nil {
 			if ctx.Err() != nil {
@@ -98,7 +98,7 @@ func (w *writer) write(tasks []writeTask) error {
 			from = to
 			continue
 		}
-		if err := w.alone(tasks[from]); err != nil {
+		if err := w.runSingle(tasks[from]); err != nil {
 			return err
 		}
 		from++
@@ -122,7 +122,7 @@ func (w *writer) group(tasks []writeTask) error {
 		}
 	}
 	for _, t := range tasks {
-		w.kept(t.msg)
+		w.markDurable(t.msg)
 	}
 	for _, t := range tasks {
 		w.node.deliver(t.msg.GetResponses())
@@ -131,18 +131,18 @@ func (w *writer) group(tasks []writeTask) error {
 }
 
 // kept counts out a message that is durable.
-func (w *writer) kept(m *pb.Message) {
+func (w *writer) markDurable(m *pb.Message) {
 	if len(m.GetEntries()) > 0 {
 		w.unsynced.Add(-1)
 	}
-	if gives(m) && w.votes.Add(-1) == 0 {
+	if grantsVote(m) && w.votes.Add(-1) == 0 {
 		w.node.notify()
 	}
 }
 
 // gives reports whether an answer that waits for a message gives somebody a vote, or
 // promises one.
-func gives(m *pb.Message) bool {
+func grantsVote(m *pb.Message) bool {
 	return slices.ContainsFunc(m.GetResponses(), func(r *pb.Message) bool {
 		return (r.GetType() == pb.MsgVoteResp || r.GetType() == pb.MsgPreVoteResp) && !r.GetReject()
 	})
@@ -180,7 +180,7 @@ func (w *writer) flush() error {
 }
 
 // alone does a call, or installs the snapshot of a message.
-func (w *writer) alone(t writeTask) error {
+func (w *writer) runSingle(t writeTask) error {
 	if t.call != nil {
 		if t.slow {
 			w.since.Store(0)
@@ -197,7 +197,7 @@ func (w *writer) alone(t writeTask) error {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	w.kept(t.msg)
+	w.markDurable(t.msg)
 	w.node.deliver(t.msg.GetResponses())
 	return nil
 }

@@ -8,24 +8,24 @@ import (
 
 // The election waits for a vote that is on its way to the disk, and is told when it
 // is there. A refusal is none.
-func TestVoteOnItsWay(t *testing.T) {
+func TestUnflushedVote(t *testing.T) {
 	n := &Node{}
 	n.mu.changed = make(chan struct{})
 	n.writer.init(n)
 	answer := func(kind pb.MessageType, refused bool) *pb.Message {
 		return &pb.Message{Responses: []*pb.Message{{Type: kind.Enum(), Reject: &refused}}}
 	}
-	gift, refusal := answer(pb.MsgVoteResp, false), answer(pb.MsgVoteResp, true)
+	grant, refusal := answer(pb.MsgVoteResp, false), answer(pb.MsgVoteResp, true)
 	n.writer.push(writeTask{msg: refusal})
 	if n.writer.votes.Load() != 0 {
 		t.Error("a refusal counts as a vote")
 	}
-	n.writer.push(writeTask{msg: gift})
+	n.writer.push(writeTask{msg: grant})
 	if n.writer.votes.Load() != 1 {
 		t.Error("a vote does not count")
 	}
 	changed := n.Changed()
-	n.writer.kept(gift)
+	n.writer.markDurable(grant)
 	if n.writer.votes.Load() != 0 {
 		t.Error("a vote that is on disk counts as on its way")
 	}

@@ -15,10 +15,10 @@ import (
 
 // A dialer keeps trying one address.
 type dialer struct {
-	addr   string
-	cancel context.CancelFunc
-	again  chan struct{} // do not wait any longer
-	mute   int           // attempts in a row that ended without a word when TLS began
+	addr         string
+	cancel       context.CancelFunc
+	wake         chan struct{} // do not wait any longer
+	silentCloses int           // attempts in a row that ended without a word when TLS began
 }
 
 // SetPeers says where other nodes may be found. Addresses that are new are
@@ -47,19 +47,19 @@ func (m *Mesh) dialLocked() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(m.mu.ctx)
-		d := &dialer{addr: addr, cancel: cancel, again: make(chan struct{}, 1)}
+		d := &dialer{addr: addr, cancel: cancel, wake: make(chan struct{}, 1)}
 		m.mu.dialers[addr] = d
 		m.wg.Go(func() { m.dial(ctx, d) })
 	}
 }
 
 // poke makes all dialers try at once: somebody has come up.
-func (m *Mesh) poke() {
+func (m *Mesh) wakeDialers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.mu.dialers {
 		select {
-		case d.again <- struct{}{}:
+		case d.wake <- struct{}{}:
 		default:
 		}
 	}
@@ -74,7 +74,7 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 		if ctx.Err() != nil {
 			return
 		}
-		m.refused(d.addr, err)
+		m.noteDialResult(d.addr, err)
 		if text := reason(err); text != last {
 			m.cfg.Log.Log(ctx, severity(err), "No link", "to", d.addr, "reason", text)
 			last = text
@@ -82,10 +82,10 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 		if m.cfg.Clock()-began > m.cfg.Retry[1] {
 			wait = m.cfg.Retry[0]
 		}
-		if errors.Is(err, errSelf) || errors.Is(err, errTwice) {
+		if errors.Is(err, errSelf) || errors.Is(err, errDuplicate) {
 			wait = m.cfg.Retry[1]
 		}
-		d.rest(ctx, wait/2+rand.N(wait))
+		d.sleep(ctx, wait/2+rand.N(wait))
 		wait = min(2*wait, m.cfg.Retry[1])
 	}
 }
@@ -108,33 +108,33 @@ func severity(err error) slog.Level {
 }
 
 // rest waits for d, for a poke or for ctx.
-func (d *dialer) rest(ctx context.Context, wait time.Duration) {
+func (d *dialer) sleep(ctx context.Context, wait time.Duration) {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-d.again:
+	case <-d.wake:
 	case <-ctx.Done():
 	}
 }
 
-var errTwice = errors.New("this node is linked already by another address")
+var errDuplicate = errors.New("this node is linked already by another address")
 
 // transmit dials once and writes until the connection breaks.
 func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
-	said := m.self.Load()
-	hello, c, bare, err := m.meet(ctx, d)
+	helloVersion := m.helloVersion.Load()
+	hello, c, tlsErr, err := m.connectPeer(ctx, d)
 	if err != nil {
 		return err
 	}
-	out := newOutbound(m, hello, d.addr, c, said)
+	out := newOutbound(m, hello, d.addr, c, helloVersion)
 	p := m.peer(hello.ID)
 	if !p.attachOut(out) {
 		_ = c.Close()
-		return errTwice
+		return errDuplicate
 	}
-	m.tell(out, bare)
-	m.refused(d.addr, nil)
+	m.logEncryption(out, tlsErr)
+	m.noteDialResult(d.addr, nil)
 	stop := context.AfterFunc(ctx, func() { p.drop(out, errors.New("the address is not wanted any more")) })
 	defer stop()
 	// The other side never writes on this connection: a read ends when it broke.
@@ -153,22 +153,22 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 
 // meet connects to the node of a dialer, over TLS if this node has it. Where that is optional, a
 // node without it is linked all the same, and so is one whose certificate is wrong. bare is why.
-func (m *Mesh) meet(ctx context.Context, d *dialer) (hello Hello, c net.Conn, bare, err error) {
+func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.Conn, tlsErr, err error) {
 	hello, c, err = m.connect(ctx, d.addr, "", m.cfg.TLS != nil)
-	if !errors.Is(err, errMute) {
-		d.mute = 0
-	} else if d.mute++; d.mute > 1 { // a process that ends does it, too, but once
+	if !errors.Is(err, errClosedOnTLS) {
+		d.silentCloses = 0
+	} else if d.silentCloses++; d.silentCloses > 1 { // a process that ends does it, too, but once
 		err = errTLS{err}
 	}
 	if !m.cfg.TLSOptional || !errors.As(err, new(errTLS)) && !errors.As(err, new(refusal)) {
 		return hello, c, nil, err
 	}
-	bare = err
+	tlsErr = err
 	hello, c, err = m.connect(ctx, d.addr, "", false)
-	if errors.As(err, new(refusal)) && err.Error() != bare.Error() {
-		err = fmt.Errorf("%w; without TLS: %w", bare, err) // the other side may take only links with it
+	if errors.As(err, new(refusal)) && err.Error() != tlsErr.Error() {
+		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the other side may take only links with it
 	}
-	return hello, c, bare, err
+	return hello, c, tlsErr, err
 }
 
 // connect dials and shakes hands. The look-up of a name may take as long as a
@@ -184,12 +184,12 @@ func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hel
 		return Hello{}, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
-	hello, c, err := m.introduce(raw, addr, kind, secure)
+	hello, c, err := m.handshake(raw, addr, kind, secure)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
 	if err == nil && kind == "" {
-		err = bound(raw)
+		err = setUserTimeout(raw)
 	}
 	if err != nil {
 		_ = raw.Close()
@@ -199,7 +199,7 @@ func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hel
 }
 
 // introduce shakes hands on a connection that was just made, first for TLS.
-func (m *Mesh) introduce(raw net.Conn, addr, kind string, secure bool) (Hello, net.Conn, error) {
+func (m *Mesh) handshake(raw net.Conn, addr, kind string, secure bool) (Hello, net.Conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
 		return Hello{}, nil, err
 	}
@@ -211,5 +211,5 @@ func (m *Mesh) introduce(raw net.Conn, addr, kind string, secure bool) (Hello, n
 		}
 	}
 	hello, err := m.dialHandshake(c, kind)
-	return hello, c, alerted(err)
+	return hello, c, explainAlert(err)
 }

@@ -25,15 +25,15 @@ import (
 // A payload longer than a fragment is cut; the fragments of one class follow
 // each other in order, those of other classes may come between them.
 const (
-	frameHeader = 8
-	maxFragment = 1<<16 - 1 - frameHeader
-	flagFirst   = 1
-	flagLast    = 2
-	flagLength  = 4
-	lengthBytes = 4
-	roomAhead   = 1<<20 + 1<<16 // bytes: an entry of the log with what is around it
-	signOfLife  = 0xff
-	renewal     = 0xfe
+	frameHeader    = 8
+	maxFragment    = 1<<16 - 1 - frameHeader
+	flagFirst      = 1
+	flagLast       = 2
+	flagLength     = 4
+	lengthBytes    = 4
+	maxPrealloc    = 1<<20 + 1<<16 // bytes: an entry of the log with what is around it
+	keepAliveFrame = 0xff
+	helloFrame     = 0xfe
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -89,24 +89,24 @@ func (f *frameReader) next() (Class, []byte, error) {
 		return 0, nil, fmt.Errorf("%w: class %d, flags %#x", ErrFrame, class, flags)
 	}
 	_, _ = f.r.Discard(frameHeader) // never fails after Peek
-	if class == signOfLife {
+	if class == keepAliveFrame {
 		if sum != want {
 			return 0, nil, errSum
 		}
 		return 0, nil, nil
 	}
-	if class == renewal {
+	if class == helloFrame {
 		fragment, err := f.fragment(nil, size, sum, want)
-		return renewal, fragment, err
+		return helloFrame, fragment, err
 	}
 	return f.join(Class(class), flags, size, sum, want)
 }
 
 func valid(class, flags byte, size int) bool {
 	switch class {
-	case signOfLife:
+	case keepAliveFrame:
 		return flags == 0 && size == 0
-	case renewal:
+	case helloFrame:
 		return flags == 0 && size <= maxBlock
 	}
 	if flags == flagFirst|flagLength {
@@ -125,8 +125,8 @@ func (f *frameReader) join(c Class, flags byte, size int, sum, want uint32) (Cla
 	if len(f.part[c])+size > f.max {
 		return 0, nil, f.tooLong()
 	}
-	if told := f.want[c]; told != 0 && len(f.part[c])+size > told {
-		return 0, nil, f.notAsTold(c, len(f.part[c])+size)
+	if announced := f.want[c]; announced != 0 && len(f.part[c])+size > announced {
+		return 0, nil, f.lengthMismatch(c, len(f.part[c])+size)
 	}
 	if flags&flagLength != 0 {
 		var err error
@@ -143,8 +143,8 @@ func (f *frameReader) join(c Class, flags byte, size int, sum, want uint32) (Cla
 		f.part[c] = payload
 		return 0, nil, nil
 	}
-	if told := f.want[c]; told != 0 && told != len(payload) {
-		return 0, nil, f.notAsTold(c, len(payload))
+	if announced := f.want[c]; announced != 0 && announced != len(payload) {
+		return 0, nil, f.lengthMismatch(c, len(payload))
 	}
 	f.part[c], f.want[c] = nil, 0
 	return c, payload, nil
@@ -166,11 +166,11 @@ func (f *frameReader) length(c Class, sum uint32) (uint32, error) {
 	case n <= maxFragment:
 		return 0, fmt.Errorf("%w: several fragments for a payload of %d bytes", ErrFrame, n)
 	}
-	f.part[c], f.want[c] = make([]byte, 0, min(int(n), roomAhead)), int(n)
+	f.part[c], f.want[c] = make([]byte, 0, min(int(n), maxPrealloc)), int(n)
 	return sum, nil
 }
 
-func (f *frameReader) notAsTold(c Class, n int) error {
+func (f *frameReader) lengthMismatch(c Class, n int) error {
 	return fmt.Errorf("%w: a payload of %d bytes, %d were told", ErrFrame, n, f.want[c])
 }
 

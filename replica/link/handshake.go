@@ -55,21 +55,21 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 	if err != nil {
 		return Hello{}, err
 	}
-	mine := appendHello(appendText(nil, kind), m.cfg.Self())
-	if err := writeBlock(c, mine, m.proof("D", nonces, mine)); err != nil {
+	local := appendHello(appendText(nil, kind), m.cfg.Self())
+	if err := writeBlock(c, local, m.proof("D", nonces, local)); err != nil {
 		return Hello{}, err
 	}
-	theirs, proof, err := readBlock(c)
+	remote, proof, err := readBlock(c)
 	if errors.Is(err, io.EOF) || platform.Is(err, syscall.ECONNRESET) {
 		return Hello{}, fmt.Errorf("%w, or does not accept ours: %w", ErrToken, err)
 	}
 	if err != nil {
 		return Hello{}, err
 	}
-	if !hmac.Equal(proof, m.proof("A", nonces, mine, theirs)) {
+	if !hmac.Equal(proof, m.proof("A", nonces, local, remote)) {
 		return Hello{}, ErrToken
 	}
-	verdict, peer, err := parseBlock(theirs)
+	verdict, peer, err := parseBlock(remote)
 	if err != nil {
 		return Hello{}, err
 	}
@@ -86,34 +86,34 @@ func (m *Mesh) acceptHandshake(c net.Conn, first []byte) (Hello, string, error) 
 	if err != nil {
 		return Hello{}, "", err
 	}
-	theirs, proof, err := readBlock(c)
+	remote, proof, err := readBlock(c)
 	if err != nil {
 		return Hello{}, "", err
 	}
-	if !hmac.Equal(proof, m.proof("D", nonces, theirs)) {
+	if !hmac.Equal(proof, m.proof("D", nonces, remote)) {
 		return Hello{}, "", ErrToken
 	}
-	kind, peer, err := parseBlock(theirs)
+	kind, peer, err := parseBlock(remote)
 	if err != nil {
 		return Hello{}, "", err
 	}
 	if len(kind) > maxKind {
 		return Hello{}, "", errBlock
 	}
-	no := m.protected(c, peer)
-	if no == nil {
-		no = m.admit(peer)
+	rejection := m.checkCertificate(c, peer)
+	if rejection == nil {
+		rejection = m.admit(peer)
 	}
 	verdict := ""
-	if no != nil {
-		verdict = no.Error()
+	if rejection != nil {
+		verdict = rejection.Error()
 	}
-	mine := appendHello(appendText(nil, verdict), m.cfg.Self())
-	if err := writeBlock(c, mine, m.proof("A", nonces, theirs, mine)); err != nil {
+	local := appendHello(appendText(nil, verdict), m.cfg.Self())
+	if err := writeBlock(c, local, m.proof("A", nonces, remote, local)); err != nil {
 		return peer, kind, err
 	}
-	if no != nil {
-		return peer, kind, no
+	if rejection != nil {
+		return peer, kind, rejection
 	}
 	return peer, kind, c.SetDeadline(time.Time{})
 }
@@ -130,8 +130,8 @@ func (m *Mesh) admit(peer Hello) error {
 	if peer.ID == 0 {
 		return errors.New("a node without an identity")
 	}
-	if me := m.cfg.Self(); peer.ID == me.ID {
-		if peer.Incarnation == me.Incarnation {
+	if self := m.cfg.Self(); peer.ID == self.ID {
+		if peer.Incarnation == self.Incarnation {
 			return errSelf
 		}
 		return fmt.Errorf("%w at %s: a directory was copied; empty that of the copy, and it is caught up", errCopy, peer.Address)
@@ -147,43 +147,43 @@ var (
 // exchange sends a nonce and reads the other one, of which the first bytes may be here. It returns
 // nonceD, nonceA, and what ties them to a connection over TLS.
 func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
-	tie, err := binding(c)
+	binding, err := channelBinding(c)
 	if err != nil {
 		return nil, err
 	}
-	mine := make([]byte, len(magic)+nonceSize)
-	copy(mine, magic)
-	if _, err := rand.Read(mine[len(magic):]); err != nil {
+	local := make([]byte, len(magic)+nonceSize)
+	copy(local, magic)
+	if _, err := rand.Read(local[len(magic):]); err != nil {
 		return nil, err
 	}
 	if dialed {
-		if _, err := c.Write(mine); err != nil {
+		if _, err := c.Write(local); err != nil {
 			return nil, err
 		}
 	}
-	theirs := make([]byte, len(magic)+nonceSize)
-	if _, err := io.ReadFull(c, theirs[copy(theirs, first):len(magic)]); err != nil {
+	remote := make([]byte, len(magic)+nonceSize)
+	if _, err := io.ReadFull(c, remote[copy(remote, first):len(magic)]); err != nil {
 		return nil, err
 	}
-	if string(theirs[:len(family)]) != family {
-		return nil, fmt.Errorf("not a node of this protocol: it began with %q, expected %q", theirs[:len(magic)], magic)
+	if string(remote[:len(family)]) != family {
+		return nil, fmt.Errorf("not a node of this protocol: it began with %q, expected %q", remote[:len(magic)], magic)
 	}
-	if _, err := io.ReadFull(c, theirs[len(magic):]); err != nil {
+	if _, err := io.ReadFull(c, remote[len(magic):]); err != nil {
 		return nil, err
 	}
-	if string(theirs[:len(magic)]) != magic {
+	if string(remote[:len(magic)]) != magic {
 		if !dialed {
-			_, _ = c.Write(mine) // so that the other side can say why, too
+			_, _ = c.Write(local) // so that the other side can say why, too
 		}
-		return nil, fmt.Errorf("%w: it began with %q, this node with %q", ErrProtocol, theirs[:len(magic)], magic)
+		return nil, fmt.Errorf("%w: it began with %q, this node with %q", ErrProtocol, remote[:len(magic)], magic)
 	}
 	if dialed {
-		return slices.Concat(mine[len(magic):], theirs[len(magic):], tie), nil
+		return slices.Concat(local[len(magic):], remote[len(magic):], binding), nil
 	}
-	if _, err := c.Write(mine); err != nil {
+	if _, err := c.Write(local); err != nil {
 		return nil, err
 	}
-	return slices.Concat(theirs[len(magic):], mine[len(magic):], tie), nil
+	return slices.Concat(remote[len(magic):], local[len(magic):], binding), nil
 }
 
 // proof binds the direction, both nonces and the blocks so far to the token.

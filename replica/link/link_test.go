@@ -16,7 +16,7 @@ import (
 )
 
 // station is a handler that passes on what it is told.
-type station struct {
+type chanHandler struct {
 	up      chan Hello
 	down    chan ID
 	got     chan []byte
@@ -24,28 +24,28 @@ type station struct {
 	refuse  error
 }
 
-func newStation() *station {
-	return &station{up: make(chan Hello, 10), down: make(chan ID, 10), got: make(chan []byte, 10000), streams: make(chan net.Conn, 1)}
+func newChanHandler() *chanHandler {
+	return &chanHandler{up: make(chan Hello, 10), down: make(chan ID, 10), got: make(chan []byte, 10000), streams: make(chan net.Conn, 1)}
 }
 
-func (s *station) Admit(Hello) error                       { return s.refuse }
-func (s *station) Up(h Hello)                              { s.up <- h }
-func (s *station) Down(id ID, _ error)                     { s.down <- id }
-func (s *station) Receive(_ ID, c Class, p []byte)         { s.got <- append([]byte{byte(c)}, p...) }
-func (s *station) Stream(_ Hello, _ string, conn net.Conn) { s.streams <- conn }
+func (s *chanHandler) Admit(Hello) error                       { return s.refuse }
+func (s *chanHandler) Up(h Hello)                              { s.up <- h }
+func (s *chanHandler) Down(id ID, _ error)                     { s.down <- id }
+func (s *chanHandler) Receive(_ ID, c Class, p []byte)         { s.got <- append([]byte{byte(c)}, p...) }
+func (s *chanHandler) Stream(_ Hello, _ string, conn net.Conn) { s.streams <- conn }
 
 // node is a running mesh of a test.
 type node struct {
 	*Mesh
-	*station
+	*chanHandler
 	addr string
 	end  func()
 }
 
 func start(t *testing.T, id ID, token string) *node {
 	t.Helper()
-	n := &node{station: newStation()}
-	n.Mesh = New(Config{Token: token, Network: TCP{}, Bind: "127.0.0.1:0", Handler: n.station,
+	n := &node{chanHandler: newChanHandler()}
+	n.Mesh = New(Config{Token: token, Network: TCP{}, Bind: "127.0.0.1:0", Handler: n.chanHandler,
 		Self: func() Hello { return Hello{ID: id, Seat: "s", Incarnation: 1, Replicas: 3, Address: n.addr} }})
 	a, err := n.Listen()
 	if err != nil {
@@ -69,13 +69,13 @@ func start(t *testing.T, id ID, token string) *node {
 	return n
 }
 
-func take[T any](t *testing.T, c <-chan T, what string) T {
+func take[T any](t *testing.T, c <-chan T, desc string) T {
 	t.Helper()
 	select {
 	case v := <-c:
 		return v
 	case <-time.After(time.Minute):
-		t.Fatalf("no %s", what)
+		t.Fatalf("no %s", desc)
 		panic("unreachable")
 	}
 }
@@ -121,11 +121,11 @@ func TestLink(t *testing.T) {
 			t.Errorf("the kernel gives up a stream after %v", got)
 		}
 	}
-	a.known(2).mu.Lock()
-	if got := timeoutOf(t, a.known(2).out.conn); got != userTimeout {
+	a.lookup(2).mu.Lock()
+	if got := timeoutOf(t, a.lookup(2).out.conn); got != userTimeout {
 		t.Errorf("the kernel gives up a link after %v", got)
 	}
-	a.known(2).mu.Unlock()
+	a.lookup(2).mu.Unlock()
 	if _, err := c.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -171,9 +171,9 @@ func TestOrderWithinAClass(t *testing.T) {
 
 func TestBrokenLinkComesBack(t *testing.T) {
 	a, b := pair(t)
-	a.known(2).mu.Lock()
-	conn := a.known(2).out.conn
-	a.known(2).mu.Unlock()
+	a.lookup(2).mu.Lock()
+	conn := a.lookup(2).out.conn
+	a.lookup(2).mu.Unlock()
 	_ = conn.Close()
 	take(t, a.down, "end")
 	take(t, b.down, "end")
@@ -181,7 +181,7 @@ func TestBrokenLinkComesBack(t *testing.T) {
 	take(t, b.up, "link")
 }
 
-func TestStrangers(t *testing.T) {
+func TestUnauthenticatedPeers(t *testing.T) {
 	a, b := start(t, 1, "secret"), start(t, 2, "other")
 	a.SetPeers([]string{b.addr})
 	_, _, err := a.connect(context.Background(), b.addr, "", false)
@@ -223,9 +223,9 @@ func TestOtherVersion(t *testing.T) {
 	if _, err := c.Write(append([]byte("QUORATE1"), make([]byte, nonceSize)...)); err != nil {
 		t.Fatal(err)
 	}
-	told, err := io.ReadAll(c)
-	if len(told) != len(magic)+nonceSize || string(told[:len(magic)]) != magic {
-		t.Errorf("who dialed was told %q, %v", told, err)
+	announced, err := io.ReadAll(c)
+	if len(announced) != len(magic)+nonceSize || string(announced[:len(magic)]) != magic {
+		t.Errorf("who dialed was told %q, %v", announced, err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -372,30 +372,30 @@ func reseal(b []byte) {
 }
 
 func FuzzFrames(f *testing.F) {
-	const most = 200 // bytes of a payload
-	told := binary.BigEndian.AppendUint32(nil, maxFragment+1)
-	f.Add(appendFrame(appendFrame(nil, 0, flagFirst|flagLast, []byte("x")), signOfLife, 0, nil), true, most)
-	f.Add(appendFrame(appendFrame(nil, 1, flagFirst, []byte("first")), 1, flagLast, []byte("last")), true, most)
-	f.Add(appendFrame(appendFrame(nil, 2, flagFirst|flagLength, append(told, "first"...)), 2, flagLast, []byte("last")), true, 1<<20)
-	f.Add(appendFrame(nil, renewal, 0, []byte("hello")), false, most)
+	const limit = 200 // bytes of a payload
+	announced := binary.BigEndian.AppendUint32(nil, maxFragment+1)
+	f.Add(appendFrame(appendFrame(nil, 0, flagFirst|flagLast, []byte("x")), keepAliveFrame, 0, nil), true, limit)
+	f.Add(appendFrame(appendFrame(nil, 1, flagFirst, []byte("first")), 1, flagLast, []byte("last")), true, limit)
+	f.Add(appendFrame(appendFrame(nil, 2, flagFirst|flagLength, append(announced, "first"...)), 2, flagLast, []byte("last")), true, 1<<20)
+	f.Add(appendFrame(nil, helloFrame, 0, []byte("hello")), false, limit)
 	long, _ := appendFirst(nil, byte(Bulk), make([]byte, 1<<16))
 	f.Add(appendFrame(long, byte(Bulk), flagLast, make([]byte, 1<<16-maxFragment+lengthBytes)), true, 1<<16)
-	f.Fuzz(func(t *testing.T, b []byte, honest bool, most int) {
+	f.Fuzz(func(t *testing.T, b []byte, honest bool, limit int) {
 		if honest {
 			reseal(b)
 		}
-		most = min(max(most, 0), 1<<20)
-		r := frameReader{r: bufio.NewReader(bytes.NewReader(b)), max: most}
+		limit = min(max(limit, 0), 1<<20)
+		r := frameReader{r: bufio.NewReader(bytes.NewReader(b)), max: limit}
 		for {
 			c, p, err := r.next()
 			if err != nil {
 				return
 			}
-			if c != renewal && len(p) > most {
-				t.Fatalf("a payload of %d bytes, at most %d are allowed", len(p), most)
+			if c != helloFrame && len(p) > limit {
+				t.Fatalf("a payload of %d bytes, at most %d are allowed", len(p), limit)
 			}
 			for c := range r.part {
-				if n := cap(r.part[c]); n > 2*len(b)+roomAhead {
+				if n := cap(r.part[c]); n > 2*len(b)+maxPrealloc {
 					t.Fatalf("room for %d bytes, %d came", n, len(b))
 				}
 			}

@@ -21,17 +21,17 @@ type Mesh struct {
 
 	mu struct {
 		sync.Mutex
-		listener   net.Listener
-		ctx        context.Context // of Run; nil before
-		addrs      []string
-		dialers    map[string]*dialer
-		refusals   map[string]string // by address, why there is no link: what a person has to set right
-		peers      map[ID]*peer
-		halfOpen   *list.List           // of net.Conn, the oldest first
-		complaints map[string]complaint // by reason, of handshakes that failed
+		listener net.Listener
+		ctx      context.Context // of Run; nil before
+		addrs    []string
+		dialers  map[string]*dialer
+		refusals map[string]string // by address, why there is no link: what a person has to set right
+		peers    map[ID]*peer
+		halfOpen *list.List            // of net.Conn, the oldest first
+		failures map[string]failureLog // by reason, of handshakes that failed
 	}
-	self atomic.Uint64 // how often UpdateSelf was called
-	wg   sync.WaitGroup
+	helloVersion atomic.Uint64 // how often UpdateSelf was called
+	wg           sync.WaitGroup
 }
 
 // New returns a mesh that does nothing yet.
@@ -39,7 +39,7 @@ func New(cfg Config) *Mesh {
 	m := &Mesh{cfg: cfg.withDefaults()}
 	m.mu.dialers = make(map[string]*dialer)
 	m.mu.refusals = make(map[string]string)
-	m.mu.complaints = make(map[string]complaint)
+	m.mu.failures = make(map[string]failureLog)
 	m.mu.peers = make(map[ID]*peer)
 	m.mu.halfOpen = list.New()
 	return m
@@ -128,7 +128,7 @@ func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 	if err != nil || ctx.Err() != nil {
 		_ = c.Close()
 		if err != nil {
-			m.complain(c, err)
+			m.logFailure(c, err)
 		}
 		return
 	}
@@ -138,9 +138,9 @@ func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 		m.cfg.Handler.Stream(peer, kind, c)
 		return
 	}
-	if err := bound(raw); err != nil {
+	if err := setUserTimeout(raw); err != nil {
 		_ = c.Close()
-		m.complain(c, err)
+		m.logFailure(c, err)
 		return
 	}
 	m.receive(ctx, peer, c)
@@ -160,35 +160,35 @@ func (m *Mesh) begin(c net.Conn) *list.Element {
 }
 
 // A complaint is what was logged of handshakes that failed for one reason.
-type complaint struct {
+type failureLog struct {
 	at    time.Duration // of the last line
 	count int           // since then
 }
 
 const (
-	complainEvery  = time.Minute // the same reason again
-	mostComplaints = 32          // reasons that are kept apart
+	failureLogEvery   = time.Minute // the same reason again
+	maxFailureReasons = 32          // reasons that are kept apart
 )
 
 // complain logs what failed: a new reason at once, one that goes on once a minute.
 // That a node calls itself is no fault: it may know itself by another address.
-func (m *Mesh) complain(c net.Conn, err error) {
+func (m *Mesh) logFailure(c net.Conn, err error) {
 	if errors.Is(err, errSelf) {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now, text := m.cfg.Clock(), reason(err)
-	known, ok := m.mu.complaints[text]
-	if known.count++; ok && now-known.at < complainEvery {
-		m.mu.complaints[text] = known
+	known, ok := m.mu.failures[text]
+	if known.count++; ok && now-known.at < failureLogEvery {
+		m.mu.failures[text] = known
 		return
 	}
 	m.cfg.Log.Warn("A link is refused", "remote", c.RemoteAddr(), "reason", text, "count", known.count)
-	if len(m.mu.complaints) >= mostComplaints {
-		clear(m.mu.complaints)
+	if len(m.mu.failures) >= maxFailureReasons {
+		clear(m.mu.failures)
 	}
-	m.mu.complaints[text] = complaint{at: now}
+	m.mu.failures[text] = failureLog{at: now}
 }
 
 // receive reads a link until it breaks. The connection counts once its first
@@ -202,7 +202,7 @@ func (m *Mesh) receive(ctx context.Context, hello Hello, c net.Conn) {
 		return
 	}
 	p.attachIn(in)
-	m.poke()
+	m.wakeDialers()
 	err := in.read(p)
 	if ctx.Err() != nil {
 		err = errors.New("this node closes its links")
@@ -222,7 +222,7 @@ func (m *Mesh) peer(id ID) *peer {
 	return p
 }
 
-func (m *Mesh) known(id ID) *peer {
+func (m *Mesh) lookup(id ID) *peer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.peers[id]
@@ -232,14 +232,14 @@ func (m *Mesh) known(id ID) *peer {
 // payload is lost, when no link is up or too much waits already. The payload is
 // the mesh's from then on.
 func (m *Mesh) Send(to ID, class Class, payload []byte) bool {
-	p := m.known(to)
+	p := m.lookup(to)
 	return p != nil && len(payload) <= m.cfg.MaxPayload && p.send(class, payload)
 }
 
 // Heard gives the time since the last byte of a valid frame from a peer, a very
 // long one when its link is down.
 func (m *Mesh) Heard(id ID) time.Duration {
-	if p := m.known(id); p != nil {
+	if p := m.lookup(id); p != nil {
 		return p.silence(m.cfg.Clock())
 	}
 	return forever
@@ -247,14 +247,14 @@ func (m *Mesh) Heard(id ID) time.Duration {
 
 // Encrypted reports whether a peer's link is up, and over TLS in both directions.
 func (m *Mesh) Encrypted(id ID) bool {
-	p := m.known(id)
+	p := m.lookup(id)
 	return p != nil && p.encrypted()
 }
 
 // UpdateSelf tells all peers that what Config.Self gives has changed. ID and
 // incarnation must be the same.
 func (m *Mesh) UpdateSelf() {
-	m.self.Add(1)
+	m.helloVersion.Add(1)
 	m.mu.Lock()
 	peers := slices.Collect(maps.Values(m.mu.peers))
 	m.mu.Unlock()
@@ -286,7 +286,7 @@ func (m *Mesh) Refusals() map[string]string {
 }
 
 // refused notes how an attempt to dial ended; nil: it succeeded.
-func (m *Mesh) refused(addr string, err error) {
+func (m *Mesh) noteDialResult(addr string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil && severity(err) >= slog.LevelWarn {
@@ -319,7 +319,7 @@ func (m *Mesh) Half() (in, out []Hello) {
 // Handler is given the other end with the same kind, which must not be empty.
 // The caller closes it.
 func (m *Mesh) Open(ctx context.Context, to ID, kind string) (net.Conn, error) {
-	p := m.known(to)
+	p := m.lookup(to)
 	if p == nil {
 		return nil, fmt.Errorf("open a stream to %d: no such peer", to)
 	}

@@ -17,7 +17,7 @@ import (
 
 // event is something that a handler was told, with the time in the bubble.
 type event struct {
-	what  string // up, down, update, stream, payload
+	kind  string // up, down, update, stream, payload
 	hello Hello
 	class Class
 	bytes int
@@ -95,27 +95,27 @@ func (m *member) note(e event) {
 }
 
 func (m *member) Admit(Hello) error { return nil }
-func (m *member) Up(h Hello)        { m.note(event{what: "up", hello: h}) }
-func (m *member) Update(h Hello)    { m.note(event{what: "update", hello: h}) }
+func (m *member) Up(h Hello)        { m.note(event{kind: "up", hello: h}) }
+func (m *member) Update(h Hello)    { m.note(event{kind: "update", hello: h}) }
 func (m *member) Down(id ID, _ error) {
-	m.note(event{what: "down", hello: Hello{ID: id}})
+	m.note(event{kind: "down", hello: Hello{ID: id}})
 }
 func (m *member) Receive(id ID, c Class, p []byte) {
-	m.note(event{what: "payload", hello: Hello{ID: id}, class: c, bytes: len(p)})
+	m.note(event{kind: "payload", hello: Hello{ID: id}, class: c, bytes: len(p)})
 }
 func (m *member) Stream(h Hello, _ string, c net.Conn) {
-	m.note(event{what: "stream", hello: h})
+	m.note(event{kind: "stream", hello: h})
 	_, _ = io.Copy(io.Discard, c)
 	_ = c.Close()
 }
 
 // seen gives the events of a kind.
-func (m *member) seen(what string) []event {
+func (m *member) seen(desc string) []event {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var es []event
 	for _, e := range m.events {
-		if e.what == what {
+		if e.kind == desc {
 			es = append(es, e)
 		}
 	}
@@ -176,7 +176,7 @@ func TestTwoAddressesAndItself(t *testing.T) {
 	})
 }
 
-func TestSignsOfLife(t *testing.T) {
+func TestKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
 		n.Delay("a", "b", time.Millisecond, time.Millisecond)
@@ -358,10 +358,10 @@ func TestOrderOfEvents(t *testing.T) {
 		for _, m := range []*member{a, b} {
 			up := false
 			for i, e := range m.events {
-				if (e.what == "up") == up && e.what != "payload" || e.what == "payload" && !up {
-					t.Fatalf("%s, event %d: %s while up is %v", m.hello.Seat, i, e.what, up)
+				if (e.kind == "up") == up && e.kind != "payload" || e.kind == "payload" && !up {
+					t.Fatalf("%s, event %d: %s while up is %v", m.hello.Seat, i, e.kind, up)
 				}
-				up = up && e.what == "payload" || e.what == "up"
+				up = up && e.kind == "payload" || e.kind == "up"
 			}
 		}
 		if len(a.seen("up")) < 10 {
@@ -372,7 +372,7 @@ func TestOrderOfEvents(t *testing.T) {
 
 // Strangers who say nothing cost a bounded number of connections for a bounded
 // time, and keep nobody out.
-func TestSilentStrangers(t *testing.T) {
+func TestIdleHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
 		a := join(t, n, "a", 1, 1, "b:1")
@@ -397,8 +397,8 @@ func TestSilentStrangers(t *testing.T) {
 		a.Mesh.mu.Lock()
 		half = a.Mesh.mu.halfOpen.Len()
 		a.Mesh.mu.Unlock()
-		if said := a.lines.count("A link is refused"); half != 0 || said == 0 || said > 10 {
-			t.Errorf("%d handshakes under way, %d lines", half, said)
+		if logged := a.lines.count("A link is refused"); half != 0 || logged == 0 || logged > 10 {
+			t.Errorf("%d handshakes under way, %d lines", half, logged)
 		}
 		a.leave(t)
 		b.leave(t)

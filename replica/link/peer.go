@@ -91,7 +91,7 @@ func (p *peer) drop(which any, err error) {
 
 func (p *peer) dropLocked(which any, err error) {
 	p.mu.Lock()
-	in, out, was := p.in, p.out, p.up
+	in, out, wasUp := p.in, p.out, p.up
 	switch c := which.(type) {
 	case *inbound:
 		_ = c.conn.Close()
@@ -106,7 +106,7 @@ func (p *peer) dropLocked(which any, err error) {
 			return
 		}
 	}
-	if was || which == nil {
+	if wasUp || which == nil {
 		p.in, p.out, p.up = nil, nil, false
 	} else if in == which {
 		p.in, out = nil, nil
@@ -121,7 +121,7 @@ func (p *peer) dropLocked(which any, err error) {
 	if out != nil {
 		out.close()
 	}
-	if was {
+	if wasUp {
 		p.handler.Down(p.id, err)
 	}
 }
@@ -174,17 +174,17 @@ func (p *peer) silence(now time.Duration) time.Duration {
 	if !p.up {
 		return forever
 	}
-	return now - time.Duration(p.in.heard.Load())
+	return now - time.Duration(p.in.lastFrame.Load())
 }
 
 // An inbound is a connection that a peer made: we read.
 type inbound struct {
-	m      *Mesh
-	hello  Hello // changed by its own reader, under both locks of the peer
-	conn   net.Conn
-	frames frameReader
-	heard  atomic.Int64 // by the mesh's clock
-	up     atomic.Bool  // Up was called
+	m         *Mesh
+	hello     Hello // changed by its own reader, under both locks of the peer
+	conn      net.Conn
+	frames    frameReader
+	lastFrame atomic.Int64 // by the mesh's clock
+	up        atomic.Bool  // Up was called
 }
 
 // readAhead holds many small frames; what is bigger is read where it stays.
@@ -193,7 +193,7 @@ const readAhead = 16 << 10
 func newInbound(m *Mesh, hello Hello, c net.Conn) *inbound {
 	in := &inbound{m: m, hello: hello, conn: c}
 	in.frames = frameReader{r: bufio.NewReaderSize(c, readAhead), max: m.cfg.MaxPayload}
-	in.heard.Store(int64(m.cfg.Clock()))
+	in.lastFrame.Store(int64(m.cfg.Clock()))
 	return in
 }
 
@@ -204,7 +204,7 @@ func (in *inbound) next() (Class, []byte, error) {
 	}
 	class, payload, err := in.frames.next()
 	if err == nil {
-		in.heard.Store(int64(in.m.cfg.Clock()))
+		in.lastFrame.Store(int64(in.m.cfg.Clock()))
 	}
 	return class, payload, err
 }
@@ -228,8 +228,8 @@ func (in *inbound) read(p *peer) error {
 		case err != nil:
 			return err
 		case payload == nil:
-		case class == renewal:
-			if err := in.renew(p, payload); err != nil {
+		case class == helloFrame:
+			if err := in.updateHello(p, payload); err != nil {
 				return err
 			}
 		case !in.up.Load():
@@ -243,7 +243,7 @@ func (in *inbound) read(p *peer) error {
 var errHalf = errors.New("the other direction broke")
 
 // renew takes what the peer now says of itself.
-func (in *inbound) renew(p *peer, payload []byte) error {
+func (in *inbound) updateHello(p *peer, payload []byte) error {
 	_, h, err := parseBlock(payload)
 	if err != nil {
 		return err
@@ -267,19 +267,19 @@ func (in *inbound) renew(p *peer, payload []byte) error {
 
 // An outbound is a connection that we made: we write.
 type outbound struct {
-	m     *Mesh
-	hello Hello
-	addr  string
-	conn  net.Conn
-	queue *queue
-	said  uint64 // number of the self-description that the peer has
+	m            *Mesh
+	hello        Hello
+	addr         string
+	conn         net.Conn
+	queue        *queue
+	helloVersion uint64 // number of the self-description that the peer has
 
 	once sync.Once
 	done chan struct{}
 }
 
-func newOutbound(m *Mesh, hello Hello, addr string, c net.Conn, said uint64) *outbound {
-	return &outbound{m: m, hello: hello, addr: addr, conn: c, said: said, queue: newQueue(m.cfg.QueueBytes), done: make(chan struct{})}
+func newOutbound(m *Mesh, hello Hello, addr string, c net.Conn, helloVersion uint64) *outbound {
+	return &outbound{m: m, hello: hello, addr: addr, conn: c, helloVersion: helloVersion, queue: newQueue(m.cfg.QueueBytes), done: make(chan struct{})}
 }
 
 func (o *outbound) close() {
@@ -295,25 +295,25 @@ const chunk = 128 << 10
 // write sends a sign of life, then what is queued, and when there is nothing
 // another sign within the period.
 func (o *outbound) write() error {
-	life := time.NewTicker(o.m.cfg.KeepAlive / 2)
-	defer life.Stop()
-	buf := appendFrame(make([]byte, 0, 4<<10), signOfLife, 0, nil)
+	keepAlive := time.NewTicker(o.m.cfg.KeepAlive / 2)
+	defer keepAlive.Stop()
+	buf := appendFrame(make([]byte, 0, 4<<10), keepAliveFrame, 0, nil)
 	idle := false
 	for {
-		if n := o.m.self.Load(); n != o.said {
-			o.said = n
-			buf = appendFrame(buf, renewal, 0, appendHello(appendText(nil, ""), o.m.cfg.Self()))
+		if n := o.m.helloVersion.Load(); n != o.helloVersion {
+			o.helloVersion = n
+			buf = appendFrame(buf, helloFrame, 0, appendHello(appendText(nil, ""), o.m.cfg.Self()))
 		}
 		if buf = o.queue.fill(buf, chunk); len(buf) == 0 {
 			select {
 			case <-o.queue.wake:
 				continue
-			case <-life.C:
+			case <-keepAlive.C:
 				if !idle {
 					idle = true // something was written within half a period
 					continue
 				}
-				buf = appendFrame(buf, signOfLife, 0, nil)
+				buf = appendFrame(buf, keepAliveFrame, 0, nil)
 			case <-o.done:
 				return net.ErrClosed
 			}

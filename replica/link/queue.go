@@ -8,7 +8,7 @@ type queue struct {
 	wake  chan struct{} // has a token when there may be something to write
 
 	mu      sync.Mutex
-	waiting [classes]line
+	waiting [classes]fifo
 	bytes   [classes]int
 	sent    [classes]int // of the first payload in line, already written
 	turn    Class        // Append or Bulk: who is next
@@ -93,18 +93,18 @@ func (q *queue) fragment(b []byte, c Class) []byte {
 }
 
 // A line is first in, first out. Its memory is used again.
-type line struct {
+type fifo struct {
 	items [][]byte
 	head  int // those before it have left
 }
 
 // What a line may keep in memory while it is empty, in items.
-const maxIdleLine = 1 << 10
+const maxIdleFIFO = 1 << 10
 
-func (l *line) empty() bool   { return l.head == len(l.items) }
-func (l *line) first() []byte { return l.items[l.head] }
+func (l *fifo) empty() bool   { return l.head == len(l.items) }
+func (l *fifo) first() []byte { return l.items[l.head] }
 
-func (l *line) push(p []byte) {
+func (l *fifo) push(p []byte) {
 	if l.head > 64 && l.head > len(l.items)/2 {
 		n := copy(l.items, l.items[l.head:])
 		clear(l.items[n:])
@@ -113,12 +113,12 @@ func (l *line) push(p []byte) {
 	l.items = append(l.items, p)
 }
 
-func (l *line) pop() {
+func (l *fifo) pop() {
 	l.items[l.head] = nil
 	if l.head++; l.head < len(l.items) {
 		return
 	}
-	if cap(l.items) > maxIdleLine {
+	if cap(l.items) > maxIdleFIFO {
 		l.items = nil
 	}
 	l.items, l.head = l.items[:0], 0

@@ -42,7 +42,7 @@ func control(_, _ string, c syscall.RawConn) error {
 // bound sets the limit of a link. A stream has none: the kernel would also give up
 // a peer that is there and does not read for a while, as one does that flushes a
 // big file to a slow disk. Those who use a stream set its deadlines.
-func bound(c net.Conn) error {
+func setUserTimeout(c net.Conn) error {
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return nil // a network in memory

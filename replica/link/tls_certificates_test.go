@@ -37,7 +37,7 @@ func stores(t testing.TB, trust, own *ca.Pair, revoked ...*ca.Pair) *sslcontext.
 
 // TestWhoIsLinked: two nodes, each with TLS, without, or with both as long as a cluster gets it. What
 // keeps them apart is in the log of each, by its name.
-func TestWhoIsLinked(t *testing.T) {
+func TestTLSCombinations(t *testing.T) {
 	const none, plain, encrypted = "no link", "plain", "encrypted"
 	type side struct {
 		tls, optional bool
@@ -198,7 +198,7 @@ func TestRenewal(t *testing.T) {
 }
 
 // TestStrangersBeforeTLS: what does not become a link leaves a line that says so, however long it is.
-func TestStrangersBeforeTLS(t *testing.T) {
+func TestInvalidInputBeforeTLS(t *testing.T) {
 	record := func(size int) string { return "\x16\x03\x01" + string([]byte{byte(size >> 8), byte(size)}) }
 	hello := record(1<<14) + "\x01\x00\xff\xfc" // it announces more than one record
 	for name, c := range map[string]struct{ sent, want string }{

@@ -16,7 +16,7 @@ import (
 )
 
 // certified gives a configuration for both ends, under a certificate of its own.
-func certified(t *testing.T, hosts ...string) *tls.Config {
+func selfSignedConfig(t *testing.T, hosts ...string) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -44,12 +44,12 @@ func certified(t *testing.T, hosts ...string) *tls.Config {
 func TestTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
-		conf := certified(t, "a", "b", "d")
+		conf := selfSignedConfig(t, "a", "b", "d")
 		secure := func(c *Config) { c.TLS = conf }
 		a := joinWith(t, n.Host("a"), "a", 1, 1, secure, "b:1")
 		b := joinWith(t, n.Host("b"), "b", 2, 1, secure, "a:1")
 		plain := join(t, n, "c", 3, 1, "a:1")
-		other := certified(t, "a", "b", "d")
+		other := selfSignedConfig(t, "a", "b", "d")
 		stranger := joinWith(t, n.Host("d"), "d", 4, 1, func(c *Config) { c.TLS = other }, "a:1")
 		time.Sleep(2 * time.Second)
 		if p := a.Peers(); len(p) != 1 || p[0].ID != 2 {

@@ -61,13 +61,13 @@ func Found(f Founding) (*Table, string) {
 		}
 	}
 	all := append([]Participant{f.Self}, f.Others...)
-	if why := distinct(all); why != "" {
-		return nil, why
+	if reason := distinct(all); reason != "" {
+		return nil, reason
 	}
 	if f.All {
-		return foundAll(f, all)
+		return bootstrapAll(f, all)
 	}
-	return foundQuorum(f, all)
+	return bootstrapQuorum(f, all)
 }
 
 func distinct(all []Participant) string {
@@ -85,7 +85,7 @@ func distinct(all []Participant) string {
 }
 
 // foundAll founds when every named seat has somebody.
-func foundAll(f Founding, all []Participant) (*Table, string) {
+func bootstrapAll(f Founding, all []Participant) (*Table, string) {
 	var table []Participant
 	var missing []string
 	if len(f.Names) != f.Replicas {
@@ -118,7 +118,7 @@ func foundAll(f Founding, all []Participant) (*Table, string) {
 
 // foundQuorum founds with the nodes that are there, once they are a quorum and
 // the others have had their time.
-func foundQuorum(f Founding, all []Participant) (*Table, string) {
+func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 	slices.SortFunc(all, func(a, b Participant) int { return cmp.Compare(a.Order, b.Order) })
 	if len(all) > f.Replicas {
 		all = all[:f.Replicas]

@@ -13,26 +13,26 @@ import (
 type host struct {
 	name     string
 	up       bool
-	who      Identity
+	identity Identity
 	order    uint64
 	replicas int
 }
 
-func (h *host) founded() bool { return h.who.Cluster != [16]byte{} }
+func (h *host) founded() bool { return h.identity.Cluster != [16]byte{} }
 
 // site is hosts that may or may not see each other, and an outside record.
 type site struct {
-	rnd    *rand.Rand
-	hosts  []*host
-	cut    map[[2]int]bool
-	names  []string // with a list of peers
-	record *Table   // with an ensemble, made by compare-and-set
-	born   map[[16]byte]*Table
-	ids    uint64
+	rnd      *rand.Rand
+	hosts    []*host
+	cut      map[[2]int]bool
+	names    []string // with a list of peers
+	record   *Table   // with an ensemble, made by compare-and-set
+	clusters map[[16]byte]*Table
+	ids      uint64
 }
 
 func newSite(seed uint64, n int, list bool) *site {
-	s := &site{rnd: rand.New(rand.NewPCG(seed, 2)), cut: map[[2]int]bool{}, born: map[[16]byte]*Table{}}
+	s := &site{rnd: rand.New(rand.NewPCG(seed, 2)), cut: map[[2]int]bool{}, clusters: map[[16]byte]*Table{}}
 	for i := range n {
 		h := &host{name: fmt.Sprintf("h%d:1", i+1), replicas: n}
 		s.hosts = append(s.hosts, h)
@@ -46,14 +46,14 @@ func newSite(seed uint64, n int, list bool) *site {
 
 func (s *site) wipe(h *host) {
 	s.ids++
-	h.who, h.order = Identity{ID: s.ids, Seat: h.name}, s.rnd.Uint64N(1000)
+	h.identity, h.order = Identity{ID: s.ids, Seat: h.name}, s.rnd.Uint64N(1000)
 }
 
 // view is what host i sees: those with a link, which is all that a list of peers
 // shows, and what an ensemble shows of those that may be told.
 func (s *site) view(i int) Founding {
 	see := func(h *host) Participant {
-		return Participant{Seat: h.name, ID: h.who.ID, Empty: !h.founded(), Founded: h.founded(), Order: h.order, Replicas: h.replicas}
+		return Participant{Seat: h.name, ID: h.identity.ID, Empty: !h.founded(), Founded: h.founded(), Order: h.order, Replicas: h.replicas}
 	}
 	f := Founding{Replicas: len(s.hosts), Self: see(s.hosts[i]), All: s.names != nil, Names: s.names, Record: s.record != nil,
 		Waited: time.Duration(s.rnd.IntN(20)) * time.Second,
@@ -73,9 +73,9 @@ func (s *site) view(i int) Founding {
 // of them: the founder may stop half-way.
 func (s *site) try(t *testing.T, i int) {
 	f := s.view(i)
-	tb, why := Found(f)
+	tb, reason := Found(f)
 	if tb == nil {
-		if why == "" {
+		if reason == "" {
 			t.Fatal("waits without a reason")
 		}
 		return
@@ -84,10 +84,10 @@ func (s *site) try(t *testing.T, i int) {
 	if s.names == nil {
 		s.record = tb // nobody was first: the view has no record
 	}
-	s.born[tb.Cluster] = tb
+	s.clusters[tb.Cluster] = tb
 	for j, h := range s.hosts {
-		if st := tb.Seat(h.who.ID); st != nil && (j == i || s.rnd.IntN(3) > 0) {
-			h.who.Cluster = tb.Cluster
+		if st := tb.Seat(h.identity.ID); st != nil && (j == i || s.rnd.IntN(3) > 0) {
+			h.identity.Cluster = tb.Cluster
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (s *site) check(t *testing.T, i int, tb *Table, f Founding) {
 // to found whenever it likes. With a list there is never a second cluster while a
 // member of the first is left anywhere; with an ensemble never one at all while
 // its record stands; and nobody founds within sight of a member.
-func TestFoundingAtRandom(t *testing.T) {
+func TestBootstrapAtRandom(t *testing.T) {
 	founded := 0
 	seed.Each(t, 200, func(t *testing.T, n uint64) {
 		s := newSite(n, 1+int(n%5), n%2 == 0)
@@ -142,14 +142,14 @@ func TestFoundingAtRandom(t *testing.T) {
 			alive := map[[16]byte]bool{}
 			for _, h := range s.hosts {
 				if h.founded() {
-					alive[h.who.Cluster] = true
+					alive[h.identity.Cluster] = true
 				}
 			}
-			if len(alive) > 1 || s.names == nil && len(s.born) > 1 {
-				t.Fatalf("%d clusters, %d founded", len(alive), len(s.born))
+			if len(alive) > 1 || s.names == nil && len(s.clusters) > 1 {
+				t.Fatalf("%d clusters, %d founded", len(alive), len(s.clusters))
 			}
 		}
-		founded += len(s.born)
+		founded += len(s.clusters)
 	})
 	if founded < 50 && !t.Failed() {
 		t.Errorf("only %d clusters were founded: the run says nothing", founded)

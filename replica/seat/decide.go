@@ -74,7 +74,7 @@ type Action struct {
 }
 
 // learnerPatience is how long a learner may be away before its place is free.
-const learnerPatience = time.Minute
+const learnerTimeout = time.Minute
 
 // Decide says what the membership needs next: one small change at a time. The
 // voters are never more nor fewer than the seats, and a holder with a link keeps
@@ -85,7 +85,7 @@ func Decide(t *Table, v View) Action {
 	}
 	for i := range t.Seats {
 		if s := &t.Seats[i]; s.Learner != 0 {
-			if a := learning(t, s, v); a.Kind != None {
+			if a := advanceLearner(t, s, v); a.Kind != None {
 				return a
 			}
 		}
@@ -134,13 +134,13 @@ func (v *View) unseated(t *Table) []Peer {
 }
 
 // learning goes on with a seat that somebody is caught up for.
-func learning(t *Table, s *Seat, v View) Action {
+func advanceLearner(t *Table, s *Seat, v View) Action {
 	i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.ID == s.Learner })
 	if !s.Vacant && v.Gone(s.ID) == 0 {
 		return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the seat's holder has come back"}
 	}
 	if i < 0 {
-		if v.Gone(s.Learner) > learnerPatience {
+		if v.Gone(s.Learner) > learnerTimeout {
 			return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the learner has gone"}
 		}
 		return Action{}
@@ -168,7 +168,7 @@ func admit(t *Table, p Peer, v View) Action {
 		return Action{} // there will be a seat for it
 	}
 	if s == nil {
-		return surplus(t, p, v, refuse)
+		return placeSpare(t, p, v, refuse)
 	}
 	switch {
 	case s.Learner != 0:
@@ -179,12 +179,12 @@ func admit(t *Table, p Peer, v View) Action {
 	return refuse(s.Name, "seat %s is held by a live node: start this one for a place of its own, or stop the other", s.Name)
 }
 
-func take(s *Seat, p Peer, why string) Action {
-	return Action{Kind: AddLearner, Seat: s.Name, Peer: p, Old: s.ID, Why: why}
+func take(s *Seat, p Peer, reason string) Action {
+	return Action{Kind: AddLearner, Seat: s.Name, Peer: p, Old: s.ID, Why: reason}
 }
 
 // surplus finds a seat for a node to whose place none belongs.
-func surplus(t *Table, p Peer, v View, refuse func(seat, format string, args ...any) Action) Action {
+func placeSpare(t *Table, p Peer, v View, refuse func(seat, format string, args ...any) Action) Action {
 	var longest *Seat
 	for i := range t.Seats {
 		s := &t.Seats[i]
@@ -203,17 +203,17 @@ func surplus(t *Table, p Peer, v View, refuse func(seat, format string, args ...
 	if longest != nil && v.Surplus > 0 && v.Gone(longest.ID) > v.Surplus {
 		return take(longest, p, fmt.Sprintf("its holder has been gone for %v", v.Gone(longest.ID).Round(time.Second)))
 	}
-	then := "it takes nobody's place, since replaceAfter is 0: quorate cluster replace gives it that of a lost node"
+	hint := "it takes nobody's place, since replaceAfter is 0: quorate cluster replace gives it that of a lost node"
 	if v.Surplus > 0 {
-		then = fmt.Sprintf("it takes the place of a holder that has been gone for %v", v.Surplus)
+		hint = fmt.Sprintf("it takes the place of a holder that has been gone for %v", v.Surplus)
 	}
 	if p.Member {
 		return refuse("", "its seat has been given to another node while it was away, and the cluster has all its messages: stop it; the seats are now %s; %s",
-			strings.Join(t.names(), ", "), then)
+			strings.Join(t.names(), ", "), hint)
 	}
 	if strings.Contains(p.Seat, ":/") && !strings.Contains(p.Seat, "://") {
-		then = "with port 0 in bind, the name is the hostname and the store's directory, so a new disk needs the old path; otherwise " + then
+		hint = "with port 0 in bind, the name is the hostname and the store's directory, so a new disk needs the old path; otherwise " + hint
 	}
 	return refuse("", "the cluster has %d seats (%s) and none is called %q or free: correct the node's hostname, bind or peers; %s",
-		t.Replicas, strings.Join(t.names(), ", "), p.Seat, then)
+		t.Replicas, strings.Join(t.names(), ", "), p.Seat, hint)
 }

@@ -14,7 +14,7 @@ import (
 
 // After a power cut in the middle of Save, whichever operation was the last, the
 // file is the old one or the new one; after Save has returned it is the new one.
-func TestIdentityOutlivesPowerCuts(t *testing.T) {
+func TestIdentitySurvivesPowerCuts(t *testing.T) {
 	old := Identity{Cluster: [16]byte{1}, ID: 7, Seat: "h1:1", Incarnation: 4}
 	raised := old
 	raised.Incarnation++
@@ -69,7 +69,7 @@ func TestDamagedIdentity(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for what, damage := range map[string]func(*Table){
+	for name, damage := range map[string]func(*Table){
 		"no cluster":       func(t *Table) { t.Cluster = [16]byte{} },
 		"seat missing":     func(t *Table) { t.Seats = t.Seats[:2] },
 		"no identity":      func(t *Table) { t.Seats[0].ID = 0 },
@@ -82,7 +82,7 @@ func TestCheck(t *testing.T) {
 		tb := table(3)
 		damage(tb)
 		if _, err := Decode(tb.Append(nil)); !errors.Is(err, ErrTable) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func Successor(of [16]byte, now time.Time) [16]byte {
 		return next
 	}
 	copy(next[:family], of[:family])
-	binary.BigEndian.PutUint32(next[family:], max(uint32(now.Unix()), made(of)+1)) // clocks differ
+	binary.BigEndian.PutUint32(next[family:], max(uint32(now.Unix()), recoveredAt(of)+1)) // clocks differ
 	copy(next[13:], checksum(next))
 	return next
 }
@@ -35,7 +35,7 @@ func Successor(of [16]byte, now time.Time) [16]byte {
 // Succeeds reports whether cluster a took the place of cluster b: it was made later, out
 // of a store of b or of one that b was made out of.
 func Succeeds(a, b [16]byte) bool {
-	return Related(a, b) && made(a) > 0 && cmp.Or(cmp.Compare(made(a), made(b)), bytes.Compare(a[:], b[:])) > 0
+	return Related(a, b) && recoveredAt(a) > 0 && cmp.Or(cmp.Compare(recoveredAt(a), recoveredAt(b)), bytes.Compare(a[:], b[:])) > 0
 }
 
 // Related reports whether two different clusters go back to the same one.
@@ -44,10 +44,10 @@ func Related(a, b [16]byte) bool {
 }
 
 // Chosen reports whether a person made a cluster out of a store of another one.
-func Chosen(c [16]byte) bool { return made(c) > 0 }
+func Chosen(c [16]byte) bool { return recoveredAt(c) > 0 }
 
 // made returns when a cluster was made out of another one, 0 if it was founded.
-func made(c [16]byte) uint32 {
+func recoveredAt(c [16]byte) uint32 {
 	if !bytes.Equal(c[13:], checksum(c)) {
 		return 0
 	}

@@ -14,42 +14,42 @@ import (
 // gives all of them their seats when all hold the data. So what is confirmed is
 // always on a majority of the seats that there are.
 func resize(t *Table, v View) Action {
-	var news []uint64
+	var newcomers []uint64
 	for _, id := range v.Learners {
 		if t.Seat(id) == nil {
-			news = append(news, id)
+			newcomers = append(newcomers, id)
 		}
 	}
 	switch want := cmp.Or(v.Replicas, t.Replicas); {
 	case want > t.Replicas:
-		return grow(t, v, news)
-	case len(news) > 0:
-		return Action{Kind: DropNewcomer, Old: news[0], Why: "the cluster is not to grow any more"}
+		return grow(t, v, newcomers)
+	case len(newcomers) > 0:
+		return Action{Kind: DropNewcomer, Old: newcomers[0], Why: "the cluster is not to grow any more"}
 	case want < t.Replicas:
 		return shrink(t, v)
 	}
 	return Action{}
 }
 
-func grow(t *Table, v View, news []uint64) Action {
+func grow(t *Table, v View, newcomers []uint64) Action {
 	missing := v.Replicas - t.Replicas
-	next := v.candidates(t, news)
-	if t.Replicas == 1 && len(news) == 0 && !v.Chosen {
-		if a := begin(v, next, missing); a.Kind != None {
+	next := v.candidates(t, newcomers)
+	if t.Replicas == 1 && len(newcomers) == 0 && !v.Chosen {
+		if a := checkFirstGrowth(v, next, missing); a.Kind != None {
 			return a
 		}
 	}
-	lost := slices.IndexFunc(news, func(id uint64) bool { return v.Gone(id) > learnerPatience })
+	lost := slices.IndexFunc(newcomers, func(id uint64) bool { return v.Gone(id) > learnerTimeout })
 	switch {
-	case len(news) > missing:
-		return Action{Kind: DropNewcomer, Old: news[max(lost, 0)], Why: "another node has come for its place"}
-	case len(next) > 0 && (len(news) < missing || lost >= 0):
+	case len(newcomers) > missing:
+		return Action{Kind: DropNewcomer, Old: newcomers[max(lost, 0)], Why: "another node has come for its place"}
+	case len(next) > 0 && (len(newcomers) < missing || lost >= 0):
 		return Action{Kind: AddNewcomer, Peer: next[0], Why: fmt.Sprintf("the cluster grows from %d to %d nodes", t.Replicas, v.Replicas)}
 	}
 	seats := slices.Clone(t.Seats)
 	var names []string
 	for _, p := range v.byName() {
-		if !slices.Contains(news, p.ID) {
+		if !slices.Contains(newcomers, p.ID) {
 			continue
 		}
 		names = append(names, p.Seat)
@@ -60,31 +60,31 @@ func grow(t *Table, v View, news []uint64) Action {
 	if len(seats) == v.Replicas {
 		return Action{Kind: Resize, Seats: seats, Why: fmt.Sprintf("all %d nodes hold the data", v.Replicas)}
 	}
-	why := fmt.Sprintf("the cluster grows from %d to %d nodes when all have caught up; ", t.Replicas, v.Replicas)
+	reason := fmt.Sprintf("the cluster grows from %d to %d nodes when all have caught up; ", t.Replicas, v.Replicas)
 	if len(names) > 0 {
-		why += "catching up: " + strings.Join(names, ", ")
+		reason += "catching up: " + strings.Join(names, ", ")
 	}
 	if n := missing - len(names); n > 0 {
-		why = fmt.Sprintf("%s, not there: %d", strings.TrimSuffix(why, "; "), n)
+		reason = fmt.Sprintf("%s, not there: %d", strings.TrimSuffix(reason, "; "), n)
 	}
-	return Action{Kind: Wait, Why: why}
+	return Action{Kind: Wait, Why: reason}
 }
 
 // begin says why the only holder does not begin to grow. The others may have
 // histories of their own, of which only one can go on. So all of them have to be
 // there and empty; with one learner the choice is made, and durable.
-func begin(v View, next []Peer, missing int) Action {
+func checkFirstGrowth(v View, next []Peer, missing int) Action {
 	switch {
 	case len(next) >= missing && v.Hold == "":
 		return Action{}
 	case len(next) >= missing:
 		return Action{Kind: Wait, Why: v.Hold, Held: true}
 	case v.Names == nil:
-		why := fmt.Sprintf("%d other nodes have to be there without a store of their own, and %d are", missing, len(next))
+		reason := fmt.Sprintf("%d other nodes have to be there without a store of their own, and %d are", missing, len(next))
 		if v.Hold != "" {
-			why += "; " + v.Hold
+			reason += "; " + v.Hold
 		}
-		return Action{Kind: Wait, Why: why}
+		return Action{Kind: Wait, Why: reason}
 	}
 	var names []string
 	for _, name := range v.Names {
@@ -97,14 +97,14 @@ func begin(v View, next []Peer, missing int) Action {
 
 // candidates returns the linked nodes that could take a seat which is still to
 // be made, by name.
-func (v *View) candidates(t *Table, news []uint64) []Peer {
+func (v *View) candidates(t *Table, newcomers []uint64) []Peer {
 	var out []Peer
 	taken := map[string]bool{v.Self.Seat: true}
 	for _, s := range t.Seats {
 		taken[s.Name] = true
 	}
 	for _, p := range v.Peers {
-		if slices.Contains(news, p.ID) {
+		if slices.Contains(newcomers, p.ID) {
 			taken[p.Seat] = true
 		}
 	}
@@ -133,28 +133,28 @@ func (v *View) unlisted(name string) bool {
 // stay are there and configured for it.
 func shrink(t *Table, v View) Action {
 	var stay []Seat
-	var leave, unlike []string
+	var leave, mismatched []string
 	for _, s := range t.Seats {
 		p, linked := v.holder(s.ID)
 		switch {
 		case linked && p.Replicas == v.Replicas && !v.unlisted(s.Name):
 			stay = append(stay, s)
 		case linked:
-			unlike = append(unlike, s.Name)
-		case !s.Vacant && v.Gone(s.ID) <= learnerPatience:
+			mismatched = append(mismatched, s.Name)
+		case !s.Vacant && v.Gone(s.ID) <= learnerTimeout:
 			leave = append(leave, s.Name)
 		}
 	}
-	why := fmt.Sprintf("the cluster has %d seats and is configured for %d: ", t.Replicas, v.Replicas)
+	reason := fmt.Sprintf("the cluster has %d seats and is configured for %d: ", t.Replicas, v.Replicas)
 	switch {
-	case len(unlike) > 0:
-		return Action{Kind: Wait, Why: why + "stop the nodes that are to leave, and give the others the same configuration: " + strings.Join(unlike, ", ")}
+	case len(mismatched) > 0:
+		return Action{Kind: Wait, Why: reason + "stop the nodes that are to leave, and give the others the same configuration: " + strings.Join(mismatched, ", ")}
 	case len(stay) > v.Replicas:
-		return Action{Kind: Wait, Why: why + "stop the nodes that are to leave"}
+		return Action{Kind: Wait, Why: reason + "stop the nodes that are to leave"}
 	case len(stay) < v.Replicas:
-		return Action{Kind: Wait, Why: fmt.Sprintf("%sall %d have to be there, and %d are", why, v.Replicas, len(stay))}
+		return Action{Kind: Wait, Why: fmt.Sprintf("%sall %d have to be there, and %d are", reason, v.Replicas, len(stay))}
 	case len(leave) > 0:
-		return Action{Kind: Wait, Why: fmt.Sprintf("%sseats are given up when their nodes have been gone for %v: %s", why, time.Duration(learnerPatience), strings.Join(leave, ", "))}
+		return Action{Kind: Wait, Why: fmt.Sprintf("%sseats are given up when their nodes have been gone for %v: %s", reason, time.Duration(learnerTimeout), strings.Join(leave, ", "))}
 	}
 	return Action{Kind: Resize, Seats: stay, Why: fmt.Sprintf("the cluster is configured for %d nodes", v.Replicas)}
 }
@@ -195,16 +195,16 @@ func rename(t *Table, v View) Action {
 			break
 		}
 	}
-	var said []string
-	var who uint64
+	var changes []string
+	var id uint64
 	for i, s := range seats {
 		if s != t.Seats[i] {
-			who = s.ID
-			said = append(said, fmt.Sprintf("%s at %s", s.Name, s.Address))
+			id = s.ID
+			changes = append(changes, fmt.Sprintf("%s at %s", s.Name, s.Address))
 		}
 	}
-	if len(said) == 0 {
+	if len(changes) == 0 {
 		return Action{}
 	}
-	return Action{Kind: Rename, Old: who, Seats: seats, Why: "holders are now " + strings.Join(said, ", ")}
+	return Action{Kind: Rename, Old: id, Seats: seats, Why: "holders are now " + strings.Join(changes, ", ")}
 }

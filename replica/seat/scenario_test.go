@@ -29,15 +29,15 @@ func TestScenarios(t *testing.T) {
 }
 
 type scenario struct {
-	table   *Table
-	linked  map[uint64]Peer
-	gone    map[uint64]time.Duration
-	ordered []string
-	surplus time.Duration
-	want    int
-	names   []string
-	news    []uint64
-	hold    string
+	table     *Table
+	linked    map[uint64]Peer
+	gone      map[uint64]time.Duration
+	ordered   []string
+	surplus   time.Duration
+	want      int
+	names     []string
+	newcomers []uint64
+	hold      string
 }
 
 func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
@@ -101,7 +101,7 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 }
 
 func (s *scenario) decide(t *testing.T) string {
-	w := &world{t: s.table, linked: s.linked, gone: s.gone, news: s.news, want: s.want, names: s.names}
+	w := &world{t: s.table, linked: s.linked, gone: s.gone, newcomers: s.newcomers, want: s.want, names: s.names}
 	v := w.view()
 	v.Hold = s.hold
 	v.Ordered, v.Surplus = s.ordered, s.surplus
@@ -113,7 +113,7 @@ func (s *scenario) decide(t *testing.T) string {
 	}
 	a := Decide(s.table, v)
 	w.do(a)
-	s.news = w.news
+	s.newcomers = w.newcomers
 	if err := s.table.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func (s *scenario) text() string {
 		}
 		b.WriteString("\n")
 	}
-	for _, id := range s.news {
+	for _, id := range s.newcomers {
 		fmt.Fprintf(&b, "newcomer %d\n", id)
 	}
 	return b.String()
@@ -173,9 +173,9 @@ func (s *scenario) found(t *testing.T, d *datadriven.TestData) string {
 			f.Others = append(f.Others, p)
 		}
 	}
-	tb, why := Found(f)
+	tb, reason := Found(f)
 	if tb == nil {
-		return "waits: " + why + "\n"
+		return "waits: " + reason + "\n"
 	}
 	if err := tb.Check(); err != nil {
 		t.Fatal(err)

@@ -130,25 +130,25 @@ func TestFound(t *testing.T) {
 			return founding(ps, false)
 		}, "was copied"},
 	} {
-		tb, why := Found(c.f())
-		if c.want == "" && (tb == nil || len(tb.Seats) != 3) || c.want != "" && (tb != nil || !strings.Contains(why, c.want)) {
-			t.Errorf("%s: %+v, %q", name, tb, why)
+		tb, reason := Found(c.f())
+		if c.want == "" && (tb == nil || len(tb.Seats) != 3) || c.want != "" && (tb != nil || !strings.Contains(reason, c.want)) {
+			t.Errorf("%s: %+v, %q", name, tb, reason)
 		}
 	}
 }
 
 // world is a cluster whose seats are decided on at random.
 type world struct {
-	t      *Table
-	linked map[uint64]Peer
-	gone   map[uint64]time.Duration
-	news   []uint64 // learners without a seat
-	want   int      // seats that the leader is configured for; 0: as many as there are
-	names  []string
+	t         *Table
+	linked    map[uint64]Peer
+	gone      map[uint64]time.Duration
+	newcomers []uint64 // learners without a seat
+	want      int      // seats that the leader is configured for; 0: as many as there are
+	names     []string
 }
 
 func (w *world) view() View {
-	v := View{Surplus: 10 * time.Minute, Replicas: w.want, Names: w.names, Learners: slices.Clone(w.news), Gone: func(id uint64) time.Duration {
+	v := View{Surplus: 10 * time.Minute, Replicas: w.want, Names: w.names, Learners: slices.Clone(w.newcomers), Gone: func(id uint64) time.Duration {
 		if _, ok := w.linked[id]; ok {
 			return 0
 		}
@@ -179,14 +179,14 @@ func (w *world) do(a Action) {
 	case Swap:
 		s.ID, s.Learner, s.Vacant, s.Name = a.Peer.ID, 0, false, a.Peer.Seat
 	case AddNewcomer:
-		w.news = append(w.news, a.Peer.ID)
+		w.newcomers = append(w.newcomers, a.Peer.ID)
 	case DropNewcomer:
-		w.news = slices.DeleteFunc(w.news, func(id uint64) bool { return id == a.Old })
+		w.newcomers = slices.DeleteFunc(w.newcomers, func(id uint64) bool { return id == a.Old })
 	case Rename:
 		w.t.Seats = a.Seats
 	case Resize:
 		w.t.Seats, w.t.Replicas = a.Seats, len(a.Seats)
-		w.news = slices.DeleteFunc(w.news, func(id uint64) bool { return w.t.Seat(id) != nil })
+		w.newcomers = slices.DeleteFunc(w.newcomers, func(id uint64) bool { return w.t.Seat(id) != nil })
 	}
 }
 
@@ -287,19 +287,19 @@ func TestDecide(t *testing.T) {
 }
 
 // A cluster that grows does not take a node with a store, and tells it what to do.
-func TestStoreIsInTheWay(t *testing.T) {
+func TestGrowthRefusesExistingStore(t *testing.T) {
 	v := View{
 		Self: Peer{ID: 1, Seat: "a"}, Replicas: 3, Chosen: true, Gone: func(uint64) time.Duration { return 0 },
 		Peers: []Peer{{ID: 2, Seat: "b", Empty: true}, {ID: 3, Seat: "c"}, {ID: 4, Seat: "d", Empty: true, Member: true}},
 	}
-	var told []string
+	var refused []string
 	for _, a := range Refusals(&Table{Replicas: 1, Seats: []Seat{{Name: "a", ID: 1}}}, v) {
 		if strings.Contains(a.Why, "move its store directory away") {
-			told = append(told, a.Peer.Seat)
+			refused = append(refused, a.Peer.Seat)
 		}
 	}
-	if !slices.Equal(told, []string{"c", "d"}) {
-		t.Errorf("told: %q", told)
+	if !slices.Equal(refused, []string{"c", "d"}) {
+		t.Errorf("told: %q", refused)
 	}
 }
 

@@ -29,13 +29,13 @@ var Mutants = []Mutant{
 		"	for len(entries) > 0 && entries[0].Index <= l.mu.last {\n		entries = entries[1:]\n	}\n	next, err := l.check(st, entries)\n",
 	}}},
 	{"ghost", "a node that has lost its log goes on under its old identity", []Patch{{
-		"replica/recovery.go", "	who := seat.NewIdentity(n.cfg.Seat)\n", "	who := n.self.get()\n	who.Cluster = [16]byte{}\n",
+		"replica/open.go", "	ident := seat.NewIdentity(n.cfg.Seat)\n", "	ident := n.self.get()\n	ident.Cluster = [16]byte{}\n",
 	}}},
 	{"half", "a snapshot is installed in the state and not in the log", []Patch{{
-		"replica/install.go", "	if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()", "	n.mesh.UpdateSelf()",
+		"replica/snapshot_install.go", "	if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()", "	n.mesh.UpdateSelf()",
 	}}},
 	{"lease", "the lease lasts longer than the others' patience", []Patch{{
-		"replica/lease.go", "return times[len(times)-q] + leaseFor", "return times[len(times)-q] + 10*leaseFor",
+		"replica/lease.go", "return times[len(times)-q] + leaseDuration", "return times[len(times)-q] + 10*leaseDuration",
 	}}},
 	{"hasty", "a node answers before it has flushed", []Patch{
 		{
@@ -50,7 +50,7 @@ var Mutants = []Mutant{
 		"store/flush.go", "	return s.flushIndex(ctx, ix)\n", "	return nil\n",
 	}}},
 	{"sleeper", "a master goes on after it stood still", []Patch{{
-		"replica/loop.go", "link.Now()-l.turned < standstill", "link.Now()-l.turned < 1000*standstill",
+		"replica/loop.go", "link.Now()-l.lastTurn < maxPause", "link.Now()-l.lastTurn < 1000*maxPause",
 	}}},
 	{"forgetful", "a vote is not flushed before it is given", []Patch{{
 		"replica/writer.go", "		w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote\n", "		_ = old\n",
