@@ -224,7 +224,7 @@ func TestOrphanIsNotEmpty(t *testing.T) {
 	for _, m := range all {
 		m.start()
 	}
-	want := all[1].addr + " has a store without a cluster: a person has to look at it"
+	want := all[1].addr + " has a store but belongs to no cluster: an operator must inspect it"
 	all[0].waitFor("the orphaned store is logged", func(st replica.Status) bool {
 		return st.Founded || strings.Contains(all[0].log.String(), want)
 	})

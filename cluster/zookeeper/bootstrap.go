@@ -223,7 +223,7 @@ type progress struct{ text string }
 // log logs text unless it repeats the previous message. It ignores the countdown in a message from
 // seat.Found.
 func (p *progress) log(d *Driver, text string) {
-	prefix, _, _ := strings.Cut(text, ", the rest has")
+	prefix, _, _ := strings.Cut(text, ", waiting up to")
 	if p.text != prefix {
 		p.text = prefix
 		d.log.Info(text)
