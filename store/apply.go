@@ -6,24 +6,23 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// scratch is memory that Apply uses again and again.
+// scratch holds buffers that Apply reuses between calls.
 type scratch struct {
 	ops        []op
 	nested     []op
 	found      map[queuePos]messageInfo
 	entryCache entryCache
-	jobs       map[JobPos]*Job // of the index; by the due time that the operation names
+	jobs       map[JobPos]*Job // prefetched from the index, keyed by the due time in the operation
 }
 
-// place is a message's place among all queues.
+// A queuePos identifies a message across all queues.
 type queuePos struct {
 	queue QueueID
 	pos   Pos
 }
 
-// Apply applies one batch of the entry at index; offset is where the batch
-// begins in the entry's data. It gives a *Result, or nil after the store failed.
-// The batch is not kept.
+// Apply applies one batch of the log entry at index. offset is the position of the batch in the
+// entry's data. Apply returns a *Result, or nil if the store has failed. It does not retain batch.
 func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) any {
 	s.applying.Lock()
 	defer s.applying.Unlock()
@@ -118,7 +117,7 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 	panic("store: decoded operation of an unknown type")
 }
 
-// delta gives what the active generation changed in q, to be changed.
+// delta returns the active generation's changes to q, creating the delta if necessary.
 func (s *Store) delta(q *queue) *delta {
 	if q.active == nil {
 		q.active = &delta{queue: q, first: q.next}
@@ -162,7 +161,7 @@ func (s *Store) applyDelete(at wal.Index, o *op) Outcome {
 	return Outcome{Queue: q.id, Index: at, Messages: q.depth}
 }
 
-// applyDeleteIdle deletes a queue that nothing is pending in.
+// applyDeleteIdle deletes a queue if it has no pending messages.
 func (s *Store) applyDeleteIdle(at wal.Index, o *op) Outcome {
 	if q := s.mu.queues[o.queue]; q != nil && (q.depth > 0 || q.neededByBranch()) {
 		return Outcome{Code: NotEmpty, Queue: o.queue, Index: at}
@@ -182,7 +181,7 @@ func (s *Store) applyPurge(at wal.Index, o *op) Outcome {
 	out := Outcome{Queue: q.id, Index: at, Messages: q.depth}
 	q.purged = q.next - 1
 	q.depth, q.bytes = 0, 0
-	q.locks = nil // their branches find nothing to remove
+	q.locks = nil // the prepared branches will find nothing to remove
 	return out
 }
 
@@ -198,8 +197,8 @@ func (s *Store) applyPause(at wal.Index, o *op) Outcome {
 	return Outcome{Queue: q.id, Index: at}
 }
 
-// emptyDelta forgets what the generation has of a queue that is purged. What
-// is older goes with the generation.
+// emptyDelta discards the generation's messages of a purged or deleted queue. Older messages are
+// deleted from the index when the generation is written.
 func (s *Store) emptyDelta(d *delta) {
 	g := s.mu.active
 	for i := range d.lanes {
@@ -223,12 +222,12 @@ func queueRef(q QueueID, p Pos) ref {
 	return ref{kind: refQueue, lane: p.Lane, a: uint64(q), b: uint64(p.Seq)}
 }
 
-// bodySource is where an enqueue's body comes from.
+// A bodySource locates the body of a message that is being enqueued.
 type bodySource struct {
 	id     bodyID
-	data   []byte // inline bytes, not to be kept; nil for a shared one
-	shared bool   // it is in the shared range already
-	upload *op    // the upload to end once it is held
+	data   []byte // inline bytes, must not be retained; nil for a shared body
+	shared bool   // the body is already in the shared range
+	upload *op    // the upload to end once the body is referenced
 }
 
 func (s *Store) applyEnqueue(at wal.Index, offset int, o *op) Outcome {
@@ -247,7 +246,7 @@ func (s *Store) applyEnqueue(at wal.Index, offset int, o *op) Outcome {
 	return out
 }
 
-// enqueue makes a message visible in its targets.
+// enqueue adds a message to its target queues.
 func (s *Store) enqueue(at wal.Index, o *op, src bodySource) Outcome {
 	out := Outcome{Index: at}
 	live := s.resolve(o, &out)
@@ -270,7 +269,7 @@ func (s *Store) enqueue(at wal.Index, o *op, src bodySource) Outcome {
 	return out
 }
 
-// resolve counts the targets that exist and makes room for their sequences.
+// resolve counts the targets that exist and allocates out.Seqs.
 func (s *Store) resolve(o *op, out *Outcome) (live int) {
 	rest := o.targets
 	for i := range o.ntargets {
@@ -289,7 +288,7 @@ func (s *Store) resolve(o *op, out *Outcome) (live int) {
 	return live
 }
 
-// admit reports whether a message is sent for the first time, and remembers it.
+// admit reports whether a message passes duplicate detection, and records the message if it does.
 func (s *Store) admit(o *op) bool {
 	if len(o.once) > 0 && s.mu.sentIDs.has(o.once) || o.sequence != 0 && !s.admitSequence(o) {
 		return false
@@ -300,7 +299,7 @@ func (s *Store) admit(o *op) bool {
 	return true
 }
 
-// admitSequence checks and changes the producer's window.
+// admitSequence checks the message's sequence number against the producer's window and records it.
 func (s *Store) admitSequence(o *op) bool {
 	w := s.mu.producers.find(o.name)
 	if w != nil && w.seen(o.sequence) {
@@ -322,8 +321,8 @@ func (s *Store) evictProducers() {
 	s.mu.producers.evict(func(name string) { s.mu.active.evicted[name] = struct{}{} })
 }
 
-// newEntry makes the entry that the targets get, and the shared body if there
-// are several.
+// newEntry builds the entry for the target queues. If there are several targets, it also creates
+// the shared body.
 func (s *Store) newEntry(at wal.Index, o *op, src *bodySource, live int) entry {
 	g := s.mu.active
 	e := entry{index: at, body: src.id, size: uint32(o.size), hlen: uint32(len(o.header))}
@@ -343,7 +342,7 @@ func (s *Store) newEntry(at wal.Index, o *op, src *bodySource, live int) entry {
 	return e
 }
 
-// add puts e at the end of a lane of q.
+// add appends e to a lane of q.
 func (s *Store) add(q *queue, lane Lane, e entry) Seq {
 	d, g := s.delta(q), s.mu.active
 	e.seq = q.next
@@ -383,7 +382,7 @@ func (s *Store) applyRemove(at wal.Index, o *op) Outcome {
 	return out
 }
 
-// remove takes the message that lookup found out of q.
+// remove removes the message m, found by lookup, from q.
 func (s *Store) remove(q *queue, p Pos, m *messageInfo) {
 	d, g := s.delta(q), s.mu.active
 	q.depth--
@@ -411,7 +410,7 @@ func (s *Store) applyMove(at wal.Index, o *op) Outcome {
 	return s.move(at, o, s.mu.open(o.queue), s.mu.open(o.to.Queue))
 }
 
-// move puts a message of q into another queue.
+// move moves a message from q to another queue.
 func (s *Store) move(at wal.Index, o *op, q, to *queue) Outcome {
 	out := Outcome{Queue: o.queue, Index: at}
 	if q == nil || to == nil {

@@ -6,37 +6,36 @@ import (
 	"slices"
 )
 
-// Enqueue is a message that goes to one or several queues.
+// Enqueue describes a message to add to one or more queues.
 type Enqueue struct {
-	Targets []Target // those that are gone when it is applied are skipped
-	Header  []byte   // as message.AppendHeader encodes it, at most MaxHeader
-	Body    []byte   // copied, except above PartSize: then it must not change until Propose's done is called
+	Targets []Target // targets that do not exist when the batch is applied are skipped
+	Header  []byte   // encoded by message.AppendHeader, at most MaxHeader bytes
+	Body    []byte   // copied if at most PartSize; a larger body must not change until Propose calls done
 
-	// Producer and Sequence find a message that was sent before: a sequence that
-	// the producer's window holds already gives Duplicate. A zero Sequence is
-	// never checked.
+	// Producer and Sequence are used for duplicate detection. If the producer's window already
+	// contains the sequence number, the outcome is Duplicate. A zero Sequence is never checked.
 	Producer string
 	Sequence uint64
-	// ID, if it is not empty, does the same for who does not number its messages:
-	// one that is remembered gives Duplicate. At most MaxSentID bytes.
+	// ID, if not empty, is used for duplicate detection when a sender does not number its messages.
+	// If the store remembers the ID, the outcome is Duplicate. The limit is MaxSentID bytes.
 	ID string
 }
 
-// A Batch collects operations that are applied together or not at all. The zero
-// value is empty. A Batch is used by one goroutine and ends with Propose.
+// A Batch collects operations that are applied atomically. The zero value is an empty batch. A
+// Batch is not safe for concurrent use and must not be used after Propose.
 type Batch struct {
 	buf         []byte
-	ends        []int // where each operation ends in buf
+	ends        []int // end offset of each operation in buf
 	uploads     []pendingUpload
-	bytes       int          // with the bodies that go ahead
-	unstageable bool         // has an operation that cannot be staged
-	raisesLevel bool         // has a level
-	prepare     *preparation // nil: the operations take effect at once
-	version     byte         // the lowest that knows its operations
+	bytes       int          // total size, including uploaded bodies
+	unstageable bool         // contains an operation that cannot be staged
+	raisesLevel bool         // contains a Level operation
+	prepare     *preparation // if nil, the operations take effect immediately
+	version     byte         // lowest batch version that supports all of the operations
 	err         error
 }
 
-// Grow makes room for about n bytes, so that a large batch is not copied while it grows.
+// Grow reserves capacity for about n more bytes, so that a large batch is not copied as it grows.
 func (b *Batch) Grow(n int) {
 	if b.buf == nil {
 		b.buf = make([]byte, batchHeadSize, batchHeadSize+n)
@@ -45,20 +44,21 @@ func (b *Batch) Grow(n int) {
 	b.buf = slices.Grow(b.buf, n)
 }
 
-// pendingUpload is a body that goes ahead; its id is written at buf[at:].
+// A pendingUpload is a large body that is uploaded before the batch. The upload ID is written at
+// buf[at:].
 type pendingUpload struct {
 	at   int
 	body []byte
 }
 
-// headRoom is kept at the start of buf for magic, version and number of
-// operations, which are known at the end.
+// batchHeadSize is the space reserved at the start of buf for the magic byte, the version and the
+// number of operations. These are known only when the batch is complete.
 const batchHeadSize = 2 + binary.MaxVarintLen32
 
-// Len is the number of operations.
+// Len returns the number of operations.
 func (b *Batch) Len() int { return len(b.ends) }
 
-// Size is the number of bytes that the log will carry for b, about.
+// Size returns the approximate number of bytes that b will occupy in the log.
 func (b *Batch) Size() int { return b.bytes }
 
 // begin starts an operation whose payload has n bytes.
@@ -72,8 +72,8 @@ func (b *Batch) begin(t opType, n int) {
 	b.buf = binary.AppendUvarint(b.buf, uint64(n))
 }
 
-// beginOnce is begin for an operation that has an effect but once, if it has an
-// id.
+// beginOnce is like begin. If id is not empty, it wraps the operation in opOnce for duplicate
+// detection.
 func (b *Batch) beginOnce(id string, t opType, n int) {
 	if id == "" {
 		b.begin(t, n)
@@ -86,7 +86,7 @@ func (b *Batch) beginOnce(id string, t opType, n int) {
 
 func (b *Batch) checkID(id string) bool {
 	if len(id) > MaxSentID {
-		b.tooLarge("an id of %d bytes, at most %d are allowed", len(id), MaxSentID)
+		b.tooLarge("message ID is %d bytes, the limit is %d", len(id), MaxSentID)
 	}
 	return len(id) <= MaxSentID
 }
@@ -131,11 +131,11 @@ func (b *Batch) bytesOf(v []byte) {
 	b.buf = append(b.buf, v...)
 }
 
-// CreateQueue creates a queue or, with sub, a durable subscription. Where one
-// of that kind and name exists, the outcome is its id.
+// CreateQueue creates a queue or, with sub, a durable subscription. If a queue of that kind and
+// name exists, the outcome has its ID.
 func (b *Batch) CreateQueue(kind Kind, name string, sub *Subscription) {
 	if kind != KindQueue && kind != KindSubscription {
-		b.invalid("a queue of %s", kind)
+		b.invalid("cannot create a queue of kind %s", kind)
 		return
 	}
 	n := 1 + stringLen(len(name))
@@ -161,7 +161,7 @@ func (b *Batch) CreateQueue(kind Kind, name string, sub *Subscription) {
 
 func (b *Batch) checkName(s string) {
 	if len(s) > MaxName {
-		b.tooLarge("a name of %d bytes, at most %d are allowed", len(s), MaxName)
+		b.tooLarge("name is %d bytes, the limit is %d", len(s), MaxName)
 	}
 }
 
@@ -179,18 +179,19 @@ func bit(v bool) byte {
 	return 0
 }
 
-// DeleteQueue deletes a queue and what is in it, whatever its depth in O(1).
+// DeleteQueue deletes a queue and its messages in constant time.
 func (b *Batch) DeleteQueue(q QueueID) { b.queueOp(opDeleteQueue, q) }
 
-// DeleteIdle deletes a queue if nothing is pending in it when it is applied, else
-// the outcome is NotEmpty.
+// DeleteIdle deletes a queue if it has no pending messages when the batch is applied. Otherwise the
+// outcome is NotEmpty.
 func (b *Batch) DeleteIdle(q QueueID) { b.queueOp(opDeleteIdle, q) }
 
-// PurgeQueue removes everything that is in the queue when it is applied, in O(1).
+// PurgeQueue removes, in constant time, all messages that are in the queue when the batch is
+// applied.
 func (b *Batch) PurgeQueue(q QueueID) { b.queueOp(opPurgeQueue, q) }
 
-// Pause marks the queue as paused, or not: what is dispatched is the broker's
-// affair, the store keeps the mark.
+// Pause sets or clears the queue's paused flag. The store only records the flag; the broker stops
+// the dispatch.
 func (b *Batch) Pause(q QueueID, paused bool) {
 	b.begin(opPause, uvarintLen(uint64(q))+1)
 	b.uvarint(uint64(q))
@@ -204,8 +205,8 @@ func (b *Batch) queueOp(t opType, q QueueID) {
 	b.end()
 }
 
-// Enqueue adds a message to its targets. The outcome's Seqs has one sequence
-// for each target, 0 where the queue is gone.
+// Enqueue adds a message to its targets. Outcome.Seqs has one sequence number for each target, or 0
+// if that queue does not exist.
 func (b *Batch) Enqueue(e Enqueue) {
 	if !b.checkMessage(e.Header, e.Body, e.Producer) || !b.checkTargets(e.Targets) || !b.checkID(e.ID) {
 		return
@@ -222,9 +223,9 @@ func (b *Batch) checkMessage(header, body []byte, producer string) bool {
 	b.checkName(producer)
 	switch {
 	case len(header) > MaxHeader:
-		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
 	case uint64(len(body)) > 1<<32-1:
-		b.tooLarge("a body of %d bytes", len(body))
+		b.tooLarge("message body is %d bytes", len(body))
 	default:
 		return true
 	}
@@ -233,7 +234,7 @@ func (b *Batch) checkMessage(header, body []byte, producer string) bool {
 
 func (b *Batch) checkTargets(targets []Target) bool {
 	if len(targets) > MaxTargets {
-		b.tooLarge("%d targets, at most %d are allowed", len(targets), MaxTargets)
+		b.tooLarge("message has %d target queues, the limit is %d", len(targets), MaxTargets)
 		return false
 	}
 	for _, t := range targets {
@@ -268,8 +269,8 @@ func messageLen(producer string, sequence uint64, header, body []byte) int {
 	return n + stringLen(len(body))
 }
 
-// message appends what an enqueue and a schedule end with. A body that goes
-// ahead is named by its upload, whose id is set when it is known.
+// message appends the trailing fields that enqueue and schedule operations share. A large body is
+// replaced by an upload ID, which is filled in when the batch is proposed.
 func (b *Batch) message(producer string, sequence uint64, header, body []byte) {
 	b.string(producer)
 	b.uvarint(sequence)
@@ -284,7 +285,7 @@ func (b *Batch) message(producer string, sequence uint64, header, body []byte) {
 	b.bytes += len(body)
 }
 
-// Remove takes a message out of its queue: acknowledged, discarded or expired.
+// Remove removes an acknowledged, discarded or expired message from its queue.
 func (b *Batch) Remove(q QueueID, p Pos) {
 	if !b.checkLane(p.Lane) {
 		return
@@ -294,12 +295,12 @@ func (b *Batch) Remove(q QueueID, p Pos) {
 	b.end()
 }
 
-// Move puts a message into another queue with a new header and the same body,
-// as a dead letter for example. The outcome's Seqs[0] is its place there. If
-// that queue is gone, nothing happens.
+// Move moves a message to another queue, such as a dead letter queue, with a new header and the
+// same body. Outcome.Seqs[0] is its sequence number there. If the target queue does not exist, Move
+// has no effect.
 func (b *Batch) Move(q QueueID, p Pos, to QueueID, lane Lane, header []byte) {
 	if len(header) > MaxHeader {
-		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {
@@ -313,7 +314,7 @@ func (b *Batch) Move(q QueueID, p Pos, to QueueID, lane Lane, header []byte) {
 	b.end()
 }
 
-// SetCount sets how often a message was delivered in vain.
+// SetCount sets a message's count of failed deliveries.
 func (b *Batch) SetCount(q QueueID, p Pos, count uint32) {
 	if !b.checkLane(p.Lane) {
 		return
@@ -324,8 +325,9 @@ func (b *Batch) SetCount(q QueueID, p Pos, count uint32) {
 	b.end()
 }
 
-// Reign is a new master's first word. It drops what the one before had staged
-// and not finished. The wall time is recorded, never compared between nodes.
+// Reign appends a term record, the first operation of a new master. The record drops the unfinished
+// uploads and staged transactions of earlier masters. The wall time is recorded but never compared
+// between nodes.
 func (b *Batch) Reign(term, node uint64, wall int64) {
 	w := zigzag(wall)
 	b.begin(opTermRecord, uvarintLen(term)+uvarintLen(node)+uvarintLen(w))
@@ -335,22 +337,24 @@ func (b *Batch) Reign(term, node uint64, wall int64) {
 	b.end()
 }
 
-// Limits sets how many producers are remembered, on every node alike.
+// Limits sets how many producers duplicate detection tracks. The limit is replicated to every node.
 func (b *Batch) Limits(producers uint64) {
 	b.begin(opLimits, uvarintLen(producers))
 	b.uvarint(producers)
 	b.end()
 }
 
-// LimitIDs sets how many ids of sent messages are remembered, on every node alike.
+// LimitIDs sets how many message IDs duplicate detection remembers. The limit is replicated to
+// every node.
 func (b *Batch) LimitIDs(ids uint64) {
 	b.begin(opLimitIDs, uvarintLen(ids))
 	b.uvarint(ids)
 	b.end()
 }
 
-// Level notes that all members read batches up to a version, which are then accepted. It
-// cannot be taken back: a node of an earlier version stops at the entry.
+// Level raises the format version. It records that all members can read batches up to version, and
+// Propose then accepts such batches. The change is irreversible: a node that runs an earlier
+// release stops at this log entry.
 func (b *Batch) Level(version uint64) {
 	b.raisesLevel = true
 	b.begin(opLevel, uvarintLen(version))
@@ -379,7 +383,7 @@ func uvarintLen(v uint64) int {
 // wideUvarint is the length of a number written by appendWide.
 const wideUvarint = binary.MaxVarintLen64
 
-// appendWide writes v as a varint of fixed length, so that it can be set later.
+// appendWide appends v as a fixed-length varint, so that it can be overwritten later.
 func appendWide(b []byte, v uint64) []byte {
 	for range wideUvarint - 1 {
 		b = append(b, byte(v)|0x80)
@@ -388,10 +392,10 @@ func appendWide(b []byte, v uint64) []byte {
 	return append(b, byte(v))
 }
 
-// frame writes magic, version and number of operations right before from,
-// which is headRoom or lies where an operation before it was, and gives the
-// batch that ends at to. A batch says the lowest version that knows its
-// operations, so that nodes that were not updated yet follow as long as they can.
+// frame writes the magic byte, the version and the number of operations into the space reserved at
+// the start of buf, and returns the complete batch. A batch carries the lowest version that
+// supports its operations, so that nodes with an older release can keep applying the log for as
+// long as possible.
 func frame(buf []byte, version byte, n int) []byte {
 	var head [batchHeadSize]byte
 	h := append(head[:0], batchMagic, max(version, 1))

@@ -9,14 +9,14 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// How says how messages came into the bin. The numbers are part of the stored format.
+// How records how messages entered the bin. The values are part of the stored format.
 type How uint8
 
-// The ways into the bin.
+// Values of How.
 const (
-	HowPurged  How = iota + 1 // all that waited in a queue that is still there
-	HowDeleted                // with their queue
-	HowRemoved                // one by one, with Shift
+	HowPurged  How = iota + 1 // all pending messages of a queue that still exists
+	HowDeleted                // deleted together with their queue
+	HowRemoved                // removed individually, with Shift
 )
 
 func (h How) String() string {
@@ -31,13 +31,13 @@ func (h How) String() string {
 	return fmt.Sprintf("how(%d)", uint8(h))
 }
 
-// Binned is what the bin knows of a queue in it. It does not change.
+// Binned holds the metadata of a queue in the bin. It is immutable.
 type Binned struct {
-	Queue QueueID // that the messages were in
-	Kind  Kind    // of that queue; QueueInfo has its name and subscription
+	Queue QueueID // the queue that the messages came from
+	Kind  Kind    // kind of that queue; QueueInfo has its name and subscription
 	How   How
 	User  string
-	Wall  int64 // when, as the master's clock said, in milliseconds since 1970
+	Wall  int64 // time of the operation by the master's clock, in milliseconds since 1970
 }
 
 func (b *Binned) append(to []byte) []byte {
@@ -65,11 +65,11 @@ func (r *reader) how(lowest How) How {
 	return h
 }
 
-// whereabouts describes what only version 3 of a record has.
+// describeBin formats the fields that only version 3 of a queue record has.
 func (q *queueRecord) describeBin() string {
 	text := ""
 	if q.home != 0 {
-		text = fmt.Sprintf(", its messages stand under %d", q.home)
+		text = fmt.Sprintf(", messages stored under %d", q.home)
 	}
 	if b := q.binned; b != nil {
 		text += fmt.Sprintf(", in the bin: %s %d %s by %q at %d", b.Kind, b.Queue, b.How, b.User, b.Wall)
@@ -77,11 +77,13 @@ func (q *queueRecord) describeBin() string {
 	return text
 }
 
-// Bin puts all that waits in a queue into the bin, and deletes the queue with HowDeleted. That
-// takes no time, whatever waits there. With HowRemoved it makes a place in the bin for messages
-// of the queue, which Shift and Enqueue put there. Outcome.Bin is the id of the queue in the bin, from
-// which Shift brings messages back, and which DeleteQueue ends; 0 if there was nothing to
-// keep. wall is the time in milliseconds since 1970.
+// Bin moves all pending messages of a queue to the bin in constant time. HowDeleted also deletes
+// the queue. HowRemoved moves nothing: it creates an empty queue in the bin, which Shift and
+// Enqueue can fill.
+//
+// Outcome.Bin is the ID of the queue in the bin, or 0 if there were no messages to keep. Shift
+// restores messages from that queue, and DeleteQueue deletes it. wall is the time in milliseconds
+// since 1970.
 func (b *Batch) Bin(q QueueID, how How, user string, wall int64) {
 	b.checkName(user)
 	w := zigzag(wall)
@@ -98,11 +100,11 @@ func (o *op) decodeBin(r *reader) {
 	o.name, o.wall = r.bytes(MaxName), r.varint()
 }
 
-// Shift is Move for a message that goes into the bin or comes back: count is how often it was
-// delivered in vain.
+// Shift is like Move, for a message that enters or leaves the bin. count is the message's count of
+// failed deliveries.
 func (b *Batch) Shift(q QueueID, p Pos, to QueueID, lane Lane, count uint32, header []byte) {
 	if len(header) > MaxHeader {
-		b.tooLarge("a header of %d bytes, at most %d are allowed", len(header), MaxHeader)
+		b.tooLarge("message header is %d bytes, the limit is %d", len(header), MaxHeader)
 		return
 	}
 	if !b.checkLane(p.Lane) || !b.checkLane(lane) {
@@ -117,7 +119,7 @@ func (b *Batch) Shift(q QueueID, p Pos, to QueueID, lane Lane, count uint32, hea
 	b.end()
 }
 
-// InBin lists what is in the bin, the oldest first.
+// InBin lists the queues in the bin, oldest first.
 func (s *Store) InBin() []QueueInfo {
 	s.mu.RLock()
 	var all []QueueInfo
@@ -141,7 +143,7 @@ func (s *Store) Discarded(id QueueID) (QueueInfo, bool) {
 	return QueueInfo{}, false
 }
 
-// open gives a queue that is not in the bin.
+// open returns the queue with the given ID, or nil if it does not exist or is in the bin.
 func (st *state) open(id QueueID) *queue {
 	if q := st.queues[id]; q != nil && q.binned == nil {
 		return q
@@ -149,8 +151,8 @@ func (st *state) open(id QueueID) *queue {
 	return nil
 }
 
-// taking gives a queue that a message may be sent to: one that is open, or a place in the bin
-// for what was removed.
+// enqueueTarget returns the queue with the given ID if it accepts messages, or nil. Queues outside
+// the bin accept messages, and so do bin queues for removed messages.
 func (st *state) enqueueTarget(id QueueID) *queue {
 	if q := st.queues[id]; q != nil && (q.binned == nil || q.binned.How == HowRemoved) {
 		return q
@@ -158,8 +160,9 @@ func (st *state) enqueueTarget(id QueueID) *queue {
 	return nil
 }
 
-// holder gives the queue that has a message which was in the queue id: a consumer may still
-// acknowledge it after a purge, and then it must not come back.
+// queueHolding returns the queue that now holds the message at position p of queue id. After a
+// purge this is a queue in the bin: a consumer may still acknowledge the message, which then must
+// not be restored.
 func (st *state) queueHolding(id QueueID, p Pos) *queue {
 	q := st.queues[id]
 	if q != nil && p.Seq > q.purged {
@@ -178,7 +181,7 @@ func (st *state) lockedAt(id QueueID, p Pos) bool {
 	return q != nil && q.locked(p)
 }
 
-// bin notes a queue that is in the bin. They come in the order of their ids.
+// bin registers a queue that is in the bin. Queues are registered in ID order.
 func (st *state) bin(q *queue) {
 	st.binned[q.id] = q
 	if from := q.binned.Queue; q.binned.How == HowPurged {
@@ -195,7 +198,7 @@ func (st *state) unbin(q *queue) {
 	}
 }
 
-// homes finds queues by where their messages stand.
+// homes returns all queues, keyed by the number under which their messages are stored.
 func (st *state) homes() map[QueueID]*queue {
 	all := make(map[QueueID]*queue, len(st.queues))
 	for _, q := range st.queues {
@@ -204,7 +207,7 @@ func (st *state) homes() map[QueueID]*queue {
 	return all
 }
 
-// record gives a queue as the index has it.
+// record returns the index record of q.
 func (q *queue) record() queueRecord {
 	r := queueRecord{q.kind, q.name, q.sub, q.next, q.purged, q.depth, q.bytes, q.shared, slices.Clone(q.heads), q.paused, q.home, q.binned}
 	if q.home == q.id {
@@ -253,7 +256,7 @@ func (o *op) binned(q *queue) *Binned {
 	return &Binned{Queue: q.id, Kind: q.kind, How: o.how, User: string(o.name), Wall: o.wall}
 }
 
-// place makes an empty queue in the bin.
+// createBinQueue creates an empty queue in the bin and returns its ID.
 func (s *Store) createBinQueue(from *queue, o *op) QueueID {
 	s.mu.lastQueue++
 	q := &queue{id: s.mu.lastQueue, home: s.mu.lastQueue, kind: KindBinned, name: from.name, sub: from.sub, paused: from.paused, next: 1, binned: o.binned(from)}
@@ -263,8 +266,9 @@ func (s *Store) createBinQueue(from *queue, o *op) QueueID {
 	return q.id
 }
 
-// clearOut puts what a queue holds into the bin, under a new id, and gives the queue the place that
-// belongs to that id. So the queue keeps its id, and goes on counting its messages.
+// purgeToBin moves a queue's messages to the bin under a new ID, which it returns. The emptied
+// queue gets the key range of the new ID as its home. It keeps its own ID, and its sequence numbers
+// continue.
 func (s *Store) purgeToBin(old *queue, o *op) QueueID {
 	s.mu.lastQueue++
 	id := s.mu.lastQueue
@@ -283,8 +287,9 @@ func (s *Store) purgeToBin(old *queue, o *op) QueueID {
 	return id
 }
 
-// applyShift moves a message from or to the bin. What was purged or deleted takes none: its places would be
-// those of messages that the queue got later.
+// applyShift moves a message into or out of the bin. A purged or deleted bin queue accepts no
+// messages, because their positions would collide with those of later messages in the original
+// queue.
 func (s *Store) applyShift(at wal.Index, o *op) Outcome {
 	return s.move(at, o, s.mu.queues[o.queue], s.mu.enqueueTarget(o.to.Queue))
 }

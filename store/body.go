@@ -7,14 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Body gives the body of a message that Load found. It is not to be changed. A
-// message that has gone meanwhile gives ErrNotFound.
+// Body returns the body of a message found by Load. The caller must not modify the result. If the
+// message has been removed in the meantime, Body returns ErrNotFound.
 func (s *Store) Body(q QueueID, st *Stored) ([]byte, error) {
 	if st.body != nil {
 		return st.body, nil
 	}
 	var err error
-	for range 4 { // a generation may go to the index between two looks
+	for range 4 { // retry if a generation was flushed to the index during the read
 		var body []byte
 		var epoch uint64
 		if body, epoch, err = s.body(q, st); err == nil {
@@ -33,7 +33,7 @@ func (s *Store) Body(q QueueID, st *Stored) ([]byte, error) {
 	return nil, fmt.Errorf("body of message %s of queue %d: %w", st.Pos, q, err)
 }
 
-// body looks once: memory, the log, the index.
+// body makes one attempt to read a body from memory, the log or the index.
 func (s *Store) body(id QueueID, st *Stored) (body []byte, epoch uint64, err error) {
 	s.mu.RLock()
 	epoch, p := s.mu.epoch, st.Pos
@@ -97,7 +97,7 @@ func (s *Store) indexedBody(ix *index, q QueueID, st *Stored) ([]byte, error) {
 	return b, err
 }
 
-// sharedBody puts a shared body together, chunk by chunk.
+// sharedBody assembles a shared body from its chunks.
 func (s *Store) sharedBody(ix *index, id bodyID, size uint32) ([]byte, error) {
 	var body []byte
 	for n := uint32(0); uint32(len(body)) < size; n++ {

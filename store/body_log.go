@@ -7,18 +7,18 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// What readers of bodies keep of the log: enough that messages that entered
-// together, and are read together, cost one read of their entry.
+// Limits of the log cache. They are large enough that messages which were written in one log entry
+// and are read together need only one read of that entry.
 const (
 	logCacheEntries = 64
 	logCacheBytes   = 8 << 20
 )
 
-// heldLog is the data of the entries that bodies were read from last. An entry
-// that was applied never changes, so what is held is never wrong.
+// logCache holds the data of the log entries from which bodies were most recently read. The cache
+// is never stale, because applied entries are immutable.
 type logCache struct {
 	mu      sync.Mutex
-	entries []logCacheEntry // the oldest first
+	entries []logCacheEntry // oldest first
 	bytes   int
 }
 
@@ -58,8 +58,8 @@ func (h *logCache) clear() {
 	h.entries, h.bytes = nil, 0
 }
 
-// logBody reads a body from the log. Whoever holds a body holds no more than
-// that: one message in somebody's prefetch must not keep a whole entry.
+// logBody reads a body from the log. It copies a body that is less than half of its log entry, so
+// that one prefetched message does not keep a whole entry in memory.
 func (s *Store) logBody(at bodyID, size uint32) ([]byte, error) {
 	data := s.logCache.get(at.index)
 	if data == nil {

@@ -7,34 +7,33 @@ import (
 	"sync"
 )
 
-// What is read ahead for who takes the bodies of a queue one after the other.
+// Limits of the read-ahead for callers that read a queue's bodies sequentially.
 const (
 	runEntries = 64
 	runBytes   = 256 << 10
 	maxRuns    = 8
 )
 
-// bodyRuns are bodies of the index that were read together, since to find one
-// costs more than to go on to its neighbours. Each is given out once. A body
-// never changes, and no place of an index is used again, so what is held is never
-// wrong.
+// bodyRuns caches bodies that were read ahead from the index, because a seek costs more than
+// stepping to the next key. Each cached body is returned once. The cache is never stale: bodies are
+// immutable, and an index never reuses a position.
 type bodyRuns struct {
 	mu   sync.Mutex
-	runs []bodyRun // the one used longest ago first
+	runs []bodyRun // least recently used first
 }
 
-// bodyRun is what was read of a lane, from a place on; or, with no bodies, the
-// place of a single read, by which the next one is known to follow.
+// A bodyRun holds consecutive bodies of one lane, starting at from. A run without bodies records
+// the position of a single read, so that a sequential next read can be detected.
 type bodyRun struct {
 	ix     *index
 	queue  QueueID
 	lane   Lane
 	from   Seq
-	bodies [][]byte // nil where there is none, or it was given out
+	bodies [][]byte // nil if there is no body or it was already returned
 }
 
-// take gives the body at p, if it was read. Else follows tells whether p comes
-// soon behind something that was.
+// take returns the body at p if it is cached. Otherwise follows reports whether p is shortly after
+// a recent read.
 func (r *bodyRuns) take(ix *index, q QueueID, p Pos) (body []byte, follows bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,7 +51,8 @@ func (r *bodyRuns) take(ix *index, q QueueID, p Pos) (body []byte, follows bool)
 	return nil, false
 }
 
-// put holds a run, in the place of the one that it follows or of the oldest.
+// put adds a run to the cache. The run replaces the run that it continues or, if the cache is full,
+// the oldest run.
 func (r *bodyRuns) put(run bodyRun) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,15 +69,15 @@ func (r *bodyRuns) put(run bodyRun) {
 	r.runs = append(r.runs, run)
 }
 
-// clear lets go of all bodies.
+// clear empties the cache.
 func (r *bodyRuns) clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.runs = nil
 }
 
-// ownBody reads a body from its queue's range of the index, and those behind it
-// when the last ones were read in order; pebble.ErrNotFound if there is none.
+// ownBody reads an unshared body from the index, and reads ahead if recent reads were sequential.
+// It returns pebble.ErrNotFound if there is no body.
 func (s *Store) ownBody(ix *index, q QueueID, p Pos) ([]byte, error) {
 	body, follows := s.runs.take(ix, q, p)
 	if body != nil {
@@ -99,8 +99,8 @@ func (s *Store) ownBody(ix *index, q QueueID, p Pos) ([]byte, error) {
 	return body, err
 }
 
-// ownBodies reads the bodies from p on, as many as make a run. As with get, who
-// reads does not stand still with an index that gave up.
+// ownBodies reads one run of bodies, starting at p. Like get, it does not block forever if the
+// index has failed.
 func (ix *index) ownBodies(q QueueID, p Pos) ([][]byte, error) {
 	type result struct {
 		bodies [][]byte

@@ -12,24 +12,24 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// The file META of a checkpoint says what state it is, so that a receiver need
-// not open the index to know:
+// The META file identifies the state in a checkpoint, so that a receiver does not have to open the
+// index:
 //
 //	byte[4] "QCKP", uint32 version (2), uint64 index, uint64 term,
-//	uint32 length of the membership, membership, uint32 CRC-32C of all before
+//	uint32 length of the membership, membership, uint32 CRC-32C of the preceding bytes
 //
-// all little-endian.
+// All numbers are little-endian.
 const (
 	metaFile       = "META"
 	checkpointTag  = "QCKP"
-	checkpointV    = 2 // 1 had other keys of entries and bodies
+	checkpointV    = 2 // version 1 used different keys for entries and bodies
 	checkpointHead = 4 + 4 + 8 + 8 + 4
 )
 
-// Checkpoint writes the state at the last applied entry into dir, which must not
-// exist: it closes the generation, waits until the index is durable, and links
-// its files. Nothing is applied until the generation is handed over; then Apply
-// goes on. The files are flat in dir and do not change any more.
+// Checkpoint writes the state at the last applied log entry into dir, which must not exist. It
+// closes the active generation, waits until the index is durable, and hard-links the index files.
+// Apply is blocked only until the generation has been passed to the writer. dir has no
+// subdirectories, and its files never change.
 func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membership []byte, err error) {
 	meta, err := s.atState(func(ix *index, m metaRecord) error {
 		if err := ix.db.Checkpoint(dir); err != nil {
@@ -43,11 +43,12 @@ func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membersh
 	return meta.applied, meta.term, meta.membership, nil
 }
 
-// errReplaced says that a snapshot took the place of a state before it was in the index.
-var errReplaced = errors.New("a snapshot of the master has taken the place of this state")
+// errReplaced indicates that a snapshot replaced the state before the state was written to the
+// index.
+var errReplaced = errors.New("the state was replaced by a snapshot from the master")
 
-// atState closes the generation and calls f on the writer when the index is
-// exactly and durably at the state that Apply had reached.
+// atState closes the active generation. It calls f on the writer goroutine when the index durably
+// holds exactly the state that Apply had reached.
 func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
 	type result struct {
 		meta metaRecord
@@ -69,7 +70,7 @@ func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
 	select {
 	case r := <-done:
 		return r.meta, r.err
-	case <-replaced: // the writer has ended, and perhaps f was not its turn
+	case <-replaced: // the writer has stopped, possibly before it called f
 		select {
 		case r := <-done:
 			return r.meta, r.err
@@ -110,7 +111,7 @@ func decodeCheckpointMeta(b []byte) (metaRecord, error) {
 		return bad("not a checkpoint")
 	}
 	if v := binary.LittleEndian.Uint32(b[4:]); v != checkpointV {
-		return metaRecord{}, fmt.Errorf("%w: checkpoint of version %d, this one knows %d", otherVersion(uint64(v), checkpointV), v, checkpointV)
+		return metaRecord{}, fmt.Errorf("%w: checkpoint has version %d, this release supports %d", otherVersion(uint64(v), checkpointV), v, checkpointV)
 	}
 	body := b[:len(b)-4]
 	if binary.LittleEndian.Uint32(b[len(body):]) != crc32.Checksum(body, castagnoli) {
@@ -118,11 +119,11 @@ func decodeCheckpointMeta(b []byte) (metaRecord, error) {
 	}
 	m := metaRecord{applied: wal.Index(binary.LittleEndian.Uint64(b[8:])), term: binary.LittleEndian.Uint64(b[16:])}
 	if n := binary.LittleEndian.Uint32(b[24:]); int(n) != len(body)-checkpointHead {
-		return bad("length of the membership")
+		return bad("wrong membership length")
 	} else if n > 0 {
 		m.membership = append([]byte(nil), body[checkpointHead:]...)
 	}
 	return m, nil
 }
 
-var errStateDiffers = errors.New("the index is at another state than its checkpoint says")
+var errStateDiffers = errors.New("the index does not match the checkpoint metadata")

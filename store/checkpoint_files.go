@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A checkpoint that leaves the node, for a backup or another cluster, is read and put
-// in place by the functions of this file, without a Store.
+// The functions in this file read and install checkpoints that leave the node, for a backup or a
+// standby site. Most of them need no open Store.
 
-// CheckpointBeside is Checkpoint for somebody who is in no hurry. A generation that is
-// being written is waited for while entries are applied. A Restore meanwhile is no harm.
+// CheckpointBeside creates a checkpoint in the background. Unlike Checkpoint, it does not block
+// Apply while it waits for a generation that is being written. It tolerates a concurrent Restore.
 func (s *Store) CheckpointBeside(ctx context.Context, dir string) (applied wal.Index, term uint64, membership []byte, err error) {
 	for {
 		s.mu.RLock()
@@ -28,7 +28,7 @@ func (s *Store) CheckpointBeside(ctx context.Context, dir string) (applied wal.I
 		if !busy {
 			applied, term, membership, err = s.Checkpoint(dir)
 			if errors.Is(err, errReplaced) {
-				continue // with the state that is there now
+				continue // retry with the restored state
 			}
 			return applied, term, membership, err
 		}
@@ -44,19 +44,19 @@ func (s *Store) CheckpointBeside(ctx context.Context, dir string) (applied wal.I
 	}
 }
 
-// A Summary tells what a checkpoint holds.
+// A Summary describes the contents of a checkpoint.
 type Summary struct {
 	Applied       wal.Index `json:"applied"`
 	Term          uint64    `json:"term"`
-	Queues        int       `json:"queues"` // and topics
+	Queues        int       `json:"queues"` // includes topics
 	Subscriptions int       `json:"subscriptions"`
-	Messages      uint64    `json:"messages"` // that are pending
-	Bytes         uint64    `json:"bytes"`    // their headers and bodies
+	Messages      uint64    `json:"messages"` // pending messages
+	Bytes         uint64    `json:"bytes"`    // size of their headers and bodies
 	Scheduled     uint64    `json:"scheduled"`
 }
 
-// Summarize tells what the checkpoint in dir holds. With verify each record is read and
-// checked, and findings are written to w, as Verify does.
+// Summarize describes the contents of the checkpoint in dir. If verify is set, it also checks every
+// record and writes the problems to w, as Verify does.
 func Summarize(ctx context.Context, fs vfs.FS, dir string, verify bool, w io.Writer) (Summary, error) {
 	meta, err := readCheckpointMeta(fs, dir)
 	if err != nil {
@@ -100,7 +100,7 @@ func (ix *index) summary(meta *metaRecord) (Summary, error) {
 	return s, nil
 }
 
-// unlocked locks nothing, for a directory that nobody writes.
+// noLockFS is a file system that takes no locks, for a directory that is never written.
 type noLockFS struct{ vfs.FS }
 
 func (noLockFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
@@ -111,15 +111,15 @@ func Membership(fs vfs.FS, dir string) ([]byte, error) {
 	return meta.membership, err
 }
 
-// Lasts reports whether a file of a checkpoint never changes: of one index, two with the
-// same name have the same bytes.
+// Lasts reports whether a checkpoint file is immutable. Within one index, two such files with the
+// same name have the same contents.
 func Lasts(name string) bool { return isTable(name) }
 
-// Place returns the directory that the files of a checkpoint are copied to for a new store
-// in dir. Settled makes them that store.
+// Place returns the directory to which the files of a checkpoint must be copied to create a new
+// store in dir. Settled completes the store.
 func Place(fs vfs.FS, dir string) string { return fs.PathJoin(dir, firstIndex) }
 
-// Settled makes the files that were copied to Place the store in dir, durably.
+// Settled durably installs the files that were copied to Place as the store in dir.
 func Settled(fs vfs.FS, dir string) error {
 	index := Place(fs, dir)
 	if _, err := readCheckpointMeta(fs, index); err != nil {
@@ -131,14 +131,15 @@ func Settled(fs vfs.FS, dir string) error {
 	return writeCurrent(fs, dir, firstIndex)
 }
 
-// A Newer says how many messages of a queue or subscription entered behind an entry.
+// A Newer counts the messages of a queue or subscription that were enqueued after a given log
+// entry.
 type Newer struct {
 	Name     string
 	Messages uint64
 }
 
-// NewerThan lists the pending messages of the checkpoint in dir that entered behind an entry, by
-// queue.
+// NewerThan counts, for each queue of the checkpoint in dir, the pending messages that were
+// enqueued after the log entry than.
 func NewerThan(ctx context.Context, fs vfs.FS, dir string, than wal.Index) (all []Newer, err error) {
 	ix, po := newIndex(fs, dir, Options{FS: noLockFS{fs}}.withDefaults(), func(error) {})
 	po.ReadOnly = true

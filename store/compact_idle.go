@@ -14,32 +14,32 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Pebble gives the disk of consumed messages back in the course of its compactions,
-// which stop when their levels are small enough. What is left after them is tidied
-// up piece by piece, down to tidyGarbage or to an eighth of what is pending: less
-// would cost more writing than it gives back.
+// minGarbage is the amount of garbage that is always tolerated. Pebble frees the space of consumed
+// messages during its compactions, which stop once the levels are small enough. The store compacts
+// the remaining garbage in steps, down to minGarbage or an eighth of the pending data. Going
+// further would cost more in writes than it frees.
 const minGarbage = 16 << 20
 
-// A tidier gives disk back while the writer has nothing to write.
+// An idleCompactor reclaims disk space while the writer is idle.
 type idleCompactor struct {
 	s       *Store
 	steps   sync.WaitGroup
 	running atomic.Bool
-	quiet   atomic.Bool // nothing was applied between the last two looks
-	seen    wal.Index   // the last entry applied at the last look
+	quiet   atomic.Bool // no entry was applied between the last two polls
+	seen    wal.Index   // last applied entry at the last poll
 }
 
-// busyGarbage and a quarter of what is pending may wait until nothing is applied for a
-// second. It is less than what makes the broker stop senders.
+// A busy store tolerates garbage of busyGarbage plus a quarter of the pending data, until no entry
+// has been applied for a second. This is less than the amount at which the broker blocks producers.
 const busyGarbage = 64 << 20
 
-// tidyEvery is how often the writer looks whether there is disk to give back.
+// compactInterval is how often the writer checks for disk space to reclaim.
 const compactInterval = time.Second
 
 func (t *idleCompactor) wait() { t.steps.Wait() }
 
-// start gives back what there is, piece by piece, unless that is under way. It does not
-// keep the writer, which may have a generation to write meanwhile.
+// start begins to reclaim space in steps, unless that is already in progress. The work runs on its
+// own goroutine, so the writer can write a generation in the meantime.
 func (t *idleCompactor) start(ctx context.Context) {
 	if t.running.Swap(true) {
 		return
@@ -51,8 +51,8 @@ func (t *idleCompactor) start(ctx context.Context) {
 	})
 }
 
-// step gives a piece of the index back if enough of it is garbage, and reports whether
-// the next one can follow at once.
+// step compacts one part of the index if there is enough garbage. It reports whether another step
+// should follow immediately.
 func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	if t.s.failed.Load() != nil || ctx.Err() != nil {
 		return false
@@ -73,9 +73,9 @@ func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	return more && err == nil
 }
 
-// look begins a step if it is time for one. Where nothing was applied since the last look,
-// and the generation has removed messages, it ends the generation: nothing else may come
-// that does.
+// poll starts a compaction if one is needed. If the store has been idle since the last poll and the
+// active generation has removed enough data, poll also closes the generation, because no further
+// entry may arrive to close it.
 func (t *idleCompactor) poll(ctx context.Context) {
 	s := t.s
 	s.mu.RLock()
@@ -83,7 +83,7 @@ func (t *idleCompactor) poll(ctx context.Context) {
 	idle := t.quiet.Load() && s.mu.active.freed >= minGarbage/4 && s.mu.closing == nil
 	t.seen = s.mu.applied
 	s.mu.RUnlock()
-	if idle && s.applying.TryLock() { // who holds it may be waiting for the writer
+	if idle && s.applying.TryLock() { // the holder of the lock may be waiting for the writer
 		s.mu.RLock()
 		free := s.mu.closing == nil && !s.inEntry
 		s.mu.RUnlock()
@@ -96,11 +96,11 @@ func (t *idleCompactor) poll(ctx context.Context) {
 	s.garbageLimit.Store(t.garbageLimit())
 }
 
-// mostGarbage is what consumed messages may take of a large disk until a generation ends
-// for their sake: to write that they are gone costs a drain a third of its speed.
+// maxGarbage is the most space that consumed messages may occupy on a large disk before a
+// generation is closed to delete them. Writing the deletions slows a drain by a third.
 const maxGarbage = 512 << 20
 
-// ample returns how much they may take of this disk.
+// garbageLimit returns the space that consumed messages may occupy on this disk.
 func (t *idleCompactor) garbageLimit() int64 {
 	t.s.mu.RLock()
 	ix := t.s.mu.ix
@@ -112,10 +112,11 @@ func (t *idleCompactor) garbageLimit() int64 {
 	return int64(min(u.AvailBytes/8, maxGarbage))
 }
 
-// untidy reports whether the files have much more than the bytes that are used.
+// hasGarbage reports whether the size of the files substantially exceeds the bytes in use.
 func hasGarbage(files, used int64) bool { return files > used+max(used/8, minGarbage) }
 
-// tidy compacts the tables whose tombstones free most. It reports whether it found any.
+// compactStep compacts the table whose Pebble tombstones free the most space. It reports whether
+// there was such a table.
 func (ix *index) compactStep(ctx context.Context) (bool, error) {
 	lo, hi, err := ix.nextCompactionRange()
 	if lo == nil || err != nil {
@@ -124,10 +125,10 @@ func (ix *index) compactStep(ctx context.Context) (bool, error) {
 	return true, ix.db.Compact(ctx, lo, hi, false)
 }
 
-// buried returns the range of a table with tombstones above the lowest level, nil if
-// there is none. Such a table overlaps a bounded part of the level below, so a step
-// needs little room. A table that was flushed just now may span everything: one key of
-// it is enough to bring it a level down, in pieces.
+// nextCompactionRange returns the key range of a table above the lowest level that contains
+// deletions, or nil if there is none. Such a table overlaps a bounded part of the next level, so a
+// step needs little free space. A newly flushed table may span all keys. For that table the range
+// is a single key, which is enough to move the table down one level, where it is split.
 func (ix *index) nextCompactionRange() (lo, hi []byte, err error) {
 	levels, err := await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
 	if err != nil {
@@ -152,7 +153,7 @@ func (ix *index) nextCompactionRange() (lo, hi []byte, err error) {
 	return nil, nil, nil
 }
 
-// frees returns about how many bytes the tombstones of a table free.
+// reclaimableBytes estimates the number of bytes that the deletions in a table will free.
 func reclaimableBytes(t *pebble.SSTableInfo) uint64 {
 	return t.TableStats.PointDeletionsBytesEstimate + t.TableStats.RangeDeletionsBytesEstimate
 }

@@ -7,36 +7,35 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// compactions says when Pebble may compact: as many at a time as it asks for
-// itself, like its own scheduler, but none before allow was called. One that
-// began within an Open that then failed would go on without the database, and
-// panic [pebble.CompactionScheduler].
+// compactionScheduler implements [pebble.CompactionScheduler]. Like Pebble's own scheduler, it runs
+// as many concurrent compactions as the database allows, but it runs none until allow is called. A
+// compaction that started during a failing Open would outlive the database and panic.
 type compactionScheduler struct {
 	db pebble.DBForCompaction
 	mu struct {
 		sync.Mutex
 		allowed bool
 		running int
-		until   time.Time // none begins before it
+		until   time.Time // no compaction starts before this time
 	}
 	wake chan struct{}
 	stop chan struct{}
 	done chan struct{}
 }
 
-// compactionsTick is how often a waiting compaction is looked for besides the
-// moments at which one ends or more are allowed.
+// compactionsTick is the polling interval for waiting compactions. The scheduler also checks when a
+// compaction ends or the concurrency limit rises.
 const compactionsTick = 100 * time.Millisecond
 
 func newCompactionScheduler() *compactionScheduler {
 	return &compactionScheduler{wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
-// Register tells the database, which is not open yet.
+// Register records the database, which is not open yet.
 func (c *compactionScheduler) Register(_ int, db pebble.DBForCompaction) { c.db = db }
 
-// start is called when the database is open. Unregister, which closing it calls,
-// ends what it starts.
+// start starts the scheduler's goroutine once the database is open. Closing the database calls
+// Unregister, which stops the goroutine.
 func (c *compactionScheduler) start() { go c.run() }
 
 // allow lets compactions begin.
@@ -46,11 +45,11 @@ func (c *compactionScheduler) allow() {
 	c.mu.allowed = true
 }
 
-// noRoomPause is how long no compaction begins after one that found no room: Pebble
-// would try the same one at once.
+// noSpacePause is the delay after a compaction has run out of disk space. Without it, Pebble would
+// retry the same compaction immediately.
 const noSpacePause = time.Second
 
-// rest keeps compactions from beginning for a while.
+// pause prevents compactions from starting for noSpacePause.
 func (c *compactionScheduler) pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,7 +72,8 @@ func (c *compactionScheduler) run() {
 	}
 }
 
-// Unregister returns when nothing will be asked of the database any more.
+// Unregister stops the scheduler. After it returns, the scheduler makes no more calls to the
+// database.
 func (c *compactionScheduler) Unregister() {
 	c.mu.Lock()
 	c.mu.allowed = false
@@ -82,7 +82,7 @@ func (c *compactionScheduler) Unregister() {
 	<-c.done
 }
 
-// reserve takes a place for one compaction if there is one.
+// reserve takes a compaction slot and reports whether one was free.
 func (c *compactionScheduler) reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *compactionScheduler) grant() bool {
 	return false
 }
 
-// TrySchedule is asked by the database when it has something to compact.
+// TrySchedule is called by the database when it has a compaction to run.
 func (c *compactionScheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	if !c.reserve() {
 		return false, nil
@@ -119,7 +119,7 @@ func (c *compactionScheduler) TrySchedule() (bool, pebble.CompactionGrantHandle)
 	return true, c
 }
 
-// UpdateGetAllowedWithoutPermission says that more may be allowed now.
+// UpdateGetAllowedWithoutPermission signals that the concurrency limit may have risen.
 func (c *compactionScheduler) UpdateGetAllowedWithoutPermission() {
 	select {
 	case c.wake <- struct{}{}:
@@ -133,7 +133,7 @@ func (c *compactionScheduler) Done() {
 	c.UpdateGetAllowedWithoutPermission()
 }
 
-// The rest of a grant is of no interest here.
+// The remaining methods of the grant handle are no-ops.
 
 func (c *compactionScheduler) Started()                                          {}
 func (c *compactionScheduler) MeasureCPU(pebble.CompactionGoroutineKind)         {}

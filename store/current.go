@@ -14,26 +14,26 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// The file CURRENT names the directory of the index:
+// The CURRENT file names the directory of the index:
 //
 //	quorate store 2
 //	index-000001
 //	<CRC-32C of the lines above, 8 hex digits>
 //
-// It is replaced in one step (temporary file, sync, rename, sync of the
-// directory), so there is always exactly one index.
+// The file is replaced atomically (temporary file, sync, rename, directory sync), so there is
+// always exactly one current index.
 const (
 	currentFile  = "CURRENT"
 	currentMagic = "quorate store "
-	currentV     = 2 // 1 had other keys of entries and bodies
+	currentV     = 2 // version 1 used different keys for entries and bodies
 	indexPrefix  = "index-"
 	firstIndex   = indexPrefix + "000001"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// currentIndex gives the name of the index's directory and removes what a
-// broken-off Restore left. An empty directory becomes a new store.
+// currentIndex returns the name of the index directory and removes the leftovers of an interrupted
+// Restore. It initializes an empty directory as a new store.
 func currentIndex(fs vfs.FS, dir string) (string, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -49,7 +49,7 @@ func currentIndex(fs vfs.FS, dir string) (string, error) {
 	}
 	if !have {
 		if len(dirs) > 0 {
-			return "", fmt.Errorf("%w: %s is missing beside an index", ErrCorrupt, currentFile)
+			return "", fmt.Errorf("%w: an index exists, but %s is missing", ErrCorrupt, currentFile)
 		}
 		return firstIndex, writeCurrent(fs, dir, firstIndex)
 	}
@@ -63,7 +63,7 @@ func currentIndex(fs vfs.FS, dir string) (string, error) {
 	for n := range dirs {
 		if n != name {
 			if err := fs.RemoveAll(fs.PathJoin(dir, n)); err != nil {
-				return "", fmt.Errorf("remove what a restore left: %w", err)
+				return "", fmt.Errorf("remove the leftovers of a restore: %w", err)
 			}
 		}
 	}
@@ -77,19 +77,19 @@ func readCurrent(fs vfs.FS, dir string) (string, error) {
 	}
 	lines := strings.Split(string(b), "\n")
 	if len(lines) != 4 || lines[3] != "" {
-		return "", fmt.Errorf("%w: %s has no three lines", ErrCorrupt, currentFile)
+		return "", fmt.Errorf("%w: %s does not have three lines", ErrCorrupt, currentFile)
 	}
 	v, ok := strings.CutPrefix(lines[0], currentMagic)
 	if !ok {
-		return "", fmt.Errorf("%w: %s is not ours", ErrCorrupt, currentFile)
+		return "", fmt.Errorf("%w: %s is not a Quorate file", ErrCorrupt, currentFile)
 	}
 	if v != strconv.Itoa(currentV) {
-		n, _ := strconv.ParseUint(v, 10, 64) // what is no number is 0
-		return "", fmt.Errorf("%w: store of version %q, this one knows %d", otherVersion(n, currentV), v, currentV)
+		n, _ := strconv.ParseUint(v, 10, 64) // 0 if v is not a number
+		return "", fmt.Errorf("%w: store has version %q, this release supports %d", otherVersion(n, currentV), v, currentV)
 	}
 	body := lines[0] + "\n" + lines[1] + "\n"
 	if lines[2] != fmt.Sprintf("%08x", crc32.Checksum([]byte(body), castagnoli)) {
-		return "", fmt.Errorf("%w: checksum of %s", ErrCorrupt, currentFile)
+		return "", fmt.Errorf("%w: checksum mismatch in %s", ErrCorrupt, currentFile)
 	}
 	if !strings.HasPrefix(lines[1], indexPrefix) || strings.ContainsAny(lines[1], `/\`) {
 		return "", fmt.Errorf("%w: %s names %q", ErrCorrupt, currentFile, lines[1])

@@ -10,9 +10,8 @@ import (
 // ErrVersion is returned for data that a later version wrote.
 var ErrVersion = errors.New("written by a later version")
 
-// ErrOutdated is returned for a store or a checkpoint of a version that is read no
-// more.
-var ErrOutdated = errors.New("written by an earlier version, which this one does not read")
+// ErrOutdated is returned for a store or checkpoint whose format is too old to be read.
+var ErrOutdated = errors.New("written by an earlier version whose format is not supported")
 
 func otherVersion(v, known uint64) error {
 	if v < known {
@@ -21,10 +20,10 @@ func otherVersion(v, known uint64) error {
 	return ErrVersion
 }
 
-// ErrMalformed is returned for bytes that are not what they should be.
+// ErrMalformed is returned for data that cannot be decoded.
 var ErrMalformed = errors.New("malformed")
 
-// reader reads from b; after its first error it gives zero values only.
+// A reader decodes b. After the first error, all methods return zero values.
 type reader struct {
 	b   []byte
 	off int // bytes consumed
@@ -40,7 +39,7 @@ func (r *reader) fail(format string, args ...any) {
 
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
-		r.fail("%d bytes wanted, %d left", n, len(r.b))
+		r.fail("need %d bytes, have %d", n, len(r.b))
 		return nil
 	}
 	v := r.b[:n:n]
@@ -51,7 +50,7 @@ func (r *reader) take(n uint64) []byte {
 
 func (r *reader) byte() byte {
 	if len(r.b) == 0 {
-		r.fail("a byte wanted, none left")
+		r.fail("unexpected end of data")
 		return 0
 	}
 	v := r.b[0]
@@ -85,7 +84,7 @@ func (r *reader) varint() int64 {
 func (r *reader) bytes(max int) []byte {
 	n := r.uvarint()
 	if n > uint64(max) {
-		r.fail("%d bytes, at most %d are allowed", n, max)
+		r.fail("field is %d bytes, the limit is %d", n, max)
 		return nil
 	}
 	return r.take(n)
@@ -118,8 +117,8 @@ func (r *reader) end() error {
 	return r.err
 }
 
-// decodeBatch appends the operations of batch to ops, whose slices point into
-// it. Nothing is appended that was not checked.
+// decodeBatch validates the operations of batch and appends them to ops. The slices in the
+// operations point into batch.
 func decodeBatch(ops []op, batch []byte) ([]op, error) {
 	r := reader{b: batch}
 	magic, version := r.byte(), r.byte()
@@ -127,11 +126,11 @@ func decodeBatch(ops []op, batch []byte) ([]op, error) {
 		return ops, fmt.Errorf("batch: %w: magic %#x", ErrMalformed, magic)
 	}
 	if r.err == nil && (version == 0 || version > BatchVersion) {
-		return ops, fmt.Errorf("batch: %w: version %d, this one knows %d", ErrVersion, version, BatchVersion)
+		return ops, fmt.Errorf("batch: %w: version %d, this release supports up to %d", ErrVersion, version, BatchVersion)
 	}
 	n := r.uvarint()
 	if n > uint64(len(r.b)/2) {
-		r.fail("%d operations announced, %d bytes left", n, len(r.b))
+		r.fail("%d operations declared, but only %d bytes remain", n, len(r.b))
 	}
 	ops, err := decodeOps(ops, &r, n, false)
 	if err == nil {
@@ -143,7 +142,7 @@ func decodeBatch(ops []op, batch []byte) ([]op, error) {
 	return ops, nil
 }
 
-// decodeOps reads n operations; nested ones are those within a stage.
+// decodeOps reads n operations. nested indicates that they are part of a staged transaction.
 func decodeOps(ops []op, r *reader, n uint64, nested bool) ([]op, error) {
 	for i := uint64(0); i < n && r.err == nil; i++ {
 		typ := opType(r.byte())
@@ -249,7 +248,7 @@ func (o *op) decodeBranch(r *reader) {
 	}
 }
 
-// count reads how often a message was delivered.
+// count reads a delivery count.
 func (r *reader) count() uint64 {
 	n := r.uvarint()
 	if n > 1<<32-1 {
@@ -258,8 +257,8 @@ func (r *reader) count() uint64 {
 	return n
 }
 
-// decodeNested reads the operations of a stage, which have neither magic nor
-// version nor number: they end where the bytes end.
+// decodeNested reads the operations of a staged piece. A piece has no magic byte, version or
+// operation count; the operations end with the data.
 func decodeNested(ops []op, b []byte) ([]op, error) {
 	r := reader{b: b}
 	var err error
@@ -320,7 +319,7 @@ func (o *op) decodeTargets(r *reader) {
 	o.targets = before[:len(before)-len(r.b)]
 }
 
-// decodeMessage reads what an enqueue and a schedule end with.
+// decodeMessage reads the trailing fields that enqueue and schedule operations share.
 func (o *op) decodeMessage(r *reader) {
 	o.name, o.sequence = r.bytes(MaxName), r.uvarint()
 	o.header = r.bytes(MaxHeader)
@@ -352,12 +351,12 @@ func (o *op) decodeJob(r *reader) {
 	}
 }
 
-// decodeOnce reads an operation that has an effect but once.
+// decodeOnce reads an operation that is wrapped with a message ID for duplicate detection.
 func (o *op) decodeOnce(r *reader, nested bool) error {
 	o.once = r.bytes(MaxSentID)
 	o.typ = opType(r.byte())
 	if r.err == nil && (len(o.once) == 0 || o.typ != opEnqueue && o.typ != opSchedule) {
-		r.fail("once, with an id of %d bytes, for an operation %s", len(o.once), o.typ)
+		r.fail("invalid once wrapper: ID of %d bytes, operation %s", len(o.once), o.typ)
 	}
 	if r.err != nil {
 		return r.err
@@ -365,7 +364,7 @@ func (o *op) decodeOnce(r *reader, nested bool) error {
 	return o.decode(r, nested)
 }
 
-// instant reads a time in milliseconds since 1970; 0 stands for none.
+// instant reads a time in milliseconds since 1970. Zero means no time.
 func (r *reader) instant() int64 {
 	v := r.uvarint()
 	if v > math.MaxInt64 {
@@ -382,7 +381,8 @@ func (r *reader) due() int64 {
 	return v
 }
 
-// target takes the next target off o.targets, which were checked.
+// nextTarget decodes the first target in b and returns the remaining bytes. b must have been
+// validated.
 func nextTarget(b []byte) (Target, []byte) {
 	q, n := binary.Uvarint(b)
 	return Target{QueueID(q), Lane(b[n])}, b[n+1:]

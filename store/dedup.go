@@ -1,6 +1,7 @@
 package store
 
-// HasSequence reports whether duplicate detection knows a producer, and whether it has seen a sequence of it.
+// HasSequence reports whether duplicate detection tracks the producer, and whether it has seen the
+// sequence number.
 func (s *Store) HasSequence(producer string, sequence uint64) (known, seen bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -8,7 +9,7 @@ func (s *Store) HasSequence(producer string, sequence uint64) (known, seen bool)
 	return w != nil, w != nil && w.seen(sequence)
 }
 
-// HasSentID reports whether duplicate detection knows the id of a message.
+// HasSentID reports whether duplicate detection remembers the message ID.
 func (s *Store) HasSentID(id string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -7,22 +7,21 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// defaultSentIDs is how many ids of sent messages are remembered until a LimitIDs
-// operation says otherwise. It is part of the replicated state.
+// defaultSentIDs is the number of message IDs remembered until a LimitIDs operation changes it. The
+// limit is part of the replicated state.
 const defaultSentIDs = 20_000
 
-// sentIDs are the ids of the messages sent last, by which one that is sent
-// again is found. They are numbered in the order of the log, and the oldest
-// goes first, so every node remembers the same.
+// sentIDs holds the IDs of the most recent messages, for duplicate detection. The IDs are numbered
+// in log order and evicted oldest first, so every node remembers the same IDs.
 type sentIDs struct {
 	idCounters
 	byID  map[string]struct{}
-	order []string // those from number first on
+	order []string // the IDs, starting with number first
 }
 
-// idCounters are what the meta record has of the ids.
+// idCounters is the part of sentIDs that the meta record stores.
 type idCounters struct {
-	first, next uint64 // those from first to next-1 are remembered
+	first, next uint64 // the IDs numbered first to next-1 are remembered
 	limit       uint64
 }
 
@@ -35,7 +34,7 @@ func (s *sentIDs) has(id []byte) bool {
 	return ok
 }
 
-// add remembers an id that is not there.
+// add remembers a new ID.
 func (s *sentIDs) add(id string) {
 	s.byID[id] = struct{}{}
 	s.order = append(s.order, id)
@@ -43,7 +42,7 @@ func (s *sentIDs) add(id string) {
 	s.evict()
 }
 
-// evict forgets the oldest above the limit.
+// evict forgets the oldest IDs above the limit.
 func (s *sentIDs) evict() {
 	for uint64(len(s.order)) > s.limit {
 		delete(s.byID, s.order[0])
@@ -53,23 +52,23 @@ func (s *sentIDs) evict() {
 	}
 }
 
-// sentIDMemory is what a remembered id costs besides its bytes.
+// sentIDMemory is the memory overhead of one remembered ID.
 const sentIDMemory = 64
 
-// admitID remembers an id of a generation.
+// admitID remembers an ID and charges its memory to the active generation.
 func (s *Store) admitID(id []byte) {
 	s.mu.sentIDs.add(string(id))
 	s.mu.active.memory += sentIDMemory + int64(len(id))
 }
 
-// sealedIDs are the ids that a generation added and that are left at its end.
+// sealedIDs holds the IDs that a generation added and that were not evicted before it closed.
 type sealedIDs struct {
 	idCounters
 	from  uint64 // number of order[0]
 	order []string
 }
 
-// seal gives the ids from a number on that are left.
+// seal returns a copy of the remembered IDs numbered from or higher.
 func (s *sentIDs) seal(from uint64) sealedIDs {
 	from = max(from, s.first)
 	return sealedIDs{s.idCounters, from, append([]string(nil), s.order[from-s.first:]...)}
@@ -79,8 +78,7 @@ func appendSentIDKey(b []byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, keySentID), n)
 }
 
-// sentIDs writes the ids that the generation added, and forgets those before
-// the first.
+// sentIDs writes the IDs that the generation added and deletes the evicted IDs.
 func (f *flush) sentIDs() {
 	ids := &f.sl.ids
 	if f.sl.gen.firstID < ids.first {
@@ -96,22 +94,23 @@ func decodeSentID(b []byte) (string, error) {
 	r := reader{b: b}
 	r.version()
 	if len(r.b) > MaxSentID {
-		r.fail("an id of %d bytes", len(r.b))
+		r.fail("message ID of %d bytes", len(r.b))
 	}
 	return string(r.b), r.err
 }
 
-// readSentIDs reads the ids; their counters are known from the meta record.
+// readSentIDs reads the remembered IDs. Their counters must already have been read from the meta
+// record.
 func readSentIDs(r pebble.Reader, st *state) error {
 	ids := &st.sentIDs
 	n := ids.first
 	err := scan(r, []byte{keySentID}, []byte{keySentID + 1}, func(k, v []byte) error {
 		id, err := decodeSentID(v)
 		if err != nil {
-			return fmt.Errorf("id of a message: %w", err)
+			return fmt.Errorf("message ID: %w", err)
 		}
 		if len(k) != 9 || binary.BigEndian.Uint64(k[1:]) != n {
-			return fmt.Errorf("%w: id %x of a message, %d expected", ErrCorrupt, k, n)
+			return fmt.Errorf("%w: message ID has key %x, expected number %d", ErrCorrupt, k, n)
 		}
 		ids.byID[id] = struct{}{}
 		ids.order = append(ids.order, id)
@@ -119,7 +118,7 @@ func readSentIDs(r pebble.Reader, st *state) error {
 		return nil
 	})
 	if err == nil && n != ids.next {
-		err = fmt.Errorf("%w: ids of messages up to %d, %d expected", ErrCorrupt, n, ids.next)
+		err = fmt.Errorf("%w: message IDs end at number %d, expected %d", ErrCorrupt, n, ids.next)
 	}
 	return err
 }

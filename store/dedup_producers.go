@@ -5,30 +5,31 @@ import (
 	"slices"
 )
 
-// ProducerWindow is how many sequences of a producer are remembered, up to the highest.
+// ProducerWindow is the number of a producer's most recent sequence numbers that duplicate
+// detection covers.
 const ProducerWindow = windowSize
 
 const windowSize = 2048
 
-// defaultProducers is how many producers are remembered until a Limits
-// operation says otherwise. It is part of the replicated state.
+// defaultProducers is the number of producers tracked until a Limits operation changes it. The
+// limit is part of the replicated state.
 const defaultProducers = 4096
 
-// A window remembers which of the last sequences of a producer took effect.
-// Bit n of the bitmap is sequence last-n. The bitmap ends with the last word that
-// is not zero: most producers send a few messages and go.
+// A window records which of a producer's recent sequence numbers were accepted. Bit n of the bitmap
+// represents sequence number last-n. Trailing zero words are omitted, because most producers send
+// only a few messages.
 type window struct {
 	name   string
 	last   uint64
-	use    uint64 // of the producers' clock, when it was last changed or asked
+	use    uint64 // value of producers.clock at the last use
 	bitmap []uint64
 
 	newer, older *window
-	generation   uint64 // the last one that changed it
+	generation   uint64 // number of the last generation that changed the window
 }
 
-// seen reports whether the sequence took effect before; below the window it
-// does not know and says no: rather double than lost.
+// seen reports whether seq was accepted before. It returns false for a number below the window,
+// because a duplicate is better than a lost message.
 func (w *window) seen(seq uint64) bool {
 	if seq > w.last {
 		return false
@@ -52,7 +53,7 @@ func (w *window) mark(seq uint64) {
 	w.bitmap[back/64] |= 1 << (back % 64)
 }
 
-// shift moves the bitmap n sequences back.
+// shift advances the window by n sequence numbers.
 func (w *window) shift(n uint64) {
 	if n >= windowSize {
 		w.bitmap = w.bitmap[:0]
@@ -123,8 +124,8 @@ func decodeWindow(name string, b []byte) (*window, error) {
 	return w, r.end()
 }
 
-// producers are the windows, evicted in the order of their last use. The order
-// follows the log, so every node evicts the same.
+// producers holds the producer windows and evicts the least recently used. The order of use follows
+// the log, so every node evicts the same windows.
 type producers struct {
 	byName map[string]*window
 	newest *window
@@ -137,10 +138,10 @@ func newProducers() producers {
 	return producers{byName: make(map[string]*window), limit: defaultProducers}
 }
 
-// find gives the window of a producer or nil.
+// find returns the window of a producer, or nil.
 func (p *producers) find(name []byte) *window { return p.byName[string(name)] }
 
-// touch makes w the newest, and creates it first if it is nil.
+// touch marks w as the most recently used window. If w is nil, it creates the window.
 func (p *producers) touch(w *window, name []byte) *window {
 	if w == nil {
 		w = &window{name: string(name)}
@@ -154,7 +155,7 @@ func (p *producers) touch(w *window, name []byte) *window {
 	return w
 }
 
-// push links w as the newest, unless it is that already.
+// push links w as the most recently used window, unless it already is.
 func (p *producers) push(w *window) {
 	if p.newest == w {
 		return
@@ -183,14 +184,15 @@ func (p *producers) unlink(w *window) {
 	w.newer, w.older = nil, nil
 }
 
-// Limits returns how many producers, and how many ids of messages, are remembered at most.
+// Limits returns the maximum numbers of producers and message IDs that duplicate detection
+// remembers.
 func (s *Store) Limits() (producers, ids uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.producers.limit, s.mu.sentIDs.limit
 }
 
-// evict removes the oldest windows above the limit and gives each to gone.
+// evict removes the least recently used windows above the limit and calls removed for each.
 func (p *producers) evict(removed func(name string)) {
 	for uint64(len(p.byName)) > p.limit {
 		w := p.oldest

@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Digest gives a sum over the logical state at one index: queues, their
-// messages with counts, headers and bodies, jobs, producers, what is staged and
-// uploaded, the reign. It is the same on every node that applied the same
-// entries, whatever its generations were. The membership is not part of it. It
-// closes the generation and reads everything that is pending.
+// Digest returns a hash of the logical state and the log index that the hash is for. The hash
+// covers queues, messages (with counts, headers and bodies), jobs, producers, staged transactions,
+// uploads and the term record, but not the membership. It is equal on all nodes that have applied
+// the same entries, wherever their generations ended. Digest closes the active generation and reads
+// all pending messages.
 func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 	var snap *pebble.Snapshot
 	var ix *index
@@ -67,7 +67,7 @@ func (d *digester) run() error {
 	d.numbers(uint64(st.applied), st.term, uint64(st.leaderTerm.index), st.leaderTerm.term, st.leaderTerm.node, uint64(st.leaderTerm.wall),
 		uint64(st.lastQueue), st.producers.clock, st.producers.limit,
 		uint64(st.lastJob), st.jobs, st.jobBytes, st.sentIDs.first, st.sentIDs.next, st.sentIDs.limit)
-	if st.level != 0 || st.branchOutcomes.next != 0 { // a node of an earlier version has none
+	if st.level != 0 || st.branchOutcomes.next != 0 { // omitted when zero, to match the digest of earlier releases
 		d.numbers(st.level, st.branchOutcomes.next)
 		for _, list := range [][]*branchOutcome{st.branchOutcomes.recent, st.branchOutcomes.forced} {
 			for _, e := range list {
@@ -143,7 +143,7 @@ func (d *digester) queue(q *queue) error {
 	})
 }
 
-// value adds one value; that it is missing is an error.
+// value hashes the value of key k. A missing key is an error.
 func (d *digester) value(k []byte) error {
 	v, c, err := d.r.Get(k)
 	if err != nil {
@@ -153,7 +153,7 @@ func (d *digester) value(k []byte) error {
 	return c.Close()
 }
 
-// shared adds the bytes of a shared body, chunk after chunk.
+// shared hashes the chunks of a shared body in order.
 func (d *digester) shared(id bodyID, size uint64) error {
 	if size == 0 {
 		return nil

@@ -1,34 +1,33 @@
-// Package store is the durable state of a broker: queues, durable
-// subscriptions, their pending messages, producer windows, and what big
-// transactions have staged. The replicated log drives it.
+// Package store holds the durable state of a broker: queues, durable subscriptions, their pending
+// messages, the data for duplicate detection, and staged transactions. The replicated log drives
+// it.
 //
-// The log is the only thing written on the way of a message. A Store applies
-// its batches in order and keeps what is recent in memory, in generations;
-// a generation that grew too big closes and is written to the index (Pebble) in
-// the background. A message that comes and goes within one generation never
-// touches the index. What the index holds is exactly the state at one log
-// index, so recovery is: open the index, replay the log behind it. DESIGN.md
-// has the keys, the generations and the argument for a crash at any step.
+// The log is the only synchronous write on a message's path. A Store applies the log's batches in
+// order and keeps recent changes in memory, in generations, which together form the overlay. A full
+// generation is closed and written to the index (a Pebble database) in the background. A message
+// that is enqueued and removed within one generation never reaches the index. The index holds
+// exactly the state at one log index, so recovery opens the index and replays the later log
+// entries. DESIGN.md describes the keys, the generations and crash safety.
 //
-// # The batch
+// # Batch format
 //
-// Operations travel in batches, each atomic. All integers are unsigned varints
-// unless noted, a string or bytes is a length and its bytes:
+// Operations are grouped into atomic batches. Integers are unsigned varints unless noted. A string
+// or byte slice is a length followed by the bytes:
 //
 //	byte    magic, 0xB7
-//	byte    version, 1; 2 for jobs and pauses
+//	byte    version: 1; 2 for jobs and pauses; 3 for XA and the bin
 //	uvarint number of operations
 //	per operation:
 //	  byte    type, see the table in ops.go
 //	  uvarint length of the payload
-//	  …       payload, decoded to its last byte
+//	  …       payload, which must be consumed completely
 //
-// A decoder checks every length against the bytes that are left before it
-// allocates anything, and the whole batch before anything of it is applied. An
-// operation of an unknown type, or a batch of a later version, was written by a
-// newer binary: the node stops loudly instead of skipping it.
+// The decoder checks every length against the remaining bytes before it allocates, and validates
+// the whole batch before any operation is applied. An unknown operation type or a later batch
+// version comes from a newer release. The node then stops with an error instead of skipping the
+// batch.
 //
-// Applying is total and deterministic: it reads no clock, configuration, random
-// number or map order. Every operation states its precondition (the message is
-// still in that queue, the queue still exists) and gives an Outcome.
+// Applying a batch is total and deterministic: it does not depend on the clock, the configuration,
+// random numbers or map order. Every operation has a precondition (for example, that the queue
+// exists and still contains the message) and produces an Outcome.
 package store

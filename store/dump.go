@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Dump writes what the store in dir, which must not be open, holds to w, a line
-// for each record; of bodies the length alone.
+// Dump writes the contents of the store in dir to w, one line per record. For bodies it prints only
+// the length. The store must not be open.
 func Dump(fs vfs.FS, dir string, w io.Writer) error {
 	ix, err := openReadOnly(fs, dir)
 	if err != nil {
@@ -26,7 +26,7 @@ func Dump(fs vfs.FS, dir string, w io.Writer) error {
 	return nil
 }
 
-// describe puts a record into words; one that cannot be read is given in hex.
+// describe formats a record. If the record cannot be decoded, it prints the key in hexadecimal.
 func describe(k, v []byte) string {
 	bad := func(err error) string { return fmt.Sprintf("key %x: %d bytes: %v", k, len(v), err) }
 	switch {
@@ -35,7 +35,7 @@ func describe(k, v []byte) string {
 		if err != nil {
 			return bad(err)
 		}
-		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, reign %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, level %d, %d branches ended",
+		return fmt.Sprintf("meta: applied %d, term %d, membership of %d bytes, term record %+v, last queue %d, producers %d, %d jobs of %d, %d bytes, ids %d to %d, at most %d, format version %d, %d branches completed",
 			m.applied, m.term, len(m.membership), m.leaderTerm, m.lastQueue, m.limit, m.jobs.jobs, m.jobs.lastJob, m.jobs.jobBytes, m.ids.first, m.ids.next, m.ids.limit, m.level, m.branchOutcomes)
 	case k[0] == keyAhead:
 		q, err := decodeAhead(v)
@@ -57,7 +57,7 @@ func describe(k, v []byte) string {
 		return fmt.Sprintf("shared body %d/%d chunk %d: %d bytes", id.index, id.offset, binary.BigEndian.Uint32(k[13:]), len(v))
 	case k[0] == keyRef && len(k) == refKeyLen:
 		id, r, _ := refOfKey(k)
-		return fmt.Sprintf("shared body %d/%d held by %c %d %d/%d %d", id.index, id.offset, r.kind, r.a, r.lane, r.b, r.n)
+		return fmt.Sprintf("shared body %d/%d referenced by %c %d %d/%d %d", id.index, id.offset, r.kind, r.a, r.lane, r.b, r.n)
 	case k[0] == keyJobPos && len(k) == 17, k[0] == keyJob && len(k) == 9:
 		return describeJob(k, v)
 	case k[0] == keySentID && len(k) == 9:
@@ -65,7 +65,7 @@ func describe(k, v []byte) string {
 		if err != nil {
 			return bad(err)
 		}
-		return fmt.Sprintf("message %d with an id: %q", binary.BigEndian.Uint64(k[1:]), id)
+		return fmt.Sprintf("message ID %d: %q", binary.BigEndian.Uint64(k[1:]), id)
 	case k[0] == keyWindow:
 		wd, err := decodeWindow(string(k[1:]), v)
 		if err != nil {
@@ -132,11 +132,11 @@ func describeOpaque(k, v []byte) string {
 	if k[0] == keyBranchOutcome && len(k) == 9 {
 		n := binary.BigEndian.Uint64(k[1:])
 		if e, err := decodeBranchOutcome(n, v); err == nil {
-			return fmt.Sprintf("branch %d that ended: %s %s at %d", n, e.Xid, e.State, e.Wall)
+			return fmt.Sprintf("completed branch %d: %s %s at %d", n, e.Xid, e.State, e.Wall)
 		}
 	}
 	if k[0] == keyTombstone && len(k) == 9 {
-		return fmt.Sprintf("grave of queue %d: %x", binary.BigEndian.Uint64(k[1:]), v)
+		return fmt.Sprintf("tombstone of queue %d: %x", binary.BigEndian.Uint64(k[1:]), v)
 	}
 	return fmt.Sprintf("key %x: %d bytes", k, len(v))
 }

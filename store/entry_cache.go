@@ -7,26 +7,25 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// nearby remembers entries of the index that stand near one that Apply wanted:
-// who drains a backlog takes its messages one after the other, and to read a
-// block of entries at once costs little more than to find one of them. What it
-// remembers holds until the next generation has gone to the index.
+// entryCache caches index entries near those that Apply has requested. A backlog is drained
+// sequentially, and reading a block of entries costs little more than seeking to one. The cache is
+// valid until the next generation is flushed.
 type entryCache struct {
 	ix     *index
 	epoch  uint64
 	blocks map[blockKey]*block
-	order  []blockKey // of reading, the oldest first
+	order  []blockKey // in the order read, oldest first
 }
 
-// Blocks are aligned, so that several consumers of a lane, each at its own
-// place, do not read the same entries again and again.
+// Blocks are aligned, so that consumers at different positions of a lane do not read the same
+// entries repeatedly.
 const (
 	blockEntries = 128
-	blockBytes   = 128 << 10 // of entries with long headers a block has fewer
+	blockBytes   = 128 << 10 // a block has fewer entries if their headers are long
 	maxBlocks    = 64
 )
 
-// blockAt names the entries from n*blockEntries on of a lane.
+// A blockKey identifies the block of a lane that starts at sequence number n*blockEntries.
 type blockKey struct {
 	queue QueueID
 	lane  Lane
@@ -34,11 +33,11 @@ type blockKey struct {
 }
 
 type block struct {
-	known Seq // how many of them were read; the rest is read one by one
+	known Seq // number of entries read; later entries are read individually
 	found [blockEntries]messageInfo
 }
 
-// at gives what the index has at p, missing if nothing. The epoch is the one
+// at returns the index's entry at p, with missing set if there is none. epoch is the current epoch
 // of ix.
 func (c *entryCache) at(ix *index, epoch uint64, q QueueID, p Pos) (messageInfo, error) {
 	if c.ix != ix || c.epoch != epoch || c.blocks == nil {
@@ -81,8 +80,7 @@ func (c *entryCache) keep(k blockKey, b *block) {
 	c.order = append(c.order, k)
 }
 
-// block reads a block of entries. As with get, whoever applies the log does not
-// stand still with an index that gave up.
+// block reads a block of entries. Like get, it does not block forever if the index has failed.
 func (ix *index) block(k blockKey) (*block, error) {
 	type result struct {
 		b   *block

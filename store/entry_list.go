@@ -7,27 +7,27 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// entry is a message in the overlay.
+// An entry is a message in the overlay.
 type entry struct {
 	seq   Seq
-	index wal.Index // where it entered the queue
-	body  bodyID    // where the body is in the log; of a shared one its id
+	index wal.Index // log entry that added the message to the queue
+	body  bodyID    // location of the body in the log; also the ID of a shared body
 	count uint32
-	size  uint32 // of the body
-	hlen  uint32 // of the header
+	size  uint32 // body size in bytes
+	hlen  uint32 // header size in bytes
 	state entryState
-	data  []byte // the header; behind it the body, if it is inMemory
+	data  []byte // the header, followed by the body if entryMemory is set
 }
 
 type entryState uint8
 
 const (
-	entryRemoved entryState = 1 << iota // was removed within this generation
+	entryRemoved entryState = 1 << iota // removed within this generation
 	entryShared                         // the body is in the shared range
-	entryMemory                         // data has the body too
+	entryMemory                         // data includes the body
 )
 
-// entryMemory is what an entry costs besides its data.
+// entryOverhead is the memory that an entry uses in addition to its data.
 const entryOverhead = 96
 
 func (e *entry) header() []byte { return e.data[:e.hlen:e.hlen] }
@@ -36,8 +36,8 @@ func (e *entry) memory() int64 { return entryOverhead + int64(len(e.data)) }
 
 func (e *entry) bytes() uint64 { return uint64(e.hlen) + uint64(e.size) }
 
-// entryList holds entries by ascending sequence, in chunks that go as soon as
-// all in them are gone.
+// An entryList holds entries in ascending sequence order. They are stored in chunks, and a chunk is
+// freed when all of its entries have been removed.
 type entryList struct {
 	chunks []*entryChunk
 	live   int
@@ -76,7 +76,7 @@ func (l *entryList) push(e entry) {
 	l.live++
 }
 
-// chunk gives the number of the first chunk that ends at or behind seq.
+// chunk returns the index of the first chunk that ends at or after seq.
 func (l *entryList) chunk(seq Seq) int {
 	for i := 0; i < len(l.chunks) && i < 2; i++ {
 		if c := l.chunks[i].e; c[len(c)-1].seq >= seq {
@@ -89,7 +89,7 @@ func (l *entryList) chunk(seq Seq) int {
 	})
 }
 
-// at gives the place of the first entry at or behind seq.
+// at returns the index of the first entry at or after seq.
 func (c *entryChunk) at(seq Seq) int {
 	if first := c.e[0].seq; seq >= first {
 		if i := int(seq - first); i < len(c.e) && c.e[i].seq == seq {
@@ -99,7 +99,7 @@ func (c *entryChunk) at(seq Seq) int {
 	return sort.Search(len(c.e), func(i int) bool { return c.e[i].seq >= seq })
 }
 
-// find gives the live entry of that sequence or nil.
+// find returns the live entry with sequence number seq, or nil.
 func (l *entryList) find(seq Seq) *entry {
 	n := l.chunk(seq)
 	if n == len(l.chunks) {
@@ -112,7 +112,7 @@ func (l *entryList) find(seq Seq) *entry {
 	return nil
 }
 
-// remove marks the live entry of that sequence as gone and lets go of its data.
+// remove marks the live entry with sequence number seq as removed and releases its data.
 func (l *entryList) remove(seq Seq) {
 	n := l.chunk(seq)
 	c := l.chunks[n]
@@ -126,7 +126,7 @@ func (l *entryList) remove(seq Seq) {
 	}
 }
 
-// from calls f for each live entry behind seq in order, until it says false.
+// from calls f in order for each live entry after seq, until f returns false.
 func (l *entryList) from(seq Seq, f func(e *entry) bool) {
 	n := l.chunk(seq + 1)
 	for ; n < len(l.chunks); n++ {

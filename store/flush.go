@@ -12,30 +12,30 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// aheadBatch is how many bytes of bodies go to the index in one batch.
+// aheadBatch is the number of body bytes written to the index in one Pebble batch.
 const aheadBatch = 1 << 20
 
-// flush writes one generation.
+// A flush writes one generation to the index.
 type flush struct {
 	s        *Store
 	ctx      context.Context
 	ix       *index
 	sl       *sealed
-	live     map[bodyID]bool // shared bodies that the generation touched: held by somebody
+	live     map[bodyID]bool // for each shared body that the generation touched, whether it is still referenced
 	b        *pebble.Batch
-	k, v     []byte           // scratch
-	inTables map[QueueID]bool // queues whose bodies are in tables of their own
+	k, v     []byte           // scratch buffers
+	inTables map[QueueID]bool // queues whose bodies were written as separate tables
 	err      error
 
 	records, entries, bodies emptiedQueues
 
-	entry     []byte // data of the log's entry that was read last
+	entry     []byte // data of the most recently read log entry
 	entryFrom uint64
 }
 
-// writeGeneration brings the index from the state before the generation to the
-// state at its end: bodies first, then everything else in one batch with the
-// log index, then a flush. The log is not cut before this returned nil.
+// writeGeneration advances the index to the state at the end of the generation. It writes the
+// bodies first, then everything else in one batch together with the log index, and then flushes the
+// index. The log is not truncated until writeGeneration has returned nil.
 func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) error {
 	f := &flush{s: s, ctx: ctx, ix: ix, sl: sl, live: make(map[bodyID]bool)}
 	if err := f.findLiveShared(); err != nil {
@@ -117,13 +117,13 @@ func (f *flush) delRange(lo, hi []byte) {
 	}
 }
 
-// posKey builds a key in the scratch.
+// posKey builds a key in the scratch buffer.
 func (f *flush) posKey(q QueueID, part byte, p Pos) []byte {
 	f.k = appendPosKey(f.k[:0], q, part, p)
 	return f.k
 }
 
-// queue writes what the generation changed in one queue.
+// queue writes the generation's changes to one queue.
 func (f *flush) queue(i int) error {
 	d, rec := f.sl.gen.deltas[i], &f.sl.queues[i]
 	home := d.queue.home
@@ -161,13 +161,13 @@ func (f *flush) queue(i int) error {
 	return f.err
 }
 
-// consumed reports whether messages that entered before were consumed.
+// consumed reports whether the generation removed messages of earlier generations.
 func (d *delta) consumed() bool {
 	return slices.ContainsFunc(d.lanes, func(l laneDelta) bool { return l.removed.n > 0 })
 }
 
-// empty removes all that the index has of a queue in which nothing is left. upTo
-// is for the grave.
+// empty deletes all messages of an emptied queue from the index. upTo is the last sequence number
+// that a tombstone must cover.
 func (f *flush) empty(d *delta, rec *sealedQueue, upTo Seq) {
 	hasKeys := d.first > 1
 	if rec.shared && hasKeys {
@@ -178,16 +178,16 @@ func (f *flush) empty(d *delta, rec *sealedQueue, upTo Seq) {
 	f.bodies.add(d.queue.home, hasKeys)
 }
 
-// dig makes a grave: the entries up to a sequence may refer to shared bodies, so
-// somebody has to look at them before they go.
+// writeTombstone marks the entries up to upTo for later cleanup. They may refer to shared bodies,
+// so they must be read before they are deleted.
 func (f *flush) writeTombstone(id QueueID, upTo Seq) {
 	f.v = binary.AppendUvarint(append(f.v[:0], recordVersion), uint64(upTo))
 	f.set(appendTombstoneKey(nil, id), f.v)
 }
 
-// purge removes what entered before the generation from a queue that has new
-// messages. Their entries are set later in the same batch, but their bodies are in
-// the index already, behind the old ones of their lanes.
+// purge deletes the messages of earlier generations from a queue that also has new messages. The
+// new entries are written later in the same batch. The new bodies are already in the index, after
+// the old bodies of their lanes, and must be kept.
 func (f *flush) purge(d *delta, rec *sealedQueue) {
 	id := d.queue.home
 	if d.first == 1 {
@@ -211,8 +211,8 @@ func (f *flush) purge(d *delta, rec *sealedQueue) {
 // shortRun is the longest run of consumed messages that is deleted one by one.
 const shortRun = 8
 
-// removed deletes what was consumed in a lane: everything before the new head
-// as one range, longer runs behind it as ranges, the rest one by one.
+// removed deletes the consumed messages of a lane. Everything before the new head is deleted as one
+// range. After the head, long runs are deleted as ranges and short runs key by key.
 func (f *flush) removed(id QueueID, l *laneDelta, first Seq, rec *sealedQueue) error {
 	old := rec.purged + 1
 	if int(l.lane) < len(rec.heads) {
@@ -256,8 +256,7 @@ func (f *flush) deleteRun(id QueueID, l Lane, lo, hi Seq) {
 	}
 }
 
-// newHead finds the first message of a lane that is still there, among those
-// that entered before first.
+// newHead returns the first live message of a lane in [old, first), or first if there is none.
 func (f *flush) newHead(id QueueID, l *laneDelta, old, first Seq) (Seq, error) {
 	it, err := f.ix.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendPosKey(nil, id, inEntries, Pos{l.lane, old}),

@@ -5,9 +5,8 @@ import (
 	"fmt"
 )
 
-// decideShared finds out which of the shared bodies that the generation touched
-// are still held by somebody at its end, and by how many holders fewer or more than
-// at its beginning.
+// findLiveShared determines which of the shared bodies that the generation touched are still
+// referenced at its end. It also updates the overcount by the change in their number of references.
 func (f *flush) findLiveShared() error {
 	for id, b := range f.sl.gen.shared {
 		refs := make(map[ref]struct{})
@@ -32,7 +31,7 @@ func (f *flush) findLiveShared() error {
 	return nil
 }
 
-// refs calls fn for each reference to a shared body, until it says false.
+// refs calls fn for each reference to a shared body, until fn returns false.
 func (ix *index) refs(id bodyID, fn func(ref) bool) error {
 	lo := appendRefPrefix(nil, id)
 	err := scan(ix.db, lo, after(lo), func(k, _ []byte) error {
@@ -51,8 +50,8 @@ func (ix *index) refs(id bodyID, fn func(ref) bool) error {
 	return err
 }
 
-// sharedRefs writes the changes of references, and deletes bodies that lost
-// the last one.
+// sharedRefs writes the changes to references and deletes the bodies that lost their last
+// reference.
 func (f *flush) sharedRefs() {
 	for id, b := range f.sl.gen.shared {
 		for _, c := range b.refs {
@@ -70,7 +69,8 @@ func (f *flush) sharedRefs() {
 	}
 }
 
-// bodiesAhead writes the bodies of what the generation leaves pending.
+// writeBodies writes the bodies of the messages that are still pending at the end of the
+// generation. They are written ahead of the rest of the generation.
 func (f *flush) writeBodies() error {
 	if err := f.writeBodyTables(); err != nil {
 		return err
@@ -109,8 +109,8 @@ func (f *flush) writeBodies() error {
 	return f.push(0)
 }
 
-// ahead names the queues that bodies are written for, for the case that the
-// generation does not get to its end.
+// aheadMarker encodes the list of queues for which bodies are written. Recovery uses the list to
+// delete these bodies if the generation was not written completely.
 func (f *flush) aheadMarker() []byte {
 	var queues []QueueID
 	for _, d := range f.sl.gen.deltas {
@@ -121,7 +121,7 @@ func (f *flush) aheadMarker() []byte {
 	return appendAhead(nil, queues)
 }
 
-// ownBodies hands the bodies of a lane to set, in the order of their keys.
+// ownBodies calls set for each unshared body of a lane, in key order.
 func (f *flush) ownBodies(id QueueID, l *laneDelta, set func(k, v []byte) error) error {
 	var err error
 	l.added.from(0, func(e *entry) bool {
@@ -141,7 +141,7 @@ func (f *flush) ownBodies(id QueueID, l *laneDelta, set func(k, v []byte) error)
 	return err
 }
 
-// push hands the batch to the index if it has at least min bytes.
+// push applies the batch to the index if the batch has at least min bytes.
 func (f *flush) push(min int) error {
 	if f.err != nil {
 		return f.err
@@ -159,7 +159,7 @@ func (f *flush) push(min int) error {
 	return nil
 }
 
-// bytes gives a body or a part: from memory, else from the log.
+// bytes returns a body or a part of one, from memory if possible and otherwise from the log.
 func (f *flush) bytes(data []byte, at bodyID, size uint32) ([]byte, error) {
 	if data != nil {
 		return data, nil
@@ -174,7 +174,7 @@ func (f *flush) bytes(data []byte, at bodyID, size uint32) ([]byte, error) {
 	return slice(f.entry, at, size)
 }
 
-// slice gives the bytes of a body in the data of its entry.
+// slice returns the bytes of a body within the data of its log entry.
 func slice(entry []byte, at bodyID, size uint32) ([]byte, error) {
 	lo, hi := uint64(at.offset), uint64(at.offset)+uint64(size)
 	if hi > uint64(len(entry)) {

@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// emptied collects the queues of which a generation leaves nothing in one part of the
-// index, so that neighbours go in one range. Reply queues that are deleted by the
-// ten thousand would otherwise make as many range deletions, which Pebble keeps in
-// memory and looks through.
+// emptiedQueues collects the queues that a generation leaves empty in one part of the index, so
+// that queues with adjacent IDs share one range deletion. Otherwise, deleting tens of thousands of
+// reply queues would create as many range deletions, which Pebble keeps in memory and searches.
 type emptiedQueues struct {
 	part   byte
 	queues []emptiedQueue
@@ -16,7 +15,7 @@ type emptiedQueues struct {
 
 type emptiedQueue struct {
 	id      QueueID
-	hasKeys bool // something is there; else it only joins its neighbours
+	hasKeys bool // if false, the queue has no keys and only connects its neighbors' ranges
 }
 
 func (e *emptiedQueues) add(id QueueID, hasKeys bool) {

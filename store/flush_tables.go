@@ -11,27 +11,28 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Bodies of a queue that are at least Options.Table bytes in a generation are
-// written as tables and handed to Pebble as they are: nothing copies them into
-// a memtable, and as they stand behind all that the queue has, they get to the
-// lowest level at once and no compaction writes them again. Fewer bytes would
-// make too many tables. tableSize is about what a table holds at most, since
-// what a range deletion covers by half is written again.
+// If a queue has at least Options.Table bytes of bodies in a generation, the bodies are written as
+// tables that Pebble ingests. They bypass the memtable. Because they sort after the queue's
+// existing bodies, they go straight to the lowest level and no compaction rewrites them. A lower
+// threshold would create too many tables.
+//
+// tableSize is the approximate maximum size of such a table. The size is limited because a table
+// that a range deletion covers only partly must be rewritten.
 const (
 	tableSize = 8 << 20
-	tableSync = 512 << 10 // bytes between syncs, so that the log's flushes need not wait for many
+	tableSync = 512 << 10 // bytes between syncs, so that log syncs do not wait behind much data
 )
 
 const tablePrefix = "ahead-"
 
-// tables writes tables beside the database, in its directory.
+// tables builds table files in the database's directory for ingestion.
 type tables struct {
 	ix    *index
 	paths []string
 	w     *sstable.Writer
 }
 
-// set adds a value. Keys ascend within a table.
+// set adds a value. Keys must be in ascending order within a table.
 func (t *tables) set(k, v []byte) error {
 	if t.w == nil {
 		if err := t.begin(); err != nil {
@@ -59,7 +60,7 @@ func (t *tables) begin() error {
 	return nil
 }
 
-// cut ends the table, which is durable then.
+// cut finishes the current table and makes it durable.
 func (t *tables) cut() error {
 	if t.w == nil {
 		return nil
@@ -69,7 +70,7 @@ func (t *tables) cut() error {
 	return w.Close()
 }
 
-// ingest makes all tables part of the database at once.
+// ingest adds all tables to the database atomically.
 func (t *tables) ingest(ctx context.Context) error {
 	if err := t.cut(); err != nil {
 		return t.abandon(err)
@@ -77,8 +78,8 @@ func (t *tables) ingest(ctx context.Context) error {
 	return t.ix.db.Ingest(ctx, t.paths)
 }
 
-// abandon closes a table that did not get to its end, and removes all of them. What is
-// left of them goes at the next open.
+// abandon closes the unfinished table and removes all tables. The next open removes any that
+// remain.
 func (t *tables) abandon(err error) error {
 	err = errors.Join(err, t.cut())
 	for _, path := range t.paths {
@@ -103,8 +104,8 @@ func (ix *index) sweep() error {
 	return nil
 }
 
-// tablesAhead writes the bodies of queues that have many. With them comes the
-// mark that tells an open after a crash to cut them.
+// writeBodyTables ingests the bodies of the queues that reach Options.Table. The same ingestion
+// writes the marker that lets recovery delete these bodies after a crash.
 func (f *flush) writeBodyTables() error {
 	t := &tables{ix: f.ix}
 	f.inTables = make(map[QueueID]bool)
@@ -118,7 +119,7 @@ func (f *flush) writeBodyTables() error {
 				return t.abandon(err)
 			}
 		}
-		if err := t.cut(); err != nil { // the next queue may stand before this one
+		if err := t.cut(); err != nil { // the next queue's keys may sort before this queue's
 			return t.abandon(err)
 		}
 	}
@@ -131,8 +132,7 @@ func (f *flush) writeBodyTables() error {
 	return t.ingest(f.ctx)
 }
 
-// bodies gives the bytes of the bodies that a generation leaves in the queue's
-// own range.
+// bodies returns the total size of the unshared bodies that the generation leaves in the queue.
 func (d *delta) bodies() (n int64) {
 	for i := range d.lanes {
 		d.lanes[i].added.from(0, func(e *entry) bool {

@@ -4,28 +4,27 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A generation is what the operations of a run of log entries changed, folded.
-// The active one is changed by Apply; a closing one is not changed any more and
-// is being written to the index.
+// A generation is the net effect of a run of log entries. Apply modifies the active generation. A
+// closing generation is immutable and is being written to the index.
 type generation struct {
 	number         uint64
 	deltas         []*delta
 	shared         map[bodyID]*sharedBody
-	windows        []*window // changed
+	windows        []*window // producer windows that changed
 	evicted        map[string]struct{}
 	stages         map[opaqueID]*stageDelta
-	uploads        map[opaqueID]uploadState  // as it stands; parts 0: gone
-	branchOutcomes map[uint64]*branchOutcome // of branches, by number; nil: forgotten
+	uploads        map[opaqueID]uploadState  // current state; 0 parts means that the upload has ended
+	branchOutcomes map[uint64]*branchOutcome // by serial number; nil means forgotten
 	jobs           jobChanges
-	firstID        uint64 // the first that was remembered when it began
-	nextID         uint64 // the ids from this number on are new
+	firstID        uint64 // number of the oldest remembered message ID when the generation began
+	nextID         uint64 // message IDs from this number on are new
 
-	memory    int64 // what it holds
-	bodies    int64 // of that, bytes of bodies
-	log       int64 // bytes of the log's entries in it
-	entries   int64 // added or removed
-	freed     int64 // bytes of older messages that are gone: the index takes their room until this generation is written
-	overcount int64 // bytes of shared bodies that came in it, counted once for each holder but the first
+	memory    int64 // bytes of memory in use
+	bodies    int64 // the part of memory that bodies use
+	log       int64 // bytes of the log entries applied
+	entries   int64 // messages added or removed
+	freed     int64 // bytes of removed older messages, which occupy the index until this generation is written
+	overcount int64 // bytes of new shared bodies, counted once for each reference after the first
 	last      wal.Index
 }
 
@@ -42,15 +41,15 @@ func newGeneration(number uint64, ids *sentIDs) *generation {
 	}
 }
 
-// A delta is what a generation changed in one queue.
+// A delta holds a generation's changes to one queue.
 type delta struct {
 	queue   *queue
-	first   Seq // messages from here on entered in this generation
+	first   Seq // first sequence number assigned in this generation
 	lanes   []laneDelta
-	counts  map[Pos]uint32 // of messages that entered before
+	counts  map[Pos]uint32 // changed counts of messages from earlier generations
 	created bool
 	deleted bool
-	purged  bool // all that entered before
+	purged  bool // all messages from earlier generations were purged
 }
 
 const deltaMemory = 256
@@ -59,10 +58,10 @@ const deltaMemory = 256
 type laneDelta struct {
 	lane    Lane
 	added   entryList
-	removed removedSet // messages that entered before
+	removed removedSet // removed messages from earlier generations
 }
 
-// lane gives the part of d in lane l or nil.
+// lane returns the part of d for lane l, or nil.
 func (d *delta) lane(l Lane) *laneDelta {
 	for i := range d.lanes {
 		if d.lanes[i].lane == l {
@@ -72,7 +71,7 @@ func (d *delta) lane(l Lane) *laneDelta {
 	return nil
 }
 
-// laneFor gives the part of d in lane l, made if need be.
+// laneFor returns the part of d for lane l, creating it if necessary.
 func (d *delta) laneFor(l Lane) *laneDelta {
 	if p := d.lane(l); p != nil {
 		return p
@@ -87,7 +86,7 @@ func (d *delta) laneFor(l Lane) *laneDelta {
 	return &d.lanes[i]
 }
 
-// removed reports whether d knows that a message which entered before is gone.
+// removed reports whether d removed the message at p, which is from an earlier generation.
 func (d *delta) removed(p Pos) bool {
 	if d.purged || d.deleted {
 		return true
@@ -96,7 +95,7 @@ func (d *delta) removed(p Pos) bool {
 	return l != nil && l.removed.has(p.Seq)
 }
 
-// find gives the live message of that place that entered in this generation.
+// find returns the live message at p if it was added in this generation, or nil.
 func (d *delta) find(p Pos) *entry {
 	if l := d.lane(p.Lane); l != nil {
 		return l.added.find(p.Seq)
@@ -104,25 +103,25 @@ func (d *delta) find(p Pos) *entry {
 	return nil
 }
 
-// A sharedBody is what a generation knows of a body in the shared range: one
-// that several queues hold, one that was uploaded, or one that is staged.
+// A sharedBody holds a generation's changes to a body in the shared range. A body is stored there
+// if several queues refer to it, or if it was uploaded or staged.
 type sharedBody struct {
-	isNew  bool             // its first byte came in this generation
-	chunks map[uint32]chunk // those that came in this generation
-	refs   []refChange      // in the order of the log
-	live   int              // references added less those removed
-	size   uint32           // of the body, once a message refers to it
+	isNew  bool             // the first chunk was added in this generation
+	chunks map[uint32]chunk // chunks added in this generation
+	refs   []refChange      // in log order
+	live   int              // references added minus references removed
+	size   uint32           // body size, known once a message refers to the body
 }
 
-// A chunk is a run of bytes of a shared body, as it came with an entry of the
-// log; data is nil when it is not kept in memory.
+// A chunk is the part of a shared body that one log entry carried. data is nil if the bytes are not
+// kept in memory.
 type chunk struct {
 	at   bodyID
 	size uint32
 	data []byte
 }
 
-// A ref is one holder of a shared body.
+// A ref is one reference to a shared body.
 type ref struct {
 	kind refKind
 	lane Lane
@@ -146,7 +145,7 @@ type refChange struct {
 
 const refMemory = 40
 
-// body gives what g knows of a shared body, made if need be.
+// body returns g's record of a shared body, creating it if necessary.
 func (g *generation) body(id bodyID) *sharedBody {
 	b := g.shared[id]
 	if b == nil {
@@ -168,8 +167,8 @@ func (g *generation) refer(id bodyID, r ref, size uint32) {
 	g.memory += refMemory
 }
 
-// release takes a reference away. A body that was born in this generation and
-// that nobody holds any more is forgotten at once.
+// release removes a reference. A body that is new in this generation is discarded as soon as it has
+// no references.
 func (g *generation) release(id bodyID, r ref, size uint32) {
 	b := g.body(id)
 	b.size = max(b.size, size)
@@ -196,7 +195,8 @@ func (g *generation) forget(id bodyID, b *sharedBody) {
 
 const chunkMemory = 96
 
-// addChunk adds the bytes of a part. data is kept if there is room for it.
+// addChunk adds chunk n to a shared body. It copies data into memory if the generation's bodies
+// stay within limit bytes.
 func (g *generation) addChunk(id bodyID, n uint32, at bodyID, data []byte, limit int64) {
 	c := chunk{at: at, size: uint32(len(data))}
 	if g.bodies+int64(len(data)) <= limit {

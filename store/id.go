@@ -6,13 +6,13 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A QueueID names one life of a queue. It is born with the queue's creation and
-// never used again, so an operation that was meant for a deleted queue does not
-// reach its successor of the same name. The zero value is no queue.
+// A QueueID identifies one incarnation of a queue. It is assigned when the queue is created and is
+// never reused, so an operation meant for a deleted queue cannot affect a new queue with the same
+// name. The zero value means no queue.
 type QueueID uint64
 
-// A Lane orders messages within a queue before their sequence: lane 0 is read
-// first. Without priorities everything is in lane 0.
+// A Lane is a priority level within a queue. Messages are ordered by lane and then by sequence
+// number, and lane 0 is read first. A queue without priorities uses only lane 0.
 type Lane uint8
 
 // Lanes is the number of lanes a queue has.
@@ -22,8 +22,8 @@ const Lanes = 10
 // enqueue is applied.
 type Seq uint64
 
-// A Pos is a place in a queue. Order is (Lane, Seq) ascending; the zero value
-// is before every message.
+// A Pos is a position in a queue. Positions are ordered by Lane, then Seq. The zero value precedes
+// every message.
 type Pos struct {
 	Lane Lane
 	Seq  Seq
@@ -36,15 +36,15 @@ func (p Pos) Less(o Pos) bool {
 
 func (p Pos) String() string { return fmt.Sprintf("%d/%d", p.Lane, p.Seq) }
 
-// Kind tells a queue from a durable topic subscription, which is a queue that
-// the topic feeds.
+// Kind distinguishes a queue from a durable topic subscription, which is stored as a queue that
+// receives the topic's messages.
 type Kind uint8
 
-// The kinds. Their numbers are part of the stored format.
+// Kinds of queues. The values are part of the stored format.
 const (
 	KindQueue Kind = iota + 1
 	KindSubscription
-	KindBinned // what was purged, deleted or removed: see Binned
+	KindBinned // purged, deleted or removed messages; see Binned
 )
 
 func (k Kind) String() string {
@@ -59,7 +59,7 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", uint8(k))
 }
 
-// A Subscription says what a durable topic subscription asked for.
+// A Subscription holds the parameters of a durable topic subscription.
 type Subscription struct {
 	Client   string // client id
 	Name     string // name of the subscription, unique for the client
@@ -68,7 +68,7 @@ type Subscription struct {
 	NoLocal  bool
 }
 
-// A Target is a place that a message is enqueued at.
+// A Target is a queue and lane to which a message is added.
 type Target struct {
 	Queue QueueID
 	Lane  Lane
@@ -79,24 +79,23 @@ type QueueInfo struct {
 	ID           QueueID
 	Kind         Kind
 	Name         string
-	Subscription *Subscription // nil for a queue; not to be changed
-	Depth        uint64        // pending messages, exact
-	Bytes        uint64        // their headers and bodies, exact
-	Last         Seq           // sequence of the last message that was enqueued, 0 for none
-	Paused       bool          // as Pause set it
-	Binned       *Binned       // of one that is in the bin; not to be changed
+	Subscription *Subscription // nil for a queue; read-only
+	Depth        uint64        // exact number of pending messages
+	Bytes        uint64        // exact size of their headers and bodies
+	Last         Seq           // sequence number of the last enqueued message, or 0
+	Paused       bool          // set by Batch.Pause
+	Binned       *Binned       // nil unless the queue is in the bin; read-only
 }
 
-// A bodyID addresses a body that does not stand in the range of one queue, or
-// not yet in the index at all: the entry of the log that brought it, and the
-// offset of its first byte in the entry's data.
+// A bodyID addresses a body that is shared or not yet in the index. It consists of the log entry
+// that carried the body and the offset of the body in the entry's data.
 type bodyID struct {
 	index  wal.Index
 	offset uint32
 }
 
-// An opaqueID names an upload or a staged transaction: the reign it was begun
-// in and a counter of the master.
+// An opaqueID identifies an upload or a staged transaction by the term in which it began and a
+// counter of the master.
 type opaqueID struct {
 	term, counter uint64
 }

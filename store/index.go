@@ -17,23 +17,23 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// formatVersion pins what Pebble writes; raising it is a decision, not an
-// accident of an update.
+// formatVersion pins Pebble's on-disk format, so that updating the library does not change the
+// format by accident.
 const formatVersion = pebble.FormatValueSeparation
 
-// index is the only door to Pebble.
+// An index wraps the Pebble database. All access to Pebble goes through it.
 type index struct {
-	name        string // of its directory
+	name        string // base name of the directory
 	fs          vfs.FS
 	dir         string
-	table       sstable.WriterOptions // of tables that are made beside it
-	tableSize   uint64                // about what one of them holds at most
+	table       sstable.WriterOptions // options for tables that are built outside Pebble and ingested
+	tableSize   uint64                // approximate maximum size of such a table
 	db          *pebble.DB
 	compactions *compactionScheduler
-	users       sync.WaitGroup // readers; added to under Store.mu while it is the current one
+	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
-	aborted     chan struct{} // closed when Pebble gave up: nothing is written any more, closing would wait forever
-	full        atomic.Bool   // a flush found no room, and is tried again
+	aborted     chan struct{} // closed after a fatal Pebble error; writes have stopped, and closing the database would block forever
+	full        atomic.Bool   // a flush ran out of disk space and is being retried
 }
 
 func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
@@ -44,13 +44,13 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 	return ix, err
 }
 
-// newIndex returns an index that is not open, and the options to open it with.
+// newIndex returns an unopened index and the options for opening it.
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
 	return ix, indexOptions(fs, o, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
 }
 
-// openQuietIndex opens an index that does not compact yet.
+// openIndexNoCompaction opens an index with compactions still disabled.
 func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
 	ix, po := newIndex(fs, dir, o, fail)
 	ix.tableSize = fitDisk(po, fs, dir)
@@ -64,14 +64,14 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 	return ix, nil
 }
 
-// open opens the database, unless that ends in a Fatalf.
+// open opens the database. It returns errIndexFailed if Pebble calls Fatalf.
 func (ix *index) open(dir string, po *pebble.Options) error {
 	c := ix.compactions
 	po.Experimental.CompactionScheduler = c
 	return ix.unlessAborted(func() (err error) {
-		// Pebble's own cache would take 64 files at least.
+		// Pebble's default file cache would keep at least 64 files open.
 		po.FileCache = pebble.NewFileCache(1, po.MaxOpenFiles)
-		defer po.FileCache.Unref() // the database has a hold of its own
+		defer po.FileCache.Unref() // the database holds its own reference
 		if ix.db, err = pebble.Open(dir, po); err == nil {
 			c.start()
 		}
@@ -79,10 +79,10 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 	})
 }
 
-var errIndexFailed = errors.New("the index gave up")
+var errIndexFailed = errors.New("the index has failed")
 
-// unlessDead waits for f, or for a Fatalf, whose goroutine may be the one that
-// f runs on, or hold the lock that f waits for.
+// unlessAborted runs f and waits until f returns or Pebble calls Fatalf. Fatalf blocks forever, and
+// its goroutine may be the one running f or may hold a lock that f needs.
 func (ix *index) unlessAborted(f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
@@ -111,15 +111,14 @@ func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
 		EventListener:               l.events(o.tableDeleted),
 	}
 	po.FlushSplitBytes = 8 << 20
-	// A table taken in above a memtable would be counted on before it is durable.
+	// A table ingested as a flushable would be relied on before it is durable.
 	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	return po
 }
 
-// fitDisk makes tables and levels smaller on a small disk, so that a compaction, which
-// writes a part of a level anew, takes a small part of it. It returns the size of tables
-// that are made beside the database.
+// fitDisk reduces the sizes of tables and levels on a small disk, so that a compaction needs only a
+// small fraction of the disk. It returns the target size of ingested tables.
 func fitDisk(po *pebble.Options, fs vfs.FS, dir string) uint64 {
 	u, err := fs.GetDiskUsage(fs.PathDir(dir)) // a new index has no directory yet
 	if err != nil || u.TotalBytes == 0 {
@@ -131,8 +130,7 @@ func fitDisk(po *pebble.Options, fs vfs.FS, dir string) uint64 {
 	return uint64(max(base/8, 512<<10))
 }
 
-// close gives the database up, when the last reader has gone. After a Fatalf it
-// is left alone.
+// close closes the database after the last reader has finished. It does nothing after a Fatalf.
 func (ix *index) close() error {
 	var err error
 	ix.once.Do(func() {
@@ -148,9 +146,9 @@ func (ix *index) close() error {
 	return err
 }
 
-// get reads a value. Whoever applies the log reads here, and must not stand
-// still with an index that gave up: so the read is another goroutine's, which a
-// dead index may keep. key is not to be reused.
+// get reads the value of key. The goroutine that applies the log calls get and must not block
+// forever on a failed index, so the read runs on a separate goroutine that can be abandoned. The
+// caller must not reuse key.
 func (ix *index) get(key []byte) ([]byte, error) {
 	type result struct {
 		b   []byte
@@ -174,7 +172,7 @@ func (ix *index) get(key []byte) ([]byte, error) {
 	}
 }
 
-// entry reads an entry; pebble.ErrNotFound if there is none.
+// entry reads an entry. It returns pebble.ErrNotFound if there is none.
 func (ix *index) entry(q QueueID, p Pos) (entryRecord, error) {
 	var k [posKeyLen]byte
 	b, err := ix.get(appendPosKey(k[:0], q, inEntries, p))
@@ -184,7 +182,7 @@ func (ix *index) entry(q QueueID, p Pos) (entryRecord, error) {
 	return decodeEntry(b)
 }
 
-// ownBody reads a body in a queue's range; pebble.ErrNotFound if there is none.
+// ownBody reads an unshared body. It returns pebble.ErrNotFound if there is none.
 func (ix *index) ownBody(q QueueID, p Pos) ([]byte, error) {
 	var k [posKeyLen]byte
 	return ix.get(appendPosKey(k[:0], q, inBodies, p))
@@ -194,7 +192,7 @@ func (ix *index) chunk(id bodyID, n uint32) ([]byte, error) {
 	return ix.get(appendChunkKey(nil, id, n))
 }
 
-// scan calls f for each key from lo to below hi. Its slices are not to be kept.
+// scan calls f for each key in [lo, hi). f must not retain its arguments.
 func scan(r pebble.Reader, lo, hi []byte, f func(k, v []byte) error) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
@@ -212,17 +210,18 @@ func scan(r pebble.Reader, lo, hi []byte, f func(k, v []byte) error) error {
 	return err
 }
 
-// pebbleLogger takes Pebble's words: news to debug, what ends it to fail.
+// pebbleLogger receives Pebble's log output and events. Informational messages are logged at debug
+// level, and fatal errors are passed to fail.
 type pebbleLogger struct {
 	log       *slog.Logger
 	fail      func(error)
 	aborted   chan struct{}
 	abortOnce sync.Once
-	full      *atomic.Bool // see index
+	full      *atomic.Bool // see index.full
 
 	compactions   *compactionScheduler
-	compactionErr error     // of the last compaction; Pebble's lock guards what follows
-	lastWarned    time.Time // when it was logged that one finds no room
+	compactionErr error     // error of the last compaction; Pebble's lock guards this field and the next
+	lastWarned    time.Time // time of the last warning that a compaction ran out of space
 }
 
 func (l *pebbleLogger) Infof(format string, args ...any) {
@@ -233,20 +232,20 @@ func (l *pebbleLogger) Errorf(format string, args ...any) {
 	l.log.Warn("index: " + fmt.Sprintf(format, args...))
 }
 
-// Fatalf must not return: what follows in Pebble counts on that. The goroutine
-// stands still from then on, with the locks it holds.
+// Fatalf aborts the index and blocks forever, with any locks that the goroutine holds. Pebble
+// requires that Fatalf does not return.
 func (l *pebbleLogger) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("index: "+format, args...)
 	for _, a := range args {
 		if cause, ok := a.(error); ok && !errors.Is(err, cause) {
-			err = causeError{err.Error(), cause} // Pebble's %v has lost it
+			err = causeError{err.Error(), cause} // Pebble formats the cause with %v, which does not wrap it
 		}
 	}
 	l.abort(err)
 	select {}
 }
 
-// because is an error whose text has that of its cause already.
+// A causeError wraps a cause whose message is already part of text.
 type causeError struct {
 	text  string
 	cause error
@@ -256,11 +255,12 @@ type causeError struct {
 func (b causeError) Error() string { return b.text }
 func (b causeError) Unwrap() error { return b.cause }
 
-// noRoomTold is how long it is not logged again that compactions find no room.
+// noSpaceLogInterval is the minimum time between warnings that compactions are running out of disk
+// space.
 const noSpaceLogInterval = 30 * time.Second
 
-// waits reports whether Pebble may try again what it could not do, because it found no
-// room: a compaction, which it does not repeat for a while, or a flush.
+// mayRetry reports whether err is a full-disk error, after which Pebble may retry the flush or
+// compaction. It pauses compactions if one of them failed.
 func (l *pebbleLogger) mayRetry(err error) bool {
 	if !isNoSpace(err) {
 		return false
@@ -275,12 +275,12 @@ func (l *pebbleLogger) mayRetry(err error) bool {
 		notify = !l.full.Swap(true)
 	}
 	if notify {
-		l.log.Warn("index: there is no room on the disk", "error", err)
+		l.log.Warn("index: the disk is full", "error", err)
 	}
 	return true
 }
 
-// giveUp says that the index writes nothing any more.
+// abort reports err and marks the index as permanently failed.
 func (l *pebbleLogger) abort(err error) {
 	l.fail(err)
 	l.abortOnce.Do(func() { close(l.aborted) })
@@ -288,9 +288,9 @@ func (l *pebbleLogger) abort(err error) {
 
 func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 	ev := &pebble.EventListener{
-		// Pebble tries a flush that failed again and again, at full speed; dirFS
-		// lets it stand still at its next file. It holds a lock here, so this
-		// returns: what is there can still be read.
+		// Pebble retries a failed flush in a tight loop, so indexFS blocks the flush when it next
+		// creates a file. This callback must return, because Pebble holds a lock here and existing
+		// data must stay readable.
 		BackgroundError: func(err error) {
 			if !l.mayRetry(err) {
 				l.abort(fmt.Errorf("index: %w", err))
@@ -306,8 +306,8 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 			l.fail(fmt.Errorf("%w: index: %s: %w", ErrCorrupt, i.Path, i.Details))
 		},
 		DiskSlow:        func(i pebble.DiskSlowInfo) { l.log.Warn("index: " + i.String()) },
-		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { l.log.Debug("index: writes wait: " + i.String()) },
-		WriteStallEnd:   func() { l.log.Debug("index: writes go on") },
+		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { l.log.Debug("index: write stall began: " + i.String()) },
+		WriteStallEnd:   func() { l.log.Debug("index: write stall ended") },
 	}
 	if tableDeleted != nil {
 		ev.TableDeleted = func(pebble.TableDeleteInfo) { tableDeleted() }
@@ -315,7 +315,7 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 	return ev
 }
 
-// noRoom reports whether an error says that a disk, or a user's part of it, is full.
+// isNoSpace reports whether err indicates a full disk or an exceeded quota.
 func isNoSpace(err error) bool {
 	return platform.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

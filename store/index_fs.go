@@ -10,31 +10,29 @@ import (
 	"github.com/quorate/quorate/durable"
 )
 
-// dirFS is the file system as Pebble sees it, with three things put right.
+// indexFS is the file system that Pebble uses. It works around three behaviors of Pebble.
 //
-// Where a directory cannot be synced, Pebble panics; here it ends in fatal,
-// which takes the node down in order. After that, or after an error in the
-// background, no file is created any more.
+// Pebble panics if a directory cannot be synced. indexFS calls fatal instead, which shuts the node
+// down cleanly. After that, or after a background error, no more files are created.
 //
-// Pebble moves its markers (which manifest counts) by creating the new one,
-// removing the old one and then one sync of the directory for these and for the
-// manifest itself. A disk that keeps directory entries in another order could
-// come back with a marker and no manifest, or with no marker at all, which
-// Pebble takes for a new database. So the directory is synced before and after
-// a marker is made.
+// Pebble moves a marker file (which names the current manifest) by creating the new marker,
+// removing the old one, and then syncing the directory once for both changes and for the manifest.
+// If the disk reorders directory updates, a crash could leave a marker without a manifest, or no
+// marker at all, which Pebble treats as a new database. indexFS therefore syncs the directory
+// before and after it creates a marker.
 //
-// Pebble asks how much room there is after each file that it removes, and takes a
-// failed answer for an error of its own background work, which ends the index.
+// Pebble queries the free space after each file removal and treats a failed query as a background
+// error, which would abort the index. See GetDiskUsage.
 type indexFS struct {
 	vfs.FS
 	fatal         func(format string, args ...any) // does not return
-	aborted       <-chan struct{}                  // closed when the index gave up
-	full          *atomic.Bool                     // see index
-	reserved      func() int64                     // see Options
-	reserveAlways bool                             // all files leave it
+	aborted       <-chan struct{}                  // closed when the index has failed
+	full          *atomic.Bool                     // see index.full
+	reserved      func() int64                     // see Options.Spare
+	reserveAlways bool                             // all files respect the reserved space, not only those of compactions
 }
 
-// fullPause is how long a flush waits that found no room, before it is tried again.
+// fullPause is the delay before a flush that ran out of disk space is retried.
 const fullPause = 100 * time.Millisecond
 
 func (f *indexFS) OpenDir(name string) (vfs.File, error) {
@@ -45,8 +43,8 @@ func (f *indexFS) OpenDir(name string) (vfs.File, error) {
 	return directory{d, f.fatal}, nil
 }
 
-// Create makes a file, while the index lives: later it does not return, so that
-// what failed is not tried again.
+// Create creates a file. After the index has failed, Create blocks forever, so that Pebble does not
+// retry the failed operation.
 func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	select {
 	case <-f.aborted:
@@ -78,9 +76,8 @@ func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return file, nil
 }
 
-// GetDiskUsage returns how much room there is. Where that is not known, Pebble
-// goes on with the last value if it is told ErrUnsupported, and with no other
-// error.
+// GetDiskUsage returns the free space, or ErrUnsupported if it cannot be determined. That is the
+// only error after which Pebble continues with the last known value.
 func (f *indexFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	if u, known := durable.Room(f.FS, path); known {
 		return u, nil
@@ -88,7 +85,7 @@ func (f *indexFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{}, vfs.ErrUnsupported
 }
 
-// Unwrap gives the file system below [vfs.FS].
+// Unwrap returns the underlying file system, as [vfs.FS] requires.
 func (f *indexFS) Unwrap() vfs.FS { return f.FS }
 
 type directory struct {

@@ -9,17 +9,17 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// ErrNoJob is returned for a job that is not there any more.
+// ErrNoJob is returned for a job that does not exist.
 var ErrNoJob = errors.New("no such job")
 
-// A JobID names a message that waits for its time. It is never used again; the
-// zero value is no job.
+// A JobID identifies a job, which is a scheduled message. IDs are never reused. The zero value
+// means no job.
 type JobID uint64
 
-// A JobPos is the place of a job: jobs are ordered by Due, then ID. The zero
-// value is before every job.
+// A JobPos is the position of a job. Jobs are ordered by Due, then ID. The zero value precedes
+// every job.
 type JobPos struct {
-	Due int64 // milliseconds since 1970, above 0
+	Due int64 // milliseconds since 1970, always positive
 	ID  JobID
 }
 
@@ -32,12 +32,12 @@ func compareJobs(a, b JobPos) int {
 
 func (p JobPos) String() string { return fmt.Sprintf("%d at %d", p.ID, p.Due) }
 
-// A Job is a message that waits for its time, without its body.
+// A Job is a scheduled message without its body.
 type Job struct {
 	JobPos
-	Index    wal.Index // of the log's entry that scheduled it
-	Spec     []byte    // as Schedule or the last Fire gave it; not to be changed
-	Header   []byte    // as Schedule gave it; not to be changed
+	Index    wal.Index // log entry that scheduled the message
+	Spec     []byte    // from Schedule or the last Fire; read-only
+	Header   []byte    // from Schedule; read-only
 	BodySize int
 
 	body bodyID // in the shared range, if BodySize is not 0
@@ -51,11 +51,11 @@ func (j *Job) memory() int64 { return jobOverhead + int64(len(j.Spec)+len(j.Head
 
 func jobRef(id JobID) ref { return ref{kind: refJob, a: uint64(id)} }
 
-// jobDelta is what a generation changed of a job: only where it stood at the
-// beginning and where it stands at the end matter.
+// A jobDelta holds a generation's change to one job. Only the job's states at the start and at the
+// end of the generation matter.
 type jobDelta struct {
-	oldDue  int64 // its due time when the generation began, 0: it was not there
-	current *Job  // nil: it is gone; never changed
+	oldDue  int64 // due time when the generation began, or 0 if the job did not exist
+	current *Job  // nil if the job has ended; the Job is immutable
 }
 
 const jobDeltaMemory = 64
@@ -63,11 +63,11 @@ const jobDeltaMemory = 64
 // jobChanges are the jobs that a generation touched.
 type jobChanges struct {
 	byID map[JobID]*jobDelta
-	live jobList // those that are not gone
+	live jobList // changed jobs that still exist
 }
 
-// find gives the job if these changes know it; known says that they do, also
-// that it is gone.
+// find returns the job with the given ID. known reports whether the generation changed the job. If
+// the generation ended the job, j is nil and known is true.
 func (c *jobChanges) find(id JobID) (j *Job, known bool) {
 	if d := c.byID[id]; d != nil {
 		return d.current, true
@@ -75,8 +75,8 @@ func (c *jobChanges) find(id JobID) (j *Job, known bool) {
 	return nil, false
 }
 
-// put makes next what there is of job id, nil for nothing. before is the job as
-// it was until now, or nil. It gives the memory that this took.
+// put replaces the job before with next. before is nil for a new job, and next is nil for a job
+// that ends. put returns the change in memory use.
 func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 	d := c.byID[id]
 	if d == nil {
@@ -98,7 +98,7 @@ func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 	case next != nil:
 		c.live.insert(next)
 		memory += next.memory()
-	case d.oldDue == 0: // it came and went
+	case d.oldDue == 0: // created and ended within this generation
 		delete(c.byID, id)
 		memory -= jobDeltaMemory
 	}
@@ -120,7 +120,7 @@ func (j *Job) append(b []byte) []byte {
 	return append(b, j.Header...)
 }
 
-// decodeJob reads a job; its slices point into b.
+// decodeJob decodes a job. The slices in the result point into b.
 func decodeJob(p JobPos, b []byte) (Job, error) {
 	r := reader{b: b}
 	r.version()
@@ -133,7 +133,7 @@ func decodeJob(p JobPos, b []byte) (Job, error) {
 	return j, r.err
 }
 
-// appendJobDue encodes the value that leads from a job's id to its place.
+// appendJobDue encodes the value that maps a job's ID to its due time.
 func appendJobDue(b []byte, due int64) []byte {
 	return binary.AppendUvarint(append(b, recordVersion), uint64(due))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// job finds the job that o names: in the overlay, or in what prefetch read from
-// the index. Store.mu is held.
+// job returns the job that o names, from the overlay or from the prefetched jobs. Store.mu must be
+// held.
 func (s *Store) job(o *op) *Job {
 	if j, known := s.overlayJob(o.job); known {
 		return j
@@ -19,7 +19,7 @@ func (s *Store) job(o *op) *Job {
 	return s.scratch.jobs[JobPos{o.due, o.job}]
 }
 
-// overlayJob gives a job if the overlay knows about it; nil if it is gone.
+// overlayJob looks up a job in the overlay. If the job has ended there, j is nil and known is true.
 func (s *Store) overlayJob(id JobID) (j *Job, known bool) {
 	if j, known = s.mu.active.jobs.find(id); !known && s.mu.closing != nil {
 		j, known = s.mu.closing.jobs.find(id)
@@ -27,8 +27,8 @@ func (s *Store) overlayJob(id JobID) (j *Job, known bool) {
 	return j, known
 }
 
-// putJob makes next what there is of a job, nil for nothing; before is the job
-// until now, or nil. Store.mu is held.
+// putJob replaces the job before with next and updates the totals. Either may be nil. Store.mu must
+// be held.
 func (s *Store) putJob(id JobID, before, next *Job) {
 	g := s.mu.active
 	g.memory += g.jobs.put(id, before, next)
@@ -77,8 +77,8 @@ func (s *Store) schedule(at wal.Index, o *op, src bodySource) Outcome {
 	return Outcome{Job: j.ID, Index: at}
 }
 
-// applyFire enqueues a job's message at the targets that there are, and gives
-// the job its next time or ends it. The targets hold the body as the job does.
+// applyFire enqueues a job's message in the targets that exist, and reschedules or ends the job.
+// The targets share the body with the job.
 func (s *Store) applyFire(at wal.Index, o *op) Outcome {
 	j := s.job(o)
 	if j == nil || j.Due != o.due {
@@ -120,9 +120,9 @@ func (s *Store) endJob(j *Job) {
 	}
 }
 
-// prefetchJob reads the job that o names from the index, unless the overlay
-// knows about it: by its place, which is near those that are due with it, or by
-// its id where o has no due time.
+// prefetchJob reads the job that o names from the index, unless the overlay has it. If o has a due
+// time, the lookup is by position, which keeps jobs that are due together close in the index.
+// Otherwise the lookup is by ID.
 func (s *Store) prefetchJob(o *op) error {
 	s.mu.RLock()
 	_, known := s.overlayJob(o.job)
@@ -153,7 +153,7 @@ func (s *Store) prefetchJob(o *op) error {
 	return nil
 }
 
-// job reads a job; pebble.ErrNotFound if there is none.
+// job reads a job by ID. It returns pebble.ErrNotFound if there is none.
 func (ix *index) job(id JobID) (*Job, error) {
 	v, err := ix.get(appendJobKey(nil, id))
 	if err != nil {
@@ -171,7 +171,7 @@ func (ix *index) job(id JobID) (*Job, error) {
 	return j, err
 }
 
-// jobAt reads the job at p; pebble.ErrNotFound if it is not there.
+// jobAt reads the job at p. It returns pebble.ErrNotFound if there is none.
 func (ix *index) jobAt(p JobPos) (*Job, error) {
 	v, err := ix.get(appendJobPosKey(nil, p))
 	if err != nil {

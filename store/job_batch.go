@@ -1,24 +1,24 @@
 package store
 
-// Schedule is a message that waits in the store until the broker fires it.
+// Schedule describes a scheduled message, which stays in the store until the broker fires it.
 type Schedule struct {
-	Due    int64  // milliseconds since 1970, above 0
-	Spec   []byte // the broker's own, at most MaxSpec
-	Header []byte // at most MaxHeader less JobRoom
-	Body   []byte // as of an Enqueue
+	Due    int64  // milliseconds since 1970, must be positive
+	Spec   []byte // opaque to the store, at most MaxSpec bytes
+	Header []byte // at most MaxHeader-JobRoom bytes
+	Body   []byte // as in Enqueue
 
-	Producer string // as of an Enqueue
+	Producer string // as in Enqueue
 	Sequence uint64
 	ID       string
 }
 
-// Schedule adds a job. The outcome's Job is its id.
+// Schedule adds a job. Outcome.Job is the new job's ID.
 func (b *Batch) Schedule(s Schedule) {
 	if !b.checkSpec(s.Spec) || !b.checkDue(s.Due) || !b.checkMessage(s.Header, s.Body, s.Producer) || !b.checkID(s.ID) {
 		return
 	}
 	if len(s.Header) > MaxHeader-JobRoom {
-		b.tooLarge("a header of %d bytes in a job, at most %d are allowed", len(s.Header), MaxHeader-JobRoom)
+		b.tooLarge("header of a scheduled message is %d bytes, the limit is %d", len(s.Header), MaxHeader-JobRoom)
 		return
 	}
 	upload := len(s.Body) > PartSize
@@ -30,19 +30,19 @@ func (b *Batch) Schedule(s Schedule) {
 	b.end()
 }
 
-// Fire is one occurrence of a job.
+// Fire describes one occurrence of a job.
 type Fire struct {
 	Job     JobID
-	Due     int64    // of this occurrence: the job's due time, or nothing happens
-	Targets []Target // those that are gone are skipped; none at all are allowed
-	Header  []byte   // of the message that the targets get; its body is the job's
-	Next    int64    // the job's next due time, 0: the job ends
-	Spec    []byte   // the job's from now on, if it goes on
+	Due     int64    // must equal the job's due time, or the operation has no effect
+	Targets []Target // may be empty; targets that do not exist are skipped
+	Header  []byte   // header of the enqueued message; the body is the job's
+	Next    int64    // the job's next due time, or 0 to end the job
+	Spec    []byte   // the job's new spec, if Next is not 0
 }
 
-// Fire enqueues the message of a job that is due, and in the same step gives
-// the job its next time or ends it. The outcome's Seqs are as of an Enqueue, nil
-// if none of the targets is there. With no target it only changes the time.
+// Fire enqueues the message of a due job and, atomically, reschedules or ends the job. Outcome.Seqs
+// is as for Enqueue, or nil if none of the targets exists. Without targets, Fire only changes the
+// due time.
 func (b *Batch) Fire(f Fire) {
 	if !b.checkSpec(f.Spec) || !b.checkDue(f.Due) || f.Next != 0 && !b.checkDue(f.Next) ||
 		!b.checkMessage(f.Header, nil, "") || !b.checkTargets(f.Targets) {
@@ -71,14 +71,14 @@ func (b *Batch) Unschedule(id JobID) {
 
 func (b *Batch) checkSpec(spec []byte) bool {
 	if len(spec) > MaxSpec {
-		b.tooLarge("a spec of %d bytes, at most %d are allowed", len(spec), MaxSpec)
+		b.tooLarge("schedule is %d bytes, the limit is %d", len(spec), MaxSpec)
 	}
 	return len(spec) <= MaxSpec
 }
 
 func (b *Batch) checkDue(due int64) bool {
 	if due <= 0 {
-		b.invalid("a job due at %d, it must be above 0", due)
+		b.invalid("due time of a scheduled message is %d, it must be positive", due)
 	}
 	return due > 0
 }

@@ -8,9 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// jobs writes the jobs that the generation changed: each from where it stood
-// at its beginning to where it stands at its end. Ranges that are deleted come
-// before what is written into them.
+// jobs writes the jobs that the generation changed. Old positions are deleted first, because a new
+// position may fall within a deleted range.
 func (f *flush) jobs() error {
 	changed := f.sl.gen.jobs.byID
 	var removed []JobPos
@@ -35,8 +34,8 @@ func (f *flush) jobs() error {
 	return f.err
 }
 
-// jobsGone deletes the places that jobs left, neighbours as one range: jobs go
-// at the front, and who looks for the next must not walk over those before.
+// deleteOldPositions deletes the former positions of jobs, using one range for adjacent jobs. Jobs
+// are removed at the front, and the search for the next job must not step over each deleted key.
 func (f *flush) deleteOldPositions(removed []JobPos) error {
 	if len(removed) == 0 {
 		return nil
@@ -63,7 +62,7 @@ func (f *flush) deleteOldPositions(removed []JobPos) error {
 	return errors.Join(it.Error(), it.Close())
 }
 
-// deleteJobs deletes neighbours.
+// deleteJobs deletes a run of adjacent jobs.
 func (f *flush) deleteJobs(run []JobPos) {
 	if len(run) > shortRun {
 		last := run[len(run)-1]

@@ -7,12 +7,12 @@ import (
 
 // jobList holds jobs in order, in chunks that split when they are full.
 type jobList struct {
-	chunks [][]*Job // none empty
+	chunks [][]*Job // no chunk is empty
 }
 
 const jobChunk = 256
 
-// chunk gives the number of the first chunk that ends at or behind p.
+// chunk returns the index of the first chunk that ends at or after p.
 func (l *jobList) chunk(p JobPos) int {
 	return sort.Search(len(l.chunks), func(i int) bool {
 		c := l.chunks[i]
@@ -20,12 +20,12 @@ func (l *jobList) chunk(p JobPos) int {
 	})
 }
 
-// at gives the place of the first job at or behind p.
+// jobAt returns the index of the first job in c at or after p.
 func jobAt(c []*Job, p JobPos) int {
 	return sort.Search(len(c), func(i int) bool { return !c[i].JobPos.Less(p) })
 }
 
-// insert adds a job, whose place is free.
+// insert adds a job. Its position must not be in the list.
 func (l *jobList) insert(j *Job) {
 	n := l.chunk(j.JobPos)
 	if n == len(l.chunks) {
@@ -56,7 +56,7 @@ func (l *jobList) remove(p JobPos) {
 	}
 }
 
-// from calls f for each job behind p in order, until it says false.
+// from calls f in order for each job after p, until f returns false.
 func (l *jobList) from(p JobPos, f func(j *Job) bool) {
 	p.ID++
 	n := l.chunk(p)

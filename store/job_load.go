@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Jobs gives the next jobs behind after, in order: at most n, and no more after
-// the first that brings their headers and specs to maxBytes. A job that is
-// fired or changed meanwhile may be missing, or be there as it was.
+// Jobs returns up to n jobs that follow the position after, in order. It stops with the job that
+// brings the total size of headers and specs to maxBytes. A job that is fired or changed
+// concurrently may be missing or appear in its old state.
 func (s *Store) Jobs(after JobPos, n, maxBytes int) ([]Job, error) {
 	if n <= 0 {
 		return nil, nil
@@ -19,18 +19,18 @@ func (s *Store) Jobs(after JobPos, n, maxBytes int) ([]Job, error) {
 	for {
 		done, err := l.pass(after)
 		if err != nil {
-			return nil, fmt.Errorf("load jobs behind %s: %w", after, err)
+			return nil, fmt.Errorf("load jobs after %s: %w", after, err)
 		}
 		if done || l.full() {
 			return l.out, nil
 		}
-		if k := len(l.out); k > 0 { // a generation went to the index: look again behind what we have
+		if k := len(l.out); k > 0 { // a generation was flushed; resume after the last job found
 			after = l.out[k-1].JobPos
 		}
 	}
 }
 
-// jobLoader collects jobs in several looks.
+// A jobLoader collects jobs in one or more passes.
 type jobLoader struct {
 	s        *Store
 	n        int
@@ -39,7 +39,7 @@ type jobLoader struct {
 	out   []Job
 	bytes int
 
-	recent []*Job // of the overlay, those behind what is in out
+	recent []*Job // jobs from the overlay that follow those in out
 	epoch  uint64
 }
 
@@ -53,8 +53,8 @@ func (l *jobLoader) take(j *Job) bool {
 	return !l.full()
 }
 
-// pass looks once, behind after. It reports false if a generation went to the
-// index meanwhile, so that what it saw does not fit together any more.
+// pass reads the jobs that follow after. It returns false if a generation was flushed during the
+// pass, which makes the overlay and the index inconsistent with each other.
 func (l *jobLoader) pass(after JobPos) (done bool, err error) {
 	ix, err := l.overlay(after)
 	if err != nil {
@@ -72,8 +72,8 @@ func (l *jobLoader) pass(after JobPos) (done bool, err error) {
 	return true, nil
 }
 
-// overlay takes what the overlay has behind after. The caller calls
-// ix.users.Done.
+// overlay collects the overlay's jobs that follow after. The caller must call users.Done on the
+// returned index.
 func (l *jobLoader) overlay(after JobPos) (*index, error) {
 	s := l.s
 	s.mu.RLock()
@@ -102,7 +102,7 @@ func (l *jobLoader) overlay(after JobPos) (*index, error) {
 	return s.mu.ix, nil
 }
 
-// indexed merges the index behind after with what is in recent.
+// indexed merges the index's jobs that follow after with l.recent.
 func (l *jobLoader) indexed(ix *index, after JobPos) (ok bool, err error) {
 	after.ID++
 	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: appendJobPosKey(nil, after), UpperBound: []byte{keyJobPos + 1}})
@@ -132,7 +132,7 @@ func (l *jobLoader) indexed(ix *index, after JobPos) (ok bool, err error) {
 	return true, it.Error()
 }
 
-// before takes what the overlay has before p.
+// before moves the overlay's jobs that precede p to the result.
 func (l *jobLoader) before(p JobPos) bool {
 	for len(l.recent) > 0 && l.recent[0].JobPos.Less(p) {
 		j := l.recent[0]
@@ -144,8 +144,8 @@ func (l *jobLoader) before(p JobPos) bool {
 	return true
 }
 
-// visible leaves the jobs that no generation changed. It reports false if a
-// generation went to the index since overlay looked.
+// visible filters out the jobs that the overlay has changed. It returns false if a generation was
+// flushed since the call to overlay.
 func (l *jobLoader) visible(step []*Job) ([]*Job, bool) {
 	s := l.s
 	s.mu.RLock()
@@ -172,7 +172,7 @@ func jobAtKey(it *pebble.Iterator) (*Job, error) {
 	return &j, nil
 }
 
-// Job gives one job, or ErrNoJob.
+// Job returns the job with the given ID, or ErrNoJob.
 func (s *Store) Job(id JobID) (Job, error) {
 	for {
 		s.mu.RLock()
@@ -205,7 +205,7 @@ func (s *Store) sameEpoch(epoch uint64) bool {
 	return s.mu.epoch == epoch
 }
 
-// noJob gives the error for a job that is not there, err being why.
+// noJob converts nil and Pebble's not-found error to ErrNoJob. It returns other errors unchanged.
 func noJob(err error) error {
 	if err == nil || errors.Is(err, pebble.ErrNotFound) && !errors.Is(err, ErrCorrupt) {
 		return ErrNoJob
@@ -213,8 +213,8 @@ func noJob(err error) error {
 	return err
 }
 
-// JobBody gives the body of a job that Jobs or Job found. It is not to be
-// changed. A job that has gone meanwhile gives ErrNoJob.
+// JobBody returns the body of a job found by Jobs or Job. The caller must not modify the result. If
+// the job has ended in the meantime, JobBody returns ErrNoJob.
 func (s *Store) JobBody(j *Job) ([]byte, error) {
 	if j.BodySize == 0 {
 		return []byte{}, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// jobs compares the jobs with their counters and with the way from their ids.
+// jobs checks the jobs against their counters and against the records that map IDs to due times.
 func (v *verifier) jobs() error {
 	var c jobCounters
 	err := v.scan([]byte{keyJobPos}, []byte{keyJobPos + 1}, func(k, val []byte) error {
@@ -19,7 +19,7 @@ func (v *verifier) jobs() error {
 			return nil
 		}
 		if j.ID > v.st.lastJob {
-			v.report("job %s: ids were given up to %d only", p, v.st.lastJob)
+			v.report("job %s: ID exceeds the last assigned ID %d", p, v.st.lastJob)
 		}
 		c.jobs++
 		c.jobBytes += j.bytes()
@@ -29,28 +29,28 @@ func (v *verifier) jobs() error {
 		return err
 	}
 	if c.jobs != v.st.jobs || c.jobBytes != v.st.jobBytes {
-		v.report("%d jobs of %d bytes, %d of %d are counted", c.jobs, c.jobBytes, v.st.jobs, v.st.jobBytes)
+		v.report("found %d jobs with %d bytes, but the meta record has %d and %d", c.jobs, c.jobBytes, v.st.jobs, v.st.jobBytes)
 	}
 	ids := uint64(0)
 	err = v.scan([]byte{keyJob}, []byte{keyJob + 1}, func(_, _ []byte) error { ids++; return nil })
 	if err == nil && ids != c.jobs {
-		v.report("%d jobs, %d ids of jobs", c.jobs, ids)
+		v.report("found %d jobs but %d job IDs", c.jobs, ids)
 	}
 	return err
 }
 
-// jobDue checks that the id of a job leads to its place.
+// jobDue checks that a job's ID maps to its due time.
 func (v *verifier) jobDue(p JobPos) error {
 	b, c, err := v.db.Get(appendJobKey(nil, p.ID))
 	if errors.Is(err, pebble.ErrNotFound) {
-		v.report("job %s: its id is not known", p)
+		v.report("job %s: the ID record is missing", p)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	if due, err := decodeJobDue(b); err != nil || due != p.Due {
-		v.report("job %s: its id is known at %d: %v", p, due, err)
+		v.report("job %s: the ID record has due time %d: %v", p, due, err)
 	}
 	return c.Close()
 }
@@ -61,7 +61,7 @@ func (v *verifier) jobBody(j *Job) error {
 	}
 	_, c, err := v.db.Get(appendRefKey(nil, j.body, jobRef(j.ID)))
 	if errors.Is(err, pebble.ErrNotFound) {
-		v.report("job %s does not hold its body %d/%d", j.JobPos, j.body.index, j.body.offset)
+		v.report("job %s has no reference to its body %d/%d", j.JobPos, j.body.index, j.body.offset)
 		return nil
 	}
 	if err != nil {
@@ -70,10 +70,10 @@ func (v *verifier) jobBody(j *Job) error {
 	return errors.Join(c.Close(), v.sharedSize(j.body, uint64(j.BodySize)))
 }
 
-// jobRef checks that the job which holds a body is there and has that body.
+// jobRef checks that the job that references a body exists and has that body.
 func (v *verifier) jobRef(id bodyID, r ref) error {
 	removed := func() error {
-		v.report("body %d/%d is held by job %d, which is gone or has another", id.index, id.offset, r.a)
+		v.report("body %d/%d is referenced by job %d, which does not exist or has a different body", id.index, id.offset, r.a)
 		return nil
 	}
 	b, c, err := v.db.Get(binary.BigEndian.AppendUint64([]byte{keyJob}, r.a))

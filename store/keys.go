@@ -6,23 +6,23 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// The keys of the index; numbers are big-endian, so that keys sort as they do.
+// Keys of the index. Numbers are big-endian, so keys sort in numeric order.
 //
-//	'm'                                   meta: applied index, term, membership, reign, …
-//	'a'                                   bodies ahead: queues that bodies beyond meta were written for
+//	'm'                                   meta: applied index, term, membership, term record, …
+//	'a'                                   queues whose bodies were written ahead of the meta record
 //	'Q' queue:8                           queue record
-//	'q' queue:8 lane:1 seq:8              entry: where, count, header
-//	'z' queue:8 lane:1 seq:8              own body of that entry
+//	'q' queue:8 lane:1 seq:8              entry: log index, count, header
+//	'z' queue:8 lane:1 seq:8              unshared body of that entry
 //	'b' index:8 offset:4 n:4              chunk n of a shared body
 //	'r' index:8 offset:4 kind:1 a:8 b:8 lane:1 n:4   reference to a shared body
 //	'p' name                              producer window
-//	't' term:8 counter:8                  staged transaction; with n:4 behind, operation n of it
+//	't' term:8 counter:8                  staged transaction; followed by n:4, its operation n
 //	'u' term:8 counter:8                  upload in progress
-//	'g' queue:8                           grave: entries up to a sequence that are to be cleaned
-//	'J' due:8 job:8                       job: where, size, spec, header
-//	'j' job:8                             its due time
-//	'i' n:8                               id of a message, the n-th that is remembered
-//	'x' n:8                               the n-th branch that ended, if it is remembered
+//	'g' queue:8                           tombstone: entries up to a sequence number await cleanup
+//	'J' due:8 job:8                       job: log index, size, spec, header
+//	'j' job:8                             due time of that job
+//	'i' n:8                               n-th message ID, for duplicate detection
+//	'x' n:8                               outcome of the n-th completed XA branch
 const (
 	keyMeta          = 'm'
 	keyAhead         = 'a'
@@ -38,8 +38,8 @@ const (
 	keySentID        = 'i'
 	keyBranchOutcome = 'x'
 
-	// Own bodies stand behind everything, so that tables of other keys do not
-	// span them and compactions of the small do not rewrite the big.
+	// Unshared bodies sort after all other keys. Tables with small values therefore do not span
+	// them, and compacting those tables does not rewrite bodies.
 	inEntries = 'q'
 	inBodies  = 'z'
 )
@@ -52,7 +52,7 @@ func appendTombstoneKey(b []byte, q QueueID) []byte {
 	return binary.BigEndian.AppendUint64(append(b, keyTombstone), uint64(q))
 }
 
-// appendPosKey gives the key of an entry or an own body, as part says.
+// appendPosKey appends the key of an entry or of an unshared body, depending on part.
 func appendPosKey(b []byte, q QueueID, part byte, p Pos) []byte {
 	b = append(binary.BigEndian.AppendUint64(append(b, part), uint64(q)), byte(p.Lane))
 	return binary.BigEndian.AppendUint64(b, uint64(p.Seq))
@@ -60,7 +60,7 @@ func appendPosKey(b []byte, q QueueID, part byte, p Pos) []byte {
 
 const posKeyLen = 1 + 8 + 1 + 8
 
-// posOfKey gives the place that an entry's or a body's key names.
+// posOfKey decodes the key of an entry or an unshared body.
 func posOfKey(k []byte) (QueueID, Pos, bool) {
 	if len(k) != posKeyLen {
 		return 0, Pos{}, false
@@ -68,7 +68,7 @@ func posOfKey(k []byte) (QueueID, Pos, bool) {
 	return QueueID(binary.BigEndian.Uint64(k[1:])), Pos{Lane(k[9]), Seq(binary.BigEndian.Uint64(k[10:]))}, true
 }
 
-// partRange gives the bounds of all entries or bodies of a queue.
+// partRange returns the key range of all entries or all bodies of a queue.
 func partRange(q QueueID, part byte) (lo, hi []byte) {
 	return binary.BigEndian.AppendUint64([]byte{part}, uint64(q)), binary.BigEndian.AppendUint64([]byte{part}, uint64(q)+1)
 }
@@ -131,7 +131,7 @@ func appendJobKey(b []byte, id JobID) []byte {
 	return binary.BigEndian.AppendUint64(append(b, keyJob), uint64(id))
 }
 
-// after gives the first key behind all that begin with prefix.
+// after returns the smallest key that is greater than all keys with the given prefix.
 func after(prefix []byte) []byte {
 	b := append([]byte(nil), prefix...)
 	for i := len(b) - 1; i >= 0; i-- {

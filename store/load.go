@@ -13,22 +13,22 @@ import (
 // Stored is a pending message without its body.
 type Stored struct {
 	Pos
-	Index    wal.Index // of the log's entry that it entered the queue with
-	Count    uint32    // as SetCount set it last
-	Header   []byte    // not to be changed
+	Index    wal.Index // log entry that added the message to the queue
+	Count    uint32    // failed deliveries, as last set by SetCount
+	Header   []byte    // read-only
 	BodySize int
-	Locked   bool // a prepared branch removes it: nobody else may have it
+	Locked   bool // a prepared branch removes the message, so it must not be delivered
 
-	body   []byte // if it was in memory
-	shared bool   // the body is the shared one id; never changes for a message
+	body   []byte // set if the body was in memory
+	shared bool   // the body is shared and id identifies it; constant for a message
 	id     bodyID
 	known  bool // shared and id are set
 }
 
-// Load gives the next pending messages behind after, in order: at most n, and
-// no more after the first that brings their headers to maxBytes. Messages that
-// enter or go meanwhile may or may not be among them. A queue that does not
-// exist has none.
+// Load returns up to n pending messages that follow the position after, in order. It stops with the
+// message that brings the total header size to maxBytes. Messages that are added or removed
+// concurrently may or may not be included. For a queue that does not exist, Load returns no
+// messages.
 func (s *Store) Load(q QueueID, after Pos, n int, maxBytes int) ([]Stored, error) {
 	if n <= 0 {
 		return nil, nil
@@ -42,24 +42,24 @@ func (s *Store) Load(q QueueID, after Pos, n int, maxBytes int) ([]Stored, error
 		if done || l.full() {
 			return l.out, nil
 		}
-		if k := len(l.out); k > 0 { // a generation went to the index: look again behind what we have
+		if k := len(l.out); k > 0 { // a generation was flushed; resume after the last message found
 			after = l.out[k-1].Pos
 		}
 	}
 }
 
-// loader collects messages of one queue in several looks.
+// A loader collects the messages of one queue in one or more passes.
 type loader struct {
 	s        *Store
 	id       QueueID
-	home     QueueID // where the index has it
+	home     QueueID // the number under which the index stores the queue's messages
 	n        int
 	maxBytes int
 
 	out   []Stored
 	bytes int
 
-	recent []Stored // of the overlay, those behind what is in out
+	recent []Stored // messages from the overlay that follow those in out
 	epoch  uint64
 }
 
@@ -71,8 +71,8 @@ func (l *loader) take(m Stored) bool {
 	return !l.full()
 }
 
-// pass looks once, behind after. It reports false if a generation went to the
-// index meanwhile, so that what it saw does not fit together any more.
+// pass reads the messages that follow after. It returns false if a generation was flushed during
+// the pass, which makes the overlay and the index inconsistent with each other.
 func (l *loader) pass(after Pos) (done bool, err error) {
 	ix, lo, err := l.overlay(after)
 	if err != nil {
@@ -92,9 +92,9 @@ func (l *loader) pass(after Pos) (done bool, err error) {
 	return true, nil
 }
 
-// overlay takes what the overlay has behind after, and says where to go on in
-// the index; ix is nil if it has nothing of the queue. Else the caller calls
-// ix.users.Done.
+// overlay collects the overlay's messages that follow after, and returns the position at which to
+// start in the index. ix is nil if the index has no messages of the queue. Otherwise the caller
+// must call ix.users.Done.
 func (l *loader) overlay(after Pos) (ix *index, lo Pos, err error) {
 	s := l.s
 	s.mu.RLock()
@@ -152,11 +152,11 @@ func (l *loader) fromDelta(q *queue, d *delta, lane Lane, from Seq, want int) {
 	})
 }
 
-// loadStep is how many entries of the index are looked at before the overlay
-// is asked which of them are still there.
+// loadStep is the number of index entries that are read before they are checked against the
+// overlay.
 const loadStep = 64
 
-// indexed merges the index, from lo on, with what is in recent.
+// indexed merges the index's entries from lo onward with l.recent.
 func (l *loader) indexed(ix *index, lo Pos) (ok bool, err error) {
 	_, hi := partRange(l.home, inEntries)
 	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: appendPosKey(nil, l.home, inEntries, lo), UpperBound: hi})
@@ -193,8 +193,8 @@ func (l *loader) indexed(ix *index, lo Pos) (ok bool, err error) {
 	return true, it.Error()
 }
 
-// before takes what the overlay has before p. Within a lane there is nothing:
-// what is in the index is older.
+// before moves the overlay's messages that precede p to the result. They are always in lower lanes,
+// because within a lane the index has the older messages.
 func (l *loader) before(p Pos) bool {
 	for len(l.recent) > 0 && l.recent[0].Less(p) {
 		m := l.recent[0]
@@ -225,9 +225,9 @@ func storedAt(it *pebble.Iterator) (Stored, error) {
 	}, nil
 }
 
-// visible leaves in step what is still there, with its present count, and gives
-// the place behind last where the next live one may be. It reports false if a
-// generation went to the index since overlay looked.
+// visible removes deleted messages from step and updates the counts of the rest. It returns the
+// first position after last that may hold a live message. ok is false if a generation was flushed
+// since the call to overlay.
 func (l *loader) visible(step *[]Stored, last Pos) (next Pos, ok bool) {
 	s := l.s
 	s.mu.RLock()
@@ -244,7 +244,7 @@ func (l *loader) visible(step *[]Stored, last Pos) (next Pos, ok bool) {
 	keep := all[:0]
 	for _, m := range all {
 		if m.Seq > q.flushed {
-			continue // of a generation that is being written; the overlay has it
+			continue // belongs to the generation being written, so the overlay has it
 		}
 		if q.maybeIndexed(m.Pos) {
 			m.Count, m.Locked = q.count(m.Pos, m.Count), q.locked(m.Pos)
@@ -255,8 +255,7 @@ func (l *loader) visible(step *[]Stored, last Pos) (next Pos, ok bool) {
 	return q.skip(last), true
 }
 
-// skip gives the first place behind p, in its lane, that no generation knows as
-// gone.
+// skip returns the first position after p in the same lane that the overlay has not removed.
 func (q *queue) skip(p Pos) Pos {
 	seq := max(p.Seq+1, q.purged+1)
 	for {

@@ -2,7 +2,7 @@ package store
 
 import "fmt"
 
-// found is what Apply needs to know of a message.
+// messageInfo holds the facts about a message that Apply needs.
 type messageInfo struct {
 	body     bodyID
 	size     uint32
@@ -10,13 +10,13 @@ type messageInfo struct {
 	shared   bool
 	inMemory bool
 	data     []byte // the body, if inMemory
-	missing  bool   // the index does not have it
+	missing  bool   // the message is not in the index
 }
 
 func (m *messageInfo) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
 
-// lookup finds the live message at p: in the overlay, or in what prefetch read
-// from the index. Store.mu is held.
+// lookup returns the live message at p, from the overlay or from the prefetched messages. Store.mu
+// must be held.
 func (s *Store) lookup(q *queue, p Pos) (messageInfo, bool) {
 	if e := q.find(p); e != nil {
 		m := messageInfo{body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
@@ -34,9 +34,8 @@ func (s *Store) lookup(q *queue, p Pos) (messageInfo, bool) {
 	return m, ok && !m.missing
 }
 
-// lockPrefetched reads what the operations need from the index and then takes
-// the lock that they are applied under. When a generation went to the index in
-// between, it looks again.
+// lockPrefetched prefetches the data that the operations need from the index and then locks
+// Store.mu. It starts over if a generation was flushed in between.
 func (s *Store) lockPrefetched(ops []op) error {
 	for {
 		s.mu.RLock()
@@ -53,8 +52,8 @@ func (s *Store) lockPrefetched(ops []op) error {
 	}
 }
 
-// prefetch reads from the index what the operations name and the overlay does
-// not have.
+// prefetch reads from the index the messages and jobs that the operations name and that are not in
+// the overlay.
 func (s *Store) prefetch(ops []op) error {
 	if len(s.scratch.found) > 0 {
 		clear(s.scratch.found)
@@ -102,7 +101,7 @@ func (s *Store) prefetchStage(id opaqueID) error {
 	if st == nil {
 		return nil
 	}
-	for i := range st.ops { // only Apply changes it
+	for i := range st.ops { // safe without the lock, because only Apply modifies st.ops
 		switch o := &st.ops[i].op; o.typ {
 		case opRemove, opMove, opShift, opSetCount:
 			if err := s.prefetchOne(o); err != nil {
@@ -117,9 +116,9 @@ func (s *Store) prefetchStage(id opaqueID) error {
 	return nil
 }
 
-// prefetchOne reads the message that o names if the index may have it. For a
-// move it also gets the body, unless the active generation can address it: what
-// an older one wrote may go together with the message that is moved.
+// prefetchOne reads the message that o names if it may be in the index. For a move it also reads
+// the body, unless the active generation can address it. A body written by an older generation may
+// be deleted together with the source message.
 func (s *Store) prefetchOne(o *op) error {
 	s.mu.RLock()
 	q := s.mu.queueHolding(o.queue, o.pos)

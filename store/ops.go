@@ -1,47 +1,49 @@
 package store
 
-// opType is the type byte of an operation. Numbers are never reused. An unknown
-// one stops the node.
+// opType is the type byte of an operation. Values are never reused. An unknown value stops the
+// node.
 type opType byte
 
 const (
 	opCreateQueue opType = 1  // kind, name, [client, name, topic, selector, noLocal]
 	opDeleteQueue opType = 2  // queue
-	opPurgeQueue  opType = 3  // queue: all up to the last sequence
+	opPurgeQueue  opType = 3  // queue; removes all messages up to the last sequence number
 	opEnqueue     opType = 4  // targets, producer, sequence, header, body inline or upload
 	opRemove      opType = 5  // queue, lane, seq
 	opMove        opType = 6  // queue, lane, seq, to, lane, header
 	opSetCount    opType = 7  // queue, lane, seq, count
 	opPart        opType = 8  // upload, number, bytes
-	opStage       opType = 9  // transaction, number, a batch of its own
+	opStage       opType = 9  // transaction, number, nested operations
 	opCommit      opType = 10 // transaction, number of pieces
 	opDrop        opType = 11 // transaction or upload
 	opTermRecord  opType = 12 // term, node, wall time (zigzag)
 	opLimits      opType = 13 // producers
 
 	opPause      opType = 14 // queue, flag
-	opDeleteIdle opType = 15 // queue, which goes only if nothing is pending in it
+	opDeleteIdle opType = 15 // queue; deleted only if it has no pending messages
 	opSchedule   opType = 16 // due, spec, producer, sequence, header, body inline or upload
 	opFire       opType = 17 // job, due, next due, spec, targets, header
 	opUnschedule opType = 18 // job
 
 	opPrepare        opType = 20 // transaction, number of pieces, xid, wall time (zigzag)
 	opCommitBranch   opType = 21 // xid, flag for an operator's decision, wall time (zigzag)
-	opRollbackBranch opType = 22 // likewise
+	opRollbackBranch opType = 22 // same as opCommitBranch
 	opForgetBranch   opType = 23 // xid
 
-	opOnce     opType = 30 // id, then the type and the payload of an enqueue or a schedule, which has no effect if the id is remembered
+	opOnce     opType = 30 // message ID, then type and payload of an enqueue or schedule; no effect if the ID is a duplicate
 	opLimitIDs opType = 31 // ids
 
-	opLevel opType = 32 // version: all members read batches up to it
+	opLevel opType = 32 // highest batch version that all members can read
 
 	opBin   opType = 34 // queue, how, user, wall time (zigzag)
 	opShift opType = 35 // queue, lane, seq, to, lane, count, header
 
-	// Reserved, all of version 3, which clusters pass once:
-	// 24–27 distributed transactions
-	// 28–29 evictions: by policy, by expiry of a subscription
-	// 33 notes of protocols
+	// The following values are reserved. They all belong to version 3, so that a cluster raises its
+	// format version only once:
+	//
+	//	24–27 distributed transactions
+	//	28–29 evictions by policy and by expiry of a subscription
+	//	33    session state of protocols
 )
 
 func (t opType) String() string {
@@ -62,7 +64,7 @@ var opNames = [...]string{
 	opPrepare: "prepare", opCommitBranch: "commit-branch", opRollbackBranch: "rollback-branch", opForgetBranch: "forget-branch",
 }
 
-// since gives the version of the batch that an operation came with.
+// since returns the batch version that introduced the operation.
 func (t opType) since() byte {
 	switch {
 	case t >= opPrepare && t < opOnce, t >= opLevel:
@@ -76,40 +78,38 @@ func (t opType) since() byte {
 const batchMagic = 0xB7
 
 const (
-	// BatchVersion is the latest version of a batch that this binary reads. A node
-	// stops at a later one, so it is written only once all members read it: see
-	// Batch.Level.
+	// BatchVersion is the highest batch version that this release can read. A node stops at a
+	// higher version, so a version is written only when all members can read it. See Batch.Level.
 	BatchVersion = 3
-	// PayloadVersion is the level from which messages may have compressed bodies or refer to blobs.
-	// It adds no operation, so batches keep their version.
+	// PayloadVersion is the format version from which messages may have compressed bodies or refer
+	// to blobs. It adds no operation, so batch versions are unaffected.
 	PayloadVersion = 4
-	// plainVersion is what every node reads that can be a member.
+	// baseVersion is the batch version that every possible member can read.
 	baseVersion = 2
 )
 
-// Limits of the format. They keep an entry of the log within 1 MiB.
+// Limits of the format. They keep a log entry within 1 MiB.
 const (
-	// PartSize is the longest body, in bytes, that an enqueue carries inline. A
-	// longer one goes ahead in parts of this size.
+	// PartSize is the maximum size in bytes of a body that an enqueue carries inline. A larger body
+	// is uploaded beforehand in parts of this size.
 	PartSize = 256 << 10
 	// MaxHeader is the longest header of a message in bytes.
 	MaxHeader = 256 << 10
-	// MaxTargets is how many queues one enqueue may name.
+	// MaxTargets is the maximum number of queues in one enqueue.
 	MaxTargets = 16 << 10
 	// MaxName is the longest name of a queue, client, subscription, topic or
 	// producer, and the longest selector, in bytes.
 	MaxName = 16 << 10
 	// MaxSpec is the longest spec of a job in bytes.
 	MaxSpec = 4 << 10
-	// MaxSentID is the longest id of a message in bytes, by which one that is sent
-	// again is found.
+	// MaxSentID is the maximum size in bytes of a message ID for duplicate detection.
 	MaxSentID = 1 << 10
-	// JobRoom is how much longer than its job's header, in bytes, the header of a
-	// message that is fired may always be.
+	// JobRoom is the number of bytes by which the header of a fired message can always exceed the
+	// header of its job.
 	JobRoom = 1 << 10
 
-	stageSize = 256 << 10 // a batch above this is staged in pieces of about this size
-	maxBatch  = 900 << 10 // no batch is longer than this
+	stageSize = 256 << 10 // a larger batch is staged in pieces of about this size
+	maxBatch  = 900 << 10 // maximum size of an encoded batch
 )
 
 // op is one decoded operation. Its slices point into the batch.
@@ -121,28 +121,28 @@ type op struct {
 	to       Target
 	name     []byte // create: name; enqueue, schedule: producer
 	sub      *Subscription
-	targets  []byte // enqueue, fire: encoded targets, checked
+	targets  []byte // enqueue, fire: encoded and validated targets
 	ntargets int
 	sequence uint64
 	header   []byte
 	body     []byte // enqueue or schedule inline, part, stage: nested operations
 	at       int    // offset of body[0] in the batch
-	upload   bool   // enqueue, schedule: the body is upload id
+	upload   bool   // enqueue, schedule: the body is the upload named by id
 	id       opaqueID
-	n        uint64 // part, stage: number; commit, prepare: pieces; set-count: count; reign: node; limits: producers; level: version
-	size     uint64 // enqueue, schedule: length of the body; reign: term
+	n        uint64 // part, stage: number; commit, prepare: pieces; set-count: count; term record: node; limits: producers; level: version
+	size     uint64 // enqueue, schedule: length of the body; term record: term
 	wall     int64
 	job      JobID  // fire, unschedule
 	due      int64  // schedule, fire
 	next     int64  // fire
 	spec     []byte // schedule, fire
-	on       bool   // pause; commit and rollback of a branch: an operator decided
+	on       bool   // pause: the flag; branch commit and rollback: decided by an operator
 	xid      *Xid   // operations on branches
 	how      How    // bin
-	once     []byte // enqueue, schedule: the id that it is sent under; empty for none
+	once     []byte // enqueue, schedule: message ID for duplicate detection; may be empty
 }
 
-// hasBody reports whether o brings a body.
+// hasBody reports whether o carries a non-empty body.
 func (o *op) hasBody() bool { return (o.typ == opEnqueue || o.typ == opSchedule) && o.size > 0 }
 
 const (

@@ -6,45 +6,45 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Options of a Store. The zero value of each is its default. None of them
-// changes what an operation comes to, so nodes may differ.
+// Options configures a Store. A zero field selects the default. No option affects the outcome of an
+// applied operation, so nodes may use different options.
 type Options struct {
-	FS vfs.FS // vfs.Default
+	FS vfs.FS // default vfs.Default
 
-	// A generation closes when one of these is reached. While one is being
-	// written the next fills up; when that is full too, Apply waits.
-	GenerationMemory  int64 // bytes of memory, 20 MiB
-	GenerationLog     int64 // bytes of log entries, 48 MiB
-	GenerationEntries int64 // messages added or removed, 500,000
-	GenerationFreed   int64 // bytes of older messages removed, whose room the index still takes, 32 MiB, or an eighth of the free disk
-	// Spare returns how many bytes of the disk compactions leave for the log and for
-	// generations; nil: none.
+	// A generation closes when it reaches one of these limits. The next generation fills while the
+	// closed one is written. If the next one also becomes full, Apply waits.
+	GenerationMemory  int64 // bytes of memory; default 20 MiB
+	GenerationLog     int64 // bytes of log entries; default 48 MiB
+	GenerationEntries int64 // messages added or removed; default 500,000
+	GenerationFreed   int64 // bytes of removed messages that still occupy the index; default 32 MiB, raised to an eighth of the free space
+	// Spare returns the reserved space: the number of bytes that compactions leave free for the log
+	// and for generations. If Spare is nil, no space is reserved.
 	Spare func() int64
-	// GenerationBodies is how many bytes of bodies a generation keeps in memory,
-	// 14 MiB. Bodies above it are read from the log when they are wanted.
+	// GenerationBodies is the number of body bytes that a generation keeps in memory. The default
+	// is 14 MiB. Further bodies are read from the log on demand.
 	GenerationBodies int64
 
-	Cache    int64 // the index's block cache, 16 MiB
-	MemTable int64 // one of the index's two memtables, 16 MiB
-	// OpenTables is how many files of the index stay open while nobody reads them, 490.
-	// About 20 more are open besides, and those that are being read.
+	Cache    int64 // size of the index's block cache; default 16 MiB
+	MemTable int64 // size of each of the index's two memtables; default 16 MiB
+	// OpenTables is the number of idle index files that stay open. The default is 490. The index
+	// also keeps open about 20 other files and the files that are being read.
 	OpenTables int
-	Table      int64 // a queue's bodies in a generation that are so many bytes go into the index as tables of their own, 1 MiB
+	Table      int64 // body bytes of one queue in a generation from which they are ingested as separate tables; default 1 MiB
 
-	MaxBody           int64 // longest body, 100 MiB; above it ErrTooLarge
-	MaxTransaction    int64 // bytes of one batch with its bodies, 256 MiB; above it ErrTooLarge
-	MaxTransactionOps int   // operations of one batch, 100,000; above it ErrTooLarge
-	MaxPrepared       int   // operations of all prepared branches together, which every node has in memory, 50,000; above it ErrTooLarge
+	MaxBody           int64 // bytes of a body, enforced with ErrTooLarge; default 100 MiB
+	MaxTransaction    int64 // bytes of a batch including bodies, enforced with ErrTooLarge; default 256 MiB
+	MaxTransactionOps int   // operations in a batch, enforced with ErrTooLarge; default 100,000
+	MaxPrepared       int   // operations of all prepared branches, which every node keeps in memory, enforced with ErrTooLarge; default 50,000
 
-	Logger *slog.Logger // discarded
-	// Fatal is told once, from a goroutine of its own, when the store can go on
-	// no more: a disk or an index that is broken, or an entry of a later version.
-	// From then on nothing is applied. The default only logs it.
+	Logger *slog.Logger // if nil, log output is discarded
+	// Fatal is called once, on its own goroutine, when the store fails permanently because of a
+	// disk error, a corrupt index or a log entry of a later version. No entries are applied
+	// afterward. If Fatal is nil, the error is only logged.
 	Fatal func(error)
 
-	tableDeleted  func() // for tests: told when disk was given back
-	memTables     int    // of the index, before writes wait; 2
-	reserveAlways bool   // memtables leave as much
+	tableDeleted  func() // test hook, called when a table file is deleted
+	memTables     int    // number of memtables at which writes stall; default 2
+	reserveAlways bool   // memtable flushes also respect the reserved space
 }
 
 func (o Options) withDefaults() Options {

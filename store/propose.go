@@ -5,16 +5,15 @@ import (
 	"fmt"
 )
 
-// Propose offers a batch to the log; the batch must not be used again. done is
-// called exactly once, with an outcome for each operation, or with ErrRefused
-// (nothing happened), ErrUnknown (it may still happen), ErrTooLarge, ErrInvalid or
-// ErrLevel.
-// Proposals of one goroutine are applied, and their done called, in its order;
-// the last three alone are told at once.
+// Propose submits a batch to the log. The batch must not be used again. done is called exactly
+// once, either with an outcome for each operation or with one of these errors: ErrRefused (the
+// batch had no effect), ErrUnknown (the batch may still be applied), ErrTooLarge, ErrInvalid or
+// ErrLevel. The proposals of one goroutine are applied and completed in order, except that the last
+// three errors are reported immediately.
 //
-// Bodies above PartSize go ahead in parts, and a batch that is too big for one
-// entry goes ahead in staged pieces: either becomes visible with the last small
-// proposal or not at all.
+// A body larger than PartSize is uploaded in parts first, and a batch that is too large for one log
+// entry is staged in pieces. In both cases a small final proposal makes the whole batch visible
+// atomically.
 func (s *Store) Propose(b *Batch, done func(Result, error)) {
 	if err := s.check(b); err != nil {
 		done(Result{}, err)
@@ -28,8 +27,8 @@ func (s *Store) Propose(b *Batch, done func(Result, error)) {
 	s.propose(*l, b, done)
 }
 
-// ProposeTo is Propose to another view of the store's log, such as one that is
-// good for a single reign.
+// ProposeTo is like Propose but uses another view of the store's log, such as one that is valid for
+// a single term as master.
 func (s *Store) ProposeTo(l Log, b *Batch, done func(Result, error)) {
 	if err := s.check(b); err != nil {
 		done(Result{}, err)
@@ -64,16 +63,16 @@ func (s *Store) check(b *Batch) error {
 		return b.err
 	}
 	if level := s.Level(); uint64(b.version) > level && !b.raisesLevel {
-		return fmt.Errorf("%w: version %d, the cluster is at %d", ErrLevel, b.version, level)
+		return fmt.Errorf("%w: the operation needs format version %d, the cluster uses %d", ErrLevel, b.version, level)
 	}
 	if int64(b.bytes) > s.o.MaxTransaction {
-		return fmt.Errorf("%w: a transaction of %d bytes, at most %d are allowed", ErrTooLarge, b.bytes, s.o.MaxTransaction)
+		return fmt.Errorf("%w: transaction is %d bytes, the limit is %d", ErrTooLarge, b.bytes, s.o.MaxTransaction)
 	}
 	if len(b.ends) > s.o.MaxTransactionOps {
-		return fmt.Errorf("%w: a transaction of %d operations, at most %d are allowed", ErrTooLarge, len(b.ends), s.o.MaxTransactionOps)
+		return fmt.Errorf("%w: transaction has %d operations, the limit is %d", ErrTooLarge, len(b.ends), s.o.MaxTransactionOps)
 	}
 	if b.unstageable && len(b.buf) > stageSize {
-		return fmt.Errorf("%w: a reign or limits in a transaction of %d bytes", ErrTooLarge, len(b.buf))
+		return fmt.Errorf("%w: a control operation cannot be part of a transaction of %d bytes", ErrTooLarge, len(b.buf))
 	}
 	if b.prepare != nil {
 		if err := s.checkPrepare(b); err != nil {
@@ -82,22 +81,22 @@ func (s *Store) check(b *Batch) error {
 	}
 	for _, u := range b.uploads {
 		if int64(len(u.body)) > s.o.MaxBody {
-			return fmt.Errorf("%w: a body of %d bytes, at most %d are allowed", ErrTooLarge, len(u.body), s.o.MaxBody)
+			return fmt.Errorf("%w: message body is %d bytes, the limit is %d", ErrTooLarge, len(u.body), s.o.MaxBody)
 		}
 	}
 	return nil
 }
 
-// checkPrepare bounds what prepared branches hold in the memory of every node.
+// checkPrepare validates a branch and limits the memory that prepared branches use on every node.
 func (s *Store) checkPrepare(b *Batch) error {
 	s.mu.RLock()
 	prepared := s.mu.preparedOps
 	s.mu.RUnlock()
 	if b.unstageable {
-		return fmt.Errorf("%w: a branch cannot have that", ErrInvalid)
+		return fmt.Errorf("%w: an XA branch cannot contain a control operation", ErrInvalid)
 	}
 	if n := len(b.ends); prepared+n > s.o.MaxPrepared {
-		return fmt.Errorf("%w: a branch of %d operations beside %d of other prepared branches, at most %d are allowed", ErrTooLarge, n, prepared, s.o.MaxPrepared)
+		return fmt.Errorf("%w: XA branch has %d operations and other prepared branches have %d, the limit for all is %d", ErrTooLarge, n, prepared, s.o.MaxPrepared)
 	}
 	return nil
 }
@@ -115,8 +114,8 @@ func finish(r any, err error, done func(Result, error)) {
 	done(*res, nil)
 }
 
-// proposal is a batch that takes several entries. What goes ahead needs no
-// outcome of its own: the last proposal meets its absence.
+// A proposal is a batch that needs several log entries. The results of the preliminary entries are
+// ignored, because the final entry fails if one of them is missing.
 type proposal struct {
 	s   *Store
 	log Log
@@ -132,7 +131,7 @@ func (p *proposal) newID() opaqueID {
 
 func ignore(any, error) {}
 
-// upload sends the big bodies ahead.
+// upload proposes the parts of the large bodies.
 func (p *proposal) upload() {
 	for _, u := range p.b.uploads {
 		id := p.newID()
@@ -145,8 +144,8 @@ func (p *proposal) upload() {
 	}
 }
 
-// control begins a batch of one operation about an upload or a transaction,
-// with room for n bytes that the caller appends.
+// control starts a batch with a single upload or transaction operation. It reserves capacity for n
+// bytes, which the caller appends.
 func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
 	size := uvarintLen(id.term) + uvarintLen(id.counter) + uvarintLen(number)
 	if t != opCommit {
@@ -163,20 +162,20 @@ func (p *proposal) control(t opType, id opaqueID, number uint64, n int) []byte {
 	return buf
 }
 
-// stage sends the operations ahead in pieces, and then the commit.
+// stage proposes the operations in pieces, followed by the commit.
 func (p *proposal) stage(done func(Result, error)) {
 	id := p.newID()
 	last, pieces := p.sendPieces(id)
 	p.log.Propose(frame(last, p.b.version, 1), ignore)
 	n := len(p.b.ends)
-	p.b = nil // the pieces have all of it
+	p.b = nil // the pieces contain all of the data
 	p.log.Propose(frame(p.control(opCommit, id, pieces, 0), 1, 1), func(r any, err error) {
 		finish(r, err, func(r Result, err error) { done(staged(r, n), err) })
 	})
 }
 
-// ahead sends the operations ahead in pieces, but for the last one, which it returns with
-// the number of all.
+// sendPieces splits the operations into pieces and proposes all but the last. It returns the last
+// piece and the total number of pieces.
 func (p *proposal) sendPieces(id opaqueID) (last []byte, pieces uint64) {
 	from := batchHeadSize
 	piece := func(to int) []byte {
@@ -194,8 +193,8 @@ func (p *proposal) sendPieces(id opaqueID) (last []byte, pieces uint64) {
 	return last, pieces
 }
 
-// staged takes the commit's own outcome off the end. If it did not happen,
-// every operation gets that outcome.
+// staged removes the commit's own outcome from the end of r. If the commit failed, all n operations
+// get its outcome.
 func staged(r Result, n int) Result {
 	k := len(r.Ops)
 	if k == 0 {

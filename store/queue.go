@@ -1,30 +1,30 @@
 package store
 
-// queue is a queue as Apply sees it. Guarded by Store.mu.
+// A queue is the in-memory state of a queue. It is guarded by Store.mu.
 type queue struct {
 	id   QueueID
-	home QueueID // its entries and bodies stand under this number; does not change
+	home QueueID // the number under which entries and bodies are stored; immutable
 	kind Kind
 	name string
 	sub  *Subscription
 
-	next   Seq // the next message gets it
-	purged Seq // all up to here are gone
+	next   Seq // sequence number of the next message
+	purged Seq // all messages up to this number were purged
 	depth  uint64
 	bytes  uint64
 	paused bool
 	shared bool // entries of the index may refer to shared bodies
 
-	flushed    Seq    // messages up to here entered the index, if they lived
-	indexDepth uint64 // depth at the index's state: 0 means nothing to look up there
-	heads      []Seq  // per lane: the index has nothing of this queue before it
+	flushed    Seq    // live messages up to this number are in the index
+	indexDepth uint64 // depth in the index; if 0, lookups skip the index
+	heads      []Seq  // for each lane, the index has no messages before this number
 
-	preparedSends int              // messages that prepared branches send to it
+	preparedSends int              // number of messages that prepared branches send to the queue
 	locks         map[Pos]struct{} // messages that prepared branches remove; nil for none
 
-	binned *Binned // of a queue in the bin
+	binned *Binned // nil unless the queue is in the bin
 
-	active, closing *delta // what the generations changed, nil for nothing
+	active, closing *delta // changes in each generation, or nil
 }
 
 func (q *queue) info() QueueInfo {
@@ -38,7 +38,7 @@ func (q *queue) head(l Lane) Seq {
 	return q.purged + 1
 }
 
-// find gives the live message at p if it is in the overlay.
+// find returns the live message at p if it is in the overlay, or nil.
 func (q *queue) find(p Pos) *entry {
 	if q.active != nil {
 		if p.Seq >= q.active.first {
@@ -54,8 +54,8 @@ func (q *queue) find(p Pos) *entry {
 	return nil
 }
 
-// maybeIndexed reports whether a message at p, which find does not know, may
-// be alive in the index.
+// maybeIndexed reports whether the index may have a live message at p. It is called when find has
+// returned nil.
 func (q *queue) maybeIndexed(p Pos) bool {
 	if p.Seq > q.flushed || p.Seq <= q.purged || q.indexDepth == 0 {
 		return false
@@ -63,8 +63,8 @@ func (q *queue) maybeIndexed(p Pos) bool {
 	return (q.active == nil || !q.active.removed(p)) && (q.closing == nil || !q.closing.removed(p))
 }
 
-// count gives the redelivery count of a message, older being what the place
-// where it was found says.
+// count returns the redelivery count of the message at p. older is the count stored with the
+// message, which applies unless the overlay has changed it.
 func (q *queue) count(p Pos, older uint32) uint32 {
 	for _, d := range []*delta{q.active, q.closing} {
 		if d != nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// recordVersion is the first byte of every value in the index but bodies.
+// recordVersion is the first byte of every index value except bodies.
 const recordVersion = 1
 
 func (r *reader) version() { r.versionUpTo(recordVersion) }
 
-// versionUpTo reads the version of a record whose kind has several: a later one
-// is written only where an earlier one cannot say what there is to say.
+// versionUpTo reads the version of a record type that has several versions. A record is always
+// written in the lowest version that can represent it.
 func (r *reader) versionUpTo(last byte) byte {
 	v := r.byte()
 	if r.err == nil && (v == 0 || v > last) {
-		r.err = fmt.Errorf("record: %w: version %d, this one knows %d", ErrVersion, v, last)
+		r.err = fmt.Errorf("record: %w: version %d, this release supports up to %d", ErrVersion, v, last)
 		r.b = nil
 	}
 	return v
@@ -32,7 +32,7 @@ type entryRecord struct {
 	count  uint32
 	size   uint32
 	shared bool
-	body   bodyID // of a shared one
+	body   bodyID // set only for a shared body
 	header []byte
 }
 
@@ -48,7 +48,7 @@ func (e *entryRecord) append(b []byte) []byte {
 	return append(b, e.header...)
 }
 
-// decodeEntry reads an entry; its header points into b.
+// decodeEntry decodes an entry. The header in the result points into b.
 func decodeEntry(b []byte) (entryRecord, error) {
 	r := reader{b: b}
 	r.version()
@@ -69,32 +69,32 @@ func (r *reader) uint32() uint32 {
 	return uint32(v)
 }
 
-// metaRecord is what the index holds besides queues, producers, stages and
-// uploads. It is written with each generation, in one batch with it.
+// metaRecord holds the global state, apart from queues, producers, staged transactions and uploads.
+// It is written in the same batch as each generation.
 type metaRecord struct {
 	applied        wal.Index
 	term           uint64
 	membership     []byte
 	leaderTerm     termRecord
 	lastQueue      QueueID
-	clock          uint64 // of the producers
+	clock          uint64 // see producers.clock
 	limit          uint64
 	jobs           jobCounters
 	ids            idCounters
 	level          uint64
-	branchOutcomes uint64 // number of the next branch that ends
+	branchOutcomes uint64 // serial number of the next branch outcome
 }
 
-// jobCounters are what the state has of jobs in all.
+// jobCounters holds the totals over all jobs.
 type jobCounters struct {
 	lastJob  JobID
 	jobs     uint64
 	jobBytes uint64 // specs, headers and bodies
 }
 
-// append encodes the record. Version 2 ends with the counters of jobs and of ids;
-// it is written when there was one, or another limit than the first. Version 3 goes on
-// with the level and the number of branches that ended; it is written once there was one.
+// append encodes the record. Version 2 adds the counters of jobs and message IDs, and is written
+// once they differ from their defaults. Version 3 adds the format version and the number of
+// completed branches, and is written once either is nonzero.
 func (m *metaRecord) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if m.jobs.lastJob != 0 || m.ids != (idCounters{limit: defaultSentIDs}) {
@@ -139,7 +139,7 @@ func decodeMeta(b []byte) (metaRecord, error) {
 	return m, r.end()
 }
 
-// queueRecord is a queue at the state of the index.
+// A queueRecord is the state of a queue as stored in the index.
 type queueRecord struct {
 	kind   Kind
 	name   string
@@ -151,12 +151,12 @@ type queueRecord struct {
 	shared bool
 	heads  []Seq
 	paused bool
-	home   QueueID // 0: its id
+	home   QueueID // 0 if equal to the queue's ID
 	binned *Binned
 }
 
-// append encodes the record. Version 2, of a paused queue, has one more flag. Version 3, of one that
-// was in the bin or is, ends with where its messages stand, and with what the bin knows.
+// append encodes the record. Version 2 adds the paused flag. Version 3 adds the home and the bin
+// metadata, and is written for a queue that is in the bin or was purged into it.
 func (q *queueRecord) append(b []byte) []byte {
 	version, flags := byte(recordVersion), bit(q.shared)
 	if q.paused {
@@ -240,16 +240,16 @@ func decodeUpload(b []byte) (uploadState, error) {
 	return u, r.end()
 }
 
-// A stageHead is what a stage has besides its operations.
+// A stageHead holds the metadata of a staged transaction.
 type stageHead struct {
 	pieces   uint64
-	ops      uint64 // how many
+	ops      uint64 // number of operations
 	prepared bool
-	xid      Xid // if it is prepared
+	xid      Xid // set only if prepared
 	wall     int64
 }
 
-// append encodes the head. Version 2, of a prepared one, ends with its name and time.
+// append encodes the head. Version 2, for a prepared branch, adds the XID and the time.
 func (h *stageHead) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if h.prepared {
@@ -277,8 +277,7 @@ func decodeStageHead(b []byte) (stageHead, error) {
 	return h, r.end()
 }
 
-// appendAhead encodes the queues that bodies were written for before the meta
-// record covers them.
+// appendAhead encodes the list of queues whose bodies were written ahead of the meta record.
 func appendAhead(b []byte, queues []QueueID) []byte {
 	b = append(b, recordVersion)
 	b = binary.AppendUvarint(b, uint64(len(queues)))

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// recover reads the state that the index holds, contents of queues excepted,
-// after it threw away what a crash left ahead of it.
+// recover reads the state from the index, except for the contents of queues. It also deletes bodies
+// that a crash left ahead of that state.
 func (ix *index) recover() (state, error) {
 	st, err := readState(ix.db)
 	if err != nil {
@@ -163,9 +163,9 @@ func readUploads(r pebble.Reader, st *state) error {
 	})
 }
 
-// cutAhead removes bodies of a generation that did not get to its end. The log
-// brings them again, but perhaps folded differently: some never come back, and
-// nobody would ever remove them.
+// dropBodiesAhead deletes the bodies of a generation that was not written completely. Replaying the
+// log may end generations at other points, so some of these bodies would never be rewritten or
+// deleted.
 func (ix *index) dropBodiesAhead(st *state) error {
 	v, err := ix.get([]byte{keyAhead})
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -199,8 +199,8 @@ func (ix *index) dropBodiesAhead(st *state) error {
 	return ix.db.Apply(b, noSync)
 }
 
-// bodiesFrom calls f for each range of bodies that stand where the next messages of a
-// queue will. Most queues have none.
+// bodiesFrom calls f for each range of q's bodies at or after q's next sequence number. Most queues
+// have no such range.
 func (ix *index) bodiesFrom(q *queue, f func(lo, hi []byte)) error {
 	_, end := partRange(q.home, inBodies)
 	it, err := ix.db.NewIter(&pebble.IterOptions{UpperBound: end})

@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// goneSet is a set of sequences, dense where a consumer works in order: a
-// million removed in a row cost 1/8 MB.
+// A removedSet is a set of sequence numbers, stored as a paged bitmap. It is compact when messages
+// are consumed in order: a million consecutive numbers take 1/8 MB.
 type removedSet struct {
 	pages map[uint64]*removedPage
-	last  uint64 // number of page, for runs
+	last  uint64 // number of the cached page, which speeds up consecutive access
 	page  *removedPage
 	n     int
 }
@@ -19,7 +19,7 @@ const removedPageBits = 512
 
 type removedPage [removedPageBits / 64]uint64
 
-// gonePageMemory is what a page costs with its place in the map.
+// removedPageMemory is the memory that a page uses, including its map slot.
 const removedPageMemory = removedPageBits/8 + 48
 
 func (g *removedSet) find(seq Seq) *removedPage {
@@ -36,7 +36,7 @@ func (g *removedSet) has(seq Seq) bool {
 	return p != nil && p[bit/64]&(1<<(bit%64)) != 0
 }
 
-// add gives the memory that it took.
+// add adds seq to the set and returns the number of bytes that it allocated.
 func (g *removedSet) add(seq Seq) (memory int) {
 	p := g.find(seq)
 	no := uint64(seq) / removedPageBits
@@ -57,7 +57,7 @@ func (g *removedSet) add(seq Seq) (memory int) {
 	return memory
 }
 
-// next gives the first sequence from seq on that is not in the set.
+// next returns the first sequence number at or after seq that is not in the set.
 func (g *removedSet) next(seq Seq) Seq {
 	for {
 		p := g.pages[uint64(seq)/removedPageBits]
@@ -78,8 +78,7 @@ func (g *removedSet) next(seq Seq) Seq {
 	}
 }
 
-// runs calls f for each run of consecutive sequences from lo to hi, both in the
-// set, in order.
+// runs calls f in order for each run of consecutive numbers in the set. lo and hi are inclusive.
 func (g *removedSet) runs(f func(lo, hi Seq) error) error {
 	var lo, hi Seq
 	for _, no := range slices.Sorted(maps.Keys(g.pages)) {

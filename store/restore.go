@@ -14,19 +14,19 @@ import (
 	"github.com/quorate/quorate/durable"
 )
 
-// successor is an index that Restore can switch to: opened and checked, beside
-// the one in use.
+// A preparedIndex is an opened and verified index, next to the current one, that Restore can switch
+// to.
 type preparedIndex struct {
 	from string // the checkpoint's directory
 	ix   *index
 	st   state
-	used atomic.Bool // it has become the store's index
+	used atomic.Bool // set once this is the store's current index
 }
 
-// Prepare does the long part of Restore beforehand, while entries are applied:
-// the checkpoint in dir is linked (or copied) beside the present index, synced,
-// opened, and read completely. Restore of the same dir then only switches. dir is
-// not to be changed in between. What was prepared before is given up.
+// Prepare performs the slow part of Restore while entries are still being applied. It links or
+// copies the checkpoint in dir next to the current index, syncs it, opens it and reads it
+// completely. A later Restore of the same dir only switches indexes. dir must not change in
+// between. Prepare discards any index that was prepared earlier.
 func (s *Store) Prepare(ctx context.Context, dir string) error {
 	s.restoring.Lock()
 	defer s.restoring.Unlock()
@@ -36,17 +36,16 @@ func (s *Store) Prepare(ctx context.Context, dir string) error {
 	return nil
 }
 
-// Abandon gives up what Prepare has made ready.
+// Abandon discards the index that Prepare created.
 func (s *Store) Abandon() error {
 	s.restoring.Lock()
 	defer s.restoring.Unlock()
 	return s.abandon()
 }
 
-// Restore makes the checkpoint in dir the state of the store: CURRENT switches in
-// one step. Until then the old state stays, also after a crash or an error. dir
-// itself is left as it was. Restore is called between two entries. It is quick
-// after Prepare.
+// Restore replaces the state of the store with the checkpoint in dir by switching CURRENT
+// atomically. Until the switch, the old state survives any crash or error. dir itself is not
+// modified. Restore must be called between two log entries. It is fast after Prepare.
 func (s *Store) Restore(dir string) error {
 	s.restoring.Lock()
 	defer s.restoring.Unlock()
@@ -65,7 +64,7 @@ func (s *Store) Restore(dir string) error {
 	next.used.Store(true)
 	s.writer.stop()
 	if err := writeCurrent(s.fs, s.dir, next.ix.name); err != nil {
-		// The directory may name either now; only a new start can tell.
+		// CURRENT may now name either index. Only a restart can determine which.
 		err = errors.Join(fmt.Errorf("restore: %w", err), next.ix.close())
 		s.fail(err)
 		return err
@@ -77,7 +76,7 @@ func (s *Store) Restore(dir string) error {
 	return nil
 }
 
-// prepare makes the checkpoint in dir the next index.
+// prepare creates s.next from the checkpoint in dir.
 func (s *Store) prepare(ctx context.Context, dir string) error {
 	if err := errors.Join(s.Failed(), s.abandon()); err != nil {
 		return err
@@ -100,7 +99,7 @@ func (s *Store) prepare(ctx context.Context, dir string) error {
 	return nil
 }
 
-// adopt brings the checkpoint to path, opens it and checks that it is what it says.
+// adopt links the checkpoint to path, opens it and verifies it against its metadata.
 func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) error {
 	meta, err := readCheckpointMeta(s.fs, next.from)
 	if err != nil {
@@ -116,7 +115,7 @@ func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) err
 		return err
 	}
 	next.ix, err = openIndexNoCompaction(s.fs, path, s.o, func(err error) {
-		if next.used.Load() || !errors.Is(err, ErrCorrupt) { // damage in a checkpoint is not the store's; verify finds it
+		if next.used.Load() || !errors.Is(err, ErrCorrupt) { // a corrupt checkpoint must not fail the store; verify reports it
 			s.fail(err)
 		}
 	})
@@ -153,8 +152,8 @@ func nextIndex(name string) (string, error) {
 	return fmt.Sprintf("%s%06d", indexPrefix, n+1), nil
 }
 
-// swap makes next the index and st the state, and returns the index before;
-// nothing of the overlay stays.
+// swap installs next as the index and st as the state, and discards the overlay. It returns the
+// previous index.
 func (s *Store) swap(next *index, st state) (old *index) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,8 +169,8 @@ func (s *Store) swap(next *index, st state) (old *index) {
 	return old
 }
 
-// leave closes an index that is not used any more and removes it, a file at a time:
-// it may be big. What a Close leaves of it goes at the next open.
+// removeIndex closes a replaced index and removes it file by file, because it may be large. If
+// Close interrupts the removal, the next Open completes it.
 func (s *Store) removeIndex(old *index) {
 	err := old.close()
 	names, lerr := s.fs.List(old.dir)
@@ -185,12 +184,12 @@ func (s *Store) removeIndex(old *index) {
 		err = errors.Join(err, s.fs.RemoveAll(s.fs.PathJoin(old.dir, name)))
 	}
 	if err = errors.Join(err, s.fs.RemoveAll(old.dir)); err != nil {
-		s.log.Warn("restore: the index before is still there", "error", err)
+		s.log.Warn("restore: cannot remove the previous index", "error", err)
 	}
 }
 
-// linkAll links the files of a checkpoint into a new directory and makes them
-// durable. Those that Pebble changes in place are copied.
+// linkAll links the files of a checkpoint into a new directory and syncs them. Files that Pebble
+// modifies in place are copied.
 func linkAll(ctx context.Context, fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if err != nil {
@@ -212,7 +211,7 @@ func linkAll(ctx context.Context, fs vfs.FS, from, to string) error {
 			put = vfs.LinkOrCopy
 		}
 		if err := put(fs, src, dst); err != nil {
-			return fmt.Errorf("take %s: %w", n, err)
+			return fmt.Errorf("link or copy %s: %w", n, err)
 		}
 		if err := syncFile(fs, dst); err != nil {
 			return fmt.Errorf("sync %s: %w", n, err)
@@ -221,7 +220,7 @@ func linkAll(ctx context.Context, fs vfs.FS, from, to string) error {
 	return durable.SyncDir(fs, to)
 }
 
-// isTable reports whether a file of the index never changes once it is written.
+// isTable reports whether an index file is immutable.
 func isTable(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
 }
@@ -238,9 +237,8 @@ func syncFile(fs vfs.FS, name string) error {
 	return err
 }
 
-// Lasting returns the paths of the index's tables, which never change once they are
-// written, though they may go at any time. A checkpoint of another store that applied
-// the same log may have the same ones.
+// Lasting returns the paths of the index's immutable table files. They may be deleted at any time.
+// A checkpoint of another store that applied the same log may contain identical files.
 func (s *Store) Lasting() ([]string, error) {
 	s.mu.RLock()
 	dir := s.mu.ix.dir

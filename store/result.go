@@ -7,43 +7,44 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Errors of a proposal and of reading.
+// Errors of proposals and reads.
 var (
-	// ErrRefused: the batch is not in the log and never will be.
-	ErrRefused = errors.New("refused before the log")
-	// ErrUnknown: leadership was lost while the batch was in flight; whether it
-	// is applied some day is open.
+	// ErrRefused indicates that the batch is not in the log and never will be.
+	ErrRefused = errors.New("rejected before it reached the log")
+	// ErrUnknown indicates that leadership was lost while the batch was in flight. The batch may or
+	// may not be applied later.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrTooLarge: a message, a name or a transaction exceeds a limit.
+	// ErrTooLarge indicates that a message, name or transaction exceeds a limit.
 	ErrTooLarge = errors.New("too large")
-	// ErrInvalid: a batch names a lane or a kind that there is not.
+	// ErrInvalid indicates an invalid argument in a batch, such as an unknown lane or kind.
 	ErrInvalid = errors.New("invalid operation")
-	// ErrLevel: a member may not read such an operation yet, see Batch.Level.
-	ErrLevel = errors.New("not read by all nodes of the cluster yet")
-	// ErrNotFound: the message is not there any more.
+	// ErrLevel indicates that the batch needs a higher format version than all members are known to
+	// support. See Batch.Level.
+	ErrLevel = errors.New("not yet supported by all nodes of the cluster")
+	// ErrNotFound indicates that the message does not exist.
 	ErrNotFound = errors.New("no such message")
-	// ErrClosed: the store was closed.
+	// ErrClosed indicates that the store is closed.
 	ErrClosed = errors.New("store closed")
-	// ErrCorrupt: the index contradicts itself.
+	// ErrCorrupt indicates that the index is inconsistent.
 	ErrCorrupt = errors.New("store corrupt")
 )
 
-// Code is how an operation ended.
+// A Code is the result code of an operation.
 type Code uint8
 
 const (
-	Done        Code = iota // it took effect
-	NoQueue                 // the queue (for a move: one of the two; for an enqueue: every target) is gone
-	NoMessage               // the message is not in that queue any more
-	Duplicate               // the producer's window holds that sequence already
+	Done        Code = iota // the operation took effect
+	NoQueue                 // the queue does not exist (move: either queue; enqueue: all targets)
+	NoMessage               // the message is not in the queue
+	Duplicate               // duplicate detection has seen the sequence number or message ID
 	NoStage                 // the staged transaction was dropped or is not complete
 	NoUpload                // the upload was dropped or is not complete
-	OutOfPlace              // a part or a stage that does not continue what is there
-	NoJob                   // the job is gone, or due at another time
-	NotEmpty                // something is pending in the queue
+	OutOfPlace              // a part or staged piece is out of sequence
+	NoJob                   // the job does not exist or has a different due time
+	NotEmpty                // the queue has pending messages
 	Locked                  // a prepared branch removes the message, or needs the queue
-	KnownBranch             // the branch is in another state, Outcome.Branch
-	NoBranch                // nothing is known of the branch (any more)
+	KnownBranch             // the branch is in a different state; see Outcome.Branch
+	NoBranch                // the branch is unknown or was forgotten
 )
 
 func (c Code) String() string {
@@ -61,7 +62,7 @@ func (c Code) String() string {
 	case NoUpload:
 		return "no upload"
 	case OutOfPlace:
-		return "out of place"
+		return "out of sequence"
 	case NoJob:
 		return "no job"
 	case NotEmpty:
@@ -76,16 +77,16 @@ func (c Code) String() string {
 	return fmt.Sprintf("code(%d)", uint8(c))
 }
 
-// An Outcome is what one operation came to.
+// An Outcome is the result of one operation.
 type Outcome struct {
 	Code    Code
 	Created bool        // create: the queue is new
-	Branch  BranchState // with KnownBranch: the state that it is in
-	Bin     QueueID     // bin: where the messages are, 0 if there were none; remove, shift: the bin entry that had the message, or 0
-	Queue   QueueID     // create: its id; the others: the queue they named (enqueue: the first target)
-	Seqs    []Seq       // enqueue, fire: for each target, 0 where the queue is gone; move, shift: one
+	Branch  BranchState // for KnownBranch, the state of the branch
+	Bin     QueueID     // bin: the bin queue with the messages, or 0 if there were none; remove, shift: the bin queue that held the message, or 0
+	Queue   QueueID     // create: the queue's ID; enqueue: the first target; otherwise the queue that the operation named
+	Seqs    []Seq       // enqueue, fire: one per target, 0 if the queue does not exist; move, shift: one element
 	Job     JobID       // schedule, fire, unschedule: the job
-	Index   wal.Index   // of the log's entry
+	Index   wal.Index   // log entry of the operation
 
 	// Messages is the number of messages that a purge or a deletion took from the queue,
 	// with or without the bin.
@@ -98,8 +99,8 @@ type Result struct {
 	Ops []Outcome
 }
 
-// newResult makes a result with room for so many outcomes; most batches have
-// one, which is then a part of it.
+// newResult returns a Result with capacity for n outcomes. Most batches have one outcome, which is
+// allocated together with the Result.
 func newResult(n int) *Result {
 	if n != 1 {
 		return &Result{Ops: make([]Outcome, 0, n)}

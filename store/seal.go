@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// sealed is a closed generation with the small state as it stood at its last
-// entry: all that the writer needs while Apply goes on.
+// sealed is a closed generation together with a copy of the small state at its last log entry. It
+// contains everything that the writer needs, so Apply can continue concurrently.
 type sealed struct {
 	gen       *generation
 	meta      metaRecord
@@ -18,11 +18,11 @@ type sealed struct {
 	stages    []sealedStage
 	uploads   map[opaqueID]uploadState
 	ids       sealedIDs
-	overcount int64 // how many bytes more than before are counted for more than one holder; of bodies that are older
+	overcount int64 // change in the overcount for shared bodies from earlier generations
 }
 
-// sealedQueue is a queue's record with the id that it has: the queue may go to the bin, under
-// another one, while the generation is written.
+// A sealedQueue is a queue record together with the queue's ID at the time of sealing. The queue
+// may move to the bin under a new ID while the generation is written.
 type sealedQueue struct {
 	id QueueID
 	queueRecord
@@ -34,10 +34,10 @@ type sealedStage struct {
 	alive bool
 	head  stageHead
 	from  int
-	ops   []stagedOp // all of them; those before from are in the index
+	ops   []stagedOp // all operations; those before from are already in the index
 }
 
-// overlayUsage counts what an operator wants to know of the overlay.
+// overlayUsage holds the overlay's statistics.
 type overlayUsage struct {
 	generations uint64
 	stalls      uint64
@@ -45,10 +45,10 @@ type overlayUsage struct {
 	flushing    time.Duration
 }
 
-// Settle says that the entry at index is applied completely; membership is not
-// nil when the entry changed it. A generation that is full closes here, so a
-// generation always ends between two entries. While the one before is still
-// being written, Settle waits: input is never faster than the index for long.
+// Settle marks the log entry at index as completely applied. membership is non-nil if the entry
+// changed the membership. Settle closes the active generation if it is full, so a generation always
+// ends between two entries. If the previous generation is still being written, Settle waits. This
+// backpressure keeps the input from outrunning the index.
 func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
@@ -77,10 +77,10 @@ func (s *Store) fullLocked() bool {
 		g.entries >= s.o.GenerationEntries || g.freed >= max(s.o.GenerationFreed, s.garbageLimit.Load())
 }
 
-// closeGeneration hands the active generation to the writer, which then calls
-// after, if it is not nil, with the index at exactly that state. It waits until
-// the generation before is written. Store.applying is held, so nothing is
-// applied meanwhile. It reports false when the store failed or is closed.
+// closeGeneration waits until the previous generation is written and passes the active generation
+// to the writer. If after is not nil, the writer calls it when the index is at exactly that state.
+// Store.applying must be held, so no entries are applied in the meantime. closeGeneration returns
+// false if the store has failed or is closed.
 func (s *Store) closeGeneration(after func(*index, metaRecord)) bool {
 	if !s.awaitWriter() {
 		return false
@@ -107,7 +107,7 @@ func (s *Store) awaitWriter() bool {
 			s.mu.Lock()
 			s.mu.usage.stalls++
 			s.mu.Unlock()
-			s.log.Debug("apply waits for the index")
+			s.log.Debug("apply is waiting for an index flush")
 		}
 		select {
 		case <-retired:
@@ -163,7 +163,7 @@ func (s *Store) sealLocked() *sealed {
 	return sl
 }
 
-// retire makes the index take the place of the closing generation.
+// retire drops the closing generation from the overlay after it has been written to the index.
 func (s *Store) retire(sl *sealed, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,59 +14,62 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// ErrSpillFull is returned by Spill.Append at the limit.
+// ErrSpillFull is returned by Spill.Append if the spill is at its limit or the disk is full.
 var ErrSpillFull = errors.New("spill store full")
 
-// SpillOptions of a Spill. The zero value of each is its default.
+// SpillOptions configures a Spill. A zero field selects the default.
 type SpillOptions struct {
-	FS     vfs.FS       // vfs.Default
-	Limit  int64        // bytes of messages; 0: as many as the disk takes
-	Spare  func() int64 // returns how many bytes of the disk it leaves to others; nil: none
+	FS     vfs.FS       // default vfs.Default
+	Limit  int64        // bytes of messages; 0 means that only the disk is the limit
+	Spare  func() int64 // returns the bytes of disk space to leave free; nil reserves none
 	Logger *slog.Logger
 
 	OpenTables int // as in Options
 
-	compacted    func() // for tests: told when a tidying ended
-	tableDeleted func() // for tests: told when disk was given back
+	compacted    func() // test hook, called when reclaim has finished
+	tableDeleted func() // test hook, called when a table file is deleted
 }
 
-// A Spill keeps non-persistent messages that do not fit into memory: a list for
-// each key, ordered by SpillPlace. It is wiped when it is opened, is not
-// replicated, syncs nothing, and takes neither memory nor disk before the first
-// message. While its disk is full it takes no more messages; what it has can be read.
-// If its disk breaks, what was in it is lost, and it begins anew. It may be used by any goroutine; what changes one list is called one
-// after the other, Load may be called besides.
+// A Spill stores non-persistent messages that do not fit in memory. It has one list for each key,
+// ordered by SpillPlace. A Spill is wiped when it is opened, is not replicated and is never synced.
+// It uses no memory or disk space before the first message.
+//
+// While the disk is full, a Spill rejects new messages but remains readable. After any other disk
+// error, its contents are lost and it starts again empty.
+//
+// A Spill is safe for concurrent use, but calls that modify the same list must be serialized. Load
+// may run concurrently with them.
 type Spill struct {
 	dir string
 	o   SpillOptions
 
-	ctx        context.Context // ends with Close
+	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
-	failed atomic.Pointer[error] // why the index is broken
+	failed atomic.Pointer[error] // the error with which the index failed
 	mu     struct {
 		sync.Mutex
 		ix         *index
-		opened     uint64 // how many indexes were opened; each has a directory of its own
+		opened     uint64 // number of indexes opened so far; each has its own directory
 		lists      map[uint64]*spillList
-		lost       map[uint64]*SpillLostError // of indexes that broke; told once
+		lost       map[uint64]*SpillLostError // lists lost with a failed index; each is reported once
 		bytes      int64
-		freed      int64 // removed since the last tidying
+		freed      int64 // bytes removed since the last reclaim
 		compacting bool
 		closed     bool
 	}
 }
 
-// spillList is what is known of the messages of a key.
+// spillList holds the metadata of one list.
 type spillList struct {
-	head  SpillPlace // nothing of the list is before it
+	head  SpillPlace // the list has no message before this position
 	n     uint64
 	bytes int64
 }
 
-// A SpillPlace orders the messages of a list: by Lane, then Seq, then Sub. The
-// zero value is before every message and never one's place.
+// A SpillPlace is a position in a list. Positions are ordered by Lane, then Seq, then Sub. The zero
+// value precedes every message and is not a valid position.
 type SpillPlace struct {
 	Lane     uint8
 	Seq, Sub uint64
@@ -87,7 +90,7 @@ func spillKey(key uint64, p SpillPlace) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.Seq), p.Sub)
 }
 
-// behindSpillKey gives the first key behind that of p.
+// afterSpillKey returns the smallest key that is greater than the key of p.
 func afterSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0) }
 
 func spillPlaceOf(k []byte) (SpillPlace, error) {
@@ -107,7 +110,7 @@ func (p SpillPlace) Less(o SpillPlace) bool {
 
 func (p SpillPlace) String() string { return fmt.Sprintf("%d/%d.%d", p.Lane, p.Seq, p.Sub) }
 
-// OpenSpill removes what is in dir; the directory is made when it is needed.
+// OpenSpill removes dir and returns an empty Spill. The directory is created on first use.
 func OpenSpill(dir string, o SpillOptions) (*Spill, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -129,7 +132,8 @@ func OpenSpill(dir string, o SpillOptions) (*Spill, error) {
 
 func (s *Spill) fail(err error) { s.failed.CompareAndSwap(nil, &err) }
 
-// useLocked gives the index, opened if need be, held until users.Done is called.
+// useLocked returns the index, opening it if necessary. The caller must call users.Done on the
+// index.
 func (s *Spill) useLocked() (*index, error) {
 	if s.mu.closed {
 		return nil, ErrClosed
@@ -152,8 +156,8 @@ func (s *Spill) useLocked() (*index, error) {
 	return s.mu.ix, nil
 }
 
-// Append puts a message at its place in a list, which must be free. Header and
-// body are copied.
+// Append adds a message to a list at position p, which must be unused. The header and body are
+// copied.
 func (s *Spill) Append(key uint64, p SpillPlace, header, body []byte) error {
 	v := make([]byte, 0, stringLen(len(header))+len(body))
 	v = append(append(binary.AppendUvarint(v, uint64(len(header))), header...), body...)
@@ -178,7 +182,7 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillLis
 		return nil, nil, fmt.Errorf("%w: %d bytes of %d", ErrSpillFull, s.mu.bytes, s.o.Limit)
 	}
 	if s.mu.ix != nil && s.mu.ix.full.Load() {
-		return nil, nil, fmt.Errorf("%w: no room on the disk", ErrSpillFull)
+		return nil, nil, fmt.Errorf("%w: the disk is full", ErrSpillFull)
 	}
 	ix, err := s.useLocked()
 	if err != nil {
@@ -198,12 +202,12 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillLis
 	return ix, l, nil
 }
 
-// unreserve takes back what reserve counted: the message was not written.
+// unreserve undoes reserve for a message that could not be written.
 func (s *Spill) unreserve(key uint64, l *spillList, size int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.lists[key] != l {
-		return // the index was given up with all its lists
+		return // the index has failed and all of its lists were dropped
 	}
 	l.n--
 	l.bytes -= size
@@ -213,14 +217,14 @@ func (s *Spill) unreserve(key uint64, l *spillList, size int64) {
 	}
 }
 
-// Usage gives the bytes of the messages that are in it.
+// Usage returns the total size of the spilled messages in bytes.
 func (s *Spill) Usage() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.bytes
 }
 
-// Close closes it and removes its files. It may be called twice.
+// Close closes the spill and removes its files. It may be called more than once.
 func (s *Spill) Close() error {
 	s.mu.Lock()
 	ix, closed := s.mu.ix, s.mu.closed
@@ -238,7 +242,8 @@ func (s *Spill) Close() error {
 	return errors.Join(err, s.o.FS.RemoveAll(s.dir))
 }
 
-// Clear drops all lists and gives their disk back. Nothing else may be called meanwhile.
+// Clear drops all lists and frees their disk space. It must not run concurrently with other
+// methods.
 func (s *Spill) Clear() error {
 	s.mu.Lock()
 	s.resetIfFailedLocked()

@@ -5,12 +5,12 @@ import (
 	"errors"
 )
 
-// spillTidy is how many bytes are removed between two tidyings, which give their
-// disk back: Pebble does that in the course of further writes, and behind a
-// backlog that was drained there may be none.
+// spillReclaimBytes is the number of removed bytes after which disk space is reclaimed explicitly.
+// Pebble frees space only as a side effect of further writes, and there may be none after a backlog
+// has been drained.
 const spillReclaimBytes = 16 << 20
 
-// freeLocked counts what was removed, and has it tidied up behind enough of it.
+// freeLocked accounts for removed bytes and starts reclaim once they reach spillReclaimBytes.
 func (s *Spill) freeLocked(bytes int64) {
 	s.mu.bytes -= bytes
 	s.mu.freed += bytes
@@ -22,15 +22,15 @@ func (s *Spill) freeLocked(bytes int64) {
 	go s.reclaim()
 }
 
-// tidy gives disk back: of an empty spill all of it, else it brings the range
-// deletions to where whole tables go, and compacts what takes much and holds
-// little.
+// reclaim frees disk space. If the spill is empty, it removes the whole index. Otherwise it flushes
+// the range deletions, so that whole tables can be dropped, and compacts tables that are mostly
+// garbage.
 func (s *Spill) reclaim() {
 	defer s.background.Done()
 	ix, empty, live := s.indexToReclaim()
 	var err error
 	switch {
-	case ix == nil: // it was let go of meanwhile
+	case ix == nil: // the index was discarded in the meantime
 	case empty:
 		err = errors.Join(ix.close(), s.o.FS.RemoveAll(ix.name))
 	default:
@@ -38,7 +38,7 @@ func (s *Spill) reclaim() {
 		ix.users.Done()
 	}
 	if err != nil && !errors.Is(err, context.Canceled) {
-		s.o.Logger.Warn("cannot give the disk of spilled messages back", "err", err)
+		s.o.Logger.Warn("cannot free the disk space of spilled messages", "err", err)
 	}
 	s.mu.Lock()
 	s.mu.compacting = false
@@ -48,8 +48,8 @@ func (s *Spill) reclaim() {
 	}
 }
 
-// takeTidy gives the index that is to be tidied: let go of if nothing is in it,
-// else held until users.Done is called.
+// indexToReclaim returns the current index. If the spill is empty, the index is detached from the
+// spill. Otherwise the caller must call users.Done on it.
 func (s *Spill) indexToReclaim() (ix *index, empty bool, live int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

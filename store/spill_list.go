@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// use gives the index and what is known of a list at this moment; the index is
-// nil if there is no such list, else it is held until users.Done is called.
+// use returns the index and a copy of a list's metadata. The index is nil if the list does not
+// exist. Otherwise the caller must call users.Done on it.
 func (s *Spill) use(key uint64) (*index, spillList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -21,10 +21,10 @@ func (s *Spill) use(key uint64) (*index, spillList, error) {
 	return ix, *l, err
 }
 
-// Load gives the next messages of a list behind after, in order: at most n, and
-// no more than maxBytes of headers and bodies, but at least one; none if there
-// are none. They stay in the list. The slices are the caller's. A list that was lost
-// gives a SpillLostError, once.
+// Load returns up to n messages of a list that follow the position after, in order. Their headers
+// and bodies total at most maxBytes, except that the first message is always returned. The messages
+// stay in the list, and the caller owns the slices. For a list that was lost, Load returns a
+// SpillLostError once.
 func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, error) {
 	if n <= 0 {
 		return nil, nil
@@ -59,13 +59,13 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 		return err
 	})
 	if err != nil && !errors.Is(err, errStopScan) {
-		s.fail(err) // it would be the same the next time, and hold up what is behind it
+		s.fail(err) // the error would recur and block all later messages
 		return nil, fmt.Errorf("spill: %w", err)
 	}
 	return out, nil
 }
 
-// behindSpillList gives the end of a list's range.
+// afterSpillList returns the end of a list's key range.
 func afterSpillList(key uint64) []byte { return after(binary.BigEndian.AppendUint64(nil, key)) }
 
 func decodeSpilled(k, v []byte) (m Spilled, err error) {
@@ -78,9 +78,9 @@ func decodeSpilled(k, v []byte) (m Spilled, err error) {
 	return m, r.err
 }
 
-// Remove takes messages out of a list; places without a message are ignored. It
-// orders places. Messages that follow each other go as one range, so removing
-// what was read at the front stays cheap, however long the list.
+// Remove removes messages from a list and ignores positions without a message. It sorts places in
+// place. Adjacent messages are deleted as one range, so removing messages from the front is cheap
+// even for a long list.
 func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 	if len(places) == 0 {
 		return nil

@@ -2,8 +2,8 @@ package store
 
 import "fmt"
 
-// A SpillLostError says that the messages of a list are gone, because the disk broke
-// that they were on. Spill.Load returns it once for each list; then the list is empty.
+// A SpillLostError reports that the messages of a list were lost in a disk failure. Spill.Load
+// returns it once for each affected list, which is then empty.
 type SpillLostError struct {
 	Messages uint64
 	Bytes    int64
@@ -11,13 +11,13 @@ type SpillLostError struct {
 }
 
 func (e *SpillLostError) Error() string {
-	return fmt.Sprintf("spill: %d messages are lost: %v", e.Messages, e.Cause)
+	return fmt.Sprintf("spill: %d messages were lost: %v", e.Messages, e.Cause)
 }
 
 // Unwrap returns the cause.
 func (e *SpillLostError) Unwrap() error { return e.Cause }
 
-// takeLost returns what has to be told of a list, nil for nothing.
+// takeLost returns and clears the unreported loss of a list. It returns nil if there is none.
 func (s *Spill) takeLost(key uint64) *SpillLostError {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,7 +26,7 @@ func (s *Spill) takeLost(key uint64) *SpillLostError {
 	return lost
 }
 
-// mendLocked lets go of an index that is broken: the next message makes another one.
+// resetIfFailedLocked discards the index if it has failed. The next message opens a new index.
 func (s *Spill) resetIfFailedLocked() {
 	cause := s.failed.Swap(nil)
 	if cause == nil || s.mu.closed {
@@ -44,10 +44,10 @@ func (s *Spill) resetIfFailedLocked() {
 	}
 	s.background.Go(func() {
 		if err := ix.close(); err != nil {
-			s.o.Logger.Warn("cannot close the broken index of spilled messages", "err", err)
+			s.o.Logger.Warn("cannot close the failed index of spilled messages", "err", err)
 		}
 		if err := s.o.FS.RemoveAll(ix.name); err != nil {
-			s.o.Logger.Warn("cannot remove the broken index of spilled messages", "err", err)
+			s.o.Logger.Warn("cannot remove the failed index of spilled messages", "err", err)
 		}
 	})
 }

@@ -6,22 +6,23 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A spillCut removes messages of a list, those that are neighbours as one range.
+// A spillRemoval deletes messages from a list, using one range for each long run of adjacent
+// messages.
 type spillRemoval struct {
 	key   uint64
-	head  SpillPlace // of the list; moves behind what goes at the front
+	head  SpillPlace // head of the list; advances when messages at the front are deleted
 	n     uint64
 	bytes int64
 
-	front SpillPlace // of the first message
+	front SpillPlace // position of the first message
 	b     *pebble.Batch
-	short []SpillPlace // the run, while it is short
+	short []SpillPlace // positions in the current run, as long as it is short
 	first SpillPlace
 	last  SpillPlace
 	err   error
 }
 
-// cut removes what stands at places, which are in order.
+// remove deletes the messages at places, which must be sorted.
 func (c *spillRemoval) remove(ix *index, places []SpillPlace) error {
 	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: spillKey(c.key, c.head), UpperBound: afterSpillList(c.key)})
 	if err != nil {
@@ -40,8 +41,7 @@ func (c *spillRemoval) remove(ix *index, places []SpillPlace) error {
 	return ix.db.Apply(c.b, noSync)
 }
 
-// pick walks over the messages from the first place to the last, and jumps over
-// those between that stay.
+// pick visits the messages at places and seeks past the messages between them.
 func (c *spillRemoval) pick(it *pebble.Iterator, places []SpillPlace) error {
 	ok := it.SeekGE(spillKey(c.key, places[0]))
 	for i := 0; ok && i < len(places); {
@@ -81,8 +81,8 @@ func (c *spillRemoval) take(it *pebble.Iterator, p SpillPlace) {
 	}
 }
 
-// gap ends the run: a message follows that stays. A short run goes one by one,
-// since a range costs whoever reads more than a few messages do.
+// endRun deletes the current run. A short run is deleted key by key, because a range deletion slows
+// readers more than a few point deletions do.
 func (c *spillRemoval) endRun() {
 	if c.last == (SpillPlace{}) {
 		return

@@ -7,19 +7,19 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A stage is a transaction whose operations wait in the log for its commit.
-// Bodies of its messages stand in the shared range, held by the transaction.
+// A stage is a staged transaction: its operations are in the log but await the commit. The bodies
+// of its messages are in the shared range, referenced by the transaction.
 type stage struct {
 	id       opaqueID
 	pieces   uint64
 	ops      []stagedOp
-	prepared bool // it is a branch of a distributed transaction: a reign leaves it
-	xid      Xid  // of a prepared one
+	prepared bool // a prepared XA branch, which survives a term record
+	xid      Xid  // set only if prepared
 	wall     int64
 }
 
-// stagedOp is an operation with everything but the body. An enqueue or a
-// schedule names its body; noBody says that its upload was not complete.
+// A stagedOp is an operation without its body. For an enqueue or a schedule, src locates the body,
+// and noBody is set if the upload was incomplete.
 type stagedOp struct {
 	op
 	src    bodyID
@@ -28,15 +28,15 @@ type stagedOp struct {
 
 const stagedOverhead = 320
 
-// stageDelta is what a generation changed of a stage.
+// A stageDelta holds a generation's changes to a staged transaction.
 type stageDelta struct {
-	existed bool // in the index when the generation began
-	wipe    bool // what the index has of it goes
-	from    int  // the operations from here on are new
+	existed bool // the transaction was in the index when the generation began
+	wipe    bool // its records must be deleted from the index
+	from    int  // index of the first new operation
 }
 
-// stageDelta gives what the active generation changed of a stage; st is nil if
-// there is none yet.
+// stageDelta returns the active generation's changes to a staged transaction. st is nil for a new
+// transaction.
 func (s *Store) stageDelta(id opaqueID, st *stage) *stageDelta {
 	d := s.mu.active.stages[id]
 	if d == nil {
@@ -51,7 +51,7 @@ func (s *Store) stageDelta(id opaqueID, st *stage) *stageDelta {
 
 // uploadState is an upload in progress.
 type uploadState struct {
-	body  bodyID // address of its first byte
+	body  bodyID // address of the first byte
 	parts uint32
 	size  uint64
 }
@@ -82,8 +82,8 @@ func (s *Store) applyPart(at wal.Index, offset int, o *op) Outcome {
 
 func uploadRef(id opaqueID) ref { return ref{kind: refUpload, a: id.term, b: id.counter} }
 
-// upload gives the body of a complete upload. Who takes it refers to it first
-// and ends the upload then.
+// upload returns the body of an upload and reports whether the upload is complete. The caller must
+// add a reference to the body before it calls endUpload.
 func (s *Store) upload(o *op) (bodyID, bool) {
 	u, ok := s.mu.uploads[o.id]
 	return u.body, ok && u.size == o.size
@@ -99,7 +99,7 @@ func (s *Store) endUpload(id opaqueID) {
 	s.mu.active.release(u.body, uploadRef(id), 0)
 }
 
-// applyStage keeps the operations of a piece for the commit.
+// applyStage stores the operations of one piece until the commit.
 func (s *Store) applyStage(at wal.Index, offset int, o *op) Outcome {
 	st := s.mu.stages[o.id]
 	if st == nil && o.n != 0 || st != nil && (o.n != st.pieces || st.prepared) {
@@ -148,7 +148,7 @@ func stageRef(id opaqueID, n int) ref {
 	return ref{kind: refStage, a: id.term, b: id.counter, n: uint32(n)}
 }
 
-// commitStage applies what is staged.
+// commitStage applies the operations of a staged transaction.
 func (s *Store) commitStage(at wal.Index, o *op, outs []Outcome) []Outcome {
 	st := s.mu.stages[o.id]
 	if st == nil || st.prepared || st.pieces != o.n {
@@ -174,7 +174,7 @@ func (s *Store) applyStaged(at wal.Index, so *stagedOp) Outcome {
 	return s.applyOp(at, 0, &so.op)
 }
 
-// dropStage forgets a transaction and lets go of its bodies.
+// dropStage discards a staged transaction and releases its bodies.
 func (s *Store) dropStage(st *stage) {
 	d := s.stageDelta(st.id, st)
 	d.wipe = d.existed
@@ -202,8 +202,8 @@ func (s *Store) applyDrop(at wal.Index, o *op) Outcome {
 	return Outcome{Index: at}
 }
 
-// applyReign drops what the master before had not finished. The order does not
-// matter: every drop touches its own.
+// applyTermRecord drops the unfinished transactions and uploads of earlier masters. The map order
+// does not matter, because the drops are independent of each other.
 func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 	s.mu.leaderTerm = termRecord{at, o.size, o.n, o.wall}
 	for _, st := range s.mu.stages {
@@ -217,9 +217,9 @@ func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 	return Outcome{Index: at}
 }
 
-// append encodes a staged operation for the index: version, type, flags, and
-// the fields of all types one after the other. Version 2 goes on with those of
-// jobs and pauses, and the id of what is sent once.
+// append encodes a staged operation for the index: the version, the type, the flags, and then the
+// fields of all operation types. Version 2 adds the fields for jobs and pauses, and the message ID
+// for duplicate detection.
 func (so *stagedOp) append(b []byte) []byte {
 	b = append(b, so.version(), byte(so.typ), byte(so.kind), bit(so.noBody), bit(so.sub != nil))
 	b = binary.AppendUvarint(b, uint64(so.queue))

@@ -14,17 +14,17 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Log is the replicated log, as the store needs it.
+// Log is the store's interface to the replicated log.
 type Log interface {
-	// Propose offers a batch, which it keeps. done is called exactly once, in the
-	// order of the log: with what Apply gave, or ErrRefused or ErrUnknown.
+	// Propose submits a batch and takes ownership of it. done is called exactly once, in log order,
+	// with the result of Apply or with ErrRefused or ErrUnknown.
 	Propose(batch []byte, done func(result any, err error))
-	// Entry gives the data of a committed entry that is above Low.
+	// Entry returns the data of a committed entry above Store.Low.
 	Entry(i wal.Index) ([]byte, error)
 }
 
-// A Store is the durable state machine. Apply and Settle are called by one
-// goroutine; everything else may be called by any.
+// A Store is the durable state machine. Apply and Settle must be called from a single goroutine.
+// All other methods are safe for concurrent use.
 type Store struct {
 	dir  string
 	o    Options
@@ -32,15 +32,15 @@ type Store struct {
 	log  *slog.Logger
 	wlog atomic.Pointer[Log]
 
-	garbageLimit atomic.Int64 // see tidier
+	garbageLimit atomic.Int64 // see idleCompactor.garbageLimit
 	failed       atomic.Pointer[error]
 	failing      chan struct{} // closed when failed is set
 	closing      chan struct{} // closed by Close
 	once         sync.Once
-	counter      atomic.Uint64 // of uploads and transactions
+	counter      atomic.Uint64 // numbers uploads and staged transactions
 
 	applying sync.Mutex // held while an entry's batch is applied or a generation closes
-	settled  *sync.Cond // on applying: between two entries
+	settled  *sync.Cond // uses applying; signaled between two log entries
 	inEntry  bool       // guarded by applying
 	scratch  scratch    // guarded by applying
 
@@ -48,29 +48,29 @@ type Store struct {
 		sync.RWMutex
 		state
 		active    *generation
-		closing   *generation // nil: none
-		epoch     uint64      // raised when a closing one has gone to the index
+		closing   *generation // nil if no generation is being written
+		epoch     uint64      // incremented when a generation has been flushed or the index replaced
 		low       wal.Index
 		ix        *index
 		closed    bool
 		usage     overlayUsage
-		overcount int64 // bytes of shared bodies in the index that queues and jobs count more than once
+		overcount int64 // bytes of shared bodies in the index that the totals of queues and jobs count more than once
 	}
-	retired  chan struct{} // under mu: closed and made anew when closing becomes nil
-	replaced chan struct{} // under mu: closed and made anew when a Restore has put another state in place
+	retired  chan struct{} // guarded by mu; closed and recreated when mu.closing becomes nil
+	replaced chan struct{} // guarded by mu; closed and recreated when Restore replaces the state
 	logCache logCache
 	runs     bodyRuns
 	sizes    sizeEstimator
-	totals   atomic.Pointer[queueTotals] // under mu, for reading at least
+	totals   atomic.Pointer[queueTotals] // accessed with mu held at least for reading
 
-	restoring sync.Mutex     // held while an index is prepared or switched to; before applying
-	next      *preparedIndex // guarded by restoring; nil: none is prepared
-	removing  sync.WaitGroup // removes indexes that were replaced
+	restoring sync.Mutex     // held while an index is prepared or installed; acquired before applying
+	next      *preparedIndex // guarded by restoring; nil if no index is prepared
+	removing  sync.WaitGroup // goroutines that remove replaced indexes
 
 	writer writer
 }
 
-// state is what the log has made of the store, queues' contents excepted.
+// state is the replicated state, except for the contents of queues.
 type state struct {
 	applied    wal.Index
 	term       uint64
@@ -79,21 +79,21 @@ type state struct {
 	lastQueue  QueueID
 	queues     map[QueueID]*queue
 	byName     map[queueName]QueueID
-	binned     map[QueueID]*queue   // of queues, those in the bin
-	purges     map[QueueID][]*queue // in the bin, of queues that were purged; the oldest first
+	binned     map[QueueID]*queue   // the queues that are in the bin
+	purges     map[QueueID][]*queue // for each purged queue, its queues in the bin, oldest first
 	producers  producers
 	stages     map[opaqueID]*stage
 	uploads    map[opaqueID]uploadState
 	jobCounters
 	sentIDs sentIDs
-	level   uint64 // as a Level operation said last, 0: none
+	level   uint64 // format version set by Level operations, or 0
 
-	branches       map[Xid]*stage // of stages, those that are prepared
-	preparedOps    int            // operations of all of them
+	branches       map[Xid]*stage // the staged transactions that are prepared
+	preparedOps    int            // total number of their operations
 	branchOutcomes branchOutcomes
 }
 
-// reign is the last reign record.
+// A termRecord is the first operation of a master's term.
 type termRecord struct {
 	index wal.Index
 	term  uint64
@@ -110,8 +110,8 @@ func newState() state {
 	}
 }
 
-// Open opens the store in dir, or creates an empty one. The log behind Applied
-// is then applied to it. A store of a later version gives ErrVersion.
+// Open opens the store in dir, or creates an empty store. The caller then applies the log entries
+// after Applied. For a store written by a later release, Open returns ErrVersion.
 func Open(dir string, o Options) (*Store, error) {
 	o = o.withDefaults()
 	s := &Store{dir: dir, o: o, fs: o.FS, log: o.Logger, failing: make(chan struct{}), closing: make(chan struct{})}
@@ -127,7 +127,7 @@ func Open(dir string, o Options) (*Store, error) {
 	return s, nil
 }
 
-// openCurrent opens the index that CURRENT names and takes the state from it.
+// openCurrent opens the index that CURRENT names and loads the state from it.
 func (s *Store) openCurrent() error {
 	name, err := currentIndex(s.fs, s.dir)
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *Store) openCurrent() error {
 	}
 	ix, err := openIndex(s.fs, s.fs.PathJoin(s.dir, name), s.o, s.fail)
 	if err != nil {
-		return errors.Join(err, s.Failed()) // which says why it gave up
+		return errors.Join(err, s.Failed()) // Failed has the root cause
 	}
 	ix.name = name
 	st, err := ix.recover()
@@ -155,8 +155,7 @@ func (s *Store) openCurrent() error {
 	return nil
 }
 
-// SetLog gives the store its log. It must be called before Propose and before
-// the first Apply.
+// SetLog sets the store's log. It must be called before Propose and before the first Apply.
 func (s *Store) SetLog(l Log) { s.wlog.Store(&l) }
 
 func (s *Store) entry(i wal.Index) ([]byte, error) {
@@ -167,7 +166,7 @@ func (s *Store) entry(i wal.Index) ([]byte, error) {
 	return (*l).Entry(i)
 }
 
-// fail takes the store down, once.
+// fail marks the store as failed and calls Options.Fatal. Only the first call has an effect.
 func (s *Store) fail(err error) {
 	if !s.failed.CompareAndSwap(nil, &err) {
 		return
@@ -182,7 +181,7 @@ func (s *Store) fail(err error) {
 	}()
 }
 
-// Failed gives why the store went down, or nil.
+// Failed returns the error with which the store failed, or nil.
 func (s *Store) Failed() error {
 	if err := s.failed.Load(); err != nil {
 		return *err
@@ -190,7 +189,7 @@ func (s *Store) Failed() error {
 	return nil
 }
 
-// down gives why nothing is done any more.
+// stopReason returns the error with which the store failed, or else ErrClosed.
 func (s *Store) stopReason() error {
 	if err := s.Failed(); err != nil {
 		return err
@@ -198,8 +197,8 @@ func (s *Store) stopReason() error {
 	return ErrClosed
 }
 
-// Close ends the writer and closes the index. What is not in the index yet is
-// in the log. It may be called twice.
+// Close stops the writer and closes the index. Changes that are not yet in the index remain in the
+// log. Close may be called more than once.
 func (s *Store) Close() error {
 	var err error
 	s.once.Do(func() {
@@ -220,31 +219,32 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Applied gives the last entry that is applied, its term and the membership at
-// it; right after Open that is the durable state. Zeros mean an empty store.
+// Applied returns the index and term of the last applied log entry, and the membership at that
+// entry. Directly after Open, this is the durable state. An empty store returns zero values.
 func (s *Store) Applied() (index wal.Index, term uint64, membership []byte) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.applied, s.mu.term, s.mu.membership
 }
 
-// Low gives the entry up to which everything is durable in the index: the log
-// may drop what is at or below it.
+// Low returns the last log entry whose effects are durable in the index. The log may discard
+// entries up to and including that one.
 func (s *Store) Low() wal.Index {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.low
 }
 
-// Level returns the latest version of batches that all members are known to read.
+// Level returns the format version: the highest batch version that all members are known to
+// support.
 func (s *Store) Level() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return max(s.mu.level, baseVersion)
 }
 
-// ReignIndex gives the index of the last reign record. A message that entered
-// before it may have been delivered by an earlier master.
+// ReignIndex returns the log index of the last term record. A message enqueued before that index
+// may have been delivered by an earlier master.
 func (s *Store) ReignIndex() wal.Index {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -285,6 +285,6 @@ func (s *Store) Lookup(kind Kind, name string) (QueueInfo, bool) {
 	return QueueInfo{}, false
 }
 
-// noSync is how everything is written: the index has no log of its own, and
-// Flush makes it durable.
+// noSync is the option for all writes. The index has no write-ahead log, and only a flush makes it
+// durable.
 var noSync = pebble.NoSync

@@ -8,14 +8,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// graveStep is how many entries of a grave are cleaned at once.
+// tombstoneStep is the number of entries that one cleanup step deletes.
 const tombstoneStep = 2000
 
 var errStopScan = errors.New("enough")
 
-// cleanGrave cleans a piece of one grave: entries of a queue that was purged or
-// deleted, whose references to shared bodies have to go with them. It reports
-// whether there may be more. A crash at any point leaves the rest to the next.
+// cleanTombstone performs one cleanup step. A tombstone covers entries of a purged or deleted
+// queue, whose references to shared bodies must be deleted with them. cleanTombstone reports
+// whether more work may remain. After a crash, the cleanup resumes with the remaining entries.
 func (ix *index) cleanTombstone() (more bool, err error) {
 	id, upTo, ok, err := ix.firstTombstone()
 	if err != nil || !ok {
@@ -39,7 +39,7 @@ func (ix *index) cleanTombstone() (more bool, err error) {
 func (ix *index) firstTombstone() (id QueueID, upTo Seq, ok bool, err error) {
 	err = scan(ix.db, []byte{keyTombstone}, []byte{keyTombstone + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
-			return fmt.Errorf("%w: grave key of %d bytes", ErrCorrupt, len(k))
+			return fmt.Errorf("%w: tombstone key of %d bytes", ErrCorrupt, len(k))
 		}
 		id, ok = QueueID(binary.BigEndian.Uint64(k[1:])), true
 		r := reader{b: v}
@@ -60,7 +60,8 @@ type tombstoneCleaner struct {
 	n       int
 }
 
-// collect deletes entries up to a sequence; errEnough says that some are left.
+// collect deletes the entries up to upTo. It returns errStopScan if entries remain for another
+// step.
 func (c *tombstoneCleaner) collect(id QueueID, upTo Seq) error {
 	for l := Lane(0); l < Lanes; l++ {
 		lo := appendPosKey(nil, id, inEntries, Pos{l, 0})
@@ -98,7 +99,7 @@ func (c *tombstoneCleaner) drop(id bodyID, r ref) {
 	c.dropped[id][r] = struct{}{}
 }
 
-// bodies deletes the references, and the bodies that nobody else holds.
+// bodies deletes the collected references, and the bodies that have no other reference.
 func (c *tombstoneCleaner) bodies() error {
 	for id, dead := range c.dropped {
 		held := false

@@ -7,36 +7,35 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Usage is what a store takes and how it does.
+// Usage holds the resource usage and statistics of a store.
 type Usage struct {
 	Disk      int64 // bytes of the index's files
-	Used      int64 // bytes of files that the pending messages need: Disk without the bin and what waits to be given back
-	Overlay   int64 // bytes of memory of the generations
-	Bodies    int64 // of these, bytes of bodies
-	Bin       int64 // bytes of files that the bin needs, besides Used
+	Used      int64 // file bytes that the pending messages need: Disk without the bin and without garbage
+	Overlay   int64 // bytes of memory used by the generations
+	Bodies    int64 // the part of Overlay that bodies use
+	Bin       int64 // file bytes that the bin needs, in addition to Used
 	Messages  uint64
 	Bytes     uint64 // headers and bodies of the pending messages
-	Jobs      uint64 // messages that wait for their time
+	Jobs      uint64 // scheduled messages
 	JobBytes  uint64 // their specs, headers and bodies
 	Queues    int
 	Producers int
-	IDs       int // of sent messages that are remembered
-	Staged    int // transactions and uploads in progress, and prepared branches …
-	Prepared  int // … and how many these are
+	IDs       int // message IDs remembered for duplicate detection
+	Staged    int // transactions and uploads in progress, including prepared branches
+	Prepared  int // prepared branches
 	Applied   wal.Index
 	Low       wal.Index
 
-	Generations uint64        // written to the index since Open
-	Flushing    time.Duration // spent on that
-	Stalls      uint64        // times that Apply waited for the index
-	Stalled     time.Duration // how long in all
+	Generations uint64        // generations written to the index since Open
+	Flushing    time.Duration // total time spent writing them
+	Stalls      uint64        // number of times that Apply waited for the index
+	Stalled     time.Duration // total duration of those waits
 }
 
-// entryCost is what a message takes in the index besides its header and body:
-// two keys, and the fields of its entry.
+// entryCost is the overhead of a message in the index: two keys and the fields of its entry.
 const entryCost = 64
 
-// Usage reports what the store takes at this moment.
+// Usage returns the store's current resource usage.
 func (s *Store) Usage() Usage {
 	s.mu.RLock()
 	u := Usage{
@@ -79,16 +78,16 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// A pending is what all queues held when an entry was the last one that was applied.
+// queueTotals holds the sums over all queues as of one applied log entry.
 type queueTotals struct {
 	applied         wal.Index
 	messages, bytes uint64
-	bins            int   // queues that were deleted and can be brought back, which count apart
-	binned          int64 // bytes that they take
+	bins            int   // number of queues in the bin, which are counted separately
+	binned          int64 // bytes in those queues
 }
 
-// pendingLocked returns what all queues hold. There may be 100,000, so that they are counted only if something was applied
-// since the last time.
+// totalsLocked returns the sums over all queues. There may be 100,000 queues, so the sums are
+// cached until the next entry is applied.
 func (s *Store) totalsLocked() *queueTotals {
 	if p := s.totals.Load(); p != nil && p.applied == s.mu.applied {
 		return p
@@ -107,27 +106,27 @@ func (s *Store) totalsLocked() *queueTotals {
 	return p
 }
 
-// packing knows how the bytes of messages and the bytes of the index's files
-// compare: tables are compressed, and a shared body stands in them once, however
-// many queues count it.
+// A sizeEstimator converts message bytes to bytes in the index's files. The two differ because
+// tables are compressed, and because a shared body is stored once although every queue counts it.
 type sizeEstimator struct {
 	mu     sync.Mutex
 	tables tableSizes
-	at     time.Time // of the last look at the tables
+	at     time.Time // when the table sizes were last read
 }
 
-// packingAge is how long a look at the tables is good for.
+// tableSizesMaxAge is how long the table sizes are cached.
 const tableSizesMaxAge = 5 * time.Second
 
-// begin forgets everything, for another index.
+// reset clears the cached sizes for a new index.
 func (p *sizeEstimator) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tables, p.at = tableSizes{}, time.Time{}
 }
 
-// pack returns the bytes of files that messages need which are counted bytes long,
-// twice of them for a second time. logged bytes of the log are not in the index yet.
+// estimate returns the file bytes needed for messages whose sizes add up to counted. overcount is
+// the part of counted that repeats shared bodies. logged is the size of the log entries that are
+// not yet in the index.
 func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,7 +136,8 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 		switch more := counted - overcount - p.tables.raw - logged; {
 		case more <= 0 || !first:
 		case p.tables.known:
-			// What the tables cannot hold was counted twice before the index was opened.
+			// Bytes that the tables cannot account for must be overcount from before the index was
+			// opened.
 			s.mu.Lock()
 			s.mu.overcount += more
 			s.mu.Unlock()
@@ -153,20 +153,20 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 	return need
 }
 
-// tableSizes are the bytes of all tables, as files and before compression.
+// tableSizes holds the total size of all tables, on disk and uncompressed.
 type tableSizes struct {
 	files, raw int64
-	known      bool // the index has looked into all tables that were there when it was opened
+	known      bool // Pebble has loaded the statistics of all tables that existed at open
 }
 
-// diskUsage returns the bytes of the index's files, 0 once it died.
+// diskUsage returns the size of the index's files in bytes, or 0 if the index has failed.
 func (ix *index) diskUsage() int64 {
 	n, _ := await(ix, func() (int64, error) { return int64(ix.db.Metrics().DiskSpaceUsage()), nil })
 	return n
 }
 
-// tableSizes adds up the tables. One that the index has not looked into yet counts as
-// not compressed.
+// tableSizes sums the sizes of the tables. A table whose statistics are not loaded yet counts as
+// uncompressed.
 func (ix *index) tableSizes() tableSizes {
 	sum, _ := await(ix, func() (sum tableSizes, err error) {
 		sum.known = ix.db.Metrics().Table.InitialStatsCollectionComplete
@@ -187,8 +187,8 @@ func (ix *index) tableSizes() tableSizes {
 	return sum
 }
 
-// await returns what f does, or errDied as soon as the index gave up: its locks may be
-// held for good.
+// await returns the result of f, or errIndexFailed as soon as the index fails. A failed index may
+// hold its locks forever.
 func await[T any](ix *index, f func() (T, error)) (T, error) {
 	type result struct {
 		v   T

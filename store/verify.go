@@ -12,10 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Verify reads the store in dir, which must not be open, and writes what it
-// finds to w, a line each, and a summary. Every block of the index is read and
-// its checksum checked; depths, sizes, bodies and references are compared. It
-// changes nothing. Any finding gives ErrCorrupt.
+// Verify checks the store in dir and writes one line per problem to w, followed by a summary. It
+// reads every block of the index, verifies the checksums, and cross-checks depths, sizes, bodies
+// and references. The store must not be open and is not modified. If there is any problem, Verify
+// returns ErrCorrupt.
 func Verify(fs vfs.FS, dir string, w io.Writer) error {
 	ix, err := openReadOnly(fs, dir)
 	if err != nil {
@@ -27,7 +27,7 @@ func Verify(fs vfs.FS, dir string, w io.Writer) error {
 func openReadOnly(fs vfs.FS, dir string) (*index, error) {
 	name, err := readCurrent(fs, dir)
 	if isNotExist(err) {
-		return nil, fmt.Errorf("%s is no store: %w", dir, err)
+		return nil, fmt.Errorf("%s is not a store: %w", dir, err)
 	}
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func openReadOnly(fs vfs.FS, dir string) (*index, error) {
 	return ix, nil
 }
 
-// snapshotFS needs no lock where nobody can write.
+// snapshotFS skips locking on a read-only file system.
 type snapshotFS struct{ vfs.FS }
 
 func (f snapshotFS) Lock(name string) (io.Closer, error) {
@@ -53,7 +53,7 @@ func (f snapshotFS) Lock(name string) (io.Closer, error) {
 	return lock, err
 }
 
-// verify checks everything and says whether something is wrong.
+// verify checks the whole index and returns an error if it is inconsistent.
 func (ix *index) verify(ctx context.Context) error { return verifyIndex(ctx, ix.db, io.Discard) }
 
 func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
@@ -67,27 +67,27 @@ func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
 			return fmt.Errorf("verify: %w", err)
 		}
 	}
-	fmt.Fprintf(w, "applied %d, term %d: %d queues, %d messages, %d bytes, %d jobs, %d producers, %d staged, of them %d prepared, %d uploads\n",
+	fmt.Fprintf(w, "applied %d, term %d: %d queues, %d messages, %d bytes, %d jobs, %d producers, %d staged (%d prepared), %d uploads\n",
 		st.applied, st.term, len(st.queues), v.messages, v.bytes, st.jobs, len(st.producers.byName), len(st.stages), len(st.branches), len(st.uploads))
 	if v.findings > 0 {
-		return fmt.Errorf("%w: %d findings", ErrCorrupt, v.findings)
+		return fmt.Errorf("%w: %d problems found", ErrCorrupt, v.findings)
 	}
 	return nil
 }
 
 type verifier struct {
-	ctx        context.Context // of the whole run
+	ctx        context.Context // cancels the verification
 	db         pebble.Reader
 	w          io.Writer
 	st         *state
-	tombstones map[QueueID]Seq // by home
+	tombstones map[QueueID]Seq // keyed by the queue's home
 	homes      map[QueueID]*queue
 	findings   int
 	messages   uint64
 	bytes      uint64
 }
 
-// scan is the function of that name, until the run is given up.
+// scan is like the scan function but stops when v.ctx is canceled.
 func (v *verifier) scan(lo, hi []byte, f func(k, val []byte) error) error {
 	return scan(v.db, lo, hi, func(k, val []byte) error {
 		if err := v.ctx.Err(); err != nil {
@@ -108,7 +108,7 @@ func (v *verifier) readTombstones() error {
 		r.version()
 		upTo := Seq(r.uvarint())
 		if len(k) != 9 || r.end() != nil {
-			v.report("grave %x: malformed", k)
+			v.report("tombstone %x: malformed", k)
 			return nil
 		}
 		v.tombstones[QueueID(binary.BigEndian.Uint64(k[1:]))] = upTo
@@ -120,14 +120,14 @@ func (v *verifier) readTombstones() error {
 func (v *verifier) queues() error {
 	for id, q := range v.st.queues {
 		if q.id > v.st.lastQueue {
-			v.report("queue %d %q: ids were given up to %d only", id, q.name, v.st.lastQueue)
+			v.report("queue %d %q: ID exceeds the last assigned ID %d", id, q.name, v.st.lastQueue)
 		}
 		depth, bytes, err := v.entries(q)
 		if err != nil {
 			return err
 		}
 		if depth != q.depth || bytes != q.bytes {
-			v.report("queue %d %q: %d messages and %d bytes, %d and %d are counted", id, q.name, depth, bytes, q.depth, q.bytes)
+			v.report("queue %d %q: found %d messages and %d bytes, but the queue record has %d and %d", id, q.name, depth, bytes, q.depth, q.bytes)
 		}
 		v.messages += depth
 		v.bytes += bytes
@@ -152,13 +152,13 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 			return nil
 		case p.Seq <= q.purged:
 			if p.Seq > v.tombstones[q.home] {
-				v.report("queue %d: message %s was purged and is not in a grave", q.id, p)
+				v.report("queue %d: message %s was purged, but no tombstone covers it", q.id, p)
 			}
 			return nil
 		case p.Seq >= q.next:
-			v.report("queue %d: message %s, the next is %d", q.id, p, q.next)
+			v.report("queue %d: message %s is not below the next sequence number %d", q.id, p, q.next)
 		case p.Seq < q.head(p.Lane):
-			v.report("queue %d: message %s before the head %d", q.id, p, q.head(p.Lane))
+			v.report("queue %d: message %s is before the head %d", q.id, p, q.head(p.Lane))
 		}
 		depth++
 		bytes += uint64(len(e.header)) + uint64(e.size)
@@ -173,15 +173,15 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 	return depth, bytes, errors.Join(err, bodies.Close())
 }
 
-// ownBody checks that the body of an entry is there. The iterator over bodies
-// follows the entries; bodies without one wait for a range deletion.
+// ownBody checks that the body of an entry exists. The bodies iterator advances along with the
+// entries. Bodies without an entry are skipped, because they await a range deletion.
 func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies *pebble.Iterator) error {
 	k := appendPosKey(nil, id, inBodies, p)
 	for bodies.Valid() && string(bodies.Key()) < string(k) {
 		bodies.Next()
 	}
 	if !bodies.Valid() || string(bodies.Key()) != string(k) {
-		v.report("queue %d: message %s has no body of %d bytes", id, p, e.size)
+		v.report("queue %d: message %s is missing its body of %d bytes", id, p, e.size)
 		return bodies.Error()
 	}
 	b, err := bodies.ValueAndErr()
@@ -193,11 +193,11 @@ func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies *pebble.Ite
 
 func (v *verifier) sharedEntry(id QueueID, p Pos, e *entryRecord) error {
 	if !v.homes[id].shared {
-		v.report("queue %d: message %s has a shared body, the queue does not know", id, p)
+		v.report("queue %d: message %s has a shared body, but the queue's shared flag is not set", id, p)
 	}
 	_, c, err := v.db.Get(appendRefKey(nil, e.body, queueRef(id, p)))
 	if errors.Is(err, pebble.ErrNotFound) {
-		v.report("queue %d: message %s does not hold its body %d/%d", id, p, e.body.index, e.body.offset)
+		v.report("queue %d: message %s has no reference to its body %d/%d", id, p, e.body.index, e.body.offset)
 		return nil
 	}
 	if err != nil {
@@ -219,7 +219,8 @@ func (v *verifier) sharedSize(id bodyID, size uint64) error {
 	return err
 }
 
-// uploadSize checks an upload; parts behind those it counts were written ahead.
+// uploadSize checks the size of an upload. Parts beyond the recorded count were written ahead and
+// are ignored.
 func (v *verifier) uploadSize(u uploadState) error {
 	var n uint64
 	err := v.scan(appendChunkKey(nil, u.body, 0), appendChunkKey(nil, u.body, u.parts),
@@ -250,7 +251,7 @@ func (v *verifier) straysIn(part byte) error {
 		id := QueueID(binary.BigEndian.Uint64(k[1:]))
 		_, hasTombstone := v.tombstones[id]
 		if v.homes[id] == nil && !hasTombstone && id <= v.st.lastQueue {
-			v.report("queue %d does not exist and has messages", id)
+			v.report("queue %d has messages but does not exist", id)
 		}
 		_, hi := partRange(id, part)
 		ok = it.SeekGE(hi)
@@ -258,7 +259,7 @@ func (v *verifier) straysIn(part byte) error {
 	return errors.Join(it.Error(), it.Close())
 }
 
-// refs checks that every reference is somebody's.
+// refs checks that the owner of every reference exists.
 func (v *verifier) refs() error {
 	return v.scan([]byte{keyRef}, []byte{keyRef + 1}, func(k, _ []byte) error {
 		id, r, ok := refOfKey(k)
@@ -271,14 +272,14 @@ func (v *verifier) refs() error {
 			return v.queueRef(id, r)
 		case refUpload:
 			if u, ok := v.st.uploads[opaqueID{r.a, r.b}]; !ok || u.body != id {
-				v.report("body %d/%d is held by upload %d.%d, which is gone", id.index, id.offset, r.a, r.b)
+				v.report("body %d/%d is referenced by upload %d.%d, which does not exist", id.index, id.offset, r.a, r.b)
 			} else {
 				return v.uploadSize(u)
 			}
 		case refStage:
 			st := v.st.stages[opaqueID{r.a, r.b}]
 			if st == nil || int(r.n) >= len(st.ops) || st.ops[r.n].src != id {
-				v.report("body %d/%d is held by transaction %d.%d, which is gone", id.index, id.offset, r.a, r.b)
+				v.report("body %d/%d is referenced by transaction %d.%d, which does not exist", id.index, id.offset, r.a, r.b)
 			} else {
 				return v.sharedSize(id, st.ops[r.n].size)
 			}
@@ -295,19 +296,19 @@ func (v *verifier) queueRef(id bodyID, r ref) error {
 	q, p := QueueID(r.a), Pos{r.lane, Seq(r.b)}
 	b, c, err := v.db.Get(appendPosKey(nil, q, inEntries, p))
 	if errors.Is(err, pebble.ErrNotFound) {
-		v.report("body %d/%d is held by message %s of queue %d, which is gone", id.index, id.offset, p, q)
+		v.report("body %d/%d is referenced by message %s of queue %d, which does not exist", id.index, id.offset, p, q)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	if e, err := decodeEntry(b); err != nil || !e.shared || e.body != id {
-		v.report("body %d/%d is held by message %s of queue %d, which has another", id.index, id.offset, p, q)
+		v.report("body %d/%d is referenced by message %s of queue %d, which has a different body", id.index, id.offset, p, q)
 	}
 	return c.Close()
 }
 
-// chunks finds shared bodies that nobody holds.
+// chunks finds shared bodies without references.
 func (v *verifier) chunks() error {
 	var last bodyID
 	return v.scan([]byte{keyChunk}, []byte{keyChunk + 1}, func(k, _ []byte) error {
@@ -327,7 +328,7 @@ func (v *verifier) chunks() error {
 			return err
 		}
 		if !held {
-			v.report("body %d/%d is held by nobody", id.index, id.offset)
+			v.report("body %d/%d has no references", id.index, id.offset)
 		}
 		return nil
 	})

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// writer is the one goroutine that writes to the index: closed generations,
-// and between them the cleaning of graves and the tidying behind a drain.
+// writer is the only goroutine that writes to the index. It writes closed generations. Between them
+// it cleans up tombstones and starts compactions to reclaim space.
 type writer struct {
 	s    *Store
 	jobs chan flushJob
-	stop func() // ends it and waits, unless the index died on it; may be called twice
+	stop func() // stops the writer and waits for it, unless the index has failed; may be called more than once
 }
 
-// job is a closed generation to be written, and what to do at that state.
+// A flushJob is a closed generation to write, with an optional function to call afterward.
 type flushJob struct {
 	sealed *sealed
 	after  func(*index, metaRecord)
@@ -46,7 +46,7 @@ func (w *writer) run(ctx context.Context) {
 	defer tick.Stop()
 	t := idleCompactor{s: w.s}
 	defer t.wait()
-	tombstones := true // there may be some
+	tombstones := true // an earlier run may have left tombstones
 	for {
 		if tombstones {
 			select {
@@ -73,14 +73,14 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// A compaction or another program may take the last room of a disk for a moment, so a
-// generation that finds none is written again until roomPatience is over.
+// A compaction or another program may fill the disk briefly, so a generation that runs out of space
+// is retried for up to noSpaceTimeout.
 const (
 	noSpaceTimeout       = 5 * time.Second
 	noSpaceRetryInterval = 100 * time.Millisecond
 )
 
-// pause waits for d, and reports false if ctx ended meanwhile.
+// pause waits for d. It returns false if ctx is canceled first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -8,22 +8,22 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A branch of a distributed transaction is a staged transaction with a name. Once it is
-// prepared, a change of the master leaves it. The messages that it removes are locked, and
-// the queues that it sends to cannot be deleted, so that its commit is possible at any time.
-// Both follow from the staged operations, and are written nowhere.
+// An XA branch is a staged transaction with an XID. A prepared branch survives a change of master.
+// The messages that it removes are locked, and the queues that it sends to cannot be deleted, so
+// the branch can be committed at any time. Both restrictions are derived from the staged operations
+// and are not stored.
 
-// BranchState is what is known of a branch.
+// BranchState is the state of an XA branch.
 type BranchState uint8
 
-// The states. Their numbers are part of the stored format. Of branches that ended as their
-// transaction managers wanted only the last committed ones are remembered.
+// Branch states. The values are part of the stored format. Of the branches that their transaction
+// managers completed, only the most recent commits are remembered.
 const (
 	BranchUnknown    BranchState = iota
-	BranchPrepared               // waits for its end
-	BranchCommitted              // by its transaction manager
+	BranchPrepared               // awaiting commit or rollback
+	BranchCommitted              // committed by its transaction manager
 	BranchForced                 // committed by an operator
-	BranchRolledBack             // by an operator
+	BranchRolledBack             // rolled back by an operator
 )
 
 func (s BranchState) String() string {
@@ -34,28 +34,28 @@ func (s BranchState) String() string {
 	return fmt.Sprintf("state(%d)", uint8(s))
 }
 
-// A Branch is what the store knows of one.
+// A Branch describes an XA branch.
 type Branch struct {
 	Xid
 	State   BranchState
-	Wall    int64 // when it got into that state, as the master's clock said, in milliseconds since 1970
-	Sends   int   // while it is prepared: messages that it sends …
-	Removes int   // … and removes
+	Wall    int64 // time of the last state change by the master's clock, in milliseconds since 1970
+	Sends   int   // number of messages that a prepared branch sends
+	Removes int   // number of messages that a prepared branch removes
 }
 
-// A Touch is what one operation of a prepared branch is about: targets of a message that it
-// sends, or the place of one that it removes.
+// A Touch describes one operation of a prepared branch: either the targets of a message that the
+// branch sends, or the position of a message that it removes.
 type Touch struct {
 	Targets []Target
 	Queue   QueueID
 	Pos     Pos
-	Header  []byte // of a message that it sends, now or later
+	Header  []byte // header of a sent or scheduled message
 
-	BodySize int   // of that message, in bytes
+	BodySize int   // body size of that message, in bytes
 	Due      int64 // of a scheduled message, in milliseconds since 1970; otherwise 0
 }
 
-// Branch tells what is known of a branch.
+// Branch describes the XA branch x. The state is BranchUnknown if the store has no record of it.
 func (s *Store) Branch(x Xid) Branch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -68,8 +68,8 @@ func (s *Store) Branch(x Xid) Branch {
 	return Branch{Xid: x}
 }
 
-// Branches returns the prepared branches, and those that operators ended, as long as their
-// transaction managers have not said that they know; the oldest first.
+// Branches returns, oldest first, the prepared branches and the branches that an operator
+// completed. The latter are listed until their transaction managers forget them.
 func (s *Store) Branches() []Branch {
 	s.mu.RLock()
 	all := make([]Branch, 0, len(s.mu.branches)+len(s.mu.branchOutcomes.forced))
@@ -86,8 +86,8 @@ func (s *Store) Branches() []Branch {
 	return all
 }
 
-// Touches returns what a prepared branch does, in the order of the outcomes of its commit;
-// nil if there is none.
+// Touches returns the operations of a prepared branch, in the order of the outcomes of its commit.
+// It returns nil if x is not prepared.
 func (s *Store) Touches(x Xid) []Touch {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -131,7 +131,8 @@ func (st *stage) describe() Branch {
 	return b
 }
 
-// applyPrepare makes a staged transaction a branch, or drops it.
+// applyPrepare turns a staged transaction into a prepared branch. If that is not allowed, it drops
+// the transaction.
 func (s *Store) applyPrepare(at wal.Index, o *op) Outcome {
 	st := s.mu.stages[o.id]
 	if st == nil && o.n == 0 {
@@ -149,7 +150,7 @@ func (s *Store) applyPrepare(at wal.Index, o *op) Outcome {
 		return out
 	}
 	if e := s.mu.branchOutcomes.byXid[*o.xid]; e != nil {
-		s.forgetBranchOutcome(e) // its transaction manager uses the name again
+		s.forgetBranchOutcome(e) // the transaction manager is reusing the XID
 	}
 	s.stageDelta(st.id, st)
 	st.prepared, st.xid, st.wall = true, *o.xid, o.wall
@@ -158,7 +159,7 @@ func (s *Store) applyPrepare(at wal.Index, o *op) Outcome {
 	return out
 }
 
-// mayPrepare tells why a transaction cannot be prepared.
+// mayPrepare returns Done if the transaction can be prepared, and otherwise the reason why not.
 func (st *state) mayPrepare(x Xid, t *stage) (Code, BranchState) {
 	if st.branches[x] != nil {
 		return KnownBranch, BranchPrepared
@@ -204,8 +205,8 @@ func (o *op) sendsTo() []QueueID {
 	return ids
 }
 
-// hold locks the messages that a prepared branch removes and keeps the queues that it sends
-// to, for n 1; for -1 it lets them go.
+// adjustLocks, with n = 1, locks the messages that a prepared branch removes and protects the
+// queues that it sends to from deletion. With n = -1 it releases both.
 func (st *state) adjustLocks(t *stage, n int) {
 	st.preparedOps += n * len(t.ops)
 	for i := range t.ops {
@@ -237,13 +238,14 @@ func (q *queue) locked(p Pos) bool {
 	return ok
 }
 
-// held reports whether a prepared branch needs the queue. A durable subscription may go at
-// any time: its subscriber does not want what is in it.
+// neededByBranch reports whether a prepared branch prevents the deletion of q. A durable
+// subscription can always be deleted, because its subscriber has unsubscribed from its messages.
 func (q *queue) neededByBranch() bool {
 	return q.kind == KindQueue && (q.preparedSends > 0 || len(q.locks) > 0)
 }
 
-// commitBranch has the operations of a branch take effect. Their outcomes come before its own.
+// commitBranch applies the operations of a prepared branch. Their outcomes precede the outcome of
+// the commit.
 func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	st := s.mu.branches[*o.xid]
 	if st == nil {
@@ -262,7 +264,7 @@ func (s *Store) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	return append(outs, Outcome{Index: at})
 }
 
-// release ends that a branch is one: what it needs is free.
+// release releases the locks of a branch and removes it from the prepared branches.
 func (s *Store) release(st *stage) {
 	s.mu.adjustLocks(st, -1)
 	delete(s.mu.branches, st.xid)
@@ -281,7 +283,7 @@ func (s *Store) applyRollback(at wal.Index, o *op) Outcome {
 	return Outcome{Index: at}
 }
 
-// applyForget ends the memory of what an operator decided.
+// applyForget deletes the record of an operator's decision.
 func (s *Store) applyForget(at wal.Index, o *op) Outcome {
 	e := s.mu.branchOutcomes.byXid[*o.xid]
 	if e == nil || e.State == BranchCommitted {
@@ -291,7 +293,7 @@ func (s *Store) applyForget(at wal.Index, o *op) Outcome {
 	return Outcome{Index: at}
 }
 
-// noBranch is the outcome of an operation on a branch that is in another state.
+// noBranch returns the outcome of an operation on a branch that is unknown or in the wrong state.
 func (s *Store) noBranch(at wal.Index, o *op) Outcome {
 	if s.mu.branches[*o.xid] != nil {
 		return Outcome{Code: KnownBranch, Branch: BranchPrepared, Index: at}

@@ -4,30 +4,31 @@ import (
 	"encoding/binary"
 )
 
-// A preparation is what a batch is to be prepared as, instead of taking effect.
+// A preparation identifies the XA branch that a batch is prepared as.
 type preparation struct {
 	xid  Xid
 	wall int64
 }
 
-// Prepare makes the operations of the batch a prepared branch of a distributed transaction:
-// they take effect with CommitBranch, or never. The batch has one outcome: Done, or
-// KnownBranch (Outcome.Branch is its state), Locked, NoQueue or NoMessage, and nothing is
-// left of it. wall is the time in milliseconds since 1970.
+// Prepare turns the batch into a prepared XA branch, whose operations take effect only with
+// CommitBranch. The batch has a single outcome. It is Done on success. Otherwise it is KnownBranch
+// (with the state in Outcome.Branch), Locked, NoQueue or NoMessage, and the batch is discarded.
+// wall is the time in milliseconds since 1970.
 func (b *Batch) Prepare(x Xid, wall int64) {
 	if b.checkXid(&x) {
 		b.prepare = &preparation{x, wall}
 	}
 }
 
-// CommitBranch has all operations of a prepared branch take effect. Their outcomes come
-// before its own, which is NoBranch, or KnownBranch with its state, if the branch is not
-// prepared. An operator's decision is remembered until ForgetBranch.
+// CommitBranch applies all operations of a prepared branch. Their outcomes precede the outcome of
+// the commit itself. If the branch is not prepared, that outcome is NoBranch, or KnownBranch with
+// the branch's state. An operator's decision is remembered until ForgetBranch.
 func (b *Batch) CommitBranch(x Xid, operator bool, wall int64) {
 	b.endBranch(opCommitBranch, x, operator, wall)
 }
 
-// RollbackBranch undoes a prepared branch; otherwise it is as CommitBranch.
+// RollbackBranch discards a prepared branch. Its arguments and failure outcomes are those of
+// CommitBranch.
 func (b *Batch) RollbackBranch(x Xid, operator bool, wall int64) {
 	b.endBranch(opRollbackBranch, x, operator, wall)
 }
@@ -43,7 +44,8 @@ func (b *Batch) endBranch(t opType, x Xid, operator bool, wall int64) {
 	b.end()
 }
 
-// ForgetBranch ends the memory of an operator's decision: the transaction manager knows it.
+// ForgetBranch deletes the record of an operator's decision, after the transaction manager has
+// learned of it.
 func (b *Batch) ForgetBranch(x Xid) {
 	if !b.checkXid(&x) {
 		return
@@ -56,7 +58,7 @@ func (b *Batch) ForgetBranch(x Xid) {
 
 func (b *Batch) checkXid(x *Xid) bool {
 	if len(x.Global) > MaxXid || len(x.Branch) > MaxXid {
-		b.invalid("a branch with a name of %d and %d bytes, at most %d are allowed", len(x.Global), len(x.Branch), MaxXid)
+		b.invalid("XID has a global ID of %d bytes and a branch qualifier of %d bytes, the limit for each is %d", len(x.Global), len(x.Branch), MaxXid)
 		return false
 	}
 	b.version = max(b.version, opPrepare.since())
@@ -65,8 +67,8 @@ func (b *Batch) checkXid(x *Xid) bool {
 
 func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }
 
-// prepare sends the operations ahead in pieces, the last one together with the prepare: a
-// small branch takes one entry.
+// prepare proposes the operations in staged pieces. The last piece is proposed together with the
+// prepare operation, so a small branch needs only one log entry.
 func (p *proposal) prepare(done func(Result, error)) {
 	id := p.newID()
 	var pieces uint64
@@ -76,7 +78,7 @@ func (p *proposal) prepare(done func(Result, error)) {
 		n = 2
 	}
 	buf = appendPrepare(buf, id, pieces, p.b.prepare)
-	p.b = nil // the pieces have all of it
+	p.b = nil // the pieces contain all of the data
 	p.log.Propose(frame(buf, opPrepare.since(), n), func(r any, err error) {
 		finish(r, err, func(r Result, err error) {
 			if err == nil {

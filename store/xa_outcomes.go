@@ -10,25 +10,26 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// maxEndings is how many committed branches are remembered, and how many that operators
-// ended. It is part of the format: every node forgets the same.
+// maxBranchOutcomes limits the number of remembered commits and, separately, the number of
+// remembered operator decisions. It is part of the format, because every node must forget the same
+// branches.
 const maxBranchOutcomes = 10_000
 
-// An ending is how a branch ended. It does not change.
+// A branchOutcome records how an XA branch was completed. It is immutable.
 type branchOutcome struct {
-	n uint64 // in the order of the log
+	n uint64 // serial number, in log order
 	Branch
-	uses []Use // of one that an operator ended
+	uses []Use // set only if an operator completed the branch
 }
 
-// A Use is that a branch sent to a queue, or took from it.
+// A Use records that a branch sent to a queue or, if Takes is set, consumed from it.
 type Use struct {
 	Queue QueueID
 	Takes bool
 }
 
-// Uses returns which queues a branch had to do with that an operator ended, as long as its
-// transaction manager has not said that it knows.
+// Uses returns the queues used by a branch that an operator completed. The result is available
+// until the transaction manager forgets the branch.
 func (s *Store) Uses(x Xid) []Use {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -38,7 +39,7 @@ func (s *Store) Uses(x Xid) []Use {
 	return nil
 }
 
-// uses lists each queue of a staged transaction once.
+// uses returns the distinct uses of queues in a staged transaction.
 func (st *stage) uses() []Use {
 	known := make(map[Use]struct{})
 	for i := range st.ops {
@@ -55,20 +56,20 @@ func (st *stage) uses() []Use {
 
 func (u Use) number() uint64 { return uint64(u.Queue)<<1 | uint64(bit(u.Takes)) }
 
-// endings are those that are remembered.
+// branchOutcomes holds the remembered outcomes of completed branches.
 type branchOutcomes struct {
-	next   uint64 // number of the next
-	limit  int    // maxEndings
+	next   uint64 // serial number of the next outcome
+	limit  int    // maxBranchOutcomes, except in tests
 	byXid  map[Xid]*branchOutcome
-	recent []*branchOutcome // committed by their transaction managers, the oldest first
-	forced []*branchOutcome // by operators
+	recent []*branchOutcome // committed by their transaction managers, oldest first
+	forced []*branchOutcome // completed by operators
 }
 
 func newBranchOutcomes() branchOutcomes {
 	return branchOutcomes{limit: maxBranchOutcomes, byXid: make(map[Xid]*branchOutcome)}
 }
 
-// listOf returns the list that an ending is in.
+// listOf returns the list that e belongs in.
 func (l *branchOutcomes) listOf(e *branchOutcome) *[]*branchOutcome {
 	if e.State == BranchCommitted {
 		return &l.recent
@@ -82,7 +83,7 @@ func (l *branchOutcomes) add(e *branchOutcome) {
 	l.byXid[e.Xid] = e
 }
 
-// remove forgets an ending.
+// remove forgets the outcome e.
 func (l *branchOutcomes) remove(e *branchOutcome) {
 	list := l.listOf(e)
 	i := slices.Index(*list, e)
@@ -92,7 +93,7 @@ func (l *branchOutcomes) remove(e *branchOutcome) {
 
 const branchOutcomeMemory = 256
 
-// ended notes how the branch of o ended.
+// recordBranchOutcome records how the branch named by o was completed.
 func (s *Store) recordBranchOutcome(o *op, state BranchState, uses []Use) {
 	l := &s.mu.branchOutcomes
 	e := &branchOutcome{l.next, Branch{Xid: *o.xid, State: state, Wall: o.wall}, uses}
@@ -115,11 +116,11 @@ func appendBranchOutcomeKey(b []byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, keyBranchOutcome), n)
 }
 
-// endingWithUses is the version of an ending behind whose name the queues stand that its branch
-// used: their number, and for each its id, doubled, and one more if messages were taken from it.
+// branchOutcomeWithUses is the record version in which the XID is followed by the queues that the
+// branch used: their count, then for each queue 2*ID, plus 1 if the branch consumed from it.
 const branchOutcomeWithUses = 2
 
-// append encodes an ending: version, state, time, name.
+// append encodes the outcome: version, state, time and XID.
 func (e *branchOutcome) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if len(e.uses) > 0 {
@@ -143,7 +144,7 @@ func decodeBranchOutcome(n uint64, b []byte) (*branchOutcome, error) {
 	version := r.versionUpTo(branchOutcomeWithUses)
 	e := &branchOutcome{n: n}
 	if e.State = BranchState(r.byte()); e.State < BranchCommitted || e.State > BranchRolledBack {
-		r.fail("a branch that ended in state %d", e.State)
+		r.fail("completed branch has state %d", e.State)
 	}
 	e.Wall = r.varint()
 	e.Xid = r.xid()
@@ -156,7 +157,7 @@ func decodeBranchOutcome(n uint64, b []byte) (*branchOutcome, error) {
 	return e, r.end()
 }
 
-// endings writes what the generation changed of them.
+// branchOutcomes writes the generation's changes to the outcomes of branches.
 func (f *flush) branchOutcomes() {
 	for n, e := range f.sl.gen.branchOutcomes {
 		k := appendBranchOutcomeKey(nil, n)
@@ -172,14 +173,14 @@ func (f *flush) branchOutcomes() {
 func readBranchOutcomes(r pebble.Reader, st *state) error {
 	return scan(r, []byte{keyBranchOutcome}, []byte{keyBranchOutcome + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
-			return fmt.Errorf("%w: key of %d bytes of a branch that ended", ErrCorrupt, len(k))
+			return fmt.Errorf("%w: key of a completed branch has %d bytes", ErrCorrupt, len(k))
 		}
 		e, err := decodeBranchOutcome(binary.BigEndian.Uint64(k[1:]), v)
 		if err != nil {
-			return fmt.Errorf("branch that ended: %w", err)
+			return fmt.Errorf("completed branch: %w", err)
 		}
 		if e.n >= st.branchOutcomes.next {
-			return fmt.Errorf("%w: branch that ended as number %d, the next is %d", ErrCorrupt, e.n, st.branchOutcomes.next)
+			return fmt.Errorf("%w: completed branch has number %d, but the next number is %d", ErrCorrupt, e.n, st.branchOutcomes.next)
 		}
 		st.branchOutcomes.add(e)
 		return nil

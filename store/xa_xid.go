@@ -6,18 +6,19 @@ import (
 	"math"
 )
 
-// An Xid names a branch of a distributed transaction, as its transaction manager does
-// [XA §4.2].
+// An Xid identifies a branch of a distributed transaction. The transaction manager assigns it [XA
+// §4.2].
 type Xid struct {
 	Format int32
-	Global string // of the transaction; at most MaxXid bytes, as is Branch
-	Branch string // unique within the transaction
+	Global string // global transaction ID, at most MaxXid bytes
+	Branch string // branch qualifier, unique within the transaction, at most MaxXid bytes
 }
 
 // MaxXid is the longest Global and Branch of an Xid in bytes.
 const MaxXid = 64
 
-// String returns the three parts, the bytes in hex, as operators name a branch.
+// String returns the form in which operators name a branch: the format ID and the two other parts
+// in hexadecimal.
 func (x Xid) String() string { return fmt.Sprintf("%d:%x:%x", x.Format, x.Global, x.Branch) }
 
 func (x *Xid) append(b []byte) []byte {
@@ -31,7 +32,7 @@ func (x *Xid) append(b []byte) []byte {
 func (r *reader) xid() Xid {
 	format := r.varint()
 	if format < math.MinInt32 || format > math.MaxInt32 {
-		r.fail("format %d of a branch", format)
+		r.fail("XID format %d is out of range", format)
 	}
 	return Xid{int32(format), r.string(MaxXid), r.string(MaxXid)}
 }
