@@ -47,7 +47,7 @@ func copies(t *testing.T, fs vfs.FS, want int) []*Copy {
 	t.Helper()
 	all, err := Copies(fs, "/backup")
 	if err != nil || len(all) != want {
-		t.Fatalf("%d copies, want %d, %v", len(all), want, err)
+		t.Fatalf("%d backups, want %d, %v", len(all), want, err)
 	}
 	return all
 }
@@ -61,8 +61,8 @@ func sumOf(t *testing.T, c *Copy, fs vfs.FS, at wal.Index) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// A copy holds what the node held at each entry that it reaches, and so does the new cluster
-// that is made of it.
+// At each entry that it covers, a backup has the same contents as the node had. So does a new
+// cluster restored from the backup.
 func TestRestore(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -77,7 +77,7 @@ func TestRestore(t *testing.T) {
 	h.Send(100)
 	second := makeCopy(t, r, h)
 	if second.Linked == 0 || second.Gap {
-		t.Errorf("the second copy: %d bytes linked, gap %v", second.Linked, second.Gap)
+		t.Errorf("second backup: %d bytes linked, gap %v", second.Linked, second.Gap)
 	}
 	end, last := h.Digest()
 	h.Stop()
@@ -106,11 +106,11 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := c.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, to); err == nil || !strings.Contains(err.Error(), "not empty") {
-			t.Errorf("a second time: %v", err)
+			t.Errorf("second restore into the same directory: %v", err)
 		}
 		again := start(t, disk)
 		if again.Cluster() == h.Cluster() {
-			t.Error("it is the old cluster")
+			t.Error("the restored cluster has the old cluster ID")
 		}
 		again.Send(1)
 		if q, _ := again.Store.Lookup(store.KindQueue, "q"); q.Depth != want.messages+1 {
@@ -120,7 +120,8 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// A restore that is killed leaves nothing that a node would start with: an empty one would serve.
+// A node must refuse to start from an interrupted restore. Otherwise it could serve clients from an
+// empty store.
 func TestKilledRestore(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(20)
@@ -140,7 +141,7 @@ func TestKilledRestore(t *testing.T) {
 		names, _ := disk.List(lone.Dir)
 		if _, err := seat.LoadIdentity(disk, lone.Dir); err != nil && len(names) > 0 && replica.Finished(disk, lone.Dir) == nil {
 			t.Fatalf("killed at operation %d: a node would start with %v", killed, names)
-		} else if err != nil && slices.Contains(names, storedir.Log) { // between its last steps
+		} else if err != nil && slices.Contains(names, storedir.Log) { // killed during the final steps
 			if err := made.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, made.Position); err != nil {
 				t.Fatalf("killed at operation %d, and repeated: %v", killed, err)
 			}
@@ -148,7 +149,7 @@ func TestKilledRestore(t *testing.T) {
 	}
 }
 
-// A command that was killed while it read a backup leaves a store that has got further.
+// Digest ignores the temporary store of a killed command, which may be at a later entry.
 func TestDigestAfterKill(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(20)
@@ -180,18 +181,18 @@ func TestDigestAfterKill(t *testing.T) {
 	}
 }
 
-// Copies within a copy would be seen by nobody.
+// Open rejects the directory of a single backup, because backups nested inside it would never be
+// listed.
 func TestOpenCopy(t *testing.T) {
 	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
 	made := makeCopy(t, open(t, fs), h)
 	if r, err := Open(fs, made.dir); err == nil {
-		t.Errorf("opened, and closed: %v", r.Close())
+		t.Errorf("Open succeeded; Close: %v", r.Close())
 	}
 	copies(t, fs, 1)
 }
 
-// A node that has fallen behind is no source for a copy that would have less than the one before;
-// and if there is such a copy, the earlier one still has the moments that it has.
+// Make rejects a lagging node whose backup would be older than the previous backup.
 func TestCopyOfLaggard(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)
@@ -211,13 +212,13 @@ func TestCopyOfLaggard(t *testing.T) {
 	}
 	defer lagging.Close()
 	if _, err := r.Make(t.Context(), lagging, Options{}); !errors.Is(err, ErrBehind) {
-		t.Errorf("a copy that has less: %v", err)
+		t.Errorf("backup of a lagging node: got %v, want ErrBehind", err)
 	}
 	copies(t, fs, 1)
 }
 
-// A node that was killed while it took a snapshot has a state that its log does not reach: that is what
-// it holds.
+// A node that was killed while it installed a snapshot has a state that is ahead of its log. The
+// backup contains that state.
 func TestStoppedWhileInstalling(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(200)
@@ -238,11 +239,11 @@ func TestStoppedWhileInstalling(t *testing.T) {
 	}
 	defer node.Close()
 	if made := makeCopy(t, open(t, vfs.NewMem()), node); made.Holds.Messages == 0 {
-		t.Error("the copy is empty")
+		t.Error("the backup is empty")
 	}
 }
 
-// both has the backup on one disk, and everything else on another.
+// splitFS reads /backup from one file system and uses another for everything else.
 type splitFS struct {
 	*vfs.MemFS
 	backup vfs.FS
@@ -259,13 +260,13 @@ func (b splitFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 }
 func (b splitFS) List(name string) ([]string, error) { return b.of(name).List(name) }
 
-// moody fails at the n-th call.
+// A flakySource fails all calls to Read after the first left calls.
 type flakySource struct {
 	Source
 	left int
 }
 
-var errLinkDown = errors.New("the line broke")
+var errLinkDown = errors.New("the network link is down")
 
 func (m *flakySource) Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error) {
 	if m.left--; m.left < 0 {
@@ -274,7 +275,8 @@ func (m *flakySource) Read(ctx context.Context, checkpointID, file string) (io.R
 	return m.Source.Read(ctx, checkpointID, file)
 }
 
-// However often it is broken off, there is no half copy, and what has come is not sent again.
+// Interrupted attempts never leave an incomplete backup in the list, and their files are not
+// transferred again.
 func TestBrokenOff(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -291,7 +293,7 @@ func TestBrokenOff(t *testing.T) {
 	}
 	made := makeCopy(t, r, h)
 	if made.Linked == 0 {
-		t.Error("nothing of the attempts before was used")
+		t.Error("no file of the earlier attempts was reused")
 	}
 	if names, _ := fs.List("/backup"); len(names) != 2 {
 		t.Errorf("left behind: %v", names)
@@ -304,7 +306,8 @@ func TestBrokenOff(t *testing.T) {
 	}
 }
 
-// On the node's own disk a copy that came to nothing takes no room from clients until the next one begins.
+// A failed backup on the node's own disk is removed immediately, so that it takes no space from
+// clients.
 func TestBrokenOffBesideStore(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(300)
@@ -316,7 +319,7 @@ func TestBrokenOffBesideStore(t *testing.T) {
 	}
 }
 
-// A small disk has room for so many bytes.
+// A smallDisk has a fixed capacity in bytes.
 type smallDisk struct {
 	vfs.FS
 	capacity int64
@@ -338,7 +341,7 @@ func bytesIn(fs vfs.FS, dir string) (n int64) {
 	return n
 }
 
-// What is left of an attempt is in nobody's way when the node has other files by now.
+// Leftover files that cannot be reused are removed before the free space is checked.
 func TestRoomOfRest(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(300)
@@ -349,14 +352,14 @@ func TestRoomOfRest(t *testing.T) {
 	}
 	all := copies(t, disk, 1)
 	whole := bytesIn(disk, "/backup")
-	if err := disk.Rename(all[0].dir, all[0].dir+partial); err != nil { // it was being removed
+	if err := disk.Rename(all[0].dir, all[0].dir+partial); err != nil { // simulate an interrupted removal
 		t.Fatal(err)
 	}
 	r.fs = smallDisk{disk, extraSpace + whole*3/2}
 	makeCopy(t, r, h)
 }
 
-// A byte that changes in any file is found, by check and by restore.
+// Check detects a flipped bit in any file.
 func TestDamage(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -394,7 +397,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// What is damaged in a copy keeps nobody from the next one, which does without it.
+// A damaged backup does not prevent the next backup, which does not reuse the damaged files.
 func TestCopyBesideDamage(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -423,12 +426,12 @@ func TestCopyBesideDamage(t *testing.T) {
 	if err := next.Check(t.Context(), fs, io.Discard); err != nil {
 		t.Error(err)
 	}
-	if err := fs.Remove(fs.PathJoin(next.dir, manifestFile)); err != nil { // by somebody who was removing the copy
+	if err := fs.Remove(fs.PathJoin(next.dir, manifestFile)); err != nil { // simulate a partial manual removal
 		t.Fatal(err)
 	}
 	last := makeCopy(t, r, h)
 	if all, err := Copies(fs, "/backup"); len(all) != 2 || all[1].Name != last.Name || !errors.Is(err, ErrDamaged) {
-		t.Errorf("%d copies can be read, want 2, %v", len(all), err)
+		t.Errorf("%d backups are readable, want 2, %v", len(all), err)
 	}
 }
 
@@ -458,7 +461,7 @@ func flip(t *testing.T, fs vfs.FS, name string, at int64) {
 	}
 }
 
-// A stream is a whole copy, or none.
+// A complete stream unpacks to a valid backup, and a truncated stream is rejected.
 func TestStream(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)
@@ -485,7 +488,8 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// Checkpoints do not take the last room of a node's disk. One that is asked for then is made.
+// Checkpoints are removed when the node's disk becomes nearly full. A checkpoint requested
+// afterward is kept.
 func TestShort(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(10)
@@ -515,12 +519,13 @@ func TestShort(t *testing.T) {
 	}
 }
 
-// unlocked is what NFS is where nobody runs its service for locks.
+// noLockFS behaves like NFS without a lock service.
 type noLockFS struct{ vfs.FS }
 
 func (noLockFS) Lock(string) (io.Closer, error) { return nil, syscall.ENOLCK }
 
-// Where there are no locks nobody is waited for.
+// A file system without locks causes an error other than ErrBusy, so that callers do not wait for
+// the lock.
 func TestNoLocks(t *testing.T) {
 	if _, err := Open(noLockFS{vfs.NewMem()}, "/backup"); err == nil || errors.Is(err, ErrBusy) {
 		t.Error(err)
@@ -535,7 +540,7 @@ func TestPrune(t *testing.T) {
 	for range 3 {
 		makeCopy(t, r, h)
 	}
-	// They go before the next copy is made, which may need their room.
+	// Old backups are removed first, because the new backup may need their space.
 	if made, err := r.Make(t.Context(), &flakySource{h, 0}, Options{Keep: 2}); len(made.Gone) != 1 || !errors.Is(err, errLinkDown) {
 		t.Fatalf("%v, %v", made.Gone, err)
 	}
@@ -547,8 +552,8 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// Disks were lost, an empty cluster came up, and the copies go on each night. They take the place of
-// each other, and not that of the last one which has something.
+// After all disks were lost, nightly backups continue with a new, empty cluster. They replace each
+// other but never the last backup of the lost cluster.
 func TestPruneAfterLoss(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, fs)
@@ -568,7 +573,7 @@ func TestPruneAfterLoss(t *testing.T) {
 	}
 }
 
-// A tardy node has a clock that is an hour late.
+// A slowClockSource is a node whose clock is an hour slow.
 type slowClockSource struct{ Source }
 
 func (n slowClockSource) Begin(ctx context.Context) (Shot, error) {
@@ -577,7 +582,8 @@ func (n slowClockSource) Begin(ctx context.Context) (Shot, error) {
 	return s, err
 }
 
-// The newest copy is the one that was made last: it is restored, and stays.
+// The backup created last is the newest, whatever the clock says. Find selects it, and Prune keeps
+// it.
 func TestClockSetBack(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()

@@ -15,8 +15,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Check reads all of a copy: each file is there with its checksum, each record of the state is
-// sound, and the log goes on behind it without a gap. Findings are written to w, a line each.
+// Check verifies a backup completely: every file matches its checksum, every record of the state is
+// consistent, and the archived log continues from the state without a gap. It writes one line per
+// problem to w.
 func (c *Copy) Check(ctx context.Context, disk vfs.FS, w io.Writer) error {
 	for _, f := range c.Files {
 		if err := c.read(ctx, disk, f, ""); err != nil {
@@ -28,7 +29,7 @@ func (c *Copy) Check(ctx context.Context, disk vfs.FS, w io.Writer) error {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if c.Holds = &summary; summary.Applied != c.Position || summary.Term != c.Term {
-		return fmt.Errorf("%w: its state is at entry %d, not %d", ErrDamaged, summary.Applied, c.Position)
+		return fmt.Errorf("%w: the state is at entry %d, expected %d", ErrDamaged, summary.Applied, c.Position)
 	}
 	return c.checkLog(disk)
 }
@@ -45,21 +46,21 @@ func (c *Copy) checkLog(disk vfs.FS) error {
 			return fmt.Errorf("%w: log: %w", ErrDamaged, err)
 		}
 		if r.First != next {
-			return fmt.Errorf("%w: the log goes on with entry %d, not %d", ErrDamaged, r.First, next)
+			return fmt.Errorf("%w: the log continues at entry %d, expected %d", ErrDamaged, r.First, next)
 		}
 		next = r.Last + 1
 	}
 	if next <= end {
-		return fmt.Errorf("%w: the log ends with entry %d, not %d", ErrDamaged, next-1, end)
+		return fmt.Errorf("%w: the log ends at entry %d, expected %d", ErrDamaged, next-1, end)
 	}
 	return nil
 }
 
-// Digest returns the sum over what a store holds at an entry, as store verify --compare shows
-// it for nodes. It works in a directory that it makes and removes, on the disk of the copy where
-// that can be.
+// Digest returns the digest of the store's contents at log entry at, the same value that "store
+// verify --compare" prints for a node. It creates and removes the directory tmp, which should be on
+// the same disk as the backup.
 func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index) (sum [sha256.Size]byte, err error) {
-	if err := disk.RemoveAll(tmp); err != nil { // of a run that was killed
+	if err := disk.RemoveAll(tmp); err != nil { // left by a run that was killed
 		return sum, err
 	}
 	defer func() { err = errors.Join(err, disk.RemoveAll(tmp)) }()
@@ -74,8 +75,8 @@ func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index
 	return DigestAt(disk, disk.PathJoin(tmp, storedir.State), l, at)
 }
 
-// DigestAt applies a log to the index of a stopped node up to an entry, and returns the sum over what
-// the store holds then. It changes the index.
+// DigestAt applies the log l up to entry at to the index of a stopped node and returns the store's
+// digest. It modifies the index.
 func DigestAt(disk vfs.FS, index string, l *wal.Log, at wal.Index) (sum [sha256.Size]byte, err error) {
 	s, err := store.Open(index, store.Options{FS: disk})
 	if err != nil {
@@ -88,15 +89,15 @@ func DigestAt(disk vfs.FS, index string, l *wal.Log, at wal.Index) (sum [sha256.
 	}
 	got, sum, err := s.Digest()
 	if err == nil && got != at {
-		err = fmt.Errorf("the state is at entry %d, not %d", got, at)
+		err = fmt.Errorf("the state is at entry %d, expected %d", got, at)
 	}
 	return sum, err
 }
 
-// Offline is the log of a store that nobody can propose to.
+// Offline adapts a log on disk to a read-only store.Log.
 type Offline struct{ *wal.Log }
 
-// Propose refuses.
+// Propose always fails with store.ErrRefused.
 func (Offline) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
 
 // Entry reads an entry for the store.

@@ -1,37 +1,39 @@
-// Package backup copies the store of a node, running or not, keeps the copies, checks them,
-// and makes new stores of them.
+// Package backup creates backups of a running or stopped node, manages and verifies them, and
+// restores new stores from them.
 //
-// # The directory of a backup
+// # Layout of a backup directory
 //
-//	LOCK                          held by whoever changes something
-//	20261223T193000.123Z/         a copy: the state at one entry of the log, and the log behind it
-//	    BACKUP                    what is in it; written last
+//	LOCK                          held by the process that modifies the directory
+//	20261223T193000.123Z/         a backup: the state at one log entry, and the log after it
+//	    BACKUP                    the manifest, written last
 //	    state/                    the files of the checkpoint
-//	    log/                      entries behind it, as package wal has them
-//	    TIMES                     when which entry had been committed
-//	    log-2/, TIMES-2, …        what came when those were full
-//	20261223T203000.456Z.partial/ one that is being made, or was broken off
-//	    FILES                     what is in its state/ already
+//	    log/                      the archived log, in the format of package wal
+//	    TIMES                     the times at which entries had been committed
+//	    log-2/, TIMES-2, …        further parts of the archived log
+//	20261223T203000.456Z.partial/ a backup that is in progress or was interrupted
+//	    FILES                     the files that are already in state/
 //
-// A copy gets its name when it is whole and durable. Tables of the index never change, so
-// those that the copy before has as well are linked, not sent: each copy is whole by itself,
-// and removing one harms no other. The log of the newest copy grows until the next one
-// begins, so that the two leave no gap.
+// A backup gets its final name when it is complete and durable. Index tables are immutable, so
+// tables that the previous backup also has are hard-linked instead of transferred. Each backup is
+// self-contained, and removing one does not affect the others. The archived log of the newest
+// backup grows until the next backup starts, so there is no gap between the two.
 //
-// The Keeper is the node's side, Repository the directory's; a Source joins them.
+// A Keeper serves backups on the node, and a Repository manages the directory. The Source interface
+// connects them.
 package backup
 
 import "errors"
 
 var (
-	// ErrDamaged says that a copy is not what it was when it was made.
+	// ErrDamaged indicates that a backup is corrupt or incomplete.
 	ErrDamaged = errors.New("the backup is damaged")
-	// ErrBusy says that somebody else changes a directory of backups.
+	// ErrBusy indicates that another process is modifying the backup directory.
 	ErrBusy = errors.New("is being written by another command")
-	// ErrCut says that entries that are asked for are no longer in a node's log.
-	ErrCut = errors.New("the node's log does not go back so far")
-	// ErrBehind says that a node lacks what others have committed.
-	ErrBehind = errors.New("the node is behind others")
-	// ErrNoShot says that a checkpoint has been given up.
-	ErrNoShot = errors.New("the node has given up this checkpoint: nobody read it for a minute, or its disk is nearly full")
+	// ErrCut indicates that the requested entries are not in the node's log, because it was
+	// truncated or has a different history.
+	ErrCut = errors.New("the node's log does not contain the requested entries")
+	// ErrBehind indicates that a node lacks entries that other nodes have committed.
+	ErrBehind = errors.New("the node lags behind the other nodes")
+	// ErrNoShot indicates that the node has deleted the checkpoint.
+	ErrNoShot = errors.New("the node has deleted this checkpoint because it was not read for a minute or the disk is nearly full")
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/lone"
 )
 
-// A host is a node that can be copied.
+// A host is a test node that serves backups.
 type host struct {
 	*lone.Host
 	*Keeper

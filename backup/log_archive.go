@@ -11,23 +11,25 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// logPause is how long is waited for news of a log of which everything is there.
+// logPause is the polling interval once the archived log has caught up.
 const logPause = 500 * time.Millisecond
 
-// The log of a copy is in parts: the first one is in log and TIMES, the next one in log-2 and TIMES-2, and so on. A log is
-// read when it is opened, and its times are written anew when it has grown. So only the last part changes, and a run
-// takes no longer the more there is.
+// The archived log of a backup is split into parts. The first part is in log and TIMES, the second
+// in log-2 and TIMES-2, and so on. Opening a log reads all of it, and extending a log rewrites its
+// times file. Because only the last part is opened and modified, the cost of a run does not grow
+// with the size of the archive.
 
-// A size is that of a part of a log.
+// A partLimit is the maximum size of one part of an archived log.
 type partLimit struct {
 	bytes int64
 	marks int
 }
 
-// full is how long a part gets before the next one begins.
+// defaultPartLimit is the size at which the next part starts.
 var defaultPartLimit = partLimit{64 << 20, 4096}
 
-// nth returns the name of a part of a log, or of its times.
+// partName returns the name of the log directory or times file of a part. Parts are numbered from
+// 0.
 func partName(name string, part int) string {
 	if part == 0 {
 		return name
@@ -35,7 +37,8 @@ func partName(name string, part int) string {
 	return fmt.Sprintf("%s-%d", name, part+1)
 }
 
-// openLog opens the last part of the log of a copy. The first one begins behind its state.
+// openLog opens the last part of a backup's archived log. The first part starts after the backup's
+// checkpoint.
 func (r *Repository) openLog(c *Copy) (*wal.Log, error) {
 	l, err := r.openPart(r.fs.PathJoin(c.dir, partName(logDir, c.part)))
 	if err != nil {
@@ -54,7 +57,7 @@ func (r *Repository) openPart(dir string) (*wal.Log, error) {
 	return wal.Open(dir, wal.Options{FS: r.fs, CacheBytes: 1, FillAhead: -1})
 }
 
-// a tail is the log of a copy that is growing.
+// An archiver appends to the archived log of a backup.
 type archiver struct {
 	r    *Repository
 	copy *Copy
@@ -63,7 +66,7 @@ type archiver struct {
 	o    Options
 }
 
-// extend opens the log of a copy, lets f add to it, and notes what was added.
+// extend opens the archived log of c, calls f to append to it, and saves the new commit times.
 func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) error) error {
 	l, err := r.openLog(c)
 	if err != nil {
@@ -73,10 +76,10 @@ func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) er
 	return errors.Join(f(t), t.close())
 }
 
-// close closes the part that grows, and notes its times.
+// close closes the current part and writes its times file.
 func (t *archiver) close() error {
 	c := t.copy
-	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // times of entries that are not there would be damage
+	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // times for missing entries would make the backup look damaged
 		return err
 	}
 	text, err := json.Marshal(c.times[c.earlierMarks:])
@@ -86,7 +89,7 @@ func (t *archiver) close() error {
 	return writeMetaFile(t.r.fs, c.dir, partName(timesFile, c.part), append(text, '\n'))
 }
 
-// turn begins the next part when one is full.
+// rotate starts the next part if the current part is full.
 func (t *archiver) rotate() error {
 	fs, c := t.r.fs, t.copy
 	if t.log.Size() < t.r.partLimit.bytes && len(c.times)-c.earlierMarks < t.r.partLimit.marks {
@@ -118,8 +121,9 @@ func (t *archiver) rotate() error {
 	return err
 }
 
-// follow adds to the log of a copy what the node commits, until over is closed and nothing
-// is missing. A node that has dropped what comes next has no more: the copy ends there.
+// follow archives the entries that the node commits, until over is closed and the archive has
+// caught up. If the node has already truncated the next entry, the archive ends there without an
+// error.
 func (r *Repository) follow(ctx context.Context, src Source, c *Copy, o Options, over <-chan struct{}) error {
 	return r.extend(c, src, o, func(t *archiver) error {
 		for last := false; ; {
@@ -144,18 +148,19 @@ func (r *Repository) follow(ctx context.Context, src Source, c *Copy, o Options,
 	})
 }
 
-// close brings the log of the copy before up to where the next one begins. It reports
-// whether entries between them are missing. ErrBehind: the next one would have less.
+// closeGap extends the archived log of the previous backup c to the start of the next backup. It
+// reports whether a gap remains between them. It returns ErrBehind if the next backup would be
+// older than c.
 func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Shot, o Options) (gap bool, err error) {
 	if c.Cluster != next.Cluster {
 		return true, nil
 	}
 	err = r.extend(c, src, o, func(t *archiver) error {
 		if term, err := t.log.Term(next.Position); err == nil && term != next.Term {
-			return ErrCut // what a stopped node had there was never committed
+			return ErrCut // c was taken from a stopped node, and its entry at this index was never committed
 		}
 		err := t.pullAll(ctx, next.Position)
-		for range 3 { // a slave hears a moment later what is committed
+		for range 3 { // a slave learns of commits with a short delay
 			if !errors.Is(err, ErrBehind) {
 				break
 			}
@@ -167,22 +172,23 @@ func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Sh
 			}
 		}
 		if err == nil && t.log.LastIndex() == next.Position {
-			c.addMark(Mark{next.Position, next.Time}) // nothing may have come for long
+			c.addMark(Mark{next.Position, next.Time}) // the log may have been idle for a long time
 		}
 		return err
 	})
-	// What is damaged is no reason to have no new copy, as in readable.
+	// As in readable, a damaged backup must not prevent a new one.
 	if errors.Is(err, ErrCut) || errors.Is(err, wal.ErrCorrupt) {
 		return true, nil
 	}
 	return false, err
 }
 
-// Grow adds to the log of a copy what the node has committed since, up to an entry; 0: all. It
-// reports whether the node's log does not go back so far.
+// Grow archives the entries that the node has committed since the end of c's log, up to entry upTo.
+// If upTo is 0, it archives all of them. gap reports that the node's log does not reach back far
+// enough.
 func (r *Repository) Grow(ctx context.Context, src Source, c *Copy, upTo wal.Index, o Options) (gap bool, err error) {
 	if _, err := r.fs.Stat(r.fs.PathJoin(c.dir, manifestFile)); err != nil {
-		return false, err // somebody has removed the copy, and a log alone would look like a damaged one
+		return false, err // the backup was removed, and a log alone would look like a damaged backup
 	}
 	err = r.extend(c, src, o, func(t *archiver) error { return t.pullAll(ctx, upTo) })
 	if errors.Is(err, ErrCut) {
@@ -199,7 +205,8 @@ func (t *archiver) pullAll(ctx context.Context, upTo wal.Index) error {
 	}
 }
 
-// pull adds the next entries, up to one of them, and reports whether that was all.
+// pull archives the next entries, up to upTo unless that is 0. It reports whether the archive has
+// caught up.
 func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err error) {
 	from := t.log.LastIndex() + 1
 	part, err := t.src.Log(ctx, from, t.o.Reader)
@@ -208,7 +215,7 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	}
 	term, err := t.log.Term(from - 1)
 	if err == nil {
-		err = part.Follows(t.copy.Cluster, from-1, term) // a stopped node had entries that were never committed
+		err = part.Follows(t.copy.Cluster, from-1, term) // a backup of a stopped node may have entries that were never committed
 	}
 	if err != nil {
 		return false, err
@@ -230,13 +237,13 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	at := t.log.LastIndex()
 	if at >= part.Last {
 		m := Mark{at, part.Time}
-		if part.Stale { // others may have had more at that time
+		if part.Stale { // other nodes may have had later entries at that time
 			m.Time = t.copy.End().Time
 		}
 		t.copy.addMark(m)
 	}
 	if err := t.rotate(); err != nil {
-		return false, fmt.Errorf("begin another part of the log: %w", err)
+		return false, fmt.Errorf("start the next part of the archived log: %w", err)
 	}
 	return at >= part.Last || upTo > 0 && at >= upTo || len(es) == 0, nil
 }

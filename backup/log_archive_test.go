@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A long copy is one that does something else before its first file comes.
+// A hookedSource calls first before it returns the first file.
 type hookedSource struct {
 	Source
 	first func()
@@ -28,7 +28,8 @@ func (l *hookedSource) Read(ctx context.Context, checkpointID, file string) (io.
 	return l.Source.Read(ctx, checkpointID, file)
 }
 
-// While a copy is made, the one before is what there is to restore: it goes on getting the log.
+// While a new backup is in progress, a restore would use the previous one, so its log keeps being
+// archived.
 func TestLogBesideCopy(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -43,7 +44,7 @@ func TestLogBesideCopy(t *testing.T) {
 			select {
 			case <-time.After(time.Millisecond):
 			case <-late:
-				t.Fatalf("the copy before does not reach entry %d", at)
+				t.Fatalf("the previous backup does not reach entry %d", at)
 			}
 		}
 	}})
@@ -52,8 +53,8 @@ func TestLogBesideCopy(t *testing.T) {
 	}
 }
 
-// Runs that bring the log read and write as little after a day as after a minute, and each moment of the
-// day can be restored.
+// The archived log is split into bounded parts, so the cost of a run stays constant. Every point in
+// time remains restorable.
 func TestLogInParts(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -75,7 +76,7 @@ func TestLogInParts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if gap, err := r.Grow(t.Context(), h, c, 0, Options{}); gap || err != nil || c.End().Position < at {
-			t.Fatalf("it reaches to entry %d, want %d: gap %v, %v", c.End().Position, at, gap, err)
+			t.Fatalf("the backup ends at entry %d, want %d: gap %v, %v", c.End().Position, at, gap, err)
 		}
 	}
 	all := copies(t, fs, 1)
@@ -102,7 +103,7 @@ func TestLogInParts(t *testing.T) {
 	}
 }
 
-// A quick one wants the first file soon after the checkpoint.
+// A countingSource counts the log entries fetched after Begin.
 type countingSource struct {
 	Source
 	begun   bool
@@ -122,8 +123,9 @@ func (q *countingSource) Log(ctx context.Context, from wal.Index, reader string)
 	return p, err
 }
 
-// A node gives up a checkpoint that nobody reads for a minute. All that the copy before lacks of the log may take
-// longer, and no later copy could be made.
+// Make catches up on the previous backup's log before it creates the checkpoint. Catching up may
+// take more than the minute for which a node keeps an unread checkpoint, and then no backup could
+// succeed.
 func TestLogBeforeCheckpoint(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	r := open(t, vfs.NewMem())
@@ -132,11 +134,11 @@ func TestLogBeforeCheckpoint(t *testing.T) {
 	q := &countingSource{Source: h}
 	makeCopy(t, r, q)
 	if q.entries > 10 {
-		t.Errorf("%d entries were brought while the checkpoint waited", q.entries)
+		t.Errorf("%d entries were fetched after the checkpoint was created", q.entries)
 	}
 }
 
-// A copy that somebody removes while its log is brought does not come back as a damaged one.
+// Grow does not recreate a removed backup, which would then appear damaged.
 func TestGrowRemoved(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -146,13 +148,13 @@ func TestGrowRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := r.Grow(t.Context(), h, made.Copy, 0, Options{}); err == nil {
-		t.Error("it grows")
+		t.Error("Grow succeeded on a removed backup")
 	}
 	copies(t, fs, 0)
 }
 
-// The log of a restored cluster has the same numbers as that of the former one, and is no part of
-// a backup of it.
+// A restored cluster reuses the log indexes of the original cluster. Its entries must not be
+// archived in a backup of the original.
 func TestLogOfRestored(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -169,7 +171,7 @@ func TestLogOfRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := start(t, disk)
-	for _, n := range []int{10, 100} { // it has less, then more than the backup
+	for _, n := range []int{10, 100} { // first fewer, then more entries than the backup
 		again.Send(n)
 		if gap, err := r.Grow(t.Context(), again, made.Copy, 0, Options{}); !gap || err != nil {
 			t.Errorf("after %d more messages: gap %v, %v", n, gap, err)
@@ -177,7 +179,7 @@ func TestLogOfRestored(t *testing.T) {
 	}
 }
 
-// kept is a log that says from where on it was told to stay.
+// A recordingLog records the last argument of KeepLog.
 type recordingLog struct {
 	Log
 	above wal.Index
@@ -185,7 +187,8 @@ type recordingLog struct {
 
 func (k *recordingLog) KeepLog(above wal.Index) { k.above = above }
 
-// A node that was restarted keeps its log for those who came before, until they have stayed away for a day.
+// After a restart, a node retains its log for earlier readers until they have been inactive for a
+// day.
 func TestReadersAfterRestart(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)
@@ -225,14 +228,14 @@ func TestFind(t *testing.T) {
 		{Until{}, late, 40, ""},
 		{Until{Position: 40}, late, 40, ""},
 		{Until{Position: 15}, early, 15, ""},
-		{Until{Position: 9}, nil, 0, "begins at entry 10"},
-		{Until{Position: 30}, nil, 0, "reaches to entry 20"},
-		{Until{Position: 41}, nil, 0, "reaches to entry 40"},
+		{Until{Position: 9}, nil, 0, "starts at entry 10"},
+		{Until{Position: 30}, nil, 0, "ends at entry 20"},
+		{Until{Position: 41}, nil, 0, "ends at entry 40"},
 		{Until{Time: at(11)}, early, 10, ""},
 		{Until{Time: at(15)}, early, 12, ""},
 		{Until{Time: at(24)}, early, 20, ""},
-		{Until{Time: at(30)}, nil, 0, "goes on with entry 40"},
-		{Until{Time: at(9)}, nil, 0, "begins at entry 10"},
+		{Until{Time: at(30)}, nil, 0, "resumes at entry 40"},
+		{Until{Time: at(9)}, nil, 0, "starts at entry 10"},
 	} {
 		got, i, err := Find([]*Copy{early, late}, c.until)
 		if got != c.in || i != c.at || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
@@ -241,7 +244,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// A quiet night is no gap: each moment between two copies can be restored.
+// An idle period is not a gap: every point in time between two backups can be restored.
 func TestQuiet(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -250,7 +253,7 @@ func TestQuiet(t *testing.T) {
 	first := makeCopy(t, r, h)
 	second := makeCopy(t, r, h)
 	moment := second.Time.Add(-time.Nanosecond)
-	if c, at, err := Find(copies(t, fs, 2), Until{Time: moment}); err != nil || c.Name != first.Name || at < first.Position || at > second.Position { // a slow machine elects anew between them
+	if c, at, err := Find(copies(t, fs, 2), Until{Time: moment}); err != nil || c.Name != first.Name || at < first.Position || at > second.Position { // on a slow machine, an election may add entries between the backups
 		t.Errorf("entry %d, %v", at, err)
 	}
 }
@@ -264,7 +267,7 @@ func FuzzDecodePart(f *testing.F) {
 			return
 		}
 		if again, err := DecodePart(p.Append(nil)); err != nil || len(again.Entries) != len(p.Entries) {
-			t.Errorf("%+v comes back as %+v, %v", p, again, err)
+			t.Errorf("%+v round-trips as %+v, %v", p, again, err)
 		}
 	})
 }

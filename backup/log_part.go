@@ -11,19 +11,24 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A part on its way: "QPRT" | 1 | length, cluster | 1 if it is stale | last | time | term before | number of marks | position, time … |
-// number of entries | index of the first | term, kind, length, data … | CRC-32C 4 of all before.
-// Numbers are uvarints, times milliseconds since 1970.
+// The wire format of a Part is:
+//
+//	"QPRT" | 1 | length, cluster | 1 if stale, else 0 | last | time | previous term |
+//	number of marks | position, time … |
+//	number of entries | first index | term, kind, length, data … |
+//	CRC-32C of the preceding bytes (4 bytes)
+//
+// Numbers are uvarints. Times are milliseconds since 1970.
 const (
 	partMagic = "QPRT\x01"
-	// MaxPart is how long an encoded part is at most, in bytes.
+	// MaxPart is the maximum size of an encoded Part in bytes.
 	MaxPart   = partBytes + wal.MaxData + 4<<20
-	partBytes = 4 << 20 // of entries, unless the first is longer
+	partBytes = 4 << 20 // maximum bytes of entries, unless the first entry alone is larger
 )
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errPart    = errors.New("malformed part of a log")
+	errPart    = errors.New("malformed log data")
 )
 
 // Append encodes a part.
@@ -58,7 +63,7 @@ func (p *Part) Append(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
-// DecodePart reads an encoded part. Its entries point into b.
+// DecodePart decodes a Part. The data of its entries points into b.
 func DecodePart(b []byte) (p Part, err error) {
 	end := len(b) - 4
 	if end < len(partMagic) || string(b[:len(partMagic)]) != partMagic || crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {

@@ -19,28 +19,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Options of a copy.
+// Options configures a backup.
 type Options struct {
-	Rate   int64                 // bytes a second that are read from the node at most; 0: no limit
-	Reader string                // under which the node keeps its log for the next copy
-	Keep   int                   // copies that may take room while this one is made, the newest; 0: all
-	Shared bool                  // the node's store is on the disk of the backup
-	Tell   func(done, all int64) // is told of the bytes that have come; may be nil
+	Rate   int64                 // maximum bytes per second to read from the node; 0 means no limit
+	Reader string                // name under which the node retains its log for the next backup
+	Keep   int                   // number of newest backups to keep while this one is created; 0 keeps all
+	Shared bool                  // the node's store and the backup are on the same disk
+	Tell   func(done, all int64) // progress callback, in bytes; may be nil
 }
 
-// Made is what Make did.
+// Made is the result of Make.
 type Made struct {
 	*Copy
-	Sent   int64    // bytes of files that came from the node
-	Linked int64    // bytes of files that the copy before has as well
-	Gap    bool     // there is a time behind the copy before that neither of them has
-	Gone   []string // copies that were removed, also if this one came to nothing
+	Sent   int64    // bytes of files transferred from the node
+	Linked int64    // bytes of files linked from the previous backup or attempt
+	Gap    bool     // some log entries between the previous backup and this one are in neither
+	Gone   []string // backups that were removed; set even if this backup failed
 }
 
-const extraSpace = 64 << 20 // for the log behind the checkpoint, and for what a disk keeps for itself
+const extraSpace = 64 << 20 // for the log after the checkpoint and for file system overhead
 
-// Make makes a copy of a node. Files that the copies before have are linked. After an error
-// nothing looks like a copy; what has come is used the next time.
+// Make creates a backup of a node. Files that earlier backups already have are hard-linked. After
+// an error, the partial backup is never listed or restored, and the next run reuses the files that
+// were transferred.
 func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made, err error) {
 	if o.Keep > 0 {
 		if made.Gone, err = r.Prune(o.Keep); err != nil {
@@ -51,18 +52,18 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	if err != nil {
 		return made, err
 	}
-	if len(all) > 0 { // before there is a checkpoint, which the node keeps for a minute only where nobody reads it
-		_, _ = r.Grow(ctx, src, all[len(all)-1], 0, o) // what is wrong shows below
+	if len(all) > 0 { // catch up first, because the node keeps an unread checkpoint for only a minute
+		_, _ = r.Grow(ctx, src, all[len(all)-1], 0, o) // closeGap reports any error
 	}
 	s, err := src.Begin(ctx)
 	if err != nil {
-		return made, fmt.Errorf("begin a copy: %w", err)
+		return made, fmt.Errorf("start the backup: %w", err)
 	}
 	defer endCheckpoint(ctx, src, s.ID)
 	if len(all) > 0 {
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {
-			err = fmt.Errorf("the copy before has more: copy another node, or wait until this one has caught up (%w)", err)
+			err = fmt.Errorf("the previous backup is more recent than this node: back up another node, or wait until this node has caught up (%w)", err)
 		}
 		if err != nil {
 			return made, err
@@ -80,7 +81,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 		m.previous = all[len(all)-1]
 	}
 	if err := m.run(ctx, all); err != nil {
-		if o.Shared { // the node may have given up for want of room, which its clients need
+		if o.Shared { // the backup may have failed for lack of space, which the node's clients need
 			err = errors.Join(err, r.fs.RemoveAll(c.dir))
 		}
 		return made, err
@@ -89,7 +90,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	return made, nil
 }
 
-// A maker makes one copy.
+// A maker creates one backup.
 type maker struct {
 	r         *Repository
 	src       Source
@@ -97,13 +98,13 @@ type maker struct {
 	copy      *Copy
 	o         Options
 	made      *Made
-	fileList  vfs.File // lists what is there, for the next attempt
-	leftovers []string // directories of attempts before
+	fileList  vfs.File // lists the completed files, for the next attempt
+	leftovers []string // directories of earlier attempts
 
-	previous *Copy // whose log reaches to this one; may be nil
+	previous *Copy // the backup whose log reaches this one; may be nil
 }
 
-// known are files that are there already, by their origin.
+// existingFiles holds the files that are already in the backup directory, keyed by File.Origin.
 type existingFiles map[string]existingFile
 
 type existingFile struct {
@@ -118,7 +119,7 @@ func (m *maker) run(ctx context.Context, all []*Copy) error {
 		return err
 	}
 	if err := m.clear(existing); err != nil {
-		return fmt.Errorf("remove what an attempt before left: %w", err)
+		return fmt.Errorf("remove the files of an interrupted backup: %w", err)
 	}
 	if err := m.checkSpace(existing, len(all)); err != nil {
 		return err
@@ -138,14 +139,14 @@ func (m *maker) run(ctx context.Context, all []*Copy) error {
 	}
 	summary, err := store.Summarize(ctx, fs, state, false, io.Discard)
 	if err != nil {
-		return fmt.Errorf("%w: the copy cannot be read: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: the new backup cannot be read: %w", ErrDamaged, err)
 	}
 	c.Holds = &summary
 	return m.finish()
 }
 
-// link takes over the files that are there already, and removes what attempts before left: there
-// is never more than one of them, however often it is broken off.
+// link hard-links the existing files into the new backup and removes the directories of earlier
+// attempts. At most one partial backup remains, however often backups are interrupted.
 func (m *maker) link(state string, existing existingFiles) error {
 	fs := m.r.fs
 	for i := range m.copy.Files {
@@ -156,7 +157,7 @@ func (m *maker) link(state string, existing existingFiles) error {
 			continue
 		}
 		if info, err := fs.Stat(k.path); err != nil || info.Size() != f.Size {
-			continue // the disk has lost some of it
+			continue // the file is missing or truncated
 		}
 		if fs.Link(k.path, fs.PathJoin(state, f.Name)) == nil {
 			f.SHA256 = k.SHA256
@@ -171,14 +172,14 @@ func (m *maker) link(state string, existing existingFiles) error {
 	}
 	for _, name := range m.leftovers {
 		if err := fs.RemoveAll(fs.PathJoin(m.r.dir, name)); err != nil {
-			return fmt.Errorf("remove what an attempt before left: %w", err)
+			return fmt.Errorf("remove the files of an interrupted backup: %w", err)
 		}
 	}
 	return nil
 }
 
-// files brings the other files of the checkpoint, and beside them the log behind it: a node that is
-// busy does not keep it for as long as the files may take.
+// files transfers the remaining files of the checkpoint. It archives the log concurrently, because
+// a busy node may truncate the log before the transfer is complete.
 func (m *maker) files(ctx context.Context, state string) error {
 	logged := make(chan error, 1)
 	over := make(chan struct{})
@@ -199,8 +200,8 @@ func (m *maker) files(ctx context.Context, state string) error {
 	return err
 }
 
-// growBefore brings the log for the copy before as well: that one is restored if the site is lost
-// before this one is whole, which may take hours.
+// growPrevious keeps archiving the log for the previous backup. The new backup may take hours, and
+// the previous one would be restored if the site were lost in that time.
 func (m *maker) growPrevious(ctx context.Context, over <-chan struct{}) {
 	if m.previous == nil {
 		return
@@ -211,7 +212,7 @@ func (m *maker) growPrevious(ctx context.Context, over <-chan struct{}) {
 		select {
 		case <-tick.C:
 			if gap, err := m.r.Grow(ctx, m.src, m.previous, 0, m.o); gap || err != nil {
-				return // what is wrong with the node or the disk shows at this copy
+				return // a problem with the node or the disk also fails the new backup, which reports it
 			}
 		case <-over:
 			return
@@ -243,7 +244,7 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 	return durable.SyncDir(fs, state)
 }
 
-// bring copies one file and makes it durable.
+// copyFile copies one file, syncs it and returns its SHA-256 checksum.
 func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimiter) (string, error) {
 	from, err := m.src.Read(ctx, m.shot, f.Name)
 	if err != nil {
@@ -257,7 +258,7 @@ func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimit
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(sum, &syncingFile{File: to}), p.reader(ctx, from))
 	if err == nil && n != f.Size {
-		err = fmt.Errorf("%d of %d bytes came", n, f.Size)
+		err = fmt.Errorf("received %d of %d bytes", n, f.Size)
 	}
 	if err == nil {
 		err = to.Sync()
@@ -265,7 +266,8 @@ func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimit
 	return fmt.Sprintf("%x", sum.Sum(nil)), errors.Join(err, to.Close())
 }
 
-// flushed has the disk write a file steadily. A big flush would be in the way of a node's log.
+// A syncingFile syncs a file incrementally while it is written. One large sync would delay the log
+// of a node on the same disk.
 type syncingFile struct {
 	vfs.File
 	size, written int64
@@ -283,7 +285,7 @@ func (f *syncingFile) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// note says, for an attempt after this one, that a file is there.
+// recordFile adds a completed file to the list that a later attempt can reuse.
 func (m *maker) recordFile(f *File) error {
 	line, err := json.Marshal(f)
 	if err == nil {
@@ -292,7 +294,7 @@ func (m *maker) recordFile(f *File) error {
 	return err
 }
 
-// known finds the files of the newest copy and of attempts that were broken off.
+// findExisting collects the files of the newest backup and of interrupted attempts.
 func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 	existing := existingFiles{}
 	add := func(f File, dir string) {
@@ -312,7 +314,7 @@ func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 		dir := m.r.fs.PathJoin(m.r.dir, name)
 		f, err := m.r.fs.Open(m.r.fs.PathJoin(dir, doneFile))
 		if err != nil {
-			continue // it did not get so far
+			continue // the attempt ended before it created the list
 		}
 		for lines := bufio.NewScanner(f); lines.Scan(); {
 			var done File
@@ -334,7 +336,8 @@ func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 	return existing, nil
 }
 
-// clear removes what attempts before left and this one has no use for: it may be what fills the disk.
+// clear removes the files of earlier attempts that this backup cannot reuse. They may be filling
+// the disk.
 func (m *maker) clear(existing existingFiles) error {
 	disk, used := m.r.fs, map[string]bool{}
 	for _, f := range m.copy.Files {
@@ -368,7 +371,7 @@ func (m *maker) clear(existing existingFiles) error {
 	return nil
 }
 
-// room compares what will come with what the disk has.
+// checkSpace returns an error if the disk lacks the space for the files that must be transferred.
 func (m *maker) checkSpace(existing existingFiles, copies int) error {
 	need := int64(extraSpace)
 	for _, f := range m.copy.Files {
@@ -380,14 +383,14 @@ func (m *maker) checkSpace(existing existingFiles, copies int) error {
 	if !ok || free.AvailBytes >= uint64(need) {
 		return nil
 	}
-	hint := "make room"
+	hint := "free up disk space"
 	if copies > 0 {
-		hint += ", or remove old copies with a smaller --keep"
+		hint += ", or remove old backups with a smaller --keep"
 	}
-	return fmt.Errorf("the copy needs %d MB, and %s has %d MB free: %s", need>>20, m.r.dir, free.AvailBytes>>20, hint)
+	return fmt.Errorf("the backup needs %d MB, but %s has only %d MB free: %s", need>>20, m.r.dir, free.AvailBytes>>20, hint)
 }
 
-// finish makes a copy one that counts.
+// finish writes the manifest and gives the backup its final name.
 func (m *maker) finish() error {
 	fs, c := m.r.fs, m.copy
 	text, err := json.MarshalIndent(&c.Manifest, "", " ")

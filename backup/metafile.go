@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// Small files of a copy are text, and end with a line that has the checksum of all before.
+// The metadata files of a backup are text. The last line is the checksum of the preceding lines.
 
 const (
 	category = vfs.DiskWriteCategory("backup")
 	sumLine  = "sha256 %x\n"
 )
 
-// writeSealed replaces a small file in one step, durably.
+// writeMetaFile appends the checksum line and replaces the file atomically and durably.
 func writeMetaFile(disk vfs.FS, dir, name string, text []byte) error {
 	text = fmt.Appendf(text, sumLine, sha256.Sum256(text))
 	if err := atomicfile.Replace(disk, dir, name, text, category); err != nil {
@@ -28,7 +28,8 @@ func writeMetaFile(disk vfs.FS, dir, name string, text []byte) error {
 	return nil
 }
 
-// readSealed returns the text of a small file, nil if there is none.
+// readMetaFile verifies a metadata file and returns its text. It returns nil if the file does not
+// exist.
 func readMetaFile(disk vfs.FS, dir, name string) ([]byte, error) {
 	f, err := disk.Open(disk.PathJoin(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -47,7 +48,7 @@ func readMetaFile(disk vfs.FS, dir, name string) ([]byte, error) {
 func verifyMetaFile(name string, b []byte) ([]byte, error) {
 	end := len(b) - len(fmt.Sprintf(sumLine, sha256.Sum256(nil)))
 	if end < 0 || fmt.Sprintf(sumLine, sha256.Sum256(b[:end])) != string(b[end:]) {
-		return nil, fmt.Errorf("%w: %s: its checksum does not match", ErrDamaged, name)
+		return nil, fmt.Errorf("%w: %s: checksum mismatch", ErrDamaged, name)
 	}
 	return b[:end:end], nil
 }

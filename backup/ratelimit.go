@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// A pace lets bytes through at a rate. Time that was lost is not made up for: the node and the disk were busy then, and a
-// burst would be in their way.
+// A rateLimiter limits the rate of reads. It does not catch up after a delay: the delay means that
+// the node or the disk was busy, and a burst would add to the load.
 type rateLimiter struct {
-	rate int64     // bytes a second; 0: no limit
-	next time.Time // when the next bytes may come
+	rate int64     // bytes per second; 0 means no limit
+	next time.Time // earliest time of the next read
 
 	read func(n int) // if set, it is called with the bytes of each read
 }
 
-// progress returns a pace for copying files that reports to o.Tell. skip counts a file that needs no copying.
+// progress returns a rateLimiter for copying files that reports progress to o.Tell. skip counts a
+// file that needs no copying.
 func (o Options) progress(files []File) (p *rateLimiter, skip func(File)) {
 	p = &rateLimiter{rate: o.Rate}
 	if o.Tell == nil {

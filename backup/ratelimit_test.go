@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestPace: bytes come at the rate, also after a moment in which nothing could.
+// TestPace checks that reads keep to the rate, without a burst after an idle period.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := rateLimiter{rate: 1000}

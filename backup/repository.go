@@ -31,47 +31,46 @@ const (
 	format       = 1
 )
 
-// A Repository is a directory with copies.
+// A Repository is a directory that contains backups.
 type Repository struct {
 	fs           vfs.FS
 	dir          string
 	lock         io.Closer
-	growInterval time.Duration // how often the copy before gets the log while one is made
-	partLimit    partLimit     // of a part of a log
+	growInterval time.Duration // how often the previous backup's log is extended while a new backup is created
+	partLimit    partLimit     // size of one part of an archived log
 }
 
-// A Manifest says what is in a copy, without the log behind it.
+// A Manifest describes the checkpoint of a backup. It does not cover the archived log.
 type Manifest struct {
 	Format int `json:"format"`
 	Shot
-	Holds *store.Summary `json:"holds,omitempty"` // nil in one that was made as a stream
+	Holds *store.Summary `json:"holds,omitempty"` // nil for a backup created by Stream
 }
 
-// A Copy is one copy of a store.
+// A Copy is one backup of a store.
 type Copy struct {
 	Manifest
 	Name         string
 	dir          string
-	part         int    // the last one of its log, from 0 on
-	times        []Mark // of all parts, or of the last ones
-	earlierMarks int    // how many of them are not of the last part
+	part         int    // number of the last part of the archived log, from 0
+	times        []Mark // commit times of all parts, or of the last parts only
+	earlierMarks int    // number of times that belong to parts before the last
 }
 
-// Open opens a directory for backups, which is created if need be. Nobody else may change it
-// until Close.
+// Open opens a backup directory, creating it if necessary, and locks it until Close.
 func Open(disk vfs.FS, dir string) (*Repository, error) {
 	if _, err := disk.Stat(disk.PathJoin(dir, manifestFile)); err == nil {
-		return nil, fmt.Errorf("%s is one copy: name the directory that has the copies, %s", dir, disk.PathDir(dir))
+		return nil, fmt.Errorf("%s is a single backup: specify the directory that contains the backups, %s", dir, disk.PathDir(dir))
 	}
 	if err := durable.MakeDir(disk, dir, 0o750); err != nil {
 		return nil, err
 	}
 	lock, err := disk.Lock(disk.PathJoin(dir, lockFile))
 	if path := (*fs.PathError)(nil); errors.As(err, &path) {
-		return nil, err // it is not for the lock
+		return nil, err // a file error, not a locking conflict
 	}
 	if errors.Is(err, syscall.ENOLCK) || errors.Is(err, errors.ErrUnsupported) {
-		return nil, fmt.Errorf("%s is on a file system without locks: mount it with them, or use another directory (%w)", dir, err)
+		return nil, fmt.Errorf("%s is on a file system that does not support locks: mount it with locking enabled, or use another directory (%w)", dir, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s %w (%w)", dir, ErrBusy, err)
@@ -79,16 +78,17 @@ func Open(disk vfs.FS, dir string) (*Repository, error) {
 	return &Repository{disk, dir, lock, time.Minute, defaultPartLimit}, nil
 }
 
-// Close lets others change the directory.
+// Close unlocks the directory.
 func (r *Repository) Close() error { return r.lock.Close() }
 
-// Copies returns the copies in a directory, oldest first. What is not whole is none. dir may
-// also be that of one copy. Beside ErrDamaged it returns those that can be read.
+// Copies returns the complete backups in a directory, oldest first. dir may also be the directory
+// of a single backup. If some backups are damaged, Copies returns the readable ones together with
+// ErrDamaged.
 func Copies(disk vfs.FS, dir string) ([]*Copy, error) {
 	return loadCopies(disk, dir, func(c *Copy) error { return c.loadTimes(disk, true) })
 }
 
-// those returns the copies in a directory that can be read, and with which f succeeds.
+// loadCopies returns the backups in a directory that can be read and for which f succeeds.
 func loadCopies(disk vfs.FS, dir string, f func(*Copy) error) ([]*Copy, error) {
 	load := func(disk vfs.FS, dir string) (*Copy, error) {
 		c, err := load(disk, dir)
@@ -128,8 +128,9 @@ func loadCopies(disk vfs.FS, dir string, f func(*Copy) error) ([]*Copy, error) {
 	return all, errors.Join(damaged...)
 }
 
-// readable returns the copies that can be read; of their logs, how far that of the last one reaches. What is
-// damaged is found by check, and is no reason to have no new copy.
+// readable returns the backups that can be read. It loads only the commit times that show where the
+// last backup's log ends. Damaged backups are skipped: Check reports them, and they must not
+// prevent a new backup.
 func (r *Repository) readable() ([]*Copy, error) {
 	all, err := loadCopies(r.fs, r.dir, func(*Copy) error { return nil })
 	if errors.Is(err, ErrDamaged) {
@@ -145,7 +146,8 @@ func (r *Repository) readable() ([]*Copy, error) {
 	return all, err
 }
 
-// Newest returns the copy whose log Grow goes on with; nil if there is none.
+// Newest returns the newest readable backup, whose log Grow should extend. It returns nil if there
+// is none.
 func (r *Repository) Newest() (*Copy, error) {
 	all, err := r.readable()
 	if err != nil || len(all) == 0 {
@@ -154,9 +156,10 @@ func (r *Repository) Newest() (*Copy, error) {
 	return all[len(all)-1], nil
 }
 
-// CopiedFrom returns the node that the newest copy in a directory is from; "" if there is none.
+// CopiedFrom returns the node from which the newest backup in dir was taken, or "" if there is no
+// backup.
 func CopiedFrom(disk vfs.FS, dir string) string {
-	all, _ := loadCopies(disk, dir, func(*Copy) error { return nil }) // what is wrong shows when the directory is opened
+	all, _ := loadCopies(disk, dir, func(*Copy) error { return nil }) // errors are reported when the directory is opened
 	if len(all) == 0 {
 		return ""
 	}
@@ -186,7 +189,8 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 	return c, err
 }
 
-// loadTimes reads the times of all parts of the log, or those that tell how far it reaches.
+// loadTimes reads the commit times of all parts of the log. If all is false, it reads only enough
+// to find the end of the log.
 func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	var parts [][]Mark
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
@@ -211,7 +215,8 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	return nil
 }
 
-// note adds when an entry was the last one. Of the times of one entry the first and the last count.
+// addMark records a time at which an entry was the last committed entry. Only the first and the
+// last such time of an entry are kept.
 func (c *Copy) addMark(m Mark) {
 	if n := len(c.times); n-c.earlierMarks > 1 && c.times[n-1].Position == m.Position && c.times[n-2].Position == m.Position {
 		c.times = c.times[:n-1]
@@ -225,22 +230,23 @@ func decodeManifest(text []byte) (Manifest, error) {
 		return m, fmt.Errorf("%w: %s: %w", ErrDamaged, manifestFile, err)
 	}
 	if m.Format != format {
-		return m, fmt.Errorf("the backup has format %d, this program knows %d", m.Format, format)
+		return m, fmt.Errorf("the backup has format %d, but this version supports only format %d", m.Format, format)
 	}
 	for _, f := range m.Files {
 		if !plainName(f.Name) || f.Size < 0 {
-			return m, fmt.Errorf("%w: %s names the file %q", ErrDamaged, manifestFile, f.Name)
+			return m, fmt.Errorf("%w: %s lists the invalid file %q", ErrDamaged, manifestFile, f.Name)
 		}
 	}
 	return m, nil
 }
 
-// plainName reports whether a file of that name is in the directory that it is put into.
+// plainName reports whether name is a simple file name that cannot escape its directory.
 func plainName(name string) bool {
 	return name != "" && name != "." && name != ".." && !strings.ContainsAny(name, "/\\\x00")
 }
 
-// nameOf names a copy that begins now. It comes behind all others, whatever the clocks of nodes said.
+// nameOf returns the name for a backup that starts now. The name sorts after all existing backups,
+// even if the nodes' clocks disagree.
 func (r *Repository) nameOf(now time.Time) (string, error) {
 	names, err := r.fs.List(r.dir)
 	now = now.UTC().Truncate(time.Millisecond)
@@ -252,7 +258,8 @@ func (r *Repository) nameOf(now time.Time) (string, error) {
 	return now.Format(nameLayout), err
 }
 
-// End returns the last entry that the copy reaches to, and a time at which it was the last.
+// End returns the last log entry that the backup covers, and a time at which that entry was the
+// last committed one.
 func (c *Copy) End() Mark {
 	if len(c.times) == 0 {
 		return Mark{c.Position, c.Time}
@@ -260,7 +267,8 @@ func (c *Copy) End() Mark {
 	return c.times[len(c.times)-1]
 }
 
-// remove removes a copy, or what is left of one. Its name goes first.
+// remove removes a complete or partial backup. It renames a complete backup first, so that an
+// interrupted removal leaves only a partial one.
 func (r *Repository) remove(name string) error {
 	path := r.fs.PathJoin(r.dir, name)
 	if !strings.HasSuffix(name, partial) {
@@ -275,9 +283,10 @@ func (r *Repository) remove(name string) error {
 	return r.fs.RemoveAll(path)
 }
 
-// Prune removes the oldest copies until so many are left, and returns their names. The last copy of a
-// cluster stays where those behind it are of one that did not come out of it: the disks may have been
-// lost, and an empty cluster copied since.
+// Prune removes the oldest backups until keep are left, and returns the names of the removed
+// backups. It keeps the last backup of a cluster if no later backup is of that cluster or of a
+// descendant. The cluster's disks may have been lost, and the later backups may be of a new, empty
+// cluster.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {
@@ -295,7 +304,7 @@ func (r *Repository) Prune(keep int) (removed []string, err error) {
 	return removed, nil
 }
 
-// marksUpTo returns the marks of entries up to one.
+// marksUpTo returns the marks of the entries up to and including last.
 func marksUpTo(marks []Mark, last wal.Index) []Mark {
 	n := slices.IndexFunc(marks, func(m Mark) bool { return m.Position > last })
 	if n < 0 {

@@ -23,14 +23,15 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Until is the moment up to which something is restored. The zero value is the end.
+// Until is the target of a point-in-time restore. The zero value means the end of the newest
+// backup.
 type Until struct {
 	Position wal.Index
 	Time     time.Time
 }
 
-// Find returns the copy that reaches a moment with the least log, and the entry that was the
-// last one then.
+// Find returns the backup that reaches u with the least log replay, and the last entry that was
+// committed at that point.
 func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 	if len(all) == 0 {
 		return nil, 0, errors.New("there is no backup")
@@ -55,13 +56,14 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 	if gap != nil {
 		return nil, 0, gap
 	}
-	return nil, 0, fmt.Errorf("the backup begins at entry %d, %s: want a moment after that", all[0].Position, all[0].Time.Format(time.RFC3339))
+	return nil, 0, fmt.Errorf("the backup starts at entry %d (%s): choose a later point in time", all[0].Position, all[0].Time.Format(time.RFC3339))
 }
 
-// missing says what there is instead of a moment that no log reaches.
+// gapError returns the error for a restore target that no archived log covers. The error names the
+// nearest available entries.
 func gapError(all []*Copy, c *Copy, target string) error {
 	end := c.End()
-	text := fmt.Sprintf("the backup does not have %s: it reaches to entry %d, %s", target, end.Position, end.Time.Format(time.RFC3339))
+	text := fmt.Sprintf("the backup does not cover %s: it ends at entry %d (%s)", target, end.Position, end.Time.Format(time.RFC3339))
 	if i := slices.Index(all, c); i+1 < len(all) {
 		text += fmt.Sprintf(", and goes on with entry %d, %s", all[i+1].Position, all[i+1].Time.Format(time.RFC3339))
 	}
@@ -79,15 +81,15 @@ func (c *Copy) at(t time.Time) wal.Index {
 	return last
 }
 
-// nodeNew is the subdirectory in which a restore builds the new store.
+// restoringDir is the subdirectory in which a restore builds the new store.
 const restoringDir = replica.Restoring
 
-// restored is what a restore has put into the directory before the store has an identity.
+// restoredNames lists the files that a restore may create before it writes the store's identity.
 var restoredNames = []string{storedir.Log, storedir.State, "RESCUE", "RESCUE" + atomicfile.TempSuffix, "IDENTITY" + atomicfile.TempSuffix}
 
-// Restore makes a store of a copy, up to an entry, in the directory of a node that has none.
-// It is that of a new cluster. Everything is compared with its checksum on the way. What is
-// broken off leaves nothing that a node would start with.
+// Restore creates a store in the empty node directory dir from the backup, up to entry upTo. The
+// store belongs to a new cluster. All checksums are verified while copying. A node refuses to start
+// from an interrupted restore.
 func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index) error {
 	old, err := hex.DecodeString(c.Cluster)
 	if err != nil || len(old) != 16 {
@@ -96,7 +98,7 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 	if err := Vacant(disk, dir); err != nil {
 		return err
 	}
-	tmp := disk.PathJoin(dir, restoringDir) // no node opens the directory while that is there, and no identity
+	tmp := disk.PathJoin(dir, restoringDir) // no node opens dir while tmp exists and the identity is missing
 	if err := disk.RemoveAll(tmp); err != nil {
 		return err
 	}
@@ -123,8 +125,8 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 	return errors.Join(disk.RemoveAll(tmp), durable.SyncDir(disk, dir))
 }
 
-// Replace makes a copy the store in a directory that belongs to no cluster, in place of the one
-// there. Tables are linked where that works. A crash leaves the one before, the new one, or none.
+// Replace replaces the store in dir, which must not belong to a cluster, with the backup. Tables
+// are hard-linked if possible. A crash leaves the old store, the new store or none.
 func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
 	tmp := disk.PathJoin(dir, restoringDir)
 	if err := disk.RemoveAll(tmp); err != nil {
@@ -133,7 +135,7 @@ func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
 	if err := c.assemble(ctx, disk, tmp, c.End().Position, true); err != nil {
 		return errors.Join(err, disk.RemoveAll(tmp))
 	}
-	for _, part := range []string{storedir.Log, storedir.State} { // the log first: a store without one is none
+	for _, part := range []string{storedir.Log, storedir.State} { // remove the log first, because a state without a log is not treated as a store
 		if err := disk.RemoveAll(disk.PathJoin(dir, part)); err != nil {
 			return err
 		}
@@ -146,7 +148,8 @@ func (c *Copy) Replace(ctx context.Context, disk vfs.FS, dir string) error {
 	return errors.Join(disk.RemoveAll(tmp), durable.SyncDir(disk, dir))
 }
 
-// Vacant refuses a directory that has something of a node's.
+// Vacant creates dir if necessary. It returns an error if dir contains anything except the
+// leftovers of an interrupted restore and lost+found.
 func Vacant(disk vfs.FS, dir string) error {
 	if err := durable.MakeDir(disk, dir, 0o750); err != nil {
 		return err
@@ -156,13 +159,13 @@ func Vacant(disk vfs.FS, dir string) error {
 		return err
 	}
 	_, err = seat.LoadIdentity(disk, dir)
-	begun := slices.Contains(names, restoringDir) && errors.Is(err, fs.ErrNotExist) // by a command that was interrupted
+	begun := slices.Contains(names, restoringDir) && errors.Is(err, fs.ErrNotExist) // an earlier restore was interrupted
 	names = slices.DeleteFunc(names, func(name string) bool {
 		return name == restoringDir || name == "lost+found" || begun && slices.Contains(restoredNames, name)
 	})
 	if len(names) > 0 {
 		slices.Sort(names)
-		return fmt.Errorf("%s is not empty, it has %s: a store is restored into an empty directory only; move what is there away", dir, names[0])
+		return fmt.Errorf("%s is not empty (it contains %s): a restore needs an empty directory, so move the contents elsewhere", dir, names[0])
 	}
 	return nil
 }
@@ -174,7 +177,7 @@ func (c *Copy) checkSpace(disk vfs.FS, dir string) error {
 	}
 	for n := range c.part + 1 {
 		log := disk.PathJoin(c.dir, partName(logDir, n))
-		names, _ := disk.List(log) // what is wrong with it shows when it is read
+		names, _ := disk.List(log) // errors are reported when the log is read
 		for _, name := range names {
 			if info, err := disk.Stat(disk.PathJoin(log, name)); err == nil {
 				need += info.Size()
@@ -182,13 +185,13 @@ func (c *Copy) checkSpace(disk vfs.FS, dir string) error {
 		}
 	}
 	if free, ok := durable.Room(disk, dir); ok && free.AvailBytes < uint64(need) {
-		return fmt.Errorf("the store needs %d MB, and %s has %d MB free", need>>20, dir, free.AvailBytes>>20)
+		return fmt.Errorf("the store needs %d MB, but %s has only %d MB free", need>>20, dir, free.AvailBytes>>20)
 	}
 	return nil
 }
 
-// assemble puts state and log together. With link, tables are not copied: the store is only
-// looked at.
+// assemble builds the state and the log of a store in dir. If link is set, tables are hard-linked
+// instead of copied where possible, and their checksums are not verified.
 func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index, link bool) error {
 	index := store.Place(disk, disk.PathJoin(dir, storedir.State))
 	if err := durable.MakeDir(disk, index, 0o750); err != nil {
@@ -209,7 +212,7 @@ func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.I
 	return c.copyLog(ctx, disk, disk.PathJoin(dir, storedir.Log), upTo)
 }
 
-// read compares a file with its checksum, and copies it to a path unless that is empty.
+// read verifies the checksum of a file. If to is not empty, it also copies the file to that path.
 func (c *Copy) read(ctx context.Context, disk vfs.FS, f File, to string) error {
 	path := disk.PathJoin(c.dir, stateDir, f.Name)
 	from, err := disk.Open(path, vfs.SequentialReadsOption)
@@ -237,12 +240,12 @@ func (c *Copy) read(ctx context.Context, disk vfs.FS, f File, to string) error {
 		return err
 	}
 	if n != f.Size || fmt.Sprintf("%x", sum.Sum(nil)) != f.SHA256 {
-		return fmt.Errorf("%w: %s is not what was copied", ErrDamaged, path)
+		return fmt.Errorf("%w: %s does not match its checksum", ErrDamaged, path)
 	}
 	return ctx.Err()
 }
 
-// copyLog writes the log of a new node: what is behind the state, up to an entry.
+// copyLog writes the log of a new node: the entries after the checkpoint, up to upTo.
 func (c *Copy) copyLog(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index) error {
 	l, err := wal.Open(dir, wal.Options{FS: disk, CacheBytes: 1})
 	if err != nil {
@@ -257,8 +260,8 @@ func (c *Copy) copyLog(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 	return errors.Join(err, l.Close())
 }
 
-// entries hands the entries behind the state to f, in runs. A log is written when it is opened,
-// and a backup may be where nobody can write: so a copy of each part is read, which goes afterwards.
+// entries passes the archived entries to f in batches. Opening a log writes to it, and the backup
+// may be read-only, so each part is read from a temporary copy.
 func (c *Copy) entries(disk vfs.FS, tmp string, upTo wal.Index, f func([]wal.Entry) error) error {
 	next := c.Position + 1
 	for n := 0; n <= c.part && next <= upTo; n++ {
@@ -268,12 +271,13 @@ func (c *Copy) entries(disk vfs.FS, tmp string, upTo wal.Index, f func([]wal.Ent
 		}
 	}
 	if next <= upTo {
-		return fmt.Errorf("%w: the log ends with entry %d, not %d", ErrDamaged, next-1, upTo)
+		return fmt.Errorf("%w: the log ends at entry %d, expected %d", ErrDamaged, next-1, upTo)
 	}
 	return nil
 }
 
-// entriesOf hands the entries of a part of the log to f, from one on, and returns which one comes next.
+// entriesOf passes the entries of one part to f, starting at index i. It returns the index of the
+// next entry.
 func (c *Copy) entriesOf(disk vfs.FS, part int, tmp string, i, upTo wal.Index, f func([]wal.Entry) error) (wal.Index, error) {
 	from := disk.PathJoin(c.dir, partName(logDir, part))
 	names, err := disk.List(from)

@@ -11,82 +11,86 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Source is a node that is copied.
+// A Source is a node from which backups are taken.
 type Source interface {
-	// Begin makes a checkpoint. It stays until End, or until nobody has read it for a minute.
+	// Begin creates a checkpoint. The node keeps it until End is called or it has not been read for
+	// a minute.
 	Begin(ctx context.Context) (Shot, error)
-	// Read returns a file of a checkpoint, as long as Shot says.
+	// Read opens a file of a checkpoint. The file has the size listed in the Shot.
 	Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error)
 	End(ctx context.Context, checkpointID string) error
-	// Log returns committed entries from one on. What is behind them is kept for the reader
-	// of that name, within the limit of the node's log. ErrCut: they are gone. A node that
-	// has not got so far says so in Last.
+	// Log returns committed entries, starting at from. The node retains later entries for the named
+	// reader, within the size limit of its log. Log returns ErrCut if the entries have been
+	// truncated. If the node has not reached from yet, Part.Last shows how far it is.
 	Log(ctx context.Context, from wal.Index, reader string) (Part, error)
 }
 
-// A Shot is a checkpoint of a node: its state at one entry of the log.
+// A Shot describes a checkpoint: the state of a node at one log entry.
 type Shot struct {
 	ID       string    `json:"id,omitempty"`
 	Broker   string    `json:"broker"`
 	Node     string    `json:"node"`
-	Cluster  string    `json:"cluster"` // its identity, in hexadecimal digits
-	Version  string    `json:"version"` // of the program
+	Cluster  string    `json:"cluster"` // cluster ID in hexadecimal
+	Version  string    `json:"version"` // version of the program
 	Position wal.Index `json:"position"`
 	Term     uint64    `json:"term"`
 	Time     time.Time `json:"time"`
 	Files    []File    `json:"files"`
 }
 
-// A File is one of a checkpoint.
+// A File describes one file of a checkpoint.
 type File struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
-	// Origin tells a file that never changes from all others: two with the same origin have
-	// the same bytes. Empty for one that changes.
+	// Origin uniquely identifies an immutable file: two files with the same origin have the same
+	// contents. It is empty for a mutable file.
 	Origin string `json:"origin,omitempty"`
-	SHA256 string `json:"sha256,omitempty"` // in a copy
+	SHA256 string `json:"sha256,omitempty"` // set only in a backup's manifest
 }
 
-// A Part is a part of a node's log.
+// A Part is a run of consecutive entries from a node's log.
 type Part struct {
-	Cluster string // as in a Shot
-	Stale   bool   // the node does not hear what others commit: there may be more than Last
+	Cluster string // as in Shot
+	Stale   bool   // the node is not receiving commits, so the cluster may be beyond Last
 	Entries []wal.Entry
-	Before  uint64    // term of the entry before them; of no meaning above Last
-	Last    wal.Index // the last that the node knows to be committed …
-	Time    time.Time // … at this time
-	Marks   []Mark    // when which of the entries had been committed
+	Before  uint64    // term of the entry before Entries; undefined if that entry is above Last
+	Last    wal.Index // last entry that the node knows to be committed
+	Time    time.Time // time at which Last was read
+	Marks   []Mark    // times at which some of the entries had been committed
 }
 
-// Follows returns why a part does not go on behind an entry of a cluster, if it does not. It is
-// ErrCut where it never will: two histories may have the same terms.
+// Follows returns nil if p continues the log of cluster after the entry with index at and the given
+// term. It returns ErrBehind if the node has not reached that entry, and ErrCut if the histories
+// differ. The cluster is compared too, because two histories may have the same terms.
 func (p *Part) Follows(cluster string, at wal.Index, term uint64) error {
 	switch {
 	case p.Cluster != cluster:
-		return fmt.Errorf("%w: it is that of another cluster now, which was restored or recovered", ErrCut)
+		return fmt.Errorf("%w: the log belongs to a different cluster, which was restored or recovered", ErrCut)
 	case p.Last < at:
-		return fmt.Errorf("%w: it has got to entry %d only, not to %d", ErrBehind, p.Last, at)
+		return fmt.Errorf("%w: it has reached entry %d, but entry %d is needed", ErrBehind, p.Last, at)
 	case p.Before != term:
-		return fmt.Errorf("%w: entry %d is another one there", ErrCut, at)
+		return fmt.Errorf("%w: entry %d differs on the node", ErrCut, at)
 	}
 	return nil
 }
 
-// CameOutOf reports whether a cluster is another one, or was made out of it by a person who restored,
-// recovered or promoted it. Machines that were installed anew found one that was not.
+// CameOutOf reports whether cluster is the same as former or descends from it through a restore, a
+// recovery or a promotion. A cluster that was bootstrapped on reinstalled machines is not a
+// descendant.
 func CameOutOf(cluster, former string) bool {
 	a, aerr := hex.DecodeString(cluster)
 	b, berr := hex.DecodeString(former)
 	return cluster == former || aerr == nil && berr == nil && len(a) == 16 && len(b) == 16 && seat.Succeeds([16]byte(a), [16]byte(b))
 }
 
-// A Mark says that an entry was the last committed one at a time.
+// A Mark records that an entry was the last committed entry at a given time.
 type Mark struct {
 	Position wal.Index
 	Time     time.Time
 }
 
-// end gives up a checkpoint, also where ctx is over. A node that does not answer gives it up itself.
+// endCheckpoint releases a checkpoint, even if ctx is canceled. Errors are ignored, because the
+// node removes an unread checkpoint itself.
 func endCheckpoint(ctx context.Context, src Source, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()

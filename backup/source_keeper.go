@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	checkpointIdle = time.Minute  // how long a checkpoint is kept that nobody reads
-	maxCheckpoints = 4            // each may keep the room of tables that the node has given up
-	maxMarks       = 24 * 60 * 60 // one a second
+	checkpointIdle = time.Minute  // how long an unread checkpoint is kept
+	maxCheckpoints = 4            // each one may pin tables that the store has deleted
+	maxMarks       = 24 * 60 * 60 // one per second for a day
 	noReader       = wal.Index(math.MaxUint64)
 )
 
@@ -41,29 +41,29 @@ type Log interface {
 // KeeperConfig is what a Keeper needs.
 type KeeperConfig struct {
 	FS     vfs.FS
-	Dir    string // for checkpoints, on the disk of the store; a directory of the Keeper's own
+	Dir    string // the Keeper's own directory for checkpoints, on the same disk as the store
 	State  State
 	Log    Log
-	About  func() Shot // what a node says of itself: broker, node, cluster, version
-	Near   func() bool // this node has been near the end of the log: what is committed here is what is committed
-	Short  func() bool // clients have filled the disk; may be nil
+	About  func() Shot // returns the node's identity: broker, node, cluster and version
+	Near   func() bool // reports whether the node is up to date with the cluster's committed entries
+	Short  func() bool // reports whether the disk is nearly full; may be nil
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// A Keeper is a Source in a running node. It keeps what is being copied. Its methods may be
-// called by several goroutines.
+// A Keeper is the Source inside a running node. It retains the checkpoints and log entries that
+// backups are reading. It is safe for concurrent use.
 type Keeper struct {
 	cfg KeeperConfig
 
-	lowSpace bool // of Run
+	lowSpace bool // last result of cfg.Short; used only by Run
 
 	mu          sync.Mutex
 	count       int
 	checkpoints map[string]*checkpoint
 	marks       []Mark
 	readers     map[string]reader
-	saved       map[string]reader // as the file has them
+	saved       map[string]reader // readers as last written to readersFile
 	savedAt     time.Time
 }
 
@@ -75,19 +75,19 @@ type checkpoint struct {
 	users int
 }
 
-// NewKeeper returns a Keeper; Run runs it.
+// NewKeeper returns a Keeper. The caller must call Run.
 func NewKeeper(cfg KeeperConfig) *Keeper {
 	return &Keeper{cfg: cfg, checkpoints: map[string]*checkpoint{}, readers: map[string]reader{}}
 }
 
-// Tidy goes on behind an earlier run, before anybody asks for something: it removes the checkpoints that are left,
-// and finds out for whom the log is kept.
+// Tidy recovers from the previous run: it removes leftover checkpoints and loads the list of log
+// readers. It must be called before the Keeper serves requests.
 func (k *Keeper) Tidy() {
 	k.remove(k.cfg.Dir)
 	k.loadReaders()
 }
 
-// Run notes the time of what is committed, and gives up what nobody reads, until ctx ends.
+// Run records commit times and removes idle checkpoints until ctx is canceled.
 func (k *Keeper) Run(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -115,17 +115,18 @@ func (k *Keeper) tick() {
 	k.storeReaders(now)
 }
 
-// spare gives up all checkpoints when the disk comes to its end: they keep what the store has
-// given up, and clients go first. One that is made later is wanted nevertheless.
+// dropOnLowSpace removes all checkpoints at the moment when the disk becomes nearly full.
+// Checkpoints pin tables that the store has deleted, and clients have priority. A checkpoint that
+// is requested while the disk is already full is kept.
 func (k *Keeper) dropOnLowSpace() {
 	wasLow := k.lowSpace
 	k.lowSpace = k.cfg.Short != nil && k.cfg.Short()
 	if k.lowSpace && !wasLow && k.expire(func(s *checkpoint) bool { return s.files != nil }) > 0 {
-		k.cfg.Logger.Warn("The disk is nearly full: copies of this node that were being made are given up")
+		k.cfg.Logger.Warn("The disk is nearly full: aborting the backups of this node that are in progress")
 	}
 }
 
-// mark notes since when an entry has been the last.
+// mark records the time at which an entry was first seen as the last committed entry.
 func (k *Keeper) mark(m Mark) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -137,7 +138,8 @@ func (k *Keeper) mark(m Mark) {
 	}
 }
 
-// wanted returns the entry above which somebody will ask for the log.
+// retainAbove returns the index above which readers and checkpoints still need the log. It also
+// forgets idle readers.
 func (k *Keeper) retainAbove(now time.Time) wal.Index {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -155,7 +157,7 @@ func (k *Keeper) retainAbove(now time.Time) wal.Index {
 	return low
 }
 
-// expire removes checkpoints that are over, and returns how many.
+// expire removes the checkpoints for which over returns true, and returns their number.
 func (k *Keeper) expire(over func(*checkpoint) bool) int {
 	k.mu.Lock()
 	var old []string
@@ -174,7 +176,7 @@ func (k *Keeper) expire(over func(*checkpoint) bool) int {
 
 func (k *Keeper) remove(dir string) {
 	if err := k.cfg.FS.RemoveAll(dir); err != nil {
-		k.cfg.Logger.Warn("A checkpoint that was copied is still there", "directory", dir, "error", err)
+		k.cfg.Logger.Warn("Cannot remove the checkpoint of a backup", "directory", dir, "error", err)
 	}
 }
 
@@ -183,14 +185,14 @@ func (k *Keeper) Begin(ctx context.Context) (Shot, error) {
 	k.mu.Lock()
 	if len(k.checkpoints) >= maxCheckpoints {
 		k.mu.Unlock()
-		return Shot{}, fmt.Errorf("%d copies of this node are being made: try it again when one is done", maxCheckpoints)
+		return Shot{}, fmt.Errorf("%d backups of this node are already in progress: try again when one has finished", maxCheckpoints)
 	}
 	k.count++
 	id := fmt.Sprintf("%d-%d", k.cfg.Now().UnixMilli(), k.count)
 	s := &checkpoint{dir: k.cfg.FS.PathJoin(k.cfg.Dir, id), users: 1}
 	k.checkpoints[id] = s
 	k.mu.Unlock()
-	k.cfg.Log.KeepLog(k.retainAbove(k.cfg.Now())) // what comes behind the checkpoint
+	k.cfg.Log.KeepLog(k.retainAbove(k.cfg.Now())) // retain the log after the checkpoint
 	made, err := k.make(ctx, s)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -210,13 +212,13 @@ func (k *Keeper) make(ctx context.Context, s *checkpoint) (Shot, error) {
 	}
 	made := k.cfg.About()
 	if made.Cluster == "" {
-		return made, errors.New("this node belongs to no cluster yet: it has nothing to copy")
+		return made, errors.New("this node is not part of a cluster yet, so it has no data to back up")
 	}
 	var err error
 	if made.Position, made.Term, _, err = k.cfg.State.CheckpointBeside(ctx, s.dir); err != nil {
 		return Shot{}, err
 	}
-	made.Time = k.cfg.Now() // not before it was committed
+	made.Time = k.cfg.Now() // must not be earlier than the commit of Position
 	if made.Files, err = list(k.cfg.FS, s.dir, made.Cluster+made.Node); err != nil {
 		return Shot{}, err
 	}
@@ -244,7 +246,8 @@ func list(fs vfs.FS, dir, node string) ([]File, error) {
 		}
 		f := File{Name: name, Size: info.Size()}
 		if store.Lasts(name) {
-			// The time tells the files of a directory that was put back from a copy.
+			// The modification time distinguishes the files of a store that was restored from a
+			// backup.
 			sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d %d", node, name, info.Size(), info.ModTime().UnixNano()))
 			f.Origin = fmt.Sprintf("%x", sum[:16])
 		}
@@ -273,7 +276,7 @@ func (k *Keeper) Read(_ context.Context, id, file string) (io.ReadCloser, error)
 	return &checkpointReader{Reader: io.LimitReader(f, size), file: f, k: k, s: s}, nil
 }
 
-// A reading keeps a checkpoint until it is closed.
+// A checkpointReader keeps its checkpoint from expiring until it is closed.
 type checkpointReader struct {
 	io.Reader
 	file io.Closer
@@ -308,14 +311,14 @@ func (k *Keeper) End(_ context.Context, id string) error {
 // Log implements Source.
 func (k *Keeper) Log(_ context.Context, from wal.Index, name string) (Part, error) {
 	from = max(from, 1)
-	stale := !k.cfg.Near() // before the end is looked at
+	stale := !k.cfg.Near() // must be checked before the last index is read
 	es, last, err := k.cfg.Log.Committed(from, partBytes)
 	var before uint64
-	if err == nil && from-1 <= last { // above it another entry may come to stand there
+	if err == nil && from-1 <= last { // an entry above last may still be replaced
 		before, err = k.cfg.Log.TermOf(from - 1)
 	}
 	if errors.Is(err, wal.ErrCompacted) {
-		err = fmt.Errorf("%w: entry %d is gone", ErrCut, from)
+		err = fmt.Errorf("%w: entry %d has been truncated", ErrCut, from)
 	}
 	if err != nil {
 		return Part{}, err

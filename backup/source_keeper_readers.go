@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	readerIdle          = 24 * time.Hour // how long the log is kept for somebody who does not come
+	readerIdle          = 24 * time.Hour // how long the log is retained for an inactive reader
 	maxReaders          = 16
-	readersFile         = "READERS" // beside the Keeper's directory
+	readersFile         = "READERS" // in the parent of the Keeper's directory
 	saveReadersInterval = time.Minute
 )
 
-// A reader comes for the log now and then.
+// A reader is a backup or standby site that fetches the log periodically.
 type reader struct {
 	Has wal.Index `json:"has"`
 	At  time.Time `json:"at"`
 }
 
-// recall reads who came before this node was restarted. They would find a gap otherwise, and need all of the store
-// again.
+// loadReaders loads the readers that were known before the restart. Otherwise they would find a gap
+// in the log and need a full checkpoint again.
 func (k *Keeper) loadReaders() {
 	fs := k.cfg.FS
 	text, err := readMetaFile(fs, fs.PathDir(k.cfg.Dir), readersFile)
@@ -32,7 +32,7 @@ func (k *Keeper) loadReaders() {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil {
-		k.cfg.Logger.Warn("It is not known any more who reads the log of this node", "error", err)
+		k.cfg.Logger.Warn("Cannot load the list of backups and standby sites that read this node's log", "error", err)
 	}
 	now := k.cfg.Now()
 	k.mu.Lock()
@@ -46,7 +46,8 @@ func (k *Keeper) loadReaders() {
 	k.saved = all
 }
 
-// remember notes who reads the log: new ones at once, and how far each is from time to time.
+// storeReaders saves the list of readers. A change of the set is saved immediately, and progress at
+// most once per saveReadersInterval.
 func (k *Keeper) storeReaders(now time.Time) {
 	k.mu.Lock()
 	same := func(a, b reader) bool { return a == b || now.Sub(k.savedAt) < saveReadersInterval }
@@ -59,6 +60,6 @@ func (k *Keeper) storeReaders(now time.Time) {
 	k.mu.Unlock()
 	fs := k.cfg.FS
 	if err = errors.Join(err, writeMetaFile(fs, fs.PathDir(k.cfg.Dir), readersFile, append(text, '\n'))); err != nil {
-		k.cfg.Logger.Debug("It is not noted who reads the log of this node", "error", err)
+		k.cfg.Logger.Debug("Cannot save the list of backups and standby sites that read this node's log", "error", err)
 	}
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Remote is a Source behind the JSON API of a node.
+// A Remote is a Source that uses the HTTP API of a node.
 type Remote struct {
 	Client         *http.Client
-	URL            string // of the node, without a path
-	User, Password string // empty: no login is needed
+	URL            string // base URL of the node, without a path
+	User, Password string // empty if the node requires no login
 }
 
-// silence is how long a node may send nothing of an answer that it has begun: one that hangs, or
-// is behind a broken line, would be waited for without end.
+// readTimeout is how long a node may pause in the middle of a response. Without it, a hung node or
+// a broken network link would block the reader forever.
 const readTimeout = time.Minute
 
-var errReadTimeout = fmt.Errorf("the node has sent nothing for %v", readTimeout)
+var errReadTimeout = fmt.Errorf("received no data from the node for %v", readTimeout)
 
-// An answer ends when nothing comes.
+// A responseBody fails if a read takes longer than readTimeout.
 type responseBody struct {
 	io.ReadCloser
 	ctx  context.Context
@@ -51,7 +51,8 @@ func (b *responseBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// get sends a request, and returns why it came to nothing.
+// get sends a request and returns the response body. It converts a status other than 2xx to an
+// error.
 func (r *Remote) get(ctx context.Context, method, path string) (_ io.ReadCloser, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer func() {
@@ -81,7 +82,7 @@ func (r *Remote) get(ctx context.Context, method, path string) (_ io.ReadCloser,
 		Error string `json:"error"`
 	}
 	if json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&p) != nil || p.Error == "" {
-		p.Error = r.URL + " answers " + resp.Status
+		p.Error = r.URL + " returned " + resp.Status
 	}
 	if resp.StatusCode == http.StatusGone {
 		return nil, fmt.Errorf("%w (%s)", ErrCut, p.Error)
@@ -89,7 +90,7 @@ func (r *Remote) get(ctx context.Context, method, path string) (_ io.ReadCloser,
 	return nil, errors.New(p.Error)
 }
 
-// Ask reads an answer of the API that is JSON.
+// Ask sends an API request and decodes the JSON response into out.
 func (r *Remote) Ask(ctx context.Context, method, path string, out any) error {
 	body, err := r.get(ctx, method, path)
 	if err != nil {

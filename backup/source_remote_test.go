@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 )
 
-// A hanging node has begun an answer, and sends nothing more.
+// A hangingTransport starts a response and then sends nothing.
 type hangingTransport struct{}
 
 func (hangingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -23,7 +23,8 @@ func (s blockedReader) Read([]byte) (int, error) {
 	return 0, s.ctx.Err()
 }
 
-// A node that hangs in the middle of an answer is given up, so that another one is asked.
+// A request to a node that hangs in the middle of a response times out, so that the caller can try
+// another node.
 func TestSilentNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Remote{Client: &http.Client{Transport: hangingTransport{}}, URL: "http://node"}

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Stopped is a Source in the directory of a node that does not run. All that is in its log
-// counts, as for a store that goes on alone. The directory stays as it is.
+// Stopped is a Source that reads the directory of a stopped node. It treats all log entries as
+// committed, as a forced recovery from this store would. The node's data is not modified.
 type Stopped struct {
 	*Keeper
 	fs    vfs.FS
@@ -29,15 +29,15 @@ type Stopped struct {
 	state *store.Store
 }
 
-// OpenStopped opens the directory of a node's store. version is this program's.
+// OpenStopped opens the store directory of a stopped node. version is the version of this program.
 func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	identity, err := seat.LoadIdentity(disk, dir)
 	if err != nil {
-		return nil, fmt.Errorf("%s is not the directory of a store: %w", dir, err)
+		return nil, fmt.Errorf("%s is not a store directory: %w", dir, err)
 	}
-	s := &Stopped{fs: disk, tmp: disk.PathJoin(dir, "copies")} // which a node removes when it starts, should this be killed
+	s := &Stopped{fs: disk, tmp: disk.PathJoin(dir, "copies")} // if this process is killed, the node removes the directory at its next start
 	if s.lock, err = disk.Lock(disk.PathJoin(dir, lockFile)); err != nil {
-		return nil, fmt.Errorf("%s is in use by a node: copy that one, or stop it (%w)", dir, err)
+		return nil, fmt.Errorf("%s is in use by a node: back up the running node, or stop it first (%w)", dir, err)
 	}
 	defer func() {
 		if err != nil {
@@ -59,7 +59,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 		return nil, err
 	}
 	s.state.SetLog(Offline{s.log})
-	if index, _, _ := s.state.Applied(); index == 0 { // nothing but the log has something yet
+	if index, _, _ := s.state.Applied(); index == 0 { // no generation has been flushed, so all data is in the log
 		index, term, membership, err := replica.Founding(disk, dir)
 		if err != nil {
 			return nil, err
@@ -77,7 +77,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	return s, nil
 }
 
-// Close removes what was made besides, and gives the directory back.
+// Close removes the temporary files and unlocks the directory.
 func (s *Stopped) Close() error {
 	var errs []error
 	if s.state != nil {
@@ -89,7 +89,7 @@ func (s *Stopped) Close() error {
 	return errors.Join(append(errs, s.fs.RemoveAll(s.tmp), s.lock.Close())...)
 }
 
-// stoppedLog is the log of a node that does not run.
+// stoppedLog implements Log for a stopped node.
 type stoppedLog struct{ Offline }
 
 func (l stoppedLog) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal.Index, err error) {
@@ -102,7 +102,7 @@ func (l stoppedLog) Committed(from wal.Index, maxBytes int) (es []wal.Entry, las
 func (l stoppedLog) TermOf(i wal.Index) (uint64, error) { return l.Term(i) }
 func (stoppedLog) KeepLog(wal.Index)                    {}
 
-// twin copies a directory. Tables, which never change, are linked where that works.
+// cloneDir copies a directory recursively. Immutable tables are hard-linked if possible.
 func cloneDir(disk vfs.FS, from, to string) error {
 	names, err := disk.List(from)
 	if err != nil {
@@ -130,13 +130,13 @@ func cloneDir(disk vfs.FS, from, to string) error {
 	return nil
 }
 
-// Lost is what a store has that another one lacks.
+// Lost describes the data that one store has and another lacks.
 type Lost struct {
-	Entries  uint64        // of the log
-	Messages []store.Newer // that are pending, by queue
+	Entries  uint64        // number of log entries
+	Messages []store.Newer // pending messages, by queue
 }
 
-// After returns what the store has behind an entry.
+// After returns the data that the store has after log entry at.
 func (s *Stopped) After(ctx context.Context, at wal.Index) (l Lost, err error) {
 	last := s.log.LastIndex()
 	if last <= at {

@@ -15,14 +15,15 @@ import (
 	"github.com/quorate/quorate/durable"
 )
 
-// A copy as a stream is a tar archive of its directory. BACKUP comes last: a stream that was
-// broken off has none. It has no log: what it holds is the state when it began.
+// A streamed backup is a tar archive of a backup directory. BACKUP is the last file, so an
+// interrupted stream has no manifest. A stream has no archived log and contains only the state at
+// its start.
 
-// Stream writes a copy of a node to w.
+// Stream writes a backup of a node to w.
 func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, err error) {
 	s, err := src.Begin(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("begin a copy: %w", err)
+		return nil, fmt.Errorf("start the backup: %w", err)
 	}
 	defer endCheckpoint(ctx, src, s.ID)
 	c = &Copy{Name: s.Time.UTC().Format(nameLayout), Manifest: Manifest{Format: format, Shot: s}}
@@ -63,12 +64,12 @@ func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Wr
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(sum, w), p.reader(ctx, from))
 	if err == nil && n != f.Size {
-		err = fmt.Errorf("%d of %d bytes came", n, f.Size)
+		err = fmt.Errorf("received %d of %d bytes", n, f.Size)
 	}
 	return fmt.Sprintf("%x", sum.Sum(nil)), err
 }
 
-// Unpack writes the copy of a stream into a new directory, and returns it.
+// Unpack extracts a streamed backup into the new directory dir and returns the backup.
 func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, error) {
 	if err := durable.MakeDir(disk, disk.PathJoin(dir, stateDir), 0o750); err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 			return load(disk, dir)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: the stream: %w", ErrDamaged, err)
+			return nil, fmt.Errorf("%w: read the stream: %w", ErrDamaged, err)
 		}
 		if h.Typeflag != tar.TypeReg {
 			continue
@@ -87,7 +88,7 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 		to := disk.PathJoin(dir, manifestFile)
 		if name := path.Base(h.Name); name != manifestFile {
 			if !plainName(name) || path.Base(path.Dir(h.Name)) != stateDir {
-				return nil, fmt.Errorf("%w: the stream has a file %q", ErrDamaged, h.Name)
+				return nil, fmt.Errorf("%w: the stream contains the unexpected file %q", ErrDamaged, h.Name)
 			}
 			to = disk.PathJoin(dir, stateDir, name)
 		}
@@ -103,7 +104,7 @@ func unpack(ctx context.Context, disk vfs.FS, to string, r io.Reader) error {
 		return err
 	}
 	if _, err = io.Copy(f, r); errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("%w: the stream ends too early", ErrDamaged)
+		err = fmt.Errorf("%w: the stream is truncated", ErrDamaged)
 	}
 	return errors.Join(err, f.Close(), ctx.Err())
 }

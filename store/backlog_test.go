@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestDrainGivesDiskBack waits, signalled by the index, until little is left of
-// a backlog that was consumed.
+// TestDrainGivesDiskBack checks that most of a backlog's disk space is freed after the backlog has
+// been consumed.
 func TestDrainGivesDiskBack(t *testing.T) {
 	t.Parallel()
 	deleted := make(chan struct{}, 1)
@@ -39,8 +39,8 @@ func TestDrainGivesDiskBack(t *testing.T) {
 	}
 }
 
-// TestDrainNeedsNoTraffic: the disk of a backlog over many queues comes back
-// when it was drained, though nothing else is written.
+// TestDrainNeedsNoTraffic checks that the disk space of a drained backlog is freed even if nothing
+// else is written.
 func TestDrainNeedsNoTraffic(t *testing.T) {
 	t.Parallel()
 	deleted := make(chan struct{}, 1)
@@ -61,12 +61,12 @@ func TestDrainNeedsNoTraffic(t *testing.T) {
 		select {
 		case <-deleted:
 		case <-deadline:
-			t.Fatalf("%d bytes are left of what is gone", s.Usage().Disk)
+			t.Fatalf("%d bytes are still on disk after the drain", s.Usage().Disk)
 		}
 	}
 }
 
-// settle brings everything to the index.
+// settle flushes the overlay to the index.
 func settle(t testing.TB, s *Store) {
 	t.Helper()
 	if _, err := s.atState(func(*index, metaRecord) error { return nil }); err != nil {
@@ -74,8 +74,8 @@ func settle(t testing.TB, s *Store) {
 	}
 }
 
-// TestBacklogCostsDisk: a backlog of tiny messages leaves the overlay, opening
-// does not read it, and purging it is one operation.
+// TestBacklogCostsDisk checks that a backlog of tiny messages is not kept in memory, and that
+// neither Open nor a purge reads it.
 func TestBacklogCostsDisk(t *testing.T) {
 	t.Parallel()
 	n := large(30_000, 300_000)
@@ -125,7 +125,7 @@ func (c *readCounter) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// TestSlowIndex: while the index is stuck, Apply waits; memory stays bounded.
+// TestSlowIndex checks that Apply waits while the index is blocked, which keeps memory bounded.
 func TestSlowIndex(t *testing.T) {
 	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationMemory: 20_000})
 	stuck, entered := make(chan struct{}), make(chan struct{})
@@ -138,10 +138,10 @@ func TestSlowIndex(t *testing.T) {
 		defer close(done)
 		fill(t, s, q, 500, 300)
 	}()
-	for s.Usage().Stalls == 0 { // the active one fills up behind the stuck one
+	for s.Usage().Stalls == 0 { // the active generation fills up while the writer is blocked
 		select {
 		case <-done:
-			t.Fatal("nothing waited")
+			t.Fatal("Apply never stalled")
 		default:
 		}
 	}

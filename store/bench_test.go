@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// nullLog applies what is proposed and keeps nothing.
+// nullLog applies each proposal immediately and stores no entries.
 type nullLog struct {
 	s  *Store
 	at wal.Index
@@ -29,7 +29,7 @@ func (l *nullLog) Entry(wal.Index) ([]byte, error) { return nil, wal.ErrCompacte
 
 func benchStore(b testing.TB, fs vfs.FS, dir string, o Options) (*Store, QueueID) {
 	o.FS = fs
-	o.GenerationBodies = 1 << 40 // the log keeps nothing here
+	o.GenerationBodies = 1 << 40 // nullLog cannot return bodies
 	s, err := Open(dir, o)
 	if err != nil {
 		b.Fatal(err)
@@ -53,8 +53,8 @@ func benchStore(b testing.TB, fs vfs.FS, dir string, o Options) (*Store, QueueID
 	return s, q
 }
 
-// BenchmarkApply enqueues and removes messages of 1 KiB in batches that are
-// encoded before, one operation each: what a node does for each of them.
+// BenchmarkApply measures the work that each node does per message. It enqueues and removes
+// messages of 1 KiB, with one operation per batch.
 func BenchmarkApply(b *testing.B) {
 	s, q := benchStore(b, vfs.NewMem(), "store", Options{})
 	var e Batch
@@ -177,7 +177,7 @@ func BenchmarkBacklog(b *testing.B) {
 		runtime.ReadMemStats(&m)
 		b.ReportMetric(float64(m.HeapInuse)/1e6, "heap-MB")
 		if err := Verify(vfs.Default, "none", io.Discard); err == nil {
-			b.Fatal("there is no store")
+			b.Fatal("Verify accepted a directory that does not exist")
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// countingLog counts what is read of the log.
+// countingLog counts reads of log entries.
 type countingLog struct {
 	*memLog
 	reads int
@@ -21,8 +21,8 @@ func (l *countingLog) Entry(i wal.Index) ([]byte, error) {
 	return l.memLog.Entry(i)
 }
 
-// TestBodiesOfOneEntry reads many small bodies that entered in one entry and
-// are not in memory: that costs one read of it, and none of them holds it.
+// TestBodiesOfOneEntry reads many small bodies that are in one log entry and not in memory. The
+// entry must be read only once, and no body may keep it in memory.
 func TestBodiesOfOneEntry(t *testing.T) {
 	s, mem, q := newRig(t, vfs.NewMem(), Options{GenerationBodies: 1})
 	log := &countingLog{memLog: mem}
@@ -53,16 +53,16 @@ func TestBodiesOfOneEntry(t *testing.T) {
 	}
 }
 
-// TestHeldLogIsBounded: what is held keeps to its bytes and its number.
+// TestHeldLogIsBounded checks that the log cache respects its limits on bytes and entries.
 func TestHeldLogIsBounded(t *testing.T) {
 	var h logCache
 	for i := range 1000 {
 		h.put(wal.Index(i), make([]byte, 1<<20>>(i%12)))
 		if h.bytes > logCacheBytes || len(h.entries) > logCacheEntries {
-			t.Fatalf("%d bytes in %d entries are held", h.bytes, len(h.entries))
+			t.Fatalf("%d bytes in %d entries are cached", h.bytes, len(h.entries))
 		}
 		if h.get(wal.Index(i)) == nil {
-			t.Fatalf("entry %d is not held", i)
+			t.Fatalf("entry %d is not cached", i)
 		}
 	}
 }

@@ -8,9 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestBodyRuns reads bodies from the index forwards, by twos, backwards and
-// between others: what was read ahead is what a single read gives, and is
-// bounded.
+// TestBodyRuns reads bodies from the index forward, in strides, backward and interleaved.
+// Read-ahead must return the same bodies as single reads, and its cache must stay bounded.
 func TestBodyRuns(t *testing.T) {
 	t.Parallel()
 	s, _, q := newRig(t, vfs.NewMem(), Options{})
@@ -22,7 +21,7 @@ func TestBodyRuns(t *testing.T) {
 		b.Enqueue(Enqueue{Targets: []Target{{q, lane}}, Header: []byte("h"), Body: body(i)})
 		propose(t, s, b)
 	}
-	if _, err := s.atState(func(*index, metaRecord) error { return nil }); err != nil { // all is in the index
+	if _, err := s.atState(func(*index, metaRecord) error { return nil }); err != nil { // flush everything to the index
 		t.Fatal(err)
 	}
 	read := func(seq Seq) {
@@ -48,16 +47,16 @@ func TestBodyRuns(t *testing.T) {
 		}
 	}
 	if len(s.runs.runs) > maxRuns || held > maxRuns*runBytes {
-		t.Errorf("%d runs of %d bytes are held", len(s.runs.runs), held)
+		t.Errorf("%d runs with %d bytes are cached", len(s.runs.runs), held)
 	}
 }
 
-// TestNearby removes messages of a backlog far apart and side by side, some of
-// them twice, while generations go to the index.
+// TestNearby removes distant and adjacent messages of a backlog, each of them twice, while
+// generations are flushed to the index.
 func TestNearby(t *testing.T) {
 	t.Parallel()
 	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationEntries: 700})
-	const n = (maxBlocks + 6) * blockEntries / 100 * 100 // more blocks than are remembered
+	const n = (maxBlocks + 6) * blockEntries / 100 * 100 // more blocks than the cache holds
 	for i := 0; i < n; i += 100 {
 		b := &Batch{}
 		for range 100 {
@@ -77,7 +76,7 @@ func TestNearby(t *testing.T) {
 		}
 		for k, o := range propose(t, s, b) {
 			if want := k%2 == 1; (o.Code == NoMessage) != want {
-				t.Fatalf("message %d, time %d: %v", at[i+k/2], k%2, o.Code)
+				t.Fatalf("message %d, removal %d: %v", at[i+k/2], k%2, o.Code)
 			}
 		}
 	}
@@ -86,7 +85,7 @@ func TestNearby(t *testing.T) {
 	}
 }
 
-// TestBodyRunsRestored: what was read ahead does not outlive its index.
+// TestBodyRunsRestored checks that Restore invalidates the read-ahead cache.
 func TestBodyRunsRestored(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _, q := newRig(t, fs, Options{})
@@ -116,7 +115,7 @@ func TestBodyRunsRestored(t *testing.T) {
 		}
 	}
 	read(1, 'a')
-	read(2, 'a') // and those behind it
+	read(2, 'a') // triggers the read-ahead
 	if _, _, _, err := other.Checkpoint("checkpoint"); err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +125,8 @@ func TestBodyRunsRestored(t *testing.T) {
 	read(3, 'b')
 }
 
-// TestNearbyLongHeaders: who wants one message does not read megabytes of the
-// headers of its neighbours, and what was not read with them is found.
+// TestNearbyLongHeaders checks that looking up one message does not read megabytes of neighboring
+// headers, and that entries beyond the truncated block are still found.
 func TestNearbyLongHeaders(t *testing.T) {
 	s, _, q := newRig(t, vfs.NewMem(), Options{})
 	const n = 150

@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// TestNewerThanPurge: what came behind a purge is found, and what is in the bin is not pending.
+// TestNewerThanPurge checks that NewerThan finds messages enqueued after a purge and ignores
+// messages in the bin.
 func TestNewerThanPurge(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _, q := newRig(t, fs, Options{})

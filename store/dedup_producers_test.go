@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// windowRecord writes a window as the first release did, from a plain set of what took effect.
+// windowRecord encodes a window in the format of the first release, from a plain set of accepted
+// sequence numbers.
 func windowRecord(last, use uint64, seen map[uint64]bool) []byte {
 	var words [32]uint64
 	n := 0
@@ -31,9 +32,9 @@ func windowRecord(last, use uint64, seen map[uint64]bool) []byte {
 	return b
 }
 
-// TestWindow marks numbers that rise, repeat, come late and jump. The window knows the last
-// 2,048 and no others, its record is that of the first release, and a sealed copy stays as
-// it was.
+// TestWindow marks sequence numbers that increase, repeat, arrive late and jump. The window must
+// cover exactly the last 2,048 numbers, its encoding must match the first release, and a sealed
+// copy must not change.
 func TestWindow(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, 5, func(t *testing.T, n uint64) {
@@ -64,7 +65,7 @@ func TestWindow(t *testing.T) {
 			if r.IntN(10) == 0 {
 				sealed, record = w.sealed(), got
 			}
-			if r.IntN(50) == 0 { // as after a restart
+			if r.IntN(50) == 0 { // simulate a restart
 				var err error
 				if w, err = decodeWindow("w", got); err != nil {
 					t.Fatal(err)
@@ -74,8 +75,8 @@ func TestWindow(t *testing.T) {
 	})
 }
 
-// sendNumbered enqueues a message for each producer, and returns how many were taken for
-// repetitions.
+// sendNumbered enqueues one message for each producer and returns the number rejected as
+// duplicates.
 func sendNumbered(t testing.TB, s *Store, q QueueID, sequence uint64, producers ...string) (repeated int) {
 	t.Helper()
 	var b Batch
@@ -102,7 +103,7 @@ func others(from, to int) (names []string) {
 	return names
 }
 
-// sendOthers sends a new message of each producer from one number to another.
+// sendOthers sends a new message from each of the producers numbered from to to-1.
 func sendOthers(t testing.TB, s *Store, q QueueID, from, to int) {
 	t.Helper()
 	for ; from < to; from += 1000 {
@@ -112,8 +113,8 @@ func sendOthers(t testing.TB, s *Store, q QueueID, from, to int) {
 	}
 }
 
-// TestManyProducers repeats a message when as many other producers have come as are
-// remembered with the first one, after a restart, and when more have come.
+// TestManyProducers resends a message after a restart. The duplicate must be detected while the
+// number of producers is at the limit, and not after more producers have evicted the sender.
 func TestManyProducers(t *testing.T) {
 	t.Parallel()
 	const limit = 10_000
@@ -138,15 +139,15 @@ func TestManyProducers(t *testing.T) {
 		t.Error("a new message was dropped")
 	}
 	if sendNumbered(t, s, q, 7, "a") == 0 {
-		t.Error("a repeated message has entered")
+		t.Error("a duplicate was accepted")
 	}
 	sendOthers(t, s, q, limit, 2*limit)
 	if sendNumbered(t, s, q, 7, "a") > 0 {
-		t.Error("a message was dropped, though its producer is forgotten")
+		t.Error("a message was rejected although its producer had been evicted")
 	}
 }
 
-// BenchmarkProducers measures what a producer with one message takes in memory.
+// BenchmarkProducers measures the memory used per producer that has sent one message.
 func BenchmarkProducers(b *testing.B) {
 	const n = 100_000
 	for b.Loop() {

@@ -18,12 +18,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-var faults = flag.Int("faults", large(15, 400), "how many operations on the disk are made to fail")
+var faults = flag.Int("faults", large(15, 400), "number of disk operations to fail")
 
 var errInjected = errors.New("injected")
 
-// nth fails the n-th operation that changes something, and with stay all
-// behind it.
+// nthFault fails the n-th write operation. If persistent is set, it also fails all later ones.
 type nthFault struct {
 	n, seen    int64
 	persistent bool
@@ -42,7 +41,7 @@ func (x *nthFault) MaybeError(op errorfs.Op) error {
 
 func (x *nthFault) String() string { return "nth" }
 
-// modelOf is what the log says.
+// modelOf replays the log into a new model.
 func modelOf(t *testing.T, l *memLog) *model {
 	m := newModel()
 	for i, data := range l.entries {
@@ -51,9 +50,9 @@ func modelOf(t *testing.T, l *memLog) *model {
 	return m
 }
 
-// TestFailingDisk fails one operation on the disk after the other, in a life of a
-// store with generations, a checkpoint and a restore. Whatever the store says
-// then: after a power cut it opens, and the log brings it back to the truth.
+// TestFailingDisk injects a fault into one disk operation per run of a workload with generations, a
+// checkpoint and a restore. After the fault and a power failure, the store must open, and replaying
+// the log must produce the correct state.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
 	from := seed.Of(t)
@@ -65,7 +64,7 @@ func TestFailingDisk(t *testing.T) {
 	}
 }
 
-// failAt gives how many operations there were.
+// failAt runs the workload with a fault at operation n and returns the number of disk operations.
 func failAt(t *testing.T, seed uint64, n int64) int64 {
 	r := rand.New(rand.NewPCG(seed, uint64(n)))
 	mem := memdisk.New()
@@ -93,7 +92,7 @@ func failAt(t *testing.T, seed uint64, n int64) int64 {
 	return atomic.LoadInt64(&inj.seen)
 }
 
-// faultyLife lives until something fails.
+// runUntilFailure runs a random workload until it completes or the store fails.
 func runUntilFailure(log *memLog, fs vfs.FS, r *rand.Rand) {
 	o := smallOptions(r)
 	o.FS, o.GenerationEntries = fs, 15
@@ -126,15 +125,15 @@ func faultyRestore(s *Store, o Options) {
 		return
 	}
 	defer other.Close()
-	_ = other.Restore("checkpoint") // either state is right
+	_ = other.Restore("checkpoint") // both the old and the new state are valid
 }
 
-// lockless is a file system on which nobody can write.
+// readOnlyFS refuses locks as a read-only file system does.
 type readOnlyFS struct{ vfs.FS }
 
 func (readOnlyFS) Lock(string) (io.Closer, error) { return nil, syscall.EROFS }
 
-// TestVerifySnapshot: a store is verified where it cannot be locked.
+// TestVerifySnapshot checks that Verify works on a file system where it cannot take the lock.
 func TestVerifySnapshot(t *testing.T) {
 	fs := vfs.NewMem()
 	log := &memLog{t: t, model: newModel()}

@@ -14,12 +14,12 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// releasedDigest is what the first release said of the store in testdata, and of its log:
-// random operations, some of them staged and uploaded for something that has not come.
+// releasedDigest is the digest that the first release computed for the store and the log in
+// testdata. They contain random operations, including unfinished staged transactions and uploads.
 const releasedDigest = "7f35fde3f6bc9f4e12fa07104efe8dc080be0bdc337863ceae62fcd179bd0b83"
 
-// TestFirstRelease opens a store that the first release wrote, and applies its log anew: both
-// are what they were to it.
+// TestFirstRelease opens a store written by the first release and also replays its log into a new
+// store. Both must have the original digest.
 func TestFirstRelease(t *testing.T) {
 	z, err := zip.OpenReader("testdata/first-release.zip")
 	if err != nil {
@@ -61,7 +61,7 @@ func TestFirstRelease(t *testing.T) {
 			t.Errorf("%s: at %d of %d entries", dir, at, len(log.entries))
 		}
 		if got := fmt.Sprintf("%x", digest(t, s)); got != releasedDigest {
-			t.Errorf("%s: digest %s, it was %s", dir, got, releasedDigest)
+			t.Errorf("%s: digest %s, want %s", dir, got, releasedDigest)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

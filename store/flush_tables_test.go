@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// removeFS tells before a file is removed.
+// removeFS calls before ahead of each file removal.
 type removeFS struct {
 	vfs.FS
 	before func(name string)
@@ -21,10 +21,9 @@ func (f removeFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// TestCrashBehindTables takes the power away when the tables of a generation are
-// part of the index and nothing else of it is. A start throws them away: the
-// log brings the same messages again, but some go in the generation in which
-// they come, and nobody would ever remove their bodies.
+// TestCrashBehindTables simulates a power failure after the tables of a generation have been
+// ingested and before the rest is written. Open must delete these bodies. On replay, some of the
+// messages are enqueued and removed within one generation, so their bodies would otherwise leak.
 func TestCrashBehindTables(t *testing.T) {
 	for _, kept := range []int{0, 100} {
 		t.Run(fmt.Sprintf("unsynced=%d", kept), func(t *testing.T) { crashAfterTables(t, kept) })
@@ -51,9 +50,9 @@ func crashAfterTables(t *testing.T, kept int) {
 		t.Fatal(err)
 	}
 	if clone == nil {
-		t.Fatal("no table was taken in")
+		t.Fatal("no table was ingested")
 	}
-	for i := range n / 2 { // the log has more than the crash saw
+	for i := range n / 2 { // extend the log beyond the crash point
 		b := &Batch{}
 		b.Remove(q, Pos{Lane(i % 3), Seq(i + 1)})
 		if out := propose(t, s, b); out[0].Code != Done {
@@ -69,7 +68,7 @@ func crashAfterTables(t *testing.T, kept int) {
 		t.Fatal(err)
 	}
 	if at, _, _ := crashed.Applied(); at != 0 {
-		t.Fatalf("the index is at %d, it was to be at 0", at)
+		t.Fatalf("the index is at %d, want 0", at)
 	}
 	names, err := clone.List("store/" + firstIndex)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FuzzBatch decodes hostile batches, and applies those that decode: nothing of
-// it may panic, and the store must not fail.
+// FuzzBatch decodes arbitrary batches and applies the valid ones. Nothing may panic, and the store
+// must not fail.
 func FuzzBatch(f *testing.F) {
 	b := &Batch{}
 	b.CreateQueue(KindSubscription, "n", &Subscription{Client: "c", Name: "n", Topic: "t", Selector: "a = 1", NoLocal: true})
@@ -62,7 +62,7 @@ func FuzzBatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, batch []byte) {
 		ops, err := decodeBatch(nil, batch)
 		if cap(ops) > 2*len(batch)+16 {
-			t.Fatalf("room for %d operations of %d bytes", cap(ops), len(batch))
+			t.Fatalf("allocated %d operations for %d bytes", cap(ops), len(batch))
 		}
 		if err != nil {
 			return
@@ -79,8 +79,8 @@ func FuzzBatch(f *testing.F) {
 	})
 }
 
-// FuzzRecords reads hostile values of the index; what can be read is written
-// the same again.
+// FuzzRecords decodes arbitrary index values. A value that decodes must decode again after it has
+// been re-encoded.
 func FuzzRecords(f *testing.F) {
 	e := entryRecord{index: 9, count: 1, size: 5, shared: true, body: bodyID{3, 4}, header: []byte("h")}
 	m := metaRecord{applied: 5, term: 1, membership: []byte("m"), leaderTerm: termRecord{1, 2, 3, -4}, lastQueue: 7, clock: 8, limit: 9}
@@ -110,7 +110,7 @@ func FuzzRecords(f *testing.F) {
 			}
 			x := enc()
 			if err := dec(x); err != nil {
-				t.Fatalf("%s: what was read cannot be read again: %v", label, err)
+				t.Fatalf("%s: the re-encoded value does not decode: %v", label, err)
 			}
 		}
 		e, err := decodeEntry(b)

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// large returns the first number, or the second if QUORATE_STORE_TESTS is set: for as
-// many random cases and as large ones as nobody wants to wait for each time.
+// large returns its first argument, or its second if QUORATE_STORE_TESTS is set. It selects sizes
+// and case counts that are too slow for every run.
 func large(everyTime, sometimes int) int {
 	if os.Getenv("QUORATE_STORE_TESTS") != "" {
 		return sometimes
@@ -23,13 +23,13 @@ func large(everyTime, sometimes int) int {
 	return everyTime
 }
 
-// memLog is a log in memory that commits at once. An entry holds one or more
-// batches behind a head of 16 bytes, each with its length before it.
+// memLog is an in-memory log that commits immediately. An entry is a 16-byte header followed by one
+// or more length-prefixed batches.
 type memLog struct {
 	mu         sync.Mutex
 	entries    [][]byte
-	refuse     func(i wal.Index) bool // of reading
-	minApplied wal.Index              // the next store that is opened must have it: the log may have dropped what is below
+	refuse     func(i wal.Index) bool // reports whether reading entry i must fail
+	minApplied wal.Index              // the next store opened must have applied this entry, because the log may have dropped earlier ones
 
 	store *Store
 	model *model
@@ -48,8 +48,8 @@ func (l *memLog) Entry(i wal.Index) ([]byte, error) {
 	return l.entries[i-1], nil
 }
 
-// inherit gives the log to the next process. The writer of a store whose index
-// died may still be reading the old one.
+// inherit returns a copy of the log for a simulated restart. The writer of a store whose index
+// failed may still be reading the original.
 func (l *memLog) inherit() *memLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,7 +85,7 @@ func (l *memLog) commit(batches ...[]byte) []any {
 	})
 }
 
-// each calls f for each batch of an entry, with its place in the data.
+// each calls f for each batch of an entry, with the batch's offset in the data.
 func each(data []byte, f func(off int, batch []byte)) {
 	for off := 16; off < len(data); {
 		n, k := binary.Uvarint(data[off:])
@@ -112,7 +112,7 @@ func apply(s *Store, at wal.Index, data []byte, then func([]byte, any)) (results
 	return results
 }
 
-// replay applies what the store does not have yet.
+// replay applies the entries that s has not applied yet.
 func (l *memLog) replay(s *Store) {
 	from, _, _ := s.Applied()
 	for i := from; int(i) < len(l.entries); i++ {
@@ -120,8 +120,8 @@ func (l *memLog) replay(s *Store) {
 	}
 }
 
-// open opens a store in fs and lets the log replay on it. Reading an entry that
-// the log may have dropped is an error.
+// open opens a store in fs and replays the log into it. Reading an entry that a real log could have
+// dropped returns an error.
 func (l *memLog) open(t *testing.T, fs vfs.FS, dir string, o Options) *Store {
 	t.Helper()
 	o.FS = fs
@@ -142,7 +142,7 @@ func (l *memLog) open(t *testing.T, fs vfs.FS, dir string, o Options) *Store {
 	return s
 }
 
-// smallOptions draws generations small enough to close again and again.
+// smallOptions returns random limits that make generations close frequently.
 func smallOptions(r *rand.Rand) Options {
 	return Options{
 		GenerationMemory:  int64(500 + r.IntN(20_000)),
@@ -155,7 +155,7 @@ func smallOptions(r *rand.Rand) Options {
 	}
 }
 
-// generator draws operations, most of which mean something.
+// A generator produces random operations, most of them valid.
 type generator struct {
 	r *rand.Rand
 	m *model
@@ -230,7 +230,7 @@ func (g *generator) targets() (list []Target) {
 	return list
 }
 
-// job draws a job, mostly one of the first that are due.
+// job picks a random job, usually one of the earliest.
 func (g *generator) job() JobPos {
 	order := g.m.jobOrder()
 	switch {
@@ -242,7 +242,7 @@ func (g *generator) job() JobPos {
 	return order[g.r.IntN(len(order))]
 }
 
-// dueJobs fires the first jobs, some of which go on near by.
+// dueJobs fires the earliest jobs and reschedules some of them for shortly afterward.
 func (g *generator) dueJobs(b *Batch) {
 	for _, p := range g.m.jobOrder()[:min(15, len(g.m.jobs))] {
 		b.Fire(Fire{Job: p.ID, Due: p.Due, Header: []byte("h"), Next: int64(g.r.IntN(2)) * (p.Due + int64(g.r.IntN(9)))})
@@ -272,7 +272,7 @@ func (g *generator) jobOp(b *Batch) {
 		}
 		b.Fire(f)
 		if g.r.IntN(4) == 0 {
-			b.Fire(f) // the same again, which means something if the time is the same
+			b.Fire(f) // the repetition takes effect only if the due time is unchanged
 		}
 	}
 }
@@ -312,7 +312,7 @@ func (g *generator) op(b *Batch) {
 	case k < 98:
 		b.Pause(g.queue(), g.r.IntN(2) == 0)
 	default:
-		for range 5 { // a queue that is drained
+		for range 5 { // drain a queue
 			q := g.queue()
 			b.Remove(q, g.place(q))
 		}
@@ -343,12 +343,12 @@ func (g *generator) batch() *Batch {
 	return b
 }
 
-// xid draws one of few names.
+// xid picks one of a few XIDs.
 func (g *generator) xid() Xid {
 	return Xid{Format: -1, Global: fmt.Sprint("g", g.r.IntN(4)), Branch: "b"}
 }
 
-// branch draws an operation on a branch, mostly on one that there is.
+// branch returns a random operation on a branch, usually an existing one.
 func (g *generator) branch(id opaqueID) []byte {
 	b := &Batch{}
 	x := g.xid()
@@ -369,7 +369,7 @@ func (g *generator) branch(id opaqueID) []byte {
 	return frame(b.buf, b.version, 1)
 }
 
-// staged draws pieces of transactions and uploads that may stay unfinished.
+// staged returns a random piece of a transaction or upload, which may never be finished.
 func (g *generator) staged(p *proposal) []byte {
 	id := opaqueID{7, uint64(g.r.IntN(3))}
 	switch g.r.IntN(7) {
@@ -395,7 +395,7 @@ func (g *generator) staged(p *proposal) []byte {
 	for range 1 + g.r.IntN(5) {
 		g.op(b)
 	}
-	if len(b.uploads) > 0 || len(b.buf) < batchHeadSize { // goes ahead in parts, or is empty
+	if len(b.uploads) > 0 || len(b.buf) < batchHeadSize { // the batch needs an upload or is empty
 		return nil
 	}
 	n := uint64(0)

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// mute is a file system that cannot say how much room it has: once, or never.
+// noUsageFS is a file system whose first calls to GetDiskUsage fail.
 type noUsageFS struct {
 	vfs.FS
 	err   error
@@ -25,7 +25,7 @@ func (m *noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 31}, nil
 }
 
-// A store works on while nobody can tell how much room its disk has.
+// A store keeps working if the free space of its disk cannot be determined.
 func TestDiskUsageIsUnknown(t *testing.T) {
 	for _, disk := range []*noUsageFS{
 		{err: syscall.EINTR, times: 1}, {err: syscall.EIO, times: 1 << 60}, {err: syscall.EPERM, times: 1 << 60}, {err: syscall.EINTR, times: 1 << 60},

@@ -37,14 +37,14 @@ func TestJobList(t *testing.T) {
 			got := []JobPos{}
 			l.from(after, func(j *Job) bool { got = append(got, j.JobPos); return true })
 			if !slices.Equal(got, want[from+1:]) {
-				t.Fatalf("behind %s: %d jobs, %d expected", after, len(got), len(want)-from-1)
+				t.Fatalf("after %s: %d jobs, want %d", after, len(got), len(want)-from-1)
 			}
 		}
 	})
 }
 
-// TestFireSharesTheBody: a job's big body is stored once, however often it is
-// fired and wherever to, and goes with the last who holds it.
+// TestFireSharesTheBody checks that a job's large body is stored once, however often and to however
+// many queues the job fires, and that the body is deleted with its last reference.
 func TestFireSharesTheBody(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	body := bytes.Repeat([]byte("x"), 2*PartSize)
@@ -85,7 +85,7 @@ func TestFireSharesTheBody(t *testing.T) {
 	if out := propose(t, s, b); out[0].Code != NoJob {
 		t.Fatal(out)
 	}
-	for chunks() > 0 { // the writer cleans the purged queue's grave between two generations
+	for chunks() > 0 { // the writer cleans up the purged queue's tombstone between generations
 	}
 }
 
@@ -111,8 +111,8 @@ func TestScheduleRefuses(t *testing.T) {
 	}
 }
 
-// TestManyJobs: jobs cost disk, not memory, and the next are found at once when
-// those before are gone.
+// TestManyJobs checks that jobs use disk space rather than memory, and that the next jobs are found
+// after earlier ones have fired.
 func TestManyJobs(t *testing.T) {
 	t.Parallel()
 	o := Options{GenerationMemory: 1 << 20}
@@ -146,8 +146,8 @@ func TestManyJobs(t *testing.T) {
 	}
 }
 
-// TestEarlierRecords: what a store without jobs and paused queues wrote is read,
-// and such a store is still written so.
+// TestEarlierRecords checks that version 1 records are still read, and still written by a store
+// without jobs or paused queues.
 func TestEarlierRecords(t *testing.T) {
 	q := []byte{1, 1, 1, 1, 'q', 9, 2, 3, 40, 1, 5}
 	rec, err := decodeQueue(q)

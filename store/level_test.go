@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestLevel: what an earlier version does not read is refused until the log says that
-// every member reads it. That is remembered.
+// TestLevel checks that a batch of a later version is rejected until the format version has been
+// raised, and that the format version survives a restart.
 func TestLevel(t *testing.T) {
 	fs := vfs.NewMem()
 	log := &memLog{t: t}

@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// BenchmarkManyQueues does the same to each of very many queues that are in the index,
-// as a script or the collector of unused queues does: QUORATE_QUEUES, 100,000. The
-// longest call of Apply, with what others send behind it, is how long nothing is
-// confirmed.
+// BenchmarkManyQueues applies one operation to each of many queues in the index, as a script or the
+// collector of inactive queues would. QUORATE_QUEUES sets the number of queues (default 100,000).
+// The longest proposal, including the traffic that follows, shows how long confirmations would
+// stall.
 func BenchmarkManyQueues(b *testing.B) {
 	n := 100_000
 	if given := os.Getenv("QUORATE_QUEUES"); given != "" {
@@ -63,7 +63,7 @@ func BenchmarkManyQueues(b *testing.B) {
 					chosen = chosen[k:]
 					apply(batch)
 				}
-				for range 60 { // what others send meanwhile
+				for range 60 { // traffic from other producers
 					batch := &Batch{}
 					for range 3 {
 						batch.Enqueue(Enqueue{Targets: []Target{{1, 0}}, Header: []byte("header"), Body: make([]byte, 200<<10)})
@@ -86,7 +86,7 @@ func BenchmarkManyQueues(b *testing.B) {
 	}
 }
 
-// manyQueues makes queues with a message each, which are in the index.
+// manyQueues creates n queues with one message each and flushes them to the index.
 func manyQueues(b testing.TB, fs vfs.FS, n int) (*Store, []QueueID) {
 	s, _ := benchStore(b, fs, b.TempDir(), Options{})
 	var ids []QueueID
@@ -116,8 +116,8 @@ func manyQueues(b testing.TB, fs vfs.FS, n int) (*Store, []QueueID) {
 	return s, ids
 }
 
-// heapPeak watches the heap until its result is called, which returns by how much it
-// grew at most.
+// heapPeak starts sampling the heap. The returned function stops the sampling and returns the peak
+// growth in bytes.
 func heapPeak() func() uint64 {
 	runtime.GC()
 	use := func() uint64 {
@@ -144,8 +144,8 @@ func heapPeak() func() uint64 {
 	return func() uint64 { close(stop); return <-result }
 }
 
-// TestManyQueuesGo deletes, purges and empties neighbouring queues. That writes at most
-// a small record for each, and no range deletions.
+// TestManyQueuesGo deletes, purges and drains queues with adjacent IDs. This must write at most a
+// small record for each queue, not a range deletion for each.
 func TestManyQueuesGo(t *testing.T) {
 	const n = 1000
 	for name, do := range map[string]func(*Batch, QueueID){

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// open gives a queue that is not in the bin.
+// open returns a queue that is not in the bin, or nil.
 func (m *model) open(id QueueID) *modelQueue {
 	if q := m.queues[id]; q != nil && q.binned == nil {
 		return q
@@ -15,7 +15,7 @@ func (m *model) open(id QueueID) *modelQueue {
 	return nil
 }
 
-// taking gives a queue that takes messages from senders.
+// enqueueTarget returns a queue that accepts messages, or nil.
 func (m *model) enqueueTarget(id QueueID) *modelQueue {
 	if q := m.queues[id]; q != nil && (q.binned == nil || q.binned.How == HowRemoved) {
 		return q
@@ -23,8 +23,8 @@ func (m *model) enqueueTarget(id QueueID) *modelQueue {
 	return nil
 }
 
-// holder looks for who has the message that was at a place of a queue: the queue, or else what
-// was purged from it.
+// queueHolding returns the queue that holds the message at p of queue id: that queue itself or,
+// after a purge, a queue in the bin.
 func (m *model) queueHolding(id QueueID, p Pos) *modelQueue {
 	q := m.queues[id]
 	if q != nil && p.Seq > q.purged {
@@ -38,7 +38,7 @@ func (m *model) queueHolding(id QueueID, p Pos) *modelQueue {
 	return q
 }
 
-// ends gives the queue that an operation takes a message from, and the one that it goes to.
+// ends returns the source queue and the target queue of an operation.
 func (m *model) ends(o *op) (from, to *modelQueue) {
 	switch o.typ {
 	case opMove:
@@ -49,7 +49,7 @@ func (m *model) ends(o *op) (from, to *modelQueue) {
 	return m.queueHolding(o.queue, o.pos), nil
 }
 
-// bin has a copy in the bin, and empties or deletes the queue.
+// bin copies a queue into the bin, and then empties or deletes the queue.
 func (m *model) bin(at wal.Index, o *op) Outcome {
 	out := Outcome{Queue: o.queue, Index: at}
 	q := m.open(o.queue)

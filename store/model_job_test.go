@@ -54,7 +54,7 @@ func (m *model) jobOrder() []JobPos {
 	return ps
 }
 
-// checkJobs compares all jobs, by their order and by their ids.
+// checkJobs compares all jobs with the model, both in order and by ID.
 func (m *model) checkJobs(s *Store) error {
 	var bytes uint64
 	for _, j := range m.jobs {
@@ -71,7 +71,7 @@ func (m *model) checkJobs(s *Store) error {
 			return err
 		}
 		if len(got) != min(7, len(order)) {
-			return fmt.Errorf("%d jobs behind %s, %d expected", len(got), after, min(7, len(order)))
+			return fmt.Errorf("%d jobs after %s, want %d", len(got), after, min(7, len(order)))
 		}
 		for i := range got {
 			if err := m.checkJob(s, &got[i], order[i]); err != nil {
@@ -82,7 +82,7 @@ func (m *model) checkJobs(s *Store) error {
 		order = order[len(got):]
 	}
 	if got, err := s.Jobs(after, 7, 1<<20); err != nil || len(got) > 0 {
-		return fmt.Errorf("jobs behind the end %s: %v, %v", after, got, err)
+		return fmt.Errorf("jobs after the last job %s: %v, %v", after, got, err)
 	}
 	for id := JobID(0); id <= m.lastJob; id++ {
 		if _, err := s.Job(id); m.jobs[id] == nil && !errors.Is(err, ErrNoJob) {
@@ -94,14 +94,14 @@ func (m *model) checkJobs(s *Store) error {
 
 func (m *model) checkJob(s *Store, got *Job, p JobPos) error {
 	if got.JobPos != p {
-		return fmt.Errorf("%s is there", got.JobPos)
+		return fmt.Errorf("found %s instead", got.JobPos)
 	}
 	want := m.jobs[p.ID]
 	if got.Index != want.index || !bytes.Equal(got.Spec, want.spec) || !bytes.Equal(got.Header, want.header) || got.BodySize != len(want.body) {
 		return fmt.Errorf("%+v, want %+v", got, want)
 	}
 	if one, err := s.Job(p.ID); err != nil || fmt.Sprint(one) != fmt.Sprint(*got) {
-		return fmt.Errorf("by its id %+v, %v", one, err)
+		return fmt.Errorf("lookup by ID: %+v, %v", one, err)
 	}
 	body, err := s.JobBody(got)
 	if err != nil {

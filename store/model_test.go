@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// model is the store as one would write it without a thought for memory or
-// disk: maps, copies, one message after the other.
+// model is a naive reference implementation of the store. It uses maps and copies and ignores the
+// cost in memory and disk.
 type model struct {
 	last           QueueID
 	queues         map[QueueID]*modelQueue
@@ -22,10 +22,10 @@ type model struct {
 	uploads        map[opaqueID][][]byte
 	leaderTerm     wal.Index
 	lastJob        JobID
-	ids            []string // remembered, the oldest first
+	ids            []string // remembered message IDs, oldest first
 	idLimit        int
 	jobs           map[JobID]*modelJob
-	branchOutcomes []Branch // of branches, in order
+	branchOutcomes []Branch // completed branches, in order
 }
 
 type modelJob struct {
@@ -44,7 +44,7 @@ type modelQueue struct {
 	msgs map[Pos]modelMessage
 
 	paused bool
-	purged Seq // all up to here
+	purged Seq // messages up to this number were purged
 	binned *Binned
 }
 
@@ -64,10 +64,10 @@ type modelWindow struct {
 type modelStage struct {
 	pieces uint64
 	ops    []modelOp
-	branch *Branch // of a prepared one
+	branch *Branch // nil unless prepared
 }
 
-// modelOp is an operation with its body at hand.
+// A modelOp is an operation together with its body.
 type modelOp struct {
 	op
 	body []byte
@@ -99,7 +99,7 @@ func (m *model) apply(t *testing.T, at wal.Index, batch []byte) []Outcome {
 	return outs
 }
 
-// take gets the body of an operation; an upload is used up by it.
+// take resolves the body of an operation and consumes its upload, if any.
 func (m *model) take(o *op) modelOp {
 	mo := modelOp{op: *o, body: o.body}
 	if o.typ != opEnqueue && o.typ != opSchedule || !o.upload {
@@ -359,14 +359,14 @@ func (q *modelQueue) order() []Pos {
 	return ps
 }
 
-// check compares everything that can be seen of the store with the model.
+// check compares the store's observable state with the model.
 func (m *model) check(s *Store) error {
 	infos := append(s.Queues(), s.InBin()...)
 	if len(infos) != len(m.queues) {
 		return fmt.Errorf("%d queues, %d expected", len(infos), len(m.queues))
 	}
 	if s.ReignIndex() != m.leaderTerm {
-		return fmt.Errorf("reign at %d, %d expected", s.ReignIndex(), m.leaderTerm)
+		return fmt.Errorf("term record at %d, want %d", s.ReignIndex(), m.leaderTerm)
 	}
 	for _, info := range infos {
 		q := m.queues[info.ID]
@@ -402,7 +402,7 @@ func (q *modelQueue) check(s *Store, info QueueInfo, locked func(Pos) bool) erro
 			return err
 		}
 		if len(got) != min(7, len(order)) {
-			return fmt.Errorf("%d messages behind %s, %d expected", len(got), after, min(7, len(order)))
+			return fmt.Errorf("%d messages after %s, want %d", len(got), after, min(7, len(order)))
 		}
 		for i := range got {
 			if err := q.checkMessage(s, info.ID, &got[i], order[i], locked(order[i])); err != nil {
@@ -413,14 +413,14 @@ func (q *modelQueue) check(s *Store, info QueueInfo, locked func(Pos) bool) erro
 		order = order[len(got):]
 	}
 	if got, err := s.Load(info.ID, after, 7, 1<<20); err != nil || len(got) > 0 {
-		return fmt.Errorf("behind the end %s: %v, %v", after, got, err)
+		return fmt.Errorf("messages after the last message %s: %v, %v", after, got, err)
 	}
 	return nil
 }
 
 func (q *modelQueue) checkMessage(s *Store, id QueueID, got *Stored, p Pos, locked bool) error {
 	if got.Pos != p {
-		return fmt.Errorf("%s is there", got.Pos)
+		return fmt.Errorf("found %s instead", got.Pos)
 	}
 	want := q.msgs[p]
 	if got.Index != want.index || got.Count != want.count || !bytes.Equal(got.Header, want.header) || got.BodySize != len(want.body) || got.Locked != locked {

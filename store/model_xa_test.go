@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// takes reports whether an operation of a branch takes the message away.
+// takes reports whether o removes or moves the message at p in queue q.
 func (o *op) takes(q QueueID, p Pos) bool {
 	return (o.typ == opRemove || o.typ == opMove) && o.queue == q && o.pos == p
 }
 
-// branches lists what is prepared.
+// branches returns the prepared branches.
 func (m *model) branches() (all []*modelStage) {
 	for _, st := range m.stages {
 		if st.branch != nil {
@@ -23,19 +23,19 @@ func (m *model) branches() (all []*modelStage) {
 	return all
 }
 
-// locked looks through all branches for one that takes the message.
+// locked reports whether a prepared branch removes the message.
 func (m *model) locked(id QueueID, p Pos) bool {
 	return m.lockedIn(m.queueHolding(id, p), p)
 }
 
-// lockedIn is locked for who knows the queue that has the message now.
+// lockedIn is like locked but takes the queue that currently holds the message.
 func (m *model) lockedIn(q *modelQueue, p Pos) bool {
 	return q != nil && p.Seq > q.purged && slices.ContainsFunc(m.branches(), func(st *modelStage) bool {
 		return slices.ContainsFunc(st.ops, func(o modelOp) bool { return o.takes(o.queue, p) && m.queueHolding(o.queue, p) == q })
 	})
 }
 
-// held looks through all branches for one that needs the queue.
+// neededByBranch reports whether a prepared branch prevents the deletion of the queue.
 func (m *model) neededByBranch(id QueueID) bool {
 	if m.queues[id].kind != KindQueue {
 		return false
@@ -134,7 +134,7 @@ func (m *model) commitBranch(at wal.Index, o *op, outs []Outcome) []Outcome {
 	return append(outs, Outcome{Index: at})
 }
 
-// endBranch rolls back or forgets.
+// endBranch applies a rollback or forget operation.
 func (m *model) endBranch(at wal.Index, o *op) Outcome {
 	if o.typ == opForgetBranch {
 		i := m.outcomeIndex(*o.xid)

@@ -85,8 +85,8 @@ func TestBigTransaction(t *testing.T) {
 	}
 }
 
-// TestReignDropsStages: what an earlier master staged does not become visible,
-// and its commit is told so [M10].
+// TestReignDropsStages checks that a transaction staged by an earlier master never becomes visible
+// and that its commit fails with NoStage [M10].
 func TestReignDropsStages(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	p := proposal{s: s}
@@ -102,7 +102,8 @@ func TestReignDropsStages(t *testing.T) {
 	if r.Ops[0].Code != NoStage {
 		t.Fatal(r)
 	}
-	// Its sequence was not marked, so the replay takes effect [M16].
+	// The dropped transaction did not record its sequence number, so the resent message is accepted
+	// [M16].
 	b = &Batch{}
 	b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Body: []byte("b"), Producer: "p", Sequence: 5})
 	if out := propose(t, s, b); out[0].Code != Done {
@@ -153,8 +154,8 @@ func TestTooLarge(t *testing.T) {
 	})
 }
 
-// TestUnknownOperation: a batch of a later version takes the node down instead
-// of being skipped.
+// TestUnknownOperation checks that a batch of a later version fails the store instead of being
+// skipped.
 func TestUnknownOperation(t *testing.T) {
 	for _, batch := range [][]byte{
 		{batchMagic, BatchVersion + 1, 0},
@@ -165,7 +166,7 @@ func TestUnknownOperation(t *testing.T) {
 		log := &memLog{t: t}
 		s := log.open(t, fs, "store", Options{Fatal: func(err error) { reported <- err }})
 		if r := log.commit(batch)[0]; r != nil {
-			t.Errorf("%x gave %v", batch, r)
+			t.Errorf("%x: Apply returned %v", batch, r)
 		}
 		if err := <-reported; !errors.Is(err, ErrVersion) || !errors.Is(s.Failed(), ErrVersion) {
 			t.Error(err)
@@ -184,8 +185,8 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// TestFoldedGeneration: what comes and goes in one generation leaves no trace in
-// the index.
+// TestFoldedGeneration checks that messages enqueued and removed within one generation leave
+// nothing in the index.
 func TestFoldedGeneration(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	for i := range 100 {
@@ -195,7 +196,7 @@ func TestFoldedGeneration(t *testing.T) {
 		propose(t, s, b)
 	}
 	if u := s.Usage(); u.Bodies != 0 || u.Overlay > 2000 {
-		t.Errorf("nothing is pending: %+v", u)
+		t.Errorf("memory is in use with no pending messages: %+v", u)
 	}
 	if _, err := s.atState(func(ix *index, _ metaRecord) error {
 		trace := func(k, _ []byte) error { return fmt.Errorf("key %x", k) }
@@ -208,7 +209,7 @@ func TestFoldedGeneration(t *testing.T) {
 	}
 }
 
-// Room that was made beforehand changes nothing of a batch.
+// Grow does not change the encoding of a batch.
 func TestGrownBatch(t *testing.T) {
 	var plain, grown, deadline Batch
 	grown.Grow(1000)

@@ -98,7 +98,7 @@ func (x *randomRun) check() {
 	}
 }
 
-// restart closes the store and opens it with other generations.
+// restart closes the store and reopens it with different generation limits.
 func (x *randomRun) restart(fs *memdisk.FS) {
 	x.t.Helper()
 	if err := x.log.store.Close(); err != nil {
@@ -109,7 +109,7 @@ func (x *randomRun) restart(fs *memdisk.FS) {
 	x.check()
 }
 
-// crash goes on with the disk as after a power cut.
+// crash continues from the disk contents after a simulated power failure.
 func (x *randomRun) crash() {
 	low := x.log.store.Low()
 	clone := x.fs.Cut(memdisk.Any(rand.New(rand.NewPCG(x.r.Uint64(), 0))))
@@ -117,10 +117,10 @@ func (x *randomRun) crash() {
 	x.restart(clone)
 }
 
-// checkpoint carries on with a second store that was restored from a snapshot.
+// checkpoint restores a second store from a checkpoint and compares it with the original.
 func (x *randomRun) checkpoint() {
 	x.t.Helper()
-	for _, dir := range []string{"checkpoint", "other"} { // a power cut may have left a part of them
+	for _, dir := range []string{"checkpoint", "other"} { // a power failure may have left parts of these directories
 		if err := x.fs.RemoveAll(dir); err != nil {
 			x.t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func (x *randomRun) checkpoint() {
 		x.t.Fatal(err)
 	}
 	if got := digest(x.t, other); got != want {
-		x.t.Fatal("the restored store has another digest")
+		x.t.Fatal("the restored store has a different digest")
 	}
 	x.check()
 	if err := other.Close(); err != nil {
@@ -151,14 +151,15 @@ func (x *randomRun) checkpoint() {
 	x.log.store, x.log.refuse = original, refuse
 }
 
-// compare replays the whole log into a store with other generations.
+// compare replays the whole log into a store with different generation limits and compares the
+// digests.
 func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)
 	original, refuse := x.log.store, x.log.refuse
 	second := x.log.open(x.t, vfs.NewMem(), "second", smallOptions(x.r))
 	if got := digest(x.t, second); got != want {
-		x.t.Fatal("the replayed store has another digest")
+		x.t.Fatal("the replayed store has a different digest")
 	}
 	if err := second.Close(); err != nil {
 		x.t.Fatal(err)

@@ -13,8 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// checkpointed returns a store, and a checkpoint of another one that has n messages
-// more.
+// checkpointed returns a store and creates a checkpoint of a second store that has n more messages.
 func checkpointed(t *testing.T, n int) (fs *vfs.MemFS, s *Store, q QueueID) {
 	t.Helper()
 	fs = vfs.NewMem()
@@ -47,8 +46,8 @@ func indexes(t *testing.T, fs vfs.FS) []string {
 	return names
 }
 
-// All that takes long is done by Prepare, while the store goes on: Restore does not
-// even look at the checkpoint.
+// Prepare does all of the slow work while the store keeps running. Restore then does not read the
+// checkpoint.
 func TestPrepare(t *testing.T) {
 	fs, s, q := checkpointed(t, 50)
 	if err := s.Prepare(t.Context(), "checkpoint"); err != nil {
@@ -87,7 +86,7 @@ func TestAbandon(t *testing.T) {
 		t.Errorf("the store keeps %v, it had %v", got, before)
 	}
 	if err := s.Restore("checkpoint"); err != nil {
-		t.Errorf("a restore after what was abandoned: %v", err)
+		t.Errorf("Restore after Abandon: %v", err)
 	}
 }
 
@@ -104,8 +103,8 @@ func TestPrepareEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// A checkpoint with a bad block is refused, and the store goes on with the state that
-// it has. If it failed, one bad block of a master would take all slaves with it.
+// A checkpoint with a corrupt block is rejected, and the store keeps its state. If the store failed
+// instead, one bad block on the master would bring down all slaves.
 func TestDamagedCheckpoint(t *testing.T) {
 	fs, s, q := checkpointed(t, 100)
 	names, err := fs.List("checkpoint")
@@ -128,7 +127,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 		}
 	}
 	if err := s.Restore("checkpoint"); err == nil {
-		t.Fatal("a damaged checkpoint is taken")
+		t.Fatal("a corrupt checkpoint was accepted")
 	}
 	b := &Batch{}
 	b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h"), Body: []byte("goes on")})
@@ -138,14 +137,14 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 }
 
-// A copy that begins while a snapshot takes the place of the state is one of the snapshot: it
-// does not wait for a generation that nobody writes any more.
+// A checkpoint that starts while a snapshot replaces the state contains the snapshot's state. It
+// must not wait for the discarded generation, which is never written.
 func TestCheckpointBesideRestore(t *testing.T) {
 	fs, s, q := checkpointed(t, 50)
 	b := &Batch{}
 	b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h"), Body: []byte("before")})
 	propose(t, s, b)
-	s.writer.stop() // as if it had not got to the generation yet
+	s.writer.stop() // simulate a writer that has not started on the generation yet
 	done := make(chan error, 1)
 	go func() {
 		_, _, _, err := s.CheckpointBeside(t.Context(), "copy")

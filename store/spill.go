@@ -81,8 +81,8 @@ type Spilled struct {
 	Header, Body []byte
 }
 
-// The key of a message is key:8 lane:1 seq:8 sub:8, big-endian; its value the
-// length of the header as a varint, the header and the body.
+// spillKeyLen is the length of a message's key: key:8 lane:1 seq:8 sub:8, big-endian. The value is
+// the header length as a varint, the header and the body.
 const spillKeyLen = 8 + 1 + 8 + 8
 
 func spillKey(key uint64, p SpillPlace) []byte {

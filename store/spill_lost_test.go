@@ -28,13 +28,13 @@ func (d *badDisk) fs() vfs.FS {
 func (d *badDisk) fail(err error) { d.err.Store(&err) }
 func (d *badDisk) repair()        { d.err.Store(nil) }
 
-// spillUntil appends messages until one is refused, and returns how many were taken.
+// spillUntil appends messages until one is rejected, and returns the number accepted.
 func spillUntil(t *testing.T, s *Spill, key uint64) (n uint64, err error) {
 	t.Helper()
 	body := make([]byte, 64<<10)
 	for deadline := time.Now().Add(2 * time.Minute); err == nil; n++ {
 		if time.Now().After(deadline) {
-			t.Fatal("nothing is refused")
+			t.Fatal("no message was rejected")
 		}
 		err = s.Append(key, SpillPlace{Seq: n + 1}, fmt.Append(nil, n), body)
 	}
@@ -52,8 +52,8 @@ func (s *Spill) count(key uint64) (n uint64, err error) {
 	}
 }
 
-// While its disk is full a spill refuses what is new, keeps what it has, and goes on
-// as soon as there is room.
+// While its disk is full, a spill rejects new messages and keeps the existing ones. It accepts
+// messages again as soon as there is free space.
 func TestSpillOnAFullDisk(t *testing.T) {
 	disk := &badDisk{}
 	s := openTestSpill(t, SpillOptions{FS: disk.fs()})
@@ -84,7 +84,7 @@ func TestSpillOnAFullDisk(t *testing.T) {
 	}
 }
 
-// A spill whose disk breaks says once for each list what is lost, and goes on.
+// After a disk failure, a spill reports the loss once for each list and keeps working.
 func TestSpillOnABrokenDisk(t *testing.T) {
 	disk := &badDisk{}
 	s := openTestSpill(t, SpillOptions{FS: disk.fs()})
@@ -130,7 +130,7 @@ func TestSpillRefusedByTheIndex(t *testing.T) {
 	}
 	for key := range uint64(3) {
 		if err := s.Append(key, SpillPlace{Seq: 2}, nil, []byte("2")); !errors.Is(err, pebble.ErrReadOnly) {
-			t.Fatalf("the index took the message: %v", err)
+			t.Fatalf("got %v, want ErrReadOnly", err)
 		}
 	}
 	if got := s.Usage(); got != used {

@@ -62,7 +62,7 @@ func TestSpill(t *testing.T) {
 		t.Fatal(got, err)
 	}
 	if got, err := s.Load(0, SpillPlace{}, 9, 1); err != nil || len(got) != 1 {
-		t.Fatalf("one at least and no more than the bytes: %v, %v", got, err)
+		t.Fatalf("want exactly one message when maxBytes is tiny: %v, %v", got, err)
 	}
 	if err := s.Append(0, SpillPlace{1, 1, 1}, nil, make([]byte, 1<<20)); !errors.Is(err, ErrSpillFull) {
 		t.Fatal(err)
@@ -125,7 +125,7 @@ func (x *spillRun) step(key uint64) {
 				list = slices.Insert(list, i, p)
 			}
 		}
-	case k < 80: // what is at the front, with a hole now and then, and one that is not there
+	case k < 80: // remove messages at the front, with occasional gaps, plus a position that does not exist
 		removed := []SpillPlace{{9, 9, 9}}
 		for len(list) > 0 && x.r.IntN(12) > 0 {
 			i := min(x.r.IntN(10)/9, len(list)-1)
@@ -158,7 +158,7 @@ func (x *spillRun) check(key uint64, list []SpillPlace) {
 	for {
 		got, err := x.s.Load(key, after, 1+x.r.IntN(9), 1000)
 		if err != nil || len(got) > len(list) || len(got) == 0 && len(list) > 0 {
-			x.t.Fatalf("%d messages behind %s, %d are there: %v", len(got), after, len(list), err)
+			x.t.Fatalf("%d messages after %s, want up to %d: %v", len(got), after, len(list), err)
 		}
 		if len(got) == 0 {
 			return
@@ -172,7 +172,7 @@ func (x *spillRun) check(key uint64, list []SpillPlace) {
 	}
 }
 
-// TestSpillDisk drains a spill in part, then wholly, and sees its files go.
+// TestSpillDisk drains a spill partly and then completely, and checks that its files shrink.
 func TestSpillDisk(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
@@ -203,7 +203,7 @@ func TestSpillDisk(t *testing.T) {
 	}
 	<-compacted
 	deadline := time.After(2 * time.Minute)
-	for spillFiles(t, fs) > 32<<20 { // files go behind the compaction
+	for spillFiles(t, fs) > 32<<20 { // files are deleted after the compaction
 		select {
 		case <-deleted:
 		case <-deadline:
@@ -223,7 +223,7 @@ func TestSpillDisk(t *testing.T) {
 	}
 	<-compacted
 	if got := spillFiles(t, fs); got != 0 {
-		t.Errorf("%d bytes of files for nothing", got)
+		t.Errorf("an empty spill has %d bytes of files", got)
 	}
 	if err := s.Append(2, SpillPlace{Seq: 1}, nil, body); err != nil {
 		t.Fatal(err)
@@ -245,7 +245,7 @@ func spillFiles(t *testing.T, fs vfs.FS) (bytes int64) {
 			t.Fatal(err)
 		}
 		for _, name := range names {
-			if info, err := fs.Stat(fs.PathJoin("spill", dir, name)); err == nil { // else it has just gone
+			if info, err := fs.Stat(fs.PathJoin("spill", dir, name)); err == nil { // the file may just have been deleted
 				bytes += info.Size()
 			}
 		}
@@ -253,7 +253,7 @@ func spillFiles(t *testing.T, fs vfs.FS) (bytes int64) {
 	return bytes
 }
 
-// An index may be let go of before the tidying that was to look at it.
+// reclaim tolerates an index that was discarded before it ran.
 func TestTidyNothing(t *testing.T) {
 	s := openTestSpill(t, SpillOptions{})
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// fillRandom enqueues messages that no compression makes smaller, each for all queues.
+// fillRandom enqueues n incompressible messages, each to all of the queues.
 func fillRandom(t *testing.T, s *Store, n, size int, queues ...QueueID) {
 	t.Helper()
 	r := rand.NewChaCha8([32]byte{1})
@@ -31,7 +31,7 @@ func fillRandom(t *testing.T, s *Store, n, size int, queues ...QueueID) {
 	}
 }
 
-// within waits until a number is at most want, as often as the index gave disk back.
+// within waits until n returns at most want. It checks again whenever the index deletes a table.
 func within(t *testing.T, label string, want int64, n func() int64, deleted <-chan struct{}) {
 	t.Helper()
 	for deadline := time.After(2 * time.Minute); n() > want; {
@@ -43,8 +43,8 @@ func within(t *testing.T, label string, want int64, n func() int64, deleted <-ch
 	}
 }
 
-// What is consumed counts as free at once, wherever it stood, and its disk comes back
-// though nothing else is written.
+// Consumed messages count as free space immediately, wherever they were in the queue. Their disk
+// space is reclaimed even if nothing else is written.
 func TestHalfConsumed(t *testing.T) {
 	const n, size = 500, 100 << 10
 	for name, removed := range map[string]func(i int) bool{
@@ -63,7 +63,7 @@ func TestHalfConsumed(t *testing.T) {
 			}})
 			fillRandom(t, s, n, size, q)
 			if u := s.Usage(); u.Used < n*size || u.Used > n*size*11/10 {
-				t.Fatalf("%d bytes are used by %d", u.Used, n*size)
+				t.Fatalf("%d bytes are used for %d bytes of messages", u.Used, n*size)
 			}
 			for i := 0; i < n; i += 50 {
 				b := &Batch{}
@@ -77,15 +77,15 @@ func TestHalfConsumed(t *testing.T) {
 				}
 			}
 			if u := s.Usage(); u.Used > n*size*6/10 {
-				t.Errorf("%d bytes are used by %d", u.Used, n*size/2)
+				t.Errorf("%d bytes are used for %d bytes of messages", u.Used, n*size/2)
 			}
 			within(t, "bytes of files", n*size/2+minGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
 		})
 	}
 }
 
-// A body that several queues hold counts once, as long as one of them has it, and also
-// after the store was opened again.
+// A shared body counts once as long as any queue refers to it, even after the store has been
+// reopened.
 func TestUsedOfSharedBodies(t *testing.T) {
 	const n, size = 200, 100 << 10
 	fs := vfs.NewMem()
@@ -128,18 +128,18 @@ func TestUsedOfSharedBodies(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ = benchStore(t, fs, "store", Options{})
-	for known := false; !known; { // the index looks into its tables
+	for known := false; !known; { // wait until Pebble has loaded the table statistics
 		s.Usage()
 		s.sizes.mu.Lock()
 		known = s.sizes.tables.known
 		s.sizes.mu.Unlock()
 	}
-	if u := s.Usage(); u.Used < n*size || u.Used > u.Disk*11/10 { // what is garbage then cannot be told from them
+	if u := s.Usage(); u.Used < n*size || u.Used > u.Disk*11/10 { // after reopening, garbage cannot be distinguished from shared bodies
 		t.Errorf("opened again: %d bytes are used of %d", u.Used, u.Disk)
 	}
 }
 
-// What compresses well takes as little of the limit as of the disk.
+// Compressible messages count toward the store limit with their compressed size.
 func TestUsedIsCompressed(t *testing.T) {
 	s, q := benchStore(t, vfs.NewMem(), "store", Options{})
 	body := make([]byte, 200<<10)
@@ -155,7 +155,7 @@ func TestUsedIsCompressed(t *testing.T) {
 	}
 }
 
-// A compaction that finds no room is tried again when there is some.
+// A compaction that runs out of disk space is retried when space is available.
 func TestCompactionOnAFullDisk(t *testing.T) {
 	const n, size = 500, 100 << 10
 	deleted, refused := make(chan struct{}, 1), make(chan struct{}, 1)
@@ -191,7 +191,7 @@ func TestCompactionOnAFullDisk(t *testing.T) {
 	}
 }
 
-// A bareDisk is a file system that knows its size only where a directory is, as statfs does.
+// A statfsDisk reports its size only for paths that exist, as statfs does.
 type statfsDisk struct {
 	vfs.FS
 	total uint64
@@ -204,7 +204,7 @@ func (d statfsDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.total, TotalBytes: d.total}, nil
 }
 
-// A new index on a small disk has small tables, like one that is opened again.
+// On a small disk, both a new and a reopened index use small tables.
 func TestIndexFitsItsDisk(t *testing.T) {
 	for total, want := range map[uint64]uint64{200 << 20: 512 << 10, 100 << 30: tableSize} {
 		fs := statfsDisk{vfs.NewMem(), total}

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// TestOtherVersions: a store and a checkpoint whose keys are not ours are
-// refused, and stay as they are.
+// TestOtherVersions checks that a store or checkpoint with a different key format is rejected, and
+// that the rejected checkpoint leaves the state unchanged.
 func TestOtherVersions(t *testing.T) {
 	for v, want := range map[uint32]error{1: ErrOutdated, 3: ErrVersion} {
 		t.Run(fmt.Sprint(v), func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// raised opens a store that takes branches.
+// openAtLatestLevel opens a store whose format version supports XA branches.
 func openAtLatestLevel(t *testing.T, o Options) (*Store, *memLog) {
 	t.Helper()
 	log := &memLog{t: t}
@@ -33,7 +33,8 @@ func do(t *testing.T, s *Store, b *Batch) []Outcome {
 	return ops
 }
 
-// TestLargeBranch is prepared in pieces, and is a branch with the last of them.
+// TestLargeBranch checks that a large branch is staged in pieces and becomes prepared with the last
+// piece.
 func TestLargeBranch(t *testing.T) {
 	s, log := openAtLatestLevel(t, Options{})
 	x := Xid{Format: 1, Global: "g", Branch: "b"}
@@ -61,11 +62,11 @@ func TestLargeBranch(t *testing.T) {
 		t.Errorf("%+v", out)
 	}
 	if q, _ := s.Queue(1); q.Depth != 5 {
-		t.Errorf("%d messages after it", q.Depth)
+		t.Errorf("%d messages after the commit", q.Depth)
 	}
 }
 
-// TestManyBranches: what is prepared is bounded, and so is what is remembered.
+// TestManyBranches checks the limits on prepared operations and on remembered outcomes.
 func TestManyBranches(t *testing.T) {
 	s, _ := openAtLatestLevel(t, Options{MaxPrepared: 3})
 	s.mu.branchOutcomes.limit = 2
@@ -83,7 +84,7 @@ func TestManyBranches(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := prepare(99); !errors.Is(err, ErrTooLarge) {
-			t.Errorf("too much is prepared: %v", err)
+			t.Errorf("prepare above the limit: got %v, want ErrTooLarge", err)
 		}
 		var b Batch
 		b.CommitBranch(Xid{Global: fmt.Sprint(i)}, false, 2)

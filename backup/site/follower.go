@@ -1,4 +1,6 @@
-// Package site lets a node follow another cluster, and take its place. DESIGN.md has the reasons.
+// Package site implements a standby site: a node that replicates another cluster and can be
+// promoted to replace it. The replicated cluster is called the primary site. DESIGN.md explains the
+// design.
 package site
 
 import (
@@ -23,65 +25,65 @@ import (
 )
 
 const (
-	arrivingDir = "arriving" // a checkpoint of the first site
+	arrivingDir = "arriving" // receives a checkpoint of the primary site
 	lockFile    = "LOCK"
 
-	pollInterval   = 100 * time.Millisecond // between looks at a log of which everything is there
-	retryInterval  = time.Second            // after an error
-	checkpointRate = 50 << 20               // bytes of a checkpoint a second: the clients of the first site go first
+	pollInterval   = 100 * time.Millisecond // polling interval once the follower has caught up
+	retryInterval  = time.Second            // delay after an error
+	checkpointRate = 50 << 20               // bytes per second for a checkpoint, limited to protect the primary site's clients
 
-	unreachableIndex = wal.Index(1 << 62) // no log gets there
+	unreachableIndex = wal.Index(1 << 62) // higher than any real log index
 )
 
-// A Leader is a node of the cluster that is followed.
+// A Leader is a node of the primary site. It does not have to be the master.
 type Leader struct {
-	Name string // as it is shown; without a password
+	Name string // display name, without a password
 	backup.Source
 }
 
-// Config of a Follower.
+// Config configures a Follower.
 type Config struct {
 	FS      vfs.FS
-	Dir     string // of the node's store
+	Dir     string // the node's store directory
 	Leaders []Leader
 	Store   store.Options
 	Log     wal.Options
-	Reader  string // under which the leaders keep their log for this node
+	Reader  string // name under which the leaders retain their log for this node
 	Now     func() time.Time
 	Logger  *slog.Logger
 }
 
-// A Follower follows another cluster. Open makes it, Run runs it, once.
+// A Follower replicates another cluster. Create it with Open and call Run once.
 type Follower struct {
 	cfg            Config
 	lock           io.Closer
-	store          *store.Store // guarded by mu where Run is not the reader
+	store          *store.Store // guarded by mu, except for reads by Run
 	log            *wal.Log
 	dropped        wal.Index
-	mayHavePartial bool            // a checkpoint may be there that did not arrive as a whole
-	failedFetches  int             // checkpoints that did not arrive, in a row: each is work for its leader
-	warned         map[string]bool // leaders of whose trouble the log has a line
+	mayHavePartial bool            // arrivingDir may contain a partial checkpoint
+	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
+	warned         map[string]bool // leaders whose current problem has been logged
 
 	mu sync.Mutex
 	st Status
 }
 
-// Status tells how a Follower does.
+// Status describes the progress of a Follower.
 type Status struct {
-	Leader   string        // that is read, or was last
-	Position wal.Index     // last entry that is here
-	Last     wal.Index     // last entry that the first site had committed, as far as is known
-	Same     time.Time     // when the first site had committed what is here, by its own clock …
-	Ahead    time.Duration // … which is so much ahead of the clock here
-	Heard    time.Time     // when it was heard last; zero: not since the start
-	Fetching bool          // it begins again with a checkpoint
-	Problem  string        // why nothing comes; empty: it does
+	Leader   string        // node that is being read or was read last
+	Position wal.Index     // last entry replicated to this node
+	Last     wal.Index     // last entry known to be committed at the primary site
+	Same     time.Time     // when the primary site had committed Position, by its own clock
+	Ahead    time.Duration // how far the primary site's clock is ahead of the local clock
+	Heard    time.Time     // time of the last response; zero if there was none since the start
+	Fetching bool          // a checkpoint is being transferred
+	Problem  string        // why replication is stalled; empty if it is not
 	Messages uint64
 	Queues   int
 	Disk     int64
 }
 
-// Behind returns how much time of the first site is missing at a moment, and how many entries.
+// Behind returns the replication lag at time now, as a duration and as a number of entries.
 func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 	if s.Same.IsZero() {
 		return 0, 0
@@ -89,10 +91,10 @@ func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 	return max(now.Add(s.Ahead).Sub(s.Same), 0), uint64(s.Last - min(s.Position, s.Last))
 }
 
-// Open opens what the directory of a node has of another cluster. It may be empty.
+// Open opens the replicated data in a node's directory, which may be empty.
 func Open(cfg Config) (*Follower, error) {
 	f := &Follower{cfg: cfg, warned: map[string]bool{}, mayHavePartial: true}
-	f.st.Same = cfg.Now() // it is behind for so long at least, if nothing is heard
+	f.st.Same = cfg.Now() // without a response, the lag is at least the time since the start
 	if err := durable.MakeDir(cfg.FS, cfg.Dir, 0o750); err != nil {
 		return nil, err
 	}
@@ -105,15 +107,15 @@ func Open(cfg Config) (*Follower, error) {
 		err = f.installPending()
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open what was followed: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("open the standby site's store: %w", err), f.Close())
 	}
 	return f, nil
 }
 
-// settle opens the checkpoint that has come, if this node was killed while that took the place of its
-// store: the first site may be lost since.
+// installPending installs a completely transferred checkpoint if the node was killed while
+// replacing its store. The primary site may have been lost since then.
 func (f *Follower) installPending() error {
-	all, _ := backup.Copies(f.cfg.FS, f.path(arrivingDir)) // what is not whole comes again
+	all, _ := backup.Copies(f.cfg.FS, f.path(arrivingDir)) // an incomplete checkpoint is fetched again
 	if len(all) == 0 {
 		return nil
 	}
@@ -123,7 +125,8 @@ func (f *Follower) installPending() error {
 	return f.open()
 }
 
-// forget removes what has come of a checkpoint: the log goes on without it.
+// removePartial removes the files of a checkpoint transfer, which are not needed once the log can
+// be followed.
 func (f *Follower) removePartial() error {
 	if !f.mayHavePartial {
 		return nil
@@ -134,7 +137,7 @@ func (f *Follower) removePartial() error {
 
 func (f *Follower) path(name string) string { return f.cfg.FS.PathJoin(f.cfg.Dir, name) }
 
-// open opens store and log, if both are there.
+// open opens the store and the log, if both exist.
 func (f *Follower) open() error {
 	for _, part := range []string{storedir.State, storedir.Log} {
 		if _, err := f.cfg.FS.Stat(f.path(part)); errors.Is(err, fs.ErrNotExist) {
@@ -156,7 +159,7 @@ func (f *Follower) open() error {
 	return f.apply()
 }
 
-// shut closes store and log.
+// closeStore closes the store and the log.
 func (f *Follower) closeStore() error {
 	f.mu.Lock()
 	s, log := f.store, f.log
@@ -171,7 +174,8 @@ func (f *Follower) closeStore() error {
 // Close releases the directory. Run must have returned.
 func (f *Follower) Close() error { return errors.Join(f.closeStore(), f.lock.Close()) }
 
-// apply applies what the log has behind the state.
+// apply applies the new log entries to the store and truncates the entries that the store has made
+// durable.
 func (f *Follower) apply() error {
 	if err := replica.Replay(f.log, f.store, f.log.LastIndex()); err != nil {
 		return err
@@ -186,8 +190,8 @@ func (f *Follower) apply() error {
 	return nil
 }
 
-// Run follows until ctx ends. It returns an error of the own disk only: whatever is wrong with
-// the other cluster or the line to it may end.
+// Run replicates until ctx is canceled or the local disk fails. It retries after any problem with
+// the primary site or the network, because such problems may be temporary.
 func (f *Follower) Run(ctx context.Context) error {
 	for i := 0; ctx.Err() == nil; {
 		l := &f.cfg.Leaders[i%len(f.cfg.Leaders)]
@@ -207,13 +211,14 @@ func (f *Follower) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// An ownError is one of this node's disk.
+// A localError is an error of this node's disk.
 type localError struct{ error }
 
-// step brings the next part of the log, or a checkpoint, and reports whether that was all.
+// step fetches the next part of the log or a checkpoint. It reports whether the follower has caught
+// up.
 func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	if f.log == nil {
-		return false, f.fetchCheckpoint(ctx, l, "this node has nothing of it yet")
+		return false, f.fetchCheckpoint(ctx, l, "this node has no replicated data yet")
 	}
 	part, err := f.next(ctx, l)
 	if errors.Is(err, backup.ErrCut) {
@@ -241,8 +246,8 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	return f.recordProgress(l, &part), nil
 }
 
-// next reads what comes behind the own log. Only the node that was read last keeps its log for
-// this one: where l has dropped it, another one may have it.
+// next reads the entries that follow the local log. If l has truncated them, next tries the other
+// leaders, because only the node that was read last retains its log for this follower.
 func (f *Follower) next(ctx context.Context, l *Leader) (backup.Part, error) {
 	part, err := f.read(ctx, l)
 	for i := 0; i < len(f.cfg.Leaders) && errors.Is(err, backup.ErrCut); i++ {
@@ -269,7 +274,7 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 	own := hex.EncodeToString(cluster[:])
 	part, err := l.Log(ctx, at+1, f.cfg.Reader)
 	cut := err
-	if errors.Is(cut, backup.ErrCut) { // that does not say whose log it is; an empty part of it does
+	if errors.Is(cut, backup.ErrCut) { // the error does not identify the cluster, but an empty part does
 		part, err = l.Log(ctx, unreachableIndex, "")
 	}
 	if err != nil {
@@ -279,25 +284,25 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 		err = part.Follows(own, at, term)
 	}
 	if part.Stale && (err != nil || len(part.Entries) == 0) {
-		err = errStale // also if it is of another cluster: nobody may be with it any more
+		err = errStale // even for a different cluster, because that cluster may be abandoned
 	} else if err != nil && !backup.CameOutOf(part.Cluster, own) {
-		err = fmt.Errorf("%w, and this node may have the only copy of the former one. To follow the new one, stop this node and empty %s", errOther, f.cfg.Dir)
+		err = fmt.Errorf("%w, and this node may have the only copy of the original cluster. To follow the new cluster, stop this node and empty %s", errOther, f.cfg.Dir)
 	}
 	return part, err
 }
 
 var (
-	errStale = errors.New("this node hears of no master: others may have more")
-	errOther = errors.New("a cluster that did not come out of the followed one is there now")
+	errStale = errors.New("the node has no contact with a master: other nodes may have newer data")
+	errOther = errors.New("the primary site now runs an unrelated cluster")
 )
 
-// heard notes how far the follower is.
+// recordProgress updates the status from a response and reports whether the follower has caught up.
 func (f *Follower) recordProgress(l *Leader, p *backup.Part) (end bool) {
 	now, at := f.cfg.Now(), f.log.LastIndex()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.st.Problem != "" || f.st.Fetching || f.st.Heard.IsZero() {
-		f.cfg.Logger.Info("This node follows another cluster", "leader", l.Name, "position", at, "last", p.Last)
+		f.cfg.Logger.Info("Replicating from the primary site", "leader", l.Name, "position", at, "last", p.Last)
 	}
 	f.st.Leader, f.st.Problem, f.st.Fetching = l.Name, "", false
 	f.st.Position, f.st.Last, f.st.Heard, f.st.Ahead = at, p.Last, now, p.Time.Sub(now)
@@ -319,13 +324,13 @@ func (f *Follower) recordProblem(l *Leader, err error) {
 	f.st.Problem, f.st.Fetching = l.Name+": "+err.Error(), false
 	if !f.warned[l.Name] {
 		f.warned[l.Name] = true
-		f.cfg.Logger.Warn("Nothing comes from the cluster that this node follows; it is tried again", "leader", l.Name, "error", err)
+		f.cfg.Logger.Warn("Cannot replicate from the primary site; retrying", "leader", l.Name, "error", err)
 	}
 }
 
-// begin takes a checkpoint in place of what is here.
+// fetchCheckpoint transfers a checkpoint from l and replaces the local store with it.
 func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string) error {
-	f.cfg.Logger.Info("This node begins with a checkpoint of the cluster that it follows", "leader", l.Name, "reason", reason)
+	f.cfg.Logger.Info("Fetching a checkpoint from the primary site", "leader", l.Name, "reason", reason)
 	f.mu.Lock()
 	f.st.Leader, f.st.Fetching = l.Name, f.st.Problem == ""
 	f.mu.Unlock()
@@ -343,7 +348,7 @@ func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string
 	if err := f.closeStore(); err != nil {
 		return &localError{err}
 	}
-	// Whoever promotes this node now wants a store that is whole.
+	// Ignore cancellation: it may come from a promotion, which needs a complete store.
 	err = made.Replace(context.WithoutCancel(ctx), f.cfg.FS, f.cfg.Dir)
 	if err == nil {
 		err = f.removePartial()
@@ -358,14 +363,14 @@ func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string
 	return nil
 }
 
-// comes notes that a checkpoint is on its way, after trouble as well.
+// markFetching records that checkpoint data is arriving, and clears any earlier problem.
 func (f *Follower) markFetching() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.st.Problem, f.st.Fetching = "", true
 }
 
-// Status returns how the follower does.
+// Status returns the follower's current status.
 func (f *Follower) Status() Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -385,10 +390,10 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// reading is the log of a store that nobody can propose to.
+// readOnlyLog adapts the follower's log to store.Log.
 type readOnlyLog struct{ *wal.Log }
 
-// Propose refuses.
+// Propose always fails with store.ErrRefused.
 func (readOnlyLog) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
 
 // Entry reads an entry for the store.

@@ -22,16 +22,17 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A line is one to a first site that can break, and whose log can be cut.
+// A testLink is a connection to a primary site. It can simulate a network failure and a truncated
+// log.
 type testLink struct {
 	backup.Source
 	broken, cut, isolated atomic.Bool
-	breakOnCheckpoint     atomic.Bool // with the next checkpoint
+	breakOnCheckpoint     atomic.Bool // the link breaks when the next checkpoint starts
 	checkpoints           atomic.Int32
 	last                  func() wal.Index
 }
 
-var errBroken = errors.New("the line is broken")
+var errBroken = errors.New("the network link is down")
 
 func (l *testLink) Begin(ctx context.Context) (backup.Shot, error) {
 	if l.broken.Load() {
@@ -69,7 +70,7 @@ func linkTo(h *lone.Host) *testLink {
 	return l
 }
 
-// A second is a site that follows.
+// A standby is a running Follower under test.
 type standby struct {
 	*Follower
 	t    *testing.T
@@ -101,7 +102,7 @@ func follow(t *testing.T, fs *vfs.MemFS, links ...*testLink) *standby {
 	return s
 }
 
-// until waits for a condition of the status.
+// until waits until the status satisfies ok.
 func (s *standby) until(condition string, ok func(Status) bool) {
 	s.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(s.Status()); {
@@ -112,13 +113,14 @@ func (s *standby) until(condition string, ok func(Status) bool) {
 	}
 }
 
-// same expects that both sites have the same state at the same entry. The second stops.
+// expectSameState checks that both sites have the same state at the same entry, and then stops the
+// standby.
 func (s *standby) expectSameState(h *lone.Host) {
 	s.t.Helper()
-	s.until("it hears the first site", func(st Status) bool { return !st.Heard.IsZero() })
+	s.until("first response from the primary site", func(st Status) bool { return !st.Heard.IsZero() })
 	for {
 		at, sum := h.Digest()
-		s.until("everything has come", func(st Status) bool { return st.Position >= at })
+		s.until("caught up", func(st Status) bool { return st.Position >= at })
 		s.mu.Lock()
 		own := s.store
 		s.mu.Unlock()
@@ -127,10 +129,10 @@ func (s *standby) expectSameState(h *lone.Host) {
 			s.t.Fatal(err)
 		}
 		if got != at {
-			continue // a node that has just started changes its seats
+			continue // a node that has just started still commits membership changes
 		}
 		if hex.EncodeToString(other[:]) != sum {
-			s.t.Errorf("at entry %d the first site has %s, the second %x", at, sum, other)
+			s.t.Errorf("at entry %d the primary site has digest %s, the standby %x", at, sum, other)
 		}
 		break
 	}
@@ -140,23 +142,23 @@ func (s *standby) expectSameState(h *lone.Host) {
 	}
 }
 
-// A second site has the state of the first one, whatever happens to the line, and goes on with it
-// when it is promoted.
+// A standby site reaches the state of the primary site despite restarts, network failures and a
+// truncated log. After promotion it continues from that state.
 func TestFollow(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	l, fs := linkTo(h), vfs.NewMem()
 	h.Send(200)
 	s := follow(t, fs, l)
-	s.until("a checkpoint has come", func(st Status) bool { return st.Position > 0 })
+	s.until("checkpoint received", func(st Status) bool { return st.Position > 0 })
 	h.Send(100)
 	s.expectSameState(h)
 
-	h.Send(100) // while it is down
+	h.Send(100) // while the standby is down
 	s = follow(t, fs, l)
-	s.until("it is there", func(st Status) bool { return !st.Heard.IsZero() })
+	s.until("standby connected", func(st Status) bool { return !st.Heard.IsZero() })
 	l.broken.Store(true)
 	h.Send(100)
-	s.until("it says so", func(st Status) bool { return st.Problem != "" })
+	s.until("problem reported", func(st Status) bool { return st.Problem != "" })
 	l.broken.Store(false)
 	s.expectSameState(h)
 	if n := l.checkpoints.Load(); n != 1 {
@@ -168,7 +170,7 @@ func TestFollow(t *testing.T) {
 	s = follow(t, fs, l)
 	s.expectSameState(h)
 	if n := l.checkpoints.Load(); n != 2 {
-		t.Errorf("%d checkpoints were sent, want 2: the log was cut", n)
+		t.Errorf("%d checkpoints were sent, want 2: the log was truncated", n)
 	}
 
 	s = follow(t, fs, l)
@@ -193,14 +195,14 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// The log of a second site does not grow with what passes, however big the messages are.
+// A standby site truncates its log as the store makes entries durable.
 func TestLogOfFollower(t *testing.T) {
 	h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
 	h.Send(10)
 	s := follow(t, fs, linkTo(h))
-	s.until("a checkpoint has come", func(st Status) bool { return st.Position > 0 })
+	s.until("checkpoint received", func(st Status) bool { return st.Position > 0 })
 	h.Send(1000)
-	s.until("what the store has is dropped from the log", func(Status) bool {
+	s.until("log truncated", func(Status) bool {
 		h.Send(1)
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -212,8 +214,8 @@ func TestLogOfFollower(t *testing.T) {
 	}
 }
 
-// A first site that was restored from an earlier state goes on under the same numbers and terms.
-// The second one takes over its state, and mixes none of the two histories.
+// A primary site that was restored to an earlier state reuses log indexes and terms. The standby
+// site adopts the restored state and does not mix the two histories.
 func TestFollowRestored(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	h.Send(100)
@@ -227,7 +229,7 @@ func TestFollowRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Stop()
-	h = lone.Start(t, h.FS) // another term, which the restored cluster gets too
+	h = lone.Start(t, h.FS) // starts a new term, which the restored cluster will also use
 	h.Send(100)
 	fs := vfs.NewMem()
 	s := follow(t, fs, linkTo(h))
@@ -241,16 +243,16 @@ func TestFollowRestored(t *testing.T) {
 	again := lone.Start(t, disk)
 	l := linkTo(again)
 	s = follow(t, fs, l)
-	s.expectSameState(again) // though it has less
+	s.expectSameState(again) // even though the restored cluster has fewer entries
 	again.Send(200)
 	if at, _ := again.Digest(); at <= end {
-		t.Fatalf("the restored cluster is at entry %d, and has to get beyond %d", at, end)
+		t.Fatalf("the restored cluster is at entry %d, want more than %d", at, end)
 	}
 	follow(t, fs, l).expectSameState(again)
 }
 
-// A first site whose disks were lost and that was founded anew does not take the copy with it: that
-// is kept, and can lead.
+// If the primary site loses its disks and is bootstrapped again, the standby site keeps its data
+// and can be promoted.
 func TestFollowFoundedAnew(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	h.Send(100)
@@ -260,13 +262,13 @@ func TestFollowFoundedAnew(t *testing.T) {
 	for _, c := range []struct {
 		sent int
 		cut  bool
-	}{{1, false}, {300, false}, {300, true}} { // it has less, then more, and at last it has dropped what would come next
+	}{{1, false}, {300, false}, {300, true}} { // the new cluster has fewer entries, more entries, and finally a truncated log
 		empty := lone.Start(t, vfs.NewMem())
 		empty.Send(c.sent)
 		l := linkTo(empty)
 		l.cut.Store(c.cut)
 		s := follow(t, fs, l)
-		s.until("it says so", func(st Status) bool { return strings.Contains(st.Problem, errOther.Error()) })
+		s.until("problem reported", func(st Status) bool { return strings.Contains(st.Problem, errOther.Error()) })
 		s.stop()
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
@@ -286,18 +288,18 @@ func TestFollowFoundedAnew(t *testing.T) {
 	}
 }
 
-// A node that is cut off from its master is not read on: the others have more. And one that has
-// dropped the log is no reason for a checkpoint while another one has it.
+// The follower switches away from a node that is cut off from its master. It does not fetch a
+// checkpoint while another node still has the truncated entries.
 func TestOtherLeaders(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
 	h.Send(10)
 	s := follow(t, fs, a, b)
-	s.until("it follows", func(st Status) bool { return !st.Heard.IsZero() && st.Leader == "node 0" })
+	s.until("replicating", func(st Status) bool { return !st.Heard.IsZero() && st.Leader == "node 0" })
 	a.isolated.Store(true)
-	s.until("it reads the other node", func(st Status) bool { return st.Leader == "node 1" && st.Problem == "" })
+	s.until("switched to the other node", func(st Status) bool { return st.Leader == "node 1" && st.Problem == "" })
 	b.broken.Store(true)
-	s.until("it says that nobody has a master", func(st Status) bool { return st.Problem != "" })
+	s.until("missing master reported", func(st Status) bool { return st.Problem != "" })
 	s.stop()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -313,8 +315,8 @@ func TestOtherLeaders(t *testing.T) {
 	}
 }
 
-// A first site that is lost while it sends a checkpoint is not waited for in silence, and what is left
-// of that does not stay in the store of the node that leads then.
+// If the primary site is lost during a checkpoint transfer, the status reports the problem, and
+// promotion removes the partial checkpoint.
 func TestLostWhileFetching(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	l, fs := linkTo(h), vfs.NewMem()
@@ -324,7 +326,7 @@ func TestLostWhileFetching(t *testing.T) {
 	l.cut.Store(true)
 	l.breakOnCheckpoint.Store(true)
 	s := follow(t, fs, l)
-	s.until("it says so", func(st Status) bool { return st.Problem != "" && !st.Fetching })
+	s.until("problem reported", func(st Status) bool { return st.Problem != "" && !st.Fetching })
 	s.stop()
 	if _, err := s.Promote(); err != nil {
 		t.Fatal(err)
@@ -337,8 +339,8 @@ func TestLostWhileFetching(t *testing.T) {
 	}
 }
 
-// A node that was killed while a checkpoint took the place of its store has the checkpoint, also if
-// the first site is lost by now.
+// A node that was killed while it replaced its store with a checkpoint installs the checkpoint at
+// the next start, even if the primary site is lost by then.
 func TestKilledBetweenStores(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	l, fs := linkTo(h), vfs.NewMem()
@@ -362,7 +364,7 @@ func TestKilledBetweenStores(t *testing.T) {
 	}
 }
 
-// What has come of a checkpoint goes when the log of another node makes it needless.
+// A partial checkpoint is removed when another node's log makes it unnecessary.
 func TestRestOfCheckpoint(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
@@ -372,7 +374,7 @@ func TestRestOfCheckpoint(t *testing.T) {
 	a.breakOnCheckpoint.Store(true)
 	b.broken.Store(true)
 	s := follow(t, fs, a, b)
-	s.until("the checkpoint is broken off", func(st Status) bool { return a.broken.Load() && st.Problem != "" })
+	s.until("checkpoint transfer interrupted", func(st Status) bool { return a.broken.Load() && st.Problem != "" })
 	b.broken.Store(false)
 	s.expectSameState(h)
 	if names, err := fs.List(lone.Dir); err != nil || slices.Contains(names, arrivingDir) {
@@ -380,7 +382,7 @@ func TestRestOfCheckpoint(t *testing.T) {
 	}
 }
 
-// crammed is a disk that a checkpoint has filled on its way.
+// fullDisk reports ENOSPC as long as a partial checkpoint exists.
 type fullDisk struct{ vfs.FS }
 
 func (c fullDisk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
@@ -390,13 +392,13 @@ func (c fullDisk) Create(name string, category vfs.DiskWriteCategory) (vfs.File,
 	return c.FS.Create(name, category)
 }
 
-// A first site that is lost while its checkpoint fills the disk of the second one is succeeded nevertheless.
+// Promotion succeeds even if a partial checkpoint has filled the disk of the standby site.
 func TestPromoteOnFullDisk(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	h.Send(10)
 	s := follow(t, fs, linkTo(h))
-	s.until("it follows", func(st Status) bool { return !st.Heard.IsZero() })
+	s.until("replicating", func(st Status) bool { return !st.Heard.IsZero() })
 	s.stop()
 	if err := fs.MkdirAll(lone.Dir+"/"+arrivingDir, 0o750); err != nil {
 		t.Fatal(err)
@@ -410,16 +412,16 @@ func TestPromoteOnFullDisk(t *testing.T) {
 	}
 }
 
-// Nothing can be promoted where nothing has come.
+// A standby site that has received no data cannot be promoted.
 func TestPromoteNothing(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	l, fs := linkTo(h), vfs.NewMem()
 	l.broken.Store(true)
 	s := follow(t, fs, l)
-	s.until("it says so", func(st Status) bool { return st.Problem != "" })
+	s.until("problem reported", func(st Status) bool { return st.Problem != "" })
 	s.stop()
 	if _, err := s.Promote(); err == nil {
-		t.Error("an empty site leads")
+		t.Error("an empty standby site was promoted")
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)

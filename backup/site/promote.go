@@ -16,18 +16,18 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Succession says where one cluster took the place of another one.
+// A Succession records the point at which a promoted standby site replaced the former cluster.
 type Succession struct {
-	Cluster  [16]byte  `json:"cluster"`  // the former one
-	Position wal.Index `json:"position"` // its last entry that had arrived
+	Cluster  [16]byte  `json:"cluster"`  // ID of the former cluster
+	Position wal.Index `json:"position"` // last entry replicated from the former cluster
 	Term     uint64    `json:"term"`
 	Time     time.Time `json:"time"`
 }
 
 const succeededFile = "FOLLOWED"
 
-// Member reports whether a directory is that of a node of a cluster, also while its store is being put
-// aside. Such a one does not follow.
+// Member reports whether dir belongs to a member of a cluster, even while its store is being moved
+// aside. A member does not act as a standby site.
 func Member(disk vfs.FS, dir string) (bool, error) {
 	if _, err := disk.Stat(disk.PathJoin(dir, replica.Leaving)); err == nil {
 		return true, nil
@@ -39,11 +39,11 @@ func Member(disk vfs.FS, dir string) (bool, error) {
 	return true, err
 }
 
-// Promote makes what has come the store of a new cluster, which this node founds when it starts
-// next. Run must have returned. The follower is closed.
+// Promote turns the replicated data into the store of a new cluster, which this node bootstraps at
+// its next start. Run must have returned. Promote closes the follower's store and log.
 func (f *Follower) Promote() (s Succession, err error) {
 	if f.store == nil {
-		return s, errors.New("nothing has come from the other cluster yet: there is nothing to go on with")
+		return s, errors.New("this node has not received any data from the primary site yet, so it cannot be promoted")
 	}
 	at, term, membership := f.store.Applied()
 	s = Succession{Position: at, Term: term, Time: f.cfg.Now()}
@@ -53,9 +53,9 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if err := f.closeStore(); err != nil {
 		return s, err
 	}
-	// Before something is written: it may be what fills the disk.
+	// Remove any partial checkpoint before writing, because it may have filled the disk.
 	if err := f.cfg.FS.RemoveAll(f.path(arrivingDir)); err != nil {
-		f.cfg.Logger.Warn("What had come of a checkpoint is still there", "directory", f.path(arrivingDir), "error", err)
+		f.cfg.Logger.Warn("Cannot remove a partially transferred checkpoint", "directory", f.path(arrivingDir), "error", err)
 	}
 	text, err := json.Marshal(s)
 	if err != nil {
@@ -70,7 +70,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 	return s, nil
 }
 
-// Succeeded returns where the cluster of a node took the place of another one; nil if it did not.
+// Succeeded returns the Succession recorded in dir, or nil if the node was never promoted.
 func Succeeded(disk vfs.FS, dir string) (*Succession, error) {
 	f, err := disk.Open(disk.PathJoin(dir, succeededFile))
 	if errors.Is(err, fs.ErrNotExist) {
