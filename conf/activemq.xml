@@ -1,9 +1,9 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  A node of a cluster of three that meets at ZooKeeper. Every node has this file.
-  Change first: brokerName, zkAddress, and hostname, which differs on each node.
+  One node of a three-node cluster that uses ZooKeeper. Copy this file to every node.
+  Set brokerName, zkAddress and hostname first. hostname differs on each node.
 
-      quorate config check conf/activemq.xml     what becomes of each line; start it with: quorate start xbean:file:conf/activemq.xml
+      quorate config check conf/activemq.xml     checks each line; start the node with: quorate start xbean:file:conf/activemq.xml
 
   docs/configuration.md explains every key.
 -->
@@ -18,13 +18,13 @@
 
     <persistenceAdapter>
       <!--
-        replicas     nodes of the cluster; more than half of them have to be there
-        bind         where the other nodes connect. Keep the port: hostname and port are the node's name in the cluster
+        replicas     number of nodes in the cluster; a majority must be running
+        bind         listen address for replication. Do not change the port later: hostname and port identify the node
         zkAddress    the ZooKeeper servers
-        zkPath       where in ZooKeeper the cluster meets
-        hostname     the address of THIS machine, as the others reach it
-        sync         quorum_disk is what is given, whatever is written: a confirmed message is on the disks of a majority
-        Give all nodes the same secret in QUORATE_SECURITY_TOKEN, or as securityToken here.
+        zkPath       the ZooKeeper path of the cluster
+        hostname     the address at which the other nodes reach THIS machine
+        sync         quorum_disk is always used: a confirmed message is on the disks of a majority
+        Set the same secret on all nodes, in QUORATE_SECURITY_TOKEN, or as securityToken here.
       -->
       <replicatedLevelDB
         directory="${activemq.data}/leveldb"
@@ -52,7 +52,7 @@
     </systemUsage>
 
     <!--
-      Open on the master alone: clients name all nodes, as in failover:(tcp://node1:61616,tcp://node2:61616,tcp://node3:61616)
+      Only the master opens these ports, so clients list all nodes, as in failover:(tcp://node1:61616,tcp://node2:61616,tcp://node3:61616)
       for Java programs with ActiveMQ's client, and failover:(stomp://node1:61613,stomp://node2:61613,stomp://node3:61613).
     -->
     <transportConnectors>

@@ -1,17 +1,17 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  What a broker does with messages: policies, dead letters, redelivery, virtual destinations. Copy the parts that
-  you need into your activemq.xml. This file is a node alone.
+  Examples of destination policies, dead letter queues, redelivery and virtual destinations. Copy the parts that
+  you need into your activemq.xml. This file configures a single node.
 
-      quorate config check conf/messaging.xml                            what becomes of each line
-      quorate explain queue orders.eu -c conf/messaging.xml              what holds for a queue, and which line says so
+      quorate config check conf/messaging.xml                            checks each line
+      quorate explain queue orders.eu -c conf/messaging.xml              shows a queue's settings and their source lines
 
-  docs/configuration.md has every attribute.
+  docs/configuration.md describes every attribute.
 -->
 <broker xmlns="http://activemq.apache.org/schema/core" brokerName="messaging" dataDirectory="${activemq.data}"
         schedulePeriodForDestinationPurge="60000">
 
-  <!-- There before anybody asks for them; others come into being on first use. -->
+  <!-- These destinations are created at startup. Others are created on first use. -->
   <destinations>
     <queue physicalName="orders.eu"/>
   </destinations>
@@ -20,24 +20,24 @@
     <policyMap>
       <policyEntries>
 
-        <!-- The most specific entry holds, alone: for orders.eu nothing is taken from this one. -->
+        <!-- Only the most specific entry applies: orders.eu inherits nothing from this entry. -->
         <policyEntry queue=">" gcInactiveDestinations="true" inactiveTimeoutBeforeGC="3600000"/>
 
-        <!-- By priority, in strict order, dead letters in a queue of their own: DLQ.orders.eu. -->
+        <!-- Delivery by priority and in strict order. Each queue has its own dead letter queue, such as DLQ.orders.eu. -->
         <policyEntry queue="orders.>" prioritizedMessages="true" strictOrderDispatch="true" queuePrefetch="50">
           <deadLetterStrategy>
             <individualDeadLetterStrategy queuePrefix="DLQ." processExpired="false"/>
           </deadLetterStrategy>
         </policyEntry>
 
-        <!-- Never more than a million, the oldest go. Ours: ActiveMQ has no such limit. -->
+        <!-- Keep at most a million messages and drop the oldest. Quorate only. -->
         <policyEntry queue="telemetry.>" maxQueueMessages="1000000" overflow="dropOldest">
           <deadLetterStrategy>
             <discarding/>
           </deadLetterStrategy>
         </policyEntry>
 
-        <!-- Who comes late gets the last image; who is slow loses the oldest, then is let go. -->
+        <!-- A retroactive subscriber receives the last message. A slow subscriber loses the oldest messages and is later disconnected. -->
         <policyEntry topic="prices.>">
           <pendingMessageLimitStrategy>
             <constantPendingMessageLimitStrategy limit="1000"/>
@@ -54,7 +54,7 @@
     </policyMap>
   </destinationPolicy>
 
-  <!-- These replace the default, so the virtual topics of the default are named here again. -->
+  <!-- This element replaces the default virtual topics, so they are listed again here. -->
   <destinationInterceptors>
     <virtualDestinationInterceptor>
       <virtualDestinations>
@@ -70,7 +70,7 @@
   </destinationInterceptors>
 
   <plugins>
-    <!-- After 1, 2, 4 … seconds, a minute at most; five times, then it is dead. -->
+    <!-- Redeliver after 1, 2, 4 … seconds, up to a minute. After five redeliveries, the message is dead-lettered. -->
     <redeliveryPlugin>
       <redeliveryPolicyMap>
         <redeliveryPolicyMap>

@@ -1,10 +1,10 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  A node of a cluster of three that needs no ZooKeeper: the nodes know each other
-  by a list, which is the same on all of them. Which entry a node is it finds out
-  by the names and addresses of its machine; where that is not clear, such as where
-  a name is not known to the system, self="node1:61619" or the variable
-  QUORATE_SELF tells it.
+  One node of a three-node cluster without ZooKeeper. The peers list names all
+  nodes and must be the same on every node. A node finds its own entry by the
+  names and addresses of its machine. If that is ambiguous, for example because
+  the system does not know the name, set self="node1:61619" or the variable
+  QUORATE_SELF.
 -->
 <broker xmlns="http://activemq.apache.org/schema/core" brokerName="orders" dataDirectory="${activemq.data}">
 
@@ -18,7 +18,7 @@
   <destinationPolicy>
     <policyMap>
       <policyEntries>
-        <!-- Three more attempts, then the message is put aside, expired ones are dropped. -->
+        <!-- After three redeliveries, a message moves to orders.DLQ. Expired messages are dropped. -->
         <policyEntry queue=">" queuePrefetch="1000" maximumRedeliveries="3">
           <deadLetterStrategy>
             <sharedDeadLetterStrategy deadLetterQueue="orders.DLQ" processExpired="false"/>

@@ -14,20 +14,20 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// accessing is what the loader knows of logins and permissions.
+// accessState collects the authentication and authorization settings while the loader runs.
 type accessState struct {
 	login             access.Login
 	permissions       *access.Permissions
-	loginLine         int // line of the plugin
+	loginLine         int // line of the login plugin; 0 if there is none
 	authorizationLine int
 
-	anonymous   bool // of a simpleAuthenticationPlugin
+	anonymous   bool // anonymousAccessAllowed of a simpleAuthenticationPlugin
 	user, group string
 	users       *access.Users
-	ldap        access.DirectorySettings // of a cachedLDAPAuthorizationMap
-	ldapMap     *access.DirectoryMap     // nil: the permissions stand in the file
-	realm       string                   // of a jaasAuthenticationPlugin, and its like
-	sslRealm    string                   // realm for connections with TLS of a jaasDualAuthenticationPlugin
+	ldap        access.DirectorySettings // settings of a cachedLDAPAuthorizationMap
+	ldapMap     *access.DirectoryMap     // nil if the permissions are in the file
+	realm       string                   // the login.config entry of a JAAS plugin
+	sslRealm    string                   // the entry that a jaasDualAuthenticationPlugin uses for TLS connections
 	files       []string
 	missing     []string // property files and imports that cannot be read
 }
@@ -35,13 +35,14 @@ type accessState struct {
 // An account is an authenticationUser.
 type account struct {
 	name, password, groups string
-	hasPassword            bool // it has a password
+	hasPassword            bool // the element has a password attribute
 }
 
-// setAt notes on which line a plugin stands. One that is there twice is refused.
+// recordOnce stores the line of an element that may appear only once. It refuses a second
+// occurrence and returns false.
 func (l *loader) recordOnce(e *element, at *int, subject string) bool {
 	if *at != 0 {
-		l.finding(e, Refused, fmt.Sprintf("there is %s on %s already: one of them is too many", subject, l.report.line(*at)))
+		l.finding(e, Refused, fmt.Sprintf("there is already %s on %s: remove one of them", subject, l.report.line(*at)))
 		return false
 	}
 	*at = e.line
@@ -49,7 +50,7 @@ func (l *loader) recordOnce(e *element, at *int, subject string) bool {
 	return true
 }
 
-// users takes up a simpleAuthenticationPlugin.
+// users reads a simpleAuthenticationPlugin.
 func (l *loader) users(e *element, path string) {
 	a := &l.target.access
 	if !l.recordOnce(e, &a.loginLine, "a login plugin") {
@@ -61,12 +62,12 @@ func (l *loader) users(e *element, path string) {
 		a.users.AllowAnonymous(a.user, a.group)
 	}
 	if len(a.users.Names()) == 0 && !a.anonymous {
-		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true, Reason: "it has no users: nobody can log in"})
+		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true, Reason: "the plugin defines no users, so no client can log in"})
 	}
 	a.login = a.users
 }
 
-// authenticationUser takes up one user.
+// authenticationUser reads one user.
 func (l *loader) authenticationUser(e *element, path string) {
 	l.target.account = &account{}
 	defer func() { l.target.account = nil }()
@@ -77,22 +78,23 @@ func (l *loader) authenticationUser(e *element, path string) {
 	}
 	switch {
 	case u.name == "":
-		l.finding(e, Refused, "it has no username")
+		l.finding(e, Refused, "the username attribute is missing or empty")
 	case access.CheckHash(u.password) != nil:
 		l.finding(e, Refused, access.CheckHash(u.password).Error())
 	case !u.hasPassword:
-		warn("it has no password: nobody can log in by that name")
+		warn("the user has no password and cannot log in")
 	default:
 		if !l.target.access.users.Add(u.name, u.password, u.groups) {
-			warn("the user stands there already: this one holds")
+			warn("the user is already defined: this definition replaces the earlier one")
 		}
 		if strings.TrimSpace(u.name) != u.name || strings.TrimSpace(u.password) != u.password {
-			warn("the blanks beside its name or password belong to it")
+			warn("leading or trailing spaces are part of the user name or password")
 		}
 	}
 }
 
-// jaas takes up a plugin that asks the modules of login.config, with the files that they lead to.
+// jaas reads a JAAS plugin, its entry in login.config, and the files that the login modules refer
+// to.
 func (l *loader) jaas(e *element, path string) {
 	a := &l.target.access
 	if !l.recordOnce(e, &a.loginLine, "a login plugin") {
@@ -116,8 +118,8 @@ func (l *loader) jaas(e *element, path string) {
 	}
 }
 
-// realm returns the modules of an entry of login.config, nil if they cannot be had. They are shown either
-// certificates or passwords.
+// realm returns the login modules of an entry of login.config, or nil if they cannot be loaded. The
+// modules receive client certificates if certificates is true, and passwords otherwise.
 func (l *loader) realm(e *element, name string, certificates bool) access.Modules {
 	chain, remarks, err := l.modules(name)
 	if err != nil {
@@ -127,24 +129,24 @@ func (l *loader) realm(e *element, name string, certificates bool) access.Module
 	for _, r := range remarks {
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("%s:%d", filepath.Base(r.File), r.Line), Warning: true, Reason: r.Text})
 	}
-	credentials := map[bool]string{true: "certificates, and no passwords", false: "passwords, and no certificates"}[certificates]
+	credentials := map[bool]string{true: "only certificates, not passwords", false: "only passwords, not certificates"}[certificates]
 	for _, module := range chain.Idle(certificates) {
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> entry %q", e.name, name), Warning: true,
-			Reason: fmt.Sprintf("the login module of %s lets nobody in, since it is shown %s", filepath.Base(module), credentials)})
+			Reason: fmt.Sprintf("the login module of %s cannot authenticate any client, because it receives %s", filepath.Base(module), credentials)})
 	}
 	return chain
 }
 
-// modules reads an entry of login.config, and what its modules need.
+// modules reads an entry of login.config and the files that its login modules need.
 func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) {
 	file, given := l.props.lookup("java.security.auth.login.config")
-	file = FilePath(strings.TrimPrefix(file, "=")) // as in Java, where a second = means that no other file counts
+	file = FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
 	if !given {
 		file = filepath.Join(l.props.builtin["activemq.conf"], "login.config")
 	}
 	data, err := l.readAccess(file)
 	if err != nil {
-		return nil, nil, fmt.Errorf("its login modules are not known: %w", err)
+		return nil, nil, fmt.Errorf("cannot load the login modules: %w", err)
 	}
 	realms, err := access.ParseRealms(data)
 	if err != nil {
@@ -152,14 +154,14 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 	}
 	i := slices.IndexFunc(realms, func(r access.Realm) bool { return r.Name == realm })
 	if i < 0 {
-		i = slices.IndexFunc(realms, func(r access.Realm) bool { return r.Name == "other" }) // as Java does
+		i = slices.IndexFunc(realms, func(r access.Realm) bool { return r.Name == "other" }) // Java's fallback entry
 	}
 	if i < 0 {
 		var names []string
 		for _, r := range realms {
 			names = append(names, r.Name)
 		}
-		return nil, nil, fmt.Errorf("%s has no entry %q: it has %s", file, realm, cmp.Or(strings.Join(names, ", "), "none"))
+		return nil, nil, fmt.Errorf("%s has no entry %q (available entries: %s)", file, realm, cmp.Or(strings.Join(names, ", "), "none"))
 	}
 	expand := func(text string) (string, error) {
 		text, err := l.props.expand(text)
@@ -172,7 +174,8 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 	return chain, remarks, nil
 }
 
-// trust has this node believe the certificates that Java would, for what it asks itself.
+// applyJavaTrust configures an outgoing TLS connection with the stores that the javax.net.ssl
+// properties name.
 func (l *loader) applyJavaTrust(cfg *tls.Config) error {
 	var options []string
 	for _, name := range []string{"trustStore", "trustStorePassword", "keyStore", "keyStorePassword"} {
@@ -189,7 +192,7 @@ func (l *loader) applyJavaTrust(cfg *tls.Config) error {
 	return client.Apply(cfg)
 }
 
-// readAccess reads a file of users or groups, and notes that it counts.
+// readAccess reads a file of users or groups and records it for Config.AccessFiles.
 func (l *loader) readAccess(path string) ([]byte, error) {
 	f, err := os.Open(filepath.Clean(path))
 	if err != nil {
@@ -207,7 +210,7 @@ func (l *loader) readAccess(path string) ([]byte, error) {
 	return data, nil
 }
 
-// authorization takes up an authorizationPlugin.
+// authorization reads an authorizationPlugin.
 func (l *loader) authorization(e *element, path string) {
 	a := &l.target.access
 	if !l.recordOnce(e, &a.authorizationLine, "an authorizationPlugin") {
@@ -216,11 +219,11 @@ func (l *loader) authorization(e *element, path string) {
 	a.permissions = &access.Permissions{}
 	l.attributesAndChildren(e, path)
 	if p := a.permissions; len(p.Entries) == 0 && p.Default == nil && a.ldapMap == nil {
-		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true, Reason: "it has no entries: nobody may use any queue or topic"})
+		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true, Reason: "the plugin has no entries, so access to every queue and topic is denied"})
 	}
 }
 
-// directory takes up a cachedLDAPAuthorizationMap. The directory is not asked yet.
+// ldapAuthorizationMap reads a cachedLDAPAuthorizationMap. It does not contact the LDAP server.
 func (l *loader) ldapAuthorizationMap(e *element, path string) {
 	a := &l.target.access
 	l.attributesAndChildren(e, path)
@@ -230,7 +233,7 @@ func (l *loader) ldapAuthorizationMap(e *element, path string) {
 	}
 }
 
-// permission takes up an authorizationEntry, or the one of temporary destinations.
+// permission reads an authorizationEntry or a tempDestinationAuthorizationEntry.
 func (l *loader) permission(e *element, path string) {
 	isDefault := l.isDefault
 	l.target.permission = &access.Entry{At: l.report.At(e.line)}
@@ -253,7 +256,7 @@ func (l *loader) permission(e *element, path string) {
 	}
 }
 
-// permitted returns what an entry is for: the patterns of its queue or its topic.
+// permissionDestinations returns the queue or topic patterns that an authorizationEntry applies to.
 func (l *loader) permissionDestinations(e *element) []Destination {
 	var out []Destination
 	refuse := func(reason string) []Destination {
@@ -266,7 +269,7 @@ func (l *loader) permissionDestinations(e *element) []Destination {
 			continue
 		}
 		if out != nil {
-			return refuse("it names a queue and a topic, and ActiveMQ takes one of them: write two entries")
+			return refuse("the entry names both a queue and a topic, and ActiveMQ uses only one of them: write two entries")
 		}
 		text, err := l.expand(a.value)
 		if err != nil {
@@ -292,12 +295,12 @@ func (l *loader) permissionDestinations(e *element) []Destination {
 		}
 	}
 	if out == nil {
-		return refuse("it names no destination: want queue or topic")
+		return refuse("the entry names no destination: set queue or topic")
 	}
 	return out
 }
 
-// guard settles who may do what.
+// resolveAccess combines the login plugin and the permissions into Config.Access.
 func (l *loader) resolveAccess() {
 	a := &l.target.access
 	if a.login != nil || l.target.cfg.Console.Users != nil {
@@ -306,7 +309,7 @@ func (l *loader) resolveAccess() {
 	switch {
 	case a.authorizationLine != 0 && a.loginLine == 0:
 		l.report.add(Finding{Line: a.authorizationLine, What: "<authorizationPlugin>", Verdict: Refused,
-			Reason: "without a login plugin, such as simpleAuthenticationPlugin or jaasAuthenticationPlugin, nobody has a name, and nobody may do anything"})
+			Reason: "authorization requires a login plugin, such as simpleAuthenticationPlugin or jaasAuthenticationPlugin: without one, every request would be denied"})
 	case a.login != nil:
 		l.target.cfg.Access = &access.Guard{Login: a.login, Permissions: a.permissions}
 		if a.ldapMap != nil {
@@ -316,8 +319,8 @@ func (l *loader) resolveAccess() {
 	}
 }
 
-// certificates tells of connectors where nobody can log in, because clients are not asked for the
-// certificate that it takes.
+// checkCertificateLogins warns about connectors on which the login requires a client certificate
+// although the connector does not request one.
 func (l *loader) checkCertificateLogins() {
 	_, certified := l.target.access.login.(access.Certified)
 	_, dual := l.target.access.login.(access.Dual)
@@ -325,7 +328,7 @@ func (l *loader) checkCertificateLogins() {
 		requestsCert := c.TLS != nil && (c.TLS.Need || c.TLS.Want)
 		if !requestsCert && (certified || dual && c.TLS != nil) {
 			l.report.add(Finding{Line: c.line, What: "connector " + c.Name, Warning: true,
-				Reason: "nobody can log in here: a login takes a certificate, and clients are not asked for one. Want ssl:// with needClientAuth=true"})
+				Reason: "no client can log in on this connector: the login requires a client certificate, but the connector does not request one. Use ssl:// with needClientAuth=true"})
 		}
 	}
 }

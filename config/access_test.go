@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// guardOf returns what a document or a file says of logins and permissions, with the report.
+// loadAccess loads a configuration, even if lines are refused, and returns it with the report as
+// text.
 func loadAccess(t *testing.T, src Sources) (*Config, string) {
 	t.Helper()
 	l := newLoader(src)
@@ -26,8 +27,8 @@ func loadAccess(t *testing.T, src Sources) (*Config, string) {
 	return l.target.cfg, b.String()
 }
 
-// TestLoginFiles reads a file with login.config, users and groups beside it, as ActiveMQ is
-// delivered.
+// TestLoginFiles loads a file with login.config, users and groups in the same directory, as in a
+// stock ActiveMQ installation.
 func TestLoginFiles(t *testing.T) {
 	cfg, report := loadAccess(t, Sources{File: "testdata/access/conf/activemq.xml"})
 	if cfg.Access == nil {
@@ -63,10 +64,10 @@ func TestLoginFiles(t *testing.T) {
 		files = append(files, filepath.Base(f))
 	}
 	if !slices.Equal(files, []string{"login.config", "users.properties", "groups.properties"}) {
-		t.Errorf("made of %q", files)
+		t.Errorf("AccessFiles = %q", files)
 	}
 	if !strings.Contains(report, `groups.properties:3: warning: user "bob" is not in group "guests"`) {
-		t.Errorf("nothing is said of a blank: %s", report)
+		t.Errorf("no warning about the space in groups.properties: %s", report)
 	}
 	cfg, report = loadAccess(t, Sources{File: "testdata/access/conf/activemq.xml", Define: map[string]string{"java.security.auth.login.config": "testdata/nowhere"}})
 	if cfg.Access != nil || !strings.Contains(report, "nowhere: no such file") {
@@ -74,7 +75,7 @@ func TestLoginFiles(t *testing.T) {
 	}
 }
 
-// TestSimpleUsers reads users that stand in the file itself.
+// TestSimpleUsers loads users that are defined in activemq.xml.
 func TestSimpleUsers(t *testing.T) {
 	cfg, report := loadAccess(t, Sources{Environ: []string{"ANN=s3cret"}, document: []byte(`<broker><plugins>
 		<simpleAuthenticationPlugin anonymousAccessAllowed="true" anonymousGroup="guests"><users>
@@ -94,12 +95,12 @@ func TestSimpleUsers(t *testing.T) {
 			t.Errorf("%s with %q: got %q, want %q", c.user, c.password, got, c.groups)
 		}
 	}
-	if strings.Contains(report, "s3cret") || !strings.Contains(report, `"bob">: warning: it has no password`) {
+	if strings.Contains(report, "s3cret") || !strings.Contains(report, `"bob">: warning: the user has no password`) {
 		t.Errorf("got %s", report)
 	}
 }
 
-// TestLocksInTheWrongPlace: a lock that would be passed over keeps a node from starting, as it does with ActiveMQ.
+// A misplaced security element prevents the node from starting, as it does in ActiveMQ.
 func TestMisplacedSecurityIsRefused(t *testing.T) {
 	around := func(within, lock string) string {
 		open, end := "", ""
@@ -119,13 +120,13 @@ func TestMisplacedSecurityIsRefused(t *testing.T) {
 		for _, lock := range locks {
 			l := newLoader(Sources{document: []byte(around(within, lock))})
 			if err := l.read(); err == nil && len(l.report.Refused()) == 0 {
-				t.Errorf("%s in <%s> is passed over", lock, within)
+				t.Errorf("%s in <%s> is not refused", lock, within)
 			}
 		}
 	}
 }
 
-// TestLoginsByCertificate: connectors are named where nobody could log in.
+// The report warns about connectors on which a certificate login is impossible.
 func TestLoginsByCertificate(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -148,22 +149,22 @@ func TestLoginsByCertificate(t *testing.T) {
 		if cfg.Access == nil {
 			t.Fatal(report)
 		}
-		if idle := strings.Contains(report, "a.properties lets nobody in, since it is shown passwords"); idle != strings.Contains(plugin, "Dual") {
-			t.Errorf("%s: a module that takes certificates where there are passwords: %s", plugin, report)
+		if idle := strings.Contains(report, "a.properties cannot authenticate any client, because it receives only passwords"); idle != strings.Contains(plugin, "Dual") {
+			t.Errorf("%s: wrong warning about a certificate module that receives passwords: %s", plugin, report)
 		}
 		var closed []string
 		for line := range strings.Lines(report) {
-			if before, _, ok := strings.Cut(line, ": warning: nobody can log in here"); ok {
+			if before, _, ok := strings.Cut(line, ": warning: no client can log in on this connector"); ok {
 				closed = append(closed, before[strings.LastIndexByte(before, ' ')+1:])
 			}
 		}
 		if got := strings.Join(closed, " "); got != want {
-			t.Errorf("%s: nobody can log in at %q, want %q", plugin, got, want)
+			t.Errorf("%s: warnings for the connectors %q, want %q", plugin, got, want)
 		}
 	}
 }
 
-// TestSecretsAreNotRepeated: a line that is refused may have a secret under another name, or in a
+// A refused line is not quoted if it may contain a secret under a misspelt name or in a
 // placeholder.
 func TestSecretsAreNotRepeated(t *testing.T) {
 	for _, attr := range []string{`pasword="s3cret"`, `pw="s3cret"`, `password="${ANN:-s3cret}"`, `password="${s3cret"`} {
@@ -175,8 +176,7 @@ func TestSecretsAreNotRepeated(t *testing.T) {
 	}
 }
 
-// TestLocksThatWouldNotHold: what cannot be taken up as it is written keeps a node from
-// starting.
+// A security setting that cannot be applied as written prevents the node from starting.
 func TestInvalidSecurityIsRefused(t *testing.T) {
 	const login = `<simpleAuthenticationPlugin anonymousAccessAllowed="true"/>`
 	permit := func(entries string) string {
@@ -186,29 +186,29 @@ func TestInvalidSecurityIsRefused(t *testing.T) {
 		return permit(`<authorizationEntries><authorizationEntry ` + attrs + `/></authorizationEntries>`)
 	}
 	for inside, want := range map[string]string{
-		login + `<jaasAuthenticationPlugin/>`:                              "a login plugin on line 1 already",
-		permit("") + `<authorizationPlugin/>`:                              "an authorizationPlugin on line 1 already",
-		`<authorizationPlugin/>`:                                           "nobody has a name",
-		`<jaasAuthenticationPlugin configuraton="x"/>`:                     "did you mean configuration? It may say who gets in",
+		login + `<jaasAuthenticationPlugin/>`:                              "already a login plugin on line 1",
+		permit("") + `<authorizationPlugin/>`:                              "already an authorizationPlugin on line 1",
+		`<authorizationPlugin/>`:                                           "authorization requires a login plugin",
+		`<jaasAuthenticationPlugin configuraton="x"/>`:                     "did you mean configuration? It may affect authentication",
 		`<simpleAuthenticationPlugin><user/></simpleAuthenticationPlugin>`: "unknown element in <simpleAuthenticationPlugin>",
 		`<simpleAuthenticationPlugin><users><authenticationUser name="a" password="b"/></users></simpleAuthenticationPlugin>`:          "did you mean username?",
 		`<simpleAuthenticationPlugin><users><authenticationUser username="a" password="ENC(x)"/></users></simpleAuthenticationPlugin>`: "encrypted values cannot be read",
-		`<simpleAuthenticationPlugin><users><authenticationUser username="" password="x"/></users></simpleAuthenticationPlugin>`:       "it has no username",
-		`<simpleAuthenticationPlugin><userPasswords/></simpleAuthenticationPlugin>`:                                                    "want authenticationUser",
-		login + `</plugins><plugins authenticateUsers="true">`:                                                                         "it may be what guards the broker",
+		`<simpleAuthenticationPlugin><users><authenticationUser username="" password="x"/></users></simpleAuthenticationPlugin>`:       "the username attribute is missing or empty",
+		`<simpleAuthenticationPlugin><userPasswords/></simpleAuthenticationPlugin>`:                                                    "as <authenticationUser> elements",
+		login + `</plugins><plugins authenticateUsers="true">`:                                                                         "it may be a security setting",
 		login + `<property name="x"/>`:            "unknown plugin",
-		entry(`read="a"`):                         "it names no destination",
+		entry(`read="a"`):                         "the entry names no destination",
 		entry(`queue="a" topic="a"`):              "write two entries",
-		entry(`queue="a.>.b" read="a"`):           "it can never match",
+		entry(`queue="a.>.b" read="a"`):           "the pattern can never match",
 		entry(`queue="a" reads="a"`):              "did you mean read?",
-		entry(`queue="a" groupClass="x.User"`):    "permissions belong to groups",
+		entry(`queue="a" groupClass="x.User"`):    "granted only to groups",
 		entry(`queue="${nowhere}"`):               "${nowhere} is not defined",
-		permit(`<authorizationEntry queue="a"/>`): "it may say who may do what",
-		login + `<authorizationPlugin><map><lDAPAuthorizationMap/></map></authorizationPlugin>`:                                "want cachedLDAPAuthorizationMap",
+		permit(`<authorizationEntry queue="a"/>`): "it may affect authentication or permissions",
+		login + `<authorizationPlugin><map><lDAPAuthorizationMap/></map></authorizationPlugin>`:                                "use cachedLDAPAuthorizationMap",
 		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap queueSearchBse="x"/></map></authorizationPlugin>`:       "did you mean queueSearchBase?",
 		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionURL="http://x"/></map></authorizationPlugin>`: "want ldap://HOST",
 		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionPassword=""/></map></authorizationPlugin>`:    "want both",
-		`<jaasCertificateAuthenticationPlugin/>`:        "its login modules are not known",
+		`<jaasCertificateAuthenticationPlugin/>`:        "cannot load the login modules",
 		`<jaasDualAuthenticationPlugin sslConfig="x"/>`: "did you mean sslConfiguration?",
 	} {
 		_, report := loadAccess(t, Sources{document: []byte(`<broker><plugins>` + inside + `</plugins></broker>`)})
@@ -219,7 +219,7 @@ func TestInvalidSecurityIsRefused(t *testing.T) {
 	}
 }
 
-// TestLocksHoldWhereverTheyStand: a plugin counts in each of the places where Spring takes it.
+// A login plugin takes effect in every place where Spring accepts it.
 func TestSecurityPluginLocations(t *testing.T) {
 	const users = `<users><authenticationUser username="a" password="b"/></users>`
 	for _, doc := range []string{
@@ -235,13 +235,13 @@ func TestSecurityPluginLocations(t *testing.T) {
 			continue
 		}
 		if _, err := cfg.Access.Enter(access.Attempt{User: "", Password: ""}); err == nil {
-			t.Errorf("%s lets everybody in", doc)
+			t.Errorf("%s accepts a client without a login", doc)
 		}
 	}
 }
 
-// TestDirectoryTrustsWhatJavaDoes: a trust store that cannot be read keeps the node from starting,
-// since no login would be possible.
+// An unreadable trust store prevents the node from starting, because no LDAP login would be
+// possible.
 func TestLDAPUsesJavaTrustStore(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -259,15 +259,16 @@ func TestLDAPUsesJavaTrustStore(t *testing.T) {
 	store := ca.File(t, dir, "trust.pem", ca.Certificates(ca.New(t, "root").Cert))
 	src.Define = map[string]string{"javax.net.ssl.trustStore": store}
 	if cfg, report := loadAccess(t, src); !slices.Contains(cfg.AccessFiles, store) {
-		t.Errorf("a new certificate in %s would not count: %s", store, report)
+		t.Errorf("a change to %s would not be detected: %s", store, report)
 	}
 	src.Define = map[string]string{"javax.net.ssl.trustStore": filepath.Join(dir, "nowhere.ts")}
 	if cfg, report := loadAccess(t, src); cfg.Access != nil || !strings.Contains(report, "nowhere.ts") {
-		t.Errorf("with one that is not there: %s", report)
+		t.Errorf("with a missing trust store: %s", report)
 	}
 }
 
-// TestPropertyOfBroker: Spring's <property> may set what guards the broker or a connector.
+// A Spring <property> in the broker or a connector is refused, because it may be a security
+// setting.
 func TestPropertyOfBroker(t *testing.T) {
 	const property = `<property name="plugins"><ref bean="gate"/></property>`
 	for _, doc := range []string{

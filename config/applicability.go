@@ -8,7 +8,7 @@ import (
 // protocolKeys lists the keys of a connector that only some protocols use. The names omit "connector.".
 var protocolKeys = []struct {
 	protocols string   // for the report
-	schemes   []string // of the connectors that serve these protocols
+	schemes   []string // schemes of the connectors that support these protocols
 	keys      string
 }{
 	{"OpenWire", []string{"tcp", "auto"}, "maxInactivityDuration maxInactivityDurationInitalDelay useInactivityMonitor tightEncodingEnabled cacheEnabled version minmumWireFormatVersion"},
@@ -31,7 +31,7 @@ func (t *target) withoutEffect(k *Key) string {
 		}
 	}
 	if k.Name == "messaging.dropTemporaryTopics" && !t.cfg.Messaging.Drop.TempTopics {
-		return "messages of temporary topics never become dead letters"
+		return "messages of temporary topics are never dead-lettered"
 	}
 	return ""
 }

@@ -18,7 +18,8 @@ func verdictOn(t *testing.T, key, content string) Verdict {
 	return report.Findings[i].Verdict
 }
 
-// A key of one protocol is honoured on the connectors that serve it, and ignored on the others.
+// A protocol-specific key is honoured on connectors that support the protocol, and ignored on the
+// others.
 func TestKeysOfOtherProtocols(t *testing.T) {
 	values := map[string]string{"protocols": "stomp", "allowedOrigins": "shop.example", "activeMQSubscriptionPrefetch": "5"}
 	for _, p := range protocolKeys {

@@ -15,10 +15,10 @@ type ConfFile struct {
 	Reason string // why it is not read
 }
 
-// maxConfFiles bounds the list where activemq.xml is in a directory with much else.
+// maxConfFiles limits the list, in case activemq.xml is in a directory with many unrelated files.
 const maxConfFiles = 1000
 
-// notRead gives the reason for files of ActiveMQ that have no meaning here.
+// notRead lists the files of ActiveMQ that Quorate does not use, with the reason.
 var notRead = []struct{ pattern, reason string }{
 	{"log4j*", noLog4j},
 	{"logback*", noLog4j},
@@ -90,5 +90,5 @@ func whyNotRead(name string) string {
 			return known.reason
 		}
 	}
-	return "nothing that is in effect refers to it"
+	return "no active setting refers to it"
 }

@@ -1,16 +1,13 @@
-// Package config reads the configuration of a node: ActiveMQ's activemq.xml,
-// environment variables and flags, the later ones winning over the earlier.
+// Package config loads the configuration of a node from ActiveMQ's activemq.xml, environment
+// variables and flags. Variables override the file, and flags override both.
 //
-// There is one table of keys (see Keys). The loader, the flags of the commands
-// and the reference page are all made from it, so a key that is not in the
-// table does not exist. Whatever else a file contains is judged by a second
-// table, of what is known and not taken up, and each element and attribute
-// ends up in the Report as honoured, mapped, ignored or refused, with its line
-// and a reason. Nothing is dropped silently. A configuration with a refused
-// line does not load.
+// All settings are defined in one table of keys (see [Keys]). The loader, the command-line flags
+// and the reference page are derived from that table. A second table has rules for the ActiveMQ
+// elements and attributes that are not keys.
 //
-// The package knows text and values. It opens the file and the property files
-// that the file names. Otherwise it only looks whether a directory is there.
+// Nothing is dropped silently. Every element and attribute appears in the [Report] as honoured,
+// mapped, ignored or refused, with its line and a reason. A configuration with a refused line does
+// not load.
 package config
 
 import (
@@ -26,15 +23,14 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// A Config is what one node needs to know. Load gives complete ones: no field
-// has to be defaulted by whoever reads it.
+// A Config is the configuration of one node. Load applies all defaults, so callers do not have to.
 type Config struct {
-	File       string // the file that was read, absolute; empty without one
+	File       string // absolute path of the file that was read; empty without a file
 	BrokerName string // the same on all nodes of a cluster
 	DataDir    string // absolute
 
 	Store      Store
-	Transports []Connector // only those that are served, STOMP first
+	Transports []Connector // only connectors of supported protocols, STOMP first
 	OpenWire   OpenWire
 	Networks   []Network
 	Usage      Usage
@@ -42,21 +38,21 @@ type Config struct {
 	Log        Log
 	Audit      Audit
 
-	Access        *access.Guard // who may log in, and what they may do; nil: everybody may do everything
-	AccessFiles   []string      // that it was made of, beside File
-	AccessMissing []string      // that File names, that may have users or passwords, and that cannot be read
+	Access        *access.Guard // authentication and authorization; nil allows every client to do everything
+	AccessFiles   []string      // the files other than File that Access was built from
+	AccessMissing []string      // files that File refers to, that may contain users or passwords, and that cannot be read
 
 	Console Console
 
-	SSL *sslcontext.Context // of all that has TLS; nil if nothing has
+	SSL *sslcontext.Context // certificates for all TLS connections; nil if TLS is not used
 
 	AdminSocket string         // unix socket of the local management endpoint, absolute
 	PIDFile     string         // absolute
-	PIDCopy     string         // where the tools of ActiveMQ look for the process id; empty without a file
-	Zone        *time.Location // of the log and of schedules; nil: that of the machine
-	StopTimeout time.Duration  // how long a graceful stop may take before connections are cut
-	Quotas      limits.Quotas  // on the objects that clients create; zero fields take their defaults
-	MemoryLimit int64          // bytes; the soft limit handed to the Go runtime, and what percentages of memory refer to
+	PIDCopy     string         // second PID file, where ActiveMQ's tools expect it; empty without a configuration file
+	Zone        *time.Location // time zone of the log and of schedules; nil means the system's time zone
+	StopTimeout time.Duration  // how long a graceful stop may take before connections are closed
+	Quotas      limits.Quotas  // limits on the objects that clients create; zero fields take their defaults
+	MemoryLimit int64          // bytes; the soft limit for the Go runtime, and the base of memory percentages
 
 	report *Report
 }
@@ -64,33 +60,32 @@ type Config struct {
 // Election says how the nodes of a cluster find each other.
 type Election string
 
-// The elections. Alone is a single node, which elects itself.
+// The election modes. Alone is a single node, which elects itself.
 const (
 	Alone     Election = "none"
 	ZooKeeper Election = "zookeeper"
 	Peers     Election = "peers"
 )
 
-// A Store is the persistence adapter: one node's durable store, replicated or
-// not.
+// A Store configures the persistence adapter: the durable store of one node and its replication.
 type Store struct {
-	Adapter  string // the element it was configured by: replicatedLevelDB, levelDB, kahaDB; empty without a file
+	Adapter  string // the configuring element: replicatedLevelDB, levelDB or kahaDB; empty without a file
 	Dir      string // absolute
-	Replicas int    // seats of the cluster; 1 is a node alone
+	Replicas int    // number of cluster members; 1 for a single node
 	Election Election
 
-	Bind          string // host:port that replication links are accepted on; port 0 is dynamic
+	Bind          string // host:port for incoming replication connections; port 0 selects a free port
 	Hostname      string // advertised to the other nodes, never empty
 	ConnectURL    string // host:port advertised instead of Hostname and the port, empty if not set
-	Weight        int    // the higher one wins among equally recent nodes
-	SecurityToken string // shared secret of the links; empty proves nothing
+	Weight        int    // among equally up-to-date nodes, the highest weight wins the election
+	SecurityToken string // shared secret for replication connections; empty disables authentication
 
-	TLS             bool   // links are encrypted, with the certificates of Config.SSL
-	PlainLinks      bool   // with TLS: a node without it is linked all the same
-	CertificateName string // that the certificate of each node has; empty: the host of the node
+	TLS             bool   // replication connections are encrypted with the certificates of Config.SSL
+	PlainLinks      bool   // with TLS, also allow replication connections without TLS
+	CertificateName string // host name required in every node's certificate; empty means the node's own host
 
-	Follow         []string // URLs of nodes of another cluster, http or https; empty: this one follows none
-	FollowUser     string   // login there
+	Follow         []string // http or https URLs of the cluster that this standby site replicates from; empty otherwise
+	FollowUser     string   // user name for the Follow URLs
 	FollowPassword string
 
 	Container    string // free text that is shown in ZooKeeper
@@ -100,26 +95,26 @@ type Store struct {
 	Peers []string // host:port of every node, with Election Peers
 	Self  string   // the entry of Peers that is this node
 
-	Sync []string // the words written; the guarantee is always quorum_disk, see Guarantee
+	Sync []string // the configured sync modes; the effective mode is always quorum_disk, see Guarantee
 
-	SegmentSize    int64 // bytes of one file of the log
-	LogLimit       int64 // bytes of log kept behind the index
+	SegmentSize    int64 // bytes per log segment file
+	LogLimit       int64 // bytes of log retained after the entries are in the index
 	CacheSize      int64 // bytes of the index's block cache
-	GenerationSize int64 // bytes of recent operations held in memory before they go to the index
+	GenerationSize int64 // bytes of recent operations held in memory before they are flushed to the index
 }
 
-// ZK is the ZooKeeper ensemble that a cluster meets at.
+// ZK configures the ZooKeeper ensemble that a cluster uses for discovery and elections.
 type ZK struct {
 	Addresses      []string // host:port
-	Password       string   // empty: open to everybody who reaches the ensemble
+	Password       string   // empty gives write access to every client of the ensemble
 	Path           string
 	SessionTimeout time.Duration
 
 	Secure  bool                // connections are encrypted
-	SSL     *sslcontext.Context // with what; nil if they are not
-	AnyHost bool                // a server's certificate may be for another host
+	SSL     *sslcontext.Context // certificates for encrypted connections; nil unless Secure is set
+	AnyHost bool                // skip host name verification of the server's certificate
 
-	root string // path behind the addresses, which comes before Path
+	root string // chroot path after the addresses; it is prepended to Path
 }
 
 // A Connector is a port that clients connect to.
@@ -129,56 +124,56 @@ type Connector struct {
 	Bind   string // host:port; port 0 is dynamic
 	URI    string // as written
 
-	TLS *sslcontext.Terms // nil: what is sent is not encrypted
+	TLS *sslcontext.Terms // nil if the connector does not use TLS
 
 	Proxies []netip.Prefix // load balancers that send a PROXY header
 
-	Speaks   []string // stomp, tcp, amqp, mqtt, ws: the protocols, of which clients choose one
-	Optional bool     // nobody asked for it: where its port is taken, the node serves without it
+	Speaks   []string // the accepted protocols: stomp, tcp, amqp, mqtt or ws
+	Optional bool     // a default connector: if its port is in use, the node runs without it
 
-	MaxConnections int           // 0: no limit of its own
+	MaxConnections int           // 0 means no limit for this connector
 	MaxFrameSize   int64         // bytes
-	ConnectTimeout time.Duration // for the first frame
-	HeartBeat      [2]int        // milliseconds, for clients that negotiate none: what we expect, what we send
-	HeartBeatGrace float64       // multiplies the interval that we wait for
-	DetectTimeout  time.Duration // for the first bytes, where there are several protocols
-	Steal          bool          // a client id in use is taken from the other connection
-	Origins        []string      // whose web pages may connect, for WebSocket
-	MaxConsumers   int           // of a connection; 0: no limit
-	WriteTimeout   time.Duration // for a client that takes nothing; 0: for ever
-	SocketBuffer   int64         // bytes, of each direction; 0: the system's
+	ConnectTimeout time.Duration // time allowed for the first frame
+	HeartBeat      [2]int        // expected and sent intervals in milliseconds, for clients that negotiate none
+	HeartBeatGrace float64       // multiplies the expected heart-beat interval
+	DetectTimeout  time.Duration // time allowed for protocol detection on an auto connector
+	Steal          bool          // a new connection takes over a client id that is in use
+	Origins        []string      // web origins that may open a WebSocket connection
+	MaxConsumers   int           // per connection; 0 selects the default limit
+	WriteTimeout   time.Duration // how long a write to a client may block; 0 means no limit
+	SocketBuffer   int64         // bytes in each direction; 0 means the system default
 
 	// For OpenWire.
-	Inactivity    time.Duration // 0: never
-	InitialDelay  time.Duration // before a client looks for inactivity
-	UpdateClients bool          // clients are told where the nodes are
+	Inactivity    time.Duration // inactivity timeout; 0 disables it
+	InitialDelay  time.Duration // delay before a client starts its inactivity monitor
+	UpdateClients bool          // send the addresses of all nodes to clients
 	TightEncoding bool
 	Cache         bool
-	Version       int  // the highest
-	OldestVersion int  // that a client may speak
-	MaxProducers  int  // of a connection; 0: no limit
-	WarnOnClose   bool // clients that go without a farewell are logged
+	Version       int  // highest OpenWire version offered
+	OldestVersion int  // lowest OpenWire version accepted
+	MaxProducers  int  // per connection; 0 selects the default limit
+	WarnOnClose   bool // log clients that leave without a clean disconnect
 
 	// For AMQP.
 	ProducerCredit int           // messages
 	Transformer    string        // jms, native or raw
 	WithoutSASL    bool          // clients may begin without a SASL exchange
-	IdleTimeout    time.Duration // 0: never
+	IdleTimeout    time.Duration // 0 disables the timeout
 	MaxAMQPFrame   int64         // bytes
 
 	// For MQTT.
-	KeepIDs       bool          // a client is refused whose client id is in use
-	KeepAlive     time.Duration // of clients that want none; 0: none
-	VirtualTopics bool          // lasting subscriptions are queues of virtual topics
-	Prefetch      int           // 0 or less: the policy's
-	DollarTopics  bool          // clients may publish to them
+	KeepIDs       bool          // refuse a client whose client id is in use
+	KeepAlive     time.Duration // for clients that request no keep-alive; 0 disables it
+	VirtualTopics bool          // subscriptions of persistent sessions are queues of virtual topics
+	Prefetch      int           // 0 or less selects the prefetch of the destination policy
+	DollarTopics  bool          // clients may publish to topics that start with $
 
-	monitored   bool // false: there is no inactivity
-	tlsRequired bool // a flag or a variable wants it to have TLS
+	monitored   bool // useInactivityMonitor; false sets Inactivity to 0
+	tlsRequired bool // a flag or an environment variable requires TLS
 	line        int  // in the file
 }
 
-// URLScheme is how the URL of a client begins.
+// URLScheme returns the scheme that clients use in their URL for this connector.
 func (c *Connector) URLScheme() string {
 	switch {
 	case c.TLS == nil:
@@ -191,46 +186,46 @@ func (c *Connector) URLScheme() string {
 	return c.Scheme + "+ssl"
 }
 
-// OpenWire is what its clients are told of the nodes.
+// OpenWire holds the node addresses that are advertised to OpenWire clients.
 type OpenWire struct {
 	Addresses  []string // host:port of all nodes; empty: see Connector.UpdateClients
-	ConnectURL string   // host:port of this node; empty: what clients have connected to
+	ConnectURL string   // host:port of this node; empty means the address that the client connected to
 
-	SecureAddresses []string // host:port of all nodes, for connectors with TLS; empty: Addresses, if they are the only ones
+	SecureAddresses []string // host:port of all nodes for TLS connectors; if nil, the main connector uses Addresses
 }
 
-// Usage are the limits of the whole broker, in bytes.
+// Usage holds the broker-wide resource limits. Sizes are in bytes.
 type Usage struct {
 	Memory            int64         // bodies and headers held for dispatch
 	Store             int64         // pending persistent messages
 	Temp              int64         // non-persistent messages that spilled to disk
-	Transaction       int64         // of one transaction, and of all that are open
-	BinTime           time.Duration // how long what was purged, removed or deleted can be brought back; 0: not at all
-	BinLimit          int64         // disk for that; 0: a tenth of Store
+	Transaction       int64         // size of one transaction, and of all open transactions together
+	BinTime           time.Duration // how long purged, removed or deleted messages stay in the bin; 0 disables the bin
+	BinLimit          int64         // disk space for the bin; 0 means a tenth of Store
 	TraceLimit        int64         // memory for the message trace; 0: no trace
-	FailIfNoSpace     bool          // a send that meets a full store is refused at once instead of waiting
-	FailIfNoSpaceWait time.Duration // … or after this long
+	FailIfNoSpace     bool          // reject a send immediately when the store is full
+	FailIfNoSpaceWait time.Duration // otherwise, reject a blocked send after this time
 }
 
-// Log says what is logged, and how.
+// Log configures the node's log.
 type Log struct {
 	Format string // text or json
 	Level  string // debug, info, warn, error
 	File   string // empty: standard output
 }
 
-// Audit says where is written who has done what.
+// Audit configures the audit log.
 type Audit struct {
 	File string // absolute
 	Size int64  // bytes of one file
 }
 
-// Quorum is the number of nodes that have to hold a message before it is
-// confirmed: more than half of the seats.
+// Quorum returns the number of nodes that must store a message before it is confirmed: a majority
+// of the members.
 func (s Store) Quorum() int { return s.Replicas/2 + 1 }
 
-// Guarantee says in a line what a confirmation means, for the log at start:
-// the sync words as written and what is given for them.
+// Guarantee returns a line for the startup log with the configured sync modes and the durability
+// that a confirmation provides.
 func (s Store) Guarantee() string {
 	given := fmt.Sprintf("a confirmed message is flushed to disk by %d of %d nodes", s.Quorum(), s.Replicas)
 	if s.Replicas == 1 {
@@ -240,12 +235,12 @@ func (s Store) Guarantee() string {
 	if word == guaranteed {
 		return fmt.Sprintf("sync=%q: %s", word, given)
 	}
-	return fmt.Sprintf("sync=%q is written, %s is given: %s", word, guaranteed, given)
+	return fmt.Sprintf("sync=%q is configured, but %s is used: %s", word, guaranteed, given)
 }
 
-// Seat is the name of this node's place in the cluster, which must be the same
-// after a restart: the entry of the peers list; else connectUrl; else host name
-// and port; and where the port is dynamic, host name and store directory.
+// Seat returns this node's member name in the cluster, which must not change across restarts. The
+// name is the node's entry in peers, or else connectUrl, or else the host name and port. With a
+// dynamic port, it is the host name and the store directory.
 func (s Store) Seat() string {
 	switch {
 	case s.Election == Peers:

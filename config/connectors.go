@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// connector takes up a transportConnector, if its protocol is served.
+// connector reads a transportConnector and adds it if its protocol is supported.
 func (l *loader) connector(e *element, path string) {
 	uri := e.attr("uri")
 	if uri == "" {
@@ -36,10 +36,10 @@ func (l *loader) connector(e *element, path string) {
 	scheme = strings.ToLower(strings.TrimSpace(scheme))
 	switch {
 	case expanded == "":
-		l.finding(e, Refused, "it has no uri: want uri=\"tcp://host:port\" or \"stomp://host:port\""+misnamedAttributeHint(e, "uri", "url", "address"))
+		l.finding(e, Refused, "the uri attribute is missing: expected uri=\"tcp://host:port\" or \"stomp://host:port\""+misnamedAttributeHint(e, "uri", "url", "address"))
 		return
 	case !ok:
-		l.addResult(&f, "", fmt.Errorf("%q is not a URI: want stomp://host:port or tcp://host:port", clip(expanded)))
+		l.addResult(&f, "", fmt.Errorf("%q is not a URI: expected stomp://host:port or tcp://host:port", clip(expanded)))
 		return
 	}
 	plain, secure := withoutTLS(scheme)
@@ -71,7 +71,7 @@ func (l *loader) connector(e *element, path string) {
 	if scheme != c.URLScheme() {
 		note = "the same as " + c.URLScheme() + "://"
 		if strings.Contains(scheme, "nio") {
-			note += ": there is one kind of I/O"
+			note += ": all connectors use the same I/O implementation"
 		}
 	}
 	l.addResult(&f, note, err)
@@ -97,14 +97,15 @@ func (l *loader) impliedURI(e *element) string {
 		if p.name == e.attr("name") && misnamedAttributeHint(e, "uri", "url", "address") == "" {
 			uri := scheme + "://0.0.0.0:" + p.port
 			l.report.add(Finding{Line: e.line, What: fmt.Sprintf("transportConnector name=%q", p.name), Verdict: Mapped, Warning: true,
-				Reason: "it has no uri, so it listens at " + uri + " without TLS. Amazon MQ adds TLS and users itself: add a uri with ssl, an sslContext and a login plugin"})
+				Reason: "the connector has no uri, so it listens on " + uri + " without TLS. Amazon MQ adds TLS and users itself: add a uri with ssl, an sslContext and a login plugin"})
 			return uri
 		}
 	}
 	return ""
 }
 
-// likely names the attribute that was written in place of another one.
+// misnamedAttributeHint returns a hint if e has one of the attributes in others instead of the
+// attribute name. Otherwise it returns "".
 func misnamedAttributeHint(e *element, name string, others ...string) string {
 	for _, a := range e.attrs {
 		if slices.Contains(others, strings.ToLower(a.name)) {
@@ -114,7 +115,7 @@ func misnamedAttributeHint(e *element, name string, others ...string) string {
 	return ""
 }
 
-// connectorOptions judges the options of the URI and the attributes beside it.
+// connectorOptions reads the URI options and the other attributes of a connector.
 func (l *loader) connectorOptions(c *Connector, e *element, line int, query, path string) {
 	l.target.conn = c
 	defer func() { l.target.conn = nil }()
@@ -134,7 +135,7 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		known := normalizeOption(optionOf(c.Scheme, name))
 		f := Finding{Line: line, What: describeOption(c.Name, name, value)}
 		if known == "" {
-			f.Verdict, f.Reason = Ignored, "what it is for is not served by this connector, or has the options of the whole port"
+			f.Verdict, f.Reason = Ignored, "per-protocol options are not supported: the options of the whole port apply"
 			l.report.add(f)
 			continue
 		}
@@ -143,14 +144,14 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		case last.Verdict != Refused:
 		case last.Reason == errNoTLS.Error():
 			last.Verdict = Ignored
-		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // those say who gets in
-			last.Verdict, last.Reason = Ignored, last.Reason+". The default holds, as in ActiveMQ"
+		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // these keys control access
+			last.Verdict, last.Reason = Ignored, last.Reason+". The default applies, as in ActiveMQ"
 		}
 	}
 }
 
-// unknownOption reports on an option that is not known. One that was to ask clients for a
-// certificate is refused: without it the port would be open to everybody.
+// unknownOption reports an unknown connector option. A misspelt client authentication option is
+// refused, because ignoring it would open the port to every client.
 func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
 	all := knownUnder(path+"@uri", "?")
 	suggestion := nearest(name, all)
@@ -158,13 +159,13 @@ func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
 		l.unknown(f, "option", name, all)
 		return
 	}
-	f.key, f.Verdict, f.Reason = byXML[path+"@uri?"+suggestion].Name, Refused, "unknown option; did you mean "+suggestion+"? It may say who gets in"
+	f.key, f.Verdict, f.Reason = byXML[path+"@uri?"+suggestion].Name, Refused, "unknown option; did you mean "+suggestion+"? It may affect authentication"
 	l.report.add(*f)
 }
 
-// optionOf returns what an option is called in the tables. On a port for several
-// protocols some name one of them, as in wireFormat.stomp.maxFrameSize: those of
-// OpenWire are taken, and "" is returned for others.
+// optionOf returns the name of an option in the tables. On an auto connector, an option may name a
+// protocol, as in wireFormat.stomp.maxFrameSize. The OpenWire options ("default") are accepted. For
+// other protocols, optionOf returns "".
 func optionOf(scheme, name string) string {
 	if scheme != "auto" {
 		return name
@@ -182,9 +183,8 @@ func optionOf(scheme, name string) string {
 
 var protocolNames = map[string]string{"http": "HTTP"}
 
-// protocols are those that are served, by the scheme of their connectors: what a connector
-// without a name is called, the ports that clients expect without and with TLS, and what is
-// spoken there.
+// protocols describes the supported connector schemes: the default connector name, the default
+// ports without and with TLS, and the protocols that the port accepts.
 var protocols = map[string]struct {
 	name, port, securePort string
 	speaks                 []string
@@ -197,7 +197,7 @@ var protocols = map[string]struct {
 	"ws":    {"ws", "61614", "61614", []string{"ws"}},
 }
 
-// withoutTLS returns the scheme that means the same without TLS, and whether it was with it.
+// withoutTLS returns the plain equivalent of a scheme, and whether the scheme uses TLS.
 func withoutTLS(scheme string) (plain string, secure bool) {
 	if other, ok := map[string]string{"ssl": "tcp", "https": "http", "wss": "ws"}[scheme]; ok {
 		return other, true
@@ -207,8 +207,7 @@ func withoutTLS(scheme string) (plain string, secure bool) {
 	return strings.Join(rest, "+"), len(rest) < len(parts)
 }
 
-// judgeScheme says whether a connector's protocol is served, and the one scheme of all
-// that mean the same.
+// classifyScheme returns the canonical form of a connector scheme and the verdict on it.
 func classifyScheme(scheme string) (served string, verdict Verdict, reason string) {
 	switch parts := strings.Split(scheme, "+"); {
 	case scheme == "stomp" || scheme == "stomp+nio":
@@ -224,11 +223,11 @@ func classifyScheme(scheme string) (served string, verdict Verdict, reason strin
 	case scheme == "amqp" || scheme == "amqp+nio":
 		return "amqp", Honoured, ""
 	case parts[0] == "http":
-		return "", Ignored, protocolNames[parts[0]] + " is not served yet by this version: the port stays closed"
+		return "", Ignored, protocolNames[parts[0]] + " is not supported by this version: the port stays closed"
 	case scheme == "vm":
-		return "", Ignored, "there is no Java virtual machine to connect within"
+		return "", Ignored, "in-process connections need a Java virtual machine, which Quorate does not have"
 	case scheme == "udp" || scheme == "multicast" || scheme == "peer":
 		return "", Ignored, scheme + " is not supported: the port stays closed"
 	}
-	return "", Refused, fmt.Sprintf("unknown protocol %q: want stomp, tcp, amqp, mqtt, auto or ws, and with TLS stomp+ssl, ssl, amqp+ssl, mqtt+ssl, auto+ssl or wss", clip(scheme))
+	return "", Refused, fmt.Sprintf("unknown protocol %q: expected stomp, tcp, amqp, mqtt, auto or ws, or for TLS stomp+ssl, ssl, amqp+ssl, mqtt+ssl, auto+ssl or wss", clip(scheme))
 }

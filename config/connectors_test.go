@@ -25,17 +25,17 @@ func TestSeveralProtocolsOnOnePort(t *testing.T) {
 	for name, c := range map[string]struct {
 		uri   string
 		flags map[string]string
-		want  []string // what the connectors speak
+		want  []string // the protocols of each connector
 	}{
-		"auto":           {uri: "auto://0.0.0.0:61616", want: []string{"stomp,tcp,amqp,mqtt"}},
-		"with nio":       {uri: "auto+nio://0.0.0.0:61616?auto.protocols=stomp,default", want: []string{"stomp,tcp"}},
-		"one of them":    {uri: "auto://0.0.0.0:61616?auto.protocols=default,http", want: []string{"tcp"}},
-		"none served":    {uri: "auto://0.0.0.0:61616?auto.protocols=http"},
-		"STOMP off":      {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "off"}, want: []string{"tcp,amqp,mqtt"}},
-		"all off":        {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "off", "openwire": "off", "amqp": "off", "mqtt": "off"}},
-		"STOMP besides":  {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "0.0.0.0:61613"}, want: []string{"stomp", "stomp,tcp,amqp,mqtt"}},
-		"no other's":     {uri: "tcp://0.0.0.0:61616?auto.protocols=stomp", want: []string{"tcp"}},
-		"STOMP's option": {uri: "auto://0.0.0.0:61616?wireFormat.stomp.maxFrameSize=5000", want: []string{"stomp,tcp,amqp,mqtt"}},
+		"auto":                  {uri: "auto://0.0.0.0:61616", want: []string{"stomp,tcp,amqp,mqtt"}},
+		"with nio":              {uri: "auto+nio://0.0.0.0:61616?auto.protocols=stomp,default", want: []string{"stomp,tcp"}},
+		"one of them":           {uri: "auto://0.0.0.0:61616?auto.protocols=default,http", want: []string{"tcp"}},
+		"none supported":        {uri: "auto://0.0.0.0:61616?auto.protocols=http"},
+		"STOMP off":             {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "off"}, want: []string{"tcp,amqp,mqtt"}},
+		"all off":               {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "off", "openwire": "off", "amqp": "off", "mqtt": "off"}},
+		"additional STOMP port": {uri: "auto://0.0.0.0:61616", flags: map[string]string{"stomp": "0.0.0.0:61613"}, want: []string{"stomp", "stomp,tcp,amqp,mqtt"}},
+		"not an auto connector": {uri: "tcp://0.0.0.0:61616?auto.protocols=stomp", want: []string{"tcp"}},
+		"STOMP's option":        {uri: "auto://0.0.0.0:61616?wireFormat.stomp.maxFrameSize=5000", want: []string{"stomp,tcp,amqp,mqtt"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, _ := connectors(t, oneConnector(c.uri, ""), c.flags)
@@ -53,7 +53,7 @@ func TestSeveralProtocolsOnOnePort(t *testing.T) {
 	}
 }
 
-// ActiveMQ starts with whatever the URI of a connector says behind its question mark.
+// As in ActiveMQ, no ordinary URI option of a connector prevents the node from starting.
 func TestConnectorOptions(t *testing.T) {
 	cfg, report := connectors(t, oneConnector("auto+nio://0.0.0.0:61616?maximumConnections=7&amp;wireFormat.default.maxFrameSize=5000&amp;wireFormat.maxInactivityDuration=9000"+
 		"&amp;wireFormat.maxInactivityDurationInitalDelay=8000&amp;wireFormat.tightEncodingEnabled=false&amp;wireFormat.cacheEnabled=false&amp;wireFormat.version=9"+
@@ -64,7 +64,7 @@ func TestConnectorOptions(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	if w := report.Warnings(); len(w) > 0 {
-		t.Errorf("not taken up: %+v", w)
+		t.Errorf("unexpected warnings: %+v", w)
 	}
 
 	const useless = "transport.soTimeout=1&amp;soTimeout=1&amp;connectionTimeout=1&amp;transport.connectionTimeout=1&amp;transport.trace=true&amp;trace=true" +
@@ -85,10 +85,11 @@ func TestConnectorOptions(t *testing.T) {
 	}
 }
 
-// TestConnectorPlaceholders: what stands in place of ${name} is named, and not taken for a port.
+// The error for a foreign placeholder in a URI shows the correct syntax instead of reporting an
+// invalid port.
 func TestConnectorPlaceholders(t *testing.T) {
 	for uri, want := range map[string]string{
-		"tcp://127.0.0.1:#{p['port']}": "expression in #{…} is not understood",
+		"tcp://127.0.0.1:#{p['port']}": "expression in #{…} is not supported",
 		"tcp://0.0.0.0:{{port}}":       "write ${port} in the file",
 		"tcp://$(hostname):61616":      "write ${hostname} in the file",
 	} {
@@ -98,7 +99,7 @@ func TestConnectorPlaceholders(t *testing.T) {
 	}
 }
 
-// What a connector allows its clients.
+// TestConnectorLimits loads the per-connection limits of a connector.
 func TestConnectorLimits(t *testing.T) {
 	cfg, report := connectors(t, oneConnector("tcp://0.0.0.0:61616?transport.soWriteTimeout=5000&amp;socketBufferSize=65536&amp;minmumWireFormatVersion=3",
 		`maximumConsumersAllowedPerConnection="5" maximumProducersAllowedPerConnection="4" warnOnRemoteClose="true"`), nil)
@@ -107,7 +108,7 @@ func TestConnectorLimits(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	if w := report.Warnings(); len(w) > 0 {
-		t.Errorf("not taken up: %+v", w)
+		t.Errorf("unexpected warnings: %+v", w)
 	}
 }
 

@@ -14,32 +14,32 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// A Console is where monitors, and people with a browser, reach a node.
+// A Console configures the HTTP ports for the web console, the APIs and monitoring.
 type Console struct {
-	Ports []ConsolePort // none: nowhere
-	Users *access.Guard // that jetty.xml names, whose groups are roles; nil: there are none
-	Asked bool          // the file or a flag says where; else a port that is taken is nobody's loss
+	Ports []ConsolePort // empty if the console is disabled
+	Users *access.Guard // the users from jetty.xml, whose groups are roles; nil if there are none
+	Asked bool          // the ports were configured explicitly; otherwise a port in use is not an error
 
 	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil: there are none
 
 	Proxies []netip.Prefix // load balancers that send a PROXY header
 }
 
-// A ConsolePort is one that it listens on.
+// A ConsolePort is one listening address of the console.
 type ConsolePort struct {
 	Bind  string // host:port
 	TLS   *sslcontext.Context
 	Terms *sslcontext.Terms // client certificates, protocols and cipher suites; nil: the defaults
 }
 
-// consolePort is ActiveMQ's.
+// consolePort is the default port of ActiveMQ's web console.
 const consolePort = "8161"
 
 var consoleKeys = []Key{
 	{Name: "console.bind", Flag: "console", Env: "QUORATE_CONSOLE",
-		Type: "address", Without: "what the imported `jetty.xml` says; else port 8161, on loopback if no connector is open to others", Since: version02,
+		Type: "address", Without: "the ports in the imported `jetty.xml`; otherwise port 8161, on the loopback interface if all connectors are", Since: version02,
 		set: setConsole,
-		Doc: "Where the web console, Jolokia, the JSON API, the metrics and the health checks answer, on every node. `off`: nowhere. Users, TLS, role constraints and address lists are those of `jetty.xml`."},
+		Doc: "Listen address of the web console, Jolokia, the JSON API, the metrics and the health checks, or `off`. Every node opens this port. Users, TLS, role constraints and address lists come from `jetty.xml`."},
 }
 
 func setConsole(t *target, s string) (string, error) {
@@ -64,14 +64,14 @@ func (l *loader) consolePolicy() *webaccess.Policy {
 	return c.Policy
 }
 
-// console settles where the console answers, and to whom.
+// console resolves the ports and the users of the console.
 func (l *loader) console() {
 	c, to := &l.target.cfg.Console, l.target.console
 	if j := l.jetty; j != nil {
 		j.interpret()
 		c.Ports, c.Asked = j.ports, len(j.ports) > 0
 		if err := l.consoleUsers(j); err != nil {
-			l.report.add(Finding{Line: j.by.line, What: "jetty-realm.properties", Verdict: Refused, Reason: "the users of the console are not known: " + err.Error()})
+			l.report.add(Finding{Line: j.by.line, What: "jetty-realm.properties", Verdict: Refused, Reason: "cannot read the console users: " + err.Error()})
 		}
 	}
 	switch {

@@ -12,7 +12,8 @@ import (
 
 const jettyUsers = `<bean id="s" class="org.eclipse.jetty.security.HashLoginService"><property name="name" value="ActiveMQRealm"/><property name="config" value="${activemq.conf}/jetty-realm.properties"/></bean>`
 
-// TestConsole reads what jetty.xml has said in ActiveMQ's versions, and what flags say.
+// TestConsole loads the console address from the jetty.xml of several ActiveMQ versions, and from
+// flags.
 func TestConsole(t *testing.T) {
 	const port = `<bean id="jettyPort" class="org.apache.activemq.web.WebConsolePort" init-method="start"><property name="host" value="%s"/><property name="port" value="%s"/></bean>` +
 		`<bean id="Server" class="org.eclipse.jetty.server.Server"/><bean class="org.springframework.beans.factory.config.MethodInvokingFactoryBean"><property name="arguments"><list>` +
@@ -24,7 +25,7 @@ func TestConsole(t *testing.T) {
 	}{
 		{name: "5.15", jetty: fmt.Sprintf(port, "0.0.0.0", "8161"), want: "0.0.0.0:8161"},
 		{name: "another port", jetty: fmt.Sprintf(port, "127.0.0.1", "8162"), want: "127.0.0.1:8162"},
-		{name: "another port from outside", jetty: fmt.Sprintf(port, "127.0.0.1", "8162"), define: map[string]string{"jetty.port": "8163"}, want: "127.0.0.1:8163"},
+		{name: "port from -D", jetty: fmt.Sprintf(port, "127.0.0.1", "8162"), define: map[string]string{"jetty.port": "8163"}, want: "127.0.0.1:8163"},
 		{name: "5.8", jetty: `<bean id="Server" class="org.eclipse.jetty.server.Server"><property name="connectors"><list><bean id="Connector" class="org.eclipse.jetty.server.nio.SelectChannelConnector"><property name="port"><value>8170</value></property></bean></list></property></bean>`, want: "0.0.0.0:8170"},
 		{name: "a flag", jetty: fmt.Sprintf(port, "0.0.0.0", "8161"), flags: map[string]string{"console": "10.0.0.1"}, want: "10.0.0.1:8161"},
 		{name: "off", jetty: fmt.Sprintf(port, "0.0.0.0", "8161"), flags: map[string]string{"console": "off"}},
@@ -126,7 +127,8 @@ func TestConsoleServer(t *testing.T) {
 	}
 }
 
-// TestConsoleTLS takes the certificate of a connector's factory. That it cannot be read is an error.
+// TestConsoleTLS loads the certificate of a connector's SslContextFactory. An unreadable key store
+// is an error.
 func TestConsoleTLS(t *testing.T) {
 	const secure = `<beans><bean id="SecureConnector" class="org.eclipse.jetty.server.ServerConnector"><constructor-arg><bean class="org.eclipse.jetty.util.ssl.SslContextFactory">` +
 		`<property name="keyStorePath" value="${activemq.conf}/broker.pem"/><property name="keyStorePassword" value="password"/></bean></constructor-arg><property name="port" value="8162"/></bean></beans>`

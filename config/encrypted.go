@@ -9,27 +9,28 @@ import (
 	"github.com/quorate/quorate/jasypt"
 )
 
-// EncryptionVariable has the password that values like ENC(…) are encrypted with, as in ActiveMQ.
+// EncryptionVariable is the environment variable that holds the password for ENC(…) values, as in
+// ActiveMQ.
 const EncryptionVariable = "ACTIVEMQ_ENCRYPTION_PASSWORD"
 
-// errEncrypted says that the password for encrypted values is not there.
-var errEncrypted = errors.New("encrypted values cannot be read without their password")
+// errEncrypted means that the password for encrypted values is not set.
+var errEncrypted = errors.New("encrypted values cannot be read without the encryption password")
 
-// encryption is what a file says of its encrypted values, and what was found in them.
+// encryption holds the file's Jasypt settings and the values decrypted so far.
 type encryption struct {
 	algorithm  string
-	variable   string // that has the password
-	password   string // that the file has itself
+	variable   string // environment variable that holds the password
+	password   string // password written in the file
 	plaintexts []string
 }
 
-// isEncryptor reports whether a bean says how values are encrypted.
+// isEncryptor reports whether a bean configures Jasypt encryption.
 func isEncryptor(e *element) bool {
 	class := e.attr("class")
 	return e.name == "bean" && strings.HasPrefix(class, "org.jasypt.") && (strings.HasSuffix(class, "PBEConfig") || strings.HasSuffix(class, "PBEStringEncryptor"))
 }
 
-// encryptors takes up the beans that say how values are encrypted, wherever they stand.
+// encryptors reads the Jasypt beans at any depth below e.
 func (l *loader) encryptors(e *element) {
 	for _, c := range e.children {
 		if !isEncryptor(c) {
@@ -48,8 +49,8 @@ func (l *loader) encryptors(e *element) {
 	}
 }
 
-// decrypt returns what is in ENC(…), and any other value as it is. The empty algorithm is the
-// file's own.
+// decrypt returns the plaintext of an ENC(…) value, and any other value unchanged. An empty
+// algorithm selects the algorithm that the file configures.
 func (l *loader) decrypt(algorithm, value string) (string, error) {
 	text, ok := jasypt.Unwrap(value)
 	if !ok {
@@ -59,7 +60,7 @@ func (l *loader) decrypt(algorithm, value string) (string, error) {
 	password, _ := l.env(cmp.Or(x.variable, EncryptionVariable))
 	password = cmp.Or(password, x.password)
 	if password == "" {
-		return "", fmt.Errorf("%w: give %s", errEncrypted, cmp.Or(x.variable, EncryptionVariable))
+		return "", fmt.Errorf("%w: set %s", errEncrypted, cmp.Or(x.variable, EncryptionVariable))
 	}
 	c, err := jasypt.New(cmp.Or(algorithm, x.algorithm), password)
 	if err == nil {
@@ -69,12 +70,12 @@ func (l *loader) decrypt(algorithm, value string) (string, error) {
 		return "", fmt.Errorf("ENC(…): %w", err)
 	}
 	if text != "" {
-		x.plaintexts = append(x.plaintexts, text, clip(text)) // as errors may quote it
+		x.plaintexts = append(x.plaintexts, text, clip(text)) // errors may quote the clipped form
 	}
 	return text, nil
 }
 
-// open expands a value and decrypts it.
+// expandAndDecrypt replaces the placeholders in a value and decrypts the result.
 func (l *loader) expandAndDecrypt(value string) (string, error) {
 	expanded, err := l.expand(value)
 	if err != nil {
@@ -83,7 +84,7 @@ func (l *loader) expandAndDecrypt(value string) (string, error) {
 	return l.decrypt("", expanded)
 }
 
-// veil hides what was encrypted in a text that people see.
+// redactDecrypted removes all decrypted values from text that will be printed.
 func (l *loader) redactDecrypted(text string) string {
 	for _, secret := range l.encrypted.plaintexts {
 		text = strings.ReplaceAll(text, secret, "…")

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/jasypt"
 )
 
-// encrypt returns a value as a file has it.
+// encrypt returns text as an ENC(…) value.
 func encrypt(t *testing.T, algorithm, password, text string) string {
 	t.Helper()
 	c, err := jasypt.New(algorithm, password)
@@ -24,7 +24,7 @@ func encrypt(t *testing.T, algorithm, password, text string) string {
 	return jasypt.Wrap(s)
 }
 
-// TestEncrypted: ENC(…) stands for what it was made of, wherever it stands.
+// ENC(…) values are decrypted in every place where they can appear.
 func TestEncrypted(t *testing.T) {
 	const aes = "PBEWITHHMACSHA256ANDAES_256"
 	dir := t.TempDir()
@@ -47,7 +47,7 @@ func TestEncrypted(t *testing.T) {
 	for _, c := range []struct{ subject, xml, user, password string }{
 		{"in a property file", configurer + user("ann", "${ann}"), "ann", "a${b"},
 		{"in the file itself", user("bob", encrypt(t, "", "key", "b")), "bob", "b"},
-		{"as a bean says", bean + user("bob", encrypt(t, aes, "other", "b")), "bob", "b"},
+		{"with a Jasypt bean", bean + user("bob", encrypt(t, aes, "other", "b")), "bob", "b"},
 		{"in users.properties", `<broker><plugins><jaasAuthenticationPlugin configuration="activemq"/></plugins></broker>`, "carl", "c"},
 	} {
 		write("activemq.xml", "<beans>"+c.xml+"</beans>")
@@ -62,14 +62,14 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// TestEncryptedIsRefused: a value that cannot be opened keeps the node from starting, and nothing
-// that was encrypted is shown.
+// A value that cannot be decrypted prevents the node from starting, and errors do not show
+// plaintext.
 func TestEncryptedIsRefused(t *testing.T) {
-	const secret = "ENC(jztR+gPyJKeIXK6iQ45N0g==)" // of "secret", with the password activemq
+	const secret = "ENC(jztR+gPyJKeIXK6iQ45N0g==)" // "secret", encrypted with the password activemq
 	for _, c := range []struct{ broker, key, want string }{
-		{`brokerName="` + secret + `"`, "", "give " + EncryptionVariable + ", or QUORATE_BROKER_NAME"},
-		{`brokerName="` + secret + `"`, "another", "the password or the algorithm is another one"},
-		{`brokerName="ENC(%)"`, "activemq", "it is no base64"},
+		{`brokerName="` + secret + `"`, "", "set " + EncryptionVariable + ", or QUORATE_BROKER_NAME"},
+		{`brokerName="` + secret + `"`, "another", "wrong password or algorithm"},
+		{`brokerName="ENC(%)"`, "activemq", "is not valid base64"},
 		{`schedulerSupport="` + secret + `"`, "activemq", `"…" is neither true nor false`},
 	} {
 		_, report, err := Load(Sources{document: []byte("<broker " + c.broker + "/>"), Environ: []string{EncryptionVariable + "=" + c.key}})
@@ -79,14 +79,14 @@ func TestEncryptedIsRefused(t *testing.T) {
 	}
 }
 
-// TestEncryptedIsNotShown: the report on a file has nothing of what was encrypted, however long it is.
+// The report does not contain decrypted values, however long they are.
 func TestEncryptedIsNotShown(t *testing.T) {
 	name := "s3cret-" + strings.Repeat("x", 200)
 	value := encrypt(t, "", "key", name)
 	user := `<authenticationUser username="` + value + `" password="1"/>`
 	_, report := loadAccess(t, Sources{Environ: []string{EncryptionVariable + "=key", "NAME=" + value},
 		document: []byte(`<broker brokerName="${NAME}"><plugins><simpleAuthenticationPlugin><users>` + user + user + `</users></simpleAuthenticationPlugin></plugins></broker>`)})
-	if !strings.Contains(report, "the user stands there already") || strings.Contains(report, "s3cret") {
+	if !strings.Contains(report, "the user is already defined") || strings.Contains(report, "s3cret") {
 		t.Errorf("got %s", report)
 	}
 }

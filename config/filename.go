@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// FilePath returns the path that is meant by the ways in which ActiveMQ's users name a
-// configuration: xbean:file:PATH, xbean:NAME for a file in conf, a URL, or its directory.
-// What is no file is returned without the prefix, for whoever opens it.
+// FilePath converts ActiveMQ's ways of naming a configuration file to a path. It accepts
+// xbean:file:PATH, xbean:NAME for a file in conf, a file URL, and a directory that contains
+// activemq.xml. If the file does not exist, FilePath returns the name without its prefix.
 func FilePath(name string) string {
 	if exists(name) {
 		return inDirectory(name)
@@ -38,7 +38,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// inDirectory returns the configuration in a directory, or the path as it is.
+// inDirectory returns path/activemq.xml if that file exists, and path otherwise.
 func inDirectory(path string) string {
 	if file := filepath.Join(path, "activemq.xml"); path != "" && exists(file) {
 		return file
@@ -46,7 +46,7 @@ func inDirectory(path string) string {
 	return path
 }
 
-// cutFold is strings.CutPrefix for prefixes whose capitals do not matter.
+// cutFold is a case-insensitive strings.CutPrefix.
 func cutFold(s, prefix string) (string, bool) {
 	if len(s) < len(prefix) || !strings.EqualFold(s[:len(prefix)], prefix) {
 		return s, false

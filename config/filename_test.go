@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-// TestFilePath names one file in every way that ActiveMQ's users know.
+// TestFilePath covers each of ActiveMQ's ways to name a configuration file.
 func TestFilePath(t *testing.T) {
 	write(t, map[string]string{"conf/activemq.xml": "", "a b/c.xml": "", "file:odd.xml": ""})
 	for name, want := range map[string]string{

@@ -11,7 +11,8 @@ const (
 	pathChain              = pathMessageInterceptor + "/chainMessageInterceptorStrategy"
 )
 
-// chainLists are the names of the list in a chain: those of its setter and of its getter in ActiveMQ.
+// chainLists are the two element names for the list in a chain: the names of ActiveMQ's setter and
+// getter.
 var chainLists = []string{"messageStrategies", "messageInterceptorStrategies"}
 
 // HeaderInterceptor is the combined effect of the headerMessageInterceptorStrategy elements of a policyEntry.

@@ -12,11 +12,11 @@ import (
 	"unicode"
 )
 
-// maxHost is how long a host name can be.
+// maxHost is the maximum length of a host name.
 const maxHost = 253
 
-// parseHosts reads a list of addresses: host:port, separated by commas,
-// semicolons, blanks or line breaks. A missing port is defaultPort.
+// parseHosts parses a list of host:port addresses, separated by commas, semicolons or white space.
+// The default port is defaultPort.
 func parseHosts(text, defaultPort string) ([]string, error) {
 	var list []string
 	for _, one := range splitHosts(text) {
@@ -28,20 +28,20 @@ func parseHosts(text, defaultPort string) ([]string, error) {
 			return nil, err
 		}
 		if strings.HasSuffix(a, ":0") {
-			return nil, fmt.Errorf("%q has the port 0, at which nobody can be reached", one)
+			return nil, fmt.Errorf("%q has port 0, which cannot be connected to", one)
 		}
 		if slices.Contains(list, a) {
-			return nil, fmt.Errorf("%s is named twice", a)
+			return nil, fmt.Errorf("%s is listed twice", a)
 		}
 		list = append(list, a)
 	}
 	if list == nil {
-		return nil, fmt.Errorf("%q names no host: want host:port, separated by commas", text)
+		return nil, fmt.Errorf("%q names no host: expected host:port, separated by commas", text)
 	}
 	return list, nil
 }
 
-// splitHosts splits a list. A blank beside a colon belongs to its host.
+// splitHosts splits a list of addresses. Spaces around a colon do not separate addresses.
 func splitHosts(text string) []string {
 	fields := strings.FieldsFunc(strings.Join(strings.Fields(text), " "), func(r rune) bool { return r == ',' || r == ';' })
 	var out []string
@@ -64,21 +64,21 @@ func joinColons(s string) string {
 	return strings.Join(parts, ":")
 }
 
-// hostPort reads "host:port" or "tcp://host:port", and leaves out options after
-// a question mark. A missing port is defaultPort, or an error if that is empty.
-// Host names come out in small letters, for capitals mean nothing in them.
+// hostPort parses "host:port" or "tcp://host:port" and drops options after a question mark. A
+// missing port is defaultPort, or an error if defaultPort is empty. Host names are case-insensitive
+// and are returned in lower case.
 func hostPort(text, defaultPort string) (string, error) {
 	rest := joinColons(strings.TrimSpace(text))
-	if before, _, _ := strings.Cut(rest, "?"); strings.Contains(before, "@") { // the text is not repeated, because it may have a password
-		return "", errors.New("an address has no '@', user name or password: want host:port")
+	if before, _, _ := strings.Cut(rest, "?"); strings.Contains(before, "@") { // do not quote the text: it may contain a password
+		return "", errors.New("an address must not contain '@', a user name or a password: expected host:port")
 	}
 	scheme, address, hasScheme := strings.Cut(rest, "://")
 	if hasScheme {
 		switch scheme = strings.ToLower(scheme); {
 		case isTLSScheme(scheme):
-			return "", fmt.Errorf("%q asks for TLS, which is not said here: want host:port. bind=\"ssl://…\" encrypts the links between nodes, zkSecure=\"true\" what goes to ZooKeeper", text)
+			return "", fmt.Errorf("%q has a TLS scheme, which is not allowed here: expected host:port. Use bind=\"ssl://…\" to encrypt replication, and zkSecure=\"true\" to encrypt ZooKeeper connections", text)
 		case !slices.Contains([]string{"tcp", "nio", "openwire", "auto", "auto+nio", "stomp", "stomp+nio", "amqp", "amqp+nio", "mqtt", "mqtt+nio", "ws", "zk"}, scheme):
-			return "", fmt.Errorf("%q is for another protocol: want host:port or tcp://host:port", text)
+			return "", fmt.Errorf("%q uses an unsupported protocol: expected host:port or tcp://host:port", text)
 		}
 		rest, _, _ = strings.Cut(address, "?")
 		rest, _, _ = strings.Cut(rest, "/")
@@ -91,14 +91,14 @@ func hostPort(text, defaultPort string) (string, error) {
 		return "", fmt.Errorf("%q is not an address: %w", text, err)
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return "", fmt.Errorf("%q has the port %q: want a number from 0 to 65535", text, port)
+		return "", fmt.Errorf("%q has the invalid port %q: expected a number from 0 to 65535", text, port)
 	} else {
 		port = strconv.FormatUint(n, 10)
 	}
 	return net.JoinHostPort(host, port), nil
 }
 
-// protected reports whether a scheme asks for TLS.
+// isTLSScheme reports whether a URI scheme implies TLS.
 func isTLSScheme(scheme string) bool {
 	return slices.ContainsFunc(strings.Split(strings.ToLower(scheme), "+"), func(part string) bool {
 		return slices.Contains([]string{"ssl", "tls", "https", "wss"}, part)
@@ -110,15 +110,15 @@ func splitPort(text, defaultPort string) (host, port string, err error) {
 	if end := strings.IndexByte(text, ']'); strings.HasPrefix(text, "[") && end > 0 {
 		host, text = text[1:end], text[end+1:]
 		if _, err := netip.ParseAddr(host); err != nil || !strings.Contains(host, ":") {
-			return "", "", fmt.Errorf("%q is no IPv6 address", host)
+			return "", "", fmt.Errorf("%q is not an IPv6 address", host)
 		}
 		if text != "" && text[0] != ':' {
-			return "", "", fmt.Errorf("%q stands behind the host: want a colon and the port", text)
+			return "", "", fmt.Errorf("unexpected %q after the host: expected a colon and the port", text)
 		}
 	} else if strings.Count(text, ":") > 1 {
 		if _, err := netip.ParseAddr(text); err != nil || defaultPort != "" && strings.HasSuffix(text, ":"+defaultPort) {
 			if strings.Trim(text, "0123456789abcdefABCDEF:") != "" && !strings.Contains(text, "::") {
-				return "", "", errors.New("it has several colons: want one host and one port")
+				return "", "", errors.New("it has several colons: expected one host and one port")
 			}
 			return "", "", errors.New("it has several colons: an IPv6 address with a port needs brackets, as in [::1]:" + cmp.Or(defaultPort, "61613"))
 		}
@@ -132,19 +132,19 @@ func splitPort(text, defaultPort string) (host, port string, err error) {
 		return host, text[1:], nil
 	}
 	if host == "" || defaultPort == "" {
-		return "", "", errors.New("want host:port")
+		return "", "", errors.New("expected host:port")
 	}
 	return host, defaultPort, nil
 }
 
-// errCharacter is for a host name that can be none.
-var errCharacter = errors.New("a host name holds letters, digits, dots, hyphens and underscores, and no")
+// errCharacter starts the error for an invalid character in a host name. The character follows it.
+var errCharacter = errors.New("a host name may contain only letters, digits, dots, hyphens and underscores, not")
 
-// noHosts are words that people or scripts write where there is no host.
+// nonHostWords are words that people or scripts write where a host is missing.
 var nonHostWords = []string{"and", "or", "none", "null", "nil", "undefined", "true", "false", "yes", "no", "on", "off"}
 
-// hostName checks a host and returns it in its one spelling. An empty one means
-// every address, or this machine.
+// hostName validates a host and returns its canonical form. An empty host means all addresses, or
+// this machine.
 func hostName(host string) (string, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return addr.String(), nil
@@ -153,12 +153,12 @@ func hostName(host string) (string, error) {
 	case host == "":
 		return "", nil
 	case host == "*":
-		return "", errors.New("* is no host: write 0.0.0.0 for every address of this machine")
+		return "", errors.New("* is not a host: write 0.0.0.0 for all addresses of this machine")
 	case len(host) > maxHost:
-		return "", fmt.Errorf("a host name has %d characters at most", maxHost)
+		return "", fmt.Errorf("a host name has at most %d characters", maxHost)
 	}
 	if slices.Contains(nonHostWords, strings.ToLower(host)) {
-		return "", fmt.Errorf("%q is not the name of a host", host)
+		return "", fmt.Errorf("%q is not a host name", host)
 	}
 	for _, r := range host {
 		if !hostLetter(r) {
@@ -167,17 +167,17 @@ func hostName(host string) (string, error) {
 	}
 	labels := strings.Split(strings.TrimSuffix(host, "."), ".")
 	if slices.Contains(labels, "") {
-		return "", errors.New("there is nothing between two dots of the host name")
+		return "", errors.New("the host name has an empty part, such as two dots in a row")
 	}
 	if slices.ContainsFunc(labels, func(l string) bool { return strings.HasPrefix(l, "-") || strings.HasSuffix(l, "-") }) {
-		return "", errors.New("no part of a host name begins or ends with a hyphen")
+		return "", errors.New("a part of a host name must not begin or end with a hyphen")
 	}
 	if last := labels[len(labels)-1]; len(labels) > 1 && len(last) > 3 && strings.Trim(host, "0123456789.") != "" && strings.Trim(last, "0123456789") == "" {
-		return "", fmt.Errorf("the host name ends in .%s: a port stands behind a colon", last)
+		return "", fmt.Errorf("the host name ends in .%s: write the port after a colon", last)
 	}
-	if strings.Trim(host, "0123456789.") == "" { // no resolver takes it for a name
+	if strings.Trim(host, "0123456789.") == "" { // resolvers do not treat this as a name
 		if len(labels) == 1 {
-			return "", errors.New("it has a port and no host: want host:port")
+			return "", errors.New("it has a port and no host: expected host:port")
 		}
 		return "", errors.New("an IPv4 address has four numbers from 0 to 255, and a colon before the port")
 	}
@@ -195,19 +195,19 @@ func setHostname(t *target, s string) (string, error) {
 	}
 	if _, err := hostName(name); err != nil || name == "" {
 		if err == nil {
-			err = errors.New("want a name or address without a port")
+			err = errors.New("expected a name or address without a port")
 		}
 		return "", fmt.Errorf("%q is not a host name: %w", s, err)
 	}
 	if ip := net.ParseIP(name); ip != nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("%q means every address of a machine: want the one at which the other nodes reach this one", s)
+		return "", fmt.Errorf("%q means all addresses of a machine: set the address at which the other nodes reach this node", s)
 	}
 	t.cfg.Store.Hostname = name
 	return "", nil
 }
 
-// collide reports whether two listeners of one machine would want the same port
-// of the same address. Other names than localhost are not looked up.
+// collide reports whether two listen addresses on one machine conflict. Names other than localhost
+// are not resolved.
 func collide(a, b string) bool {
 	hostA, portA, _ := net.SplitHostPort(a)
 	hostB, portB, _ := net.SplitHostPort(b)
@@ -218,17 +218,17 @@ func collide(a, b string) bool {
 		return true
 	}
 	addrA, addrB := listenAddr(hostA), listenAddr(hostB)
-	if !addrA.IsValid() || !addrB.IsValid() { // a name: it belongs to this machine
+	if !addrA.IsValid() || !addrB.IsValid() { // a host name, assumed to be local
 		return addrA.IsValid() && addrA.IsUnspecified() || addrB.IsValid() && addrB.IsUnspecified()
 	}
-	if addrA.Is4() != addrB.Is4() { // [::] takes the port of IPv4 as well
+	if addrA.Is4() != addrB.Is4() { // [::] also binds the IPv4 port
 		return addrA.Is6() && addrA.IsUnspecified() || addrB.Is6() && addrB.IsUnspecified()
 	}
 	return addrA == addrB || addrA.IsUnspecified() || addrB.IsUnspecified()
 }
 
-// listenAddr returns the address behind a host of a listener, the zero value if
-// that takes a look-up.
+// listenAddr returns the IP address of a listener's host, or the zero value if that requires a DNS
+// lookup.
 func listenAddr(host string) netip.Addr {
 	switch host {
 	case "":
@@ -240,8 +240,7 @@ func listenAddr(host string) netip.Addr {
 	return addr
 }
 
-// character names a character that somebody may not see, or not tell from
-// another one.
+// describeRune formats a character so that invisible and look-alike characters can be identified.
 func describeRune(r rune) string {
 	if r > ' ' && r < 0x7f {
 		return strconv.QuoteRune(r)

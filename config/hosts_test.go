@@ -18,11 +18,11 @@ func TestHostPort(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "want host:port", "tcp://": "want host:port", "h:99999": "0 to 65535", "h:x": "0 to 65535", "h:": "0 to 65535", "h:-1": "0 to 65535",
-		"a b:1": "U+0020", "tcp://h:1:2": "one host and one port", "h:2888:3888": "one host and one port", "2001:db8::5:9": "brackets", "::1:28401": "brackets", "[h]:1": "no IPv6 address", "[::1]2": "a colon and the port",
-		"28401": "a port and no host", "127.0.0.1;28401": "';'", "127.0.0.1.28401": "four numbers", "zk1.2181": "behind a colon", "-h:1": "hyphen", "a.b-:1": "hyphen", "127.1": "four numbers", "a..b": "two dots",
-		"*:1": "0.0.0.0", "user@h:1": "'@'", "h\u200b:1": "U+200B", "h\u2024x:1": "U+2024", "${h}:1": "'$'", "none": "not the name",
-		"ssl://h:1": "TLS", "stomp+ssl://h:1": "TLS", "HTTPS://h:1": "TLS", "http://h:1": "another protocol",
+		"": "expected host:port", "tcp://": "expected host:port", "h:99999": "0 to 65535", "h:x": "0 to 65535", "h:": "0 to 65535", "h:-1": "0 to 65535",
+		"a b:1": "U+0020", "tcp://h:1:2": "one host and one port", "h:2888:3888": "one host and one port", "2001:db8::5:9": "brackets", "::1:28401": "brackets", "[h]:1": "not an IPv6 address", "[::1]2": "a colon and the port",
+		"28401": "a port and no host", "127.0.0.1;28401": "';'", "127.0.0.1.28401": "four numbers", "zk1.2181": "after a colon", "-h:1": "hyphen", "a.b-:1": "hyphen", "127.1": "four numbers", "a..b": "two dots",
+		"*:1": "0.0.0.0", "user@h:1": "'@'", "h\u200b:1": "U+200B", "h\u2024x:1": "U+2024", "${h}:1": "'$'", "none": "not a host name",
+		"ssl://h:1": "TLS", "stomp+ssl://h:1": "TLS", "HTTPS://h:1": "TLS", "http://h:1": "unsupported protocol",
 		strings.Repeat("a", 254): "253",
 	} {
 		if got, err := hostPort(text, "9"); err == nil || !strings.Contains(err.Error(), want) {
@@ -34,7 +34,7 @@ func TestHostPort(t *testing.T) {
 	}
 }
 
-// TestHostLists: a list of several hosts never becomes one host.
+// A list of several hosts is never parsed as one host.
 func TestHostLists(t *testing.T) {
 	want := []string{"n1:9", "n2:9", "n3:9"}
 	for _, text := range []string{
@@ -63,7 +63,7 @@ func TestCollide(t *testing.T) {
 		if collide(a, b) != want || collide(b, a) != want {
 			t.Errorf("%s: want %v", pair, want)
 		}
-		if want && !strings.Contains(pair, "node") { // the system agrees
+		if want && !strings.Contains(pair, "node") { // check that the operating system agrees
 			checkCollision(t, strings.ReplaceAll(strings.ReplaceAll(a, ":7", ":0"), "10.0.0.1", "127.0.0.1"), strings.ReplaceAll(b, "10.0.0.1", "127.0.0.1"))
 		}
 	}
@@ -84,7 +84,7 @@ func checkCollision(t *testing.T, a, b string) {
 	}
 }
 
-// TestZKConnectString reads what ZooKeeper's own clients take.
+// TestZKConnectString parses the connect strings that ZooKeeper's own clients accept.
 func TestZKConnectString(t *testing.T) {
 	for address, path := range map[string][2]string{
 		"zk1:2181,zk2:2181/mq":            {"", "/mq/default"},
@@ -111,12 +111,12 @@ func TestZKConnectString(t *testing.T) {
 		"zk1": "/", "zk2": "/zookeeper", "zk3": "/zookeeper/quota/a", "zk4": "/a/../b", "zk5": "a//b", "zk6": "/a b", "zk7": "/a\u200b", "zk8/a,zk9/b": "/c", "zk1/..": "/a",
 	} {
 		if cfg, _, err := Load(Sources{Flags: map[string]string{"zk": address, "zk-path": path}}); err == nil {
-			t.Errorf("%s with %s meets at %s", address, path, cfg.Store.ZK.Path)
+			t.Errorf("%s with %s is accepted as the path %s", address, path, cfg.Store.ZK.Path)
 		}
 	}
 }
 
-// TestLoopbackName: nodes of several machines do not reach each other at localhost.
+// A loopback host name causes a warning if ZooKeeper is on another machine.
 func TestLoopbackName(t *testing.T) {
 	for zk, warned := range map[string]bool{"zk1:2181": true, "127.0.0.1:2181,zk1:2181": true, "127.0.0.1:2181": false} {
 		_, report, err := Load(Sources{Flags: map[string]string{"zk": zk, "hostname": "localhost", "bind": "127.0.0.1:1"}})
@@ -125,6 +125,6 @@ func TestLoopbackName(t *testing.T) {
 		}
 	}
 	if _, _, err := Load(Sources{Flags: map[string]string{"zk": "zk1:2181", "hostname": "0.0.0.0"}}); err == nil {
-		t.Error("the other nodes are told to connect to 0.0.0.0")
+		t.Error("0.0.0.0 is accepted as the advertised host name")
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// interceptors takes up <destinationInterceptors>, which replaces what
-// useVirtualTopics and useMirroredQueues would give.
+// interceptors reads <destinationInterceptors>, which overrides useVirtualTopics and
+// useMirroredQueues.
 func (l *loader) interceptors(e *element, path string) {
 	l.interceptorsLine = e.line
 	l.attributesAndChildren(e, path)
@@ -20,7 +20,7 @@ func (l *loader) virtualTopic(e *element, path string) {
 	l.attributesAndChildren(e, path)
 	if t.Prefix == "" && t.Postfix == "" {
 		l.report.add(Finding{Line: e.line, What: "virtualTopic prefix", Warning: true,
-			Reason: "there is neither prefix nor postfix: the one queue of all consumers is called like the topic"})
+			Reason: "there is neither a prefix nor a postfix, so all consumers share one queue with the name of the topic"})
 	}
 	m := &l.target.cfg.Messaging
 	m.Virtual.Topics = append(m.Virtual.Topics, t)
@@ -38,12 +38,12 @@ func (l *loader) composite(e *element, path string) {
 	switch {
 	case c.Name == "":
 		if e.attr("name") == "" {
-			l.finding(e, Refused, "it has no name")
+			l.finding(e, Refused, "the name attribute is missing")
 		}
 		return
 	case len(c.Forward) == 0 && c.ForwardOnly && !c.Unmatched:
 		if !forwards(e) {
-			l.finding(e, Refused, "it forwards to nothing and keeps nothing: what is sent to it would be lost")
+			l.finding(e, Refused, "the destination neither forwards nor keeps messages, so they would be lost")
 		}
 		return
 	}
@@ -54,24 +54,23 @@ func (l *loader) composite(e *element, path string) {
 	m.Virtual.Composites = append(m.Virtual.Composites, c)
 }
 
-// unmatchedNever tells why sendWhenNotMatched changes nothing, or "".
+// whyUnmatchedUnused returns the reason why sendWhenNotMatched has no effect, or "".
 func (c *Composite) whyUnmatchedUnused() string {
 	if !c.Unmatched {
 		return ""
 	}
 	if !c.ForwardOnly {
-		return `with forwardOnly="false" everything stays in it, matched or not`
+		return `with forwardOnly="false" the destination keeps every message, whether it matches or not`
 	}
 	for _, f := range c.Forward {
 		if f.Selector == "" {
-			return fmt.Sprintf("%s %s gets everything, so there is nothing that is not matched", f.Kind, f.Name)
+			return fmt.Sprintf("%s %s has no selector, so every message matches", f.Kind, f.Name)
 		}
 	}
 	return ""
 }
 
-// forwards reports whether a composite names something to forward to, were it
-// refused.
+// forwards reports whether a composite element lists any target, including refused targets.
 func forwards(e *element) bool {
 	for _, c := range e.children {
 		if len(c.children) > 0 {
@@ -81,7 +80,7 @@ func forwards(e *element) bool {
 	return false
 }
 
-// forward takes up one place that a composite forwards to.
+// forward reads one target of a composite destination.
 func (l *loader) forward(e *element, path string) {
 	f := Forward{}
 	l.target.forward = &f
@@ -90,8 +89,8 @@ func (l *loader) forward(e *element, path string) {
 	c := l.target.composite
 	switch {
 	case f.Name == "" && e.attr("physicalName")+e.attr("name")+e.attr("queue")+e.attr("topic") == "":
-		l.finding(e, Refused, "it names no destination")
-	case f.Name == "": // and was refused
+		l.finding(e, Refused, "the element names no destination")
+	case f.Name == "": // the name was already refused
 	default:
 		f.Line = e.line
 		c.Forward = append(c.Forward, f)
@@ -107,7 +106,7 @@ func (l *loader) mirror(e *element, path string) {
 	l.target.cfg.Messaging.Virtual.Mirror = &m
 }
 
-// routing settles what holds where <destinationInterceptors> says nothing.
+// routing applies the default virtual destinations if the file has no <destinationInterceptors>.
 func (l *loader) routing() {
 	m := &l.target.cfg.Messaging
 	if l.interceptorsLine == 0 {
@@ -121,7 +120,7 @@ func (l *loader) routing() {
 	}
 	for _, key := range []string{"messaging.useVirtualTopics", "messaging.useMirroredQueues"} {
 		if l.last(key) != nil {
-			l.amend(key, Ignored, "destinationInterceptors says which there are, and it alone")
+			l.amend(key, Ignored, "<destinationInterceptors> overrides this setting")
 		}
 	}
 	for _, t := range m.Virtual.Topics {
@@ -131,12 +130,12 @@ func (l *loader) routing() {
 	}
 	if m.useVirtualTopics {
 		l.report.add(Finding{Line: l.interceptorsLine, What: "<destinationInterceptors>", Warning: true,
-			Reason: `VirtualTopic.> are no virtual topics any more, as in ActiveMQ; add <virtualTopic name="VirtualTopic.>" prefix="Consumer.*."/> if they are used`})
+			Reason: `this element disables the default virtual topics VirtualTopic.>, as in ActiveMQ; add <virtualTopic name="VirtualTopic.>" prefix="Consumer.*."/> if you use them`})
 	}
 }
 
-// kindAt gives the kind of destination that an attribute or its element is named
-// after.
+// kindAt returns the destination kind that the attribute or element of a path is named after, or
+// "".
 func kindAt(path string) Kind {
 	element, attr, _ := strings.Cut(path, "@")
 	for _, name := range []string{attr, element[strings.LastIndexByte(element, '/')+1:]} {

@@ -13,8 +13,8 @@ type jettyClass struct {
 	verdict Verdict
 	reason  string
 
-	// harmless lists the properties and methods that cannot restrict access; "*" stands for all.
-	// Any other one is refused unless interpret has taken it.
+	// harmless lists the properties and methods that cannot restrict access; "*" means all. Any
+	// other property or method is refused unless interpret has used it.
 	harmless string
 }
 
@@ -55,7 +55,7 @@ var jettyClasses = []jettyClass{
 	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler DoSHandler$LeakingBucketTrackerFactory ThreadLimitHandler " +
 		"SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "*"},
 	{"RequestLogHandler NCSARequestLog AsyncNCSARequestLog CustomRequestLog Slf4jRequestLog RequestLogWriter AsyncRequestLogWriter Slf4jRequestLogWriter",
-		Ignored, "there is no request log; the audit log has logins and changes", "*"},
+		Ignored, "there is no request log; the audit log records logins and changes", "*"},
 	{"GzipHandler StatisticsHandler GracefulHandler ErrorHandler MBeanContainer ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory",
 		Ignored, "the built-in web server does not have this feature", "*"},
 }
@@ -96,7 +96,8 @@ func (j *jetty) interpret() {
 	j.reportObjects()
 }
 
-// reportObjects gives each object a finding, and refuses what was not interpreted and may protect.
+// reportObjects adds a finding for each object. It refuses objects that were not interpreted and
+// may restrict access.
 func (j *jetty) reportObjects() {
 	inServer := map[*jettyObject]bool{}
 	for _, server := range j.ofClass("Server") {

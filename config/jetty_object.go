@@ -18,7 +18,7 @@ type jettyObject struct {
 	calls     []*jettyCall
 
 	notes    []string // for the report
-	replaced string   // what takes the place of the object
+	replaced string   // describes the built-in replacement of the object
 	ignored  string   // why the object has no effect
 	failed   bool     // a refusal was reported
 }
@@ -107,7 +107,7 @@ func (j *jetty) texts(o *jettyObject, c *jettyCall) (texts []string) {
 		case v.err != nil:
 			j.refuseCall(o, c, v.err.Error())
 		case v.object != nil || v.ref != "":
-			j.refuseCall(o, c, "want a text, not a reference or a Java object")
+			j.refuseCall(o, c, "expected text, not a reference or a Java object")
 		case strings.Contains(v.text, "#{"):
 			j.refuseCall(o, c, "the expression is not evaluated: write the value, or use ${name}")
 		default:
@@ -144,7 +144,7 @@ func (j *jetty) flag(o *jettyObject, name string) bool {
 		return true
 	case "", "false", "off", "no", "0":
 	default:
-		j.refuse(o, fmt.Sprintf("%s=%q: want true or false", name, clip(text)))
+		j.refuse(o, fmt.Sprintf("%s=%q: expected true or false", name, clip(text)))
 	}
 	return false
 }

@@ -36,7 +36,7 @@ func (j *jetty) connectors() {
 		}
 		port = cmp.Or(port, consolePort)
 		if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-			j.refuse(o, fmt.Sprintf("port %q: want a number up to 65535", clip(port)))
+			j.refuse(o, fmt.Sprintf("port %q: expected a number up to 65535", clip(port)))
 		}
 		p := ConsolePort{Bind: net.JoinHostPort(cmp.Or(strings.Trim(host, "[]"), "0.0.0.0"), port)}
 		if settings := j.tlsSettings(o); settings != nil {
@@ -162,7 +162,7 @@ func (j *jetty) selectNames(o *jettyObject, kind string, all []string) (names []
 	return names, len(names) < len(all)
 }
 
-var errObfuscated = errors.New("the password behind OBF: is not complete")
+var errObfuscated = errors.New("the password after OBF: is incomplete")
 
 // unobfuscate decodes a password that begins with "OBF:", and returns any other text unchanged.
 // Each group of four base-36 digits holds the sum and the difference of a byte and its mirror byte.

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// restrictions fills the console's policy. A restriction holds even if the files do not attach it to the
-// server, except for an address list beside a server with another handler.
+// restrictions fills the console's policy. A restriction applies even if the files do not attach it
+// to the server. The exception is an address list that the server's handlers do not include.
 func (j *jetty) restrictions() {
 	p := j.l.consolePolicy()
 	attached := j.attachedHandlers()
@@ -71,12 +71,12 @@ func (j *jetty) loginService() {
 		case o.simpleClass() == "HashLoginService":
 			j.realm = cmp.Or(j.text(o, "config"), j.argument(o, 1))
 			if j.realm == "" {
-				j.refuse(o, "want the file of the users in the property config")
+				j.refuse(o, "the property config must name the file with the users")
 			}
 		default:
 			j.login = cmp.Or(j.text(o, "loginModuleName"), j.text(o, "name"), j.argument(o, 0))
 			if classes := j.list(o, "roleClassNames"); len(classes) > 0 && !slices.Contains(classes, "org.apache.activemq.jaas.GroupPrincipal") {
-				j.refuse(o, "roleClassNames: want org.apache.activemq.jaas.GroupPrincipal, since the groups of a user are the roles")
+				j.refuse(o, "roleClassNames: expected org.apache.activemq.jaas.GroupPrincipal, since the groups of a user are the roles")
 			}
 		}
 	}
@@ -93,13 +93,13 @@ func (j *jetty) securityHandlers(p *webaccess.Policy) {
 	}
 	for _, o := range handlers {
 		if method := j.text(o, "authMethod", "authenticationType"); method != "" && !strings.EqualFold(method, "BASIC") {
-			j.refuse(o, fmt.Sprintf("the login method %q is not supported: want BASIC", clip(method)))
+			j.refuse(o, fmt.Sprintf("the login method %q is not supported: expected BASIC", clip(method)))
 		}
 		j.refuseFlags(o, "denyUncoveredHttpMethods")
 		set := j.mappings(j.linked(o, "constraintMappings", "addConstraintMapping"))
 		for _, c := range o.take("put") {
 			if len(c.args) != 2 || j.resolve(c.args[1]) == nil {
-				j.refuseCall(o, c, "want a path and a Constraint")
+				j.refuseCall(o, c, "expected a path and a Constraint")
 				continue
 			}
 			constraint := j.constraint(j.resolve(c.args[1]), j.pathSpecs(o, c.args[0].text))
@@ -117,7 +117,7 @@ func (j *jetty) mappings(objects []*jettyObject) (set webaccess.Constraints) {
 		paths := j.text(o, "pathSpec")
 		constraints := j.linked(o, "constraint")
 		if len(constraints) != 1 {
-			j.refuse(o, "want a ConstraintMapping with one constraint")
+			j.refuse(o, "expected a ConstraintMapping with one constraint")
 			continue
 		}
 		c := j.constraint(constraints[0], j.pathSpecs(o, paths))
@@ -133,7 +133,7 @@ func describeConstraint(c *webaccess.Constraint) string {
 	case !c.Authenticate:
 		return `no login is needed (authenticate="false")`
 	case len(c.Roles) == 0:
-		return "nobody has access"
+		return "all access is denied"
 	}
 	return "only for the roles " + clip(strings.Join(c.Roles, ", "))
 }
@@ -144,7 +144,7 @@ func (j *jetty) pathSpecs(o *jettyObject, text string) (specs []webaccess.PathSp
 		specs = append(specs, webaccess.PathSpec(one))
 	}
 	if len(specs) == 0 || slices.ContainsFunc(specs, func(s webaccess.PathSpec) bool { return !s.Valid() }) {
-		j.refuse(o, fmt.Sprintf("the path %q is not supported: want /exact, /prefix/*, *.suffix or /", clip(text)))
+		j.refuse(o, fmt.Sprintf("the path %q is not supported: expected /exact, /prefix/*, *.suffix or /", clip(text)))
 	}
 	return specs
 }
@@ -153,7 +153,7 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 	o.ignored = ""
 	c := webaccess.Constraint{Paths: paths, Authenticate: true}
 	if o.simpleClass() != "Constraint" {
-		j.refuse(o, "want a Constraint")
+		j.refuse(o, "expected a Constraint")
 	}
 	switch o.factory {
 	case "":

@@ -67,7 +67,7 @@ func isBrokenJettyFile(e *element, err error) bool {
 
 func namesJetty(e *element) bool { return strings.Contains(filepath.Base(e.attr("resource")), "jetty") }
 
-// refuseStrayJettyBean refuses a protecting bean that is in the same file as the broker.
+// refuseStrayJettyBean refuses a Jetty security bean that is in the same file as the broker.
 func (l *loader) refuseStrayJettyBean(e *element) {
 	each(e, "bean", func(b *element) {
 		if class := b.attr("class"); isJettyClass(class) && protectingClass.MatchString(class) {

@@ -169,7 +169,7 @@ func TestConfFiles(t *testing.T) {
 	}
 	want := []ConfFile{
 		{"activemq.xml", true, ""}, {"jetty-realm.properties", true, ""}, {"jetty.xml", true, ""}, {"jolokia-access.xml", true, ""},
-		{"log4j2.properties", false, noLog4j}, {"old/users.properties", false, "nothing that is in effect refers to it"},
+		{"log4j2.properties", false, noLog4j}, {"old/users.properties", false, "no active setting refers to it"},
 	}
 	if got := report.ConfFiles(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

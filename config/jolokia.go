@@ -26,7 +26,7 @@ func (l *loader) jolokiaPolicy() {
 		named = cmp.Or(l.jetty.jolokiaLocation, named)
 	}
 	conf := l.props.builtin["activemq.conf"]
-	classes := filepath.Join(l.props.builtin["activemq.home"], "webapps", "api", "WEB-INF", "classes") // up to ActiveMQ 5.16
+	classes := filepath.Join(l.props.builtin["activemq.home"], "webapps", "api", "WEB-INF", "classes") // the location up to ActiveMQ 5.16
 	candidates := []string{filepath.Join(conf, jolokiaFile), filepath.Join(classes, jolokiaFile)}
 	named, err := l.props.expand(named)
 	if rest, onClassPath := strings.CutPrefix(named, classPath); onClassPath {
@@ -46,12 +46,12 @@ func (l *loader) jolokiaPolicy() {
 	}
 }
 
-// jolokiaSections reads the children of <restrict>. Every element of this file may protect, so an
-// unknown one is refused.
+// jolokiaSections reads the children of <restrict>. Any element of this file may restrict access,
+// so unknown elements are refused.
 func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 	p := &webaccess.Jolokia{}
 	if root.name != "restrict" {
-		l.finding(root, Refused, "want <restrict> as the root element")
+		l.finding(root, Refused, "expected <restrict> as the root element")
 	}
 	for _, section := range root.children {
 		verdict, reason := Honoured, ""
@@ -74,7 +74,7 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 			p.Deny = append(p.Deny, l.jolokiaRules(section)...)
 			reason = "takes precedence over <allow> and <commands>"
 		default:
-			verdict, reason = Refused, "not supported, and it may restrict access: want remote, http, commands, cors, allow or deny"
+			verdict, reason = Refused, "not supported, and it may restrict access: expected remote, http, commands, cors, allow or deny"
 		}
 		l.finding(section, verdict, reason)
 	}
@@ -85,7 +85,7 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 func (l *loader) childrenNamed(e *element, names ...string) (children []*element) {
 	for _, c := range e.children {
 		if !slices.Contains(names, c.name) {
-			l.finding(c, Refused, fmt.Sprintf("not supported in <%s>: want %s", e.name, strings.Join(names, ", ")))
+			l.finding(c, Refused, fmt.Sprintf("not supported in <%s>: expected %s", e.name, strings.Join(names, ", ")))
 			continue
 		}
 		children = append(children, c)
@@ -101,7 +101,7 @@ func (l *loader) jolokiaWords(list []string, section *element, entry string, all
 	for _, e := range l.childrenNamed(section, entry) {
 		word := strings.ToLower(trimmedText(e))
 		if !slices.Contains(allowed, word) {
-			l.finding(e, Refused, fmt.Sprintf("%q: want one of %s", clip(word), strings.Join(allowed, ", ")))
+			l.finding(e, Refused, fmt.Sprintf("%q: expected one of %s", clip(word), strings.Join(allowed, ", ")))
 		}
 		list = append(list, word)
 	}
@@ -153,11 +153,11 @@ func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 				rule.Exec = append(rule.Exec, text)
 			}
 			if text := trimmedText(e); e.name != "name" && strings.Contains(text, "*") && strings.ContainsAny(text, `.|[\+?`) && !strings.Contains(text, "(") {
-				l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: want a name in which * is any text", clip(text)))
+				l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: expected a name in which * is any text", clip(text)))
 			}
 		}
 		if names != 1 {
-			l.finding(mbean, Refused, "want exactly one <name>")
+			l.finding(mbean, Refused, "expected exactly one <name>")
 		}
 		rules = append(rules, rule)
 	}

@@ -8,39 +8,39 @@ import (
 	"time"
 )
 
-// A javaOption is what becomes of an option for the virtual machine of Java that has
-// no effect here. An empty reason: nobody misses it.
+// A javaOption is a JVM option that has no effect in Quorate. An option with an empty reason is not
+// reported.
 type javaOption struct{ prefix, reason string }
 
 const (
-	noAgent  = "there is no Java here that could load it: `quorate status --json` and `quorate cluster status --json` tell monitors how the node is"
+	noAgent  = "Java agents cannot be loaded: for monitoring, use `quorate status --json` and `quorate cluster status --json`"
 	noBeans  = "there is no JMX: use `quorate status`, `quorate cluster status` and `quorate queue`"
-	noLog4j  = "the log is set by --log-level, --log-format and --log-file"
-	byScript = "the start script sets it itself, behind this: set the variable %s"
+	noLog4j  = "logging is configured with --log-level, --log-format and --log-file"
+	byScript = "the start script overrides this property: set the variable %s"
 )
 
-// javaOptions are in the order in which they are looked for.
+// javaOptions is searched in order, and the first matching prefix applies.
 var javaOptions = []javaOption{
 	{"-javaagent:", noAgent},
-	{"-agentlib:jdwp", "there is no Java here to debug: --log-level debug tells more"},
-	{"-Xrunjdwp", "there is no Java here to debug: --log-level debug tells more"},
+	{"-agentlib:jdwp", "there is no JVM to debug: use --log-level debug for more detail"},
+	{"-Xrunjdwp", "there is no JVM to debug: use --log-level debug for more detail"},
 	{"-Xdebug", ""},
 	{"-agentlib:", noAgent},
 	{"-agentpath:", noAgent},
 	{"-Dcom.sun.management.jmxremote.", noBeans},
 	{"-Dcom.sun.management.jmxremote", ""},
 	{"-Dlog4j", noLog4j},
-	{"-XX:MaxRAM", "the memory of the node is set by --memory"},
+	{"-XX:MaxRAM", "use --memory to set the memory limit of the node"},
 	{"-Dactivemq.home=", fmt.Sprintf(byScript, "ACTIVEMQ_HOME")},
 	{"-Dactivemq.base=", fmt.Sprintf(byScript, "ACTIVEMQ_BASE")},
 	{"-Dactivemq.conf=", fmt.Sprintf(byScript, "ACTIVEMQ_CONF")},
 	{"-Dactivemq.data=", fmt.Sprintf(byScript, "ACTIVEMQ_DATA")},
 }
 
-// harmless begin names of properties that only Java itself, or ActiveMQ's own code, asks for.
+// jvmPropertyPrefixes are the prefixes of properties that only Java or ActiveMQ's own code reads.
 var jvmPropertyPrefixes = []string{"java.", "javax.", "sun.", "com.sun.", "jdk.", "file.encoding", "org.apache.activemq.", zkPrefix, "activemq.classpath", "hawtio.", "jetty.", "user."}
 
-// options takes up the options for Java: properties for ${name}, the memory, the time zone.
+// options reads the JVM options: the properties for ${name}, the heap size and the time zone.
 func (l *loader) options() {
 	l.properties = map[string]string{}
 	for _, word := range l.src.Options {
@@ -64,18 +64,18 @@ func (l *loader) options() {
 	}
 }
 
-// maximumHeap is what the process keeps below, unless broker.memory says so.
+// maximumHeap reads -Xmx, which sets the memory limit unless broker.memory is set.
 func (l *loader) maximumHeap(word, text string) {
 	n, ok := javaSize(text)
 	if !ok {
-		l.report.add(Finding{What: word, Verdict: Ignored, Reason: "want a size such as -Xmx1g", option: true})
+		l.report.add(Finding{What: word, Verdict: Ignored, Reason: "expected a size such as -Xmx1g", option: true})
 		return
 	}
 	l.heap = max(n, 64*mib)
-	l.report.add(Finding{What: word, Verdict: Mapped, Reason: "the memory that the node keeps below, as with --memory", key: "broker.memory"})
+	l.report.add(Finding{What: word, Verdict: Mapped, Reason: "sets the node's memory limit, like --memory", key: "broker.memory"})
 }
 
-// javaSize reads a size as Java writes it: 512m, 1G.
+// javaSize parses a size in Java's notation, such as 512m or 1G.
 func javaSize(text string) (int64, bool) {
 	shift := 0
 	if i := strings.IndexAny("kmgt", strings.ToLower(text[max(len(text)-1, 0):])); i >= 0 && text != "" {
@@ -86,17 +86,17 @@ func javaSize(text string) (int64, bool) {
 }
 
 func (l *loader) zone(name string) {
-	f := Finding{What: "-Duser.timezone=" + name, Reason: "of the log, and of messages that are sent at a time of the day"}
+	f := Finding{What: "-Duser.timezone=" + name, Reason: "sets the time zone of the log and of cron schedules"}
 	zone, err := time.LoadLocation(name)
 	if err != nil {
-		f.Verdict, f.Reason, f.option = Ignored, "want a name such as Europe/Berlin", true
+		f.Verdict, f.Reason, f.option = Ignored, "expected a name such as Europe/Berlin", true
 	} else {
 		l.target.cfg.Zone = zone
 	}
 	l.report.add(f)
 }
 
-// unusedOptions tells of properties that neither the file nor Java asks for.
+// unusedOptions reports properties that neither the file nor Java would use.
 func (l *loader) unusedOptions(used map[string]bool) {
 	for _, word := range l.src.Options {
 		name, _, _ := strings.Cut(strings.TrimPrefix(word, "-D"), "=")
@@ -104,6 +104,6 @@ func (l *loader) unusedOptions(used map[string]bool) {
 			slices.ContainsFunc(jvmPropertyPrefixes, func(p string) bool { return strings.HasPrefix(name, p) }) {
 			continue
 		}
-		l.report.add(Finding{What: "-D" + name, Verdict: Ignored, Reason: "nothing in the file uses it", option: true})
+		l.report.add(Finding{What: "-D" + name, Verdict: Ignored, Reason: "the configuration does not use this property", option: true})
 	}
 }

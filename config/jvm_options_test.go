@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestOptions: what Java was started with means the same, or the report names what
-// replaces it. These are the options of ActiveMQ's own bin/env, and some that people add.
+// Each JVM option either keeps its meaning or is reported with its replacement. The options are
+// those of ActiveMQ's bin/env and some common additions.
 func TestOptions(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	write(t, map[string]string{
@@ -22,9 +22,9 @@ func TestOptions(t *testing.T) {
 		{"-javaagent:/opt/jmx_prometheus_javaagent.jar=8080:conf.yml", "quorate cluster status --json"},
 		{"-Dcom.sun.management.jmxremote.port=1099", "there is no JMX"},
 		{"-Dcom.sun.management.jmxremote.password=hidden", "password=…"},
-		{"-Dnme=x", "nothing in the file uses it"},
+		{"-Dnme=x", "the configuration does not use this property"},
 		{"-Dactivemq.data=/data", "set the variable ACTIVEMQ_DATA"},
-		{"-Duser.timezone=Europe/Nowhere", "want a name such as Europe/Berlin"},
+		{"-Duser.timezone=Europe/Nowhere", "expected a name such as Europe/Berlin"},
 	} {
 		options := append([]string{"-Dname=orders", "-Da=option"}, ordinary...)
 		cfg, report, err := Load(Sources{File: "conf/activemq.xml", Options: append(options, c.option), Environ: []string{"b=environment"}})
@@ -51,7 +51,7 @@ func TestTimeZoneOfJava(t *testing.T) {
 	}
 }
 
-// TestControlGroups: the lowest limit counts, wherever it is on the way to the root.
+// The lowest limit between the process's control group and the root applies.
 func TestControlGroups(t *testing.T) {
 	for name, c := range map[string]struct {
 		files map[string]string

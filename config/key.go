@@ -10,28 +10,28 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// A Key is one thing that can be configured.
+// A Key is one configuration setting.
 type Key struct {
-	Name    string   // dotted, in the order of the reference page
+	Name    string   // dotted name; the first part selects the section of the reference page
 	Flag    string   // without dashes; empty if there is none
 	Env     string   // QUORATE_…; empty if there is none
-	XML     []string // element paths under the root, `@attribute` or `?option` of a connector's URI at the end; without: the element is the value
+	XML     []string // element paths below the root, ending in `@attribute` or a URI `?option`; without either, the element's name is the value
 	Type    string   // one of the types that the reference page explains
 	Default string   // as text, parsed like any other value
-	Without string   // what an empty Default means, in words
+	Without string   // describes the behaviour if Default is empty
 	Doc     string
 	Since   string
-	Secret  bool // never printed, and no flag, since other users see command lines
+	Secret  bool // never printed, and has no flag, because other users can see command lines
 
 	set setter
 }
 
-// A setter reads a value into what is being configured. The note is the reason
-// of a finding that is mapped and not simply honoured.
+// A setter parses a value and stores it in the target. A non-empty note makes the verdict Mapped
+// and becomes its reason.
 type setter func(t *target, text string) (note string, err error)
 
-// target is what a key writes to: the configuration, and what the loader is at
-// of the things that a file has several of.
+// target is what setters write to: the configuration, and the connector, policy or other repeatable
+// element that the loader is reading.
 type target struct {
 	cfg         *Config
 	conn        *Connector
@@ -47,22 +47,22 @@ type target struct {
 	account     *account
 	permission  *access.Entry
 	network     *Network
-	line        int  // of the element or attribute
-	kind        Kind // that it speaks of, if it does
+	line        int  // line of the current element or attribute
+	kind        Kind // destination kind of the current element or attribute, if any
 
 	percents percents
 	ssl      ssl
-	stomp    bindOverride // from outside the file
+	stomp    bindOverride // overrides from flags and variables
 	openwire bindOverride
 	amqp     bindOverride
 	mqtt     bindOverride
 	console  bindOverride
 }
 
-// Keys gives the table, in the order of the reference page.
+// Keys returns the table of keys in the order of the reference page.
 func Keys() []Key { return slices.Clone(keys) }
 
-// byXML finds the key of a path, and the path under which it is in the table.
+// byXML maps each XML path to its key.
 var byXML = func() map[string]*Key {
 	m := map[string]*Key{}
 	for i := range keys {
@@ -85,7 +85,7 @@ func keyNamed(name string) *Key {
 	panic("no key " + name)
 }
 
-// setDefaults gives every key whose name starts with prefix its default.
+// setDefaults applies the default of every key whose name starts with prefix.
 func setDefaults(t *target, prefix string) {
 	for i := range keys {
 		k := &keys[i]
@@ -98,7 +98,8 @@ func setDefaults(t *target, prefix string) {
 	}
 }
 
-// scopes are the first parts of the names of keys that exist several times.
+// scopes are the name prefixes of keys that exist once per connector, policy or other repeatable
+// element.
 var scopes = []string{"connector", "policy", "interceptor", "redelivery", "virtualTopic", "composite", "forward", "mirroredQueue", "user", "permission", "network"}
 
 func (k *Key) scoped() bool {
@@ -106,7 +107,7 @@ func (k *Key) scoped() bool {
 	return slices.Contains(scopes, scope)
 }
 
-// say notes where an attribute of a policy was written.
+// recordLine records the line on which an attribute of a policy was set.
 func (t *target) recordLine(k *Key) {
 	scope, name, _ := strings.Cut(k.Name, ".")
 	switch {
@@ -117,21 +118,21 @@ func (t *target) recordLine(k *Key) {
 	}
 }
 
-// newConnector is one with the defaults of the table.
+// newConnector returns a connector with default settings.
 func newConnector(name, scheme string) Connector {
 	c := Connector{Name: name, Scheme: scheme, Speaks: protocols[scheme].speaks}
 	setDefaults(&target{conn: &c}, "connector.")
 	return c
 }
 
-// PolicyOf is what a policyEntry holds that says nothing.
+// PolicyOf returns the policy of a policyEntry that sets no attributes.
 func PolicyOf(kind Kind, pattern string) Policy {
 	p := Policy{Kind: kind, Pattern: pattern, Said: Said{}}
 	setDefaults(&target{policy: &p}, "policy.")
 	return p
 }
 
-// The setters of the types.
+// Setters for the value types.
 
 func text(field func(*target) *string) setter {
 	return func(t *target, s string) (string, error) {
@@ -140,7 +141,7 @@ func text(field func(*target) *string) setter {
 	}
 }
 
-// wordsOfOthers are words of other programs for what ours mean.
+// wordAliases maps the log levels and formats of other programs to Quorate's.
 var wordAliases = map[string]string{"warning": "warn", "trace": "debug", "all": "debug", "fatal": "error", "err": "error", "plain": "text"}
 
 func words(field func(*target) *string, allowed ...string) setter {
@@ -179,17 +180,17 @@ func size(field func(*target) *int64, lo, hi int64) setter {
 			return "", err
 		}
 		if n == 0 && lo > 0 || n > hi {
-			return "", fmt.Errorf("%q is out of range: want %s to %s", s, FormatBytes(lo), FormatBytes(hi))
+			return "", fmt.Errorf("%q is out of range: expected %s to %s", s, FormatBytes(lo), FormatBytes(hi))
 		}
 		if *field(t) = max(n, lo); n < lo {
-			return fmt.Sprintf("raised to %s, the least", FormatBytes(lo)), nil
+			return fmt.Sprintf("raised to the minimum of %s", FormatBytes(lo)), nil
 		}
 		return "", nil
 	}
 }
 
-// unlimited takes 0 for no limit, as ActiveMQ does. What that means is settled
-// when everything has been read.
+// unlimited is a size setter that accepts 0 for no limit, as ActiveMQ does. The effective limit is
+// computed after all sources are read.
 func unlimited(field func(*target) *int64, lo, hi int64, whole string) setter {
 	limited := size(field, lo, hi)
 	return func(t *target, s string) (string, error) {
@@ -197,7 +198,7 @@ func unlimited(field func(*target) *int64, lo, hi int64, whole string) setter {
 			return limited(t, s)
 		}
 		*field(t) = 0
-		return "no limit of its own: " + whole, nil
+		return "no explicit limit, so the limit is " + whole, nil
 	}
 }
 
@@ -208,14 +209,14 @@ func duration(field func(*target) *time.Duration, lo, hi time.Duration) setter {
 			return "", err
 		}
 		if d < lo || d > hi {
-			return "", fmt.Errorf("%q is out of range: want %s to %s", s, formatDuration(lo), formatDuration(hi))
+			return "", fmt.Errorf("%q is out of range: expected %s to %s", s, formatDuration(lo), formatDuration(hi))
 		}
 		*field(t) = d
 		return "", nil
 	}
 }
 
-// never lets -1 stand for 0, as ActiveMQ does where a limit is off.
+// minusOneAsZero accepts -1 as 0. ActiveMQ uses -1 to disable a limit.
 func minusOneAsZero(set setter) setter {
 	return func(t *target, s string) (string, error) {
 		if strings.TrimSpace(s) == "-1" {
@@ -225,7 +226,7 @@ func minusOneAsZero(set setter) setter {
 	}
 }
 
-// noting gives the reason why a value is mapped and not simply honoured.
+// withNote wraps a setter so that valid values are reported as mapped, with the given reason.
 func withNote(reason string, set setter) setter {
 	return func(t *target, s string) (string, error) {
 		if note, err := set(t, s); note != "" || err != nil {

@@ -21,51 +21,51 @@ const (
 	pathDefaultPermission = pathPermissions + "/defaultEntry/authorizationEntry" // looked up as pathPermission
 )
 
-// accessKeys are attributes of the plugins that let clients in.
+// accessKeys are the attributes of the authentication and authorization plugins.
 var accessKeys = []Key{
 	{Name: "login.anonymousAccessAllowed", XML: []string{pathUsers + "@anonymousAccessAllowed"},
 		Type: "true or false", Default: "false", Since: version02, set: boolean(func(t *target) *bool { return &t.access.anonymous }),
-		Doc: "Whether clients get in that give neither a user nor a password."},
+		Doc: "Whether clients may connect without a user name and password."},
 	{Name: "login.anonymousUser", XML: []string{pathUsers + "@anonymousUser"},
 		Type: "text", Default: "anonymous", Since: version02, set: verbatim(func(t *target) *string { return &t.access.user }),
-		Doc: "What such a client is called."},
+		Doc: "User name assigned to anonymous clients."},
 	{Name: "login.anonymousGroup", XML: []string{pathUsers + "@anonymousGroup"},
 		Type: "text", Default: "anonymous", Since: version02, set: verbatim(func(t *target) *string { return &t.access.group }),
-		Doc: "The group that it is in."},
+		Doc: "Group assigned to anonymous clients."},
 	{Name: "login.configuration", XML: []string{pathJaas + "@configuration", pathCertificates + "@configuration", pathDual + "@configuration"},
 		Type: "text", Default: "activemq-domain", Since: version02, set: text(func(t *target) *string { return &t.access.realm }),
-		Doc: "The entry of `login.config` whose login modules decide. The file is the one that `-Djava.security.auth.login.config` names, else `login.config` beside this one."},
+		Doc: "Entry of `login.config` whose login modules authenticate clients. `-Djava.security.auth.login.config` names the file. The default is `login.config` in the configuration directory."},
 	{Name: "login.sslConfiguration", XML: []string{pathDual + "@sslConfiguration"},
 		Type: "text", Default: "activemq-ssl-domain", Since: version02, set: text(func(t *target) *string { return &t.access.sslRealm }),
-		Doc: "The entry for connections with TLS. It is shown the certificate of the client, and no password."},
+		Doc: "Entry of `login.config` for TLS connections. Its login modules receive the client certificate and no password."},
 
 	{Name: "user.username", XML: []string{pathUser + "@username"},
-		Type: "text", Without: "it has to be there", Since: version02, set: verbatim(func(t *target) *string { return &t.account.name }),
-		Doc: "The name."},
+		Type: "text", Without: "required", Since: version02, set: verbatim(func(t *target) *string { return &t.account.name }),
+		Doc: "Name of the user."},
 	{Name: "user.password", XML: []string{pathUser + "@password"}, Secret: true,
-		Type: "text", Without: "nobody gets in by that name", Since: version02, set: setPassword,
-		Doc: "The password, blanks included."},
+		Type: "text", Without: "the user cannot log in", Since: version02, set: setPassword,
+		Doc: "Password of the user. Spaces are part of the password."},
 	{Name: "user.groups", XML: []string{pathUser + "@groups"},
-		Type: "list", Without: "none: the user has no permission, not even those of `*`", Since: version02, set: text(func(t *target) *string { return &t.account.groups }),
-		Doc: "The groups that the user is in."},
+		Type: "list", Without: "none: the user has no permissions, not even those granted to `*`", Since: version02, set: text(func(t *target) *string { return &t.account.groups }),
+		Doc: "Groups that the user belongs to."},
 
 	{Name: "permission.read", XML: []string{pathPermission + "@read", pathTemporary + "@read"},
-		Type: "list", Without: "nobody by this entry", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Read }),
-		Doc: "Groups that may subscribe and browse. `*` is every group, here and below."},
+		Type: "list", Without: "no group", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Read }),
+		Doc: "Groups that may subscribe and browse. In all three lists, `*` means every group."},
 	{Name: "permission.write", XML: []string{pathPermission + "@write", pathTemporary + "@write"},
-		Type: "list", Without: "nobody by this entry", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Write }),
+		Type: "list", Without: "no group", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Write }),
 		Doc: "Groups that may send."},
 	{Name: "permission.admin", XML: []string{pathPermission + "@admin", pathTemporary + "@admin"},
-		Type: "list", Without: "nobody by this entry", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Admin }),
-		Doc: "Groups that may create destinations, also by using them first, and delete them."},
+		Type: "list", Without: "no group", Since: version02, set: groups(func(t *target) *[]string { return &t.permission.Admin }),
+		Doc: "Groups that may create and delete destinations. This includes creating a destination by using it for the first time."},
 	{Name: "permission.groupClass", XML: []string{pathPermissions + "@groupClass", pathDirectory + "@groupClass", pathPermission + "@groupClass", pathTemporary + "@groupClass"},
 		Type: "text", Default: groupClass, Since: version02, set: setGroupClass,
-		Doc: "What the names in the entries are. Only groups are supported."},
+		Doc: "Java class of the principals that the entries name. Only groups are supported."},
 }
 
 const groupClass = "org.apache.activemq.jaas.GroupPrincipal"
 
-// exactly takes a text with the blanks around it, which count in a login.
+// verbatim is a text setter that keeps surrounding spaces, which are significant in credentials.
 func verbatim(field func(*target) *string) setter {
 	return func(t *target, s string) (string, error) {
 		*field(t) = s
@@ -87,7 +87,7 @@ func groups(field func(*target) *[]string) setter {
 
 func setGroupClass(_ *target, s string) (string, error) {
 	if s != groupClass {
-		return "", fmt.Errorf("permissions belong to groups, and not to what else Java may know: want %s", groupClass)
+		return "", fmt.Errorf("permissions can be granted only to groups: expected %s", groupClass)
 	}
 	return "", nil
 }

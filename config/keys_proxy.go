@@ -11,12 +11,12 @@ var (
 	connectorProxyKeys = []Key{
 		{Name: "connector.proxyProtocolFrom", XML: []string{pathOption + "proxyProtocolFrom", pathOption + "transport.proxyProtocolFrom"},
 			Type: "list of words", Without: "no PROXY protocol", Since: version03, set: networks(func(t *target) *[]netip.Prefix { return &t.conn.Proxies }),
-			Doc: "Addresses and networks of load balancers, as `10.0.0.5,10.1.0.0/24`. Their connections must start with a header of the PROXY protocol, version 1 or 2, which names the client. Other addresses connect directly. See [proxy.md](proxy.md). Ours, not ActiveMQ's."},
+			Doc: "Addresses and networks of load balancers, such as `10.0.0.5,10.1.0.0/24`. Their connections must start with a PROXY protocol header, version 1 or 2, which names the client. Other addresses connect directly. See [proxy.md](proxy.md). Quorate only."},
 	}
 	consoleProxyKeys = []Key{
 		{Name: "console.proxyProtocolFrom", Flag: "console-proxy-protocol-from", Env: "QUORATE_CONSOLE_PROXY_PROTOCOL_FROM",
 			Type: "list of words", Without: "no PROXY protocol", Since: version03, set: networks(func(t *target) *[]netip.Prefix { return &t.cfg.Console.Proxies }),
-			Doc: "The same as `connector.proxyProtocolFrom`, for the ports of the console."},
+			Doc: "Addresses and networks of load balancers that send a PROXY protocol header to the console. It works like `connector.proxyProtocolFrom`."},
 	}
 )
 
@@ -31,7 +31,7 @@ func networks(field func(*target) *[]netip.Prefix) setter {
 				network, err = netip.PrefixFrom(ip, ip.BitLen()), nil
 			}
 			if err != nil || network.Addr().Is4In6() {
-				return "", fmt.Errorf("%q is not an IP address or network: want the addresses of the load balancers, as 10.0.0.5,10.1.0.0/24", clip(word))
+				return "", fmt.Errorf("%q is not an IP address or network: expected the addresses of the load balancers, such as 10.0.0.5,10.1.0.0/24", clip(word))
 			}
 			if network.Bits() == 0 {
 				note = "every address is trusted: any client that reaches the port directly can choose its address"
@@ -39,7 +39,7 @@ func networks(field func(*target) *[]netip.Prefix) setter {
 			all = append(all, network.Masked())
 		}
 		if all == nil {
-			return "", errors.New("the list is empty: want the addresses of the load balancers, as 10.0.0.5,10.1.0.0/24")
+			return "", errors.New("the list is empty: expected the addresses of the load balancers, such as 10.0.0.5,10.1.0.0/24")
 		}
 		*field(t) = all
 		return note, nil

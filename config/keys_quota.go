@@ -14,23 +14,23 @@ const perUserSyntax = " The value is a number for every user, exceptions, or bot
 // quotaKeys limit the objects that clients create.
 var quotaKeys = []Key{
 	quotaKey("maxDestinations", "max-destinations", limits.Destinations, func(q *limits.Quotas) *int { return &q.Destinations },
-		"Queues, topics and temporary destinations of the broker. A client cannot create more. Stored queues are always loaded."),
+		"Maximum number of queues, topics and temporary destinations. A client cannot create more. Stored queues are always loaded."),
 	quotaKey("maxDurableSubscriptions", "max-durable-subscriptions", limits.Durables, func(q *limits.Quotas) *int { return &q.Durables },
-		"Durable subscriptions of the broker, including those of MQTT sessions. Stored MQTT sessions may have as many subscriptions in all, whatever their QoS. A client cannot create more. Stored subscriptions are always loaded."),
+		"Maximum number of durable subscriptions, including those of MQTT sessions. The same limit applies to the total number of subscriptions of persistent MQTT sessions, at any QoS. A client cannot create more. Stored subscriptions are always loaded."),
 	quotaKey("maxConsumers", "max-consumers", limits.Consumers, func(q *limits.Quotas) *int { return &q.Consumers },
-		"Consumers of all connections. A further consumer is refused, unless it resumes a durable subscription."),
+		"Maximum number of consumers on all connections. A further consumer is refused, unless it resumes a durable subscription."),
 	quotaKey("maxProducers", "max-producers", limits.Producers, func(q *limits.Quotas) *int { return &q.Producers },
-		"Producers of all connections. A further OpenWire producer or AMQP sender is refused."),
+		"Maximum number of producers on all connections. A further OpenWire producer or AMQP sender is refused."),
 	quotaKey("maxWildcardMatches", "max-wildcard-matches", limits.WildcardMatches, func(q *limits.Quotas) *int { return &q.WildcardMatches },
-		"Destinations that consumers with wildcards or commas receive from, summed over these consumers. Ten topics count as one queue."),
+		"Maximum number of destinations that wildcard and composite consumers receive from, summed over these consumers. Ten topics count as one queue."),
 	quotaKey("maxUnusedTopics", "max-unused-topics", limits.UnusedTopics, func(q *limits.Quotas) *int { return &q.UnusedTopics },
-		"Topics that are kept in memory although nobody subscribes to them by name. The least recently used ones are removed, which resets their statistics."),
+		"Maximum number of topics kept in memory that have no subscriber by name. The least recently used topics are removed, which resets their statistics."),
 	perUserKey("maxConnectionsPerUser", "max-connections-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserConnections },
-		"Connections of one user, on all connectors together."),
+		"Maximum number of connections per user, on all connectors together."),
 	perUserKey("maxDestinationsPerUser", "max-destinations-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserDestinations },
-		"Existing queues, topics and temporary destinations that one user has created."),
+		"Maximum number of existing queues, topics and temporary destinations that one user has created."),
 	perUserKey("maxSubscriptionsPerUser", "max-subscriptions-per-user", func(q *limits.Quotas) *limits.PerUser { return &q.UserSubscriptions },
-		"Consumers of one user, plus the durable subscriptions that the user has created."),
+		"Maximum number of consumers and durable subscriptions per user. A durable subscription counts for the user who created it."),
 }
 
 func usageKey(attribute, flag string) Key {
@@ -43,7 +43,7 @@ func usageKey(attribute, flag string) Key {
 func quotaKey(attribute, flag string, standard int, field func(*limits.Quotas) *int, doc string) Key {
 	k := usageKey(attribute, flag)
 	k.Type, k.Doc = "number", doc+" Quorate only."
-	k.Without = fmt.Sprintf("%d for each %d mb of `broker.memory`, and never less than that", standard, limits.BaseMemory/mib)
+	k.Without = fmt.Sprintf("%d per %d mb of `broker.memory`, and at least that number", standard, limits.BaseMemory/mib)
 	k.set = integer(func(t *target) *int { return field(&t.cfg.Quotas) }, 1, math.MaxInt32)
 	return k
 }
@@ -66,7 +66,7 @@ func parsePerUser(s string) (p limits.PerUser, err error) {
 		n, err := strconv.ParseUint(strings.TrimSpace(item[at+1:]), 10, 31)
 		switch {
 		case err != nil || at >= 0 && user == "":
-			return limits.PerUser{}, fmt.Errorf("%q is not a limit: want a number or USER=NUMBER, as in \"100, orders=5000\"", clip(item))
+			return limits.PerUser{}, fmt.Errorf("%q is not a limit: expected a number or USER=NUMBER, as in \"100, orders=5000\"", clip(item))
 		case at < 0:
 			p.Default = int(n)
 		case p.Users == nil:

@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// redeliveryKeys are the attributes of a redeliveryPolicy. The last part of a
-// name is that of the policy's value which it replaces.
+// redeliveryKeys are the attributes of a redeliveryPolicy. Each overrides the policy key whose name
+// has the same last part.
 var redeliveryKeys = []Key{
 	onRedelivery("maximumRedeliveries", "number", "6", integer(func(t *target) *int { return &t.redelivery.Max }, -1, math.MaxInt32),
-		"How often a message is delivered again before it goes to the dead letters. -1: for ever."),
+		"Number of redeliveries before a message is dead-lettered. -1 means no limit."),
 	onRedelivery("initialRedeliveryDelay", "duration", "1s", redeliveryDuration(func(r *Redelivery) *time.Duration { return &r.Delay }),
-		"How long it waits for its first redelivery."),
+		"Delay before the first redelivery."),
 	onRedelivery("redeliveryDelay", "duration", "1s", redeliveryDuration(func(r *Redelivery) *time.Duration { return &r.Next }),
-		"How long it waits for the others, without `useExponentialBackOff`."),
+		"Delay before each later redelivery, if `useExponentialBackOff` is not set."),
 	onRedelivery("useExponentialBackOff", "true or false", "false", boolean(func(t *target) *bool { return &t.redelivery.exponential }),
-		"Whether the delay grows, by `backOffMultiplier` from one redelivery to the next."),
+		"Whether the delay grows by `backOffMultiplier` with each redelivery."),
 	onRedelivery("backOffMultiplier", "factor", "5", factor(func(t *target) *float64 { return &t.redelivery.BackOff }, 0, 1000),
-		"The factor. Up to 1: it does not grow."),
+		"Factor by which the delay grows. With 1 or less, the delay does not grow."),
 	onRedelivery("maximumRedeliveryDelay", "duration", "-1", redeliveryDuration(func(r *Redelivery) *time.Duration { return &r.MaxDelay }),
-		"Where it ends to grow. -1: nowhere."),
+		"Maximum delay that the back-off reaches. -1 means no limit."),
 }
 
 func onRedelivery(name, kind, def string, set setter, doc string) Key {

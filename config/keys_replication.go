@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// setLinkBind reads where links are accepted. ssl:// encrypts them, and an address from outside the
-// file leaves that as it is: nobody loses TLS by moving a port.
+// setReplicationBind sets the listen address for replication. An ssl:// address enables TLS. A
+// plain address from a flag or variable does not disable TLS, so that changing the port cannot turn
+// encryption off by accident.
 func setReplicationBind(t *target, s string) (string, error) {
 	s = strings.TrimSpace(s)
 	scheme, rest, _ := strings.Cut(s, "://")
@@ -23,7 +24,7 @@ func setReplicationBind(t *target, s string) (string, error) {
 	kept := t.cfg.Store.TLS && !secure
 	t.cfg.Store.Bind, t.cfg.Store.TLS = address, t.cfg.Store.TLS || secure
 	if kept {
-		return "with TLS, as the file has it", nil
+		return "TLS stays enabled, as configured in the file", nil
 	}
 	return "", nil
 }
@@ -31,7 +32,7 @@ func setReplicationBind(t *target, s string) (string, error) {
 func setCertificateName(t *target, s string) (string, error) {
 	name, err := hostName(strings.TrimSpace(s))
 	if err == nil && name == "" {
-		err = errors.New("want the name of a host, as the certificates have it")
+		err = errors.New("expected the host name that the certificates contain")
 	}
 	if err != nil {
 		return "", fmt.Errorf("%q: %w", clip(s), err)

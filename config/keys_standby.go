@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// siteKeys say which other cluster a node follows.
+// standbyKeys configure a node as part of a standby site.
 var standbyKeys = []Key{
 	{Name: "store.follow", Flag: "follow", Env: "QUORATE_FOLLOW", XML: []string{pathReplicated + "@follow"},
-		Type: "list of URLs", Without: "it follows none", Since: version02, set: setFollow,
-		Doc: "Consoles of the nodes of another cluster, as `https://node1:8161,https://node2:8161`. This node keeps a copy of that cluster and serves no clients until `quorate site promote`: see [backup.md](backup.md#a-second-site). Ours, not ActiveMQ's."},
+		Type: "list of URLs", Without: "the node is not a standby", Since: version02, set: setFollow,
+		Doc: "Console URLs of the cluster that this standby site replicates from. An example is `https://node1:8161,https://node2:8161`. The node keeps a copy of that cluster and accepts no clients until you run `quorate site promote`. See [backup.md](backup.md#a-second-site). Quorate only."},
 	{Name: "store.followUser", Env: "QUORATE_FOLLOW_USER", XML: []string{pathReplicated + "@followUser"},
 		Type: "text", Default: "admin", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
-		Doc: "Name to log in with at the consoles of `follow`. It needs the role `admin`. Ours, not ActiveMQ's."},
+		Doc: "User name for the consoles in `follow`. The user needs the role `admin`. Quorate only."},
 	{Name: "store.followPassword", Env: "QUORATE_FOLLOW_PASSWORD", XML: []string{pathReplicated + "@followPassword"}, Secret: true,
-		Type: "text", Without: "an empty one", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
-		Doc: "Its password. Ours, not ActiveMQ's."},
+		Type: "text", Without: "an empty password", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
+		Doc: "Password for `followUser`. Quorate only."},
 }
 
 func setFollow(t *target, s string) (string, error) {
@@ -31,23 +31,23 @@ func setFollow(t *target, s string) (string, error) {
 		all = append(all, u)
 	}
 	if len(all) == 0 {
-		return "", errors.New("want URLs of consoles, as https://node1:8161")
+		return "", errors.New("expected console URLs, such as https://node1:8161")
 	}
 	t.cfg.Store.Follow = all
 	return "", nil
 }
 
-// followed reads the URL of a console. What is wrong with it is said without it: somebody may
-// have put a password there.
+// parseFollowURL parses the URL of a console. Errors do not quote a URL that may contain a
+// password.
 func parseFollowURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
-		return "", errors.New("want URLs of consoles, as https://node1:8161")
+		return "", errors.New("expected console URLs, such as https://node1:8161")
 	case u.User != nil:
-		return "", errors.New("a URL has a login in it: want followUser and followPassword")
+		return "", errors.New("a URL must not contain a login: use followUser and followPassword")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
-		return "", fmt.Errorf("%q: want a URL without a path, as https://node1:8161", clip(text))
+		return "", fmt.Errorf("%q: expected a URL without a path, such as https://node1:8161", clip(text))
 	case u.Port() == "":
 		u.Host = net.JoinHostPort(u.Hostname(), "8161")
 	}

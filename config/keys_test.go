@@ -26,7 +26,7 @@ func TestTable(t *testing.T) {
 			t.Errorf("%s lacks its documentation, type, version or setter", k.Name)
 		}
 		if (k.Default == "") == (k.Without == "") {
-			t.Errorf("%s: want either a default or what its lack means", k.Name)
+			t.Errorf("%s: want exactly one of Default and Without", k.Name)
 		}
 		if k.Secret && k.Flag != "" {
 			t.Errorf("%s is a secret with a flag, which other users of the machine can read", k.Name)
@@ -36,18 +36,17 @@ func TestTable(t *testing.T) {
 		}
 		for _, path := range k.XML {
 			if _, known := attributes[path]; known {
-				t.Errorf("%s is a key and in the table of what is not", path)
+				t.Errorf("%s is both a key and an attribute rule", path)
 			}
 			element, _, _ := strings.Cut(path, "@")
 			if r, ok := elements[element]; !ok && !strings.HasSuffix(path, "Usage@limit") || r.leaf {
-				t.Errorf("%s: its element is not taken up", path)
+				t.Errorf("%s: the loader does not read its element", path)
 			}
 		}
 	}
 }
 
-// TestReplicatedAttributes: each attribute that ActiveMQ 5.16 has for the
-// replicated store is known.
+// Every attribute of ActiveMQ 5.16's replicated store is known.
 func TestReplicatedAttributes(t *testing.T) {
 	for name := range strings.FieldsSeq(`directory replicas securityToken zkAddress zkPassword zkPath zkSessionTimeout
 		zkSessionTmeout sync bind hostname connectUrl weight container brokerName failoverProducersAuditDepth
@@ -137,8 +136,7 @@ func TestPlaceholders(t *testing.T) {
 	}
 }
 
-// TestMessagingAttributes: each attribute that ActiveMQ has for a broker, a
-// policy and what else concerns messages is known.
+// Every ActiveMQ attribute of the broker, the policies and the messaging plugins is known.
 func TestMessagingAttributes(t *testing.T) {
 	for path, names := range map[string]string{
 		pathBroker: `adjustUsageLimits advisorySupport allowTempAutoCreationOnSend anonymousProducerAdvisorySupport brokerName
@@ -194,7 +192,7 @@ func TestMessagingAttributes(t *testing.T) {
 	}
 }
 
-// TestEmptyPlaceholders: placeholders that refer to each other and to nothing end soon.
+// Expansion terminates quickly for nested placeholders that all expand to nothing.
 func TestEmptyPlaceholders(t *testing.T) {
 	p := &placeholders{files: map[string]string{"a9": ""}, environ: func(string) (string, bool) { return "", false }, used: map[string]bool{}}
 	for i := range 9 {

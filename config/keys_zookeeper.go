@@ -7,8 +7,8 @@ import (
 	"unicode"
 )
 
-// setZKAddress reads ZooKeeper's connect string: a list of hosts, and a path
-// behind the last of them, below which everything happens.
+// setZKAddress parses a ZooKeeper connect string: a list of hosts, optionally followed by a chroot
+// path.
 func setZKAddress(t *target, s string) (string, error) {
 	hosts, root := splitHosts(s), ""
 	for i, h := range hosts {
@@ -19,7 +19,7 @@ func setZKAddress(t *target, s string) (string, error) {
 		address, path, _ := strings.Cut(rest, "/")
 		path = strings.Trim(path, "/")
 		if path != "" && root != "" && path != root {
-			return "", fmt.Errorf("%q has two paths, /%s and /%s: want one behind the last host, or zkPath alone", s, root, path)
+			return "", fmt.Errorf("%q has two paths, /%s and /%s: write one path after the last host, or use only zkPath", s, root, path)
 		}
 		if path != "" {
 			root = path
@@ -39,7 +39,7 @@ func setZKAddress(t *target, s string) (string, error) {
 	if t.cfg.Store.ZK.root, err = cleanZKPath(root); err != nil {
 		return "", err
 	}
-	return "/" + root + " comes before zkPath", nil
+	return "/" + root + " is prepended to zkPath", nil
 }
 
 func setZKPath(t *target, s string) (string, error) {
@@ -51,38 +51,37 @@ func setZKPath(t *target, s string) (string, error) {
 	return "", nil
 }
 
-// cleanZKPath returns a path with a slash in front and none behind, "/" for the
-// root.
+// cleanZKPath returns a path with a leading slash and no trailing slash. The root is "/".
 func cleanZKPath(s string) (string, error) {
 	path := "/" + strings.Trim(strings.ReplaceAll(strings.TrimSpace(s), `\`, "/"), "/")
 	refuse := func(why string) (string, error) {
-		return "", fmt.Errorf("%q is not a path of ZooKeeper: %s; want /name or /name/name", clip(s), why)
+		return "", fmt.Errorf("%q is not a valid ZooKeeper path: %s; expected /name or /name/name", clip(s), why)
 	}
 	if len(path) > 1024 {
 		return refuse("it is longer than 1024 bytes")
 	}
 	for _, r := range path {
 		if unicode.IsSpace(r) || !unicode.IsPrint(r) {
-			return refuse("it has the character " + describeRune(r))
+			return refuse("it contains the character " + describeRune(r))
 		}
 	}
 	for name := range strings.SplitSeq(path[1:], "/") {
 		if name == "." || name == ".." || name == "" && path != "/" {
-			return refuse(fmt.Sprintf("%q is no name", name))
+			return refuse(fmt.Sprintf("%q is not a valid path element", name))
 		}
 	}
 	return path, nil
 }
 
-// zkPath puts the path of the addresses before that of the cluster.
+// zkPath prepends the chroot path from zkAddress to the cluster's path and validates the result.
 func (l *loader) zkPath(zk *ZK) {
 	if zk.root != "" {
 		zk.Path = zk.root + strings.TrimSuffix(zk.Path, "/")
 	}
 	switch first := strings.Split(zk.Path, "/"); {
 	case zk.Path == "/":
-		l.amend("store.zkPath", Refused, "the cluster needs a node of its own in ZooKeeper's tree: want /name or /name/name")
+		l.amend("store.zkPath", Refused, "the cluster cannot use ZooKeeper's root path: expected /name or /name/name")
 	case first[1] == "zookeeper" && (len(first) == 2 || slices.Contains([]string{"config", "quota"}, first[2])):
-		l.amend("store.zkPath", Refused, "/zookeeper is reserved for ZooKeeper itself: want /name or /name/name")
+		l.amend("store.zkPath", Refused, "/zookeeper is reserved for ZooKeeper itself: expected /name or /name/name")
 	}
 }

@@ -11,21 +11,20 @@ import (
 	"strings"
 )
 
-// Sources are where a configuration comes from. The zero value gives the safe
-// defaults: a single node that only this machine can reach.
+// Sources are the inputs of a configuration. The zero value selects safe defaults: a single node
+// that is reachable only from this machine.
 type Sources struct {
 	File    string            // path of an activemq.xml, also as xbean:file:PATH; empty: none
-	Flags   map[string]string // by the key's flag, only those that were given
+	Flags   map[string]string // by flag name; only the flags that were set
 	Define  map[string]string // -Dname=value, for ${name} in the file
-	Environ []string          // NAME=value, as os.Environ gives it
-	Options []string          // for the virtual machine of Java, such as -Xmx1g and -Dname=value
+	Environ []string          // NAME=value, as returned by os.Environ
+	Options []string          // JVM options, such as -Xmx1g and -Dname=value
 
-	document []byte // of tests, instead of File's content
+	document []byte // replaces the content of File in tests
 }
 
-// Load reads a configuration. The report comes with every file that could be
-// read as XML; an error that is a *RefusedError repeats its refused lines. The
-// configuration is nil with any error.
+// Load reads a configuration. The report is filled for every file that is well-formed XML. If lines
+// are refused, the error is a *RefusedError that lists them. The Config is nil if the error is not.
 func Load(src Sources) (*Config, *Report, error) {
 	l := newLoader(src)
 	if err := l.read(); err != nil {
@@ -38,8 +37,8 @@ func Load(src Sources) (*Config, *Report, error) {
 	return l.target.cfg, l.report, nil
 }
 
-// Locate returns where a node is: its data, store, socket and the file with its process id.
-// These count also if another line of the configuration is refused.
+// Locate returns a configuration for finding a node's data directory, store, socket and PID file.
+// Unlike Load, it succeeds even if lines of the configuration are refused.
 func Locate(src Sources) (*Config, error) {
 	l := newLoader(src)
 	if err := l.read(); err != nil {
@@ -60,7 +59,7 @@ func newLoader(src Sources) *loader {
 	return l
 }
 
-// read goes through all sources.
+// read applies all sources.
 func (l *loader) read() error {
 	l.options()
 	if err := l.file(); err != nil {
@@ -76,30 +75,30 @@ func (l *loader) read() error {
 	return l.resolve()
 }
 
-// A loader goes through the sources, from the weakest to the strongest.
+// A loader applies the sources in order of increasing precedence.
 type loader struct {
 	src        Sources
 	variables  map[string]string
-	properties map[string]string // system properties of Java, from the options
-	heap       int64             // of Java, in bytes; 0: not given
+	properties map[string]string // Java system properties from the JVM options
+	heap       int64             // -Xmx in bytes; 0 if not set
 	target     target
 	report     *Report
 	props      *placeholders
 	brokers    int
-	adapters   int // in <persistenceAdapter>
+	adapters   int // number of elements in <persistenceAdapter>
 
-	beansByID  map[string]*element // beside the broker, which may refer to them
+	beansByID  map[string]*element // top-level beans, which the broker may refer to
 	beansUsed  map[*element]bool
 	references int
 
-	beanProperties map[*element]map[string]string // of beans that expressions ask
+	beanProperties map[*element]map[string]string // cached properties of the beans that expressions refer to
 
-	jetty *jetty // of the console; nil: no such file is imported
+	jetty *jetty // the console's files; nil if none is imported
 
-	importedBy   map[*element]*element // beans of other files, and the <import> that brought them
+	importedBy   map[*element]*element // maps each imported bean to its <import>
 	importErrors map[*element]error    // why an <import> was not read
 
-	isDefault bool // the element is a default entry
+	isDefault bool // the current element is a default entry
 
 	encrypted encryption
 
@@ -136,10 +135,10 @@ func (l *loader) file() error {
 	case "broker":
 		l.known(root, pathBroker)
 	default:
-		return fmt.Errorf("%s: line %d: the root element is <%s>: want <beans> or <broker>", l.src.File, root.line, root.name)
+		return fmt.Errorf("%s: line %d: the root element is <%s>: expected <beans> or <broker>", l.src.File, root.line, root.name)
 	}
 	if l.brokers == 0 && root.name == "beans" {
-		return fmt.Errorf("%s: there is no <broker> in it%s", l.src.File, l.missingBrokerHint(root))
+		return fmt.Errorf("%s: the file has no <broker>%s", l.src.File, l.missingBrokerHint(root))
 	}
 	if abs, err := filepath.Abs(l.src.File); err == nil {
 		l.target.cfg.File = abs
@@ -147,7 +146,7 @@ func (l *loader) file() error {
 	return nil
 }
 
-// preparePlaceholders gives the names that ActiveMQ's start script defines.
+// preparePlaceholders defines the properties that ActiveMQ's start script sets.
 func (l *loader) preparePlaceholders() {
 	conf := l.conf()
 	base := installationDir(conf)
@@ -155,7 +154,7 @@ func (l *loader) preparePlaceholders() {
 		"activemq.base": base, "activemq.home": base, "activemq.conf": conf,
 		"activemq.data": l.dataDirectory(), "user.dir": ".", "java.io.tmpdir": "/tmp", "file.separator": "/",
 	}
-	for name, env := range map[string]string{"user.home": "HOME", "user.name": "USER"} { // as Java has them
+	for name, env := range map[string]string{"user.home": "HOME", "user.name": "USER"} { // Java's standard properties
 		if v, ok := l.env(env); ok {
 			builtin[name] = v
 		}
@@ -169,8 +168,8 @@ func (l *loader) preparePlaceholders() {
 		decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
 }
 
-// conf returns the directory of the file, under a name that leads to the one above it also
-// where the file was named from within.
+// conf returns the directory of the configuration file. If that directory is "." or "..", conf
+// returns an absolute path, so that filepath.Dir yields the parent.
 func (l *loader) conf() string {
 	dir := filepath.Dir(l.src.File)
 	if name := filepath.Base(dir); l.src.File == "" || name != "." && name != ".." {
@@ -183,8 +182,8 @@ func (l *loader) conf() string {
 	return abs
 }
 
-// above returns the installation that a conf directory belongs to. Where the file was named from within,
-// earlier versions took conf itself, so a store that is there stays in use.
+// installationDir returns the installation directory that contains conf. Earlier versions used conf
+// itself when started from inside it, so an existing store in conf/data stays in use.
 func installationDir(conf string) string {
 	base := filepath.Dir(conf)
 	if hasStores(filepath.Join(conf, "data")) && !hasStores(filepath.Join(base, "data")) {
@@ -193,7 +192,7 @@ func installationDir(conf string) string {
 	return base
 }
 
-// dataDirectory is where data goes if the file does not say.
+// dataDirectory returns the data directory to use if the file sets none.
 func (l *loader) dataDirectory() string {
 	given := []string{l.src.Flags[keyNamed("broker.data").Flag]}
 	for _, name := range []string{keyNamed("broker.data").Env, "ACTIVEMQ_DATA"} {
@@ -203,14 +202,14 @@ func (l *loader) dataDirectory() string {
 	t := target{cfg: &Config{}}
 	if text := cmp.Or(given...); text != "" {
 		if _, err := path(func(t *target) *string { return &t.cfg.DataDir })(&t, text); err != nil {
-			return text // which is refused where the key is set
+			return text // the error is reported when the key is set
 		}
 	}
 	return cmp.Or(t.cfg.DataDir, l.defaultData())
 }
 
-// defaultData is where ActiveMQ's start script puts data: beside conf. Earlier
-// versions took the working directory, so a store that is there stays in use.
+// defaultData returns the data directory next to conf, as in ActiveMQ's start script. Earlier
+// versions used the working directory, so an existing store there stays in use.
 func (l *loader) defaultData() string {
 	const here = "data"
 	base, _ := l.env("ACTIVEMQ_BASE")
@@ -222,7 +221,7 @@ func (l *loader) defaultData() string {
 	}
 	beside := filepath.Join(base, here)
 	if _, err := os.Stat(filepath.Join("conf", filepath.Base(l.src.File))); err == nil || !hasStores(here) || hasStores(beside) {
-		return beside // also where the working directory is another installation
+		return beside // even if the working directory is another installation
 	}
 	return here
 }
@@ -232,7 +231,7 @@ func hasStores(dir string) bool {
 	return err == nil && len(stores) > 0
 }
 
-// environment takes the QUORATE_ variables.
+// environment applies the QUORATE_ variables.
 func (l *loader) environment() {
 	for i := range keys {
 		k := &keys[i]
@@ -246,13 +245,14 @@ func (l *loader) environment() {
 	l.unknownVariables()
 }
 
-// FileVariable names the file where no flag does. It is read by whoever fills
-// Sources.
+// FileVariable is the environment variable that names the configuration file if no flag does. The
+// caller reads it when it fills Sources.
 const FileVariable = envPrefix + "CONFIG"
 
 const envPrefix = "QUORATE_"
 
-// unknownVariables reports variables that look like ours and are not.
+// unknownVariables reports variables that have the QUORATE_ prefix but are unknown or not in upper
+// case.
 func (l *loader) unknownVariables() {
 	known := []string{strings.TrimPrefix(FileVariable, envPrefix)}
 	for _, k := range keys {
@@ -262,7 +262,7 @@ func (l *loader) unknownVariables() {
 	}
 	for _, v := range slices.Sorted(maps.Keys(l.variables)) {
 		if capitals := strings.ToUpper(v); capitals != v && strings.HasPrefix(capitals, envPrefix) && slices.Contains(known, capitals[len(envPrefix):]) {
-			l.report.add(Finding{What: v, Verdict: Ignored, Reason: "variables are written in capitals: " + capitals})
+			l.report.add(Finding{What: v, Verdict: Ignored, Reason: "variable names must be in upper case: " + capitals})
 		}
 		name, ours := strings.CutPrefix(v, envPrefix)
 		if !ours || slices.Contains(known, name) {
@@ -276,7 +276,7 @@ func (l *loader) unknownVariables() {
 	}
 }
 
-// flags takes what the command line gives.
+// flags applies the command-line flags.
 func (l *loader) flags() error {
 	var errs []error
 	for name := range l.src.Flags {
@@ -292,7 +292,7 @@ func (l *loader) flags() error {
 	return errors.Join(errs...)
 }
 
-// outside sets a key from a variable or a flag, which come without a line.
+// setOverride sets a key from a variable or a flag. Its finding has no line number.
 func (l *loader) setOverride(k *Key, name, value string) {
 	f := Finding{What: name + "=" + value, key: k.Name}
 	if k.Secret {
@@ -303,7 +303,7 @@ func (l *loader) setOverride(k *Key, name, value string) {
 	case !quoted || k.Type == "path":
 		text = value
 	case k.Secret:
-		text, f.Warning, f.Reason = value, true, "its quotes belong to the secret: nothing has removed them"
+		text, f.Warning, f.Reason = value, true, "the quotes are part of the secret"
 	}
 	note := ""
 	text, err := l.decrypt("", text)
@@ -322,7 +322,7 @@ func (l *loader) setOverride(k *Key, name, value string) {
 	l.addResult(&f, note, err)
 }
 
-// judge adds the finding of a key that was set.
+// addResult adds the finding for a key that was set: Refused with an error, Mapped with a note.
 func (l *loader) addResult(f *Finding, note string, err error) {
 	switch {
 	case err != nil:
@@ -333,8 +333,7 @@ func (l *loader) addResult(f *Finding, note string, err error) {
 	l.report.add(*f)
 }
 
-// last gives the finding by which a key got its value, nil if it has its
-// default.
+// last returns the most recent finding for a key, or nil if the key has its default.
 func (l *loader) last(key string) *Finding {
 	for i := len(l.report.Findings) - 1; i >= 0; i-- {
 		if l.report.Findings[i].key == key {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 // golden compares got with a file, or writes it with -update.
 func golden(t *testing.T, file, got string) {
@@ -32,8 +32,7 @@ func golden(t *testing.T, file, got string) {
 	}
 }
 
-// TestReports reads each file of testdata and compares what became of every
-// line of it, and what came out.
+// TestReports loads each XML file in testdata and compares its report with the golden file.
 func TestReports(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.xml")
 	if err != nil || len(files) == 0 {
@@ -81,7 +80,7 @@ func TestArticle(t *testing.T) {
 		t.Errorf("broker %q, data %q", cfg.BrokerName, cfg.DataDir)
 	}
 	if seat := cfg.Store.Seat(); seat != "10.188.102.149:/opt/activemq/data/leveldb" {
-		t.Errorf("with a dynamic port the seat is %q", seat)
+		t.Errorf("with a dynamic port the member name is %q", seat)
 	}
 	if c := cfg.Transports; len(c) != 5 || c[0].Bind != "0.0.0.0:61613" || c[0].MaxConnections != 1000 || c[1].Scheme != "amqp" || c[2].Scheme != "mqtt" || c[3].Scheme != "tcp" || c[3].Bind != "0.0.0.0:61616" || c[4].Scheme != "ws" {
 		t.Errorf("connectors %+v", cfg.Transports)
@@ -94,13 +93,13 @@ func TestWithoutFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(report.Findings) > 0 {
-		t.Errorf("the defaults are found fault with: %+v", report.Findings)
+		t.Errorf("the defaults have findings: %+v", report.Findings)
 	}
 	if cfg.BrokerName != "localhost" || cfg.Store.Replicas != 1 || cfg.Store.Election != Alone {
 		t.Errorf("got %+v", cfg)
 	}
 	if cfg.Store.Bind != "" {
-		t.Errorf("replication links are accepted at %q", cfg.Store.Bind)
+		t.Errorf("a single node listens for replication at %q", cfg.Store.Bind)
 	}
 	if c := cfg.Transports; len(c) != 2 || c[0].Scheme != "stomp" || c[0].Bind != "127.0.0.1:61613" || c[0].Optional ||
 		c[1].Scheme != "tcp" || c[1].Bind != "127.0.0.1:61616" || !c[1].Optional {
@@ -111,7 +110,7 @@ func TestWithoutFile(t *testing.T) {
 	}
 }
 
-// TestOutside sets keys by flags and variables.
+// TestFlagsAndVariables sets keys with flags and environment variables.
 func TestFlagsAndVariables(t *testing.T) {
 	for name, c := range map[string]struct {
 		flags map[string]string
@@ -130,15 +129,15 @@ func TestFlagsAndVariables(t *testing.T) {
 			flags: map[string]string{"peers": "h1,h2,h3", "hostname": "H2"},
 			check: func(c *Config) bool { return c.Store.Self == "h2:61619" && c.Store.Bind == "h2:61619" },
 		},
-		"peers, told": {
+		"peers, with self": {
 			flags: map[string]string{"peers": "h1,h2,h3", "self": "h3", "bind": "0.0.0.0"},
 			check: func(c *Config) bool { return c.Store.Self == "h3:61619" && c.Store.Bind == "0.0.0.0:61619" },
 		},
-		"peers, unclear":       {flags: map[string]string{"peers": "h1,h2,h3"}, fails: "which of them"},
+		"peers, unclear":       {flags: map[string]string{"peers": "h1,h2,h3"}, fails: "which of the peers"},
 		"peers, not one":       {flags: map[string]string{"peers": "h1,h2,h3", "self": "h4"}, fails: "not one of the peers"},
 		"peers, twice":         {flags: map[string]string{"peers": "h1,h1:61619,h3"}, fails: "twice"},
 		"peers, other number":  {flags: map[string]string{"peers": "h1,h2,h3", "self": "h1", "replicas": "5"}, fails: "names 3 nodes"},
-		"no way to meet":       {flags: map[string]string{"replicas": "3"}, fails: "need a way to meet"},
+		"no election mode":     {flags: map[string]string{"replicas": "3"}, fails: "cannot find each other"},
 		"an unknown flag":      {flags: map[string]string{"nope": "3"}, fails: "no flag --nope"},
 		"peers and ZooKeeper":  {flags: map[string]string{"peers": "h1,h2,h3", "zk": "h1"}, fails: "not both"},
 		"flags beat variables": {flags: map[string]string{"broker-name": "f"}, env: map[string]string{"QUORATE_BROKER_NAME": "e"}, check: func(c *Config) bool { return c.BrokerName == "f" }},
@@ -160,12 +159,12 @@ func TestFlagsAndVariables(t *testing.T) {
 				return c.Store.Election == ZooKeeper && c.Store.Replicas == 3 && c.Store.Bind == "0.0.0.0:61619" && c.Store.Hostname != ""
 			},
 		},
-		"one replica needs nobody": {
+		"one replica elects itself": {
 			file: "testdata/article.xml", flags: map[string]string{"replicas": "1"},
 			check: func(c *Config) bool { return c.Store.Election == Alone && c.Store.Quorum() == 1 },
 		},
 		"two would each be the only master": {
-			flags: map[string]string{"zk": "z1", "replicas": "1"}, fails: "a second one like it would be a second master",
+			flags: map[string]string{"zk": "z1", "replicas": "1"}, fails: "a second node with these settings would be a second master",
 		},
 		"STOMP elsewhere": {
 			file: "testdata/article.xml", flags: map[string]string{"stomp": "127.0.0.1:7"},
@@ -173,7 +172,7 @@ func TestFlagsAndVariables(t *testing.T) {
 				return len(c.Transports) == 5 && c.Transports[0].Bind == "127.0.0.1:7" && c.Transports[0].MaxConnections == 1000
 			},
 		},
-		"a limit from outside beats the file's percentage": {
+		"a size from a flag or variable beats the file's percentage": {
 			file: "testdata/shipped.xml", flags: map[string]string{"memory-usage": "33mb", "store-usage": "10mb"}, env: map[string]string{"QUORATE_TEMP_USAGE": "11mb"},
 			check: func(c *Config) bool {
 				return c.Usage.Memory == 33*mib && c.Usage.Store == 10*mib && c.Usage.Temp == 11*mib
@@ -185,7 +184,7 @@ func TestFlagsAndVariables(t *testing.T) {
 				return c.Usage.Memory == 100*mib && c.Usage.Store == diskSize(c.Store.Dir)/100*100
 			},
 		},
-		"a limit below the least": {
+		"a limit below the minimum": {
 			flags: map[string]string{"store-usage": "1"},
 			check: func(c *Config) bool { return c.Usage.Store == mib },
 		},
@@ -211,7 +210,7 @@ func TestFlagsAndVariables(t *testing.T) {
 		"STOMP off in other words": {flags: map[string]string{"stomp": "No"}, check: func(c *Config) bool { return len(c.Transports) == 0 }},
 		"STOMP with TLS":           {env: map[string]string{"QUORATE_STOMP": "stomp+ssl://127.0.0.1:7"}, fails: "TLS"},
 		"only a port":              {env: map[string]string{"QUORATE_STOMP": "28401"}, fails: "a port and no host"},
-		"capitals mean nothing in host names": {
+		"host names are case-insensitive": {
 			flags: map[string]string{"peers": "Node1:1,NODE2:1,node3:1", "self": "node2:1"},
 			check: func(c *Config) bool { return c.Store.Self == "node2:1" && c.Store.Peers[0] == "node1:1" },
 		},
@@ -219,9 +218,9 @@ func TestFlagsAndVariables(t *testing.T) {
 			flags: map[string]string{"peers": "h1;h2;h3", "self": "h3"},
 			check: func(c *Config) bool { return c.Store.Replicas == 3 && c.Store.Election == Peers },
 		},
-		"STOMP off":          {flags: map[string]string{"stomp": "off"}, check: func(c *Config) bool { return len(c.Transports) == 0 }},
-		"the same port":      {flags: map[string]string{"zk": "z", "bind": "127.0.0.1:7", "stomp": "127.0.0.1:7"}, fails: "is taken by the replication links"},
-		"a secret stays one": {env: map[string]string{"QUORATE_SECURITY_TOKEN": "geheim"}, check: func(c *Config) bool { return c.Store.SecurityToken == "geheim" }},
+		"STOMP off":               {flags: map[string]string{"stomp": "off"}, check: func(c *Config) bool { return len(c.Transports) == 0 }},
+		"the same port":           {flags: map[string]string{"zk": "z", "bind": "127.0.0.1:7", "stomp": "127.0.0.1:7"}, fails: "is already used by the replication port"},
+		"a secret is not printed": {env: map[string]string{"QUORATE_SECURITY_TOKEN": "geheim"}, check: func(c *Config) bool { return c.Store.SecurityToken == "geheim" }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := Sources{File: c.file, Flags: c.flags}
@@ -271,7 +270,7 @@ func TestGuarantee(t *testing.T) {
 		want  string
 	}{
 		{Store{Replicas: 3, Sync: []string{"quorum_disk"}}, `sync="quorum_disk": a confirmed message is flushed to disk by 2 of 3 nodes`},
-		{Store{Replicas: 3, Sync: []string{"local_disk"}}, `sync="local_disk" is written, quorum_disk is given: a confirmed message is flushed to disk by 2 of 3 nodes`},
+		{Store{Replicas: 3, Sync: []string{"local_disk"}}, `sync="local_disk" is configured, but quorum_disk is used: a confirmed message is flushed to disk by 2 of 3 nodes`},
 		{Store{Replicas: 1, Sync: []string{"quorum_disk"}}, `sync="quorum_disk": a confirmed message is flushed to this node's disk`},
 	} {
 		if got := c.store.Guarantee(); got != c.want {
@@ -285,7 +284,7 @@ func TestMalformed(t *testing.T) {
 	for name, c := range map[string]struct{ doc, fails string }{
 		"empty":        {"", "no XML element"},
 		"not closed":   {"<beans>\n<broker>", "line 2"},
-		"other root":   {"<html/>", "want <beans> or <broker>"},
+		"other root":   {"<html/>", "expected <beans> or <broker>"},
 		"no broker":    {"<beans/>", "no <broker>"},
 		"too deep":     {deep, "nested more than"},
 		"second root":  {"<broker/><broker/>", "second root"},

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Messaging is what a broker does with messages, beside its limits.
+// Messaging configures how the broker handles messages. Resource limits are in Usage.
 type Messaging struct {
-	Policies      []Policy // in the order of the file; the most specific pattern holds, alone
-	DefaultPolicy *Policy  // where none matches; nil: the defaults
+	Policies      []Policy // in file order; only the most specific match applies
+	DefaultPolicy *Policy  // applies if no policy matches; nil means the defaults
 
-	Redeliveries      []Redelivery // of the redeliveryPlugin, chosen like the policies
+	Redeliveries      []Redelivery // entries of the redeliveryPlugin, matched like the policies
 	DefaultRedelivery *Redelivery
-	DropExceeded      int // line that says that what failed too often is dropped, where a Redelivery holds; 0: none
-	DropUnmatched     int // … where none does
+	DropExceeded      int // line of sendToDlqIfMaxRetriesExceeded="false"; 0 if not set
+	DropUnmatched     int // line of fallbackToDeadLetter="false"; 0 if not set
 	Drop              Drop
 
-	Destinations []Destination // that are there from the start
+	Destinations []Destination // created at startup
 	Virtual      Virtual
 
 	SelectorCache  SelectorCache
@@ -24,31 +24,32 @@ type Messaging struct {
 
 	Scheduler  bool
 	NoDurables bool // durable subscriptions are refused
-	MaxRepeat  int  // 0: no bound
+	MaxRepeat  int  // maximum repeats of a scheduled message; 0 means no limit
 
 	MaxInflated int  // bytes of a compressed body after inflation
 	Statistics  bool // the statisticsBrokerPlugin answers requests
 	Advisories  bool
-	UserIDs     bool // consumers are told who sent a message
+	UserIDs     bool // set JMSXUserID to the producer's user name
 
-	PurgePeriod  time.Duration // between two looks for inactive destinations; 0: none
-	PurgeSweep   int           // destinations that one look deletes; 0: no bound
+	PurgePeriod  time.Duration // between scans for inactive destinations; 0 disables them
+	PurgeSweep   int           // destinations deleted per scan; 0 means no limit
 	IdleDurables time.Duration // until a durable subscription without a consumer is deleted; 0: never
 
 	Stamp Stamp
-	Force string // persistent, nonPersistent, or empty: as clients say
+	Force string // forced delivery mode: persistent, nonPersistent, or empty to let producers choose
 
 	useVirtualTopics, useMirroredQueues bool
 
 	interceptors map[Destination]HeaderInterceptor // by the kind and pattern of their policy
 }
 
-// Drop is the discardingDLQBrokerPlugin: whose dead letters are thrown away.
+// Drop configures the discardingDLQBrokerPlugin, which discards the dead-lettered messages of some
+// destinations.
 type Drop struct {
 	All        bool
 	TempQueues bool
 	TempTopics bool
-	Only       []*regexp.Regexp // of whole names
+	Only       []*regexp.Regexp // matched against whole destination names
 	Line       int              // 0: there is no such plugin
 }
 
@@ -56,7 +57,7 @@ type Drop struct {
 type Stamp struct {
 	On         bool
 	FutureOnly bool
-	ZeroTTL    time.Duration // of messages without a time to live; 0: none
-	MaxTTL     time.Duration // 0: no bound
+	ZeroTTL    time.Duration // time to live for messages that have none; 0 means no expiry
+	MaxTTL     time.Duration // 0 means no limit
 	Network    bool          // messages from other brokers are stamped, too
 }

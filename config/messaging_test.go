@@ -19,7 +19,7 @@ func readMessaging(t *testing.T, attrs, inside string) *Messaging {
 
 const policyMap, policyMapEnd = "<destinationPolicy><policyMap><policyEntries>", "</policyEntries></policyMap></destinationPolicy>"
 
-// TestPolicyEntry: what stands in an entry changes this and nothing else.
+// Each attribute of a policyEntry changes only its own field.
 func TestPolicyEntry(t *testing.T) {
 	for text, change := range map[string]func(p *Policy){
 		`<policyEntry queue="q"/>`: func(*Policy) {},
@@ -74,7 +74,8 @@ func TestPolicyEntry(t *testing.T) {
 	}
 }
 
-// TestEntriesOfMaps: for what an entry is, and which is the default.
+// TestEntriesOfMaps checks which destinations each entry applies to, and which entry is the
+// default.
 func TestEntriesOfMaps(t *testing.T) {
 	m := readMessaging(t, "", `<destinationPolicy><policyMap>
 		<defaultEntry><policyEntry queue="ignored" queuePrefetch="5"/></defaultEntry>
@@ -93,7 +94,7 @@ func TestEntriesOfMaps(t *testing.T) {
 	}
 }
 
-// TestSaid: each attribute knows its line, also those that an element implies.
+// Policy.Said has the line of each attribute, including attributes that an element implies.
 func TestSaid(t *testing.T) {
 	m := readMessaging(t, "", policyMap+`
 		<policyEntry
@@ -137,7 +138,7 @@ func TestRedelivery(t *testing.T) {
 	}
 }
 
-// TestRouting: what holds by default, and what replaces it.
+// TestRouting checks the default virtual destinations and the settings that replace them.
 func TestRouting(t *testing.T) {
 	byDefault := []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}}
 	const empty = "<destinationInterceptors/>"
@@ -170,7 +171,7 @@ func TestRouting(t *testing.T) {
 func TestPlugins(t *testing.T) {
 	m := readMessaging(t, "", `<plugins><discardingDLQBrokerPlugin/><forcePersistencyModeBrokerPlugin/><timeStampingBrokerPlugin ttlCeiling="1000"/></plugins>`)
 	if d := m.Drop; !d.All || !d.TempQueues || !d.TempTopics || d.Line != 1 {
-		t.Errorf("a plugin that is told nothing drops everything: %+v", d)
+		t.Errorf("a plugin without attributes must drop everything: %+v", d)
 	}
 	if m.Force != "nonPersistent" || m.Stamp != (Stamp{On: true, MaxTTL: time.Second}) {
 		t.Errorf("force %q, stamp %+v", m.Force, m.Stamp)
@@ -187,7 +188,7 @@ func TestPlugins(t *testing.T) {
 	}
 }
 
-// TestTooManyPolicies: each new destination is matched against all of them.
+// The number of policies is limited, because each new destination is matched against all of them.
 func TestTooManyPolicies(t *testing.T) {
 	doc := "<broker>" + policyMap + `<policyEntry queue="` + strings.Repeat("q,", maxPolicies) + `q"/>` + policyMapEnd + "</broker>"
 	_, _, err := Load(Sources{document: []byte(doc)})
@@ -208,7 +209,7 @@ func TestFrom(t *testing.T) {
 	}
 }
 
-// TestPrefixes: names are taken as clients write them.
+// Destination names may have the prefixes and options that clients use.
 func TestPrefixes(t *testing.T) {
 	m := readMessaging(t, "", `<destinations><queue physicalName="orders?consumer.exclusive=true"/><topic name="topic://news"/></destinations>`+
 		policyMap+`<policyEntry queue="orders.>,queue://billing.>,/queue/a"/>`+policyMapEnd+
@@ -232,9 +233,9 @@ func TestPrefixes(t *testing.T) {
 		t.Errorf("got %q, want %s", got, want)
 	}
 	for inside, want := range map[string]string{
-		policyMap + `<policyEntry queue=""/>` + policyMapEnd:                "names nothing",
-		policyMap + `<policyEntry queue="${x:}" topic="a"/>` + policyMapEnd: "names nothing",
-		policyMap + `<policyEntry queue=" , "/>` + policyMapEnd:             "names nothing",
+		policyMap + `<policyEntry queue=""/>` + policyMapEnd:                "would apply to all destinations",
+		policyMap + `<policyEntry queue="${x:}" topic="a"/>` + policyMapEnd: "would apply to all destinations",
+		policyMap + `<policyEntry queue=" , "/>` + policyMapEnd:             "would apply to all destinations",
 		policyMap + `<policyEntry queue="topic://a"/>` + policyMapEnd:       "write the name alone",
 		policyMap + `<policyEntry queue="a&#x200b;"/>` + policyMapEnd:       "U+200B",
 		`<destinations><queue physicalName="topic://a"/></destinations>`:    "write the name alone",

@@ -13,49 +13,49 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// A Network is a networkConnector: brokers that messages are forwarded to, and with Duplex
-// fetched from.
+// A Network is a networkConnector. It forwards messages to remote brokers and, with Duplex, also
+// receives messages from them.
 type Network struct {
 	Name    string          // unique
 	Brokers []NetworkBroker // each gets a bridge of its own
 	Line    int
 
 	Duplex       bool
-	Start        bool // false: it is only written down
-	MessageTTL   int  // brokers that a message may pass; -1: any number
-	ConsumerTTL  int  // the same for what consumers want
-	Prefetch     int  // messages under way for a queue or topic
-	Conduit      bool // one subscription for all consumers of a destination over there
-	ConduitQueue bool // … also for those that stand for further brokers
-	DynamicOnly  bool // durable subscriptions wait for their consumer
-	StaticOnly   bool // what Included and consumers say does not count
-	Temporary    bool // temporary destinations are known on both sides
-	LowPriority  bool // Priority holds for what is forwarded
+	Start        bool // autoStart; false disables the connector
+	MessageTTL   int  // brokers that a message may pass through; -1 means no limit
+	ConsumerTTL  int  // brokers that a subscription may pass through; -1 means no limit
+	Prefetch     int  // messages in flight per queue or topic
+	Conduit      bool // one subscription for all remote consumers of a destination
+	ConduitQueue bool // like Conduit, for queue consumers that represent further brokers
+	DynamicOnly  bool // forward for a durable subscription only once its consumer is connected
+	StaticOnly   bool // forward only Static, regardless of Included and of consumers
+	Temporary    bool // bridge temporary destinations
+	LowPriority  bool // remote consumers get Priority
 	Priority     int
-	OnceQueues   bool // a consumer that several bridges know of is served by one
+	OnceQueues   bool // only one bridge forwards to a consumer that several bridges can reach
 	OnceTopics   bool
 
 	VirtualDemand bool // useVirtualDestSubs
 
-	User, Password             string // at both brokers
-	RemoteUser, RemotePassword string // at the other one, if RemoteUser is not empty
+	User, Password             string // for both brokers
+	RemoteUser, RemotePassword string // for the remote broker, if RemoteUser is not empty
 
-	Excluded []Destination // patterns of what is never forwarded
-	Included []Destination // if there are any, of what is forwarded for consumers
-	Static   []Destination // what is forwarded in any case
+	Excluded []Destination // patterns that are never forwarded
+	Included []Destination // if not empty, the only patterns that are forwarded on demand
+	Static   []Destination // always forwarded
 
 	ForceDurable []Destination // the topics of Included and Static that have ?forceDurable=true
 
-	// After a bridge broke or could not be built: the wait, which grows to MaxDelay.
+	// The delay before a bridge reconnects starts at InitialDelay and grows to MaxDelay.
 	InitialDelay, MaxDelay time.Duration
 	BackOff                float64
-	MaxAttempts            int           // in vain, one after the other; 0: any number
-	MinConnectTime         time.Duration // one that lasted less counts as in vain
+	MaxAttempts            int           // consecutive failed attempts; 0 means no limit
+	MinConnectTime         time.Duration // a shorter connection counts as a failed attempt
 
 	Stores sslcontext.Client // for brokers with TLS
 
 	exponential bool
-	into        *[]Destination // what the loader is at
+	into        *[]Destination // the destination list that is being read
 	ignored     []Finding      // options without an effect that are not reported yet
 }
 
@@ -71,17 +71,17 @@ func unknownOption(name string, known []string) string {
 	return "unknown option"
 }
 
-// A NetworkBroker is one broker, or several of which one is the master.
+// A NetworkBroker is one remote broker, or a master/slave group of brokers.
 type NetworkBroker struct {
-	URL        string   // as people know it
+	URL        string   // for display, without secrets
 	Addresses  []string // host:port
 	TLS        bool
-	AnyHost    bool          // its certificate may be for another host
-	Randomize  bool          // begin with any of the addresses
-	Inactivity time.Duration // how long a connection may be silent; 0: never given up
+	AnyHost    bool          // skip host name verification of the broker's certificate
+	Randomize  bool          // start with a random address
+	Inactivity time.Duration // how long a connection may be silent; 0 disables the timeout
 }
 
-// network takes up a networkConnector.
+// network reads a networkConnector.
 func (l *loader) network(e *element, path string) {
 	n := &Network{Line: e.line, MessageTTL: unsetTTL, ConsumerTTL: unsetTTL}
 	l.target.network = n
@@ -102,7 +102,7 @@ func (l *loader) network(e *element, path string) {
 	all := &l.target.cfg.Networks
 	if name := n.Name; slices.ContainsFunc(*all, func(o Network) bool { return o.Name == name }) {
 		n.Name = fmt.Sprintf("%s-%d", name, len(*all)+1)
-		l.report.add(Finding{Line: e.line, What: "networkConnector name", Warning: true, Reason: fmt.Sprintf("there is a connector %s already: this one is called %s", clip(name), clip(n.Name))})
+		l.report.add(Finding{Line: e.line, What: "networkConnector name", Warning: true, Reason: fmt.Sprintf("a connector named %s already exists, so this connector is named %s", clip(name), clip(n.Name))})
 	}
 	if served && n.Start {
 		*all = append(*all, *n)
@@ -111,7 +111,7 @@ func (l *loader) network(e *element, path string) {
 
 const unsetTTL = -2
 
-// settle fills in what depends on several attributes.
+// applyDefaults fills in the values that depend on several attributes.
 func (n *Network) applyDefaults() {
 	for _, ttl := range []*int{&n.MessageTTL, &n.ConsumerTTL} {
 		if *ttl == unsetTTL {
@@ -124,11 +124,11 @@ func (n *Network) applyDefaults() {
 	n.MaxDelay = max(n.MaxDelay, n.InitialDelay)
 }
 
-// networkURI judges where the other brokers are. It reports false if none is served.
+// networkURI reads the uri attribute. It returns false if the URI yields no usable broker.
 func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(l.redactDecrypted(e.attr("uri")), mayBeSecret)))}
 	if e.attr("uri") == "" {
-		l.finding(e, Refused, `it has no uri: want uri="static:(tcp://host:61616)"`+misnamedAttributeHint(e, "uri", "url", "address"))
+		l.finding(e, Refused, `the uri attribute is missing: expected uri="static:(tcp://host:61616)"`+misnamedAttributeHint(e, "uri", "url", "address"))
 		return false
 	}
 	uri, err := l.expand(e.attr("uri"))
@@ -139,7 +139,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	note := ""
 	if err == nil {
 		if why := unsupportedDiscovery[c.scheme]; why != "" {
-			f.Verdict, f.Reason = Ignored, why+`: nothing is forwarded. Name the brokers: uri="static:(tcp://host:61616)"`
+			f.Verdict, f.Reason = Ignored, why+`, so no messages are forwarded. List the brokers: uri="static:(tcp://host:61616)"`
 			l.report.add(f)
 			return false
 		}
@@ -157,15 +157,16 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	return len(n.Brokers) > 0
 }
 
-// notFound are the ways of ActiveMQ to look for brokers that are not served.
+// unsupportedDiscovery lists the discovery schemes of ActiveMQ that Quorate does not support, with
+// the reason.
 var unsupportedDiscovery = map[string]string{
-	"multicast": "other brokers are not looked for by multicast", "rendezvous": "other brokers are not looked for by multicast DNS", "zeroconf": "other brokers are not looked for by multicast DNS",
-	"ldap": "other brokers are not looked for in a directory", "http": "other brokers are not looked for at a web server", "https": "other brokers are not looked for at a web server",
-	"dns": "other brokers are not looked for by DNS", "kube": "other brokers are not looked for at Kubernetes",
-	"fabric": "other brokers are not looked for at ZooKeeper", "peer": "there is no Java virtual machine to connect within", "vm": "there is no Java virtual machine to connect within",
+	"multicast": "multicast discovery is not supported", "rendezvous": "multicast DNS discovery is not supported", "zeroconf": "multicast DNS discovery is not supported",
+	"ldap": "LDAP discovery is not supported", "http": "HTTP discovery is not supported", "https": "HTTP discovery is not supported",
+	"dns": "DNS discovery is not supported", "kube": "Kubernetes discovery is not supported",
+	"fabric": "ZooKeeper discovery is not supported", "peer": "in-process connections are not supported", "vm": "in-process connections need a Java virtual machine, which Quorate does not have",
 }
 
-// find takes the brokers that a URI names.
+// addBrokers adds the brokers that a URI names.
 func (n *Network) addBrokers(c *composite) (note string, err error) {
 	switch c.scheme {
 	case "static", "simple":
@@ -181,7 +182,7 @@ func (n *Network) addBrokers(c *composite) (note string, err error) {
 		return "", nil
 	case "masterslave":
 		if len(c.parts) < 2 {
-			return "", fmt.Errorf("masterslave names %d broker: want the master and its slaves", len(c.parts))
+			return "", fmt.Errorf("masterslave names %d broker: list the master and its slaves", len(c.parts))
 		}
 		nodes := *c
 		nodes.scheme = "failover"
@@ -194,8 +195,8 @@ func (n *Network) addBrokers(c *composite) (note string, err error) {
 	return "the same as static:(" + c.scheme + ":…)", n.add(c, false)
 }
 
-// add takes one broker, or several in failover:(…), of which one is the master. nested is false if the
-// options of c are also those of the connector, which networkOptions reports.
+// add adds one broker, or a master/slave group written as failover:(…). nested is false if the
+// options of c are also the connector's options, which networkOptions reports.
 func (n *Network) add(c *composite, nested bool) error {
 	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret), Inactivity: 30 * time.Second}
 	parts := []string{c.text}
@@ -207,10 +208,10 @@ func (n *Network) add(c *composite, nested bool) error {
 		scheme, rest, _ := strings.Cut(address, "://")
 		plain, secure := withoutTLS(strings.ToLower(scheme))
 		if !slices.Contains([]string{"tcp", "nio", "auto", "auto+nio", "openwire"}, plain) {
-			return fmt.Errorf("%q is not a broker that a network reaches: want tcp://host:61616 or ssl://host:61617", clip(part))
+			return fmt.Errorf("%q is not an OpenWire address: expected tcp://host:61616 or ssl://host:61617", clip(part))
 		}
 		if i > 0 && secure != b.TLS {
-			return fmt.Errorf("%q: all nodes of a broker are reached over TLS, or none", clip(part))
+			return fmt.Errorf("%q: either all nodes of a broker must use TLS, or none", clip(part))
 		}
 		port := protocols["tcp"].port
 		if b.TLS = secure; secure {
@@ -249,7 +250,7 @@ func (n *Network) randomizes(query string) bool {
 			if b, err := parseBool(value); err == nil {
 				randomize = b
 			} else {
-				n.ignore(n.Line, "address", name, "want true or false")
+				n.ignore(n.Line, "address", name, "expected true or false")
 			}
 		}
 	}
@@ -259,7 +260,8 @@ func (n *Network) randomizes(query string) bool {
 // addressOptions are the options of an address that have an effect.
 var addressOptions = []string{"wireFormat.maxInactivityDuration", "socket.verifyHostName", "transport.verifyHostName", "verifyHostName"}
 
-// tuningOptions are options of ActiveMQ's TCP and failover transports that no message depends on.
+// tuningOptions are options of ActiveMQ's TCP and failover transports that do not affect message
+// delivery.
 var tuningOptions = append([]string{
 	"connectionTimeout", "soTimeout", "soWriteTimeout", "soLinger", "keepAlive", "tcpNoDelay", "socketBufferSize", "ioBufferSize", "trace", "daemon",
 	"closeAsync", "useLocalHost", "useInactivityMonitor", "useKeepAlive", "keepAliveResponseRequired", "dynamicManagement", "diffServ", "typeOfService",
@@ -267,7 +269,7 @@ var tuningOptions = append([]string{
 	"warnAfterReconnectAttempts", "priorityURIs", "backupPoolSize", "maxCacheSize", "reconnectSupported", "updateURIsURL",
 }, failoverOptions...)
 
-const tunesConnections = "it tunes ActiveMQ's own connections"
+const tunesConnections = "it tunes ActiveMQ's own transport implementation"
 
 // ignoreOptions notes the options of an address or of a nested failover URI that have no effect.
 func (n *Network) ignoreOptions(scheme, query string) {
@@ -303,7 +305,7 @@ func withoutAddressOptions(scheme, query string) string {
 	}), "&")
 }
 
-// options takes those of an address that change more than the speed of ActiveMQ's own client.
+// options applies the address options that have an effect. Tuning options are skipped.
 func (b *NetworkBroker) options(query string) error {
 	for option := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(option, "=")
@@ -325,7 +327,7 @@ func (b *NetworkBroker) options(query string) error {
 	return nil
 }
 
-// networkOptions judges the options behind the list of brokers.
+// networkOptions reads the options after the list of brokers.
 func (l *loader) networkOptions(of *Finding, query, path string) {
 	for option := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(option, "=")
@@ -347,10 +349,10 @@ func (l *loader) networkOptions(of *Finding, query, path string) {
 	}
 }
 
-// passing are options of ActiveMQ's failover transport, which a list of brokers may have.
+// failoverOptions are options of ActiveMQ's failover transport that may follow a list of brokers.
 var failoverOptions = []string{"randomize", "startupMaxReconnectAttempts", "timeout", "backup", "priorityBackup", "trackMessages", "jms", "updateURIsSupported"}
 
-// A composite is a URI with others in it: scheme:(part,part)?query.
+// A composite is a URI that contains other URIs: scheme:(part,part)?query.
 type composite struct {
 	text   string // as it was written
 	scheme string
@@ -365,13 +367,14 @@ func (c *composite) queryOf(scheme string) string {
 	return ""
 }
 
-// parseComposite reads one. Line breaks and blanks do not count: lists of brokers have them.
+// parseComposite parses a composite URI. It ignores white space, which is common in lists of
+// brokers.
 func parseComposite(text string) (composite, error) {
 	text = strings.Join(strings.Fields(text), "")
 	scheme, rest, ok := strings.Cut(text, ":")
 	c := composite{text: text, scheme: strings.ToLower(scheme)}
 	if !ok || scheme == "" {
-		return c, fmt.Errorf("%q is not a URI: want static:(tcp://host:61616)", clip(text))
+		return c, fmt.Errorf("%q is not a URI: expected static:(tcp://host:61616)", clip(text))
 	}
 	if list := strings.TrimPrefix(rest, "//"); slices.Contains([]string{"static", "masterslave"}, c.scheme) && !strings.HasPrefix(list, "(") {
 		rest = "(" + list + ")"
@@ -379,7 +382,7 @@ func parseComposite(text string) (composite, error) {
 	var err error
 	c.parts, c.query, err = brokerurl.SplitNested(rest)
 	if trailing, ok := errors.AsType[*brokerurl.TrailingError](err); ok {
-		return c, fmt.Errorf("%q: only ?options may follow the bracket, and there is %q", clip(text), clip(trailing.Text))
+		return c, fmt.Errorf("%q: only ?options may follow the closing parenthesis, not %q", clip(text), clip(trailing.Text))
 	}
 	switch {
 	case errors.Is(err, brokerurl.ErrEmpty):
@@ -390,14 +393,14 @@ func parseComposite(text string) (composite, error) {
 	return c, nil
 }
 
-// networks settles what the connections to other brokers need of the rest of the file.
+// networks completes the network connectors with settings from the rest of the file.
 func (l *loader) networks() {
 	cfg := l.target.cfg
 	if len(cfg.Networks) == 0 {
 		return
 	}
 	if l.last("broker.name") == nil {
-		l.report.add(Finding{Line: cfg.Networks[0].Line, What: "broker brokerName", Warning: true, Reason: "the brokers of a network need names of their own, and this one is called " + cfg.BrokerName})
+		l.report.add(Finding{Line: cfg.Networks[0].Line, What: "broker brokerName", Warning: true, Reason: "each broker in a network needs a unique name, but this broker has the default name " + cfg.BrokerName})
 	}
 	stores := l.clientStores()
 	for i := range cfg.Networks {
@@ -415,8 +418,8 @@ func (n *Network) secure() bool {
 	return slices.ContainsFunc(n.Brokers, func(b NetworkBroker) bool { return b.TLS })
 }
 
-// clientStores are the stores of the <sslContext>, or of Java's options, for connections of
-// this broker to others.
+// clientStores returns the key store and trust store for outgoing connections, from the
+// <sslContext> or else from the JVM options.
 func (l *loader) clientStores() sslcontext.Client {
 	s := l.target.ssl
 	if s.line == 0 {

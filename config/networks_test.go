@@ -33,12 +33,12 @@ func TestNetworks(t *testing.T) {
 	}
 }
 
-// Where a URI is none, the error says what is wanted.
+// The error for an invalid network URI shows the expected syntax.
 func TestNetworkURIs(t *testing.T) {
 	for uri, want := range map[string]string{
-		"": "want uri", "tcp://a:61616": "", "failover:(tcp://a,tcp://b)": "", "static://tcp://a:61616": "", "static:tcp://a:61616,tcp://b": "", "static:failover:(tcp://a,tcp://b)?randomize=false": "", "STATIC:(nio://a)": "",
-		"static:(tcp://a": "not closed", "static:()": "names no broker", "static:(tcp://a)x": "only ?options", "static:(stomp://a)": "want tcp://", "masterslave:(tcp://a)": "want the master and its slaves",
-		"static:(tcp://a:0)": "no host and port", "static:(tcp://a:x)": "want a number", "static:(failover:(tcp://a,ssl://b))": "or none", "a:61616": "want tcp://",
+		"": "expected uri", "tcp://a:61616": "", "failover:(tcp://a,tcp://b)": "", "static://tcp://a:61616": "", "static:tcp://a:61616,tcp://b": "", "static:failover:(tcp://a,tcp://b)?randomize=false": "", "STATIC:(nio://a)": "",
+		"static:(tcp://a": "not closed", "static:()": "names no broker", "static:(tcp://a)x": "only ?options", "static:(stomp://a)": "expected tcp://", "masterslave:(tcp://a)": "list the master and its slaves",
+		"static:(tcp://a:0)": "no host and port", "static:(tcp://a:x)": "expected a number", "static:(failover:(tcp://a,ssl://b))": "or none", "a:61616": "expected tcp://",
 		"static:(tcp://a?wireFormat.maxInactivityDuration=soon)": "maxInactivityDuration", "static:(tcp://a?keyStorePassword=s3cret,)": "",
 	} {
 		_, report, err := Load(Sources{document: []byte(`<broker><networkConnectors><networkConnector uri="` + uri + `"/></networkConnectors></broker>`)})
@@ -93,7 +93,7 @@ func TestNetworkOptions(t *testing.T) {
 	}
 }
 
-// What lets messages go back to consumers at another broker is a part of the policy.
+// The settings for replaying messages to another broker are part of the destination policy.
 func TestReplay(t *testing.T) {
 	cfg, report := reportOf(t, `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue=">"><networkBridgeFilterFactory>
 		<conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true" replayDelay="500"/></networkBridgeFilterFactory></policyEntry></policyEntries></policyMap></destinationPolicy></broker>`)

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// checkPattern refuses what cannot be one.
+// checkPattern rejects an empty, overlong or multi-line destination pattern.
 func checkPattern(p string) error {
 	if p == "" || len(p) > maxName || strings.ContainsAny(p, "\r\n\x00") {
-		return fmt.Errorf("%q is not a pattern of destinations: want 1 to %d characters on one line", clip(p), maxName)
+		return fmt.Errorf("%q is not a destination pattern: expected 1 to %d characters on one line", clip(p), maxName)
 	}
 	return nil
 }
 
-// misread tells of a pattern that does not mean what its author probably
-// thinks, or "", and whether it can match at all.
+// patternWarning returns a warning if a pattern probably does not mean what its author intended, or
+// "". It also reports whether the pattern can match any name.
 func patternWarning(p string) (reason string, matches bool) {
 	if reason := foreignSyntaxWarning(p); reason != "" {
 		return reason, true
@@ -23,20 +23,20 @@ func patternWarning(p string) (reason string, matches bool) {
 	for i, e := range elements {
 		switch {
 		case e == ">" && i < len(elements)-1:
-			return "it can never match: > means the rest, so it has to be the last element", false
+			return "the pattern can never match: > matches the rest of a name, so it must be the last element", false
 		case e == "":
-			return "it matches only names with an empty element: look at the dots", true
+			return "the pattern matches only names with an empty element: check the dots", true
 		case e != "*" && e != ">" && strings.ContainsAny(e, "*>"):
-			return fmt.Sprintf("* and > stand for whole elements: this matches only a name that has %q in it", clip(e)), true
+			return fmt.Sprintf("* and > are wildcards only as whole elements: this pattern matches only names that contain %q", clip(e)), true
 		case strings.TrimSpace(e) != e:
-			return fmt.Sprintf("blanks belong to the name: this matches only one that has %q in it", clip(e)), true
+			return fmt.Sprintf("spaces are part of the name: this pattern matches only names that contain %q", clip(e)), true
 		}
 	}
 	return "", true
 }
 
-// otherSpelling tells of a name that is written as other programs would have it,
-// and means something else here, or "".
+// foreignSyntaxWarning returns a warning if a name uses the syntax of another broker that means
+// something else here, or "".
 func foreignSyntaxWarning(name string) string {
 	kind, rest := "", ""
 	if i := strings.IndexAny(name, ":/"); i > 0 {
@@ -44,22 +44,20 @@ func foreignSyntaxWarning(name string) string {
 	}
 	switch {
 	case strings.Contains(name, ";"):
-		return "; separates nothing: this is one name; several are separated by commas"
+		return "; is not a separator, so this is one name: separate names with commas"
 	case (kind == "queue" || kind == "topic") && rest != "":
-		return fmt.Sprintf("%q belongs to the name: write %s alone if that is meant", name[:len(name)-len(rest)], rest)
+		return fmt.Sprintf("%q is part of the name: write %s alone if that is what you mean", name[:len(name)-len(rest)], rest)
 	case strings.HasSuffix(name, ".#"):
-		return "# stands for itself: the rest of a name is >"
+		return "# is not a wildcard: use > to match the rest of a name"
 	}
 	return ""
 }
 
-// prefixes are how the clients of different protocols write the kind of a
-// destination before its name.
+// prefixes maps the prefixes that clients put before a destination name to the destination kind.
 var prefixes = map[string]Kind{"queue://": Queue, "/queue/": Queue, "topic://": Topic, "/topic/": Topic}
 
-// bareName returns the name of a destination without the prefix that clients
-// write before it, and without the options behind it, which are for clients. kind
-// is what the file says of it, empty if it says nothing.
+// bareName returns a destination name without the prefix and the options that clients use. kind is
+// the kind that the file specifies, or empty.
 func bareName(text string, kind Kind) (string, error) {
 	name := strings.TrimSpace(text)
 	if refers(name) {
@@ -70,7 +68,7 @@ func bareName(text string, kind Kind) (string, error) {
 			continue
 		}
 		if kind != "" && kind != of {
-			return "", fmt.Errorf("%q is a %s, and a %s is wanted: write the name alone", clip(text), of, kind)
+			return "", fmt.Errorf("%q is a %s, but a %s is expected: write the name alone", clip(text), of, kind)
 		}
 		name = name[len(prefix):]
 		break

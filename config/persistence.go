@@ -1,17 +1,17 @@
 package config
 
-// persistence takes up what is inside <persistenceAdapter>.
+// persistence reads the content of <persistenceAdapter>.
 func (l *loader) persistence(e *element, path string) {
 	for _, c := range e.children {
 		if l.adapters++; l.adapters > 1 {
-			l.finding(c, Refused, "a second persistence adapter: a broker has one")
+			l.finding(c, Refused, "a second persistence adapter: a broker can have only one")
 			continue
 		}
 		l.childrenOf(&element{name: e.name, line: e.line, children: []*element{c}}, path)
 	}
 }
 
-// adapter takes up one of the persistence adapters that are understood.
+// adapter reads a supported persistence adapter.
 func (l *loader) adapter(e *element, path string) {
 	l.target.cfg.Store.Adapter = e.name
 	l.attributesAndChildren(e, path)

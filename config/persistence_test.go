@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestStoresOfOneBroker: each store that ActiveMQ can have without a database becomes this one.
+// Each ActiveMQ store that needs no database is mapped to a single node with Quorate's store.
 func TestStoresOfOneBroker(t *testing.T) {
 	for adapter, dir := range map[string]string{
 		`<kahaDB directory="/srv/mq"/>`: "/srv/mq",
@@ -30,8 +30,8 @@ func TestStoresOfOneBroker(t *testing.T) {
 	}
 }
 
-// TestMissingStoreIsNamedOnce: a file below ${activemq.conf} that is missing is looked for, and
-// named, in that directory, from wherever the command runs.
+// The error for a missing file below ${activemq.conf} has the correct path, regardless of the
+// working directory.
 func TestMissingStoreIsNamedOnce(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir("conf", 0o755); err != nil {

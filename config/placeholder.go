@@ -9,33 +9,32 @@ import (
 	"github.com/quorate/quorate/jasypt"
 )
 
-// What expanding ${…} may cost at most.
+// Limits on the cost of expanding ${…}.
 const (
 	maxExpansionDepth = 16
 	maxExpanded       = 64 << 10
 	maxReplaced       = 10_000
 )
 
-// placeholders resolves ${name} and ${name:default} as Spring's configurers do. A
-// definition on the command line (-Dname=value) always wins. Then come property
-// files, the properties inside the configurer, and the environment, in an order
-// that depends on the configurer; and at last what a start script of ActiveMQ
-// would define: activemq.data and its like.
+// placeholders resolves ${name} and ${name:default} as Spring's configurers do. A command-line
+// definition (-Dname=value) has the highest precedence. Next come property files, the configurer's
+// inline properties and the environment, in an order that depends on the configurer. Last come the
+// properties that ActiveMQ's start script defines, such as activemq.data.
 type placeholders struct {
 	define  map[string]string
 	files   map[string]string
 	local   map[string]string // written inside the configurer
-	system  map[string]string // properties of Java, which count as part of the environment
+	system  map[string]string // Java system properties, which rank with the environment
 	environ func(string) (string, bool)
 	builtin map[string]string
 
-	environFirst bool // the newer configurers ask the environment before the files
+	environFirst bool // the newer configurers check the environment before the files
 	localFirst   bool // localOverride
-	relaxed      bool // the newer ones also find a.b-c as A_B_C in the environment
+	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment
 
-	used     map[string]bool                // names that were asked for
-	replaced int                            // placeholders of the present text
-	decrypt  func(v string) (string, error) // opens ENC(…); nil: nothing does
+	used     map[string]bool                // names that were looked up
+	replaced int                            // placeholders replaced in the current text
+	decrypt  func(v string) (string, error) // decrypts ENC(…); may be nil
 }
 
 func (p *placeholders) lookup(name string) (string, bool) {
@@ -78,21 +77,22 @@ func (p *placeholders) variable(name string) (string, bool) {
 	return "", false
 }
 
-// A formError is why a placeholder is not understood. It quotes the file, which may have a
-// secret there.
+// A formError describes a malformed placeholder. It quotes text from the file, which may be a
+// secret.
 type formError struct{ text string }
 
 func (e *formError) Error() string { return e.text }
 
-// discreet returns an error about a secret without what it quotes.
+// withoutQuotedText replaces a formError with an error that does not quote the file. Use it for
+// secret values.
 func withoutQuotedText(err error) error {
 	if _, quotes := errors.AsType[*formError](err); quotes {
-		return errors.New("a placeholder in it is not understood: want ${name} or ${name:default}")
+		return errors.New("the value has a malformed placeholder: expected ${name} or ${name:default}")
 	}
 	return err
 }
 
-// expand gives the text with every placeholder replaced.
+// expand returns text with every placeholder replaced.
 func (p *placeholders) expand(text string) (string, error) {
 	p.replaced = 0
 	return p.expandAt(text, 0)
@@ -100,7 +100,7 @@ func (p *placeholders) expand(text string) (string, error) {
 
 func (p *placeholders) expandAt(text string, depth int) (string, error) {
 	if depth > maxExpansionDepth {
-		return "", fmt.Errorf("placeholders refer to each other more than %d deep", maxExpansionDepth)
+		return "", fmt.Errorf("placeholders refer to each other more than %d levels deep", maxExpansionDepth)
 	}
 	var out strings.Builder
 	for {
@@ -130,13 +130,13 @@ func (p *placeholders) expandAt(text string, depth int) (string, error) {
 	return out.String(), nil
 }
 
-// one resolves what stands between the braces.
+// one resolves the text between the braces of one placeholder.
 func (p *placeholders) one(body string, depth int) (string, error) {
-	if p.replaced++; p.replaced > maxReplaced { // they may all be empty
-		return "", fmt.Errorf("it has more than %d placeholders within placeholders", maxReplaced)
+	if p.replaced++; p.replaced > maxReplaced { // empty values would never reach the size limit
+		return "", fmt.Errorf("the value has more than %d nested placeholders", maxReplaced)
 	}
 	name, def, hasDefault := strings.Cut(body, ":")
-	if strings.Contains(name, "${") { // the name itself is composed
+	if strings.Contains(name, "${") { // the name contains placeholders
 		whole, err := p.expandAt(body, depth+1)
 		if err != nil {
 			return "", err
@@ -145,27 +145,27 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 	}
 	if v, ok := p.lookup(strings.TrimSpace(name)); ok {
 		if _, encrypted := jasypt.Unwrap(v); encrypted && p.decrypt != nil {
-			return p.decrypt(v) // in which ${ is what it is
+			return p.decrypt(v) // ${ in the plaintext is literal
 		}
 		return p.expandAt(v, depth+1)
 	}
 	if hasDefault {
 		if form := otherForm(name, def); form != "" {
-			return "", &formError{fmt.Sprintf("${%s:%s} is the form of another program: write %s", name, def, form)}
+			return "", &formError{fmt.Sprintf("${%s:%s} is the syntax of another program: write %s", name, def, form)}
 		}
 		return p.expandAt(def, depth+1)
 	}
 	if form := otherForm(name, ""); form != "" {
-		return "", fmt.Errorf("${%s} is the form of another program: write %s", name, form)
+		return "", fmt.Errorf("${%s} is the syntax of another program: write %s", name, form)
 	}
-	return "", fmt.Errorf("${%s} is not defined: give -D%s=…, an environment variable, a property file, or ${%s:default}", name, name, name)
+	return "", fmt.Errorf("${%s} is not defined: use -D%s=…, an environment variable, a property file, or ${%s:default}", name, name, name)
 }
 
-// otherSources are the words by which other programs say where a value is from.
+// otherSources are the source prefixes in the placeholders of other programs, as in ${env:NAME}.
 var otherSources = []string{"env", "ENV", "sys", "sysenv", "java", "systemProperties", "systemEnvironment"}
 
-// otherForm returns how a placeholder is written here that a shell or another
-// program would understand, or "".
+// otherForm returns the Quorate spelling of a placeholder that uses the syntax of a shell or
+// another program. It returns "" for any other placeholder.
 func otherForm(name, def string) string {
 	if slices.Contains(otherSources, strings.TrimSpace(name)) && def != "" {
 		return "${" + def + "}"
@@ -176,14 +176,14 @@ func otherForm(name, def string) string {
 	if source, rest, ok := strings.Cut(name, "["); ok && slices.Contains(otherSources, source) {
 		return "${" + strings.Trim(rest, `]'"`) + "}"
 	}
-	if def != "" && strings.ContainsRune("-=?+", rune(def[0])) && strings.Trim(def[1:], "0123456789") != "" && // -1 is a default,
-		!strings.Contains(def[1:], "=") { // and so are options of a URI
+	if def != "" && strings.ContainsRune("-=?+", rune(def[0])) && strings.Trim(def[1:], "0123456789") != "" && // -1 is a valid default,
+		!strings.Contains(def[1:], "=") { // and so are URI options
 		return fmt.Sprintf("${%s:%s}", name, def[1:])
 	}
 	return ""
 }
 
-// closing gives the length of the text up to the brace that closes it, or -1.
+// closing returns the index of the brace that closes the current placeholder, or -1.
 func closing(text string) int {
 	open := 1
 	for i := 0; i < len(text); i++ {

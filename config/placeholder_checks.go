@@ -9,11 +9,12 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// remark finds a comment behind a property's value, where Java knows none.
+// trailingComment matches a comment after a property value. Java treats such text as part of the
+// value.
 var trailingComment = regexp.MustCompile(`\s[#!]\s`)
 
-// definitions looks whether what was defined for placeholders is used, and as it
-// was meant.
+// checkDefinitions reports -D definitions that are not used, and property values that contain
+// quotes or a trailing comment.
 func (l *loader) checkDefinitions() {
 	used := map[string]bool{}
 	if l.props != nil {
@@ -25,7 +26,7 @@ func (l *loader) checkDefinitions() {
 		if used[name] || strings.HasPrefix(name, sslcontext.JavaPrefix) || strings.HasPrefix(name, zkPrefix) {
 			continue
 		}
-		f := Finding{What: "-D" + name, Verdict: Ignored, Reason: "nothing in the file uses it"}
+		f := Finding{What: "-D" + name, Verdict: Ignored, Reason: "the configuration does not use this property"}
 		if n := nearest(name, names); n != "" {
 			f.Reason += "; did you mean " + n + "?"
 		}
@@ -37,7 +38,7 @@ func (l *loader) checkDefinitions() {
 	for _, name := range names {
 		v, ok := l.props.files[name]
 		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
-			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a remark in it, which belong to the value, as in ActiveMQ"})
+			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})
 		}
 	}
 }

@@ -1,26 +1,25 @@
 package config
 
-// stamp takes up the timeStampingBrokerPlugin.
+// stamp reads the timeStampingBrokerPlugin.
 func (l *loader) stamp(e *element, path string) {
 	l.target.cfg.Messaging.Stamp.On = true
 	l.attributesAndChildren(e, path)
 }
 
-// drop takes up the discardingDLQBrokerPlugin, which drops everything unless it
-// is told otherwise.
+// drop reads the discardingDLQBrokerPlugin, which by default discards all dead-lettered messages.
 func (l *loader) drop(e *element, path string) {
 	l.target.cfg.Messaging.Drop = Drop{All: true, TempQueues: true, TempTopics: true, Line: e.line}
 	l.attributesAndChildren(e, path)
 	if d := l.target.cfg.Messaging.Drop; d.All {
 		l.report.add(Finding{Line: e.line, What: "discardingDLQBrokerPlugin dropAll", Warning: true,
-			Reason: "no message that cannot be delivered is kept, on any destination, whatever the other attributes say"})
+			Reason: "undeliverable messages of all destinations are discarded, regardless of the other attributes"})
 	}
 }
 
-// startup takes up a queue or topic of <destinations>.
+// startup reads a queue or topic in <destinations>.
 func (l *loader) startup(e *element, path string) {
 	if e.attr("physicalName")+e.attr("name") == "" {
-		l.finding(e, Refused, "it has no physicalName")
+		l.finding(e, Refused, "the physicalName attribute is missing")
 	}
 	l.attributesAndChildren(e, path)
 }

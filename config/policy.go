@@ -13,10 +13,9 @@ const (
 	TempTopic Kind = "tempTopic"
 )
 
-// A Policy is a policyEntry: what holds for the destinations of a kind whose
-// names match Pattern. It is complete; Said tells what of it was written. The
-// names of the keys under "policy." are those by which an operator is told of
-// the fields.
+// A Policy is a policyEntry: the settings for the destinations of one kind whose names match
+// Pattern. All defaults are applied, and Said records which attributes the file sets. Operators see
+// the fields under the names of the "policy." keys.
 type Policy struct {
 	Kind    Kind   // empty in the default entry
 	Pattern string // ActiveMQ's wildcards: . separates, * is one element, > the rest
@@ -29,35 +28,34 @@ type Policy struct {
 	DurableTopicPrefetch    int
 	QueueBrowserPrefetch    int
 	AllExclusive            bool
-	ConsumersBeforeDispatch int           // nothing is delivered before so many are there …
-	TimeBeforeDispatch      time.Duration // … or so long after the first
+	ConsumersBeforeDispatch int           // dispatch starts when the queue has this many consumers,
+	TimeBeforeDispatch      time.Duration // or this long after the first consumer
 	UseConsumerPriority     bool
 
 	// Consumers at other brokers of a network.
-	Replay      bool // messages go back to a broker where they have been, while nobody consumes here
+	Replay      bool // send messages back to a broker they came from while there is no local consumer
 	ReplayDelay time.Duration
 
 	// Order.
 	Prioritized bool
 	StrictOrder bool
 
-	// Redelivery by the broker. A Redelivery that holds for the same
-	// destination wins.
-	MaxRedeliveries     int // deliveries after the first before a message is dead; -1: no limit
+	// Redelivery by the broker. A Redelivery entry that matches the destination takes precedence.
+	MaxRedeliveries     int // redeliveries before a message is dead-lettered; -1 means no limit
 	RedeliveryDelay     time.Duration
-	NextRedeliveryDelay time.Duration // from the second on; 0: as the first
-	RedeliveryBackOff   float64       // of the delay, from one to the next; 1: the same
-	MaxRedeliveryDelay  time.Duration // 0: no bound
+	NextRedeliveryDelay time.Duration // from the second redelivery on; 0 means RedeliveryDelay
+	RedeliveryBackOff   float64       // factor from one delay to the next; 1 keeps the delay constant
+	MaxRedeliveryDelay  time.Duration // 0 means no limit
 	DeadLetter          DeadLetter
 
 	// Expiry.
-	ExpirePeriod time.Duration // between two scans; 0: none
-	ExpirePage   int           // messages that one scan looks at
+	ExpirePeriod time.Duration // between scans; 0 disables them
+	ExpirePage   int           // messages per scan
 
 	// Memory of the master.
 	WindowMessages int
 	WindowBytes    int64
-	PendingBytes   int64 // of a destination's non-persistent messages before they spill to disk
+	PendingBytes   int64 // memory for a destination's non-persistent messages before they spill to disk
 
 	// Limits of a queue. 0: none.
 	QueueMessages       int
@@ -66,8 +64,8 @@ type Policy struct {
 	ProducerFlowControl bool
 
 	// Subscriptions to topics.
-	PendingLimit      int     // messages; -1: no bound
-	PendingRate       float64 // above 0: the limit is this many times the prefetch
+	PendingLimit      int     // messages; -1 means no limit
+	PendingRate       float64 // if positive, the limit is this multiple of the prefetch
 	Eviction          string  // name of the strategy's element
 	EvictionProperty  string
 	Recovery          string // name of the policy's element
@@ -81,34 +79,33 @@ type Policy struct {
 	// Housekeeping.
 	GCInactive      bool
 	InactiveTimeout time.Duration
-	MaxDestinations int // 0: no bound
+	MaxDestinations int // 0 means no limit
 
 	Advise Advise
 }
 
-// Said tells on which line each attribute was written that was, by the last
-// part of the key's name.
+// Said maps each attribute that the file sets to its line. The map key is the last part of the
+// configuration key's name.
 type Said map[string]int
 
-// DeadLetter says where messages go that cannot be delivered.
+// DeadLetter configures where undeliverable messages go.
 type DeadLetter struct {
 	Kind                 string // shared, individual or discarding
-	Queue                string // of the shared one
-	QueuePrefix          string // of the individual ones, as the rest
+	Queue                string // for the shared strategy
+	QueuePrefix          string // this and the next six fields are for the individual strategy
 	QueueSuffix          string
 	TopicPrefix          string
 	TopicSuffix          string
 	TopicForQueues       bool
 	TopicForTopics       bool
 	PerDurable           bool
-	ProcessFailed        bool // what was delivered too often, or rejected
+	ProcessFailed        bool // dead-letter messages that were rejected or exceeded the redelivery limit
 	ProcessExpired       bool
 	ProcessNonPersistent bool
-	Expiration           time.Duration // 0: dead letters stay
+	Expiration           time.Duration // time to live in the DLQ; 0 means no expiry
 }
 
-// Slow says when a consumer is slow, and is disconnected then. 0: that does not
-// count.
+// Slow configures when a slow consumer is disconnected. A zero limit disables its criterion.
 type Slow struct {
 	Abort            bool
 	MaxCount         int
@@ -120,7 +117,7 @@ type Slow struct {
 	IgnoreNetworking bool
 }
 
-// Advise says which advisories are made beside those that always are.
+// Advise selects the optional advisories.
 type Advise struct {
 	SlowConsumers bool
 	FastProducers bool
@@ -133,19 +130,19 @@ type Advise struct {
 	IncludeBody   bool
 }
 
-// A Redelivery is an entry of the redeliveryPlugin: how often and when a message
-// of the destinations that it matches is delivered again.
+// A Redelivery is an entry of the redeliveryPlugin. It sets the number and the delays of
+// redeliveries for the matching destinations.
 type Redelivery struct {
 	Kind    Kind // empty in the default entry
 	Pattern string
 	Line    int
 	Said    Said
 
-	Max      int           // deliveries after the first; -1: no limit
+	Max      int           // redeliveries; -1 means no limit
 	Delay    time.Duration // before the first redelivery
-	Next     time.Duration // before the others, unless they back off
+	Next     time.Duration // before later redeliveries, without back-off
 	BackOff  float64       // factor from one delay to the next; 1: none
-	MaxDelay time.Duration // 0: no bound
+	MaxDelay time.Duration // 0 means no limit
 
-	exponential bool // useExponentialBackOff, without which BackOff means nothing
+	exponential bool // useExponentialBackOff; BackOff has no effect without it
 }

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// defaultEntries are read like the entries of their maps, and hold where none
-// of those matches.
+// defaultEntries maps the path of each default entry to the path of an ordinary entry, whose keys
+// it shares. A default entry applies if no other entry matches.
 var defaultEntries = map[string]string{
 	pathDefaultPolicy:     pathPolicy,
 	pathDefaultRedelivery: pathRedelivery,
 	pathDefaultPermission: pathPermission,
 }
 
-// maxPolicies bounds what each new destination is matched against.
+// maxPolicies limits the number of entries, because each new destination is matched against all of
+// them.
 const maxPolicies = 10_000
 
-// policyEntry takes up a policy. One that names several patterns is kept for
-// each of them.
+// policyEntry reads a policy. A policy with several patterns is stored once for each pattern.
 func (l *loader) policyEntry(e *element, path string) {
 	isDefault := l.isDefault
 	p := PolicyOf("", "")
@@ -44,13 +44,13 @@ func (l *loader) policyEntry(e *element, path string) {
 	}
 }
 
-// effects looks for values that need others to have an effect.
+// checkDependencies reports policy attributes that have no effect without another attribute.
 func (l *loader) checkDependencies(e *element, p *Policy) {
 	if line, ok := p.Said["consumersBeforeDispatchStarts"]; ok && p.ConsumersBeforeDispatch > 0 && p.TimeBeforeDispatch == 0 {
 		p.TimeBeforeDispatch, p.Said["timeBeforeDispatchStarts"] = time.Second, line // as ActiveMQ does
 	}
 	if p.Eviction == evictUnique && p.EvictionProperty == "" {
-		l.report.add(Finding{Line: p.Said["messageEvictionStrategy"], What: "<" + evictUnique + ">", Verdict: Refused, Reason: "it needs a propertyName"})
+		l.report.add(Finding{Line: p.Said["messageEvictionStrategy"], What: "<" + evictUnique + ">", Verdict: Refused, Reason: "the propertyName attribute is missing"})
 	}
 	_, evicts := p.Said["messageEvictionStrategy"]
 	for _, w := range []struct {
@@ -58,9 +58,9 @@ func (l *loader) checkDependencies(e *element, p *Policy) {
 		idle   bool
 		reason string
 	}{
-		{"gcInactiveDestinations", p.GCInactive && l.target.cfg.Messaging.PurgePeriod == 0, "nothing is deleted without schedulePeriodForDestinationPurge on <broker>"},
+		{"gcInactiveDestinations", p.GCInactive && l.target.cfg.Messaging.PurgePeriod == 0, "no destination is deleted without schedulePeriodForDestinationPurge on <broker>"},
 		{"overflow", p.Overflow != "reject" && p.QueueMessages == 0 && p.QueueBytes == 0, "a queue is never full without maxQueueMessages or maxQueueBytes"},
-		{"messageEvictionStrategy", evicts && p.PendingLimit < 0 && p.PendingRate == 0, "no message is lost without a pendingMessageLimitStrategy"},
+		{"messageEvictionStrategy", evicts && p.PendingLimit < 0 && p.PendingRate == 0, "no message is evicted without a pendingMessageLimitStrategy"},
 	} {
 		if w.idle {
 			l.report.add(Finding{Line: p.Said[w.attr], What: e.name + " " + w.attr, Warning: true, Reason: w.reason})
@@ -71,7 +71,7 @@ func (l *loader) checkDependencies(e *element, p *Policy) {
 // pathRetained is a recovery policy that adds retained messages to the policy inside it.
 const pathRetained = pathRecovery + "/retainedMessageSubscriptionRecoveryPolicy"
 
-// wrappedRecovery reads the policy inside pathRetained as if it stood alone.
+// wrappedRecovery reads the policy inside pathRetained as if it were not wrapped.
 func (l *loader) wrappedRecovery(e *element, _ string) {
 	l.normalizeCase(e, pathRecovery)
 	l.childrenOf(e, pathRecovery)
@@ -89,7 +89,7 @@ func (r *Redelivery) limitBackOff() {
 	}
 }
 
-// redeliveryPolicy takes up one of the redeliveryPlugin.
+// redeliveryPolicy reads one entry of the redeliveryPlugin.
 func (l *loader) redeliveryPolicy(e *element, path string) {
 	isDefault := l.isDefault
 	r := Redelivery{Line: e.line, Said: Said{}}
@@ -121,9 +121,8 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 	}
 }
 
-// matching gives what an entry of a map is for: patterns of queues and topics,
-// or the temporary ones. An entry that names nothing is for all queues and
-// topics.
+// matching returns the destinations that a map entry applies to: queue and topic patterns, or
+// temporary destinations. An entry that names none applies to all queues and topics.
 func (l *loader) matching(e *element) []Destination {
 	var out []Destination
 	for _, a := range e.attrs {
@@ -132,7 +131,7 @@ func (l *loader) matching(e *element) []Destination {
 		case Queue, Topic:
 			list := parseList(text)
 			if err == nil && len(list) == 0 {
-				err = fmt.Errorf("%s=%q names nothing, and the entry would be for everything", a.name, a.value)
+				err = fmt.Errorf("%s=%q names no destination, so the entry would apply to all destinations", a.name, a.value)
 			}
 			for _, p := range list {
 				if err == nil {
@@ -177,8 +176,8 @@ func (l *loader) matching(e *element) []Destination {
 	return out
 }
 
-// entryDestinations reads the <destination> of an entry, which says the same as the
-// attributes queue and topic.
+// entryDestinations reads the <destination> element of an entry, which is equivalent to the queue
+// and topic attributes.
 func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 	var out []Destination
 	for _, c := range e.children {
@@ -201,13 +200,12 @@ func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 		out = append(out, Destination{Kind: kind, Name: name, Line: c.line})
 	}
 	if out == nil {
-		return nil, errors.New("it names nothing, and the entry would be for everything: want <queue physicalName=\"…\"/>")
+		return nil, errors.New("the element is empty, so the entry would apply to all destinations: expected <queue physicalName=\"…\"/>")
 	}
 	return out, nil
 }
 
-// policies looks for entries that hold for nothing, or not for what they seem
-// to.
+// policies reports entries that never apply or whose patterns are probably mistakes.
 func (l *loader) policies() {
 	m := &l.target.cfg.Messaging
 	var ps, rs []Destination
@@ -221,11 +219,11 @@ func (l *loader) policies() {
 	l.entries("redeliveryPolicy", rs)
 	if d := m.DefaultPolicy; d != nil && has(ps, Queue, ">") && has(ps, Topic, ">") {
 		l.report.add(Finding{Line: d.Line, What: "<defaultEntry>", Warning: true,
-			Reason: `there are entries with queue=">" and topic=">": this one holds for temporary destinations only`})
+			Reason: `there are entries with queue=">" and topic=">", so the default entry applies only to temporary destinations`})
 	}
 }
 
-// entries judges the patterns of one map.
+// entries checks the patterns of one map.
 func (l *loader) entries(element string, ds []Destination) {
 	later := map[Destination]int{} // lines, by kind and pattern
 	for i := len(ds) - 1; i >= 0; i-- {
@@ -236,7 +234,7 @@ func (l *loader) entries(element string, ds []Destination) {
 		reason, matches := patternWarning(d.Name)
 		switch {
 		case shadowed:
-			f.Verdict, f.Reason = Ignored, fmt.Sprintf("the entry on %s is for the same pattern and comes later: that one holds, alone", l.report.line(line))
+			f.Verdict, f.Reason = Ignored, fmt.Sprintf("the later entry on %s has the same pattern and replaces this entry", l.report.line(line))
 		case !matches:
 			f.Verdict, f.Reason = Ignored, reason
 		case reason != "":

@@ -10,10 +10,10 @@ import (
 	"github.com/quorate/quorate/properties"
 )
 
-// maxPropertyFile bounds what is read of a property file.
+// maxPropertyFile is the maximum size of a property file.
 const maxPropertyFile = 1 << 20
 
-// readProperties reads a Java property file, which may be one of XML.
+// readProperties reads a Java property file in text or XML format.
 func readProperties(path string, into map[string]string) error {
 	f, err := os.Open(filepath.Clean(path))
 	if err != nil {
@@ -34,14 +34,14 @@ func readProperties(path string, into map[string]string) error {
 	return nil
 }
 
-// entries takes up a property file of XML: <properties><entry key="name">value</entry></properties>.
+// entries reads an XML property file: <properties><entry key="name">value</entry></properties>.
 func entries(data []byte, into map[string]string) error {
 	root, err := parseTree(data)
 	if err != nil {
 		return err
 	}
 	if root.name != "properties" {
-		return fmt.Errorf("its root element is <%s>: want <properties>", clip(root.name))
+		return fmt.Errorf("its root element is <%s>: expected <properties>", clip(root.name))
 	}
 	for _, e := range root.children {
 		if e.name == "entry" {
@@ -51,7 +51,7 @@ func entries(data []byte, into map[string]string) error {
 	return nil
 }
 
-// parseProperties takes up the properties of a text, of which the later ones win.
+// parseProperties adds the properties in text to into. Later properties override earlier ones.
 func parseProperties(text []byte, into map[string]string) {
 	for _, p := range properties.Parse(text) {
 		into[p.Name] = p.Value

@@ -6,31 +6,31 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// links looks whether what is said of TLS between nodes goes together.
+// checkReplicationTLS warns about replication TLS settings that have no effect.
 func (l *loader) checkReplicationTLS() {
 	s := &l.target.cfg.Store
 	s.TLS = s.TLS && s.Election != Alone
 	for _, key := range []string{"store.plainLinks", "store.certificateName"} {
 		if !s.TLS && l.precedence(key) > 0 && (s.PlainLinks || s.CertificateName != "") {
-			l.warn(key, `it has no effect, since links have no TLS: bind="ssl://…" is what encrypts them`)
+			l.warn(key, `it has no effect, because replication does not use TLS: enable TLS with bind="ssl://…"`)
 		}
 	}
 }
 
-// linkCertificates looks whether other nodes could link to this one.
+// checkReplicationCertificate checks that other nodes would accept this node's certificate.
 func (l *loader) checkReplicationCertificate(context *sslcontext.Context) {
 	if l.target.ssl.TrustStore.Path == "" {
-		l.amend("store.bind", Refused, "TLS between nodes takes a trustStore with their certificates, or with those of who has issued them. Write it into the <sslContext>")
+		l.amend("store.bind", Refused, "TLS between nodes requires a trustStore with the node certificates or their CA: add it to the <sslContext>")
 		return
 	}
 	host := l.target.cfg.Store.certificateHost()
 	context.Linked(host)
 	if err := context.Alike(host); err != nil {
-		l.warn("store.bind", "other nodes with the same trustStore will refuse this one: "+err.Error())
+		l.warn("store.bind", "other nodes with the same trustStore will refuse this node: "+err.Error())
 	}
 }
 
-// certified returns whom this node's certificate has to name.
+// certificateHost returns the host name that this node's certificate must contain.
 func (s *Store) certificateHost() string {
 	if s.CertificateName != "" {
 		return s.CertificateName

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// clustered loads a file with attributes of a <replicatedLevelDB> and an <sslContext>.
+// loadCluster loads a file with the given <replicatedLevelDB> attributes and <sslContext>.
 func loadCluster(t *testing.T, attributes, context string, change func(*Sources)) (*Config, string) {
 	t.Helper()
 	return withStores(t, `<sslContext>`+context+`</sslContext><persistenceAdapter><replicatedLevelDB `+attributes+`/></persistenceAdapter>
@@ -26,26 +26,26 @@ func TestReplicationOverTLS(t *testing.T) {
 		}
 	}
 	cfg, report := loadCluster(t, localPeers+`bind="ssl://localhost:7001"`, sslStore, func(src *Sources) { src.Flags["bind"] = "localhost:7002" })
-	if cfg == nil || !cfg.Store.TLS || !strings.Contains(report, "mapped: --bind=localhost:7002: with TLS, as the file has it") {
-		t.Errorf("a flag takes TLS away: %s", report)
+	if cfg == nil || !cfg.Store.TLS || !strings.Contains(report, "mapped: --bind=localhost:7002: TLS stays enabled, as configured in the file") {
+		t.Errorf("a flag disables TLS: %s", report)
 	}
 	if cfg, report = loadCluster(t, localPeers+`bind="tcp://localhost:7001"`, sslStore, nil); cfg == nil || cfg.Store.TLS || cfg.SSL != nil {
 		t.Errorf("without TLS: %s", report)
 	}
 }
 
-// TestLinksThatWouldNotHold: one clear line each, which says what to write.
+// Each invalid replication TLS setting is reported in one line that says how to fix it.
 func TestInvalidReplicationTLS(t *testing.T) {
 	const ssl = localPeers + `bind="ssl://localhost:7001" `
 	for _, c := range []struct{ attributes, context, want string }{
-		{ssl, `<sslContext trustStore="trust.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS takes a certificate, and none is named: no node could be linked`},
-		{ssl, `<sslContext keyStore="broker.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS between nodes takes a trustStore`},
-		{ssl + `certificateName="node"`, sslStore, `other nodes with the same trustStore will refuse this one: the certificate of CN=broker is for localhost, 127.0.0.1, and not for node`},
-		{ssl, `<sslContext keyStore="old.pem" trustStore="trust.pem"/>`, `other nodes with the same trustStore will refuse this one: the certificate of CN=old: x509: certificate has expired`},
-		{ssl + `certificateName="no de"`, sslStore, `refused: replicatedLevelDB certificateName="no de": "no de": a host name holds`},
-		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, since links have no TLS`},
-		{`peers="ssl://localhost:7001,ssl://localhost:7002" bind="localhost:7001"`, sslStore, `bind="ssl://…" encrypts the links between nodes`},
-		{`zkAddress="ssl://localhost:7001"`, sslStore, `zkSecure="true" what goes to ZooKeeper`},
+		{ssl, `<sslContext trustStore="trust.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS requires a certificate, but none is configured: the nodes cannot connect to each other`},
+		{ssl, `<sslContext keyStore="broker.pem"/>`, `refused: replicatedLevelDB bind="ssl://localhost:7001": TLS between nodes requires a trustStore`},
+		{ssl + `certificateName="node"`, sslStore, `other nodes with the same trustStore will refuse this node: the certificate of CN=broker is valid for localhost, 127.0.0.1, but not for node`},
+		{ssl, `<sslContext keyStore="old.pem" trustStore="trust.pem"/>`, `other nodes with the same trustStore will refuse this node: the certificate of CN=old: x509: certificate has expired`},
+		{ssl + `certificateName="no de"`, sslStore, `refused: replicatedLevelDB certificateName="no de": "no de": a host name may contain only`},
+		{localPeers + `bind="localhost:7001" plainLinks="true"`, sslStore, `plainLinks="true": warning: it has no effect, because replication does not use TLS`},
+		{`peers="ssl://localhost:7001,ssl://localhost:7002" bind="localhost:7001"`, sslStore, `bind="ssl://…" to encrypt replication`},
+		{`zkAddress="ssl://localhost:7001"`, sslStore, `zkSecure="true" to encrypt ZooKeeper connections`},
 	} {
 		if _, report := loadCluster(t, c.attributes, c.context, nil); !strings.Contains(report, c.want) {
 			t.Errorf("%s %s\ngot  %s\nwant %s", c.attributes, c.context, report, c.want)
@@ -53,7 +53,7 @@ func TestInvalidReplicationTLS(t *testing.T) {
 	}
 }
 
-// TestZooKeeperOverTLS: options of ZooKeeper's own client mean what they mean there.
+// The properties of ZooKeeper's Java client have their usual meaning.
 func TestZooKeeperOverTLS(t *testing.T) {
 	const zk = `zkAddress="localhost:2281" hostname="localhost"`
 	options := func(words ...string) func(*Sources) {
@@ -73,17 +73,17 @@ func TestZooKeeperOverTLS(t *testing.T) {
 		t.Errorf("with stores of its own: %+v\n%s", cfg, report)
 	}
 	if cfg, report = loadCluster(t, zk+` zkSecure="false"`, "", options("client.secure=true")); cfg == nil || cfg.Store.ZK.SSL != nil {
-		t.Errorf("the file says no: %s", report)
+		t.Errorf("zkSecure=false does not take precedence: %s", report)
 	}
 	if cfg, report = loadCluster(t, zk, "", options("ssl.keyStore.location=/nowhere")); cfg == nil || cfg.Store.ZK.SSL != nil {
-		t.Errorf("nobody asks for TLS: %s", report)
+		t.Errorf("TLS is enabled without client.secure: %s", report)
 	}
 	for _, c := range []struct{ option, want string }{
 		{"client.secure=perhaps", `refused: -Dzookeeper.client.secure=perhaps: "perhaps" is neither true nor false`},
 		{"ssl.keyStore.location=/nowhere", "refused: -Dzookeeper.ssl.keyStore.location: keyStore /nowhere: no such file or directory"},
 		{"ssl.keyStore.passwordPath=/nowhere", "no such file or directory"},
-		{"ssl.ocsp=true", "ignored: -Dzookeeper.ssl.ocsp=true: nobody is asked whether a certificate is revoked"},
-		{"sasl.client=false", "ignored: -Dzookeeper.sasl.client=false: it is for ZooKeeper's client in Java"},
+		{"ssl.ocsp=true", "ignored: -Dzookeeper.ssl.ocsp=true: OCSP is not supported"},
+		{"sasl.client=false", "ignored: -Dzookeeper.sasl.client=false: it applies only to ZooKeeper's Java client"},
 	} {
 		if _, report := loadCluster(t, zk+` zkSecure="true"`, "", options(c.option)); !strings.Contains(report, c.want) {
 			t.Errorf("%s\ngot  %s\nwant %s", c.option, report, c.want)

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// Verdict says what became of an element, an attribute, a flag or a variable.
+// A Verdict says how the loader treated an element, an attribute, a flag or a variable.
 type Verdict uint8
 
 // The verdicts.
 const (
-	Honoured Verdict = iota // means what it means in ActiveMQ
-	Mapped                  // means something close, or stronger; the reason tells
-	Ignored                 // has no effect; the reason tells
-	Refused                 // taking it up or leaving it out would break a promise: the node does not start
+	Honoured Verdict = iota // has the same meaning as in ActiveMQ
+	Mapped                  // has a similar or stronger meaning; see the reason
+	Ignored                 // has no effect; see the reason
+	Refused                 // can be neither applied nor ignored safely; the node does not start
 )
 
-// String gives the word that reports print.
+// String returns the word that reports print.
 func (v Verdict) String() string {
 	return [...]string{"honoured", "mapped", "ignored", "refused"}[v]
 }
 
 // A Finding is one line of a report.
 type Finding struct {
-	Line    int    // in the file; 0 for a flag, a variable or what is missing
+	Line    int    // line in the file; 0 for a flag, a variable or a missing setting
 	What    string // `replicatedLevelDB replicas="3"`, `<kahaDB>`, `--replicas=3`, `QUORATE_REPLICAS=3`; secrets masked
 	Verdict Verdict
-	Warning bool // honoured or mapped, and yet to be looked at
+	Warning bool // the setting is honoured or mapped, but needs attention
 	Reason  string
 
 	key    string // name of the key that it set
-	cause  bool   // may be why others are refused
-	option bool   // of Java, and without effect here
+	cause  bool   // may be the cause of other refusals
+	option bool   // a JVM option that has no effect
 }
 
 // name returns the flag or variable that set a value.
@@ -42,13 +42,13 @@ func (f *Finding) name() string {
 	return name
 }
 
-// A Report tells what became of everything that a configuration contains, in
-// the order of the file; flags and variables follow.
+// A Report lists the verdict on every part of a configuration, in file order. Flags and variables
+// come last.
 type Report struct {
 	File     string // as given; empty without one
 	Findings []Finding
 
-	imported []string // names of further files, see At
+	imported []string // names of the imported files; see At
 
 	relativeStore bool // see Config.StoreIsRelative
 
@@ -56,21 +56,21 @@ type Report struct {
 	read       []string // paths of the files that were read
 }
 
-// Refused gives the findings that keep a node from starting.
+// Refused returns the findings that prevent the node from starting.
 func (r *Report) Refused() []Finding {
 	return r.filter(func(f Finding) bool { return f.Verdict == Refused })
 }
 
-// Warnings gives what an operator should see at start: what is ignored, and
-// what is marked as a warning.
+// Warnings returns the findings to show at startup: ignored settings and warnings.
 func (r *Report) Warnings() []Finding {
 	return r.filter(func(f Finding) bool { return f.Verdict == Ignored || f.Warning })
 }
 
-// Options returns the options for Java that have no effect, with what replaces them.
+// Options returns the findings for JVM options that have no effect. Their reasons name the
+// replacements.
 func (r *Report) Options() []Finding { return r.filter(func(f Finding) bool { return f.option }) }
 
-// Count gives the number of findings with a verdict.
+// Count returns the number of findings with the verdict v.
 func (r *Report) Count(v Verdict) int {
 	return len(r.filter(func(f Finding) bool { return f.Verdict == v }))
 }
@@ -85,12 +85,11 @@ func (r *Report) filter(keep func(Finding) bool) []Finding {
 	return out
 }
 
-// From tells where the value of a key comes from: "activemq.xml:12", a flag or a
-// variable; empty if nothing sets it. Of several keys the first counts that is
-// set.
+// From returns the source of a key's value: "activemq.xml:12", a flag or a variable. With several
+// keys, it uses the first key that is set. It returns "" if none is set.
 func (r *Report) From(keys ...string) string {
 	for _, key := range keys {
-		for i := len(r.Findings) - 1; i >= 0; i-- { // what has no line, and is stronger, stands last
+		for i := len(r.Findings) - 1; i >= 0; i-- { // flags and variables take precedence and are sorted last
 			f := r.Findings[i]
 			if f.key != key || f.Verdict == Refused || f.Verdict == Ignored {
 				continue
@@ -104,8 +103,8 @@ func (r *Report) From(keys ...string) string {
 	return ""
 }
 
-// Text is the finding as `config check` and the error of a failed start print
-// it: "activemq.xml:12: refused: WHAT: REASON".
+// Text formats a finding as `config check` and startup errors print it: "activemq.xml:12: refused:
+// WHAT: REASON".
 func (r *Report) Text(f Finding) string {
 	var b strings.Builder
 	if f.Line > 0 {
@@ -126,7 +125,7 @@ func (r *Report) add(f Finding) {
 	r.Findings = append(r.Findings, f)
 }
 
-// sort puts the findings into the order of the file, what has no line last.
+// sort puts the findings in file order. Findings without a line come last.
 func (r *Report) sort() {
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
 		if (a.Line == 0) != (b.Line == 0) {
@@ -136,11 +135,10 @@ func (r *Report) sort() {
 	})
 }
 
-// A RefusedError is why a configuration did not load: its refused findings.
+// A RefusedError is returned for a configuration that has refused findings.
 type RefusedError struct{ Report *Report }
 
-// Error lists the refused findings as `config check` prints them, and what may
-// be their cause.
+// Error lists the refused findings and their possible causes, formatted as by `config check`.
 func (e *RefusedError) Error() string {
 	var lines []string
 	for _, f := range e.Report.filter(func(f Finding) bool { return f.Verdict == Refused || f.cause }) {
@@ -149,7 +147,7 @@ func (e *RefusedError) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// nearest gives the name that a misspelt one probably meant, or "".
+// nearest returns the known name that is closest to a misspelt name, or "" if none is close.
 func nearest(name string, known []string) string {
 	best, bestDistance := "", 1+len(name)/3
 	for _, k := range known {
@@ -160,7 +158,7 @@ func nearest(name string, known []string) string {
 	return best
 }
 
-// distance is Levenshtein's, on bytes.
+// distance returns the Levenshtein distance between a and b, in bytes.
 func distance(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return 64

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// finish fills in what depends on several keys, and judges them together.
+// resolve computes and validates the settings that depend on several keys.
 func (l *loader) resolve() error {
 	cfg := l.target.cfg
 	if cfg.DataDir == "" {
@@ -61,13 +61,13 @@ func (l *loader) resolve() error {
 // StoreIsRelative reports whether Store.Dir was resolved against the working directory.
 func (c *Config) StoreIsRelative() bool { return c.report != nil && c.report.relativeStore }
 
-// election settles how many nodes there are and how they meet.
+// election resolves the election mode and the number of nodes.
 func (l *loader) election() {
 	s := &l.target.cfg.Store
 	zk, peers := l.precedence("store.zkAddress"), l.precedence("store.peers")
 	switch {
 	case zk > 0 && zk == peers:
-		l.amend("store.peers", Refused, "zkAddress is given as well: a cluster meets at ZooKeeper or by a list, not both")
+		l.amend("store.peers", Refused, "zkAddress is also set: a cluster uses either ZooKeeper or peers, not both")
 		return
 	case peers > zk:
 		s.Election, s.ZK.Addresses = Peers, nil
@@ -83,14 +83,14 @@ func (l *loader) election() {
 	}
 	l.replicas(s)
 	if s.Replicas == 1 && zk > 0 && zk >= l.precedence("store.replicas") && s.Election == ZooKeeper {
-		l.amend("store.replicas", Refused, "a node alone needs no zkAddress, and a second one like it would be a second master: give the number of nodes, or leave zkAddress out")
+		l.amend("store.replicas", Refused, "a single node does not use zkAddress, and a second node with these settings would be a second master: set replicas to the number of nodes, or remove zkAddress")
 		return
 	}
 	if s.Replicas == 1 && s.Election == Peers {
-		l.warn("store.peers", "it names one node: this one is alone, and a master by itself")
+		l.warn("store.peers", "the list has only one node, so this node runs as a standalone master")
 	}
 	if s.Replicas == 1 && s.Election != Alone {
-		l.amend("store.replicas", Mapped, "a node alone elects itself: nobody else is asked")
+		l.amend("store.replicas", Mapped, "a single node elects itself and contacts no other node")
 		s.Election, s.Peers, s.ZK.Addresses = Alone, nil, nil
 	}
 }
@@ -99,13 +99,13 @@ func (l *loader) replicas(s *Store) {
 	given := s.Replicas != 0
 	switch {
 	case s.Election == Peers && given && s.Replicas != len(s.Peers):
-		l.amend("store.replicas", Refused, fmt.Sprintf("peers names %d nodes: both must say the same", len(s.Peers)))
+		l.amend("store.replicas", Refused, fmt.Sprintf("peers names %d nodes: replicas must be the same number", len(s.Peers)))
 	case s.Election == Peers:
 		s.Replicas = len(s.Peers)
 	case s.Election == ZooKeeper && !given:
 		s.Replicas = 3
 	case s.Election == Alone && s.Replicas > 1:
-		l.amend("store.replicas", Refused, "the nodes need a way to meet: give zkAddress (--zk) or peers (--peers)")
+		l.amend("store.replicas", Refused, "the nodes cannot find each other: set zkAddress (--zk) or peers (--peers)")
 	case !given:
 		s.Replicas = 1
 	}
@@ -113,12 +113,12 @@ func (l *loader) replicas(s *Store) {
 		l.amend("store.peers", Refused, fmt.Sprintf("%d nodes: at most 15 are supported", s.Replicas))
 	}
 	if s.Replicas%2 == 0 && s.Replicas > 0 {
-		l.warn("store.replicas", fmt.Sprintf("%d nodes survive the loss of %d, no more than %d would; take an odd number",
+		l.warn("store.replicas", fmt.Sprintf("a cluster of %d tolerates the loss of %d, the same as a cluster of %d: use an odd number of nodes",
 			s.Replicas, s.Replicas-s.Quorum(), s.Replicas-1))
 	}
 }
 
-// address settles where this node's links are accepted and under which name.
+// address resolves the listen address and the advertised host name for replication.
 func (l *loader) address() {
 	s := &l.target.cfg.Store
 	if s.Election == Peers {
@@ -138,11 +138,11 @@ func (l *loader) address() {
 		s.Hostname = l.hostname(s)
 	}
 	if s.Election == ZooKeeper && isLoopback(s.Hostname+":0") && slices.ContainsFunc(s.ZK.Addresses, func(a string) bool { return !isLoopback(a) }) {
-		l.warn("store.hostname", fmt.Sprintf("%s is another machine for each of the other nodes: they cannot reach this one there", s.Hostname))
+		l.warn("store.hostname", fmt.Sprintf("%s is a loopback address, so nodes on other machines cannot reach this node", s.Hostname))
 	}
 	if s.Election != Alone && s.SecurityToken == "" && s.Bind != "" && !isLoopback(s.Bind) {
 		l.report.add(Finding{What: "no securityToken", Warning: true,
-			Reason: fmt.Sprintf("whoever reaches %s can take part in the cluster; give all nodes the same one", s.Bind)})
+			Reason: fmt.Sprintf("any host that can reach %s can join the cluster: set the same securityToken on all nodes", s.Bind)})
 	}
 }
 
@@ -162,7 +162,7 @@ func (l *loader) hostname(s *Store) string {
 	return "localhost"
 }
 
-// self finds this node's entry in the list of peers.
+// findSelf finds this node's entry in the list of peers.
 func (l *loader) findSelf(s *Store) {
 	if len(s.Peers) == 0 { // the list was refused
 		return
@@ -190,13 +190,13 @@ func (l *loader) findSelf(s *Store) {
 		}
 	}
 	if len(matching) != 1 {
-		l.amend("store.peers", Refused, "it is not clear which of them this node is: give self (--self)")
+		l.amend("store.peers", Refused, "cannot determine which of the peers is this node: set self (--self)")
 		return
 	}
 	s.Self = matching[0]
 }
 
-// localHosts are the names and addresses that mean this machine.
+// localHosts returns the names and addresses of this machine.
 func localHosts(hostname string) map[string]bool {
 	hosts := map[string]bool{"localhost": true}
 	if hostname != "" {
@@ -227,10 +227,10 @@ func isLoopback(address string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// connectors settles where clients are accepted.
+// connectors resolves the client ports and checks them for conflicts.
 func (l *loader) connectors() {
 	cfg := l.target.cfg
-	implicit := false                                         // the OpenWire connector
+	implicit := false                                         // the OpenWire connector was added by default
 	if l.props == nil && l.target.stomp == (bindOverride{}) { // no file
 		l.target.stomp.bind = "127.0.0.1:61613"
 		if l.target.openwire == (bindOverride{}) {
@@ -245,22 +245,22 @@ func (l *loader) connectors() {
 		cfg.Transports[len(cfg.Transports)-1].Optional = true
 	}
 	l.resolveTLS()
-	// Our own commands speak STOMP, and take the first connector.
+	// Quorate's own commands use STOMP and pick the first connector.
 	slices.SortStableFunc(cfg.Transports, func(a, b Connector) int { return cmp.Or(a.rank()-b.rank(), slices.Compare(a.Speaks, b.Speaks)) })
 	if l.props != nil && len(cfg.Transports) == 0 && !l.target.stomp.off && len(l.report.Refused()) == 0 {
 		l.report.add(Finding{What: "no connector", Warning: true,
-			Reason: "the file has no transportConnector of a protocol that is served: no client can connect; add <transportConnector uri=\"tcp://0.0.0.0:61616\"/> to <transportConnectors>, or give --openwire"})
+			Reason: "the file has no transportConnector with a supported protocol, so no client can connect: add <transportConnector uri=\"tcp://0.0.0.0:61616\"/> to <transportConnectors>, or use --openwire"})
 	}
 	type listener struct{ bind, name string }
 	var taken []listener
 	if s := cfg.Store; s.Bind != "" && s.Election != Alone {
-		taken = append(taken, listener{s.Bind, "the replication links"})
+		taken = append(taken, listener{s.Bind, "the replication port"})
 	}
 	for _, c := range cfg.Transports {
 		for _, other := range taken {
 			if collide(c.Bind, other.bind) {
 				l.report.add(Finding{What: fmt.Sprintf("transportConnector uri=%q", clip(c.URI)), Verdict: Refused,
-					Reason: fmt.Sprintf("%s is taken by %s, at %s", c.Bind, other.name, other.bind)})
+					Reason: fmt.Sprintf("%s is already used by %s, at %s", c.Bind, other.name, other.bind)})
 				break
 			}
 		}
@@ -268,7 +268,7 @@ func (l *loader) connectors() {
 	}
 }
 
-// rank is how well a connector suits our own commands, the best first.
+// rank orders connectors by their suitability for Quorate's own commands. Lower is better.
 func (c *Connector) rank() int {
 	switch {
 	case !slices.Contains(c.Speaks, "stomp"):
@@ -279,7 +279,7 @@ func (c *Connector) rank() int {
 	return 0
 }
 
-// rebind gives the first connector of a protocol the address from outside the file.
+// rebind applies the address from a flag or a variable to the first connector of a protocol.
 func (l *loader) rebind(scheme string, to bindOverride) {
 	cfg := l.target.cfg
 	if to == (bindOverride{}) {
@@ -294,7 +294,7 @@ func (l *loader) rebind(scheme string, to bindOverride) {
 		return
 	}
 	i := slices.IndexFunc(cfg.Transports, func(c Connector) bool { return c.Scheme == scheme && to.secure == (c.TLS != nil) })
-	if i < 0 && !to.secure { // a connector keeps its TLS
+	if i < 0 && !to.secure { // a plain address does not disable the connector's TLS
 		i = slices.IndexFunc(cfg.Transports, func(c Connector) bool { return c.Scheme == scheme })
 	}
 	if i < 0 {
@@ -322,8 +322,8 @@ func (l *loader) limits() {
 		limit   *int64
 	}{{"usage.memory", &p.memory, &cfg.Usage.Memory}, {"usage.store", &p.store, &cfg.Usage.Store}, {"usage.temp", &p.temp, &cfg.Usage.Temp}} {
 		if *u.percent > 0 && l.precedence(u.key) > l.precedence(u.key+"Percent") {
-			*u.percent = 0 // a flag or variable in bytes wins over the file
-			l.amend(u.key+"Percent", Ignored, l.last(u.key).name()+" holds")
+			*u.percent = 0 // a size from a flag or variable overrides the file's percentage
+			l.amend(u.key+"Percent", Ignored, l.last(u.key).name()+" takes precedence")
 		}
 		if *u.limit == 0 && *u.percent == 0 {
 			*u.percent = 100
@@ -333,7 +333,7 @@ func (l *loader) limits() {
 		cfg.Usage.Memory = min(cfg.MemoryLimit/100*int64(p.memory), cfg.MemoryLimit/4)
 	}
 	disk := diskSize(cfg.Store.Dir)
-	if disk == 0 { // not known: the limits as bytes hold
+	if disk == 0 { // unknown disk size: use the limits in bytes
 		cfg.Usage.Store, cfg.Usage.Temp = cmp.Or(cfg.Usage.Store, 100*gib), cmp.Or(cfg.Usage.Temp, 50*gib)
 		return
 	}
@@ -346,8 +346,8 @@ func (l *loader) limits() {
 	}
 }
 
-// logSizes makes the log take a sixteenth of a small disk at most, where nobody said
-// how long it is to be: it would leave nothing for messages.
+// logSizes scales the default log sizes down on a small disk, so that space remains for messages.
+// The log then takes at most a sixteenth of the disk. Configured sizes are not changed.
 func (l *loader) logSizes(disk int64) {
 	s := &l.target.cfg.Store
 	for _, size := range []struct {
@@ -365,8 +365,8 @@ func (l *loader) logSizes(disk int64) {
 	}
 }
 
-// strength says where a key comes from: 0 nowhere, then file, environment,
-// flag.
+// precedence returns the source of a key's value: 0 for the default, 1 for the file, 2 for the
+// environment and 3 for a flag.
 func (l *loader) precedence(key string) int {
 	f := l.last(key)
 	switch {
@@ -380,8 +380,7 @@ func (l *loader) precedence(key string) int {
 	return 2
 }
 
-// amend changes what was found about a key, or adds a finding about its
-// default.
+// amend changes the verdict on a key. If the key has its default, amend adds a finding.
 func (l *loader) amend(key string, v Verdict, reason string) {
 	f := l.last(key)
 	if f == nil {
@@ -393,7 +392,7 @@ func (l *loader) amend(key string, v Verdict, reason string) {
 	}
 }
 
-// warn keeps the verdict, and makes the finding one to look at.
+// warn adds a warning to the finding of a key and keeps its verdict.
 func (l *loader) warn(key, reason string) {
 	f := l.last(key)
 	if f == nil {

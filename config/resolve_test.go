@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// On a small disk the log leaves room for messages, unless somebody said how long it is
-// to be.
+// On a small disk the default log sizes shrink to leave space for messages. Configured sizes do
+// not.
 func TestLogOnASmallDisk(t *testing.T) {
 	for _, c := range []struct {
 		disk                     int64

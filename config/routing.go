@@ -1,15 +1,14 @@
 package config
 
-// A Destination is one that is named in the file.
+// A Destination is a destination name or pattern in the file.
 type Destination struct {
 	Kind Kind
 	Name string
 	Line int
 }
 
-// Virtual says how messages go elsewhere than where they are sent. Without
-// <destinationInterceptors> it is what useVirtualTopics and useMirroredQueues
-// say.
+// Virtual configures virtual topics, composite destinations and mirrored queues. Without
+// <destinationInterceptors>, it follows from useVirtualTopics and useMirroredQueues.
 type Virtual struct {
 	Topics     []VirtualTopic
 	Composites []Composite
@@ -19,37 +18,36 @@ type Virtual struct {
 	QueueDemand    bool // useVirtualDestSubsOnCreation
 }
 
-// A VirtualTopic is a topic whose messages are copied to the queues that are
-// called like it, between Prefix and Postfix.
+// A VirtualTopic is a topic whose messages are copied to the queues named Prefix + topic name +
+// Postfix.
 type VirtualTopic struct {
 	Name          string // pattern of the topics
 	Prefix        string // "*" is the consumer's name
 	Postfix       string
 	SelectorAware bool
-	Local         bool // what came from another broker does not count
+	Local         bool // do not copy messages that came from another broker
 	Original      bool // copies name the topic as their original destination
-	Line          int  // 0: it is there by default
+	Line          int  // 0 for the default virtual topic
 }
 
-// A Composite is a queue or topic that forwards what is sent to it.
+// A Composite is a queue or topic that forwards its messages to other destinations.
 type Composite struct {
 	Kind        Kind
 	Name        string // may be a pattern
 	Forward     []Forward
-	ForwardOnly bool // nothing stays in it
-	Unmatched   bool // … but what no filter takes
+	ForwardOnly bool // the composite destination itself keeps no messages,
+	Unmatched   bool // except those that match no filter
 	Line        int
 }
 
-// A Forward is one place that a Composite forwards to.
+// A Forward is one target of a Composite.
 type Forward struct {
 	Destination
-	Selector string // its syntax has not been checked; empty: everything
+	Selector string // syntax not yet checked; empty matches every message
 }
 
-// A Mirror copies every message of a queue to a topic, called like the queue
-// between Prefix and Postfix.
+// A Mirror copies every message of a queue to the topic named Prefix + queue name + Postfix.
 type Mirror struct {
 	Prefix, Postfix string
-	Line            int // 0: it is there by useMirroredQueues
+	Line            int // 0 if enabled by useMirroredQueues
 }

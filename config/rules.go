@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// A rule says what becomes of an element that is known. enter, if there is one,
-// takes it up; without one its attributes and children are judged each by their
-// own.
+// A rule gives the verdict on a known element or attribute. For an element, enter reads the
+// content, unless enter is nil or leaf is set.
 type rule struct {
 	verdict Verdict
 	reason  string
-	leaf    bool // its attributes and children are not looked at
-	silent  bool // enter reports on the element itself
+	leaf    bool // attributes and children are not examined
+	silent  bool // enter adds the finding for the element itself
 	enter   func(l *loader, e *element, path string)
 }
 
@@ -25,32 +24,32 @@ func refused(reason string) rule { return rule{verdict: Refused, reason: reason,
 
 const (
 	notYet              = "not supported by this version"
-	noStandby           = "the process that uses a store's directory locks it. A second one does not wait for it: for a standby use replicatedLevelDB, each node with a directory of its own"
+	noStandby           = "the store directory is always locked, and a second process does not wait for the lock: for a standby, use replicatedLevelDB with a separate directory for each node"
 	noJMX               = "there is no JMX; see quorate status"
-	unsupportedSecurity = "it guards the broker and is not supported yet: without it everybody could get in"
-	indexTuning         = "tunes the index of LevelDB or KahaDB; this store has another one"
+	unsupportedSecurity = "this security setting is not supported, and ignoring it would leave the broker unprotected"
+	indexTuning         = "it tunes the index of LevelDB or KahaDB, which Quorate does not use"
 )
 
-// elements are the elements that are known.
+// elements holds the rules for all known elements, by path.
 var elements map[string]rule
 
-func init() { // the entering functions lead back to this table
+func init() { // avoids an initialization cycle: the enter functions refer to the table
 	elements = map[string]rule{
 		pathBroker: honoured((*loader).broker),
 
 		pathAdapters:   honoured((*loader).persistence),
 		pathReplicated: honoured((*loader).adapter),
-		pathLevelDB:    {verdict: Mapped, reason: "one node with this store; files of LevelDB are not read", enter: (*loader).adapter},
-		pathKahaDB:     {verdict: Mapped, reason: "one node with this store; files of KahaDB are not read", enter: (*loader).adapter},
-		pathAdapters + "/memoryPersistenceAdapter": {verdict: Mapped, leaf: true, reason: "one node with this store; messages survive a restart"},
-		pathMultiKahaDB: {verdict: Mapped, reason: "one node with this store for all destinations; files of KahaDB are not read", enter: (*loader).adapter},
-		pathMultiKahaDB + "/filteredPersistenceAdapters": ignored("all destinations share one store, and storeUsage bounds them together"),
+		pathLevelDB:    {verdict: Mapped, reason: "a single node with Quorate's store; LevelDB files are not read", enter: (*loader).adapter},
+		pathKahaDB:     {verdict: Mapped, reason: "a single node with Quorate's store; KahaDB files are not read", enter: (*loader).adapter},
+		pathAdapters + "/memoryPersistenceAdapter": {verdict: Mapped, leaf: true, reason: "a single node with Quorate's store; messages survive a restart"},
+		pathMultiKahaDB: {verdict: Mapped, reason: "a single node with one Quorate store for all destinations; KahaDB files are not read", enter: (*loader).adapter},
+		pathMultiKahaDB + "/filteredPersistenceAdapters": ignored("all destinations share one store, and storeUsage limits their total"),
 		pathMultiKahaDB + "/locker":                      ignored(noStandby),
-		pathAdapters + "/amqPersistenceAdapter":          {verdict: Mapped, leaf: true, reason: "one node with this store, in the data directory; the files of ActiveMQ's are not read"},
-		pathAdapters + "/kahaPersistenceAdapter":         {verdict: Mapped, leaf: true, reason: "one node with this store, in the data directory; the files of ActiveMQ's are not read"},
-		pathAdapters + "/jdbcPersistenceAdapter":         refused("a database is not supported as store; use replicatedLevelDB for several nodes, kahaDB for one"),
-		pathAdapters + "/journaledJDBC":                  refused("a database is not supported as store; use replicatedLevelDB for several nodes, kahaDB for one"),
-		pathAdapters + "/jdbc":                           refused("a database is not supported as store; use replicatedLevelDB for several nodes, kahaDB for one"),
+		pathAdapters + "/amqPersistenceAdapter":          {verdict: Mapped, leaf: true, reason: "a single node with Quorate's store in the data directory; ActiveMQ's files are not read"},
+		pathAdapters + "/kahaPersistenceAdapter":         {verdict: Mapped, leaf: true, reason: "a single node with Quorate's store in the data directory; ActiveMQ's files are not read"},
+		pathAdapters + "/jdbcPersistenceAdapter":         refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
+		pathAdapters + "/journaledJDBC":                  refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
+		pathAdapters + "/jdbc":                           refused("database stores are not supported: use replicatedLevelDB for a cluster, or kahaDB for a single node"),
 		pathReplicated + "/locker":                       ignored("the replicated log elects the master; there is no lock"),
 		pathLevelDB + "/locker":                          ignored(noStandby),
 		pathKahaDB + "/locker":                           ignored(noStandby),
@@ -72,7 +71,7 @@ func init() { // the entering functions lead back to this table
 		"broker/shutdownHooks":              ignored("Java beans cannot be loaded; a stop is graceful without them"),
 		"broker/proxyConnectors":            ignored(notYet),
 		"broker/services":                   ignored("Java beans cannot be loaded"),
-		"broker/ioExceptionHandler":         ignored("a node with a failed disk leaves the cluster by itself"),
+		"broker/ioExceptionHandler":         ignored("a node with a failed disk leaves the cluster automatically"),
 		"broker/plugins":                    honoured((*loader).attributesAndChildren),
 		"broker/persistenceFactory":         refused("unknown stores cannot be loaded; use a persistenceAdapter"),
 		"broker/persistenceFactories":       refused("unknown stores cannot be loaded; use a persistenceAdapter"),
@@ -80,20 +79,20 @@ func init() { // the entering functions lead back to this table
 		"broker/tempDataStore":              ignored("non-persistent messages spill into the store's directory"),
 		"broker/jobSchedulerStore":          ignored("scheduled messages are kept in the replicated store"),
 		"broker/transportConnectorURIs":     ignored("use transportConnectors"),
-		"broker/dataDirectoryFile":          refused("it says where the messages are: use the attribute dataDirectory"),
+		"broker/dataDirectoryFile":          refused("ignoring it would change the location of the store: use the dataDirectory attribute"),
 
 		"broker/plugins/traceBrokerPathPlugin":      ignored(notYet),
 		"broker/plugins/loggingBrokerPlugin":        ignored(notYet),
 		"broker/plugins/openTelemetryPlugin":        ignored(notYet),
-		"broker/plugins/runtimeConfigurationPlugin": ignored("logins and permissions are read again without it; any other change of the file takes a restart"),
+		"broker/plugins/runtimeConfigurationPlugin": ignored("logins and permissions are reloaded without this plugin; other changes to the file require a restart"),
 		"broker/plugins/connectionDotFilePlugin":    ignored(notYet),
 		"broker/plugins/destinationDotFilePlugin":   ignored(notYet),
 		"broker/plugins/camelRoutesBrokerPlugin":    ignored("Java routes cannot be loaded"),
 		"broker/plugins/destinationsPlugin":         ignored("destinations are kept in the store"),
 		"broker/plugins/multicastTraceBrokerPlugin": ignored(notYet),
 		"broker/plugins/udpTraceBrokerPlugin":       ignored(notYet),
-		"broker/plugins/bean":                       refused("Java plugins cannot be loaded, and it may be what guards the broker"),
-		"broker/plugins/ref":                        refused("there is no such bean beside the broker, and it may be what guards it"),
+		"broker/plugins/bean":                       refused("Java plugins cannot be loaded, and this plugin may be a security setting"),
+		"broker/plugins/ref":                        refused("the referenced bean is not defined, and it may be a security setting"),
 
 		pathConnector + "/messageAuthorizationPolicy": refused(unsupportedSecurity),
 	}
@@ -110,75 +109,74 @@ func init() { // the entering functions lead back to this table
 	lossRules(elements, attributes)
 }
 
-// attributes are the attributes and connector options that are known and not
-// keys.
+// attributes holds the rules for the known attributes and connector options that are not keys.
 var attributes = map[string]rule{
-	pathBroker + "@persistent":                             ignored("messages that clients send as persistent are stored, whatever this says"),
-	pathBroker + "@deleteAllMessagesOnStartup":             ignored("no message is deleted by a restart; stop the node and remove its store to begin anew"),
+	pathBroker + "@persistent":                             ignored("persistent messages are always stored"),
+	pathBroker + "@deleteAllMessagesOnStartup":             ignored("a restart never deletes messages; to start empty, stop the node and remove its store"),
 	pathBroker + "@useJmx":                                 ignored(noJMX),
 	pathBroker + "@schedulerDirectory":                     ignored("scheduled messages are kept in the replicated store"),
 	pathBroker + "@useShutdownHook":                        ignored("a signal always stops the node gracefully"),
-	pathBroker + "@start":                                  ignored("the node starts"),
-	pathBroker + "@startAsync":                             ignored("the node starts"),
-	pathBroker + "@restartAllowed":                         ignored("becoming a slave takes no restart"),
+	pathBroker + "@start":                                  ignored("the node always starts"),
+	pathBroker + "@startAsync":                             ignored("the node always starts"),
+	pathBroker + "@restartAllowed":                         ignored("a master becomes a slave without a restart"),
 	pathBroker + "@keepDurableSubsActive":                  ignored("durable subscriptions are always kept"),
-	pathBroker + "@dedicatedTaskRunner":                    ignored("there are no threads to dedicate"),
-	pathBroker + "@virtualThreadTaskRunner":                ignored("there are no threads to dedicate"),
-	pathBroker + "@monitorConnectionSplits":                mapped("other brokers are always connected to in the background"),
-	pathBroker + "@networkConnectorStartAsync":             ignored("other brokers are always connected to in the background"),
+	pathBroker + "@dedicatedTaskRunner":                    ignored("Quorate has no configurable threads"),
+	pathBroker + "@virtualThreadTaskRunner":                ignored("Quorate has no configurable threads"),
+	pathBroker + "@monitorConnectionSplits":                mapped("network connectors always connect in the background"),
+	pathBroker + "@networkConnectorStartAsync":             ignored("network connectors always connect in the background"),
 	pathBroker + "@waitForSlave":                           ignored("a master always waits for a quorum"),
-	pathBroker + "@shutdownOnSlaveFailure":                 ignored("a master serves as long as there is a quorum"),
-	pathBroker + "@shutdownOnMasterFailure":                ignored("a slave takes over"),
-	pathBroker + "@passiveSlave":                           ignored("a slave takes over"),
+	pathBroker + "@shutdownOnSlaveFailure":                 ignored("a master runs as long as it has a quorum"),
+	pathBroker + "@shutdownOnMasterFailure":                ignored("a slave always takes over when the master fails"),
+	pathBroker + "@passiveSlave":                           ignored("a slave always takes over when the master fails"),
 	pathBroker + "@splitSystemUsageForProducersConsumers":  ignored("producers and consumers share the limits"),
 	pathBroker + "@allowTempAutoCreationOnSend":            ignored("a send to a temporary destination that does not exist fails with an error; after a failover it first waits for the destination"),
 	pathBroker + "@useTempMirroredQueues":                  ignored(notYet),
-	pathBroker + "@systemExitOnShutdown":                   ignored("a stopped node ends its process"),
+	pathBroker + "@systemExitOnShutdown":                   ignored("the process always exits when the node stops"),
 	pathBroker + "@tmpDataDirectory":                       ignored("non-persistent messages spill into the store's directory"),
-	pathBroker + "@cacheTempDestinations":                  ignored("temporary destinations are memory of the master"),
+	pathBroker + "@cacheTempDestinations":                  ignored("temporary destinations are always kept in the master's memory"),
 	pathBroker + "@enableStatistics":                       ignored("statistics are always kept"),
 	pathBroker + "@maxUncommittedCount":                    ignored(notYet),
-	pathBroker + "@adjustUsageLimits":                      ignored("the limits hold as they are written"),
-	pathBroker + "@diskUsageCheckRegrowThreshold":          ignored("the limits hold as they are written"),
-	pathBroker + "@schedulePeriodForDiskUsageCheck":        ignored("the limits hold as they are written"),
+	pathBroker + "@adjustUsageLimits":                      ignored("the limits apply as configured"),
+	pathBroker + "@diskUsageCheckRegrowThreshold":          ignored("the limits apply as configured"),
+	pathBroker + "@schedulePeriodForDiskUsageCheck":        ignored("the limits apply as configured"),
 	pathBroker + "@mbeanInvocationTimeout":                 ignored(noJMX),
 	pathBroker + "@populateUserNameInMBeans":               ignored(noJMX),
-	pathBroker + "@persistenceThreadPriority":              ignored("there are no threads to set priorities of"),
-	pathBroker + "@taskRunnerPriority":                     ignored("there are no threads to set priorities of"),
-	pathBroker + "@rollbackOnlyOnAsyncException":           ignored("a transaction in which something was refused always fails at its commit"),
-	pathBroker + "@storeOpenWireVersion":                   ignored("the store has a format of its own"),
-	pathBroker + "@supportFailOver":                        ignored("a slave takes over"),
+	pathBroker + "@persistenceThreadPriority":              ignored("Quorate has no thread priorities"),
+	pathBroker + "@taskRunnerPriority":                     ignored("Quorate has no thread priorities"),
+	pathBroker + "@rollbackOnlyOnAsyncException":           ignored("a transaction with a failed operation always fails at commit"),
+	pathBroker + "@storeOpenWireVersion":                   ignored("the store has its own format"),
+	pathBroker + "@supportFailOver":                        ignored("a slave always takes over when the master fails"),
 	pathBroker + "@waitForSlaveTimeout":                    ignored("a master always waits for a quorum"),
 	pathBroker + "@systemExitOnShutdownExitCode":           ignored("the exit code is 0 after a graceful stop"),
-	pathBroker + "@useAuthenticatedPrincipalForJMSXUserID": ignored("populateJMSXUserID always has the name that was checked at the login"),
+	pathBroker + "@useAuthenticatedPrincipalForJMSXUserID": ignored("populateJMSXUserID always uses the authenticated user name"),
 	pathBroker + "@useLocalHostBrokerName":                 ignored("brokerName is the same on all nodes"),
-	pathBroker + "@brokerId":                               ignored("a node has an identity of its own, in its store"),
+	pathBroker + "@brokerId":                               ignored("each node keeps its own identity in its store"),
 	pathBroker + "@destroyApplicationContextOnStop":        ignored("there are no Java beans to destroy"),
 	pathBroker + "@useLoggingForShutdownErrors":            ignored("errors are always logged"),
 
-	pathReplicated + "@failoverProducersAuditDepth": ignored("2048 messages a producer are remembered, on every node alike"),
-	pathReplicated + "@maxFailoverProducersToTrack": ignored("as many producers are remembered as the store's own limit says, on every node alike"),
+	pathReplicated + "@failoverProducersAuditDepth": ignored("duplicate detection always tracks 2048 messages per producer, on every node"),
+	pathReplicated + "@maxFailoverProducersToTrack": ignored("duplicate detection tracks a fixed number of producers, the same on every node"),
 	pathReplicated + "@verifyChecksums":             ignored("checksums are always verified"),
 	pathReplicated + "@paranoidChecks":              ignored("checksums are always verified"),
 	pathReplicated + "@logCompression":              ignored("the log is not compressed"),
-	pathReplicated + "@flushDelay":                  ignored("nothing waits for a timer; what arrives during a flush goes with the next one"),
-	pathReplicated + "@asyncBufferSize":             ignored("nothing is reported complete before it is flushed"),
+	pathReplicated + "@flushDelay":                  ignored("flushes are not delayed; writes that arrive during a flush are part of the next flush"),
+	pathReplicated + "@asyncBufferSize":             ignored("a write is never confirmed before it is flushed"),
 	pathReplicated + "@monitorStats":                ignored("see quorate status"),
-	pathReplicated + "@brokerName":                  ignored("the broker's attribute holds"),
+	pathReplicated + "@brokerName":                  ignored("brokerName on <broker> applies"),
 	pathReplicated + "@locker":                      ignored("the replicated log elects the master; there is no lock"),
 	pathReplicated + "@useLock":                     ignored("the replicated log elects the master; there is no lock"),
 	pathReplicated + "@lockKeepAlivePeriod":         ignored("the replicated log elects the master; there is no lock"),
-	pathReplicated + "@stopOnError":                 ignored("a node with a failed disk leaves the cluster by itself"),
+	pathReplicated + "@stopOnError":                 ignored("a node with a failed disk leaves the cluster automatically"),
 	pathReplicated + "@scheduledThreadPoolExecutor": ignored("Java beans cannot be loaded"),
-	pathReplicated + "@usageManager":                ignored("set by ActiveMQ itself, not in files"),
-	pathReplicated + "@brokerService":               ignored("set by ActiveMQ itself, not in files"),
-	pathReplicated + "@readThreads":                 ignored("never had an effect, in ActiveMQ neither"),
+	pathReplicated + "@usageManager":                ignored("ActiveMQ sets this internally; it is not a file setting"),
+	pathReplicated + "@brokerService":               ignored("ActiveMQ sets this internally; it is not a file setting"),
+	pathReplicated + "@readThreads":                 ignored("it has no effect in ActiveMQ either"),
 	pathReplicated + "@indexFactory":                ignored(indexTuning),
 	pathReplicated + "@indexMaxOpenFiles":           ignored(indexTuning),
 	pathReplicated + "@indexBlockRestartInterval":   ignored(indexTuning),
 	pathReplicated + "@indexWriteBufferSize":        ignored(indexTuning),
 	pathReplicated + "@indexBlockSize":              ignored(indexTuning),
-	pathReplicated + "@indexCacheSize":              ignored(indexTuning + "; cacheSize is its cache"),
+	pathReplicated + "@indexCacheSize":              ignored(indexTuning + "; use cacheSize for Quorate's index cache"),
 	pathReplicated + "@indexCompression":            ignored(indexTuning),
 
 	pathLevelDB + "@sync":                     ignored("a persistent message is always flushed before it is confirmed"),
@@ -189,8 +187,8 @@ var attributes = map[string]rule{
 	pathKahaDB + "@enableJournalDiskSyncs":           ignored("a persistent message is always flushed before it is confirmed"),
 	pathKahaDB + "@journalDiskSyncStrategy":          ignored("a persistent message is always flushed before it is confirmed"),
 	pathKahaDB + "@journalDiskSyncInterval":          ignored("a persistent message is always flushed before it is confirmed"),
-	pathKahaDB + "@concurrentStoreAndDispatchQueues": ignored("a message is dispatched when it is durable"),
-	pathKahaDB + "@concurrentStoreAndDispatchTopics": ignored("a message is dispatched when it is durable"),
+	pathKahaDB + "@concurrentStoreAndDispatchQueues": ignored("a message is always dispatched after it is durable"),
+	pathKahaDB + "@concurrentStoreAndDispatchTopics": ignored("a message is always dispatched after it is durable"),
 	pathKahaDB + "@ignoreMissingJournalfiles":        ignored("corruption is reported, never skipped"),
 	pathKahaDB + "@checkForCorruptJournalFiles":      ignored("checksums are always verified"),
 	pathKahaDB + "@checksumJournalFiles":             ignored("checksums are always verified"),
@@ -198,16 +196,16 @@ var attributes = map[string]rule{
 	pathKahaDB + "@archiveDataLogs":                  ignored(notYet),
 	pathKahaDB + "@directoryArchive":                 ignored(notYet),
 
-	pathUsage + "/storeUsage/storeUsage@total":  ignored("the disk's size is asked of the system"),
-	pathUsage + "/tempUsage/tempUsage@total":    ignored("the disk's size is asked of the system"),
-	pathUsage + "/memoryUsage/memoryUsage@name": ignored("names it for JMX, which there is not"),
-	pathUsage + "/storeUsage/storeUsage@name":   ignored("names it for JMX, which there is not"),
-	pathUsage + "/tempUsage/tempUsage@name":     ignored("names it for JMX, which there is not"),
+	pathUsage + "/storeUsage/storeUsage@total":  ignored("the disk size is read from the operating system"),
+	pathUsage + "/tempUsage/tempUsage@total":    ignored("the disk size is read from the operating system"),
+	pathUsage + "/memoryUsage/memoryUsage@name": ignored("the name is only used by JMX, which Quorate does not have"),
+	pathUsage + "/storeUsage/storeUsage@name":   ignored("the name is only used by JMX, which Quorate does not have"),
+	pathUsage + "/tempUsage/tempUsage@name":     ignored("the name is only used by JMX, which Quorate does not have"),
 	pathUsage + "@checkLimitsLogLevel":          ignored(notYet),
 }
 
-// knownUnder gives the names that may stand under a path: its attributes with
-// the separator "@", its children with "/", a connector's options with "?".
+// knownUnder returns the known names under a path. The separator selects attributes ("@"), child
+// elements ("/") or connector options ("?").
 func knownUnder(path, separator string) []string {
 	var names []string
 	add := func(p string) {

@@ -1,12 +1,12 @@
 package config
 
 const (
-	alwaysLookedFor = "login.config is always looked for"
+	alwaysLookedFor = "login.config is always searched for"
 
-	otherUsers = "users are elements of <users>: want authenticationUser"
+	otherUsers = "define users as <authenticationUser> elements in <users>"
 )
 
-// accessElements are the elements that are known of logins and permissions.
+// accessElements returns the rules for the authentication and authorization elements.
 func accessElements() map[string]rule {
 	return map[string]rule{
 		pathUsers:                       {silent: true, enter: (*loader).users},
@@ -21,28 +21,29 @@ func accessElements() map[string]rule {
 		pathAuthorization + "/map":      group(),
 		pathPermissions:                 group(),
 		pathPermission:                  honoured((*loader).permission),
-		pathPermission + "/destination": refused("write the pattern as attribute queue or topic"),
+		pathPermission + "/destination": refused("write the pattern in the queue or topic attribute"),
 		pathTemporary:                   honoured((*loader).permission),
 
 		pathPermissions + "/authorizationEntries":              group(),
 		pathPermissions + "/defaultEntry":                      group(),
 		pathPermissions + "/tempDestinationAuthorizationEntry": group(),
 		pathDirectory: honoured((*loader).ldapAuthorizationMap),
-		pathAuthorization + "/map/lDAPAuthorizationMap":   refused("want cachedLDAPAuthorizationMap"),
-		pathAuthorization + "/map/simpleAuthorizationMap": refused("want authorizationMap"),
+		pathAuthorization + "/map/lDAPAuthorizationMap":   refused("not supported: use cachedLDAPAuthorizationMap"),
+		pathAuthorization + "/map/simpleAuthorizationMap": refused("not supported: use authorizationMap"),
 	}
 }
 
-// accessAttributes are the attributes that are known of them and not keys.
+// accessAttributes holds the rules for the authentication and authorization attributes that are not
+// keys.
 var accessAttributes = map[string]rule{
 	pathJaas + "@discoverLoginConfig":         ignored(alwaysLookedFor),
 	pathCertificates + "@discoverLoginConfig": ignored(alwaysLookedFor),
 	pathDual + "@discoverLoginConfig":         ignored(alwaysLookedFor),
 
-	pathDirectory + "@authentication": ignored("it is always simple: a name and a password"),
+	pathDirectory + "@authentication": ignored("simple authentication with a name and a password is always used"),
 
 	pathPermission + "@queue":     {verdict: Honoured},
 	pathPermission + "@topic":     {verdict: Honoured},
-	pathPermission + "@tempQueue": ignored("tempDestinationAuthorizationEntry says who may use temporary destinations, in ActiveMQ too"),
-	pathPermission + "@tempTopic": ignored("tempDestinationAuthorizationEntry says who may use temporary destinations, in ActiveMQ too"),
+	pathPermission + "@tempQueue": ignored("tempDestinationAuthorizationEntry controls access to temporary destinations, as in ActiveMQ"),
+	pathPermission + "@tempTopic": ignored("tempDestinationAuthorizationEntry controls access to temporary destinations, as in ActiveMQ"),
 }

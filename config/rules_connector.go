@@ -5,57 +5,56 @@ import (
 	"sync"
 )
 
-// pathOption is what the names of options in a connector's URI follow.
+// pathOption is the path prefix of the options in a connector's URI.
 const pathOption = pathConnector + "@uri?"
 
-// connectorAttributes are the attributes of a connector that are known and not keys.
+// connectorAttributes holds the rules for the connector attributes that are not keys.
 var connectorAttributes = map[string]rule{
 	"name": {verdict: Honoured},
 	"uri":  {verdict: Honoured},
 
-	"rebalanceClusterClients":      ignored("clients are served by the master alone"),
-	"updateClusterClientsOnRemove": ignored("clients are told of all nodes, whether they are there or not"),
-	"updateURIsURL":                ignored("clients are told of the nodes that this cluster has"),
-	"updateClusterFilter":          ignored("all nodes of a cluster have one name"),
-	"discoveryUri":                 ignored(notYet + ": the port is not announced"),
-	"enableStatusMonitor":          ignored("connections that stand still are always looked for"),
-	"auditNetworkProducers":        mapped("what another broker sends again is always recognised"),
+	"rebalanceClusterClients":      ignored("all clients connect to the master"),
+	"updateClusterClientsOnRemove": ignored("clients receive the addresses of all nodes, including nodes that are down"),
+	"updateURIsURL":                ignored("clients receive the addresses of this cluster's nodes"),
+	"updateClusterFilter":          ignored("all nodes of a cluster have the same broker name"),
+	"discoveryUri":                 ignored(notYet + ": the port is not advertised"),
+	"enableStatusMonitor":          ignored("stalled connections are always detected"),
+	"auditNetworkProducers":        mapped("duplicates from other brokers are always detected"),
 	"publishedAddressPolicy":       ignored("see openwire.addresses and openwire.connectUrl"),
-	"disableAsyncDispatch":         ignored("a slow consumer never holds up others"),
-	"autoStart":                    ignored("the connector starts with the master"),
+	"disableAsyncDispatch":         ignored("a slow consumer never blocks other consumers"),
+	"autoStart":                    ignored("the connector always starts when the node becomes master"),
 	"displayStackTrace":            ignored("errors have no stack traces"),
 }
 
-// connectorOptions are options of a connector's URI that are known and have no
-// effect, by the reason. ActiveMQ takes many of them with and without "transport."
-// before the name, and so they are known both ways.
+// connectorOptions maps the connector URI options that have no effect to the reason. ActiveMQ
+// accepts many of them with and without the prefix "transport.", so both forms are known.
 var connectorOptions = map[string]string{
-	"connectionTimeout":     "it is for clients; connectAttemptTimeout bounds the login",
-	"soTimeout readTimeout": "dead connections are found without it",
+	"connectionTimeout":     "this is a client option; connectAttemptTimeout limits the login time",
+	"soTimeout readTimeout": "dead connections are detected without this option",
 	"closeAsync async":      "connections are always closed in the background",
 	"trace logWriterName startLogging dynamicManagement jmxPort":                                "see --log-level=debug",
-	"useKeepAlive keepAlive tcpNoDelay tcpNoDelayEnabled":                                       "connections are always kept alive, and small packets sent at once",
-	"threadName stackSize daemon useQueueForAccept maxConnectionThreadPoolSize selectorManager": "there are no threads to configure",
+	"useKeepAlive keepAlive tcpNoDelay tcpNoDelayEnabled":                                       "TCP keep-alive and TCP_NODELAY are always enabled",
+	"threadName stackSize daemon useQueueForAccept maxConnectionThreadPoolSize selectorManager": "Quorate has no configurable threads",
 	"transformer": notYet,
-	"soLinger backlog trafficClass typeOfService diffServ useLocalHost": "the system's default holds",
-	"ioBufferSize": "buffers are taken when they are used",
-	"maxInactivityDuration maxInactivityDurationInitalDelay": "those of wireFormat hold",
-	"verifyHostName": "a client is known by its certificate, wherever it comes from",
+	"soLinger backlog trafficClass typeOfService diffServ useLocalHost": "the operating system's default applies",
+	"ioBufferSize": "buffers are allocated on demand",
+	"maxInactivityDuration maxInactivityDurationInitalDelay": "use the option with the prefix wireFormat.",
+	"verifyHostName": "a client is identified by its certificate, regardless of its host",
 
-	"wireFormat.cacheSize":                     "1024 is what ActiveMQ has, too",
+	"wireFormat.cacheSize":                     "the cache size is always 1024, ActiveMQ's default",
 	"wireFormat.stackTraceEnabled":             "errors have no stack traces",
-	"wireFormat.tcpNoDelayEnabled":             "small packets are sent at once",
-	"wireFormat.sizePrefixDisabled":            "frames begin with their size, which every client understands",
-	"wireFormat.maxFrameSizeEnabled":           "the size of frames is always bounded",
-	"wireFormat.host wireFormat.providerName":  "it is for people",
-	"wireFormat.connectAttemptTimeout":         "transport.connectAttemptTimeout holds",
+	"wireFormat.tcpNoDelayEnabled":             "TCP_NODELAY is always enabled",
+	"wireFormat.sizePrefixDisabled":            "frames always have a size prefix, which every client supports",
+	"wireFormat.maxFrameSizeEnabled":           "the frame size is always limited",
+	"wireFormat.host wireFormat.providerName":  "this option is only informational",
+	"wireFormat.connectAttemptTimeout":         "use transport.connectAttemptTimeout",
 	"wireFormat.encoding wireFormat.transport": notYet,
 }
 
-// optionNames has the options that are known, by their spelling in small letters.
+// optionNames maps the lower-case spelling of each known connector option to its name.
 var optionNames = sync.OnceValue(func() map[string]string { return lower(knownUnder(pathConnector+"@uri", "?")...) })
 
-// spellOption gives an option the capitals that the tables have.
+// normalizeOption returns a connector option's name in the letter case of the tables.
 func normalizeOption(name string) string {
 	if known, ok := optionNames()[strings.ToLower(name)]; ok {
 		return known

@@ -2,11 +2,11 @@ package config
 
 import "strings"
 
-// noObject is the reason for settings that hand Java objects to ActiveMQ.
-const noObject = "an object of ActiveMQ itself, which does not exist here"
+// noObject is the reason for settings that pass Java objects to ActiveMQ.
+const noObject = "it sets an internal ActiveMQ object, which Quorate does not have"
 
-// internals are attributes, and elements of the same names, by which ActiveMQ's
-// parts are given each other.
+// internals lists, by path, the attributes and elements that wire ActiveMQ's internal objects
+// together.
 var internals = map[string]string{
 	pathBroker: `adminView brokerContext brokerId brokerObjectName consumerSystemUsage destinationFactory destroyApplicationContextOnStop
 		persistenceTaskRunnerFactory producerSystemUsage regionBroker schedulerDirectoryFile startException taskRunnerFactory vmConnectorURI`,
@@ -41,18 +41,17 @@ var internals = map[string]string{
 	pathRecovery + "/lastImageSubscriptionRecoveryPolicy": `broker`,
 }
 
-// kahaTuning are the attributes of kahaDB that change how it works and not what
-// it promises.
+// kahaTuning lists the kahaDB attributes that affect its implementation but not its guarantees.
 const kahaTuning = `archiveCorruptedIndex brokerName checkpointInterval cleanupInterval cleanupOnStop compactAcksAfterNoGC compactAcksIgnoresStoreGrowth
 	databaseLockedWaitDelay enableAckCompaction enableIndexDiskSyncs enableIndexPageCaching enableIndexRecoveryFile enableIndexWriteAsync
 	enableSubscriptionStatistics failIfDatabaseIsLocked failoverProducersAuditDepth forceRecoverIndex indexCacheSize indexLFUEvictionFactor indexWriteBatchSize
 	journalMaxWriteBatchSize lockKeepAlivePeriod locker maxAsyncJobs maxFailoverProducersToTrack preallocationScope preallocationStrategy
 	purgeRecoveredXATransactions purgeRecoveredXATransactionStrategy setForceRecoverIndex storeOpenWireVersion rewriteOnRedelivery stopOnError useIndexLFRUEviction useLock useLocker`
 
-// multiKahaTuning are those of mKahaDB.
+// multiKahaTuning lists the tuning attributes of mKahaDB.
 const multiKahaTuning = `checkForCorruption journalCleanupInterval journalWriteBatchSize lockKeepAlivePeriod locker stopOnError useLock`
 
-const kahaSetting = "tunes KahaDB; this store has no such setting"
+const kahaSetting = "it tunes KahaDB; Quorate's store has no such setting"
 
 func internalRules(elements, attributes map[string]rule) {
 	for path, names := range internals {

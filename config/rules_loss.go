@@ -57,8 +57,8 @@ func (l *loader) forwardBean(e *element, path string) {
 	l.known(&element{name: kind, line: e.line, attrs: []attribute{{name: "physicalName", value: name, line: arg.line}}}, strings.TrimSuffix(path, "bean")+kind)
 }
 
-// jmsBridges judges <jmsBridgeConnectors>. Without a queue bridge, messages stay in their queue.
-// Without a topic bridge, nothing subscribes to the topic, and its messages are lost.
+// jmsBridges gives the verdict on <jmsBridgeConnectors>. Without a queue bridge, messages stay in
+// their queue. Without a topic bridge, the topic has no subscriber, and its messages are lost.
 func (l *loader) jmsBridges(e *element, _ string) {
 	if why := misplacedSecurity(e); why != "" {
 		l.finding(e, Refused, why)

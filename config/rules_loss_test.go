@@ -72,7 +72,7 @@ func TestSettingsThatPreventLossAreNeverIgnored(t *testing.T) {
 		`<destinationInterceptors><description>text</description><note/></destinationInterceptors>`:                                             "",
 		inVirtualDestinations(`<virtualTopic name="t.>"><concurrentSend>true</concurrentSend><meta key="owner" value="sales"/></virtualTopic>`): "",
 		`<networkConnectorURIs><value>nonsense</value></networkConnectorURIs>`:                                                                  "is not a URI",
-		`<plugins><destinationPathSeparatorPlugin pathSeparator=""/></plugins>`:                                                                 "want one character",
+		`<plugins><destinationPathSeparatorPlugin pathSeparator=""/></plugins>`:                                                                 "expected one character",
 	} {
 		_, _, err := Load(Sources{document: []byte("<broker>" + text + "</broker>"), Flags: map[string]string{"memory": "400 mb"}})
 		if (err != nil) != (reason != "") || err != nil && !strings.Contains(err.Error(), reason) {

@@ -3,17 +3,17 @@ package config
 import "strings"
 
 const (
-	singleDispatchMode = "dispatch has one way"
-	onDisk             = "a backlog always waits on disk"
-	duplicates         = "duplicates are found by the replicated store"
-	oneOperation       = "all copies of a message are one operation on the store"
+	singleDispatchMode = "Quorate has only one dispatch mode"
+	onDisk             = "a backlog is always kept on disk"
+	duplicates         = "the replicated store detects duplicates"
+	oneOperation       = "all copies of a message are stored in one operation"
 )
 
 func mapped(reason string) rule { return rule{verdict: Mapped, reason: reason, leaf: true} }
 func group() rule               { return rule{verdict: Honoured, enter: (*loader).attributesAndChildren} }
 
-// messagingElements are the elements that are known of what concerns messages.
-// Those that are values as well are reported as such.
+// messagingElements returns the rules for the messaging elements. Elements that are also key values
+// are reported as keys.
 func messagingElements() map[string]rule {
 	elements := map[string]rule{
 		"broker/destinationPolicy":            group(),
@@ -41,12 +41,12 @@ func messagingElements() map[string]rule {
 		pathRecovery + "/queryBasedSubscriptionRecoveryPolicy": ignored("its query is a Java bean, which cannot be loaded"),
 
 		pathPolicy + "/dispatchPolicy":                                       group(),
-		pathPolicy + "/dispatchPolicy/roundRobinDispatchPolicy":              mapped("consumers of a queue are served in turn; of a topic each gets every message"),
-		pathPolicy + "/dispatchPolicy/simpleDispatchPolicy":                  mapped("consumers of a queue are served in turn; of a topic each gets every message"),
-		pathPolicy + "/dispatchPolicy/strictOrderDispatchPolicy":             mapped("subscribers see the messages in the one order of the log; for redeliveries there is strictOrderDispatch"),
-		pathPolicy + "/dispatchPolicy/priorityDispatchPolicy":                mapped("consumers of a higher priority come first by useConsumerPriority, which is on unless it says no"),
-		pathPolicy + "/dispatchPolicy/priorityNetworkDispatchPolicy":         mapped("a subscriber that several connectors know of is served by one: see suppressDuplicateTopicSubscriptions"),
-		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":          ignored("a subscriber gets what its selector takes, whatever its client id"),
+		pathPolicy + "/dispatchPolicy/roundRobinDispatchPolicy":              mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
+		pathPolicy + "/dispatchPolicy/simpleDispatchPolicy":                  mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
+		pathPolicy + "/dispatchPolicy/strictOrderDispatchPolicy":             mapped("all subscribers receive messages in log order; for redeliveries, see strictOrderDispatch"),
+		pathPolicy + "/dispatchPolicy/priorityDispatchPolicy":                mapped("useConsumerPriority, which is on by default, prefers consumers with a higher priority"),
+		pathPolicy + "/dispatchPolicy/priorityNetworkDispatchPolicy":         mapped("only one connector forwards to a subscriber that several connectors can reach: see suppressDuplicateTopicSubscriptions"),
+		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":          ignored("a subscriber receives every message that matches its selector, regardless of its client id"),
 		pathPolicy + "/messageGroupMapFactory":                               group(),
 		pathPolicy + "/messageGroupMapFactory/simpleMessageGroupMapFactory":  mapped(groupMap),
 		pathPolicy + "/messageGroupMapFactory/cachedMessageGroupMapFactory":  mapped(groupMap),
@@ -63,7 +63,7 @@ func messagingElements() map[string]rule {
 		pathMessageInterceptor + "/bean":      ignored("Java beans cannot be loaded"),
 		pathRetained:                          {verdict: Mapped, reason: "retained messages are always kept", enter: (*loader).attributesAndChildren},
 		pathRetained + "/wrapped":             honoured((*loader).wrappedRecovery),
-		pathShared + "/deadLetterQueue/topic": ignored("dead letters go to the queue ActiveMQ.DLQ; for topics, use individualDeadLetterStrategy"),
+		pathShared + "/deadLetterQueue/topic": ignored("dead-lettered messages go to the queue ActiveMQ.DLQ; for topics, use individualDeadLetterStrategy"),
 
 		pathRedeliveryPlugin:                           group(),
 		pathRedeliveryPlugin + "/redeliveryPolicyMap":  group(),
@@ -103,14 +103,14 @@ func messagingElements() map[string]rule {
 	return elements
 }
 
-const groupMap = "a message group keeps its consumer as long as that is there, however many groups there are"
+const groupMap = "a message group keeps its consumer while that consumer is open, regardless of the number of groups"
 
-// messagingAttributes are the attributes that are known of them and not keys.
+// messagingAttributes holds the rules for the messaging attributes that are not keys.
 var messagingAttributes = map[string]rule{
-	pathBroker + "@offlineDurableSubscriberTaskSchedule":       ignored("durable subscriptions that are idle for too long are looked for by the broker's own scan"),
-	pathBroker + "@anonymousProducerAdvisorySupport":           ignored("advisories of producers name the destinations that they send to"),
-	pathBroker + "@enableMessageExpirationOnActiveDurableSubs": ignored("durable subscriptions are looked through for expired messages, active or not"),
-	pathBroker + "@timeBeforePurgeTempDestinations":            ignored("temporary destinations go with their connection"),
+	pathBroker + "@offlineDurableSubscriberTaskSchedule":       ignored("the broker checks for offline durable subscriptions on its own schedule"),
+	pathBroker + "@anonymousProducerAdvisorySupport":           ignored("producer advisories name the destinations that the producers send to"),
+	pathBroker + "@enableMessageExpirationOnActiveDurableSubs": ignored("both active and offline durable subscriptions are always scanned for expired messages"),
+	pathBroker + "@timeBeforePurgeTempDestinations":            ignored("temporary destinations are deleted when their connection closes"),
 	pathBroker + "@producerSystemUsagePortion":                 ignored("producers and consumers share the limits"),
 	pathBroker + "@consumerSystemUsagePortion":                 ignored("producers and consumers share the limits"),
 
@@ -119,9 +119,9 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@tempQueue": {verdict: Honoured},
 	pathPolicy + "@tempTopic": {verdict: Honoured},
 
-	pathPolicy + "@lazyDispatch":                      ignored("messages go out one by one as consumers have room"),
+	pathPolicy + "@lazyDispatch":                      ignored("messages are always dispatched as consumers have capacity"),
 	pathPolicy + "@optimizedDispatch":                 ignored(singleDispatchMode),
-	pathPolicy + "@maxPageSize":                       ignored("windowMessages and windowBytes bound what a queue holds in memory"),
+	pathPolicy + "@maxPageSize":                       ignored("windowMessages and windowBytes limit the messages that a queue keeps in memory"),
 	pathPolicy + "@maxBrowsePageSize":                 ignored("a browser sees the whole queue"),
 	pathPolicy + "@usePrefetchExtension":              ignored(notYet),
 	pathPolicy + "@useCache":                          ignored("recent messages are always in memory"),
@@ -133,23 +133,23 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@maxProducersToAudit":               ignored(duplicates),
 	pathPolicy + "@sendDuplicateFromStoreToDLQ":       ignored(duplicates),
 	pathPolicy + "@cursorMemoryHighWaterMark":         ignored(onDisk),
-	pathPolicy + "@storeUsageHighWaterMark":           ignored("systemUsage holds"),
-	pathPolicy + "@persistJMSRedelivered":             mapped("a message that may have been delivered always carries the redelivered mark"),
+	pathPolicy + "@storeUsageHighWaterMark":           ignored("the limits in systemUsage apply"),
+	pathPolicy + "@persistJMSRedelivered":             mapped("a message that may have been delivered always has the redelivered flag"),
 	pathPolicy + "@minimumMessageSize":                ignored("messages are counted by their real size"),
-	pathPolicy + "@reduceMemoryFootprint":             ignored("bodies are not held twice"),
-	pathPolicy + "@doOptimzeMessageStorage":           ignored("there is one way to store"),
-	pathPolicy + "@optimizeMessageStoreInFlightLimit": ignored("there is one way to store"),
-	pathPolicy + "@blockedProducerWarningInterval":    ignored("a sender that was held up for too long is told so, with the limit and who holds it"),
-	pathPolicy + "@sendFailIfNoSpace":                 ignored("that of systemUsage holds for all destinations"),
-	pathPolicy + "@sendFailIfNoSpaceAfterTimeout":     ignored("that of systemUsage holds for all destinations"),
+	pathPolicy + "@reduceMemoryFootprint":             ignored("message bodies are never held in memory twice"),
+	pathPolicy + "@doOptimzeMessageStorage":           ignored("Quorate has only one way to store messages"),
+	pathPolicy + "@optimizeMessageStoreInFlightLimit": ignored("Quorate has only one way to store messages"),
+	pathPolicy + "@blockedProducerWarningInterval":    ignored("a producer that is blocked for too long receives an error that names the limit and its largest users"),
+	pathPolicy + "@sendFailIfNoSpace":                 ignored("the value in systemUsage applies to all destinations"),
+	pathPolicy + "@sendFailIfNoSpaceAfterTimeout":     ignored("the value in systemUsage applies to all destinations"),
 	pathPolicy + "@allowTempDestinationStealing":      ignored("a temporary destination belongs to its connection"),
 	pathPolicy + "@useTopicSubscriptionInflightStats": ignored("statistics are always kept"),
 	pathPolicy + "@advancedMessageStatisticsEnabled":  ignored("statistics are always kept"),
 	pathPolicy + "@advancedNetworkStatisticsEnabled":  ignored("statistics are always kept"),
 
 	pathBridgeFilter + "@selectorAware": ignored("messages stay here while any local consumer is connected, whatever its selector"),
-	pathBridgeFilter + "@rateLimit":     ignored("a bridge takes as many messages as prefetchSize of its connector says"),
-	pathBridgeFilter + "@rateDuration":  ignored("a bridge takes as many messages as prefetchSize of its connector says"),
+	pathBridgeFilter + "@rateLimit":     ignored("the prefetchSize of the network connector limits the messages that a bridge takes"),
+	pathBridgeFilter + "@rateDuration":  ignored("the prefetchSize of the network connector limits the messages that a bridge takes"),
 
 	pathShared + "@enableAudit":             ignored(duplicates),
 	pathShared + "@maxAuditDepth":           ignored(duplicates),
@@ -157,36 +157,36 @@ var messagingAttributes = map[string]rule{
 	pathIndividual + "@enableAudit":         ignored(duplicates),
 	pathIndividual + "@maxAuditDepth":       ignored(duplicates),
 	pathIndividual + "@maxProducersToAudit": ignored(duplicates),
-	pathDiscarding + "@*":                   ignored("nothing is kept"),
+	pathDiscarding + "@*":                   ignored("this strategy keeps no messages"),
 
-	pathEviction + "/" + evictOldest + "@evictExpiredMessagesHighWatermark":                             ignored("what has expired is found when it comes up for delivery"),
-	pathEviction + "/oldestMessageWithLowestPriorityEvictionStrategy@evictExpiredMessagesHighWatermark": ignored("what has expired is found when it comes up for delivery"),
-	pathEviction + "/uniquePropertyMessageEvictionStrategy@evictExpiredMessagesHighWatermark":           ignored("what has expired is found when it comes up for delivery"),
-	pathRecovery + "/" + recoverBytes + "@useSharedBuffer":                                              ignored("bodies are not held twice"),
-	pathSlowDispatch + "@name": ignored("has no effect on a broker"),
-	pathSlowAck + "@name":      ignored("has no effect on a broker"),
+	pathEviction + "/" + evictOldest + "@evictExpiredMessagesHighWatermark":                             ignored("expired messages are detected at dispatch"),
+	pathEviction + "/oldestMessageWithLowestPriorityEvictionStrategy@evictExpiredMessagesHighWatermark": ignored("expired messages are detected at dispatch"),
+	pathEviction + "/uniquePropertyMessageEvictionStrategy@evictExpiredMessagesHighWatermark":           ignored("expired messages are detected at dispatch"),
+	pathRecovery + "/" + recoverBytes + "@useSharedBuffer":                                              ignored("message bodies are never held in memory twice"),
+	pathSlowDispatch + "@name": ignored("it has no effect on the broker"),
+	pathSlowAck + "@name":      ignored("it has no effect on the broker"),
 
 	pathRedelivery + "@queue":                     {verdict: Honoured},
 	pathRedelivery + "@topic":                     {verdict: Honoured},
 	pathRedelivery + "@tempQueue":                 {verdict: Honoured},
 	pathRedelivery + "@tempTopic":                 {verdict: Honoured},
-	pathRedelivery + "@useCollisionAvoidance":     ignored("redeliveries of different messages are spread by their own times"),
-	pathRedelivery + "@collisionAvoidancePercent": ignored("redeliveries of different messages are spread by their own times"),
-	pathRedelivery + "@collisionAvoidanceFactor":  ignored("redeliveries of different messages are spread by their own times"),
-	pathRedelivery + "@preDispatchCheck":          ignored("for clients"),
+	pathRedelivery + "@useCollisionAvoidance":     ignored("each message has its own redelivery time, which already spreads redeliveries"),
+	pathRedelivery + "@collisionAvoidancePercent": ignored("each message has its own redelivery time, which already spreads redeliveries"),
+	pathRedelivery + "@collisionAvoidanceFactor":  ignored("each message has its own redelivery time, which already spreads redeliveries"),
+	pathRedelivery + "@preDispatchCheck":          ignored("this is a client setting"),
 
 	pathSelectorCache + "@persistFile":     mapped("the selectors are kept in the replicated store; ActiveMQ's file is not read"),
 	pathSelectorCache + "@persistInterval": mapped("a selector is stored before its subscription is confirmed"),
-	pathDrop + "@reportInterval":           ignored("statistics count what is dropped"),
+	pathDrop + "@reportInterval":           ignored("discarded messages are counted in the statistics"),
 
-	pathDestinations + "/queue@DLQ": ignored("a queue is one of dead letters when a policy sends some there"),
+	pathDestinations + "/queue@DLQ": ignored("a queue becomes a dead letter queue when a policy sends messages to it"),
 
 	pathVirtualTopic + "@concurrentSend":      ignored(oneOperation),
 	pathVirtualTopic + "@transactedSend":      mapped(oneOperation),
-	pathVirtualTopic + "@dropOnResourceLimit": ignored("a message that does not fit into one of the queues is refused, for all of them"),
-	pathCompositeQueue + "@copyMessage":       ignored("a copy names the destination that it lies in"),
-	pathCompositeTopic + "@copyMessage":       ignored("a copy names the destination that it lies in"),
+	pathVirtualTopic + "@dropOnResourceLimit": ignored("if a message does not fit into one of the queues, the send fails for all of them"),
+	pathCompositeQueue + "@copyMessage":       ignored("a copy always names its own destination"),
+	pathCompositeTopic + "@copyMessage":       ignored("a copy always names its own destination"),
 	pathCompositeQueue + "@concurrentSend":    ignored(oneOperation),
 	pathCompositeTopic + "@concurrentSend":    ignored(oneOperation),
-	pathMirror + "@copyMessage":               ignored("a copy names the destination that it lies in"),
+	pathMirror + "@copyMessage":               ignored("a copy always names its own destination"),
 }

@@ -1,11 +1,11 @@
 package config
 
 const (
-	oneTLS  = "there is one implementation of TLS"
-	javaTLS = "Java objects cannot be loaded, and it may say who gets in: use keyStore and trustStore"
+	oneTLS  = "Quorate has only one TLS implementation"
+	javaTLS = "Java objects cannot be loaded, and this one may affect authentication: use keyStore and trustStore"
 )
 
-// sslElements are the elements that are known of TLS.
+// sslElements returns the rules for the TLS elements.
 func sslElements() map[string]rule {
 	return map[string]rule{
 		"broker/sslContext":        group(),
@@ -14,11 +14,11 @@ func sslElements() map[string]rule {
 		pathSSL + "/trustManagers": refused(javaTLS),
 		pathSSL + "/secureRandom":  ignored(oneTLS),
 		"broker/sslContext/bean":   refused(javaTLS),
-		"broker/sslContext/ref":    refused("there is no such bean beside the broker"),
+		"broker/sslContext/ref":    refused("the referenced bean is not defined"),
 	}
 }
 
-// sslAttributes are the attributes that are known of it and not keys.
+// sslAttributes holds the rules for the TLS attributes that are not keys.
 var sslAttributes = map[string]rule{
 	pathSSL + "@keyStoreAlgorithm":     ignored(oneTLS),
 	pathSSL + "@trustStoreAlgorithm":   ignored(oneTLS),
@@ -26,6 +26,6 @@ var sslAttributes = map[string]rule{
 	pathSSL + "@provider":              ignored(oneTLS),
 	pathSSL + "@SSLContext":            refused(javaTLS),
 
-	pathOption + "enabledProtocols":    ignored("without effect, as in ActiveMQ: write transport.enabledProtocols"),
-	pathOption + "enabledCipherSuites": ignored("without effect, as in ActiveMQ: write transport.enabledCipherSuites"),
+	pathOption + "enabledProtocols":    ignored("it has no effect, as in ActiveMQ: write transport.enabledProtocols"),
+	pathOption + "enabledCipherSuites": ignored("it has no effect, as in ActiveMQ: write transport.enabledCipherSuites"),
 }

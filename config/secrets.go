@@ -14,7 +14,8 @@ const hidden = "…"
 var (
 	// secretName matches the names of attributes, options and properties that may hold a secret.
 	secretName = regexp.MustCompile(`(?i)pas+w|passcode|passphrase|pass$|pwd|secret|credential|token$|(api|access|private).?key`)
-	// plainValue matches values that are no secret under any other name: numbers, sizes and booleans.
+	// plainValue matches values that are not secret unless their name says so: numbers, sizes and
+	// booleans.
 	plainValue = regexp.MustCompile(`(?i)^\s*(-?[\d.,]*\s*([kmgt]i?)?b?|\d+\s*(ms|s|m|h)|true|false)\s*$`)
 
 	userInfo  = regexp.MustCompile(`://[^/\s"?@]*:[^\s"]*?@([^@\s"/?,]*([\s"/?,)]|$))`)

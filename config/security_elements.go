@@ -6,20 +6,21 @@ import (
 	"strings"
 )
 
-// locks are the elements of ActiveMQ that say who gets in and who may do what, in small letters.
+// securityElements are ActiveMQ's authentication and authorization elements, in lower case.
 var securityElements = map[string]bool{
 	"simpleauthenticationplugin": true, "authenticationuser": true, "jaasauthenticationplugin": true, "jaascertificateauthenticationplugin": true, "jaasdualauthenticationplugin": true,
 	"authorizationplugin": true, "authorizationmap": true, "authorizationentry": true, "tempdestinationauthorizationentry": true, "simpleauthorizationmap": true,
 	"cachedldapauthorizationmap": true, "ldapauthorizationmap": true, "messageauthorizationpolicy": true, "shiroplugin": true,
 }
 
-// lockClass finds the classes of Java that do the same.
+// securityClass matches ActiveMQ's authentication and authorization classes.
 var securityClass = regexp.MustCompile(`^org\.apache\.activemq\.(security|shiro)\.`)
 
-// lockName finds names that somebody would give to a lock of his own.
+// securityName matches names that suggest a custom security plugin.
 var securityName = regexp.MustCompile(`(?i)authenti|authori[sz]|security|shiro|plugin$`)
 
-// lockIn returns the name of an element that is a lock of ActiveMQ, e itself or one within it, or "".
+// findSecurityElement returns the name of the first ActiveMQ security element in e or its
+// descendants, or "".
 func findSecurityElement(e *element) string {
 	if class := e.attr("class"); securityClass.MatchString(class) {
 		return class
@@ -35,8 +36,8 @@ func findSecurityElement(e *element) string {
 	return ""
 }
 
-// strayLock returns why an element that is passed over must not be, or "": a lock in it would be lost.
-// ActiveMQ does not start with a lock in the wrong place.
+// misplacedSecurity returns the reason to refuse an otherwise ignored element that contains a
+// security setting, or "". ActiveMQ also fails to start with a misplaced security plugin.
 func misplacedSecurity(e *element) string {
 	name := findSecurityElement(e)
 	if class := e.attr("class"); name == "" && securityName.MatchString(class) {
@@ -45,5 +46,5 @@ func misplacedSecurity(e *element) string {
 	if name == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s may be what guards the broker, and has no effect here: it belongs into <plugins>", clip(name))
+	return fmt.Sprintf("%s may be a security setting, but has no effect here: move it into <plugins>", clip(name))
 }

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// setHeartBeat reads "10000,10000": what we expect and what we send.
+// setHeartBeat parses a value such as "10000,10000": the interval that the broker expects and the
+// interval at which it sends.
 func setHeartBeat(t *target, s string) (string, error) {
 	a, b, ok := strings.Cut(s, ",")
 	in, errIn := parseInt(a, 0, 1<<30)
 	out, errOut := parseInt(b, 0, 1<<30)
 	if !ok || errIn != nil || errOut != nil {
-		return "", fmt.Errorf("%q is not a heart-beat: want two numbers of milliseconds, such as %q", s, "10000,10000")
+		return "", fmt.Errorf("%q is not a heart-beat: expected two numbers of milliseconds, such as %q", s, "10000,10000")
 	}
 	t.conn.HeartBeat = [2]int{in, out}
 	return "", nil
@@ -20,7 +21,7 @@ func setHeartBeat(t *target, s string) (string, error) {
 
 const defaultNoSpaceWait = 10 * time.Second
 
-// setNoSpaceWait takes 0 for the default, since nobody is held up for ever.
+// setNoSpaceWait treats 0 as the default, because a producer must never block indefinitely.
 func setNoSpaceWait(t *target, s string) (string, error) {
 	d, err := parseDuration(s)
 	if err != nil {
@@ -28,17 +29,17 @@ func setNoSpaceWait(t *target, s string) (string, error) {
 	}
 	if d == 0 {
 		t.cfg.Usage.FailIfNoSpaceWait = defaultNoSpaceWait
-		return fmt.Sprintf("%v: a sender is not held up for ever", defaultNoSpaceWait), nil
+		return fmt.Sprintf("the default of %v applies, because a producer never blocks indefinitely", defaultNoSpaceWait), nil
 	}
 	if d > 24*time.Hour {
-		return "", fmt.Errorf("%q is out of range: want up to 24h", s)
+		return "", fmt.Errorf("%q is out of range: expected up to 24h", s)
 	}
 	t.cfg.Usage.FailIfNoSpaceWait = d
 	return "", nil
 }
 
-// percents are the limits that are written as percentages, 0 if not. They
-// become bytes when everything has been read.
+// percents holds the limits that are set as percentages, or 0. They are converted to bytes after
+// all sources are read.
 type percents struct{ memory, store, temp int }
 
 func parsePercent(s string) (int, error) {

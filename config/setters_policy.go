@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// policyText is an attribute of individualDeadLetterStrategy.
+// policyText returns the key for a text attribute of individualDeadLetterStrategy.
 func policyText(name, def string, field func(*Policy) *string, doc string) Key {
 	k := Key{Name: name, XML: []string{pathIndividual + "@" + name}, Type: "text", Default: def, Doc: doc,
 		set: text(func(t *target) *string { return field(t.policy) })}
@@ -21,7 +21,7 @@ func policySize(name, def string, lo int64, field func(*Policy) *int64, doc stri
 		set: size(func(t *target) *int64 { return field(t.policy) }, lo, tib)})
 }
 
-// inverted is for an attribute that means the opposite of the field.
+// inverted returns a setter for a boolean attribute that is the negation of its field.
 func inverted(field func(*Policy) *bool) setter {
 	return func(t *target, s string) (string, error) {
 		b, err := parseBool(s)
@@ -33,7 +33,7 @@ func inverted(field func(*Policy) *bool) setter {
 	}
 }
 
-// says notes that the present element set one more attribute than its own.
+// recordImplied records that the current element also sets the named attribute.
 func (t *target) recordImplied(name string) { t.policy.Said[name] = t.line }
 
 func setDeadLetterStrategy(t *target, element string) (string, error) {
@@ -60,7 +60,7 @@ func setOverflow(t *target, s string) (string, error) {
 	return "", fmt.Errorf("%q is not one of reject, dropOldest", s)
 }
 
-// setRecovery takes the policy, and ActiveMQ's default for how much it keeps.
+// setRecovery sets the recovery policy and ActiveMQ's default size or duration for it.
 func setRecovery(t *target, element string) (string, error) {
 	t.policy.Recovery = element
 	switch element {
@@ -86,7 +86,7 @@ func setSlowConsumerStrategy(t *target, element string) (string, error) {
 	return "", nil
 }
 
-// setPendingRate takes the element as well, for ActiveMQ's default.
+// setPendingRate sets the prefetch multiplier. The element name alone selects ActiveMQ's default.
 func setPendingRate(t *target, s string) (string, error) {
 	if s == "prefetchRatePendingMessageLimitStrategy" {
 		s = "0.5"

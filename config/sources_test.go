@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// write makes files below a new working directory.
+// write creates files in a new working directory.
 func write(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -21,8 +21,7 @@ func write(t *testing.T, files map[string]string) {
 	}
 }
 
-// TestOrderOfSources: each configurer asks in its own order. The right values are
-// those of Spring 4.3.
+// Each configurer has its own order of precedence. The expected values come from Spring 4.3.
 func TestOrderOfSources(t *testing.T) {
 	const older, newer = "org.springframework.beans.factory.config.PropertyPlaceholderConfigurer", "org.springframework.context.support.PropertySourcesPlaceholderConfigurer"
 	bean := func(class, inside string) string { return `<bean class="` + class + `">` + inside + `</bean>` }
@@ -71,7 +70,7 @@ func TestRelaxedNames(t *testing.T) {
 	}
 }
 
-// TestOtherForms: placeholders of other programs do not become values.
+// Placeholders in the syntax of other programs are refused.
 func TestForeignPlaceholders(t *testing.T) {
 	for text, want := range map[string]string{
 		"${BROKER:-orders}": "write ${BROKER:orders}", "${env:DATA}": "write ${DATA}", "${systemProperties:a.b}": "write ${a.b}", "${a:-1}": "", "${a:b-c}": "",
@@ -83,7 +82,7 @@ func TestForeignPlaceholders(t *testing.T) {
 	}
 }
 
-// TestDefinitions: what was defined and has no effect is told.
+// Definitions that have no effect are reported.
 func TestDefinitions(t *testing.T) {
 	write(t, map[string]string{
 		"a.properties":      "name=\"orders\"\ndir=srv  # big disk\n",
@@ -99,13 +98,13 @@ func TestDefinitions(t *testing.T) {
 	}
 	for _, want := range []string{"did you mean activemq.data?", "${name}: warning: its value has quotes", "${dir}: warning", "set the variable ACTIVEMQ_DATA"} {
 		if !strings.Contains(strings.Join(got, "\n"), want) {
-			t.Errorf("%q is not told: %q", want, got)
+			t.Errorf("%q is not reported: %q", want, got)
 		}
 	}
 }
 
-// TestDataBesideConf: the data are beside conf from wherever the node is started,
-// unless an earlier version has left a store in the working directory.
+// The data directory is next to conf regardless of the working directory, unless an earlier version
+// left a store in the working directory.
 func TestDataBesideConf(t *testing.T) {
 	write(t, map[string]string{"mq/conf/activemq.xml": `<broker/>`, "elsewhere/data/store/IDENTITY": ""})
 	wd, err := os.Getwd()
@@ -183,26 +182,26 @@ func TestCharacterSets(t *testing.T) {
 	}
 }
 
-// TestSyntax: an error says what to write.
+// Each syntax error says how to fix the file.
 func TestSyntax(t *testing.T) {
 	for doc, want := range map[string]string{
-		"<broker brokerName=\u201corders\u201d/>":                 "“ (U+201C) is no quotation mark",
+		"<broker brokerName=\u201corders\u201d/>":                 "“ (U+201C) is not an XML quotation mark",
 		"<broker\u00a0brokerName=\"orders\"/>":                    "U+00A0",
 		"<broker>\n<!-- where\n</broker>\n":                       "the comment of line 2 has no -->",
 		`<broker brokerName="a&b"/>`:                              "write &amp;",
 		"<broker>\r<plugins>\r<myPlugin/></plugins></broker>":     ":3: refused",
-		"tickTime=2000\nclientPort=2181":                          "a file of ZooKeeper",
+		"tickTime=2000\nclientPort=2181":                          "a ZooKeeper configuration",
 		" \n":                                                     "it is empty",
-		"a.b=c":                                                   "a file of properties",
+		"a.b=c":                                                   "a properties file",
 		`<beans><import resource="b.xml"/></beans>`:               "line 1 imports b.xml",
 		"<beans>\n<beans profile=\"a\"><broker/></beans></beans>": "the nested <beans> of line 2",
 		`<?xml version="1.0" encoding="ISO-8859-1"?><broker brokerName="ü"/>`:                                                       "looks like UTF-8",
 		"<broker brokerName=\"\xfc\"/>":                                                                                             "save the file as UTF-8",
-		`<broker brokerName="a&nbsp;b"/>`:                                                                                           "it is declared nowhere",
+		`<broker brokerName="a&nbsp;b"/>`:                                                                                           "the entity is not declared",
 		"<broker>\n<!\u2013 where \u2013></broker>":                                                                                 "line 2: <!\u2013 where",
-		"<broker><transportConnectors>\ntransportConnector uri=\"stomp://:1\"/></transportConnectors></broker>":                     "a < that is missing",
-		`<!DOCTYPE a [<!ENTITY x SYSTEM "/etc/passwd">]><broker brokerName="&x;"/>`:                                                 "in another file",
-		`<!DOCTYPE a [<!ENTITY x "` + strings.Repeat("x", 60_000) + `">]><broker brokerName="` + strings.Repeat("&x;", 100) + `"/>`: "with its entities",
+		"<broker><transportConnectors>\ntransportConnector uri=\"stomp://:1\"/></transportConnectors></broker>":                     "a missing <",
+		`<!DOCTYPE a [<!ENTITY x SYSTEM "/etc/passwd">]><broker brokerName="&x;"/>`:                                                 "external entities are not read",
+		`<!DOCTYPE a [<!ENTITY x "` + strings.Repeat("x", 60_000) + `">]><broker brokerName="` + strings.Repeat("&x;", 100) + `"/>`: "after its entities are expanded",
 	} {
 		if _, report := reportOf(t, doc); !strings.Contains(report, want) {
 			t.Errorf("%.80s: got %.300s, want %q", doc, report, want)

@@ -16,11 +16,11 @@ func isConfigurer(e *element) bool {
 		e.name == "bean" && strings.Contains(e.attr("class"), "PropertySourcesPlaceholder")
 }
 
-// configurer takes up a bean that replaces placeholders: its order of sources,
-// its property files, and the properties inside it.
+// configurer reads a placeholder configurer bean: its source precedence, its property files and its
+// inline properties.
 func (l *loader) configurer(e *element) {
 	p := l.props
-	l.finding(e, Mapped, "property files are read; the environment and -D count as well")
+	l.finding(e, Mapped, "property files are read; environment variables and -D options also apply")
 	if e.name == "property-placeholder" {
 		mode := strings.ToUpper(e.attr("system-properties-mode"))
 		p.environFirst = mode == "" || mode == "ENVIRONMENT" || mode == "OVERRIDE"
@@ -36,7 +36,7 @@ func (l *loader) configurer(e *element) {
 	l.configurerParts(e)
 }
 
-// configurerParts goes through the properties of a configurer bean.
+// configurerParts reads the properties of a configurer bean recursively.
 func (l *loader) configurerParts(e *element) {
 	value := e.attr("value")
 	switch {
@@ -45,7 +45,7 @@ func (l *loader) configurerParts(e *element) {
 	case e.name == "property" && strings.HasPrefix(e.attr("name"), "properties") || e.name == "ref":
 		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")))
 	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, e.attr("name")):
-		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "placeholders are written ${name:default}, and other forms are not replaced"})
+		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
 	case e.name == "property" && strings.HasPrefix(e.attr("name"), "systemPropertiesMode"):
 		if value == "SYSTEM_PROPERTIES_MODE_OVERRIDE" || value == "2" {
 			l.props.environFirst = true
@@ -66,8 +66,8 @@ func (l *loader) configurerParts(e *element) {
 	}
 }
 
-// propertiesBean takes up the properties of another bean. They count like those
-// inside the configurer.
+// propertiesBean reads the properties of a referenced bean. They have the same precedence as the
+// configurer's inline properties.
 func (l *loader) propertiesBean(e *element, id string) {
 	bean := l.beansByID[id]
 	if id == "" || bean != nil && !l.use(bean) {
@@ -92,12 +92,12 @@ func (l *loader) propertiesInto(bean *element, all map[string]string) {
 	}
 }
 
-// locations reads property files, of which the later ones win.
+// locations reads a list of property files. Later files override earlier ones.
 func (l *loader) locations(e *element, list string) {
 	for _, location := range parseList(list) {
 		f := Finding{Line: e.line, What: fmt.Sprintf("property file %q", clip(location))}
 		path, err := l.props.expand(location)
-		if l.src.document != nil { // of a test, which names no files
+		if l.src.document != nil { // an in-memory test document cannot refer to files
 			continue
 		}
 		if err == nil {
@@ -110,8 +110,8 @@ func (l *loader) locations(e *element, list string) {
 	}
 }
 
-// readLocation reads a property file. One without file: is on Java's class path,
-// where the directory of the configuration is.
+// readLocation reads a property file. A location without "file:" is on Java's class path, which
+// contains the configuration directory.
 func (l *loader) readLocation(path string) error {
 	rest, onClassPath := strings.CutPrefix(strings.Replace(path, "classpath*:", "classpath:", 1), "classpath:")
 	if strings.HasPrefix(path, "file:") || !onClassPath && filepath.IsAbs(path) {
@@ -119,12 +119,13 @@ func (l *loader) readLocation(path string) error {
 	}
 	err := l.readProperties(filepath.Join(l.props.builtin["activemq.conf"], rest))
 	if errors.Is(err, fs.ErrNotExist) && !onClassPath && l.readProperties(path) == nil {
-		return nil // as earlier versions did
+		return nil // compatibility: earlier versions looked in the working directory
 	}
 	return err
 }
 
-// readProperties takes up a property file, which may have passwords of users.
+// readProperties reads a property file. The file may contain passwords, so it is recorded for
+// Config.AccessFiles.
 func (l *loader) readProperties(path string) error {
 	a := &l.target.access
 	if err := readProperties(path, l.props.files); err != nil {

@@ -9,22 +9,23 @@ import (
 	"strings"
 )
 
-// errExpression is for what is not understood of Spring's language.
-var errExpression = errors.New("this expression in #{…} is not understood: a variable or property is written ${NAME}")
+// errExpression means that a Spring expression is outside the supported subset.
+var errExpression = errors.New("this expression in #{…} is not supported: write a variable or property as ${NAME}")
 
-// An expression is what stands in #{…}. Of Spring's language it has what files read variables and
-// properties with: systemEnvironment['X'], systemProperties['x'], environment['x'], a bean of properties,
-// System.getenv, the name of this host, and texts, with +, ==, !=, ?: and ? : between them. Its methods
-// return nil for null.
+// An expression parses and evaluates the text inside #{…}. It supports the subset of Spring's
+// expression language that reads variables and properties: systemEnvironment['X'],
+// systemProperties['x'], environment['x'], properties beans, System.getenv, the local host name and
+// string literals. The operators are +, ==, !=, ?: and ? :. The methods return nil for null.
 type expression struct {
 	l         *loader
 	rest      string
 	depth     int
-	undefined string // the last name that has no value
+	undefined string // the last name that had no value
 }
 
-// expand replaces ${…}, and #{…} in what comes out, as Spring does. An expression that is not understood
-// stays: a password may look like one, and any other value is refused by inspect.
+// expand replaces ${…} and then #{…} in the result, as Spring does. An unsupported expression
+// is left unchanged, because a password may look like one. checkValue refuses it in any other
+// value.
 func (l *loader) expand(text string) (string, error) {
 	text, err := l.props.expand(text)
 	if err != nil {
@@ -44,7 +45,7 @@ func (l *loader) expand(text string) (string, error) {
 			out.WriteString("#{")
 			text = inside
 		case value == nil:
-			return "", fmt.Errorf("an expression in #{…} has no value, as %q is not defined", clip(x.undefined))
+			return "", fmt.Errorf("an expression in #{…} has no value, because %q is not defined", clip(x.undefined))
 		default:
 			out.WriteString(*value)
 			text = x.rest
@@ -52,7 +53,7 @@ func (l *loader) expand(text string) (string, error) {
 	}
 }
 
-// take goes on behind a token, if that is next.
+// take consumes token if it comes next, and reports whether it did.
 func (x *expression) take(token string) bool {
 	rest, ok := strings.CutPrefix(strings.TrimLeft(x.rest, " \t\n"), token)
 	if ok {
@@ -147,7 +148,7 @@ func (x *expression) operand() (*string, error) {
 	}
 }
 
-// ofJava reads what one of Java's classes is asked for.
+// javaCall evaluates a call of a supported static Java method.
 func (x *expression) javaCall() (*string, error) {
 	switch {
 	case x.take("(java.net.InetAddress).getLocalHost().getHostName()"), x.take("(java.net.InetAddress).localHost.hostName"):
@@ -161,7 +162,8 @@ func (x *expression) javaCall() (*string, error) {
 	return x.member(x.l.props.lookup)
 }
 
-// member reads which property is meant: ['x'], .x, or .getProperty('x', 'default').
+// member parses a property access and looks up its value: ['x'], .x, or .getProperty('x',
+// 'default').
 func (x *expression) member(of func(string) (string, bool)) (other *string, err error) {
 	key, quoted := "", false
 	if x.take("[") {
@@ -190,7 +192,7 @@ func (x *expression) member(of func(string) (string, bool)) (other *string, err 
 	return other, nil
 }
 
-// text reads a text in quotes. Two of them within it are one.
+// text reads a quoted string. A doubled quote inside the string is a literal quote.
 func (x *expression) text() (string, bool) {
 	quote := `"`
 	if !x.take(quote) {
@@ -219,7 +221,7 @@ func (x *expression) word() string {
 	return word
 }
 
-// propertiesOf returns the properties of a bean that has some, else nil.
+// propertiesOf returns the properties of a properties bean, or nil if id is not such a bean.
 func (l *loader) propertiesOf(id string) map[string]string {
 	bean := l.beansByID[id]
 	if bean == nil || bean.name != "properties" && !strings.HasSuffix(bean.attr("class"), "PropertiesFactoryBean") {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestExpressions: variables and properties are also read the way that Spring's own language has.
+// Spring expressions can read variables and properties.
 func TestExpressions(t *testing.T) {
 	write(t, map[string]string{"conf/depot.properties": "port=7001\nname=harbour"})
 	host, err := os.Hostname()
@@ -28,9 +28,9 @@ func TestExpressions(t *testing.T) {
 		"${NONE:#{systemEnvironment['SITE']}}":                                               "east",
 		"${SITE:#{systemEnvironment['NONE']}}":                                               "east",
 		"#{systemEnvironment['NONE']}":                                                       `refused: "NONE" is not defined`,
-		"#{depot.port.length()}":                                                             "refused: is not understood",
-		"#{systemEnvironment.containsKey('SITE')}":                                           "refused: is not understood",
-		"#{(((((((((((((((((((1)))))))))))))))))))}":                                         "refused: is not understood",
+		"#{depot.port.length()}":                                                             "refused: is not supported",
+		"#{systemEnvironment.containsKey('SITE')}":                                           "refused: is not supported",
+		"#{(((((((((((((((((((1)))))))))))))))))))}":                                         "refused: is not supported",
 	} {
 		doc := `<beans><properties id="depot" location="classpath:depot.properties"/><broker brokerName="` + text + `"/></beans>`
 		if err := os.WriteFile("conf/activemq.xml", []byte(doc), 0o644); err != nil {
@@ -47,7 +47,7 @@ func TestExpressions(t *testing.T) {
 	}
 }
 
-// TestPropertiesInXML reads a property file of the kind that Java writes as XML.
+// TestPropertiesInXML reads a Java property file in XML format.
 func TestPropertiesInXML(t *testing.T) {
 	write(t, map[string]string{
 		"conf/depot.xml": `<?xml version="1.0" encoding="UTF-8" standalone="no"?>

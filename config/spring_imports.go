@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// linesApart is what the lines of one file begin after those of the file before
-// it: no file has so many.
+// fileLineStride separates the line numbers of different files: line n of the i-th imported file is
+// i*fileLineStride+n. No file has that many lines.
 const fileLineStride = maxFileSize + 1
 
-// maxImports bounds how many files a configuration is made of.
+// maxImports limits the number of files in a configuration.
 const maxImports = 100
 
-// imports puts the contents of imported files, and of nested <beans> that hold,
-// beside the broker, as Spring does.
+// imports adds the contents of imported files and of active nested <beans> to the children of root,
+// as Spring does.
 func (l *loader) imports(root *element, dir string) {
 	if l.importedBy == nil {
 		l.importedBy, l.importErrors = map[*element]*element{}, map[*element]error{}
@@ -41,8 +41,8 @@ func (l *loader) imports(root *element, dir string) {
 	root.children = all
 }
 
-// imported reads the file that an <import> names. Its beans count if something
-// refers to them, and are not reported otherwise.
+// imported reads the file that an <import> names. Its beans take effect only if they are
+// referenced. Unreferenced beans are not reported.
 func (l *loader) imported(e *element, dir string) []*element {
 	root, path, err := l.importFile(e.attr("resource"), dir)
 	if err != nil {
@@ -62,7 +62,7 @@ func (l *loader) imported(e *element, dir string) []*element {
 	return root.children
 }
 
-var errNoFiles = errors.New("there are no other files")
+var errNoFiles = errors.New("an in-memory document cannot import files")
 
 // importData reads an imported file.
 func (l *loader) importData(resource, dir string) (path string, data []byte, err error) {
@@ -70,7 +70,7 @@ func (l *loader) importData(resource, dir string) (path string, data []byte, err
 		return "", nil, err
 	}
 	switch rest, onClassPath := strings.CutPrefix(path, "classpath:"); {
-	case l.src.document != nil: // of a test, which names no files
+	case l.src.document != nil: // an in-memory test document cannot refer to files
 		return "", nil, errNoFiles
 	case onClassPath:
 		path = filepath.Join(l.props.builtin["activemq.conf"], rest)
@@ -94,7 +94,7 @@ func (l *loader) importFile(resource, dir string) (*element, string, error) {
 		return nil, "", fmt.Errorf("more than %d files are imported", maxImports)
 	}
 	l.report.imported = append(l.report.imported, filepath.Base(path))
-	l.target.access.files = append(l.target.access.files, path) // which may have users
+	l.target.access.files = append(l.target.access.files, path) // the file may define users
 	root, err := l.parse(data, len(l.report.imported)*fileLineStride)
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", path, err)
@@ -106,7 +106,7 @@ func (l *loader) importFile(resource, dir string) (*element, string, error) {
 	return root, path, nil
 }
 
-// readFile reads one, or a little more than may be read.
+// readFile reads at most maxFileSize+1 bytes, so that the caller can detect an oversized file.
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -116,7 +116,7 @@ func readFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxFileSize+1))
 }
 
-// parse reads a document whose lines come after those of the files before it.
+// parse parses a document and adds before to all its line numbers.
 func (l *loader) parse(data []byte, before int) (*element, error) {
 	root, err := parseTree(data)
 	if err != nil {
@@ -125,12 +125,12 @@ func (l *loader) parse(data []byte, before int) (*element, error) {
 	root.shiftLines(before)
 	if set := misdeclaredCharset(data); set != "" {
 		l.report.add(Finding{Line: before + 1, What: fmt.Sprintf("encoding=%q", set), Warning: true,
-			Reason: "the file looks like UTF-8: umlauts and the like are read as other characters, as in ActiveMQ"})
+			Reason: "the file looks like UTF-8, so non-ASCII characters are decoded incorrectly, as in ActiveMQ"})
 	}
 	return root, nil
 }
 
-// move adds to the lines of an element and of all below it.
+// shiftLines adds lines to the line numbers of an element and its descendants.
 func (e *element) shiftLines(lines int) {
 	e.line += lines
 	for i := range e.attrs {
@@ -141,7 +141,7 @@ func (e *element) shiftLines(lines int) {
 	}
 }
 
-// active reports whether the beans of a profile hold. Without one they always do.
+// active reports whether a Spring profile is active. The empty profile is always active.
 func (l *loader) active(profile string) bool {
 	separated := func(r rune) bool { return strings.ContainsRune(",; ", r) }
 	names := strings.FieldsFunc(profile, separated)
@@ -159,7 +159,7 @@ func (l *loader) active(profile string) bool {
 	})
 }
 
-// importFinding says what became of an <import>.
+// importFinding reports the result of an <import>.
 func (l *loader) importFinding(e *element) {
 	err := l.importErrors[e]
 	switch {
@@ -174,11 +174,11 @@ func (l *loader) importFinding(e *element) {
 	case l.importUsed(e):
 		l.finding(e, Honoured, "")
 	default:
-		l.finding(e, Ignored, "nothing in it is for the broker")
+		l.finding(e, Ignored, "the broker uses nothing from this file")
 	}
 }
 
-// importUsed reports whether the broker takes something of an imported file.
+// importUsed reports whether the broker uses anything from an imported file.
 func (l *loader) importUsed(e *element) bool {
 	for c, by := range l.importedBy {
 		if by == e && (c.name == pathBroker || l.importsJetty(c) || isConfigurer(c) || l.beansUsed[c] || c.name == "import" && l.importUsed(c)) {
@@ -188,14 +188,15 @@ func (l *loader) importUsed(e *element) bool {
 	return false
 }
 
-// elsewhere says where the broker of a file may be that has none.
+// missingBrokerHint returns the likely reason why a file has no <broker>, as a suffix for the
+// error.
 func (l *loader) missingBrokerHint(root *element) string {
 	for _, c := range root.children {
 		switch {
 		case c.name == "import" && l.importErrors[c] != nil:
 			return fmt.Sprintf(": line %d imports %s, which is not read: %v", c.line%fileLineStride, clip(c.attr("resource")), l.importErrors[c])
 		case c.name == "beans":
-			return fmt.Sprintf(": the nested <beans> of line %d are not read, for their profile %q is not active: give -Dspring.profiles.active=%[2]s, or write the broker outside", c.line%fileLineStride, clip(c.attr("profile")))
+			return fmt.Sprintf(": the nested <beans> of line %d are not read, because the profile %q is not active: set -Dspring.profiles.active=%[2]s, or move the broker out of the profile", c.line%fileLineStride, clip(c.attr("profile")))
 		case strings.HasSuffix(c.attr("class"), ".BrokerService"):
 			return fmt.Sprintf(": write the <bean> of line %d as <broker>", c.line%fileLineStride)
 		}
@@ -203,7 +204,7 @@ func (l *loader) missingBrokerHint(root *element) string {
 	return ""
 }
 
-// At tells where a line of the configuration stands, as the report does.
+// At formats a line number of the configuration as [Report.At] does.
 func (c *Config) At(line int) string {
 	if c.report == nil {
 		return (&Report{File: c.File}).At(line)
@@ -211,7 +212,7 @@ func (c *Config) At(line int) string {
 	return c.report.At(line)
 }
 
-// line names a line within a sentence.
+// line formats a line number for use in a sentence.
 func (r *Report) line(n int) string {
 	text := fmt.Sprintf("line %d", n%fileLineStride)
 	if file := n / fileLineStride; file > 0 && file <= len(r.imported) {
@@ -220,8 +221,8 @@ func (r *Report) line(n int) string {
 	return text
 }
 
-// At tells where a line stands: "activemq.xml:12". The lines of imported files
-// follow those of the file itself.
+// At formats a line number as "activemq.xml:12". The line numbers of imported files follow those of
+// the main file.
 func (r *Report) At(line int) string {
 	file := filepath.Base(r.File)
 	if n := line / fileLineStride; n > 0 && n <= len(r.imported) {

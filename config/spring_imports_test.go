@@ -9,8 +9,8 @@ import (
 
 const springBeans = `<beans xmlns="http://www.springframework.org/schema/beans">`
 
-// TestImports: a configuration may lie in several files, as in ActiveMQ. What
-// holds names the file that says so.
+// A configuration may span several files, as in ActiveMQ. Each setting records the file that it
+// came from.
 func TestImports(t *testing.T) {
 	write(t, map[string]string{
 		"conf/activemq.xml": springBeans + `
@@ -39,7 +39,8 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestBrokerElsewhere looks for the broker where Spring does, or says why it is not read.
+// TestBrokerElsewhere checks that the broker is found wherever Spring finds it, and that the error
+// explains why it is not found.
 func TestBrokerElsewhere(t *testing.T) {
 	write(t, map[string]string{
 		"imported.xml": springBeans + `<import resource="file:broker.xml"/></beans>`,
@@ -76,8 +77,8 @@ func TestPropertiesOfOtherBeans(t *testing.T) {
 		older + `<property name="properties"><ref bean="p"/></property></bean><bean id="p" class="PropertiesFactoryBean"><property name="location" value="a.properties"/></bean>`: "a",
 		`<property-placeholder properties-ref="p"/><properties id="p"><prop key="x">b</prop></properties>`:                                                                        "b",
 		`<property-placeholder properties-ref="p"/>`:                                          `refused: properties "p": there is no such bean`,
-		older + `<property name="placeholderPrefix" value="@{"/></bean>`:                      "refused: placeholders are written ${name:default}",
-		`<bean class="org.springframework.beans.factory.config.PropertyOverrideConfigurer"/>`: "refused: it changes values of the broker",
+		older + `<property name="placeholderPrefix" value="@{"/></bean>`:                      "refused: custom placeholder syntax is not supported",
+		`<bean class="org.springframework.beans.factory.config.PropertyOverrideConfigurer"/>`: "refused: this bean overrides values of the broker",
 	} {
 		if err := os.WriteFile("activemq.xml", []byte(springBeans+beans+`<broker brokerName="${x}"/></beans>`), 0o644); err != nil {
 			t.Fatal(err)

@@ -13,21 +13,21 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// ssl is what the loader knows of TLS.
+// ssl collects the TLS settings while the loader runs.
 type ssl struct {
 	sslcontext.Settings
 	line int // line of the <sslContext>
 }
 
-// sslContext takes up where the certificates are.
+// sslContext reads the <sslContext> element.
 func (l *loader) sslContext(e *element, path string) {
 	if l.recordOnce(e, &l.target.ssl.line, "an <sslContext>") {
 		l.attributesAndChildren(e, path)
 	}
 }
 
-// systemStores takes the stores that options of Java name. As in ActiveMQ they do not count
-// where there is an <sslContext>.
+// systemStores applies the stores that the javax.net.ssl properties name. As in ActiveMQ, an
+// <sslContext> takes precedence.
 func (l *loader) systemStores() {
 	s := &l.target.ssl
 	for _, o := range []struct {
@@ -42,7 +42,7 @@ func (l *loader) systemStores() {
 		}
 		f := Finding{What: masked("-D" + sslcontext.JavaPrefix + o.name + "=" + clip(value)), key: "ssl." + o.name}
 		if s.line != 0 {
-			f.Verdict, f.Reason = Ignored, "the <sslContext> holds, as in ActiveMQ"
+			f.Verdict, f.Reason = Ignored, "the <sslContext> takes precedence, as in ActiveMQ"
 		} else {
 			*o.field = value
 		}
@@ -50,7 +50,7 @@ func (l *loader) systemStores() {
 	}
 }
 
-// property returns a property of Java: of our command line, else of its own options.
+// property returns a Java system property from the -D flags, or else from the JVM options.
 func (l *loader) property(name string) (string, bool) {
 	if value, ok := l.src.Define[name]; ok {
 		return value, true
@@ -59,15 +59,15 @@ func (l *loader) property(name string) (string, bool) {
 	return value, ok
 }
 
-// secure settles what this node proves who it is with, where it speaks TLS: on connectors, on links
-// to other nodes, and to ZooKeeper. A cluster that it follows has a certificate, and asks for none.
+// resolveTLS opens the certificates for connectors, replication and ZooKeeper. A standby site needs
+// only a trust store, because the cluster that it replicates from requests no client certificate.
 func (l *loader) resolveTLS() {
 	cfg, s := l.target.cfg, &l.target.ssl
 	zk := l.zkSecure()
 	follows := s.TrustStore.Path != "" && slices.ContainsFunc(cfg.Store.Follow, func(url string) bool { return strings.HasPrefix(url, "https:") })
 	if !slices.ContainsFunc(cfg.Transports, encrypted) && !cfg.Store.TLS && !zk && !follows {
 		if s.line != 0 && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
-			l.report.add(Finding{Line: s.line, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and no link between nodes: want ssl:// or stomp+ssl://, or bind=\"ssl://…\""})
+			l.report.add(Finding{Line: s.line, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and replication does not either: use ssl:// or stomp+ssl:// in a connector, or bind=\"ssl://…\""})
 		}
 		return
 	}
@@ -105,7 +105,7 @@ func (l *loader) resolveTLS() {
 
 func encrypted(c Connector) bool { return c.TLS != nil }
 
-// openStores reads the files of an <sslContext>, or of options that name some.
+// openStores reads the key store, the trust store and the revocation list.
 func (l *loader) openStores(s sslcontext.Settings) (*sslcontext.Context, *sslcontext.FileError) {
 	for _, path := range []*string{&s.KeyStore.Path, &s.TrustStore.Path, &s.Revoked} {
 		*path = l.resource(*path)
@@ -113,15 +113,16 @@ func (l *loader) openStores(s sslcontext.Settings) (*sslcontext.Context, *sslcon
 	}
 	context, err := sslcontext.Open(s)
 	if err != nil {
-		fileErr, _ := errors.AsType[*sslcontext.FileError](err) // it is always one
+		fileErr, _ := errors.AsType[*sslcontext.FileError](err) // Open returns only this error type
 		return nil, fileErr
 	}
 	return context, nil
 }
 
-const noCertificate = `TLS takes a certificate, and none is named: %s. Write <sslContext><sslContext keyStore="…" keyStorePassword="…"/></sslContext> into the <broker>`
+const noCertificate = `TLS requires a certificate, but none is configured: %s. Add <sslContext><sslContext keyStore="…" keyStorePassword="…"/></sslContext> to the <broker>`
 
-// withoutCertificate closes the connectors that would need one. Links would not come to stand.
+// withoutCertificate handles a missing key store. It removes the TLS connectors and refuses TLS for
+// replication.
 func (l *loader) withoutCertificate() {
 	cfg := l.target.cfg
 	for _, c := range cfg.Transports {
@@ -135,11 +136,11 @@ func (l *loader) withoutCertificate() {
 	}
 	cfg.Transports = slices.DeleteFunc(cfg.Transports, encrypted)
 	if cfg.Store.TLS {
-		l.amend("store.bind", Refused, fmt.Sprintf(noCertificate, "no node could be linked"))
+		l.amend("store.bind", Refused, fmt.Sprintf(noCertificate, "the nodes cannot connect to each other"))
 	}
 }
 
-// terms judges what a connector asks of its clients.
+// checkClientAuth validates the TLS settings of a connector against the stores.
 func (l *loader) checkClientAuth(context *sslcontext.Context, c *Connector) {
 	f := Finding{Line: c.line, What: "connector " + c.Name, Verdict: Refused}
 	trusted := l.target.ssl.TrustStore.Path != ""
@@ -147,17 +148,17 @@ func (l *loader) checkClientAuth(context *sslcontext.Context, c *Connector) {
 	case err != nil:
 		f.Reason = err.Error()
 	case c.TLS.Need && !trusted:
-		f.Reason = "needClientAuth is true, and there is no trustStore that says whose certificates count: nobody could connect"
+		f.Reason = "needClientAuth is true, but there is no trustStore, so no client could connect"
 	case c.TLS.Want && !trusted:
-		f.Verdict, f.Warning, f.Reason = Honoured, true, "wantClientAuth is true, and there is no trustStore: a client with a certificate is refused"
+		f.Verdict, f.Warning, f.Reason = Honoured, true, "wantClientAuth is true, but there is no trustStore, so clients that present a certificate are refused"
 	default:
 		return
 	}
 	l.report.add(f)
 }
 
-// resource finds a file as Spring does: by its name, or on Java's class path, where the
-// directory of the configuration is.
+// resource resolves a file name as Spring does: in the working directory, or on Java's class path,
+// which contains the configuration directory.
 func (l *loader) resource(name string) string {
 	rest, onClassPath := strings.CutPrefix(name, classPath)
 	if name == "" || filepath.IsAbs(name) {
@@ -171,7 +172,7 @@ func (l *loader) resource(name string) string {
 	}
 	conf := l.props.builtin["activemq.conf"]
 	beside := filepath.Join(conf, rest)
-	if strings.HasPrefix(rest, conf+"/") { // it was written with ${activemq.conf}
+	if strings.HasPrefix(rest, conf+"/") { // the name was written with ${activemq.conf}
 		beside = rest
 	}
 	if abs, err := filepath.Abs(beside); err == nil {

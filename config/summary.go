@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// Summary says in a few lines what holds, with whole paths and addresses: what a
-// file means is easier to see there than in what it says.
+// Summary returns a few lines that describe the effective configuration, with absolute paths and
+// full addresses.
 func (c *Config) Summary() []string {
 	s := c.Store
-	node := fmt.Sprintf("broker %q, a node alone", c.BrokerName)
+	node := fmt.Sprintf("broker %q, a single node", c.BrokerName)
 	switch s.Election {
 	case ZooKeeper:
-		node = fmt.Sprintf("broker %q, one of %d nodes that meet at ZooKeeper %s, path %s", c.BrokerName, s.Replicas, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
+		node = fmt.Sprintf("broker %q, one of %d nodes, using ZooKeeper %s, path %s", c.BrokerName, s.Replicas, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
 	case Peers:
 		node = fmt.Sprintf("broker %q, node %s of %s", c.BrokerName, s.Self, strings.Join(s.Peers, ","))
 	}
-	clients := "no port for clients"
+	clients := "no client port"
 	if len(c.Transports) > 0 {
 		var ports []string
 		for _, t := range c.Transports {
@@ -29,5 +29,5 @@ func (c *Config) Summary() []string {
 	return []string{node, "store in " + s.Dir + ", other data in " + c.DataDir, clients, limits}
 }
 
-// whole writes a size without the bytes that make no megabyte.
+// formatWholeMB formats a size rounded down to whole megabytes.
 func formatWholeMB(n int64) string { return FormatBytes(n &^ (mib - 1)) }

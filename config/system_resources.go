@@ -11,12 +11,13 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// defaultMemory is what the Go runtime may take where nothing limits it. The
-// process takes some 60 MB more: its code, and pages that were given back late.
+// defaultMemory is the Go runtime's memory limit if no other limit is set. The process uses about
+// 60 MB more, for its code and for pages that have not been released yet.
 const defaultMemory = 320 * mib
 
-// memoryLimit is what the process may use: GOMEMLIMIT, else the heap that Java was to
-// have, and no more than nine tenths of what the machine grants, else the default.
+// memoryLimit returns the memory limit of the process. GOMEMLIMIT takes precedence. Otherwise the
+// limit is the smaller of the Java heap size and 90% of the cgroup limit. Without either, it is
+// defaultMemory.
 func memoryLimit(heap int64) int64 {
 	if n := debug.SetMemoryLimit(-1); n > 0 && n < math.MaxInt64 {
 		return n
@@ -33,10 +34,9 @@ func memoryLimit(heap int64) int64 {
 	return defaultMemory
 }
 
-// controlled returns the lowest memory limit of the control groups that this process is
-// in, 0 if there is none. A container sees its own group as the root; a service of
-// systemd is several groups below it, and each of them may have a limit. root is / but
-// for tests.
+// cgroupMemoryLimit returns the lowest memory limit of this process's control groups, or 0 if there
+// is none. A container sees its own group as the root. A systemd service is several levels below
+// the root, and each level may have a limit. root is "/" except in tests.
 func cgroupMemoryLimit(root string) int64 {
 	raw, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
@@ -47,7 +47,7 @@ func cgroupMemoryLimit(root string) int64 {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
 		controllers, group, _ := strings.Cut(rest, ":")
 		mount, file := "sys/fs/cgroup", "memory.max"
-		if controllers != "" { // version 1
+		if controllers != "" { // cgroup v1
 			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		}
 		if controllers != "" && controllers != "memory" {
@@ -71,14 +71,14 @@ func limitIn(file string) int64 {
 		return 0
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(string(raw)), 10, 64)
-	if err != nil || n >= 1<<50 { // version 1 writes a huge number for none, version 2 "max"
+	if err != nil || n >= 1<<50 { // no limit: a huge number in cgroup v1, "max" in v2
 		return 0
 	}
 	return n
 }
 
-// diskSize is the size of the file system that dir is on, or will be; 0 if
-// that cannot be found out.
+// diskSize returns the size of the file system that contains dir or its nearest existing parent, or
+// 0 if the size is unknown.
 func diskSize(dir string) int64 {
 	for {
 		if size, err := platform.DiskSize(dir); err == nil {

@@ -10,40 +10,40 @@ import (
 	"unicode/utf8"
 )
 
-// parseBytes reads a size as ActiveMQ's files write it: "64 mb", "1gb", "0.5 gb",
-// "104857600". Units are powers of 1024.
+// parseBytes parses a size in ActiveMQ's notation: "64 mb", "1gb", "0.5 gb", "104857600". Units are
+// powers of 1024.
 func parseBytes(text string) (int64, error) {
 	number, unit := splitUnit(text)
 	if len(unit) > 2 {
-		unit = strings.TrimSuffix(unit, "s") // megabytes
+		unit = strings.TrimSuffix(unit, "s") // plural, as in "megabytes"
 	}
 	shift, ok := map[string]uint{
 		"": 0, "b": 0, "byte": 0, "k": 10, "kb": 10, "kib": 10, "kbyte": 10, "kilobyte": 10, "m": 20, "mb": 20, "mib": 20, "mbyte": 20, "megabyte": 20,
 		"g": 30, "gb": 30, "gib": 30, "gbyte": 30, "gigabyte": 30, "t": 40, "tb": 40, "tib": 40, "tbyte": 40, "terabyte": 40,
 	}[unit]
 	if whole := ungroup(number, " ,_'"); ok && unit != "" && whole != number && strings.Count(number, ",") == 1 && !strings.Contains(number, " ") {
-		return 0, fmt.Errorf("%q can mean %s %s and %s %s: write one of them", text, whole, unit, strings.Replace(number, ",", ".", 1), unit)
+		return 0, fmt.Errorf("%q is ambiguous: write either %s %s or %s %s", text, whole, unit, strings.Replace(number, ",", ".", 1), unit)
 	} else if n, err := strconv.ParseInt(whole, 10, 64); err == nil && ok && n >= 0 {
 		if n > math.MaxInt64>>shift {
-			return 0, fmt.Errorf("%q is more than can be counted", text)
+			return 0, fmt.Errorf("%q is too large", text)
 		}
 		return n << shift, nil
 	}
 	f, err := strconv.ParseFloat(strings.Replace(number, ",", ".", 1), 64)
 	if err != nil || !ok || shift == 0 || !(f >= 0) || strings.Trim(number, "0123456789,.") != "" {
-		return 0, fmt.Errorf("%q is not a size: want a number and b, kb, mb, gb or tb, such as %q", text, "64 mb")
+		return 0, fmt.Errorf("%q is not a size: expected a number and b, kb, mb, gb or tb, such as %q", text, "64 mb")
 	}
 	if f *= float64(int64(1) << shift); f >= math.MaxInt64 {
-		return 0, fmt.Errorf("%q is more than can be counted", text)
+		return 0, fmt.Errorf("%q is too large", text)
 	}
 	return int64(f), nil
 }
 
-// ungroup joins the digits of a number that is written in groups of three, such
-// as "1 000" and "1,000". Anything else is returned as it is.
+// ungroup removes the thousands separators from a number such as "1 000" or "1,000". It returns any
+// other text unchanged.
 func ungroup(number, separators string) string {
 	groups := strings.FieldsFunc(number, func(r rune) bool { return strings.ContainsRune(separators, r) || unicode.IsSpace(r) })
-	if len(strings.Join(groups, " ")) != utf8.RuneCountInString(number) { // a separator too many, as in "5'"
+	if len(strings.Join(groups, " ")) != utf8.RuneCountInString(number) { // a stray separator, as in "5'"
 		return number
 	}
 	for i, g := range groups {
@@ -54,8 +54,8 @@ func ungroup(number, separators string) string {
 	return strings.Join(groups, "")
 }
 
-// FormatBytes writes a size as a file may have it, in the largest whole unit:
-// "64 mb".
+// FormatBytes formats a size in the notation of a configuration file, using the largest unit that
+// divides it: "64 mb".
 func FormatBytes(n int64) string {
 	for _, u := range []struct {
 		name  string
@@ -68,15 +68,15 @@ func FormatBytes(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// durationUnits are the words for Go's units of time.
+// durationUnits maps unit words to their short forms.
 var durationUnits = map[string]string{
 	"msec": "ms", "msecs": "ms", "milli": "ms", "millis": "ms", "millisecond": "ms", "milliseconds": "ms",
 	"sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m",
 	"hr": "h", "hrs": "h", "hour": "h", "hours": "h", "d": "d", "day": "d", "days": "d", "w": "w", "week": "w", "weeks": "w",
 }
 
-// parseDuration reads "2s", "500 ms", "1h30m", "5 min", "1 day", ISO 8601's
-// "PT30S", or a number of milliseconds, as most of ActiveMQ's attributes are.
+// parseDuration parses "2s", "500 ms", "1h30m", "5 min", "1 day", ISO 8601's "PT30S", or a number
+// of milliseconds, which most ActiveMQ attributes use.
 func parseDuration(text string) (time.Duration, error) {
 	t := strings.ToLower(strings.TrimSpace(text))
 	if n, err := strconv.ParseInt(ungroup(t, " ,_'"), 10, 64); err == nil {
@@ -90,12 +90,12 @@ func parseDuration(text string) (time.Duration, error) {
 	}
 	d, ok := sumDuration(strings.Join(strings.Fields(t), ""))
 	if !ok || d < 0 {
-		return 0, fmt.Errorf("%q is not a duration: want a number and ms, s, m, h or d, such as %q, or milliseconds", text, "2s")
+		return 0, fmt.Errorf("%q is not a duration: expected a number and ms, s, m, h or d, such as %q, or milliseconds", text, "2s")
 	}
 	return d, nil
 }
 
-// sumDuration adds up "1h30m", in which units may be whole words.
+// sumDuration parses a sequence such as "1h30m". Units may be whole words.
 func sumDuration(t string) (sum time.Duration, ok bool) {
 	if t == "" {
 		return 0, false
@@ -129,7 +129,7 @@ func sumDuration(t string) (sum time.Duration, ok bool) {
 	return sum, true
 }
 
-// formatDuration leaves out what is zero at the end: 1h, not 1h0m0s.
+// formatDuration formats d without trailing zero units: 1h, not 1h0m0s.
 func formatDuration(d time.Duration) string {
 	if d == 0 {
 		return "0"
@@ -143,7 +143,7 @@ func formatDuration(d time.Duration) string {
 	return text
 }
 
-// parseBool reads true and false in any case, as Spring does.
+// parseBool parses a boolean, ignoring case, as Spring does.
 func parseBool(text string) (bool, error) {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "true", "yes", "on", "1":
@@ -163,7 +163,7 @@ func parseInt(text string, lo, hi int) (int, error) {
 	return n, nil
 }
 
-// parseList splits at commas and drops blanks.
+// parseList splits text at commas, trims spaces and drops empty items.
 func parseList(text string) []string {
 	var out []string
 	for _, s := range strings.Split(text, ",") {
@@ -184,11 +184,11 @@ func splitUnit(text string) (number, unit string) {
 	return strings.TrimSpace(text[:i]), strings.TrimSpace(text[i:])
 }
 
-// ParseBytes reads a size as a configuration file has it, in bytes.
+// ParseBytes parses a size in the notation of a configuration file and returns it in bytes.
 func ParseBytes(text string) (int64, error) { return parseBytes(text) }
 
-// ParseDuration reads a duration as a configuration file has it.
+// ParseDuration parses a duration in the notation of a configuration file.
 func ParseDuration(text string) (time.Duration, error) { return parseDuration(text) }
 
-// ParseNumber reads a whole number as a configuration file has it.
+// ParseNumber parses an integer in the notation of a configuration file.
 func ParseNumber(text string) (int, error) { return parseInt(text, math.MinInt, math.MaxInt) }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPaths reads paths as other systems write them.
+// TestPaths parses paths in the notations of other systems.
 func TestPaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	wd, err := os.Getwd()
@@ -32,7 +32,7 @@ func TestPaths(t *testing.T) {
 			t.Errorf("%s: got %s", text, cfg.DataDir)
 		}
 	}
-	// A store that an earlier version made under the very name stays in use.
+	// A store that an earlier version created under the literal name stays in use.
 	if err := os.MkdirAll("~/broker", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// TestUnseen: values are what they look like, or refused.
+// Values with invisible characters, typographic quotes or foreign placeholders are refused.
 func TestDeceptiveValues(t *testing.T) {
 	for text, want := range map[string]string{
 		`brokerName="orders&#x200b;"`:        "U+200B",
@@ -55,7 +55,7 @@ func TestDeceptiveValues(t *testing.T) {
 		`brokerName="ENC(q83vEjRWeJA=)"`:     "QUORATE_BROKER_NAME",
 		`brokerName="or&#x200d;ders"`:        "", // some scripts need it
 		`brokerName="a$b"`:                   "",
-		"brokerName=\"\u201eorders\u201c\"":  "word processor",
+		"brokerName=\"\u201eorders\u201c\"":  "typographic quotation marks",
 		`brokerName="@BROKER@"`:              "write ${BROKER}",
 		`brokerName="__BROKER_NAME__"`:       "write ${BROKER_NAME}",
 		`brokerName="#broker"`:               "refers to another bean",
@@ -68,7 +68,7 @@ func TestDeceptiveValues(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`zkPassword="ENC(q83vEjRWeJA=)"`: "QUORATE_ZK_PASSWORD", `securityToken="ENC(x)"`: "QUORATE_SECURITY_TOKEN", `securityToken="#{x}"`: "is not understood", `securityToken="$HOME&#x200b;%A%"`: "",
+		`zkPassword="ENC(q83vEjRWeJA=)"`: "QUORATE_ZK_PASSWORD", `securityToken="ENC(x)"`: "QUORATE_SECURITY_TOKEN", `securityToken="#{x}"`: "is not supported", `securityToken="$HOME&#x200b;%A%"`: "",
 	} {
 		_, report := reportOf(t, `<broker><persistenceAdapter><replicatedLevelDB `+text+`/></persistenceAdapter></broker>`)
 		if refused := strings.Contains(report, "refused: "); refused != (want != "") || !strings.Contains(report, want) {
@@ -77,7 +77,7 @@ func TestDeceptiveValues(t *testing.T) {
 	}
 }
 
-// TestQuotes: an environment file has quotes that no shell removes.
+// Quotes from an environment file are removed, except from secrets.
 func TestQuotes(t *testing.T) {
 	cfg, report, err := Load(Sources{Environ: []string{`QUORATE_BROKER_NAME="orders"`, `QUORATE_STOMP='127.0.0.1:7'`, `QUORATE_SECURITY_TOKEN="t"`}})
 	if err != nil || cfg.BrokerName != "orders" || cfg.Transports[0].Bind != "127.0.0.1:7" || cfg.Store.SecurityToken != `"t"` || len(report.Warnings()) != 1 {
@@ -85,24 +85,23 @@ func TestQuotes(t *testing.T) {
 	}
 }
 
-// TestWrittenOtherwise: what stands in a file as other programs have it is read as
-// meant, or there is a word about it.
+// Names in the syntax of other programs are either interpreted as intended or reported.
 func TestForeignSyntax(t *testing.T) {
 	const policy = `<destinationPolicy><policyMap><policyEntries>%</policyEntries></policyMap></destinationPolicy>`
 	const route = `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>%</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`
 	for _, c := range []struct{ around, inside, want string }{
-		{policy, `<policyEntry queue="a;b"/>`, "; separates nothing"},
+		{policy, `<policyEntry queue="a;b"/>`, "; is not a separator"},
 		{policy, `<policyEntry queue="queue/a"/>`, "write a alone"},
 		{policy, `<policyEntry topic="topic:a.>"/>`, "write a.> alone"},
-		{policy, `<policyEntry queue="a.#"/>`, "the rest of a name is >"},
+		{policy, `<policyEntry queue="a.#"/>`, "use > to match the rest of a name"},
 		{policy, `<policyEntry queue="#q"/>`, "refers to another bean"},
 		{policy, `<policyEntry><destination><queue/></destination></policyEntry>`, "names no destination"},
-		{policy, `<policyEntry><destination/></policyEntry>`, "would be for everything"},
-		{policy, `<policyEntry queue="a"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="'D.'"/></deadLetterStrategy></policyEntry>`, "its quotes belong"},
+		{policy, `<policyEntry><destination/></policyEntry>`, "would apply to all destinations"},
+		{policy, `<policyEntry queue="a"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="'D.'"/></deadLetterStrategy></policyEntry>`, "the quotes are part of the value"},
 		{route, `<virtualTopic prefix="queue://C.*."/>`, "leave it out"},
 		{route, `<compositeQueue name="a"><forwardTo><queue physicalName="Queue/b"/></forwardTo></compositeQueue>`, "write b alone"},
 		{"<destinations>%</destinations>", `<topic physicalName="topic/b"/>`, "write b alone"},
-		{"<destinations>%</destinations>", "<queue physicalName=\"\u201cb\u201d\"/>", "word processor"},
+		{"<destinations>%</destinations>", "<queue physicalName=\"\u201cb\u201d\"/>", "typographic quotation marks"},
 		{"<transportConnectors>%</transportConnectors>", `<transportConnector uri="stomp://:1?maximumconnections=x"/>`, "maximumconnections=x: \"x\" is not a whole number"},
 	} {
 		if _, report := reportOf(t, "<broker>"+strings.Replace(c.around, "%", c.inside, 1)+"</broker>"); !strings.Contains(report, c.want) {
@@ -115,7 +114,7 @@ func TestForeignSyntax(t *testing.T) {
 	}
 }
 
-// TestVariablesInSmallLetters: Linux tells them apart from ours, and somebody meant ours.
+// A variable that differs from a known one only in case is ignored with a hint.
 func TestLowerCaseVariables(t *testing.T) {
 	_, report, err := Load(Sources{Environ: []string{"quorate_stomp=off", "Quorate_other=1", "QUORATE_LOG_LEVEL=Warning"}})
 	if err != nil || len(report.Warnings()) != 1 || !strings.Contains(report.Text(report.Warnings()[0]), "QUORATE_STOMP") || report.Count(Mapped) != 1 {

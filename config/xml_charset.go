@@ -14,8 +14,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// marked returns the text of a file that begins with a byte order mark, and
-// whether it does.
+// decodeBOM converts a file that starts with a byte order mark, or with a UTF-16 "<", to UTF-8. The
+// boolean reports whether the encoding was recognised.
 func decodeBOM(data []byte) ([]byte, bool) {
 	var enc encoding.Encoding
 	switch {
@@ -33,24 +33,24 @@ func decodeBOM(data []byte) ([]byte, bool) {
 		return data, false
 	}
 	out, err := enc.NewDecoder().Bytes(data)
-	if err != nil { // it replaces what it cannot read
+	if err != nil { // unlikely, because the decoder replaces invalid input
 		return data, false
 	}
 	return out, true
 }
 
-// declared finds the character set in the first line of an XML file.
+// encodingDeclaration matches the character set in the XML declaration.
 var encodingDeclaration = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
-// javaNames are names that Java has for character sets, and the Web has not.
+// javaNames translates Java's names of character sets to the names used on the Web.
 var javaNames = strings.NewReplacer("iso8859_", "iso-8859-", "iso8859-", "iso-8859-", "latin-", "latin", "ms936", "gbk", "cp936", "gbk", "cp125", "windows-125")
 
-// plain are the names of UTF-8 and of parts of it. Programs that write UTF-16 into
-// the first line do not always save the file that way: one whose first line could be
-// read is none.
+// utf8Names lists the declared encodings that are read as UTF-8. The list includes UTF-16, because
+// some programs declare UTF-16 but save UTF-8. A file whose declaration is readable as ASCII cannot
+// be UTF-16.
 var utf8Names = []string{"", "utf-8", "utf8", "utf_8", "us-ascii", "ascii", "utf-16", "utf16", "utf_16", "utf-16le", "utf-16be", "unicode"}
 
-// declaredSet returns the character set that a file names, or "".
+// declaredCharset returns the character set in the XML declaration, or "".
 func declaredCharset(text []byte) string {
 	m := encodingDeclaration.FindSubmatch(text[:min(len(text), 1024)])
 	if m == nil {
@@ -59,8 +59,9 @@ func declaredCharset(text []byte) string {
 	return string(m[1])
 }
 
-// misdeclared returns the character set that a file names where its bytes are
-// UTF-8: what it holds beyond ASCII is read as other characters, as in ActiveMQ.
+// misdeclaredCharset returns the declared character set of a file whose content looks like UTF-8,
+// or "" if there is no conflict. As in ActiveMQ, the non-ASCII characters of such a file are
+// decoded incorrectly.
 func misdeclaredCharset(data []byte) string {
 	text, known := decodeBOM(data)
 	name := declaredCharset(text)
@@ -70,7 +71,7 @@ func misdeclaredCharset(data []byte) string {
 	return name
 }
 
-// xmlText returns an XML file in UTF-8, whose lines end in \n.
+// xmlText converts an XML file to UTF-8 with \n line endings.
 func xmlText(data []byte) ([]byte, error) {
 	text, known := decodeBOM(data)
 	if name := declaredCharset(text); !known && !slices.Contains(utf8Names, strings.ToLower(name)) {
@@ -79,7 +80,7 @@ func xmlText(data []byte) ([]byte, error) {
 			enc, err = ianaindex.IANA.Encoding(name)
 		}
 		if err != nil || enc == nil {
-			return nil, fmt.Errorf("line 1: character set %q is not known: want UTF-8", name)
+			return nil, fmt.Errorf("line 1: unknown character set %q: use UTF-8", name)
 		}
 		if text, err = enc.NewDecoder().Bytes(text); err != nil {
 			return nil, fmt.Errorf("character set %q: %w", name, err)

@@ -9,11 +9,11 @@ import (
 	"sync"
 )
 
-// names are what may stand below a path: attributes and elements, by their
-// spelling in small letters.
+// names holds the attributes and child elements allowed at a path, keyed by their lower-case
+// spelling.
 type names struct{ attrs, children map[string]string }
 
-// vocabulary has the names below each path of the tables.
+// vocabulary returns the allowed names for each path in the tables.
 var vocabulary = sync.OnceValue(func() map[string]*names {
 	v := map[string]*names{
 		"":      {children: lower("beans", "broker")},
@@ -47,8 +47,8 @@ func lower(names ...string) map[string]string {
 	return m
 }
 
-// places has the parents of each element that holds something, by its name in
-// small letters. An element that stands elsewhere is misplaced.
+// validParents maps the lower-case name of each element that has an effect to its allowed parents.
+// An element under any other parent is misplaced.
 var validParents = sync.OnceValue(func() map[string][]string {
 	m := map[string][]string{}
 	for p, r := range elements {
@@ -67,10 +67,9 @@ var validParents = sync.OnceValue(func() map[string][]string {
 	return m
 })
 
-// spell gives the names below an element the capitals that the tables have, and
-// reports those that it changed. XML tells capitals apart, but no two names
-// differ in them alone, and an attribute that is passed over can turn the
-// meaning of its element round.
+// normalizeCase changes the names below an element to the letter case of the tables, and reports
+// each change. XML is case-sensitive, but no two known names differ only in case, and ignoring an
+// attribute could reverse the meaning of its element.
 func (l *loader) normalizeCase(e *element, path string) {
 	known := vocabulary()[path]
 	if known == nil {
@@ -85,7 +84,7 @@ func (l *loader) normalizeCase(e *element, path string) {
 			l.report.add(Finding{Line: a.line, What: e.name + " " + written, Verdict: Mapped, Reason: "read as " + name})
 		}
 		if other, twice := seen[lowerName]; twice {
-			l.report.add(Finding{Line: a.line, What: e.name + " " + written, Verdict: Refused, Reason: "the same as " + other + ": one of them is too many"})
+			l.report.add(Finding{Line: a.line, What: e.name + " " + written, Verdict: Refused, Reason: "the same as " + other + ": remove one of them"})
 		}
 		seen[lowerName] = written
 	}
@@ -98,7 +97,7 @@ func (l *loader) normalizeCase(e *element, path string) {
 	}
 }
 
-// below gives the path of a child. That of the root element is its name.
+// below returns the path of a child element. The path of the root element is its name.
 func below(path, name string) string {
 	if path == "" || name == pathBroker && path == "beans" {
 		return name
@@ -110,8 +109,7 @@ func below(path, name string) string {
 	return p
 }
 
-// resembles gives the name that another one probably means, or "": a slip of the
-// pen, or a part of the name.
+// resembles returns the known name that name is probably a misspelling or a part of, or "".
 func resembles(name string, known []string) string {
 	if n := nearest(name, known); n != "" {
 		return n
@@ -125,17 +123,16 @@ func resembles(name string, known []string) string {
 	return ""
 }
 
-// misplaced tells where an element belongs that is unknown where it stands, or
-// "".
+// misplaced returns a hint that names the valid parents of an element, or "" if there are none.
 func misplaced(name string) string {
 	parents := validParents()[strings.ToLower(name)]
 	if len(parents) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("it belongs into <%s>", strings.Join(parents, ">, <"))
+	return fmt.Sprintf("it belongs in <%s>", strings.Join(parents, ">, <"))
 }
 
-// classNames has the elements that are not called like their classes.
+// classNames maps Java classes to the elements whose names differ from the class name.
 var classNames = map[string]string{
 	"KahaDBStore": "kahaDB", "KahaDBPersistenceAdapter": "kahaDB", "LevelDBStore": "levelDB", "LevelDBPersistenceAdapter": "levelDB",
 	"ElectingLevelDBStore": "replicatedLevelDB", "ReplicatedLevelDBPersistenceAdapter": "replicatedLevelDB",
@@ -143,8 +140,8 @@ var classNames = map[string]string{
 	"SpringSslContext":                  "sslContext", "DestinationPathSeparatorBroker": "destinationPathSeparatorPlugin",
 }
 
-// byClass turns a Spring bean of one of ActiveMQ's classes into the element that
-// means the same below a path. Anything else is returned as it is.
+// byClass converts a Spring bean of an ActiveMQ class to the equivalent element below path. It
+// returns any other element unchanged.
 func byClass(e *element, path string) *element {
 	class := e.attr("class")
 	name := class[strings.LastIndexByte(class, '.')+1:]
@@ -161,7 +158,7 @@ func byClass(e *element, path string) *element {
 	out := &element{name: known, line: e.line}
 	for _, p := range e.children {
 		switch {
-		case p.name == "constructor-arg": // which have no names
+		case p.name == "constructor-arg": // unnamed arguments cannot be mapped to attributes
 			return e
 		case p.name != "property":
 		case len(p.children) == 0:
@@ -175,7 +172,7 @@ func byClass(e *element, path string) *element {
 	return out
 }
 
-// reference returns how an attribute of ActiveMQ's own elements names a bean.
+// reference returns the "#id" form by which ActiveMQ's attributes refer to a bean.
 func reference(id string) string {
 	if id == "" {
 		return ""
@@ -183,7 +180,7 @@ func reference(id string) string {
 	return "#" + id
 }
 
-// listed returns the elements of a Spring property, which may stand in a list.
+// listed returns the elements of a Spring property, unwrapping a list, set or array.
 func listed(all []*element) []*element {
 	if len(all) == 1 && slices.Contains([]string{"list", "set", "array"}, all[0].name) {
 		return all[0].children

@@ -20,43 +20,43 @@ func reportOf(t *testing.T, doc string) (*Config, string) {
 	return cfg, b.String()
 }
 
-// TestNamesThatProtect: what may guard the broker, or say where its messages
-// are, is never passed over, wherever and however it stands.
+// A setting that may affect security or the location of the store is never ignored, wherever it
+// appears.
 func TestCriticalNamesAreNotIgnored(t *testing.T) {
 	for inside, want := range map[string]string{
-		`<broker><plugins><bean class="org.example.Login"/></plugins></broker>`:                  `it may be what guards the broker`,
-		`<broker><plugins><ref bean="nowhere"/></plugins></broker>`:                              `it may be what guards it`,
-		`<broker><Plugins><JaasAuthenticationPlugin/></Plugins></broker>`:                        `its login modules are not known`,
-		`<broker><plugins><ref bean="gate"/></plugins></broker><authorizationPlugin id="gate"/>`: `nobody has a name`,
+		`<broker><plugins><bean class="org.example.Login"/></plugins></broker>`:                  `this plugin may be a security setting`,
+		`<broker><plugins><ref bean="nowhere"/></plugins></broker>`:                              `not defined, and it may be a security setting`,
+		`<broker><Plugins><JaasAuthenticationPlugin/></Plugins></broker>`:                        `cannot load the login modules`,
+		`<broker><plugins><ref bean="gate"/></plugins></broker><authorizationPlugin id="gate"/>`: `authorization requires a login plugin`,
 		`<broker plugins="#gate"/>`:                                                          `write <plugins> as an element`,
-		`<broker><authorizationPlugin/></broker>`:                                            `it belongs into <plugins>`,
+		`<broker><authorizationPlugin/></broker>`:                                            `it belongs in <plugins>`,
 		`<broker><persistenceAdapter><authorizationPlugin/></persistenceAdapter></broker>`:   `unknown persistence adapter`,
-		`<broker><transportConnectors><authorizationPlugin/></transportConnectors></broker>`: `it belongs into <plugins>`,
-		`<broker messageAuthorizationPolicy="#who"/>`:                                        `it guards the broker and is not supported yet`,
-		`<broker><transportConnectors><transportConnector uri="stomp://:1" messageAuthorizationPolicy="#who"/></transportConnectors></broker>`:                `it guards the broker and is not supported yet`,
-		`<broker><transportConnectors><transportConnector uri="stomp://:1"><messageAuthorizationPolicy/></transportConnector></transportConnectors></broker>`: `it guards the broker and is not supported yet`,
+		`<broker><transportConnectors><authorizationPlugin/></transportConnectors></broker>`: `it belongs in <plugins>`,
+		`<broker messageAuthorizationPolicy="#who"/>`:                                        `this security setting is not supported`,
+		`<broker><transportConnectors><transportConnector uri="stomp://:1" messageAuthorizationPolicy="#who"/></transportConnectors></broker>`:                `this security setting is not supported`,
+		`<broker><transportConnectors><transportConnector uri="stomp://:1"><messageAuthorizationPolicy/></transportConnector></transportConnectors></broker>`: `this security setting is not supported`,
 
-		`<broker persistenceAdapter="#db"/><jdbcPersistenceAdapter id="db"/>`: `a database is not supported as store`,
+		`<broker persistenceAdapter="#db"/><jdbcPersistenceAdapter id="db"/>`: `database stores are not supported`,
 		`<broker persistenceAdapter="#db"/>`:                                  `write <persistenceAdapter> as an element`,
 		`<broker persistenceFactory="#db"/>`:                                  `unknown stores cannot be loaded`,
-		`<broker><kahaDB directory="x"/></broker>`:                            `it belongs into <persistenceAdapter>`,
-		`<broker><ReplicatedLevelDB/></broker>`:                               `it belongs into <persistenceAdapter>`,
+		`<broker><kahaDB directory="x"/></broker>`:                            `it belongs in <persistenceAdapter>`,
+		`<broker><ReplicatedLevelDB/></broker>`:                               `it belongs in <persistenceAdapter>`,
 		`<broker><persistenceAdapter><kahaDB/></persistenceAdapter><persistenceAdapter><levelDB/></persistenceAdapter></broker>`: `a second persistence adapter`,
 		`<broker><persistenceAdapter><kahaDB dir="x"/></persistenceAdapter></broker>`:                                            `did you mean directory?`,
 		`<broker><persistenceAdapter><levelDB dataDirectory="x"/></persistenceAdapter></broker>`:                                 `did you mean directory?`,
 		`<broker dataDir="x"/>`: `did you mean dataDirectory?`,
 		`<broker name="x"/>`:    `did you mean brokerName?`,
-		`<broker><persistenceAdapter><replicatedLevelDB nodes="a,b,c"/></persistenceAdapter></broker>`: `it may be what makes the cluster`,
+		`<broker><persistenceAdapter><replicatedLevelDB nodes="a,b,c"/></persistenceAdapter></broker>`: `it may be needed to form the cluster`,
 		`<broker brokerName="a" BrokerName="b"/>`:                                                      `the same as brokerName`,
 		`<broker brokerName="a" brokerName="b"/>`:                                                      `the same as brokerName`,
 
-		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry name="a" queuePrefetch="1"/></policyEntries></policyMap></destinationPolicy></broker>`:      `want queue or topic`,
-		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry queueName="a" queuePrefetch="1"/></policyEntries></policyMap></destinationPolicy></broker>`: `want queue or topic`,
-		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry><queue>a</queue></policyEntry></policyEntries></policyMap></destinationPolicy></broker>`:    `it has no place in <policyEntry>`,
-		`<broker><destinationPolicy><policyMap><policyEntry queue="a"/></policyMap></destinationPolicy></broker>`:                                                      `it belongs into <policyEntries>`,
+		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry name="a" queuePrefetch="1"/></policyEntries></policyMap></destinationPolicy></broker>`:      `set queue or topic`,
+		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry queueName="a" queuePrefetch="1"/></policyEntries></policyMap></destinationPolicy></broker>`: `set queue or topic`,
+		`<broker><destinationPolicy><policyMap><policyEntries><policyEntry><queue>a</queue></policyEntry></policyEntries></policyMap></destinationPolicy></broker>`:    `it is not allowed in <policyEntry>`,
+		`<broker><destinationPolicy><policyMap><policyEntry queue="a"/></policyMap></destinationPolicy></broker>`:                                                      `it belongs in <policyEntries>`,
 		`<broker><plugins><forcePersistencyModeBrokerPlugin persistent="true"/></plugins></broker>`:                                                                    `makes every message non-persistent`,
-		`<broker><plugins><discardingDLQBrokerPlugin only="a"/></plugins></broker>`:                                                                                    `throws all dead letters away`,
-		`<broker><systemUsage><systemUsage><storeUsage><storeUsage size="1 gb"/></storeUsage></systemUsage></systemUsage></broker>`:                                    `want limit`,
+		`<broker><plugins><discardingDLQBrokerPlugin only="a"/></plugins></broker>`:                                                                                    `discards all dead-lettered messages`,
+		`<broker><systemUsage><systemUsage><storeUsage><storeUsage size="1 gb"/></storeUsage></systemUsage></systemUsage></broker>`:                                    `set limit`,
 	} {
 		if _, got := reportOf(t, "<beans>"+inside+"</beans>"); !strings.Contains(got, "refused: ") || !strings.Contains(got, want) {
 			t.Errorf("%s\ngot  %s\nwant it refused: %s", inside, got, want)
@@ -64,7 +64,7 @@ func TestCriticalNamesAreNotIgnored(t *testing.T) {
 	}
 }
 
-// TestCapitals: names are read whatever their capitals.
+// Element and attribute names are case-insensitive.
 func TestNamesAreCaseInsensitive(t *testing.T) {
 	cfg, report := reportOf(t, `<Beans><Broker BROKERNAME="b" persistenceAdapter="#store">
 		<Plugins><forcePersistencyModeBrokerPlugin persistenceflag="true"/></Plugins>
@@ -93,7 +93,7 @@ func TestNamesAreCaseInsensitive(t *testing.T) {
 	}
 }
 
-// TestBeansOfKnownClasses: a bean means what the element of its class means.
+// A bean of an ActiveMQ class is equivalent to the element for that class.
 func TestBeansOfKnownClasses(t *testing.T) {
 	cfg, report := reportOf(t, `<beans>
 		<bean id="store" class="org.apache.activemq.store.kahadb.KahaDBStore"><property name="directory" value="/d"/></bean>
@@ -106,7 +106,7 @@ func TestBeansOfKnownClasses(t *testing.T) {
 	}
 }
 
-// TestPropertiesOfBeans: Spring has several ways to write one.
+// TestPropertiesOfBeans covers Spring's different notations for a property.
 func TestPropertiesOfBeans(t *testing.T) {
 	for name, store := range map[string]string{
 		"value": `><property name="directory"><value>/d</value></property></bean>`,
@@ -131,7 +131,7 @@ func TestPropertiesOfBeans(t *testing.T) {
 	}
 }
 
-// TestBeansInACircle: beans that refer to each other do not keep the loader busy.
+// The loader terminates quickly on beans that refer to each other.
 func TestCircularBeanReferences(t *testing.T) {
 	began := time.Now()
 	_, report := reportOf(t, `<beans><broker destinationPolicy="#a"/>

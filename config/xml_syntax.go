@@ -9,18 +9,17 @@ import (
 	"unicode"
 )
 
-// entity finds an entity that a file declares with its text. Those that lie in
-// other files are not read.
+// entity matches the declaration of an internal entity. External entities are not read.
 var (
 	entity         = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:"([^"%]*)"|'([^'%]*)')\s*>`)
 	externalEntity = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:SYSTEM|PUBLIC)\s`)
 )
 
-// maxNested is how deep entities may stand in each other.
+// maxNested is the maximum nesting depth of entities.
 const maxNested = 8
 
-// replaceEntities puts the text of the declared entities in their places. Of two
-// with one name the first holds.
+// replaceEntities expands the declared entities. If a name is declared twice, the first declaration
+// applies.
 func replaceEntities(data []byte) ([]byte, error) {
 	doctype := bytes.Index(data, []byte("<!DOCTYPE"))
 	if doctype < 0 {
@@ -33,7 +32,7 @@ func replaceEntities(data []byte) ([]byte, error) {
 			name, text := append(append([]byte("&"), m[1]...), ';'), append(m[2], m[3]...)
 			n := bytes.Count(data, name)
 			if len(data)+n*len(text) > maxFileSize {
-				return nil, fmt.Errorf("with its entities the file has more than %d bytes", maxFileSize)
+				return nil, fmt.Errorf("the file has more than %d bytes after its entities are expanded", maxFileSize)
 			}
 			if n > 0 {
 				data, found = bytes.ReplaceAll(data, name, text), true
@@ -46,7 +45,7 @@ func replaceEntities(data []byte) ([]byte, error) {
 	return data, nil
 }
 
-// explain adds to an error of the XML decoder what its cause probably is.
+// explain adds the likely cause to a syntax error of the XML decoder.
 func (r *treeReader) explain(err *xml.SyntaxError) error {
 	text := fmt.Sprintf("line %d: %s", err.Line, err.Msg)
 	if open := bytes.LastIndex(r.data, []byte("<!--")); strings.Contains(err.Msg, "unexpected EOF") && open >= 0 && !bytes.Contains(r.data[open:], []byte("-->")) {
@@ -56,7 +55,7 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 		return fmt.Errorf("%s: %s", text, r.explainEntity(strings.TrimSuffix(name, ";"), strings.HasSuffix(name, ";")))
 	}
 	if strings.Contains(err.Msg, "invalid UTF-8") {
-		return fmt.Errorf("%s: save the file as UTF-8, or name its character set in the first line, as in <?xml version=\"1.0\" encoding=\"ISO-8859-1\"?>", text)
+		return fmt.Errorf("%s: save the file as UTF-8, or declare its character set in the first line, as in <?xml version=\"1.0\" encoding=\"ISO-8859-1\"?>", text)
 	}
 	lines := bytes.Split(r.data, []byte("\n"))
 	if err.Line < 1 || err.Line > len(lines) {
@@ -72,9 +71,9 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 		case c == '"' || c == '\'':
 			quoted = c
 		case strings.ContainsRune(typographicQuotes, c):
-			return fmt.Errorf("%s: %c (%U) is no quotation mark of XML, write \"", text, c, c)
+			return fmt.Errorf("%s: %c (%U) is not an XML quotation mark: write \"", text, c, c)
 		case c > unicode.MaxASCII && (unicode.IsSpace(c) || firstInvisible(string(c)) != 0):
-			return fmt.Errorf("%s: there is a blank that XML does not know, %U: write a simple one", text, c)
+			return fmt.Errorf("%s: %U is not valid white space in XML: write an ordinary space", text, c)
 		}
 	}
 	return fmt.Errorf("%s", text)
@@ -84,24 +83,25 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 func (r *treeReader) explainEntity(name string, complete bool) string {
 	for _, m := range externalEntity.FindAllSubmatch(r.data, 100) {
 		if string(m[1]) == name {
-			return "its text lies in another file, which is not read: write it here"
+			return "external entities are not read: write the text in this file"
 		}
 	}
 	if complete {
-		return "it is declared nowhere; write &amp; for a single &"
+		return "the entity is not declared; write &amp; for a literal &"
 	}
-	return "write &amp; for a single &"
+	return "write &amp; for a literal &"
 }
 
-// otherKind says what a file without any element may be.
+// fileKindHint guesses the type of a file that has no XML element, and returns a suffix for the
+// error.
 func fileKindHint(data []byte) string {
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:
-		return ": it is empty; want an activemq.xml"
+		return ": it is empty; expected an activemq.xml"
 	case bytes.Contains(data, []byte("clientPort")) || bytes.Contains(data, []byte("tickTime")):
-		return ": this looks like a file of ZooKeeper; want an activemq.xml"
+		return ": this looks like a ZooKeeper configuration; expected an activemq.xml"
 	case regexp.MustCompile(`(?m)^[\w.-]+\s*[=:]`).Match(data):
-		return ": this looks like a file of properties; want an activemq.xml"
+		return ": this looks like a properties file; expected an activemq.xml"
 	}
-	return "; want an activemq.xml"
+	return "; expected an activemq.xml"
 }

@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// What a file may be at most. A real one has a few hundred elements.
+// Limits on a configuration file. A typical file has a few hundred elements.
 const (
 	maxFileSize = 4 << 20
 	maxDepth    = 64
 	maxElements = 50_000
 )
 
-// An element of the file. Names are without their name space.
+// An element is an XML element. Names have no namespace prefix.
 type element struct {
 	name     string
 	line     int
@@ -26,13 +26,13 @@ type element struct {
 	text     []byte // character data of the element itself
 }
 
-// An attribute knows its own line, since files write one on each.
+// An attribute has its own line number, because files often put each attribute on a separate line.
 type attribute struct {
 	name, value string
 	line        int
 }
 
-// attr gives the value of the attribute of that name, or "".
+// attr returns the value of the named attribute, or "".
 func (e *element) attr(name string) string {
 	for _, a := range e.attrs {
 		if a.name == name {
@@ -42,7 +42,7 @@ func (e *element) attr(name string) string {
 	return ""
 }
 
-// A treeReader builds the tree while the decoder goes through the file.
+// A treeReader builds the element tree from the decoder's tokens.
 type treeReader struct {
 	data     []byte
 	newlines []int // offsets
@@ -55,7 +55,7 @@ type treeReader struct {
 // parseTree reads one XML document.
 func parseTree(data []byte) (*element, error) {
 	if len(data) > maxFileSize {
-		return nil, fmt.Errorf("the file has %d bytes: at most %d are read", len(data), maxFileSize)
+		return nil, fmt.Errorf("the file has %d bytes, but at most %d are allowed", len(data), maxFileSize)
 	}
 	data, err := xmlText(data)
 	if err != nil {
@@ -70,7 +70,7 @@ func parseTree(data []byte) (*element, error) {
 			r.newlines = append(r.newlines, i)
 		}
 	}
-	r.dec.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // it is UTF-8 by now
+	r.dec.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // the data is already UTF-8
 	for {
 		start := int(r.dec.InputOffset())
 		tok, err := r.dec.Token()
@@ -89,7 +89,7 @@ func parseTree(data []byte) (*element, error) {
 		}
 	}
 	if r.root == nil {
-		return nil, fmt.Errorf("the file holds no XML element%s", fileKindHint(data))
+		return nil, fmt.Errorf("the file contains no XML element%s", fileKindHint(data))
 	}
 	return r.root, nil
 }
@@ -149,7 +149,7 @@ func (r *treeReader) start(t xml.StartElement, offset int) error {
 	return nil
 }
 
-// shortProperties is the name space in which Spring has <property name="a" value="b"/> as p:a="b".
+// shortProperties is Spring's p-namespace, in which p:a="b" means <property name="a" value="b"/>.
 const shortProperties = "http://www.springframework.org/schema/p"
 
 func shortProperty(a xml.Attr, line int) *element {
@@ -161,11 +161,10 @@ func shortProperty(a xml.Attr, line int) *element {
 	return &element{name: "property", line: line, attrs: []attribute{{"name", name, line}, {kind, a.Value, line}}}
 }
 
-// line of an offset, the first is 1.
+// line returns the 1-based line number of a byte offset.
 func (r *treeReader) line(offset int) int { return sort.SearchInts(r.newlines, offset) + 1 }
 
-// attributeLines finds on which line each attribute of the start tag between
-// two offsets begins.
+// attributeLines returns the line of each attribute in the start tag between two offsets.
 func (r *treeReader) attributeLines(from, to int) map[string]int {
 	if from < 0 || to > len(r.data) || from >= to || r.data[from] != '<' {
 		return nil

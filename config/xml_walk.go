@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// beans goes through the Spring wrapper: property files first, since they may
-// stand behind the broker that uses them.
+// beans reads Spring's <beans> root. It reads the property files first, because they may come after
+// the broker that uses them.
 func (l *loader) beans(root *element) {
 	l.encryptors(root)
 	l.beansByID = map[string]*element{}
@@ -26,7 +26,7 @@ func (l *loader) beans(root *element) {
 			continue
 		}
 		if l.brokers++; l.brokers > 1 {
-			l.finding(e, Refused, "a second broker: a process runs one")
+			l.finding(e, Refused, "a second broker: a process can run only one")
 			continue
 		}
 		l.known(e, pathBroker)
@@ -44,9 +44,9 @@ func (l *loader) broker(e *element, path string) {
 	l.uriConnectors(e)
 }
 
-// besideBroker judges what stands beside the broker and is not a part of it.
+// besideBroker gives the verdict on a top-level element that the broker does not use.
 func (l *loader) besideBroker(e *element) {
-	if l.importedBy[e] != nil { // the <import> speaks for it
+	if l.importedBy[e] != nil { // the finding of its <import> covers it
 		return
 	}
 	switch e.name {
@@ -56,30 +56,30 @@ func (l *loader) besideBroker(e *element) {
 	case "bean", "property-placeholder", "properties":
 		switch {
 		case strings.HasSuffix(e.attr("class"), "PropertyOverrideConfigurer"):
-			l.finding(e, Refused, "it changes values of the broker, and is not read: write them in their places")
+			l.finding(e, Refused, "this bean overrides values of the broker and is not supported: set the values directly")
 		case isEncryptor(e):
 			l.finding(e, Honoured, "")
 		case !isConfigurer(e):
 			l.finding(e, Ignored, "Java beans cannot be loaded")
 		}
 	case "beans":
-		l.finding(e, Ignored, fmt.Sprintf("the profile %q is not active; -Dspring.profiles.active=… says which is", clip(e.attr("profile"))))
+		l.finding(e, Ignored, fmt.Sprintf("the profile %q is not active; select profiles with -Dspring.profiles.active=…", clip(e.attr("profile"))))
 	case "description", "alias":
-		l.finding(e, Ignored, "has no effect on a broker")
+		l.finding(e, Ignored, "it has no effect on the broker")
 	default:
 		if e.attr("id") != "" && misplaced(e.name) != "" {
-			l.finding(e, Ignored, "nothing in the broker refers to it")
+			l.finding(e, Ignored, "the broker does not refer to it")
 			return
 		}
 		if nearest(e.name, []string{"broker", "bean", "import"}) == "" {
-			l.finding(e, Ignored, "no part of the broker")
+			l.finding(e, Ignored, "it is not part of the broker")
 			return
 		}
 		l.unknownElement(e, "beans", []string{"broker", "bean", "import"})
 	}
 }
 
-// known takes up an element whose path is in the table of elements.
+// known reads an element whose path is in the elements table.
 func (l *loader) known(e *element, path string) {
 	r := elements[path]
 	if why := misplacedSecurity(e); r.leaf && r.verdict == Ignored && why != "" {
@@ -100,10 +100,10 @@ func (l *loader) known(e *element, path string) {
 	}
 }
 
-// attributesAndChildren judges both, each by its own.
+// attributesAndChildren reads each attribute and child element of e.
 func (l *loader) attributesAndChildren(e *element, path string) {
 	if text := strings.TrimSpace(string(e.text)); text != "" {
-		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: Ignored, Reason: "text between elements means nothing: look for a < that is missing, or a > too many"})
+		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: Ignored, Reason: "text between elements has no effect: check for a missing < or an extra >"})
 	}
 	for _, a := range e.attrs {
 		l.attribute(e, a, path)
@@ -132,22 +132,20 @@ func (l *loader) childrenOf(e *element, path string) {
 	}
 }
 
-// maxReferences bounds how often beans may be referred to, for they may refer to
-// each other.
+// maxReferences limits the number of bean references, because references may form a cycle.
 const maxReferences = 100
 
-// use notes that something refers to a bean. It reports whether the bean can be
-// read there.
+// use records a reference to a bean. It returns false once maxReferences is exceeded.
 func (l *loader) use(bean *element) bool {
 	l.references++
 	l.beansUsed[bean] = true
 	return l.references <= maxReferences
 }
 
-// attribute sets the key of an attribute, or says why not.
+// attribute sets the key of an attribute, or reports why the attribute is ignored or refused.
 func (l *loader) attribute(e *element, a attribute, path string) {
 	if a.name == "id" {
-		return // a name for other Spring beans
+		return // only used for references between Spring beans
 	}
 	f := Finding{Line: a.line, What: fmt.Sprintf("%s %s=%q", e.name, a.name, clip(a.value))}
 	l.value(&f, path+"@"+a.name, a.value, func() {
@@ -167,15 +165,14 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 	})
 }
 
-// meansSecret reports whether an attribute that is not known may be a slip of the pen in the
-// name of a secret.
+// meansSecret reports whether an unknown attribute may be the misspelt name of a secret.
 func meansSecret(path, name string) bool {
 	k := byXML[path+"@"+nearest(name, knownUnder(path, "@"))]
 	return k != nil && k.Secret || path == pathUser
 }
 
-// reference takes up an attribute that names a bean in place of an element:
-// plugins="#gate" is <plugins> with that bean in it.
+// reference reads an attribute that refers to a bean in place of an element: plugins="#gate" is
+// equivalent to <plugins> containing that bean.
 func (l *loader) reference(f *Finding, a attribute, path string, r rule) {
 	id, isReference := strings.CutPrefix(strings.TrimSpace(a.value), "#")
 	if bean := l.beansByID[id]; isReference && bean != nil && l.use(bean) {
@@ -186,13 +183,13 @@ func (l *loader) reference(f *Finding, a attribute, path string, r rule) {
 	}
 	f.Verdict, f.Reason = r.verdict, r.reason
 	if r.verdict != Ignored && r.verdict != Refused {
-		f.Verdict, f.Reason = Refused, fmt.Sprintf("there is no such bean beside the broker: write <%s> as an element", a.name)
+		f.Verdict, f.Reason = Refused, fmt.Sprintf("the referenced bean is not defined: write <%s> as an element", a.name)
 	}
 	l.report.add(*f)
 }
 
-// value judges one value that has a path in the tables. unknown is called if
-// it has none.
+// value applies the key or rule for path to a value. It calls unknown if the tables do not have the
+// path.
 func (l *loader) value(f *Finding, path, value string, unknown func()) {
 	if k := byXML[path]; k != nil {
 		l.set(f, k, path, value)
@@ -206,7 +203,7 @@ func (l *loader) value(f *Finding, path, value string, unknown func()) {
 	unknown()
 }
 
-// set gives a key its value, and reports on it.
+// set assigns a value to a key and adds the finding.
 func (l *loader) set(f *Finding, k *Key, path, value string) {
 	f.key = k.Name
 	if k.Secret {
@@ -240,8 +237,8 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	l.addResult(f, note, err)
 }
 
-// show adds to a finding what holds, where that is not what was written or looks
-// otherwise.
+// showEffectiveValue adds the expanded value to a finding if it differs from the written value. It
+// also warns about surrounding quotes.
 func (l *loader) showEffectiveValue(f *Finding, k *Key, written, value string) {
 	if k.Secret {
 		return
@@ -250,20 +247,20 @@ func (l *loader) showEffectiveValue(f *Finding, k *Key, written, value string) {
 		f.What += fmt.Sprintf(" = %q", clip(l.redactDecrypted(value)))
 	}
 	if _, quoted := unquoted(value); quoted && k.Type == "text" && k.Name != "forward.selector" {
-		f.Warning, f.Reason = true, "its quotes belong to the value, as in ActiveMQ"
+		f.Warning, f.Reason = true, "the quotes are part of the value, as in ActiveMQ"
 	}
 }
 
-// errReference is for a value in whose place stands the name of a bean.
-var errReference = errors.New("it refers to another bean: write the value itself")
+// errReference is returned for a bean reference where a plain value is required.
+var errReference = errors.New("the value refers to another bean: write the value itself")
 
-// refers reports whether ActiveMQ takes a value for the name of a bean.
+// refers reports whether ActiveMQ treats a value as a bean reference.
 func refers(value string) bool {
 	return strings.HasPrefix(value, "#") && !strings.HasPrefix(value, "#{")
 }
 
-// attributeRule finds the rule of an attribute. The index settings of
-// replicatedLevelDB hold for levelDB as well.
+// attributeRule returns the rule for an attribute. The rules of replicatedLevelDB also apply to
+// levelDB.
 func attributeRule(path string) (rule, bool) {
 	if r, ok := attributes[path]; ok {
 		return r, true
@@ -290,24 +287,24 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 	within := parent[strings.LastIndexByte(parent, '/')+1:]
 	switch n := nearest(e.name, known); {
 	case parent == pathAdapters:
-		f.Reason = "unknown persistence adapter: want replicatedLevelDB, levelDB or kahaDB"
+		f.Reason = "unknown persistence adapter: expected replicatedLevelDB, levelDB or kahaDB"
 	case parent == pathPlugins:
-		f.Reason = "unknown plugin; it may be what guards the broker"
+		f.Reason = "unknown plugin; it may be a security setting"
 	case isSecurityPath(parent):
-		f.Reason = "unknown element in <" + within + ">; it may say who may do what"
+		f.Reason = "unknown element in <" + within + ">; it may affect authentication or permissions"
 	case misplaced(e.name) == "" && mayRoute(e, parent):
 		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations"
 		if n != "" {
 			f.Reason += "; did you mean " + n + "?"
 		}
 	case parent != "beans" && e.name == "property":
-		f.Reason = fmt.Sprintf("it sets a part of <%s>, which may be what guards it: write that as an attribute or an element", within)
+		f.Reason = fmt.Sprintf("it sets a property of <%s> and may be a security setting: write the property as an attribute or an element", within)
 	case parent != "beans" && misplaced(e.name) != "":
-		f.Reason = fmt.Sprintf("it has no place in <%s>: %s", within, misplaced(e.name))
+		f.Reason = fmt.Sprintf("it is not allowed in <%s>: %s", within, misplaced(e.name))
 	case parent != "beans" && misplacedSecurity(e) != "":
 		f.Reason = misplacedSecurity(e)
 	case parent != "beans" && securityName.MatchString(e.name):
-		f.Reason = "unknown element in <" + within + ">; it may be what guards the broker"
+		f.Reason = "unknown element in <" + within + ">; it may be a security setting"
 	case parent == pathBroker && n != "" && elements[pathBroker+"/"+n].verdict != Ignored:
 		f.Reason = "unknown element; did you mean " + n + "?"
 	default:
@@ -317,7 +314,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 	l.report.add(f)
 }
 
-// guards reports whether what stands in an element says who may do what.
+// isSecurityPath reports whether path is inside an authentication or authorization plugin.
 func isSecurityPath(path string) bool {
 	for _, p := range []string{pathUsers, pathJaas, pathCertificates, pathDual, pathAuthorization} {
 		if path == p || strings.HasPrefix(path, p+"/") {
@@ -338,14 +335,14 @@ func (l *loader) finding(e *element, v Verdict, reason string) {
 	l.report.add(Finding{Line: e.line, What: subject, Verdict: v, Reason: reason})
 }
 
-// clip shortens what a report repeats of a file.
+// clip shortens text from the file for quoting in a report.
 func clip(s string) string {
 	const maxLen = 120
 	if len(s) <= maxLen {
 		return s
 	}
 	cut := maxLen
-	for cut > 0 && s[cut]&0xc0 == 0x80 { // not within a character
+	for cut > 0 && s[cut]&0xc0 == 0x80 { // do not split a UTF-8 sequence
 		cut--
 	}
 	return s[:cut] + "…"

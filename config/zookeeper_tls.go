@@ -8,19 +8,21 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// zkPrefix begins the properties of ZooKeeper's own client, which people have in ACTIVEMQ_OPTS.
+// zkPrefix is the prefix of the ZooKeeper client properties, which are usually set in
+// ACTIVEMQ_OPTS.
 const zkPrefix = "zookeeper."
 
-// zkWithout are those that have no effect here, with the reason; "": nobody misses it.
+// zkIgnoredOptions maps the ZooKeeper client properties that have no effect to the reason.
+// Properties with an empty reason are not reported.
 var zkIgnoredOptions = map[string]string{
 	"clientCnxnSocket": "", "ssl.keyStore.type": "", "ssl.trustStore.type": "", "client.portUnification": "",
-	"ssl.protocol": "TLS 1.2 and 1.3 are spoken", "ssl.enabledProtocols": "TLS 1.2 and 1.3 are spoken",
-	"ssl.ciphersuites": "those that are safe today are used", "ssl.context.supplier.class": javaTLS,
-	"ssl.crl": "write crlPath into the <sslContext>, and no other stores into the options", "ssl.ocsp": "nobody is asked whether a certificate is revoked",
+	"ssl.protocol": "TLS 1.2 and 1.3 are always used", "ssl.enabledProtocols": "TLS 1.2 and 1.3 are always used",
+	"ssl.ciphersuites": "the cipher suites that are currently considered secure are used", "ssl.context.supplier.class": javaTLS,
+	"ssl.crl": "set crlPath in the <sslContext>, and remove the ZooKeeper key store and trust store options", "ssl.ocsp": "OCSP is not supported",
 }
 
-// zkSecure settles how ZooKeeper is reached. It reports whether that takes the stores of the broker,
-// which options for ZooKeeper's client replace.
+// zkSecure resolves the TLS settings for ZooKeeper. It reports whether the connection uses the
+// broker's stores, which is the case unless ZooKeeper client properties name other stores.
 func (l *loader) zkSecure() bool {
 	zk := &l.target.cfg.Store.ZK
 	if l.target.cfg.Store.Election != ZooKeeper {
@@ -42,7 +44,7 @@ func (l *loader) zkSecure() bool {
 	return false
 }
 
-// zkOptions takes up the options. What the file or a flag says of zkSecure holds.
+// zkOptions applies the ZooKeeper client properties. An explicit zkSecure setting takes precedence.
 func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
 	given := l.precedence("store.zkSecure") > 0
 	take := map[string]func(value string) error{
@@ -81,14 +83,14 @@ func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
 		case known:
 			f.Verdict, f.Reason, f.option = Ignored, reason, true
 		default:
-			f.Verdict, f.Reason, f.option = Ignored, "it is for ZooKeeper's client in Java", true
+			f.Verdict, f.Reason, f.option = Ignored, "it applies only to ZooKeeper's Java client", true
 		}
 		l.report.add(f)
 	}
 	return own
 }
 
-// zkNames returns the properties for ZooKeeper's client that were given, without what they begin with.
+// zkNames returns the names of the ZooKeeper client properties that are set, without zkPrefix.
 func (l *loader) zkNames() (names []string) {
 	for _, given := range []map[string]string{l.properties, l.src.Define} {
 		for name := range given {
@@ -108,7 +110,7 @@ func textInto(field *string) func(string) error {
 	}
 }
 
-// contentInto takes a value from the file that is named.
+// contentInto returns a function that stores the content of the named file in field.
 func contentInto(field *string) func(string) error {
 	return func(path string) error {
 		content, err := os.ReadFile(path)

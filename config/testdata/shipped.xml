@@ -1,4 +1,4 @@
-<!-- The elements of the file that comes with ActiveMQ 5.15, in a layout of our own. -->
+<!-- The elements of the file that comes with ActiveMQ 5.15, reformatted. -->
 <beans
   xmlns="http://www.springframework.org/schema/beans"
   xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"

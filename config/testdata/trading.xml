@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A broker that grew over the years: most of what a policy can say, and what it cannot. -->
+<!-- A large configuration with most policy attributes, including unsupported ones. -->
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:amq="http://activemq.apache.org/schema/core">
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="trading" dataDirectory="/var/lib/trading" persistent="true"
     schedulerSupport="true" schedulePeriodForDestinationPurge="10000" maxPurgedDestinationsPerSweep="50"

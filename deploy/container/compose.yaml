@@ -1,13 +1,13 @@
 # A cluster of three nodes. See docs/installation.md.
 #
-# Set the variables below in the shell or in a file .env beside this one, then run: docker compose up --build --wait
+# Set the variables below in the shell or in an .env file in this directory, then run: docker compose up --build --wait
 # Clients use failover:(tcp://localhost:61616,tcp://localhost:61617,tcp://localhost:61618).
 name: quorate
 
 x-node: &node
   build: {context: ../.., dockerfile: Containerfile}
   restart: unless-stopped
-  stop_grace_period: 40s # a master hands over before it stops
+  stop_grace_period: 40s # a master transfers leadership before it stops
 
 x-environment: &environment
   QUORATE_PEERS: node1:61619,node2:61619,node3:61619

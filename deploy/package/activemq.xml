@@ -1,10 +1,10 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  One node that stores alone and serves this machine, until you change it:
+  A single node that accepts clients only from this machine. To change that:
 
-    a cluster              take the file activemq.xml (with ZooKeeper) or peers.xml (without) from
-                           /usr/share/doc/quorate/conf/samples, on all nodes
-    coming from ActiveMQ   put your own activemq.xml here, then: quorate config check /etc/quorate/activemq.xml
+    for a cluster          copy activemq.xml (with ZooKeeper) or peers.xml (without) from
+                           /usr/share/doc/quorate/conf/samples to all nodes
+    coming from ActiveMQ   put your own activemq.xml here, then run: quorate config check /etc/quorate/activemq.xml
 -->
 <beans xmlns="http://www.springframework.org/schema/beans">
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="localhost" dataDirectory="/var/lib/quorate">

@@ -1,4 +1,4 @@
-# What the packages .deb and .rpm hold; scripts/dist.sh builds them with nfpm.
+# The contents of the .deb and .rpm packages; scripts/dist.sh builds them with nfpm.
 name: quorate
 arch: ${ARCH}
 version: ${VERSION}

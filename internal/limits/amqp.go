@@ -19,7 +19,7 @@ var amqp = []Limit{
 		Beyond: "Dispatch pauses for each link of the session that has 1/250 of the limit."},
 	{Resource: "Unsettled non-persistent deliveries", Scope: "connection", Source: "amqp.withDefaults.UnsettledBytes", Unit: Bytes,
 		Beyond: "Dispatch pauses for each link that has 1/250 of the limit."},
-	{Resource: "Non-persistent deliveries, as a multiple of the row above", Scope: "transaction", Source: "amqp.transactionShare",
+	{Resource: "Non-persistent deliveries, as a multiple of the limit in the row above", Scope: "transaction", Source: "amqp.transactionShare",
 		Beyond: "The link is detached with `amqp:resource-limit-exceeded`, and the commit fails."},
 	{Resource: "Frames not yet written", Scope: "connection", Source: "amqp.maxOwed",
 		Beyond: "The node stops reading from the connection."},

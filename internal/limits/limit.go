@@ -1,13 +1,12 @@
-// Package limits lists every limit on a resource that a client can make grow.
-// docs/limits.md is generated from Table.
+// Package limits lists the limit on every resource that clients can consume. docs/limits.md is
+// generated from Table.
 //
 // To add a limit, add a row to the file of its area and run
 //
 //	go test ./internal/limits -update
 //
-// A row never repeats a figure. It takes the figure from a constant of this
-// package (Value), from a constant of another package (Source), or from the
-// default of a configuration key (Key).
+// A row never repeats a figure. It takes the figure from a constant of this package (Value), from a
+// constant of another package (Source), or from the default of a configuration key (Key).
 package limits
 
 // A Limit is one row of the table.
@@ -20,8 +19,8 @@ type Limit struct {
 	// Value is the figure, given as a constant of this package.
 	Value int64
 	// Source names the figure in another package. "broker.maxTemps" is a constant.
-	// "stomp/frame.Default.Headers" is the value that the function Default gives to the field Headers;
-	// * stands for any function.
+	// "stomp/frame.Default.Headers" is the value that the function Default assigns to the field
+	// Headers. * matches any function.
 	Source string
 	// Key is the configuration key that changes the limit. Its default is the
 	// figure unless Value or Source is set.

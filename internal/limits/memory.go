@@ -1,14 +1,16 @@
 package limits
 
-// ObjectBytes is the memory that destinations, subscriptions, producers, stored sessions and the index of retained
-// messages may take together on a node with BaseMemory. Each of their own limits fits in it, but not all at once.
+// ObjectBytes is the total memory for destinations, subscriptions, producers, persistent sessions
+// and the index of retained messages on a node with BaseMemory. It is enough to reach any one of
+// their limits, but not all limits at once.
 const ObjectBytes = BaseMemory * 3 / 4
 
 // ReserveDivisor sets the share of ObjectBytes that producers and consumers of a single destination may always use.
 // Stored objects outlive their clients, and could otherwise prevent every client from receiving stored messages.
 const ReserveDivisor = 16
 
-// The memory of one object without its names and selectors, in bytes. The figures come from heap profiles of `make limits`.
+// The memory of one object without its names and selectors, in bytes. The figures come from heap
+// profiles of `make test-limits`.
 const (
 	QueueBytes         = 2176
 	TopicBytes         = 640
@@ -16,7 +18,7 @@ const (
 	ConsumerBytes      = 1024
 	TopicConsumerBytes = 2304 // includes the queue of its pending messages
 	ProducerBytes      = 448
-	MatchBytes         = 320 // of a queue; TopicsPerMatch topics take as much
+	MatchBytes         = 320 // per matched queue, or per TopicsPerMatch topics
 	RetainedBytes      = 160
 )
 
@@ -34,7 +36,7 @@ func (q *Quotas) objectBytes(scaled func(int64) int) int64 {
 		{q.Producers, Producers, ProducerBytes},
 		{q.WildcardMatches, WildcardMatches, MatchBytes},
 	} {
-		const names = 512 // of one object
+		const names = 512 // bytes for the names of one object
 		sum += int64(max(l.configured-scaled(l.standard), 0)) * (l.bytes + names)
 	}
 	return sum

@@ -22,7 +22,8 @@ const (
 // BaseMemory is the default of broker.memory. With more memory, the defaults of Quotas grow in proportion.
 const BaseMemory = 320 << 20
 
-// A long name or selector takes more memory, so its owner counts once more for each of these sizes.
+// A long name or selector takes more memory, so an object counts as one more object for each of
+// these units.
 const (
 	NameUnit     = 512     // bytes of the text
 	SelectorUnit = 2 << 10 // bytes of the compiled selector
@@ -38,9 +39,9 @@ type Quotas struct {
 	Consumers       int
 	Producers       int
 	WildcardMatches int // destinations of all consumers that have wildcards or commas in their names
-	UnusedTopics    int // topics that are kept although nobody subscribes to them by name
+	UnusedTopics    int // topics that are kept although they have no subscriber by name
 
-	SessionBytes      int // memory for the state of stored MQTT sessions
+	SessionBytes      int // memory for the state of persistent MQTT sessions
 	RetainedNameBytes int // names of the topics that have a retained message
 
 	ObjectBytes int64 // memory of all these objects together
@@ -51,7 +52,8 @@ type Quotas struct {
 	UserConnections, UserDestinations, UserSubscriptions PerUser
 }
 
-// WithDefaults fills in the defaults for a node whose memory target is so many bytes.
+// WithDefaults returns q with defaults for its zero fields, scaled to a node with the given memory
+// limit in bytes.
 func (q Quotas) WithDefaults(memory int64) Quotas {
 	scaled := func(n int64) int { return int(min(n*(max(memory, BaseMemory)>>20)/(BaseMemory>>20), 1<<31-1)) }
 	q.ObjectBytes = cmp.Or(q.ObjectBytes, q.objectBytes(scaled))
@@ -74,7 +76,7 @@ type PerUser struct {
 	Users   map[string]int // by UserKey
 }
 
-// Of returns the limit of the user with a UserKey.
+// Of returns the limit for a user. The key must come from UserKey.
 func (p *PerUser) Of(key string) int {
 	if n, ok := p.Users[key]; ok {
 		return n
@@ -82,6 +84,6 @@ func (p *PerUser) Of(key string) int {
 	return p.Default
 }
 
-// UserKey returns the name under which the resources of a user are counted. Case is ignored, because an
-// LDAP directory accepts every spelling of a name.
+// UserKey returns the name under which the resources of a user are counted. Case is ignored,
+// because LDAP servers compare names case-insensitively.
 func UserKey(user string) string { return strings.ToLower(cmp.Or(user, "anonymous")) }

@@ -80,7 +80,7 @@ func (s source) constant(name string) ast.Expr {
 	return nil
 }
 
-// field returns the expression that a function gives to a field, or nil.
+// field returns the expression that a function assigns to a field, or nil.
 func (s source) field(function, field string) (found ast.Expr) {
 	for _, f := range s {
 		ast.Inspect(f, func(n ast.Node) bool {

@@ -2,7 +2,7 @@ package limits
 
 import "time"
 
-// The log. A statement is one place in the code that logs.
+// Limits on log output. A statement is one logging call in the code.
 const (
 	LogMessage     = 4 << 10                // bytes of the message of a line
 	LogValue       = 1 << 10                // bytes of one attribute
@@ -20,20 +20,21 @@ const CompositeParts = 10_000
 // GroupName is the number of bytes that a queue keeps of the name of a message group.
 const GroupName = 256
 
-// SessionRecords is the number of records up to which a stored session may begin QoS 2 exchanges
-// although stored sessions have reached SessionBytes.
+// SessionRecords is the number of records up to which a persistent session may start QoS 2
+// exchanges even if all persistent sessions together have reached SessionBytes.
 const SessionRecords = 1000
 
 // DelayedWillBytes is the size of all MQTT wills that wait for their delay.
 const DelayedWillBytes = 32 << 20
 
-// OpenWireSessions is the number of sessions of one connection, and also that of its transactions with work.
+// OpenWireSessions is the maximum number of sessions of one connection, and also of its non-empty
+// transactions.
 const OpenWireSessions = 100_000
 
 // AMQPCoordinators is the number of links to the transaction coordinator in one session.
 const AMQPCoordinators = 100
 
-// The elements of one MQTT packet.
+// Limits on the elements of one MQTT packet.
 const (
 	MQTTFilters    = 10_000 // of a SUBSCRIBE or an UNSUBSCRIBE
 	MQTTProperties = 10_000 // user properties and subscription identifiers

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate
-description: A highly available message broker that clients of Apache ActiveMQ Classic use unchanged
+description: A highly available message broker that works with unchanged Apache ActiveMQ Classic clients
 type: application
 version: 0.1.0
 appVersion: "dev"

@@ -1,34 +1,35 @@
-# Nodes that hold the same store: 1, 3 or 5. All start at the same time.
+# Number of nodes: 1, 3 or 5. All nodes start at the same time.
 replicas: 3
 
 image:
   repository: quorate # build it with the Containerfile, and push it to your registry
-  tag: "" # the appVersion of the chart
+  tag: "" # defaults to the appVersion of the chart
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Name of the broker, as clients and monitors see it. Empty: the name of the release.
+# Name of the broker, as clients and monitors see it. Defaults to the name of the release.
 brokerName: ""
 
-# Secret that the nodes prove to each other. Empty: one is made at the first installation, and kept. Argo CD needs one here.
+# Shared secret that authenticates the nodes to each other. If empty, the first installation generates one and upgrades keep it.
+# With Argo CD you must set it here.
 securityToken: ""
 
-# Who may log in, in the format of ActiveMQ's files. Without users everybody who reaches a port may do everything, and the
-# console answers nobody. `quorate password hash` makes a hash that can stand in the place of a password.
+# Users and groups, as in ActiveMQ's property files. Without users, every client that can reach a port has full access, and the
+# console refuses all requests. `quorate password hash` prints a hash that you can use instead of a password.
 users: {} # ann: "$2a$10$…"
-groups: {} # admins: [ann]    operators, monitors: roles of the console
-# A secret of your own with users.properties and groups.properties, instead.
+groups: {} # admins: [ann]    operators and monitors are also console roles
+# Alternatively, the name of an existing Secret that contains users.properties and groups.properties.
 usersSecret: ""
 
-# What else activemq.xml has: elements in <broker>, such as <destinationPolicy>. See docs/configuration.md.
+# Additional XML for the <broker> element of activemq.xml, such as <destinationPolicy>. See docs/configuration.md.
 broker: ""
 
-# More settings, as variables of the environment: QUORATE_LOG_FORMAT: json
+# Additional environment variables, such as QUORATE_LOG_FORMAT: json
 env: {}
 
 persistence:
   size: 20Gi
-  storageClass: "" # the default of the cluster
+  storageClass: "" # defaults to the cluster's default storage class
 
 resources:
   requests:
@@ -38,20 +39,20 @@ resources:
     memory: 1Gi
 
 service:
-  type: ClusterIP # of the service that leads clients to the master
+  type: ClusterIP # type of the Service that routes clients to the master
   annotations: {}
 
-# How long a node may take to hand the mastership over and end.
+# Time allowed for a node to transfer leadership and stop.
 terminationGracePeriodSeconds: 60
 
-# required: no two nodes share a machine. preferred: they share one where there are too few.
+# required: no two nodes share a machine. preferred: nodes share a machine only if there are too few machines.
 antiAffinity: required
 
-# Resources of the Prometheus operator. The user needs the role monitor.
+# ServiceMonitor for the Prometheus Operator. The user needs the role monitor.
 serviceMonitor:
   enabled: false
   interval: 15s
-  basicAuthSecret: "" # with username and password
+  basicAuthSecret: "" # name of a Secret with the keys username and password
 
 nodeSelector: {}
 tolerations: []

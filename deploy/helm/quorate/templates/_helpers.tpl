@@ -14,7 +14,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{- /* Where the nodes reach each other: a name for each, which leads to the same node when its address has changed. */}}
+{{- /* The replication addresses. Each node has a stable DNS name that survives a change of its IP address. */}}
 {{- define "quorate.peers" -}}
 {{- $name := include "quorate.name" . }}
 {{- range $i := until (int .Values.replicas) }}

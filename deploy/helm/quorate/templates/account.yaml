@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . }}
-# The pods may change pods of this chart, and nothing else: each writes its role into a label of its own.
+# The pods may change only the pods of this chart. Each pod writes its role into its own label.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,5 +1,5 @@
 {{- if gt (int .Values.replicas) 1 }}
-# One node at a time may be taken away, whatever state the others are in.
+# One node at a time may be evicted, regardless of the state of the others.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

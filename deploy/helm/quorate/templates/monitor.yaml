@@ -5,7 +5,7 @@ metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
-  jobLabel: app.kubernetes.io/name # quorate, which the alert rules ask for
+  jobLabel: app.kubernetes.io/name # the alert rules expect the job name quorate
   selector:
     matchLabels:
       {{- include "quorate.selector" . | nindent 6 }}

@@ -6,7 +6,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep # the stores that stay know no other
+    helm.sh/resource-policy: keep # the volumes outlive the release and need the same token
 data:
   {{- if .Values.securityToken }}
   token: {{ .Values.securityToken | b64enc }}

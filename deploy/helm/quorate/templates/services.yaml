@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . }}
-# Clients come here, and to the master: the pod that has the label.
+# The Service for clients. It selects the master by the pod's role label.
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,7 +20,7 @@ spec:
     - {name: mqtt, port: 1883, targetPort: mqtt}
     - {name: console, port: 8161, targetPort: console}
 ---
-# The nodes find each other here, also before they are ready.
+# The headless Service through which the nodes find each other, even before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -9,7 +9,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
-  # No node is ready before a majority is there, so none waits for another.
+  # No node is ready until a majority is running, so the pods must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
@@ -17,7 +17,7 @@ spec:
     metadata:
       labels: {{- include "quorate.labels" . | nindent 8 }}
       annotations:
-        # activemq.xml is read at the start. Users are read again without one.
+        # activemq.xml is read only at startup. Users are reloaded without a restart.
         checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -25,7 +25,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
-      # Within it the master hands over to the best slave, and clients go there.
+      # During this period the master transfers leadership to the best slave, and clients reconnect to it.
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
       securityContext:
         runAsNonRoot: true
@@ -83,7 +83,7 @@ spec:
             - {name: mqtt, containerPort: 1883}
             - {name: links, containerPort: 61619}
             - {name: console, containerPort: 8161}
-          startupProbe: # a large store may take its time
+          startupProbe: # a large store may take long to open
             httpGet: {path: /livez, port: console}
             periodSeconds: 2
             failureThreshold: 300
@@ -105,7 +105,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /conf, readOnly: true}
-        - name: role # leads the service for clients to the master
+        - name: role # sets the label by which the client Service selects the master
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [cluster, label-pod, --data=/data]
@@ -117,7 +117,7 @@ spec:
             limits: {memory: 64Mi}
           securityContext: *closed
           volumeMounts:
-            - {name: data, mountPath: /data} # has the node's socket
+            - {name: data, mountPath: /data} # contains the node's socket
             - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - name: config
