@@ -1,7 +1,7 @@
 package limits
 
 var amqp = []Limit{
-	{Resource: "Frame before the login", Scope: "frame", Source: "amqp.loginFrame", Unit: Bytes,
+	{Resource: "Frame before the login", Scope: "frame", Source: "amqp.maxLoginFrame", Unit: Bytes,
 		Beyond: "The connection is closed."},
 	{Resource: "Decoded values", Scope: "frame or message", Source: "amqp/wire.maxValues",
 		Beyond: "A frame gets `amqp:decode-error`. In a message, selectors and other protocols do not see the value, and a body is passed on as bytes."},
@@ -21,6 +21,6 @@ var amqp = []Limit{
 		Beyond: "Dispatch pauses for each link that has 1/250 of the limit."},
 	{Resource: "Non-persistent deliveries, as a multiple of the limit in the row above", Scope: "transaction", Source: "amqp.transactionShare",
 		Beyond: "The link is detached with `amqp:resource-limit-exceeded`, and the commit fails."},
-	{Resource: "Frames not yet written", Scope: "connection", Source: "amqp.maxOwed",
+	{Resource: "Frames not yet written", Scope: "connection", Source: "amqp.maxQueuedFrames",
 		Beyond: "The node stops reading from the connection."},
 }

@@ -13,6 +13,6 @@ var openWire = []Limit{
 		Beyond: "The connection is closed."},
 	{Resource: "Open transactions", Scope: "session", Source: "openwire.maxTransactions",
 		Beyond: "The transaction is refused."},
-	{Resource: "Responses not yet written", Scope: "connection", Source: "openwire.maxOwed",
+	{Resource: "Responses not yet written", Scope: "connection", Source: "openwire.maxPendingResponses",
 		Beyond: "The node stops reading from the connection."},
 }
