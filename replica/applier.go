@@ -10,22 +10,22 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// applier is the goroutine that applies. Everything that touches the Machine
-// or ends proposals comes by here, in order.
+// applier is the goroutine that applies committed entries. All work that changes the Machine or
+// completes proposals goes through its queue, in order.
 type applier struct {
 	node  *Node
 	mu    sync.Mutex
 	queue []applyTask
 	wake  chan struct{}
 
-	applied wal.Index // the applier's own
-	results []any     // the applier's own
+	applied wal.Index // owned by the applier goroutine
+	results []any     // owned by the applier goroutine
 }
 
-// An applyTask has one of its fields set; members goes with msg.
+// An applyTask has exactly one of msg, end and call set. members accompanies msg.
 type applyTask struct {
 	msg     *pb.Message
-	members map[uint64][]byte // membership after an entry of msg, by its index
+	members map[uint64][]byte // membership after each configuration change in msg, by entry index
 	end     *leaderTerm
 	call    func()
 }
@@ -74,7 +74,7 @@ func (a *applier) do(t *applyTask) {
 	case t.call != nil:
 		t.call()
 	case a.node.failure() != nil:
-		// Failed: nothing is applied any more, the log may not hold it.
+		// A failed node applies nothing, because its log may not contain the entries.
 	default:
 		for _, e := range t.msg.GetEntries() {
 			if err := a.apply(e, t.members[e.GetIndex()]); err != nil {
@@ -86,7 +86,7 @@ func (a *applier) do(t *applyTask) {
 	}
 }
 
-// apply applies one entry and ends its proposals.
+// apply applies one entry and completes its proposals.
 func (a *applier) apply(e *pb.Entry, members []byte) error {
 	m, i, term := a.node.cfg.Machine, wal.Index(e.GetIndex()), e.GetTerm()
 	if i != a.applied+1 {
@@ -113,8 +113,7 @@ func (a *applier) apply(e *pb.Entry, members []byte) error {
 	return nil
 }
 
-// await runs f on the applier, behind what was pushed before, and returns its
-// error.
+// await runs f on the applier goroutine, after all earlier tasks, and returns f's error.
 func (a *applier) await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	a.push(applyTask{call: func() { done <- f() }})

@@ -50,15 +50,15 @@ func (loopback) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 }
 
-// BenchmarkReplicate measures confirmed batches of 1 KiB on nodes of one
-// process, with real disks and connections, 4096 in flight.
+// BenchmarkReplicate measures the throughput of 1 KiB batches with 4096 in flight. The nodes run in
+// one process, with real disks and connections.
 func BenchmarkReplicate(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprintf("%d", nodes), func(b *testing.B) { benchReplicate(b, nodes, 4096) })
 	}
 }
 
-// BenchmarkLatency is the same with one batch in flight.
+// BenchmarkLatency is like BenchmarkReplicate with one batch in flight.
 func BenchmarkLatency(b *testing.B) {
 	b.Run("3", func(b *testing.B) { benchReplicate(b, 3, 1) })
 }

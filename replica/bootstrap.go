@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Every voter of a new cluster starts from the same state, as if an entry at
-// index 1 of term 1 had set the table.
+// Every voter of a new cluster starts from the same state, as if an entry with index 1 and term 1
+// had set the seat table.
 const (
 	bootstrapIndex wal.Index = 1
 	bootstrapTerm  uint64    = 1
@@ -26,16 +26,15 @@ const (
 	bootstrapTimeout = 10 * time.Second
 )
 
-// founding is one founding that is under way.
+// pendingBootstrap is a bootstrap in progress.
 type pendingBootstrap struct {
 	table   []byte
 	waiters []func(error)
 }
 
-// Found makes an empty node a voter of the cluster that table (seat.Table's
-// encoding) describes. It is a member durably when Found returns nil, and also
-// when it was one of the same cluster before. A node with a store never founds:
-// ErrFounded.
+// Found bootstraps an empty node as a voter of the cluster that table, an encoded seat.Table,
+// describes. When Found returns nil, the node is durably a member. Found also returns nil if the
+// node already belongs to that cluster. Any other node with a store gets ErrFounded.
 func (n *Node) Found(table []byte) error {
 	done := make(chan error, 1)
 	n.inbox.call(func(l *loop) { l.bootstrap(bytes.Clone(table), func(err error) { done <- err }) })
@@ -47,13 +46,13 @@ func (n *Node) Found(table []byte) error {
 	}
 }
 
-// FoundAll makes this node and every participant of table founders. It returns
-// nil when all of them hold the record durably. After an error this node may be
-// a founder already; those that have the record see to it that the others get it.
+// FoundAll bootstraps this node and every other member in table. It returns nil when all of them
+// have stored the bootstrap record durably. After an error, this node may already be bootstrapped.
+// The nodes that have the record keep sending it to the others.
 func (n *Node) FoundAll(table []byte) error {
 	t, err := seat.Decode(table)
 	if err != nil {
-		return fmt.Errorf("found a cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	if err := n.Found(table); err != nil {
 		return err
@@ -83,7 +82,7 @@ func (n *Node) sendBootstrap(table []byte, waits map[ID]chan struct{}) error {
 				waiting = false
 			case <-retry.C:
 			case <-ctx.Done():
-				return fmt.Errorf("founding: node %s does not confirm the record: %w", idText(id), ctx.Err())
+				return fmt.Errorf("bootstrap the cluster: node %s did not acknowledge the bootstrap record: %w", idText(id), ctx.Err())
 			}
 		}
 	}
@@ -99,15 +98,15 @@ func (n *Node) handleBootstrapAck(peer ID) {
 	}
 }
 
-// foundBy takes a founding record from a peer.
+// handleBootstrap handles a bootstrap record from a peer.
 func (n *Node) handleBootstrap(peer ID, table []byte) {
 	n.inbox.call(func(l *loop) {
 		l.bootstrap(table, func(err error) {
 			if errors.Is(err, errJoining) {
-				return // the record comes again, and finds a member
+				return // the peer resends the record, and this node will be a member by then
 			}
 			if err != nil {
-				n.log.Warn("Founding record is refused", "peer", idText(peer), "error", err)
+				n.log.Warn("Rejected a bootstrap record", "peer", idText(peer), "error", err)
 				return
 			}
 			n.mesh.Send(peer, link.Urgent, []byte{kindBootstrapAck})
@@ -115,17 +114,17 @@ func (n *Node) handleBootstrap(peer ID, table []byte) {
 	})
 }
 
-// errTakenIn says that a master was faster than the founding record: its snapshot
-// is being installed, and to begin behind the founding would undo that.
-var errJoining = fmt.Errorf("%w: a master is taking it in", ErrFounded)
+// errJoining means that a master's snapshot arrived before the bootstrap record and is being
+// installed. Bootstrapping would reset the log and undo the installation.
+var errJoining = fmt.Errorf("%w: a master is adding this node", ErrFounded)
 
-// found starts a founding. Until it is durable the node takes no part in raft;
-// done is called on the loop.
+// bootstrap starts to bootstrap this node. The node takes no part in raft until the bootstrap is
+// durable. done is called on the loop goroutine.
 func (l *loop) bootstrap(table []byte, done func(error)) {
 	t, err := seat.Decode(table)
 	switch self := l.n.self.get(); {
 	case err != nil:
-		done(fmt.Errorf("found a cluster: %w", err))
+		done(fmt.Errorf("bootstrap the cluster: %w", err))
 	case l.table != nil && l.table.Cluster == t.Cluster:
 		done(nil)
 	case l.table == nil && l.installing:
@@ -135,11 +134,11 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 	case l.table != nil || l.bootstrapping != nil || l.n.hasOrphanedState():
 		done(ErrFounded)
 	case t.Replicas != l.n.cfg.Replicas || len(t.Seats) != t.Replicas:
-		done(fmt.Errorf("found a cluster: record has %d seats for replicas=%d, this node is configured for %d", len(t.Seats), t.Replicas, l.n.cfg.Replicas))
+		done(fmt.Errorf("bootstrap the cluster: the record has %d members and replicas=%d, but this node is configured for replicas=%d", len(t.Seats), t.Replicas, l.n.cfg.Replicas))
 	case !slices.ContainsFunc(t.Seats, func(s seat.Seat) bool { return s.ID == self.ID && !s.Vacant }):
-		done(fmt.Errorf("found a cluster: record has no seat for %s", idText(ID(self.ID))))
+		done(fmt.Errorf("bootstrap the cluster: the record does not list this node (%s)", idText(ID(self.ID))))
 	case l.rn == nil:
-		done(errors.New("found a cluster: node has failed"))
+		done(errors.New("bootstrap the cluster: this node has failed"))
 	default:
 		l.bootstrapping = &pendingBootstrap{table: table, waiters: []func(error){done}}
 		l.rn = nil
@@ -147,9 +146,9 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 	}
 }
 
-// writeFounding makes the founding durable; it runs on the writer. The record
-// comes first, marked as pending, then the identity, which decides, then the
-// log. finishFounding goes on after a crash.
+// writeBootstrap makes the bootstrap durable. It runs on the writer goroutine. It writes the
+// record, marked as pending, then the identity, which is the commit point, and then the log.
+// resumeBootstrap continues after a crash.
 func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
 	if err := n.writeMeta(fileBootstrap, append([]byte{bootstrapPending}, table...)); err != nil {
 		return err
@@ -159,7 +158,7 @@ func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
 	if err := n.saveIdentity(ident); err != nil {
 		return err
 	}
-	n.mesh.UpdateSelf() // who was founded elsewhere since the link was made breaks it
+	n.mesh.UpdateSelf() // peers that have since bootstrapped another cluster will disconnect
 	if err := n.bootstrapLog(table); err != nil {
 		return err
 	}
@@ -172,8 +171,8 @@ func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
 	})
 }
 
-// enterFounded makes the log begin behind the founding. Term and vote stay: an
-// empty node may have been asked for its vote by those founded before it.
+// bootstrapLog makes the log start after the bootstrap index. It keeps term and vote, because nodes
+// that bootstrapped earlier may already have asked this node for its vote.
 func (n *Node) bootstrapLog(table []byte) error {
 	if n.wal.LastIndex() < bootstrapIndex {
 		if err := n.wal.Reset(bootstrapIndex, bootstrapTerm); err != nil {
@@ -191,7 +190,7 @@ func (n *Node) bootstrapLog(table []byte) error {
 	return n.writeMeta(fileBootstrap, append([]byte{bootstrapDone}, table...))
 }
 
-// founded brings the node into raft.
+// bootstrapped starts raft once the bootstrap is durable.
 func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
 	f := l.bootstrapping
 	l.bootstrapping = nil
@@ -206,15 +205,15 @@ func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
 	l.observe()
 	l.reportDue = true
 	l.publish()
-	l.n.log.Info("Cluster is founded", "cluster", fmt.Sprintf("%x", t.Cluster), "seat", l.n.cfg.Seat, "id", idText(l.id))
+	l.n.log.Info("Cluster bootstrapped", "cluster", fmt.Sprintf("%x", t.Cluster), "seat", l.n.cfg.Seat, "id", idText(l.id))
 	for _, done := range f.waiters {
 		done(nil)
 	}
 }
 
-// finishFounding reads the founding record at open, goes on with a founding
-// that a crash interrupted, and returns the membership that it set. Nil when
-// this node was no founder.
+// resumeBootstrap reads the bootstrap record at open, completes a bootstrap that a crash
+// interrupted, and returns the initial membership. It returns nil if this node did not take part in
+// the bootstrap.
 func (n *Node) resumeBootstrap() ([]byte, error) {
 	b, err := n.readMeta(fileBootstrap)
 	if errors.Is(err, errDamaged) {
@@ -224,12 +223,12 @@ func (n *Node) resumeBootstrap() ([]byte, error) {
 		return nil, err
 	}
 	if n.self.get().Cluster == [16]byte{} {
-		return nil, n.removeMeta(fileBootstrap) // it was not decided
+		return nil, n.removeMeta(fileBootstrap) // the bootstrap never reached its commit point
 	}
 	phase, table := b[0], b[1:]
 	t, err := seat.Decode(table)
 	if err != nil {
-		return nil, lostLogf("founding record: %v", err)
+		return nil, lostLogf("bootstrap record: %v", err)
 	}
 	if phase == bootstrapPending {
 		if err := n.bootstrapLog(table); err != nil {
@@ -250,10 +249,9 @@ func bootstrapMembership(t *seat.Table) (*pb.ConfState, []byte) {
 	return conf, encodeMembership(conf, t)
 }
 
-// healFounding sends the founding record to a founder that does not have it:
-// the one who sent it around may have stopped half-way. Such a peer's identity
-// was durable before it was put into the record, and it has acknowledged
-// nothing under it.
+// resendBootstrap sends the bootstrap record to initial members that lack it, because the original
+// sender may have stopped halfway. This is safe: such a peer's identity was durable before it was
+// put into the record, and the peer has acknowledged nothing under that identity.
 func (l *loop) resendBootstrap() {
 	if l.record == nil || l.table == nil || l.table.Version != l.recordVersion() {
 		return
@@ -274,7 +272,7 @@ func (l *loop) recordVersion() uint64 {
 	return t.Version
 }
 
-// unfounded reports whether a peer with a link says that it has no cluster.
+// peerLacksCluster reports whether a connected peer has reported that it belongs to no cluster.
 func (n *Node) peerLacksCluster(id ID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -288,8 +286,8 @@ func (n *Node) hasOrphanedState() bool {
 	return n.self.orphaned
 }
 
-// keepsFrom reports whether this node has the state of another cluster than the given one. That may be
-// the only copy, and a snapshot would replace it.
+// hasOtherState reports whether this node has orphaned state from a cluster other than the given
+// one. That state may be the only copy, and a snapshot would overwrite it.
 func (n *Node) hasOtherState(cluster [16]byte) bool {
 	n.self.mu.Lock()
 	defer n.self.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// [M6] The one who sends the founding record around stops half-way: all get it
-// all the same, by healFounding, or as members who lack the log, by a snapshot.
+// [M6] The node that distributes the bootstrap record stops halfway. All nodes still join, through
+// resendBootstrap or through a snapshot.
 func TestBootstrapIsCompleted(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
@@ -20,7 +20,7 @@ func TestBootstrapIsCompleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.leader()
-		c.eventually("all are founded", func() bool {
+		c.eventually("all nodes belong to the cluster", func() bool {
 			for _, h := range c.hosts {
 				if !h.node.Status().Founded {
 					return false
@@ -32,8 +32,8 @@ func TestBootstrapIsCompleted(t *testing.T) {
 	})
 }
 
-// [M6] Nodes that found different clusters at the same time leave each other alone
-// from then on. Otherwise they serve until the next restart, and never again.
+// [M6] Nodes that bootstrap different clusters at the same time disconnect from each other.
+// Otherwise they would serve until the next restart and never again.
 func TestConflictingBootstraps(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
@@ -62,8 +62,8 @@ func TestConflictingBootstraps(t *testing.T) {
 	})
 }
 
-// [M6] The founding record reaches a founder that the master is taking in already:
-// the snapshot stays.
+// [M6] The bootstrap record reaches an initial member that is already installing the master's
+// snapshot. The snapshot is kept.
 func TestLateBootstrapRecord(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
@@ -76,7 +76,7 @@ func TestLateBootstrapRecord(t *testing.T) {
 			if err := h.node.Found(table); err != nil {
 				t.Fatal(err)
 			}
-			if err := h.node.do(func(l *loop) error { l.record = nil; return nil }); err != nil { // it heals nobody
+			if err := h.node.do(func(l *loop) error { l.record = nil; return nil }); err != nil { // disables resendBootstrap
 				t.Fatal(err)
 			}
 		}
@@ -94,14 +94,14 @@ func TestLateBootstrapRecord(t *testing.T) {
 			return yes
 		})
 		if err := late.node.Found(table); !errors.Is(err, ErrFounded) {
-			t.Errorf("founding: %v", err)
+			t.Errorf("bootstrap: %v", err)
 		}
 		c.eventually("a member", func() bool { return late.node.Status().Role == Follower })
 		c.converge()
 	})
 }
 
-// [M6] A power cut at any point of a founding leaves an empty node or a founder.
+// [M6] A power cut at any point of a bootstrap leaves the node either empty or bootstrapped.
 func TestBootstrapIsAtomic(t *testing.T) {
 	for step := range 12 {
 		inCluster(t, 1, func(t *testing.T, c *cluster) {
@@ -115,7 +115,7 @@ func TestBootstrapIsAtomic(t *testing.T) {
 			h.start()
 			st := h.node.Status()
 			if st.ID != id {
-				t.Fatalf("step %d: took another identity: %+v", step, st)
+				t.Fatalf("step %d: the node took a new identity: %+v", step, st)
 			}
 			if err := h.node.Found(table); err != nil {
 				t.Fatalf("step %d: %v", step, err)

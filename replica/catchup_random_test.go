@@ -12,10 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Slaves are away for longer than the logs reach, one or several at once, while there
-// is load, and are caught up with trouble: links, slaves and masters go at any moment
-// of it, disks are slow or nearly full. When the trouble ends all are up to date soon,
-// and there was a master whenever a majority was there.
+// One or more slaves are down under load until the logs no longer cover them. Faults then interrupt
+// their catch-up: connections, slaves and masters fail at random, and disks are slow or nearly
+// full. Soon after the faults end, all nodes must be up to date.
 func TestRandomCatchUp(t *testing.T) {
 	search(t, 1, 2, randomCatchUp)
 }
@@ -23,7 +22,7 @@ func TestRandomCatchUp(t *testing.T) {
 func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	c := newCluster(t, seed, 3+2*int(seed%2))
 	defer c.closeAll()
-	released := c.rng.IntN(2 * len(c.hosts)) // one host, or none
+	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that acts like a released version; may be out of range
 	delay := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
 	begun := new(atomic.Int32)
 	for i, h := range c.hosts {
@@ -60,13 +59,13 @@ func randomCatchUp(t *testing.T, seed uint64, absences int) {
 		h.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 40})
 		c.within(time.Minute+6*delay, h.name+" has caught up", func() bool { return h.node.Leased() || h.caughtUp() })
 	}
-	t.Logf("%d nodes, %d snapshots, even %v after the trouble", len(c.hosts), begun.Load(), time.Since(began).Round(time.Second))
+	t.Logf("%d nodes, %d snapshots, converged %v after the faults ended", len(c.hosts), begun.Load(), time.Since(began).Round(time.Second))
 	stop()
 	load.Wait()
 	c.converge()
 }
 
-// trickle proposes a KB now and then to whoever leads.
+// trickle proposes 1 KB to the current leader at random intervals.
 func (c *cluster) trickle(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		<-time.After(time.Duration(rng.Int64N(int64(400 * time.Millisecond))))
@@ -80,7 +79,7 @@ func (c *cluster) trickle(ctx context.Context, rng *rand.Rand) {
 	}
 }
 
-// absence has a minority fall behind, and troubles its return.
+// outage makes a minority fall behind, and injects faults while it catches up.
 func (c *cluster) outage() {
 	all := c.rng.Perm(len(c.hosts))
 	for _, i := range all[:1+c.rng.IntN(len(all)/2)] {
@@ -128,7 +127,7 @@ func (c *cluster) outage() {
 	}
 }
 
-// fetching waits until a host receives a snapshot, nil if none does soon.
+// fetching waits for a host that is receiving a snapshot. It returns nil after a timeout.
 func (c *cluster) fetching() *host {
 	for range 2000 {
 		for _, h := range c.hosts {
@@ -144,7 +143,7 @@ func (c *cluster) fetching() *host {
 	return nil
 }
 
-// pass lets up to a time pass.
+// sleepUpTo sleeps for a random time up to limit.
 func (c *cluster) sleepUpTo(limit time.Duration) {
 	<-time.After(time.Duration(c.rng.Int64N(int64(limit))))
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// sluggish is a Machine that takes long to take in a snapshot, and does all of it in
-// Restore, as the store of the first releases did.
+// slowMachine is a Machine that is slow to load a snapshot and does all the work in Restore, like
+// the store of the first releases.
 type slowMachine struct {
 	Machine
 	delay     time.Duration
-	begun     *atomic.Int32 // snapshots
-	immutable []string      // files
+	begun     *atomic.Int32 // number of snapshots started
+	immutable []string      // result of Lasting
 }
 
 func (m slowMachine) wait(ctx context.Context) error {
@@ -36,7 +36,7 @@ func (m slowMachine) Restore(dir string) error {
 	return m.Machine.Restore(dir)
 }
 
-// preparing does the long part beforehand.
+// preparingMachine is a slowMachine that does the slow part in Prepare.
 type preparingMachine struct{ slowMachine }
 
 func (m preparingMachine) Prepare(ctx context.Context, _ string) error { return m.wait(ctx) }
@@ -44,15 +44,15 @@ func (m preparingMachine) Restore(dir string) error                    { return 
 func (m preparingMachine) Abandon() error                              { return nil }
 func (m preparingMachine) Lasting() ([]string, error)                  { return m.immutable, nil }
 
-// latecomer is a slave that needs a snapshot, in a cluster whose logs are short.
+// laggingSlave is a slave that needs a snapshot, in a cluster with short logs.
 type laggingSlave struct {
 	*host
-	begun     atomic.Int32 // snapshots
-	immutable []string     // files of its state that never change
+	begun     atomic.Int32 // number of snapshots started
+	immutable []string     // immutable files of its state
 }
 
-// late founds a cluster and lets one slave fall behind what the logs hold. It is not
-// started again yet; then it takes that long to take in a snapshot.
+// newLaggingSlave bootstraps a cluster, kills one slave, and writes until the leader has truncated
+// the entries that the slave needs. Once restarted, the slave takes delay to load a snapshot.
 func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s *laggingSlave) {
 	c.t.Helper()
 	for _, h := range c.hosts {
@@ -75,7 +75,7 @@ func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s
 	return l, s
 }
 
-// load has a host put a batch of 1 KB every so often, until something is so.
+// load proposes a 1 KB batch on l at the given interval, until the condition is true.
 func (c *cluster) load(l *host, every time.Duration, until func() bool) {
 	c.t.Helper()
 	for range 6000 {
@@ -92,7 +92,7 @@ func (c *cluster) load(l *host, every time.Duration, until func() bool) {
 			c.t.Logf("%s: log from %d, %+v", h.name, h.node.wal.FirstIndex(), h.node.Status())
 		}
 	}
-	c.t.Fatal("it does not come to that under load")
+	c.t.Fatal("the condition was never met under load")
 }
 
 func (h *host) caughtUp() bool {
@@ -100,10 +100,10 @@ func (h *host) caughtUp() bool {
 	return st.Role == Follower && st.Leader != 0 && st.Behind == ""
 }
 
-// A slave that takes in a snapshot for a minute needs what is written meanwhile, more
-// than the log keeps for those that are away. Without it there is a next snapshot,
-// and under load no end. Whether it lost its disk or was away too long, and whether
-// it prepares its snapshots or is of a released version, one snapshot is enough.
+// A slave that is slow to load a snapshot needs the entries written meanwhile, which exceed the
+// retention for members that are down. Without them it would need snapshot after snapshot under
+// load. One snapshot must be enough, whether the slave was wiped or down for too long, and whether
+// it prepares snapshots or runs a released version.
 func TestLogWaitsForInstallation(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		for _, wiped := range []bool{false, true} {
@@ -123,8 +123,8 @@ func TestLogWaitsForInstallation(t *testing.T) {
 	}
 }
 
-// Where even that log is too short for what is written meanwhile, the master keeps
-// more of it each time, as its disk allows.
+// If the catch-up retention is too small for the entries written meanwhile, the master increases it
+// with each snapshot, as far as its disk allows.
 func TestLogWaitsLonger(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, time.Minute)
@@ -139,9 +139,9 @@ func TestLogWaitsLonger(t *testing.T) {
 	})
 }
 
-// A slave votes while it takes in a snapshot: when the master dies the two that are
-// left elect another at once. The snapshot is taken all the same, as the new master
-// has everything that is in it, and the log behind it.
+// A slave votes while it loads a snapshot, so the two remaining nodes elect a new master at once
+// when the master dies. The snapshot is still installed, because the new master has its contents
+// and the entries after it.
 func TestMasterDiesDuringInstallation(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, time.Minute)
@@ -151,7 +151,7 @@ func TestMasterDiesDuringInstallation(t *testing.T) {
 		began := time.Now()
 		next := c.leader()
 		if d := time.Since(began); d > 5*time.Second {
-			t.Errorf("a new master after %v", d)
+			t.Errorf("electing a new master took %v", d)
 		}
 		c.eventually("the slave has caught up", s.caughtUp)
 		if n := s.begun.Load(); n != 1 || s.lines.count("Slave requested: STATE") != 1 {
@@ -164,7 +164,7 @@ func TestMasterDiesDuringInstallation(t *testing.T) {
 	})
 }
 
-// slowReads is a disk that takes long to read what lies in the staging directory.
+// slowReads is a file system on which reads in the staging directory are slow.
 type slowReads struct {
 	vfs.FS
 	delay time.Duration
@@ -191,8 +191,8 @@ func (d slowReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return f, err
 }
 
-// What a broken transfer has left is read before the slave answers. That takes as
-// long as it takes: a master that lost its patience would try again, for ever.
+// The slave reads the files of an interrupted transfer before it replies. The master must wait
+// however long that takes, or it would time out and retry forever.
 func TestSlowReadOfStagedFiles(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, 0)
@@ -207,36 +207,36 @@ func TestSlowReadOfStagedFiles(t *testing.T) {
 		s.start()
 		c.load(l, 500*time.Millisecond, s.caughtUp)
 		if !s.lines.has("Slave skipping download of: sub/BIG") || l.lines.has("Unexpected session error") {
-			t.Error("what was held is sent again")
+			t.Error("a staged file was sent again")
 		}
 		c.converge()
 	})
 }
 
-// A slave without room for the snapshot says so, and leaves the disk alone: it comes
-// in when there is room.
+// A slave without space for the snapshot reports the problem and writes nothing. It catches up once
+// there is space.
 func TestNoSpaceForSnapshot(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, 0)
 		disk := func(free uint64) { s.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: 1 << 20}) }
 		disk(60 << 10)
 		s.start()
-		c.eventually("it says why it is behind", func() bool { return strings.Contains(s.node.Status().Behind, errNoSpace.Error()) })
+		c.eventually("the slave reports the lack of space", func() bool { return strings.Contains(s.node.Status().Behind, errNoSpace.Error()) })
 		<-time.After(time.Minute)
 		if n := l.lines.count("Unexpected session error"); n > 5 {
 			t.Errorf("%d attempts in a minute", n)
 		}
 		if _, err := s.mem.Stat(s.mem.PathJoin("/node", dirStaging)); !isNotExist(err) {
-			t.Errorf("the staging directory takes what room there is: %v", err)
+			t.Errorf("the staging directory was not removed: %v", err)
 		}
 		disk(1 << 20)
-		c.eventually("it has caught up", s.caughtUp)
+		c.eventually("the slave has caught up", s.caughtUp)
 		c.converge()
 	})
 }
 
-// What the slave has of the snapshot already, under whatever name, is neither sent nor
-// stored again: a store that takes more than half of its disk can be caught up.
+// Snapshot files that the slave already has, under any name, are neither sent nor stored again. So
+// a store that fills more than half of its disk can catch up.
 func TestSharedFiles(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, 0)
@@ -244,28 +244,28 @@ func TestSharedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.immutable = []string{"/store/STATE", "/store/gone", "/store/sub/BIG"}
-		s.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 << 10, TotalBytes: 1 << 20}) // BIG has more
+		s.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 100 << 10, TotalBytes: 1 << 20}) // less than the size of BIG
 		s.start()
 		c.load(l, 500*time.Millisecond, s.caughtUp)
 		if !s.lines.has("Slave skipping download of: sub/BIG") {
-			t.Error("a file that is there is sent again")
+			t.Error("a file that the slave already had was sent again")
 		}
 		c.converge()
 	})
 }
 
-// A slave that could not take a snapshot may need none any more: another master has more
-// of the log. Then it is well, whatever was wrong.
+// A slave that could not receive a snapshot may catch up from a master with a longer log. The
+// earlier error then does not matter.
 func TestCaughtUpWithoutSnapshot(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		s := others(c, l)[0]
 		s.node.claimStaging()
 		s.node.abortReceive(errNoSpace)
 		_ = s.node.do(func(l *loop) error { l.attach.near = false; return nil })
-		_ = s.node.do(func(*loop) error { return nil }) // the turn before is published
+		_ = s.node.do(func(*loop) error { return nil }) // wait until the previous turn is published
 		if s.caughtUp() {
 			t.Error("a slave that needs a snapshot counts as up to date")
 		}
-		c.eventually("it has caught up", s.caughtUp)
+		c.eventually("the slave has caught up", s.caughtUp)
 	})
 }

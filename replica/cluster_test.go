@@ -27,15 +27,15 @@ import (
 
 var verbose = flag.Bool("lines", false, "print the nodes' log lines")
 
-// disk is a file system whose flushes can fail, hang or take time.
+// disk is a file system whose flushes can fail, hang or be slow.
 type disk struct {
 	vfs.FS
 	mode         atomic.Int32
 	once         sync.Once
-	free         chan struct{} // closed when a hanging disk is given up
-	slow         atomic.Int64  // how long a flush takes, as a Duration
-	left         atomic.Int64  // flushes until they fail, counted from 1; 0: never
-	failRemovals atomic.Int64  // removals that fail
+	free         chan struct{} // closed to release flushes that hang
+	slow         atomic.Int64  // duration of a flush, as a time.Duration
+	left         atomic.Int64  // countdown to the first failing flush; 0 means never
+	failRemovals atomic.Int64  // number of removals that will fail
 }
 
 // failAfter lets n more flushes succeed.
@@ -134,21 +134,21 @@ func (l *lines) count(s string) int {
 	return strings.Count(l.buf.String(), s)
 }
 
-// host is a machine of the test: a disk, and perhaps a running node.
+// host is a simulated machine with a disk and possibly a running node.
 type host struct {
 	c          *cluster
 	name       string
 	mem        *memdisk.FS
 	disk       *disk
 	lines      *lines
-	node       *Node                // the test's own goroutine
-	live       atomic.Pointer[Node] // everybody else's
+	node       *Node                // for the test's goroutine
+	live       atomic.Pointer[Node] // for other goroutines
 	toy        *toy
 	stop       context.CancelFunc
 	done       chan struct{}
-	lazy       bool // does not stand
+	lazy       bool // never starts an election
 	tweak      func(*Config)
-	ownChecker *checker // of a history that is not the cluster's; nil: the cluster's
+	ownChecker *checker // checks a history separate from the cluster's; nil to use the cluster's checker
 }
 
 func (h *host) checker() *checker {
@@ -166,7 +166,7 @@ type cluster struct {
 	rng     *rand.Rand
 	seats   int
 	count   int
-	lost    *host // lost its disk last
+	lost    *host // the host that most recently lost its disk
 	wipes   int
 }
 
@@ -199,8 +199,8 @@ func (h *host) open() error {
 	if prev != nil {
 		h.disk.slow.Store(prev.slow.Load())
 	}
-	// On the disk itself: the toy holds its lock over a flush, and virtual time
-	// stands still while somebody waits for a lock.
+	// The toy bypasses the slow disk wrapper. It holds its lock during a flush, and virtual time
+	// does not advance while a goroutine waits for a lock.
 	m, err := openToy(h.mem, "/store", h.name, h.checker())
 	if err != nil {
 		return err
@@ -248,8 +248,8 @@ func (h *host) start() {
 	}()
 }
 
-// drive is a small election driver: who has no leader, or has lost it, stands
-// after a random time. Between two leaders there is a moment without one, so it looks twice.
+// drive is a minimal election driver. A node without a reachable leader starts an election after a
+// random delay. It checks twice, because there is a brief gap between two leaders.
 func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 	for alone := false; ; {
 		timeout := 100*time.Millisecond + time.Duration(rng.Int64N(int64(300*time.Millisecond)))
@@ -277,7 +277,7 @@ func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 	}
 }
 
-// gone reports whether the link to the leader is broken or silent.
+// leaderLost reports whether the connection to the leader is broken or silent.
 func leaderLost(st Status) bool {
 	for _, p := range st.Peers {
 		if p.ID == st.Leader {
@@ -287,8 +287,7 @@ func leaderLost(st Status) bool {
 	return true
 }
 
-// kill ends a host as SIGKILL and a power cut do: what was not flushed is lost
-// in part.
+// kill stops a host as SIGKILL and a power cut would. Part of the unflushed data is lost.
 func (h *host) kill(keepPercent int) {
 	if h.node == nil {
 		return
@@ -302,7 +301,7 @@ func (h *host) kill(keepPercent int) {
 	h.mem, h.node = crashed, nil
 }
 
-// close ends a host in order.
+// close shuts a host down cleanly.
 func (h *host) close() {
 	if h.node == nil {
 		return
@@ -322,7 +321,7 @@ func (c *cluster) closeAll() {
 	}
 }
 
-// table makes a founding table of the running hosts; the rest is vacant.
+// table returns a bootstrap table for the given running hosts. The remaining seats are vacant.
 func (c *cluster) table(hosts ...*host) []byte {
 	t := &seat.Table{Cluster: [16]byte{1, 2, 3}, Replicas: c.seats, Version: 1}
 	for _, h := range hosts {
@@ -334,7 +333,7 @@ func (c *cluster) table(hosts ...*host) []byte {
 	return t.Append(nil)
 }
 
-// found starts all hosts and founds the cluster.
+// bootstrap starts all hosts and bootstraps the cluster.
 func (c *cluster) bootstrap() {
 	c.t.Helper()
 	for _, h := range c.hosts {
@@ -353,7 +352,7 @@ func (c *cluster) bootstrap() {
 	}
 }
 
-// eventually waits for a minute of virtual time.
+// eventually waits up to a minute of virtual time for ok to return true.
 func (c *cluster) eventually(desc string, ok func() bool) {
 	c.t.Helper()
 	c.within(time.Minute, desc, ok)
@@ -372,7 +371,7 @@ func (c *cluster) within(d time.Duration, desc string, ok func() bool) {
 			c.t.Logf("%s: %+v", h.name, h.node.Status())
 		}
 	}
-	c.t.Fatalf("never: %s", desc)
+	c.t.Fatalf("timed out waiting for: %s", desc)
 }
 
 func (c *cluster) leader() *host {
@@ -415,7 +414,8 @@ func (c *cluster) batch() string {
 	return fmt.Sprintf("b%d", c.count)
 }
 
-// even waits until all running hosts have applied the same, and checks it.
+// converge waits until all running hosts have applied the whole log, and checks that their states
+// are equal.
 func (c *cluster) converge() {
 	c.t.Helper()
 	c.eventually("all machines at the same index", func() bool {
@@ -437,13 +437,13 @@ func (c *cluster) converge() {
 			continue
 		}
 		if got := h.toy.snapshot(); got.Index == want.Index && got.Sum != want.Sum {
-			c.checker.violation("%s has another state at index %d than the leader", h.name, got.Index)
+			c.checker.violation("%s differs from the leader at index %d", h.name, got.Index)
 		}
 	}
 	c.checker.final()
 }
 
-// inCluster runs f in virtual time, with so many hosts that are not started yet.
+// inCluster runs f in virtual time with the given number of hosts, which are not started yet.
 func inCluster(t *testing.T, hosts int, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	bubble(t, func(t *testing.T) {
@@ -468,8 +468,8 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// search runs a random test with a few seeds and few steps each, or with as many
-// seeds as QUORATE_SEARCH says and three times the steps.
+// search runs a random test with a few seeds and steps. If QUORATE_SEARCH is set, it uses that many
+// seeds and three times the steps.
 func search(t *testing.T, seeds uint64, steps int, f func(t *testing.T, seed uint64, steps int)) {
 	t.Helper()
 	if s := os.Getenv("QUORATE_SEARCH"); s != "" {

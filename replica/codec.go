@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// Kinds of payload, their first byte.
+// Payload kinds. The kind is the first byte of a payload.
 const (
 	kindRaft         = 'R'
 	kindProbe        = 'P'
@@ -17,15 +17,16 @@ const (
 	kindReport       = 'S'
 	kindBootstrap    = 'F'
 	kindBootstrapAck = 'f'
-	kindRefusal      = 'N' // why the master does not take the peer in: a text
-	kindBroker       = 'B' // name of the sender's broker
-	kindDowntimes    = 'G' // how long the holders of seats have been without a link to the sender
-	kindList         = 'L' // names of all nodes that the sender is configured with, commas between them
+	kindRefusal      = 'N' // text: why the master does not add the peer to the cluster
+	kindBroker       = 'B' // the sender's broker name
+	kindDowntimes    = 'G' // how long each member has been disconnected from the sender
+	kindList         = 'L' // the sender's configured node names, separated by commas
 )
 
-var errMessage = errors.New("malformed message of raft")
+var errMessage = errors.New("malformed raft message")
 
-// classOf keeps votes and heartbeats apart from what can be large.
+// classOf returns the priority class of a message, so that votes and heartbeats do not wait behind
+// large messages.
 func classOf(t pb.MessageType) link.Class {
 	switch t {
 	case pb.MsgApp:
@@ -36,10 +37,10 @@ func classOf(t pb.MessageType) link.Class {
 	return link.Urgent
 }
 
-// encodeMessage returns the payload of a message: kind, then as uvarints type,
-// to, from, term, log term, index, commit, vote, reject and its hint, the
-// context's length and bytes, the number of entries, and for each its term,
-// index, type, length and data. Snapshots travel apart.
+// encodeMessage returns the payload for a raft message. After the kind come, as uvarints: type, to,
+// from, term, log term, index, commit, vote, reject and reject hint. Then come the context (length
+// and bytes), the number of entries, and the term, index, type, length and data of each entry.
+// Snapshots use a separate connection.
 func encodeMessage(m *pb.Message) []byte {
 	size := 1 + 12*binary.MaxVarintLen64 + len(m.GetContext())
 	for _, e := range m.GetEntries() {
@@ -67,7 +68,7 @@ func encodeMessage(m *pb.Message) []byte {
 	return b
 }
 
-// decodeMessage is the inverse of encodeMessage. The message refers to p.
+// decodeMessage is the inverse of encodeMessage. The result shares memory with p.
 func decodeMessage(p []byte) (*pb.Message, error) {
 	if len(p) == 0 || p[0] != kindRaft {
 		return nil, errMessage
@@ -109,7 +110,7 @@ func decodeMessage(p []byte) (*pb.Message, error) {
 	return m, nil
 }
 
-// decoder reads uvarints and byte strings; bad after anything that is not there.
+// decoder reads uvarints and byte strings. It sets bad if the input is truncated or malformed.
 type decoder struct {
 	b   []byte
 	bad bool

@@ -55,7 +55,7 @@ func FuzzReport(f *testing.F) {
 	})
 }
 
-// A report may end where that of an earlier version does: what it does not say is not known.
+// Reports from earlier versions are shorter. The missing fields decode as unknown.
 func TestShortReport(t *testing.T) {
 	r := report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Settled: true, Serving: "d"}
 	b := r.encode()
@@ -81,7 +81,7 @@ func FuzzEntry(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, _, _ = eachBatch(data, func(offset int, batch []byte) {
 			if !bytes.Equal(data[offset:offset+len(batch)], batch) {
-				t.Error("offset is not the place of the batch")
+				t.Error("offset does not point to the batch")
 			}
 		})
 	})
@@ -105,7 +105,7 @@ func FuzzMembership(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		conf, table, err := decodeMembership(b)
 		if err == nil && (conf == nil || table == nil) {
-			t.Error("nothing without an error")
+			t.Error("nil result without an error")
 		}
 	})
 }

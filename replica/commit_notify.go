@@ -6,21 +6,20 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// newsDelay is how long a slave may not know that something is committed while
-// nothing else is said to it.
+// commitNotifyDelay is how long the leader may wait before it sends a new commit index to an
+// otherwise idle slave.
 const commitNotifyDelay = 5 * time.Millisecond
 
-// news is what a leader has yet to say of the commit index. Raft tells every
-// slave at once, with a message of its own; but under load the next entries,
-// which carry the commit index too, follow within a fraction of a millisecond,
-// and the message, its write on the slave and its answer have kept three nodes
-// busy just when the next request comes. So it waits for a moment, and is not
-// sent when entries are. Nothing but a slave's applying waits for it, and raft
-// allows for messages that are late or lost.
+// commitNotifier delays messages that carry only a new commit index. Raft sends such a message to
+// every slave after each commit. Under load, the next entries follow within a fraction of a
+// millisecond and also carry the commit index. The extra message, its write on the slave and its
+// response would keep three nodes busy just when the next request arrives. So the message is held
+// briefly, and dropped if entries are sent first. This delays only the slave's applier, and raft
+// tolerates late or lost messages.
 type commitNotifier struct {
-	held     map[ID]*pb.Message // the latest for each slave
-	notified map[ID]uint64      // the highest commit index that each one was sent or has coming
-	timer    *time.Timer        // runs while something is held
+	held     map[ID]*pb.Message // the latest held message for each slave
+	notified map[ID]uint64      // the highest commit index sent or held for each slave
+	timer    *time.Timer        // runs while a message is held
 }
 
 func (w *commitNotifier) init() {
@@ -29,9 +28,8 @@ func (w *commitNotifier) init() {
 	w.timer.Stop()
 }
 
-// hold reports whether m need not be sent now. An append without entries that
-// has nothing new about the commit index is a question how far the slave is,
-// and is not held.
+// hold reports whether it has kept m for later sending. An append with neither entries nor a new
+// commit index probes the slave's position and is never held.
 func (w *commitNotifier) hold(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp {
 		return false
@@ -50,7 +48,7 @@ func (w *commitNotifier) hold(m *pb.Message) bool {
 	return true
 }
 
-// tell sends what is held.
+// flush sends the held messages.
 func (w *commitNotifier) flush(n *Node) {
 	for _, m := range w.held {
 		n.send(m)
@@ -58,7 +56,7 @@ func (w *commitNotifier) flush(n *Node) {
 	clear(w.held)
 }
 
-// forget drops everything: a reign is over, or begins.
+// reset drops all state when a term as leader begins or ends.
 func (w *commitNotifier) reset() {
 	w.timer.Stop()
 	clear(w.held)

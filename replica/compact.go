@@ -11,13 +11,16 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// compact drops the front of the log: what the Machine no longer needs and every
-// member has. A member that is away is waited for as long as the log stays within
-// LogBytes; what is older costs it a snapshot. One that is here and catches up has
-// CatchUpBytes and more: without the log behind its snapshot it would begin again,
-// and under load for ever.
-// What the Machine needs is never dropped, nor what raft does not count as applied
-// yet: it looks there for changes of the configuration when the node stands.
+// compact truncates the front of the log. It drops entries that the Machine does not need and that
+// every member has.
+//
+// Entries are kept for a member that is down as long as the log stays within LogBytes. Beyond that,
+// the member will need a snapshot. A connected member that is catching up gets at least
+// CatchUpBytes. It needs the entries that follow its snapshot. Without them it would need another
+// snapshot, and under load it would never catch up.
+//
+// compact never drops entries that the Machine needs or that raft does not yet count as applied.
+// Raft scans the latter for configuration changes when the node starts an election.
 func (l *loop) compact() {
 	if l.table == nil || l.rn == nil {
 		return
@@ -34,32 +37,32 @@ func (l *loop) compact() {
 	l.n.writer.push(writeTask{call: func() error { return l.n.dropFront(keep) }})
 }
 
-// logBytes returns how much of the log is kept for members that are away.
+// logBytes returns how many bytes of log are kept for members that are down.
 func (l *loop) logBytes() int64 { return l.capToDisk(l.n.cfg.Limits.LogBytes) }
 
-// affordable returns how much of so many bytes the log may keep: less by what the disk is
-// short of.
+// capToDisk reduces a log size limit by the amount of space that the disk is short of. The result
+// is at least one segment.
 func (l *loop) capToDisk(bytes int64) int64 {
 	return max(bytes+min(l.n.disk.Load().Room, 0), l.n.cfg.Limits.SegmentBytes)
 }
 
-// dropFront drops the log up to an entry. A file that cannot be removed costs its
-// room and no more: the log tries it again when it drops the next one.
+// dropFront drops the log up to and including upTo. A file that cannot be removed only wastes
+// space, so dropFront logs the error. The log retries the removal at the next truncation.
 func (n *Node) dropFront(upTo wal.Index) error {
 	err := n.wal.TruncateFront(upTo + 1)
 	if err == nil || errors.Is(err, wal.ErrFailed) {
 		return err
 	}
-	n.log.Warn("A part of the log that is no longer needed is still there", "error", err)
+	n.log.Warn("Cannot remove an obsolete log segment", "error", err)
 	return nil
 }
 
-// nobody is the index from which the log is kept when nobody needs it.
+// noIndex is the retention index when no member or reader needs the log.
 const noIndex = wal.Index(math.MaxUint64)
 
-// wanted returns the index up to which every member has the log, and that for those
-// who are catching up. A slave goes by its leader's word, because it may have to
-// serve the others next; without one it keeps all.
+// retention returns the index that every member has reached, and the index that the members which
+// are catching up have reached. A slave uses the leader's values, because it may become the next
+// leader. A node without a leader keeps the whole log.
 func (l *loop) retention() (all, catchingUp wal.Index) {
 	switch {
 	case l.leaderTerm != nil:
@@ -70,8 +73,8 @@ func (l *loop) retention() (all, catchingUp wal.Index) {
 	return 0, 0
 }
 
-// slowest returns the lowest index that a member has reached. Vacant seats are
-// not waited for, nor are learners that have nothing: they begin with a snapshot.
+// slowest returns the lowest index that any member has reached. It ignores vacant seats, and empty
+// learners, which start from a snapshot.
 func (l *loop) slowest() wal.Index {
 	low := noIndex
 	l.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr tracker.Progress) {
@@ -84,25 +87,25 @@ func (l *loop) slowest() wal.Index {
 	return low
 }
 
-// pursuit is what a leader knows of the members that follow its log from behind.
+// catchUpState is the leader's record of the members that are catching up.
 type catchUpState struct {
-	near          map[ID]bool      // has been near the log's end since it came
-	snapshotIndex map[ID]wal.Index // the snapshot that it was sent, until that is known to be lost
-	snapshots     map[ID]int       // snapshots that it has received since it was near
-	inherited     wal.Index        // what the leader before kept its log for
-	size          int64            // of the snapshot that was made last
-	free          int64            // bytes of the disk that the log might take then
+	near          map[ID]bool      // the member has been near the end of the log since it connected
+	snapshotIndex map[ID]wal.Index // index of the snapshot sent to the member; deleted if the transfer fails
+	snapshots     map[ID]int       // snapshots that the member has received since it was last near the end
+	inherited     wal.Index        // the previous leader's retention index for members that are catching up
+	size          int64            // size of the latest snapshot
+	free          int64            // disk space that the log could use when that snapshot was made
 }
 
-// begin starts a reign.
+// begin resets the state for a new term as leader.
 func (p *catchUpState) begin() {
 	p.near, p.snapshotIndex, p.snapshots = make(map[ID]bool), make(map[ID]wal.Index), make(map[ID]int)
 	p.size, p.free = 0, 0
 }
 
-// catchUpBytes returns how much log is kept for members that are catching up. As much
-// as the snapshot has is worth it, as the alternative is to send that again; and when
-// it turns out to have been too little, twice as much the next time.
+// catchUpBytes returns how many bytes of log are kept for members that are catching up. Keeping as
+// much as the snapshot's size is worthwhile, because the alternative is to send the snapshot again.
+// The amount doubles with each further snapshot that a member needs.
 func (l *loop) catchUpBytes() int64 {
 	p, least, tries := &l.catchUp, l.n.cfg.Limits.CatchUpBytes, 1
 	for _, n := range p.snapshots {
@@ -111,12 +114,11 @@ func (l *loop) catchUpBytes() int64 {
 	return l.capToDisk(max(least, min(p.free, max(least, p.size)<<min(tries-1, 10))))
 }
 
-// slowest returns the lowest index from which a member that is catching up, or is
-// about to be, goes on.
+// slowest returns the lowest index from which a member is catching up or is about to.
 func (p *catchUpState) slowest(l *loop) wal.Index {
 	low, first := noIndex, l.n.wal.FirstIndex()
 	near := max(l.n.wal.Tail(l.n.cfg.Limits.LogBytes/2), l.n.wal.LastIndex()-min(maxPromotionLag, l.n.wal.LastIndex())+1) - 1
-	unknown := link.Now()-l.electedAt < checkpointIdle // members may not have said yet where they are
+	unknown := link.Now()-l.electedAt < checkpointIdle // members may not have reported their positions yet
 	l.rn.WithProgress(func(v uint64, _ raft.ProgressType, pr tracker.Progress) {
 		id, at := ID(v), wal.Index(pr.Match)
 		switch {

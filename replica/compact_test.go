@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// dawdler is a Machine that stands still behind an entry until it may go on.
+// blockingMachine is a Machine that blocks after one entry until it is resumed.
 type blockingMachine struct {
 	Machine
 	at      wal.Index
@@ -25,9 +25,8 @@ func (m *blockingMachine) Settle(i wal.Index, term uint64, members []byte) {
 	}
 }
 
-// What a Machine has flushed is not needed by it any more, but by raft: it hears that
-// entries are applied when the last of many is, and looks at the others when the node
-// stands.
+// Raft may still need entries that the Machine has flushed. It counts a group of entries as applied
+// only after the last one, and it scans the unapplied entries when the node starts an election.
 func TestCampaignWhileApplying(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, seed.Of(t), 3)
@@ -48,7 +47,7 @@ func TestCampaignWhileApplying(t *testing.T) {
 		}
 		slave.start()
 		<-m.reached
-		<-time.After(3 * housekeepingEvery * tickInterval) // the front of the log is dropped as far as may be
+		<-time.After(3 * housekeepingEvery * tickInterval) // let compaction drop as much of the log as it may
 		master.kill(100)
 		slave.node.Stand()
 		c.leader()
@@ -57,8 +56,8 @@ func TestCampaignWhileApplying(t *testing.T) {
 	})
 }
 
-// A segment that cannot be removed once stays for a while, and the node goes on. A
-// node that failed would do so for good: the others meet the same soon.
+// If removing a segment fails once, the segment stays for a while and the node keeps running.
+// Failing the node would be permanent, and the other nodes would soon hit the same error.
 func TestRemovalFails(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
@@ -84,14 +83,15 @@ func TestRemovalFails(t *testing.T) {
 				t.Errorf("%s: %v", h.name, err)
 			}
 			if limit := int64(40 << 10); h.node.wal.Size() > limit {
-				t.Errorf("%s: the log has %d bytes, at most %d are expected", h.name, h.node.wal.Size(), limit)
+				t.Errorf("%s: the log has %d bytes, want at most %d", h.name, h.node.wal.Size(), limit)
 			}
 		}
 		c.converge()
 	})
 }
 
-// The log stays short while no time passes: a fast sender would fill a small disk with it.
+// Compaction does not depend on a timer. Otherwise a fast sender would fill a small disk with the
+// log.
 func TestLogOfAFastSender(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {
@@ -107,7 +107,7 @@ func TestLogOfAFastSender(t *testing.T) {
 				t.Fatal(err)
 			}
 			if limit := int64(80 << 10); l.node.LogSize() > limit {
-				t.Fatalf("the log has %d bytes, at most %d are expected", l.node.LogSize(), limit)
+				t.Fatalf("the log has %d bytes, want at most %d", l.node.LogSize(), limit)
 			}
 		}
 	})

@@ -15,69 +15,69 @@ import (
 )
 
 var (
-	// ErrRefused says that a proposal never entered the log: it has no effect
-	// and never will have.
-	ErrRefused = errors.New("proposal is refused: not the leader")
-	// ErrTooLarge is an ErrRefused: the batch does not fit an entry.
+	// ErrRefused means that a proposal never entered the log. It has no effect and never will.
+	ErrRefused = errors.New("proposal refused: not the leader")
+	// ErrTooLarge wraps ErrRefused. The batch does not fit into one entry.
 	ErrTooLarge = fmt.Errorf("%w (batch is larger than an entry)", ErrRefused)
-	// ErrUnknown says that leadership was lost while the proposal was in the
-	// log: it may or may not have an effect. It is never told to a client.
+	// ErrUnknown means that the node lost leadership while the proposal was in the log. The
+	// proposal may or may not take effect. This error is never reported to a client.
 	ErrUnknown = errors.New("outcome of the proposal is unknown")
-	// ErrNotLeader is returned by what only a leader can do.
+	// ErrNotLeader is returned by operations that only the leader can perform.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrStopped is returned when Run has ended.
+	// ErrStopped is returned after Run has returned.
 	ErrStopped = errors.New("node is stopped")
-	// ErrFounded says that the node belongs to a cluster already.
-	ErrFounded = errors.New("node belongs to a cluster already")
+	// ErrFounded means that the node cannot bootstrap because it already belongs to a cluster.
+	ErrFounded = errors.New("node already belongs to a cluster")
 )
 
-// Machine is what the log drives. All methods but Low and Applied are called by
-// one goroutine at a time.
+// Machine is the state machine that the log drives. All methods except Low and Applied are called
+// by one goroutine at a time.
 type Machine interface {
-	// Applied returns the durable state's place in the log, at open or after
-	// Restore; 0, 0, nil when empty.
+	// Applied returns the log position and membership of the durable state, at open or after
+	// Restore. An empty state returns 0, 0, nil.
 	Applied() (index wal.Index, term uint64, membership []byte)
-	// Apply applies one batch and returns its result. offset is the place of
-	// batch within the entry's data. Total and deterministic; batch is not
-	// changed and may be kept.
+	// Apply applies one batch and returns its result. offset is the position of batch within the
+	// entry's data. Apply must be deterministic and accept any input. batch is immutable and may be
+	// retained.
 	Apply(index wal.Index, term uint64, offset int, batch []byte) any
-	// Settle says that entry index is applied completely. membership is kept
-	// with the state when it is not nil.
+	// Settle marks the entry at index as completely applied. If membership is not nil, it is stored
+	// with the state.
 	Settle(index wal.Index, term uint64, membership []byte)
-	// Low returns the index up to which the state no longer needs the log. Safe
-	// from every goroutine.
+	// Low returns the index up to which the state does not need the log. It is safe for concurrent
+	// use.
 	Low() wal.Index
-	// Checkpoint writes a durable copy of the state into dir, a new directory,
-	// and returns its place in the log.
+	// Checkpoint writes a durable copy of the state into the new directory dir, and returns the log
+	// position of the copy.
 	Checkpoint(dir string) (index wal.Index, term uint64, membership []byte, err error)
-	// Restore replaces the state with the checkpoint in dir: verified first,
-	// then switched by one pointer file. dir may be moved or removed.
+	// Restore replaces the state with the checkpoint in dir. It verifies the checkpoint and then
+	// switches to it by replacing one pointer file. dir may be moved or removed.
 	Restore(dir string) error
 }
 
-// A Preparer is a Machine that does the long part of Restore beforehand. Without it
-// an installation holds up everything else, votes among them.
+// A Preparer is a Machine that can do the slow part of Restore in advance. With any other Machine,
+// installing a snapshot blocks all other work, including votes.
 type Preparer interface {
-	// Prepare verifies the checkpoint in dir and makes everything ready, so that
-	// Restore of the same dir only switches. It is called beside the other methods.
+	// Prepare verifies and opens the checkpoint in dir, so that Restore of the same dir only has to
+	// switch to it. Prepare runs concurrently with the other methods.
 	Prepare(ctx context.Context, dir string) error
-	// Lasting returns the paths of the present state's files that never change once
-	// they are written. A snapshot may have the same ones, and is given links to them.
+	// Lasting returns the paths of the current state's immutable files. If a snapshot contains the
+	// same files, they are hard-linked instead of transferred.
 	Lasting() ([]string, error)
-	// Abandon gives up what Prepare made ready, if there is something.
+	// Abandon discards the result of Prepare, if any.
 	Abandon() error
 }
 
-// Limits bound what a node uses. The zero value of a field is its default.
+// Limits bounds a node's resources and timeouts. A zero field selects the default given in its
+// comment.
 type Limits struct {
 	SegmentBytes  int64         // size of a log segment; 64 MiB
-	LogBytes      int64         // log kept for slaves that are away; 256 MiB
+	LogBytes      int64         // log kept for slaves that are down; 256 MiB
 	CatchUpBytes  int64         // log kept while a snapshot is being sent; 1 GiB
-	InFlightBytes int64         // proposed and not applied; 32 MiB
-	AppendSlow    time.Duration // an append that is not durable after it makes a leader resign; 2 s
-	AppendDead    time.Duration // … and after this the disk counts as failed; 10 s
-	Unfit         time.Duration // how long a node does not stand after that; 30 s
-	Surplus       time.Duration // a seat's holder is gone that long before a surplus node takes it; 10 min, negative for never
+	InFlightBytes int64         // bytes proposed but not yet applied; 32 MiB
+	AppendSlow    time.Duration // a leader resigns if an append is not durable after this time; 2 s
+	AppendDead    time.Duration // the node fails if an append is not durable after this time; 10 s
+	Unfit         time.Duration // how long a node is not eligible for election after a slow append; 30 s
+	Surplus       time.Duration // downtime after which a spare node replaces a member; 10 min, negative for never
 }
 
 func (l Limits) withDefaults() Limits {
@@ -97,27 +97,27 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Config of a node.
+// Config configures a Node.
 type Config struct {
-	Dir      string   // the node's own directory; the Machine's may be below it, under another name
-	FS       vfs.FS   // vfs.Default
-	Seat     string   // name of the seat that this node takes
-	Replicas int      // seats that the cluster is to have
-	Names    []string // of all seats, where the configuration lists them
-	Broker   string   // name of the broker, which all nodes share; empty: nobody compares it
-	Weight   int      // preference when several nodes could become leader
+	Dir      string   // the node's directory; the Machine may use a subdirectory with a name of its own
+	FS       vfs.FS   // nil means vfs.Default
+	Seat     string   // this node's member name
+	Replicas int      // number of voters that the cluster should have
+	Names    []string // names of all members, if the configuration lists them
+	Broker   string   // broker name, the same on all nodes; not compared if empty
+	Weight   int      // election preference when several nodes could become leader
 
-	Token     string // both sides of a link prove that they know it
-	Bind      string // host:port where links are accepted
-	Advertise string // host or host:port that the others dial; the bound address when empty
+	Token     string // shared secret that authenticates replication connections
+	Bind      string // host:port for incoming replication connections
+	Advertise string // host or host:port that other nodes dial; empty means the bound address
 	Network   link.Network
 
-	TLS         *tls.Config // links use it when set, see link.Config
+	TLS         *tls.Config // TLS for replication connections if not nil; see link.Config
 	TLSName     string
 	TLSOptional bool
 
 	Machine Machine
-	Reads   uint64 // the latest format of batches that Machine reads: the others are told
+	Reads   uint64 // newest batch format that Machine can read; reported to the other nodes
 	Logger  *slog.Logger
 	Limits  Limits
 }

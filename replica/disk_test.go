@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// [M13] A leader whose flush hangs makes room for another after 2 s, and counts
-// as failed after 10 s. Without the watchdog it stays in office and confirms
-// nothing, for ever.
+// [M13] A leader whose flush hangs gives up leadership after 2 s and fails after 10 s. Without the
+// watchdog it would remain leader and never confirm anything.
 func TestDiskHangs(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		if _, err := old.put(c.batch()); err != nil {
@@ -19,7 +18,7 @@ func TestDiskHangs(t *testing.T) {
 		ended := make(chan error, 1)
 		old.node.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err); ended <- err })
 		begin := time.Now()
-		c.eventually("another leads", func() bool {
+		c.eventually("another node leads", func() bool {
 			for _, h := range others(c, old) {
 				if h.node.Leased() {
 					return true
@@ -31,16 +30,16 @@ func TestDiskHangs(t *testing.T) {
 			t.Errorf("took %v", d)
 		}
 		if err := <-ended; err == nil {
-			t.Error("a batch is confirmed that the master's disk does not hold")
+			t.Error("a batch was confirmed that is not on the master's disk")
 		}
 		if old.node.Status().Unfit == "" {
-			t.Error("not unfit")
+			t.Error("the node is still eligible for election")
 		}
 		if _, err := c.leader().put(c.batch()); err != nil {
 			t.Error(err)
 		}
 		c.eventually("failed", func() bool { return old.node.Status().Failed != nil })
-		old.stop() // ends although the disk still hangs
+		old.stop() // Run must return although the disk still hangs
 		c.eventually("Run returns", func() bool {
 			select {
 			case <-old.done:
@@ -55,9 +54,8 @@ func TestDiskHangs(t *testing.T) {
 	})
 }
 
-// [M13, S11] After a failed flush a node leaves raft, stays up, and refuses.
-// Without it the flush that is tried again succeeds, over pages that the kernel
-// has dropped.
+// [M13, S11] After a failed flush, a node leaves raft, keeps running and refuses proposals. A
+// retried flush could succeed although the kernel has dropped the dirty pages.
 func TestDiskFails(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		old.disk.mode.Store(diskFails)

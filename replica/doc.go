@@ -1,36 +1,46 @@
-// Package replica is the replicated log: raft with everything that raft leaves
-// open. A Node keeps a log on disk (package wal), talks to the other nodes over
-// authenticated links (package link), knows which seats the cluster has and who
-// holds them (package seat), and drives a Machine with what is committed.
+// Package replica implements the replicated log. It adds storage, transport and membership to the
+// raft library. A Node keeps a log on disk (package wal), connects to the other nodes over
+// authenticated connections (package link), tracks the cluster's members (package seat), and
+// applies committed entries to a Machine.
+//
+// A seat is a named voter position in the cluster, and a link is the replication connection between
+// two nodes.
 //
 // # Goroutines
 //
-//	loop      drives raft's RawNode and nothing else does; never waits for a disk write
-//	writer    appends to the log: all that waits, one flush, then the answers
-//	applier   hands committed batches to the Machine and their results to the proposers
-//	watchdog  looks at the writer's clock; shares neither lock nor goroutine with the disk
-//	mesh      the links; what arrives is decoded there and put into the loop's inbox
-//	transfers one for each snapshot that is being sent or received
+//	loop      the only user of raft's RawNode; never waits for a disk write
+//	writer    appends all queued entries, flushes once, then sends the responses
+//	applier   applies committed batches and returns the results to the proposers
+//	watchdog  times the writer; never blocks on the disk or on a lock held over it
+//	mesh      reads the links and puts decoded messages into the loop's inbox
+//	snapshots one goroutine for each snapshot that is being sent or received
 //
-// Run owns all of them and waits for all of them.
+// Run starts all of them and waits for them.
 //
-// # An entry
+// # Entry format
 //
-// One entry carries many batches, each applied atomically. All integers are
-// little-endian, lengths are uvarints:
+// One entry carries many batches. Each batch is applied atomically. Integers are little-endian, and
+// lengths are uvarints:
 //
 //	 0  1  format, 1
-//	 1  8  nonce of the reign that proposed it, random
-//	 9  8  sequence of its first batch within that reign, from 0
+//	 1  8  random nonce of the leader term that proposed the entry
+//	 9  8  sequence number of its first batch within that term, from 0
 //	17  …  length | batch | length | batch | …
 //
-// An entry has at most 1 MiB. Entries without data are raft's own.
+// An entry has at most 1 MiB. Entries without data belong to raft.
 //
-// # What a peer is sent
+// # Payloads between nodes
 //
-// The first byte of a payload is its kind: R raft message, P probe and A its
-// answer (the master's lease), S status report, F founding record and f its
-// answer, N why the master gives the peer no seat, L the configured list of nodes,
-// G how long others have been away, B the name of the broker. A kind that a node does not know
-// is ignored. A snapshot travels over a connection of its own.
+// The first byte of a payload is its kind:
+//
+//	R     raft message
+//	P, A  lease probe and its response
+//	S     status report
+//	F, f  bootstrap record and its acknowledgement
+//	N     why the master does not add the peer to the cluster
+//	L     the configured list of nodes
+//	G     the downtime of each member
+//	B     the broker name
+//
+// A node ignores unknown kinds. Snapshots use separate connections.
 package replica

@@ -36,8 +36,8 @@ func TestRefusedWithoutLeadership(t *testing.T) {
 	})
 }
 
-// [M1] A node that cannot win does not disturb: without PreVote its return
-// deposes the leader by a higher term.
+// [M1] A node that cannot win an election does not disrupt the cluster. Without PreVote, its higher
+// term would depose the leader when it reconnects.
 func TestReturnOfTheIsolated(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		lone := others(c, old)[0]

@@ -7,9 +7,8 @@ import (
 
 var errEntry = errors.New("malformed entry")
 
-// eachBatch calls f with each batch of an entry and its offset in data, and
-// returns the entry's nonce and first sequence. Nothing is called unless the
-// whole entry is well formed.
+// eachBatch calls f with each batch of an entry and the batch's offset in data. It returns the
+// entry's nonce and first sequence number. f is not called unless the whole entry is well formed.
 func eachBatch(data []byte, f func(offset int, batch []byte)) (nonce, first uint64, err error) {
 	if len(data) < entryHeader || data[0] != entryFormat {
 		return 0, 0, errEntry

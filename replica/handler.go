@@ -12,11 +12,10 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// handler is the Node as its links see it. Its methods run on the links'
-// goroutines.
+// handler implements link.Handler for a Node. Its methods run on the mesh's goroutines.
 type handler Node
 
-// hello is what this node says of itself on each new link.
+// hello returns the description that this node sends on each new connection.
 func (n *Node) hello() link.Hello {
 	id := n.self.get()
 	return link.Hello{
@@ -31,32 +30,32 @@ func (n *Node) hello() link.Hello {
 	}
 }
 
-// Admit refuses strangers, clones and restored copies [S8].
+// Admit rejects nodes of other clusters, cloned directories and restored copies [S8].
 func (h *handler) Admit(p link.Hello) error {
 	n := (*Node)(h)
 	self := n.self.get()
 	none := [16]byte{}
 	switch {
 	case p.ID == 0:
-		return errors.New("peer without an identity")
+		return errors.New("peer has no identity")
 	case p.ID == ID(self.ID):
-		return fmt.Errorf("peer at %s has this node's own identity %s: a copy of this directory", p.Address, idText(p.ID))
+		return fmt.Errorf("peer at %s has the same identity as this node (%s): one store directory is a copy of the other", p.Address, idText(p.ID))
 	case p.Cluster == none && self.Cluster == none && p.Replicas != n.cfg.Replicas:
-		return fmt.Errorf("peer at %s has replicas=%d, this node %d: give all nodes the same configuration", p.Address, p.Replicas, n.cfg.Replicas)
+		return fmt.Errorf("peer at %s has replicas=%d, but this node has replicas=%d: give all nodes the same configuration", p.Address, p.Replicas, n.cfg.Replicas)
 	case n.hasOtherState(p.Cluster):
-		return fmt.Errorf("the node at %s has what is left of the store of another cluster, perhaps the only copy: to have it join, stop it, move its store directory away, and start it", n.address)
+		return fmt.Errorf("the node at %s has leftover data from another cluster, which may be the only copy: to add the node to this cluster, stop it, move its store directory away, and start it again", n.address)
 	case p.Cluster != none && self.Cluster != none && p.Cluster != self.Cluster:
 		n.noteForeign(p)
 		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
-			return fmt.Errorf("a person made a new cluster out of one store, and nodes of the former one live at %s and %s: only one of the two can serve", n.address, p.Address)
+			return fmt.Errorf("an operator recovered a new cluster from one store, but a node of the former cluster is still running (the nodes are at %s and %s): only one of the two clusters can serve", n.address, p.Address)
 		}
 		if seat.Succeeds(self.Cluster, p.Cluster) {
-			return fmt.Errorf("peer at %s has the store of a cluster that a person gave up, and this node's was made out of it: move the store directory of %s away, and start it", p.Address, p.Seat)
+			return fmt.Errorf("peer at %s has a store from the cluster that this node's cluster replaced in a recovery: move the store directory of %s away, and restart that node", p.Address, p.Seat)
 		}
 		if seat.Succeeds(p.Cluster, self.Cluster) {
-			return fmt.Errorf("peer at %s is of the cluster that a person made after giving up that of %s: move the store directory of %s away, and start it", p.Address, n.cfg.Seat, n.cfg.Seat)
+			return fmt.Errorf("peer at %s belongs to the cluster that replaced the cluster of %s in a recovery: move the store directory of %s away, and restart that node", p.Address, n.cfg.Seat, n.cfg.Seat)
 		}
-		return fmt.Errorf("peer at %s belongs to cluster %x, this node to %x: each has a store of its own, of which a cluster can have one", p.Address, p.Cluster, self.Cluster)
+		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)
 	}
 	if err := n.incarnations.check(p); err != nil {
 		return err
@@ -64,7 +63,7 @@ func (h *handler) Admit(p link.Hello) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if q := n.mu.peers[p.ID]; q != nil && q.up && (q.hello.Incarnation != p.Incarnation || q.hello.Address != p.Address) {
-		return fmt.Errorf("identity %s is held by a live node at %s, and by another at %s", idText(p.ID), q.hello.Address, p.Address)
+		return fmt.Errorf("identity %s is in use by a running node at %s and by another node at %s", idText(p.ID), q.hello.Address, p.Address)
 	}
 	return nil
 }
@@ -93,7 +92,7 @@ func (h *handler) Down(id ID, err error) {
 	q.up, q.since = false, link.Now()
 	n.notifyLocked()
 	n.mu.Unlock()
-	n.log.Debug("Link is down", "peer", idText(id), "error", err)
+	n.log.Debug("Replication connection is down", "peer", idText(id), "error", err)
 	n.inbox.call(func(l *loop) { l.linkDown(id) })
 }
 
@@ -109,8 +108,8 @@ func (l *loop) linkDown(id ID) {
 	}
 }
 
-// quorumLost makes a leader without links to a majority step down at once
-// instead of at raft's next look at its timers.
+// quorumLost makes the leader step down at once if it is not connected to a majority. Raft would
+// notice only at its next quorum check.
 func (l *loop) quorumLost() {
 	up := l.n.up()
 	for _, half := range [][]uint64{l.conf.GetVoters(), l.conf.GetVotersOutgoing()} {
@@ -121,14 +120,14 @@ func (l *loop) quorumLost() {
 			}
 		}
 		if len(half) > 0 && reach <= len(half)/2 {
-			l.n.log.Info("Links to a majority are gone", "reachable", reach, "voters", len(half))
+			l.n.log.Info("Stepping down as master: lost the connections to a majority", "reachable", reach, "voters", len(half))
 			l.stepDown()
 			return
 		}
 	}
 }
 
-// Receive takes a payload apart on the link's goroutine.
+// Receive decodes and dispatches a payload on the connection's goroutine.
 func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 	n := (*Node)(h)
 	if len(payload) == 0 {
@@ -138,7 +137,7 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 	case kindRaft:
 		m, err := decodeMessage(payload)
 		if err != nil || ID(m.GetFrom()) != peer || ID(m.GetTo()) != n.self.id() {
-			n.log.Warn("Message is dropped", "peer", idText(peer), "error", err)
+			n.log.Warn("Dropped an invalid raft message", "peer", idText(peer), "error", err)
 			return
 		}
 		n.inbox.step(m)
@@ -151,7 +150,7 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 	case kindReport:
 		r, err := decodeReport(payload)
 		if err != nil {
-			n.log.Warn("Report is dropped", "peer", idText(peer), "error", err)
+			n.log.Warn("Dropped an invalid status report", "peer", idText(peer), "error", err)
 			return
 		}
 		n.handleReport(peer, r)
@@ -179,9 +178,8 @@ func (h *handler) Stream(p link.Hello, kind string, conn net.Conn) {
 	n.receiveSnapshot(p, conn)
 }
 
-// memory remembers the last incarnation of each identity, so that a copy of a
-// directory is recognised although it is not seen beside the original [S8]: it
-// does not descend from the start that was seen last.
+// incarnations remembers the latest incarnation of each peer. This detects a copied directory even
+// if the original is not connected [S8]: the copy does not descend from the latest incarnation.
 type incarnations struct {
 	n *Node
 }
@@ -190,22 +188,20 @@ func (m *incarnations) check(p link.Hello) error {
 	m.n.self.mu.Lock()
 	defer m.n.self.mu.Unlock()
 	if known := m.n.self.seen[p.ID]; !descends(p, known) {
-		return fmt.Errorf("peer %s at %s is a copy of a directory that has been in use since: empty it, and the node is caught up (its start %d does not follow %d)",
+		return fmt.Errorf("peer %s at %s runs on an outdated copy of a store directory: empty that directory, and the node will resynchronize (its incarnation %d does not follow %d)",
 			idText(p.ID), p.Address, p.Incarnation, known)
 	}
 	return nil
 }
 
-// descends reports whether a peer is the start that was seen, or a later one of
-// the same directory. Of who has been started more often since than it tells,
-// only the order is known.
+// descends reports whether p is the incarnation seen or a later start of the same directory. If the
+// peer has restarted more often than its hello lists, only the order can be checked.
 func descends(p link.Hello, seen uint64) bool {
 	oldest := p.Before[0]
 	return seen == 0 || p.Incarnation == seen || slices.Contains(p.Before[:], seen) || oldest != 0 && seen < oldest
 }
 
-// note remembers a peer. The file is written by the goroutine that owns the
-// disk.
+// note records a peer's incarnation. The writer goroutine saves the file.
 func (m *incarnations) note(p link.Hello) {
 	m.n.self.mu.Lock()
 	higher := p.Incarnation > m.n.self.seen[p.ID]

@@ -5,13 +5,13 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// openIdentity reads the identity of this directory, or makes one, and raises
-// its incarnation durably: each start can be told from every other [S8].
+// openIdentity loads or creates the identity of this directory and durably increases its
+// incarnation, so that every start is distinguishable [S8].
 func (n *Node) openIdentity() error {
 	ident, err := seat.LoadIdentity(n.fs, n.cfg.Dir)
 	if isNotExist(err) {
 		ident, err = seat.NewIdentity(n.cfg.Seat), nil
-		if aerr := n.moveAside(storedir.Log); aerr != nil { // somebody else's, if anything
+		if aerr := n.moveAside(storedir.Log); aerr != nil { // any existing log belongs to another identity
 			return aerr
 		}
 	}
@@ -23,7 +23,7 @@ func (n *Node) openIdentity() error {
 	return n.saveIdentity(ident)
 }
 
-// saveIdentity makes an identity durable, and then this node's.
+// saveIdentity makes an identity durable and then adopts it.
 func (n *Node) saveIdentity(ident seat.Identity) error {
 	if err := ident.Save(n.fs, n.cfg.Dir); err != nil {
 		return err

@@ -11,22 +11,22 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// [S8] A copy of a live node's directory is refused. Admitted, it would vote
-// with the original's voice.
+// [S8] A copy of a running node's directory is rejected. Otherwise it would vote under the
+// original's ID.
 func TestCloneIsRefused(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
 		p := link.Hello{ID: original.node.Status().ID, Cluster: l.node.self.get().Cluster, Replicas: 3, Incarnation: 2, Address: "elsewhere:1"}
 		if err := (*handler)(l.node).Admit(p); err == nil {
-			t.Error("a second live holder is admitted")
+			t.Error("a second running node with the same ID was admitted")
 		}
 		p.Address, p.Incarnation = original.node.Address(), 9
 		if err := (*handler)(l.node).Admit(p); err == nil {
-			t.Error("a second live holder that claims the same address is admitted")
+			t.Error("a second running node with the same ID and address was admitted")
 		}
 		original.close()
 		original.start()
-		c.eventually("the restarted one is back", func() bool { return l.node.up()[p.ID] })
+		c.eventually("the restarted node has reconnected", func() bool { return l.node.up()[p.ID] })
 		original.close()
 		c.eventually("the link is down", func() bool { return !l.node.up()[p.ID] })
 		p.Incarnation = 1
@@ -36,14 +36,14 @@ func TestCloneIsRefused(t *testing.T) {
 		p.Cluster[0]++
 		p.Incarnation = 9
 		if err := (*handler)(l.node).Admit(p); err == nil {
-			t.Error("a stranger is admitted")
+			t.Error("a node of another cluster was admitted")
 		}
 	})
 }
 
-// [S8] A copy that is started as often as the original, or oftener, is refused
-// though the original is not there. Admitted, it would be taken to hold what only
-// the original acknowledged. It fails if incarnations are compared by order alone.
+// [S8] A copy that is started at least as often as the original is rejected even while the original
+// is down. Otherwise the leader would assume that the copy has entries that only the original
+// acknowledged. The test fails if incarnations are compared only by order.
 func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
@@ -65,13 +65,13 @@ func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 			twin.Begin()
 			hello.Incarnation, hello.Before = twin.Incarnation, link.Starts(twin.Before)
 			if err := (*handler)(l.node).Admit(hello); err == nil {
-				t.Errorf("a copy is admitted at its start %d", twin.Incarnation)
+				t.Errorf("a copy was admitted with incarnation %d", twin.Incarnation)
 			}
 		}
 	})
 }
 
-// [S9] A port that the configuration leaves open is kept over restarts.
+// [S9] If the configured port is 0, the chosen port is kept across restarts.
 func TestPortIsKept(t *testing.T) {
 	cfg := Config{
 		Dir: "/node", FS: vfs.NewMem(), Seat: "s", Replicas: 1, Token: "t",
@@ -93,9 +93,9 @@ func TestPortIsKept(t *testing.T) {
 	}
 }
 
-// [S8] A copy that was made while the node ran is a start that the others know. The
-// leader, who remembers what the node acknowledged, gives it away. Without the
-// check raft panics, at each start anew.
+// [S8] A copy of a running node's directory has an incarnation that the peers accept. The leader's
+// heartbeat reveals the rollback, because it covers entries that the node had acknowledged. Without
+// the check, raft would panic at every start.
 func TestRestoredDirectoryFails(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		slave := others(c, l)[0]
@@ -111,13 +111,13 @@ func TestRestoredDirectoryFails(t *testing.T) {
 		slave.mem = copied
 		slave.start()
 		c.eventually("the node has failed", func() bool { return slave.node.Status().Failed != nil })
-		if err := slave.node.Status().Failed; !strings.Contains(err.Error(), "put back from a copy") {
+		if err := slave.node.Status().Failed; !strings.Contains(err.Error(), "restored from a copy") {
 			t.Error(err)
 		}
 		slave.close()
 		slave.wipe()
 		slave.start()
-		c.eventually("it is caught up", func() bool { return slave.node.Status().Role == Follower })
+		c.eventually("the node has caught up", func() bool { return slave.node.Status().Role == Follower })
 		c.converge()
 	})
 }

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// inbox is what waits for the loop: messages of the peers and of the local
-// goroutines, and calls. Putting never blocks.
+// inbox is the loop's input queue. It holds raft messages from peers and local goroutines, and
+// functions to run on the loop. Adding to it never blocks.
 type inbox struct {
 	mu    sync.Mutex
 	msgs  []*pb.Message
@@ -31,7 +31,7 @@ func (b *inbox) call(f func(*loop)) {
 	b.poke()
 }
 
-// poke makes the loop turn once more.
+// poke wakes the loop for another turn.
 func (b *inbox) poke() {
 	select {
 	case b.wake <- struct{}{}:
@@ -39,7 +39,7 @@ func (b *inbox) poke() {
 	}
 }
 
-// take returns what waits. The slices given are used for what comes next.
+// take returns the queued messages and calls. The inbox reuses the given slices as its new buffers.
 func (b *inbox) take(msgs []*pb.Message, calls []func(*loop)) ([]*pb.Message, []func(*loop)) {
 	clear(msgs)
 	clear(calls)

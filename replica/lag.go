@@ -6,19 +6,20 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A chase measures for how long a slave has not had all that its leader had. It looks at the ends of the two
-// logs now and then: a mark is set at the end of the leader's log, and when the slave has come there, the next one.
+// A lagTracker measures a slave's replication lag in time. It samples the last index of both logs.
+// It sets a mark at the end of the leader's log, and sets the next mark when the slave has reached
+// the previous one.
 type lagTracker struct {
 	mark     wal.Index
-	markedAt time.Duration // when the mark was the end of the leader's log
-	syncedAt time.Duration // the latest time of which the slave has everything
+	markedAt time.Duration // when mark was the leader's last index
+	syncedAt time.Duration // the slave has every entry that the leader had at this time
 	lag      time.Duration
 }
 
-// look takes in where the two logs end now.
+// update records the current last index of the slave and of the leader.
 func (c *lagTracker) update(slave, leader wal.Index, now time.Duration) {
 	switch {
-	case slave >= leader || c.mark == 0 || c.mark > leader: // the last one after a change of the leader
+	case slave >= leader || c.mark == 0 || c.mark > leader: // the mark can exceed the leader's log after a change of leader
 		c.mark, c.markedAt, c.syncedAt = leader, now, now
 	case slave >= c.mark:
 		c.syncedAt = c.markedAt

@@ -15,17 +15,17 @@ func TestLagTracker(t *testing.T) {
 		late          int
 		reason        string
 	}{
-		{1, 10, 10, 0, "it has everything"},
-		{2, 10, 20, 1, "it had everything a second ago"},
-		{3, 12, 30, 2, "it moves, but not as far as the log was then"},
-		{4, 21, 40, 2, "it has what there was at 2"},
-		{5, 39, 50, 3, "it has not come to the next mark"},
-		{6, 50, 50, 0, "it has everything again"},
-		{9, 50, 50, 0, "nothing is sent"},
+		{1, 10, 10, 0, "the slave has the whole log"},
+		{2, 10, 20, 1, "the slave had the whole log a second ago"},
+		{3, 12, 30, 2, "the slave advances but has not reached the mark"},
+		{4, 21, 40, 2, "the slave has the log as of second 2"},
+		{5, 39, 50, 3, "the slave has not reached the next mark"},
+		{6, 50, 50, 0, "the slave has the whole log again"},
+		{9, 50, 50, 0, "the log is idle"},
 	} {
 		c.update(step.slave, step.leader, time.Duration(step.at)*time.Second)
 		if want := time.Duration(step.late) * time.Second; c.lag != want {
-			t.Errorf("at %d s it is late by %s, want %s: %s", step.at, c.lag, want, step.reason)
+			t.Errorf("at %d s the lag is %s, want %s: %s", step.at, c.lag, want, step.reason)
 		}
 	}
 }

@@ -13,20 +13,20 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// leaseFor is half of the silence after which a follower forgets its leader
-// [M8]: a leader may deliver and confirm while a majority has answered a probe
-// that was sent less than that ago.
+// leaseDuration is half the silence after which a follower forgets its leader [M8]. A leader may
+// deliver and confirm messages while a majority has answered a probe sent less than leaseDuration
+// ago.
 const leaseDuration = 500 * time.Millisecond
 
-// lease is the leader's right to serve. Probes carry the time at which they
-// were sent and come back with it; a follower answers only the leader that it
-// follows, in its term, and then does not forget it for leaseFor unless the
-// link breaks (loop.promise). until is all that Leased reads.
+// lease is the leader's right to serve clients. A probe carries its send time, and the response
+// echoes it. A follower answers only its current leader, in the current term. It then does not
+// forget that leader for leaseDuration, unless the connection breaks (see loop.promise). Leased
+// reads only the field until.
 type lease struct {
-	until atomic.Int64 // link.Now() up to which the lease holds; 0: none
+	until atomic.Int64 // link.Now() at which the lease expires; 0 if there is no lease
 
 	mu        sync.Mutex
-	term      uint64 // 0: not leading
+	term      uint64 // 0 if not leading
 	self      ID
 	halves    [][]uint64 // voters; two sets while the configuration is joint
 	sent      map[uint64]time.Duration
@@ -35,10 +35,10 @@ type lease struct {
 
 func (s *lease) init() { s.sent = make(map[uint64]time.Duration) }
 
-// Leased reports whether this node may deliver and confirm now.
+// Leased reports whether this node holds the leader lease and may deliver and confirm messages now.
 func (n *Node) Leased() bool { return time.Duration(n.lease.until.Load()) > link.Now() }
 
-// lead starts the lease of a term, without any answer yet.
+// lead resets the lease for a new term. No probe has been answered yet.
 func (s *lease) lead(term uint64, self ID, conf *pb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +55,7 @@ func (s *lease) end() {
 	s.compute()
 }
 
-// voters follows a change of the configuration.
+// voters updates the voters after a configuration change.
 func (s *lease) voters(conf *pb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,8 +72,8 @@ func (s *lease) setVoters(conf *pb.ConfState) {
 	s.compute()
 }
 
-// suspend revokes the lease for a hand-over: the next leader does not wait for
-// what the followers promised to this one.
+// suspend revokes the lease for a leadership transfer, because the next leader does not wait for
+// the followers' promises to expire.
 func (s *lease) suspend() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +81,7 @@ func (s *lease) suspend() {
 	s.compute()
 }
 
-// answered notes that peer answered the probe of that time and term.
+// answered records that peer answered the probe with the given term and send time.
 func (s *lease) answered(peer ID, term uint64, sent time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,8 +92,8 @@ func (s *lease) answered(peer ID, term uint64, sent time.Duration) {
 	s.compute()
 }
 
-// lost forgets what peer answered: without links to a majority the lease ends
-// in this moment.
+// lost discards a peer's responses. If the remaining peers are not a majority, the lease ends
+// immediately.
 func (s *lease) lost(peer ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,8 @@ func (s *lease) compute() {
 	s.until.Store(int64(until))
 }
 
-// majority returns until when a majority of the voters has agreed to be led.
+// majority returns the time until which a majority of the voters has promised to follow this
+// leader.
 func (s *lease) majority(voters []uint64) time.Duration {
 	times := make([]time.Duration, 0, 8)
 	for _, v := range voters {
@@ -131,7 +132,7 @@ func (s *lease) majority(voters []uint64) time.Duration {
 	return 0
 }
 
-// probe asks the voters whether they follow this leader.
+// probe sends a lease probe to the other voters.
 func (l *loop) probe() {
 	if l.leaderTerm == nil {
 		return
@@ -145,8 +146,8 @@ func (l *loop) probe() {
 	}
 }
 
-// probed answers the leader that this node follows, and promises not to forget
-// it for as long as its lease may last.
+// handleProbe answers a probe from the current leader, and promises not to forget that leader while
+// its lease may last.
 func (l *loop) handleProbe(peer ID, payload []byte) {
 	if len(payload) != 17 || l.rn == nil {
 		return

@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// [M8] A leader that is cut off stops serving before anybody else may begin.
-// Without the limit of a probe's age the old one is leased until CheckQuorum
-// looks, up to two seconds.
+// [M8] An isolated leader stops serving before another node can start. Without the limit on a
+// probe's age, it would keep the lease until the next CheckQuorum, up to two seconds.
 func TestLeaseEndsInSilence(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for _, h := range others(c, old) {
@@ -23,21 +22,20 @@ func TestLeaseEndsInSilence(t *testing.T) {
 			t.Errorf("leased for %v after the last answer", d)
 		}
 		if next := c.leader(); next == old {
-			t.Error("the one cut off serves again")
+			t.Error("the isolated leader serves again")
 		}
 	})
 }
 
-// [M8] Losing the links to a majority ends the lease in the same moment, and
-// the reign with the loop's next turn. Without lease.lost and quorumLost it goes
-// on for half a second.
+// [M8] Losing the connections to a majority ends the lease immediately, and leadership in the
+// loop's next turn. Without lease.lost and quorumLost, both would last another half second.
 func TestLeaseEndsWithLinks(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		rest := others(c, old)
 		rest[0].kill(100)
 		<-time.After(50 * time.Millisecond)
 		if !old.node.Leased() {
-			t.Error("one slave of two is gone, and so is the lease")
+			t.Error("the lease ended although one of two slaves is still up")
 		}
 		rest[1].kill(100)
 		<-time.After(10 * time.Millisecond)
@@ -48,9 +46,9 @@ func TestLeaseEndsWithLinks(t *testing.T) {
 	})
 }
 
-// [M8] Who answered a probe does not forget its leader within the lease, even
-// if told to. Without loop.promised two nodes serve: the followers elect
-// another while the first is leased.
+// [M8] A follower that has answered a probe does not forget its leader during the lease, even on
+// request. Without loop.promised, the followers would elect a new leader while the old one holds
+// the lease.
 func TestPromiseKept(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for range 20 {
@@ -65,12 +63,12 @@ func TestPromiseKept(t *testing.T) {
 			}
 		}
 		if c.leader() != old {
-			t.Error("a leader that everybody hears was deposed")
+			t.Error("a reachable leader was deposed")
 		}
 	})
 }
 
-// A joint configuration needs a majority of both halves for the lease.
+// In a joint configuration, the lease needs a majority of both the old and the new voters.
 func TestLeaseJoint(t *testing.T) {
 	var s lease
 	s.init()
@@ -78,24 +76,24 @@ func TestLeaseJoint(t *testing.T) {
 	s.lead(3, 1, &pb.ConfState{Voters: []uint64{1, 2, 4}, VotersOutgoing: []uint64{1, 2, 3}})
 	held := func() bool { return s.until.Load() > int64(now) }
 	if s.answered(4, 3, now-1); held() {
-		t.Error("leased by one half")
+		t.Error("leased with a majority of only the new voters")
 	}
 	if s.answered(3, 2, now-1); held() {
 		t.Error("leased by an answer to an earlier term")
 	}
 	if s.answered(3, 3, now-1); !held() {
-		t.Error("both halves agree")
+		t.Error("not leased although both majorities answered")
 	}
 	if s.lost(4); held() {
-		t.Error("leased by a lost link")
+		t.Error("leased by a disconnected peer")
 	}
 	if s.answered(2, 3, now-leaseDuration); held() {
 		t.Error("leased by an old answer")
 	}
 	if s.answered(2, 3, now-leaseDuration+time.Millisecond); !held() {
-		t.Error("one answer may count in both halves")
+		t.Error("one answer must count toward both majorities")
 	}
 	if s.suspend(); held() {
-		t.Error("leased while handing over")
+		t.Error("leased during a leadership transfer")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// listen opens the links' listener, so that the address is known before Run.
+// listen opens the replication port, so that the address is known before Run.
 func (n *Node) listen() error {
 	bind, err := n.lastPort()
 	if err != nil {
@@ -39,9 +39,8 @@ func (n *Node) listenOn(bind string) (net.Addr, error) {
 	return n.mesh.Listen()
 }
 
-// lastPort returns where to bind: the port of the last run when the
-// configuration leaves it open, so that the others find this node again without
-// being told [S9].
+// lastPort returns the address to bind. If the configured port is 0, it uses the port of the
+// previous run, so that the other nodes find this node at its old address [S9].
 func (n *Node) lastPort() (string, error) {
 	host, port, err := net.SplitHostPort(n.cfg.Bind)
 	if err != nil {
@@ -52,7 +51,7 @@ func (n *Node) lastPort() (string, error) {
 	}
 	b, err := n.readMeta(filePort)
 	if b == nil || err != nil {
-		return n.cfg.Bind, nil // a hint, no more
+		return n.cfg.Bind, nil // the saved port is only a hint
 	}
 	return net.JoinHostPort(host, string(b)), nil
 }
@@ -69,7 +68,8 @@ func (n *Node) keepPort(bound net.Addr) error {
 	return n.writeMeta(filePort, []byte(port))
 }
 
-// advertised joins what the configuration says with what was bound.
+// advertised returns the address that peers should dial. It takes any part that want omits from the
+// bound address.
 func advertised(want string, bound net.Addr) (string, error) {
 	host, port, err := net.SplitHostPort(bound.String())
 	if err != nil {

@@ -1,4 +1,4 @@
 package replica
 
-// LogSize gives the bytes of log on disk.
+// LogSize returns the size of the log on disk in bytes.
 func (n *Node) LogSize() int64 { return n.wal.Size() }

@@ -14,74 +14,74 @@ import (
 )
 
 const (
-	tickInterval      = 100 * time.Millisecond      // raft's tick, probes [S19]
-	reportEvery       = 2                           // beats
-	housekeepingEvery = 10                          // beats
-	electionTick      = 10                          // beats; CheckQuorum and hand-overs
-	maxPause          = electionTick * tickInterval // after it the others count this node as silent [S19]
+	tickInterval      = 100 * time.Millisecond      // interval of raft ticks and lease probes [S19]
+	reportEvery       = 2                           // ticks
+	housekeepingEvery = 10                          // ticks
+	electionTick      = 10                          // ticks; for CheckQuorum and leadership transfers
+	maxPause          = electionTick * tickInterval // the other nodes consider this node silent after this time [S19]
 )
 
-// loop is the state of the goroutine that drives raft. Nothing else touches it
-// while the node runs.
+// loop is the state of the goroutine that drives raft. No other goroutine accesses it while the
+// node runs.
 type loop struct {
 	n  *Node
 	id ID
-	rn *raft.RawNode // nil while not in raft: failed, or being founded
+	rn *raft.RawNode // nil if the node has failed or is bootstrapping
 	st *storage
 
-	// as last observed
+	// Raft state as of the last call of observe.
 	role          Role
 	term          uint64
 	leader        ID
-	leaderTerm    *leaderTerm // while leading
+	leaderTerm    *leaderTerm // nil if not leading
 	commit        uint64
-	termCommitted bool // something was committed in this reign
+	termCommitted bool // an entry was committed in this term as leader
 
-	electedAt      time.Duration     // link.Now() when the reign began
-	confProposed   uint64            // where this reign's last change of the configuration may be
+	electedAt      time.Duration     // link.Now() when this node became leader
+	confProposed   uint64            // lowest possible index of the last configuration change proposed in this term
 	confChanged    bool              // the configuration has changed since the last tick
-	refused        map[uint64]string // why nodes are not taken in, as last logged
-	resizeReason   string            // why the seats are not as configured, as last logged
-	hold           string            // why the driver does not let the cluster grow
-	held           bool              // and nothing else is missing
-	released       []string          // seats that a person gave up in this reign
-	chosen         bool              // a person decided that this node goes on with what it has
-	served         bool              // … and it has served since
-	yielded        bool              // … or it has seen another such node serve, see yield
-	forced         bool              // … and a person chose it nevertheless
-	former         [16]byte          // the cluster that its store is from
-	settled        bool              // it has had a leader for long, see succession.go
-	leaderSince    time.Duration     // link.Now() since when it has one
-	successorSince time.Duration     // link.Now() since when a successor of the cluster is there
+	refused        map[uint64]string // by node, the last logged reason for not adding it
+	resizeReason   string            // last logged reason why the voter count differs from the configuration
+	hold           string            // the election driver's reason for not letting the cluster grow
+	held           bool              // only hold prevents the cluster from growing
+	released       []string          // seats that an operator released in this term
+	chosen         bool              // an operator chose this node's store for a recovery
+	served         bool              // the chosen node has served since the recovery
+	yielded        bool              // the chosen node saw another recovered node serve; see yield
+	forced         bool              // an operator chose this node although it had yielded
+	former         [16]byte          // the cluster that the recovered store came from
+	settled        bool              // the node has had a leader for settledAfter; see recover_fence.go
+	leaderSince    time.Duration     // link.Now() since when the node has had a leader
+	successorSince time.Duration     // link.Now() since when a successor cluster has been visible
 
 	table           *seat.Table
 	conf            *pb.ConfState
-	recoveryPending bool      // the state has the membership of another cluster still
-	confIndex       wal.Index // of the last change of conf
+	recoveryPending bool      // the state still has the former cluster's membership
+	confIndex       wal.Index // index of the last change of conf
 
 	promise struct {
 		leader ID
 		until  time.Duration
 	}
 	transfer      *leaderTransfer
-	replies       []func() // to callers, who look at the status next: it is published first
+	replies       []func() // sent after the status is published, because callers read it next
 	checkpoints   checkpoints
 	slaves        slaves
 	notifier      commitNotifier
 	attach        attachment
 	peerCheck     peerCheck
-	keep          wal.Index // the leader's word on how much of the log slaves need
+	keep          wal.Index // the leader's retention index: all slaves have the log up to here
 	catchUp       catchUpState
-	dropped       wal.Index         // what compact asked for last
-	newest        wal.Index         // the first entry of the log's last segment at that time
-	bootstrapping *pendingBootstrap // under way
-	offered       *pb.Message       // a snapshot that is ready and waits for a leader
-	installing    bool              // raft has taken a snapshot that is not installed yet
-	record        []byte            // the founding record; nil when this node was no founder
+	dropped       wal.Index         // index of the last truncation that compact requested
+	newest        wal.Index         // first index of the newest segment when turn last checked
+	bootstrapping *pendingBootstrap // nil unless a bootstrap is in progress
+	offered       *pb.Message       // a prepared snapshot that waits for a leader
+	installing    bool              // raft has accepted a snapshot that is not installed yet
+	record        []byte            // the bootstrap record; nil if this node joined later
 
 	ticks     int
 	lastTurn  time.Duration // link.Now() when the last turn began
-	reportDue bool          // peers should hear of a change at once
+	reportDue bool          // send a status report at the end of this turn
 	msgs      []*pb.Message
 	calls     []func(*loop)
 }
@@ -99,9 +99,9 @@ func newLoop(n *Node, s startState) (*loop, error) {
 	return l, nil
 }
 
-// join makes the RawNode from what the log and the Machine hold. It starts as a
-// follower without a leader. The commit index is clamped to what there is: it
-// need not have been durable, and it may be ahead of a log that was cut [M4].
+// join creates the RawNode from the log and the Machine. The node starts as a follower without a
+// leader. The stored commit index is clamped: it may be stale, because it is not flushed on its
+// own, or beyond the end of a truncated log [M4].
 func (l *loop) join(applied wal.Index) error {
 	hs := l.n.wal.State()
 	commit := max(min(hs.Commit, l.n.wal.LastIndex()), applied, l.n.wal.FirstIndex()-1)
@@ -122,7 +122,7 @@ func (l *loop) join(applied wal.Index) error {
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             maxEntry,
 		MaxCommittedSizePerReady:  4 << 20,
-		MaxUncommittedEntriesSize: uint64(2*l.n.cfg.Limits.InFlightBytes + 4*maxEntry), // admission is lower
+		MaxUncommittedEntriesSize: uint64(2*l.n.cfg.Limits.InFlightBytes + 4*maxEntry), // our own admission limit is lower
 		MaxInflightMsgs:           256,
 		MaxInflightBytes:          8 << 20,
 		CheckQuorum:               true,
@@ -157,8 +157,8 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
-// turn does all that waits. A log that cannot be read makes the node fail; any
-// other panic of raft is a broken invariant, and the process dies.
+// turn runs one iteration of the loop. An error reading the log makes the node fail. Any other
+// panic in raft is a broken invariant and crashes the process.
 func (l *loop) turn(tick bool) {
 	defer func() {
 		switch p := recover().(type) {
@@ -199,22 +199,22 @@ func (l *loop) turn(tick bool) {
 	l.publish()
 }
 
-// awake ends the reign of a leader that stood still for as long as the others'
-// patience: its process was stopped, its machine suspended. Ticks count beats,
-// not time, so raft's CheckQuorum does not notice. The clients have given up and
-// sent elsewhere what lies unread in their old connections: it must not enter
-// the log behind that. It reports false if it did so.
+// checkPause makes the leader step down if the loop has not run for maxPause, for example because
+// the process was stopped or the machine was suspended. Raft's CheckQuorum counts ticks, not time,
+// and does not notice. By then clients have timed out and resent the requests that are still unread
+// in their old connections. Those stale requests must not enter the log after the new ones.
+// checkPause returns false if it stepped down.
 func (l *loop) checkPause() bool {
 	if l.leaderTerm == nil || link.Now()-l.lastTurn < maxPause || len(l.voters()) < 2 {
 		return true
 	}
-	l.n.log.Warn("This node stood still and steps down", "for", (link.Now() - l.lastTurn).Round(tickInterval))
+	l.n.log.Warn("Stepping down as master: the process was paused for too long", "for", (link.Now() - l.lastTurn).Round(tickInterval))
 	l.stepDown()
 	return false
 }
 
-// step gives raft one message. What an answer of a slave makes raft read of
-// the log is limited: the next answer goes on with it.
+// step passes one message to raft. It limits how much of the log raft reads for one response from a
+// slave. Reading continues with the next response.
 func (l *loop) step(m *pb.Message) {
 	if l.rn == nil || isVoteRequest(m) && l.fenced() {
 		return
@@ -229,15 +229,15 @@ func (l *loop) step(m *pb.Message) {
 		defer func() { l.st.budget = -1 }()
 	}
 	if err := l.rn.Step(m); err != nil {
-		l.n.log.Debug("Message is not taken", "type", m.GetType().String(), "from", idText(ID(m.GetFrom())), "error", err)
+		l.n.log.Debug("Raft rejected a message", "type", m.GetType().String(), "from", idText(ID(m.GetFrom())), "error", err)
 	}
 }
 
-// putBack gives an error when a leader knows of entries that this node has
-// acknowledged, and does not have: a heartbeat never tells of others.
+// checkRolledBack returns an error if a heartbeat's commit index is beyond the end of the log. A
+// heartbeat only covers entries that this node has acknowledged, so the node has lost them.
 func (l *loop) checkRolledBack(m *pb.Message) error {
 	if last := l.n.wal.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > uint64(last) {
-		return fmt.Errorf("the log ends at %d, and this node has acknowledged entry %d: its directory was put back from a copy; empty it, and the node is caught up",
+		return fmt.Errorf("the log ends at entry %d, but this node has acknowledged entry %d: its store directory was restored from a copy; empty the directory, and the node will resynchronize",
 			last, m.GetCommit())
 	}
 	return nil
@@ -257,7 +257,7 @@ func (l *loop) tick() {
 	case l.ticks%housekeepingEvery == 0:
 		l.housekeeping()
 	case l.confChanged:
-		l.decide() // there may be a next step
+		l.decide() // the membership change may have a next step
 	}
 	l.confChanged = false
 	if l.leaderTerm != nil {
@@ -279,7 +279,7 @@ func (l *loop) housekeeping() {
 	l.removeStaleStaging()
 }
 
-// ready hands out the work that raft has, until it has none.
+// ready dispatches raft's pending work until there is none left.
 func (l *loop) ready() {
 	for l.rn != nil && l.rn.HasReady() {
 		rd := l.rn.Ready()
@@ -301,8 +301,8 @@ func (l *loop) dispatch(m *pb.Message) {
 		l.installing = l.installing || m.GetSnapshot() != nil
 		l.n.writer.push(writeTask{msg: m})
 	case m.GetTo() == raft.LocalApplyThread:
-		// Before the entries' response: raft counts by the new configuration
-		// when it hears that they are applied [S7].
+		// Apply configuration changes before raft gets the response for these entries. Raft must
+		// already use the new configuration when it learns that they are applied [S7].
 		l.n.applier.push(applyTask{msg: m, members: l.configure(m.GetEntries())})
 	case m.GetType() == pb.MsgSnap:
 		l.sendSnapshot(m)
@@ -319,8 +319,8 @@ func (l *loop) dispatch(m *pb.Message) {
 	}
 }
 
-// observe follows raft's role and term. It runs before the messages of the
-// same Ready leave, so that the lease is gone before a vote is.
+// observe tracks raft's role and term. It runs before the messages of the same Ready are sent, so
+// that the lease is revoked before this node sends a vote.
 func (l *loop) observe() {
 	st := l.rn.BasicStatus()
 	leading := st.RaftState == raft.StateLeader
@@ -348,7 +348,7 @@ func (l *loop) observe() {
 	}
 }
 
-// crown begins a reign.
+// becomeLeader starts a term as leader.
 func (l *loop) becomeLeader() {
 	l.leaderTerm = l.n.props.begin(l.term)
 	l.termCommitted, l.electedAt, l.confProposed, l.refused, l.resizeReason, l.released = false, link.Now(), 0, nil, "", nil
@@ -357,17 +357,17 @@ func (l *loop) becomeLeader() {
 	l.n.lease.lead(l.term, l.id, l.conf)
 	l.slaves.begin(l)
 	l.notifier.reset()
-	l.n.log.Info("Leads the log", "term", l.term, "id", idText(l.id))
+	l.n.log.Info("Became raft leader", "term", l.term, "id", idText(l.id))
 }
 
-// depose ends a reign: the lease first, then the proposals.
+// endLeadership ends a term as leader. It revokes the lease first and then ends the proposals.
 func (l *loop) endLeadership() {
 	if l.leaderTerm == nil {
 		return
 	}
 	l.n.lease.end()
 	l.n.props.end(l.leaderTerm)
-	l.n.log.Info("No longer leads the log", "term", l.leaderTerm.term, "id", idText(l.id))
+	l.n.log.Info("No longer raft leader", "term", l.leaderTerm.term, "id", idText(l.id))
 	l.leaderTerm, l.reportDue = nil, true
 	l.slaves.end()
 	l.notifier.reset()
@@ -375,9 +375,9 @@ func (l *loop) endLeadership() {
 	l.endTransfer()
 }
 
-// stepDown makes a leader a follower of nobody in the next term. A node may
-// enter a term at any time as long as it has not voted in it; raft does so on
-// any message of a higher term, and this is one.
+// stepDown makes the leader a follower without a leader in the next term. A node may enter a new
+// term at any time as long as it has not voted in that term. Raft does so for any message with a
+// higher term, so stepDown sends one to this node.
 func (l *loop) stepDown() {
 	if l.rn == nil || l.leaderTerm == nil {
 		return
@@ -387,7 +387,7 @@ func (l *loop) stepDown() {
 	l.ready()
 }
 
-// leave takes the node out of raft for good.
+// leave stops this node's participation in raft permanently.
 func (l *loop) leave() {
 	l.endLeadership()
 	l.rn = nil
@@ -400,8 +400,8 @@ func (l *loop) leave() {
 	}
 }
 
-// propose puts what waits into the log, unless enough is on its way to the
-// disk: then it gathers until that is done.
+// propose appends waiting proposals to the log. If maxUnflushed entries are already waiting for the
+// disk, proposals accumulate until a flush completes.
 func (l *loop) propose() {
 	r := l.leaderTerm
 	if r == nil || r.paused || r.broken || l.rn == nil {
@@ -414,8 +414,8 @@ func (l *loop) propose() {
 		}
 		if err := l.rn.Propose(data); err != nil {
 			l.n.props.drop(r, len(data))
-			r.broken = true // nothing later of this reign may enter [M11]
-			l.n.log.Warn("Proposals are refused for the rest of this reign", "term", r.term, "error", err)
+			r.broken = true // no later proposal of this term may enter the log [M11]
+			l.n.log.Warn("Stepping down as master: raft dropped a proposal", "term", r.term, "error", err)
 			l.stepDown()
 			return
 		}
@@ -428,7 +428,7 @@ func (l *loop) forget() {
 		return
 	}
 	if err := l.rn.ForgetLeader(); err != nil {
-		l.n.log.Debug("Forgetting the leader", "error", err)
+		l.n.log.Debug("Cannot forget the leader", "error", err)
 	}
 }
 
@@ -438,12 +438,12 @@ func (l *loop) campaign() {
 	}
 	l.forget()
 	if err := l.rn.Campaign(); err != nil {
-		l.n.log.Debug("Standing", "error", err)
+		l.n.log.Debug("Cannot start an election", "error", err)
 	}
 }
 
-// promised reports whether the leader may still be serving on this node's
-// word: it answered a probe less than a lease ago, and the link is whole [M8].
+// promised reports whether the leader's lease may still depend on this node: the node answered a
+// probe less than leaseDuration ago, and the connection is still up [M8].
 func (l *loop) promised() bool {
 	return l.leader != 0 && l.leader == l.promise.leader && link.Now() < l.promise.until
 }
@@ -454,7 +454,7 @@ func (l *loop) unreachable(id ID) {
 	}
 }
 
-// voters returns the members of both halves of the configuration.
+// voters returns all voters, including the outgoing voters of a joint configuration.
 func (l *loop) voters() map[uint64]struct{} {
 	all := make(map[uint64]struct{}, 8)
 	for _, half := range [][]uint64{l.conf.GetVoters(), l.conf.GetVotersOutgoing()} {

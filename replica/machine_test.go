@@ -18,16 +18,16 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// toy is a deterministic Machine: a chain of checksums over what was applied. The
-// judge knows what that was. Its durable state is a file that is written every few
-// entries, as the store writes its generations.
+// toy is a deterministic Machine whose state is a hash chain over the applied batches. The checker
+// records the batches. The toy writes its state to a file every few entries, as the store flushes
+// its memtable generations.
 type toy struct {
 	fs      vfs.FS
 	dir     string
 	checker *checker
 	name    string
 	every   int
-	full    atomic.Bool // checkpoints find no room
+	full    atomic.Bool // checkpoints fail with ENOSPC
 
 	mu      sync.Mutex
 	state   toyState
@@ -166,7 +166,7 @@ func (m *toy) Checkpoint(dir string) (wal.Index, uint64, []byte, error) {
 	return m.state.Index, m.state.Term, m.state.Membership, writeToy(m.fs, dir, m.state)
 }
 
-// writeBig writes a file that is the same in all checkpoints, below a directory.
+// writeBig writes a file in a subdirectory of dir. The file is identical in all checkpoints.
 func writeBig(fs vfs.FS, dir string) error {
 	if err := fs.MkdirAll(fs.PathJoin(dir, "sub"), 0o755); err != nil {
 		return err
@@ -200,17 +200,17 @@ func (m *toy) snapshot() toyState {
 	return m.state
 }
 
-// nameOf returns what tells a batch from others: dots at its end make it long.
+// nameOf returns a batch without the trailing dots that pad it.
 func nameOf(batch string) string { return strings.TrimRight(batch, ".") }
 
-// judge compares machines at equal index, and remembers what they applied and what
-// proposers were told.
+// checker compares the machines at equal indexes. It records the applied batches and the outcomes
+// that proposers received.
 type checker struct {
 	mu         sync.Mutex
 	sums       map[wal.Index]string
-	log        map[string][]wal.Index // where each batch is
+	log        map[string][]wal.Index // the indexes at which each batch was applied
 	acked      map[string]bool
-	refused    map[string]bool // refused
+	refused    map[string]bool
 	violations []string
 }
 
@@ -226,7 +226,7 @@ func (j *checker) violation(format string, args ...any) {
 	}
 }
 
-// before returns how often a batch is in the log before an entry.
+// before returns how often a batch occurs in the log before index.
 func (j *checker) before(batch string, index wal.Index) (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -265,7 +265,7 @@ func (j *checker) outcome(batch string, err error) {
 	}
 }
 
-// final is called when all machines have everything, and so the same.
+// final checks the outcomes against the log. All machines must have applied the whole log.
 func (j *checker) final() {
 	j.mu.Lock()
 	acked, never, log := j.acked, j.refused, j.log

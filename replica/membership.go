@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// The membership that the Machine keeps with its state: format 1 | length |
-// raft's ConfState | the seats' table. Both change with the same entry.
+// membershipFormat is the version of the membership that the Machine stores with its state. The
+// encoding is: format | length | raft's ConfState | seat table. One entry changes both the
+// ConfState and the table.
 const membershipFormat = 1
 
 var errMembership = errors.New("malformed membership")
@@ -22,7 +23,7 @@ var errMembership = errors.New("malformed membership")
 func encodeMembership(conf *pb.ConfState, t *seat.Table) []byte {
 	c, err := proto.Marshal(conf)
 	if err != nil {
-		panic(err) // a message of numbers
+		panic(err) // cannot fail: the message contains only numbers
 	}
 	b := binary.AppendUvarint([]byte{membershipFormat}, uint64(len(c)))
 	return t.Append(append(b, c...))
@@ -41,9 +42,9 @@ func decodeMembership(b []byte) (*pb.ConfState, *seat.Table, error) {
 	return conf, t, err
 }
 
-// configure takes the changes of the configuration among entries that are
-// handed to the applier, and returns the membership after each. A change that
-// does not follow the present table is none, on every node alike.
+// configure applies the configuration changes among the entries that go to the applier, and returns
+// the membership after each change. Every node ignores a change whose table is not the next version
+// of the current table.
 func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 	var members map[uint64][]byte
 	for _, e := range entries {
@@ -56,14 +57,14 @@ func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 		}
 		table, ok := l.tableAfter(cc)
 		if !ok {
-			l.n.log.Warn("Change of the configuration does not apply", "index", e.GetIndex())
+			l.n.log.Warn("Ignoring a membership change that does not match the current membership", "index", e.GetIndex())
 			continue
 		}
 		l.confIndex, l.confChanged, l.recoveryPending = wal.Index(e.GetIndex()), true, false
 		l.conf = l.rn.ApplyConfChange(cc)
 		l.table = table
 		if cc.LeaveJoint() {
-			l.n.log.Info("The change of seats is complete", "version", table.Version)
+			l.n.log.Info("Membership change is complete", "version", table.Version)
 		}
 		if members == nil {
 			members = make(map[uint64][]byte)
@@ -78,7 +79,7 @@ func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 	return members
 }
 
-// tableAfter returns the seats after cc, and whether cc applies.
+// tableAfter returns the seat table after cc, and whether cc applies.
 func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*seat.Table, bool) {
 	joint := len(l.conf.GetVotersOutgoing()) > 0
 	if cc.LeaveJoint() {
@@ -91,7 +92,7 @@ func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*seat.Table, bool) {
 	return t, true
 }
 
-// reconfigure puts a change of the configuration into the log.
+// reconfigure proposes a configuration change.
 func (l *loop) reconfigure(t *seat.Table, changes ...*pb.ConfChangeSingle) {
 	cc := &pb.ConfChangeV2{
 		Transition: pb.ConfChangeTransitionAuto.Enum(),
@@ -102,17 +103,17 @@ func (l *loop) reconfigure(t *seat.Table, changes ...*pb.ConfChangeSingle) {
 		cc.Transition = pb.ConfChangeTransitionJointImplicit.Enum()
 	}
 	if err := l.rn.ProposeConfChange(cc); err != nil {
-		l.n.log.Debug("Change of the configuration is not taken", "error", err)
+		l.n.log.Debug("Raft rejected a membership change", "error", err)
 		return
 	}
-	l.confProposed = l.commit + 1 // not before something more is committed
+	l.confProposed = l.commit + 1 // no further change until the commit index advances
 }
 
 func change(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: kind.Enum(), NodeId: &id}
 }
 
-// nextTable returns a copy of the table that is the next version of it.
+// nextTable returns a copy of t with the next version number.
 func nextTable(t *seat.Table) *seat.Table {
 	c := *t
 	c.Seats = slices.Clone(t.Seats)
@@ -120,9 +121,9 @@ func nextTable(t *seat.Table) *seat.Table {
 	return &c
 }
 
-// joining gives the voter that a joint change brings in, 0 if there is none under
-// way. Until the change is complete a majority of the voters before it is needed
-// as well, with the one that has gone among them.
+// joining returns the voter that a joint configuration adds, or 0 if there is none. Until the
+// change completes, commits also need a majority of the old voters, which include the member being
+// replaced.
 func joining(conf *pb.ConfState) ID {
 	before := conf.GetVotersOutgoing()
 	for _, id := range conf.GetVoters() {

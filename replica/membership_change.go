@@ -16,11 +16,12 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// caughtUp is how many entries a learner may be behind when it is made a voter.
+// maxPromotionLag is how many entries a learner may be behind when it is promoted to voter.
 const maxPromotionLag = 256
 
-// decide asks, while leading, what the seats need next, and proposes it: one
-// change at a time, the table in the context of raft's own [M6].
+// decide asks package seat for the next membership change and proposes it. Only the leader does so,
+// one change at a time. The new seat table travels in the context of raft's configuration change
+// [M6].
 func (l *loop) decide() {
 	if l.leaderTerm == nil || l.rn == nil || l.leaderTerm.paused || l.table == nil {
 		return
@@ -55,15 +56,15 @@ func (l *loop) decide() {
 	}
 	t, changes := applyAction(l.table, a)
 	if err := t.Check(); err != nil {
-		l.n.log.Warn("The seats cannot be changed", "change", a.Kind.String(), "error", err)
+		l.n.log.Warn("Cannot change the cluster membership", "change", a.Kind.String(), "error", err)
 		return
 	}
-	l.n.log.Info("Membership changes", "change", a.Kind.String(), "seat", a.Seat, "peer", idText(ID(cmp.Or(a.Peer.ID, a.Old))), "reason", a.Why)
+	l.n.log.Info("Changing the cluster membership", "change", a.Kind.String(), "seat", a.Seat, "peer", idText(ID(cmp.Or(a.Peer.ID, a.Old))), "reason", a.Why)
 	l.reconfigure(t, changes...)
 }
 
-// Order gives up a seat whose holder has gone: the next node that comes takes it. That holds
-// until the holder is back, or this node leads no more.
+// Order releases the seat of a member that is down, so that the next spare node replaces the
+// member. The release lasts until the member reconnects or this node loses leadership.
 func (n *Node) Order(seat string) error {
 	return n.do(func(l *loop) error {
 		if l.leaderTerm == nil {
@@ -74,7 +75,8 @@ func (n *Node) Order(seat string) error {
 	})
 }
 
-// stillGone returns the seats that a person gave up, without those whose holders are back.
+// releasedSeats returns the seats that an operator has released. It first removes the seats whose
+// members have reconnected.
 func (l *loop) releasedSeats() []string {
 	l.released = slices.DeleteFunc(l.released, func(name string) bool {
 		s := l.table.Named(name)
@@ -83,23 +85,24 @@ func (l *loop) releasedSeats() []string {
 	return l.released
 }
 
-// resizes tells why the seats are not as many as configured, when that changes.
+// noteResize records why the number of voters differs from the configuration, and logs the reason
+// when it changes.
 func (l *loop) noteResize(a seat.Action) {
 	reason := ""
 	switch {
 	case a.Kind == seat.Wait, a.Kind == seat.AddNewcomer, a.Kind == seat.Refuse && l.table.Replicas != l.n.cfg.Replicas:
 		reason = a.Why
 	case a.Kind != seat.None && a.Kind != seat.Refuse:
-		return // the next look tells
+		return // the next call records the reason
 	}
 	if reason != "" && reason != l.resizeReason {
-		l.n.log.Info("The cluster does not have as many seats as configured", "seats", l.table.Replicas, "replicas", l.n.cfg.Replicas, "reason", reason)
+		l.n.log.Info("The number of members differs from the configured replicas", "seats", l.table.Replicas, "replicas", l.n.cfg.Replicas, "reason", reason)
 	}
 	l.resizeReason, l.held = reason, a.Held
 }
 
-// follow returns the table after an action, and the changes of raft's
-// configuration that go with it.
+// applyAction returns the seat table after an action, and the matching changes to raft's
+// configuration.
 func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeSingle) {
 	t := nextTable(old)
 	s := t.Named(a.Seat)
@@ -119,7 +122,7 @@ func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeS
 		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeRemoveNode, a.Old)}
 	case seat.Rename:
 		t.Seats = a.Seats
-		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // it is one: a change needs an entry
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // already a voter, but the new table needs a log entry
 	}
 	t.Seats, t.Replicas = a.Seats, len(a.Seats)
 	var changes []*pb.ConfChangeSingle
@@ -136,7 +139,7 @@ func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeS
 	return t, changes
 }
 
-// seatName is the name of a seat under its new holder: the holder's own place.
+// seatName returns the name that seat s gets when p takes it: p's own name, if p has one.
 func seatName(s *seat.Seat, p seat.Peer) string {
 	if p.Seat == "" {
 		return s.Name
@@ -144,7 +147,7 @@ func seatName(s *seat.Seat, p seat.Peer) string {
 	return p.Seat
 }
 
-// seatPeers lists the nodes with a link and how far they are.
+// seatPeers lists the connected nodes and whether each has caught up.
 func (l *loop) seatPeers() []seat.Peer {
 	near := make(map[ID]bool)
 	last := l.n.wal.LastIndex()
@@ -156,7 +159,7 @@ func (l *loop) seatPeers() []seat.Peer {
 	var out []seat.Peer
 	for id, q := range l.n.mu.peers {
 		if !q.up || q.reportedAt < q.since {
-			continue // it has not said yet what it is
+			continue // no report since it connected
 		}
 		out = append(out, seat.Peer{
 			ID:          uint64(id),
@@ -172,9 +175,9 @@ func (l *loop) seatPeers() []seat.Peer {
 	return out
 }
 
-// gone returns how long an identity has had no link to this node; 0 when it has
-// one. One that neither this node nor another ever saw is gone since this reign
-// began, as far as this node knows.
+// downtime returns how long a node has been disconnected from this node, or 0 if it is connected.
+// If neither this node nor a peer has ever seen the node, the downtime counts from this node's
+// election.
 func (l *loop) downtime(id uint64) time.Duration {
 	if ID(id) == l.id {
 		return 0

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// configured has hosts started with a list of them from now on, and without patience
-// for a holder that is away.
+// configured makes the hosts start with a list of peers that names them all, and disables automatic
+// replacement.
 func (c *cluster) configured(replicas int, name func(*host) string, hosts ...*host) {
 	var list []string
 	for _, h := range hosts {
@@ -28,8 +28,8 @@ func (h *host) restart() {
 	h.start()
 }
 
-// Seats follow their holders to new names, so that one that loses its disk later
-// comes back to its own, without waiting for anybody's patience.
+// A seat is renamed with its member. If the member later loses its disk, it returns to that seat
+// without waiting for a replacement timeout.
 func TestWipedAfterRenaming(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.configured(3, sameName, c.hosts...)
@@ -37,7 +37,7 @@ func TestWipedAfterRenaming(t *testing.T) {
 		c.configured(3, func(h *host) string { return "new-" + h.name }, c.hosts...)
 		for _, h := range c.hosts {
 			h.restart()
-			c.eventually("it is back", func() bool { return h.node.Status().Leader != 0 })
+			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 		}
 		lost := others(c, c.leader())[0]
 		c.eventually("the seat has the new name", func() bool {
@@ -47,13 +47,13 @@ func TestWipedAfterRenaming(t *testing.T) {
 		lost.kill(0)
 		lost.wipe()
 		lost.start()
-		c.eventually("it has its seat", func() bool { return lost.node.Status().Role == Follower })
+		c.eventually("the wiped node is a voter again", func() bool { return lost.node.Status().Role == Follower })
 		c.converge()
 	})
 }
 
-// Three become five, one node after the other being told, and three again. Nobody
-// waits for a person, and at each moment as many confirm as there are seats for.
+// The cluster grows from three to five nodes through a rolling restart, and shrinks to three again.
+// No operator command is needed, and the quorum always matches the current number of seats.
 func TestResize(t *testing.T) {
 	inCluster(t, 5, func(t *testing.T, c *cluster) {
 		all, three := c.hosts, c.hosts[:3]
@@ -63,7 +63,7 @@ func TestResize(t *testing.T) {
 		c.configured(5, sameName, all...)
 		for _, h := range three {
 			h.restart()
-			c.eventually("it is back", func() bool { return h.node.Status().Leader != 0 })
+			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 			if _, err := c.leader().put(c.batch()); err != nil {
 				t.Error(err)
 			}
@@ -83,7 +83,7 @@ func TestResize(t *testing.T) {
 		all[4].close()
 		for _, h := range three {
 			h.restart()
-			c.eventually("it is back", func() bool { return h.node.Status().Leader != 0 })
+			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 		}
 		<-time.After(30 * time.Second)
 		if n := seatsOf(three[0]); n != 5 {
@@ -98,8 +98,7 @@ func TestResize(t *testing.T) {
 	})
 }
 
-// A node that is given no seat hears why, and so does one that comes back to find
-// its own taken.
+// A node that gets no seat receives the reason. So does a node that returns after it was replaced.
 func TestRefusedNodesGetReason(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
@@ -113,9 +112,9 @@ func TestRefusedNodesGetReason(t *testing.T) {
 		}
 		c.configured(3, sameName, spare)
 		spare.start()
-		c.eventually("it hears why", func() bool { return strings.Contains(spare.node.Status().Refused, "none is called") })
-		if !spare.lines.has("The master does not take this node in") {
-			t.Error("its log does not tell")
+		c.eventually("the spare node has the reason", func() bool { return strings.Contains(spare.node.Status().Refused, "none is named") })
+		if !spare.lines.has("The master refuses to add this node") {
+			t.Error("the spare node did not log the refusal")
 		}
 
 		old := others(c, c.leader())[0]
@@ -135,12 +134,12 @@ func TestRefusedNodesGetReason(t *testing.T) {
 		}
 		c.eventually("the spare node has the seat", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
 		old.start()
-		c.eventually("the old one hears why", func() bool { return strings.Contains(old.node.Status().Refused, "has been given") })
+		c.eventually("the replaced node has the reason", func() bool { return strings.Contains(old.node.Status().Refused, "was replaced while it was down") })
 	})
 }
 
-// A person gives up the seat of a node that is lost. A spare one takes it, though nobody's
-// patience is over, and a holder that is only restarted keeps its own.
+// An operator releases the seat of a lost node. A spare node takes the seat although automatic
+// replacement is disabled.
 func TestSeatIsReleased(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
@@ -156,10 +155,10 @@ func TestSeatIsReleased(t *testing.T) {
 		}
 		c.configured(3, sameName, spare)
 		spare.start()
-		c.eventually("it has no place", func() bool { return spare.node.Status().Refused != "" })
+		c.eventually("the spare node is refused", func() bool { return spare.node.Status().Refused != "" })
 		lost.kill(0)
-		c.eventually("the seat is given up", func() bool { return c.leader().node.Order(lost.name) == nil })
-		c.eventually("the spare node has it", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
+		c.eventually("the seat is released", func() bool { return c.leader().node.Order(lost.name) == nil })
+		c.eventually("the spare node is a voter", func() bool { return spare.node.Status().Role == Follower && spare.node.Status().Refused == "" })
 		c.hosts = others(c, lost)
 		c.converge()
 	})

@@ -7,16 +7,15 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// How long the holder of a seat has been away decides when a spare node takes its
-// place. A node that has just started never saw it, so the others tell: each says,
-// once a second, how long it has been without a link to whom. Otherwise the time
-// would begin anew whenever the nodes are restarted one after the other.
+// A spare node replaces a member after the member has been down for a configured time. A node that
+// has just started has never seen that member, so once a second every node sends its peers the
+// downtime of each member. Without this exchange, a rolling restart would reset the downtime.
 
-// longestAbsence is more than anybody configures.
+// maxDowntime is longer than any value that an operator would configure.
 const maxDowntime = 100 * 365 * 24 * time.Hour
 
-// tellAbsences tells the others which holders of seats are away, and since when.
-// An encoded absence is an identity and the milliseconds, 0 for one with a link.
+// sendDowntimes sends every peer the known downtime of each member. An entry is a node ID and the
+// downtime in milliseconds, 0 for a connected member.
 func (l *loop) sendDowntimes() {
 	if l.table == nil {
 		return
@@ -38,8 +37,8 @@ func (l *loop) sendDowntimes() {
 	}
 }
 
-// absentLocked returns for how long a node has been without a link, 0 if it has
-// one, and whether that is known.
+// downtimeLocked returns how long a node has been disconnected, or 0 if it is connected. The second
+// result reports whether the downtime is known.
 func (n *Node) downtimeLocked(id ID) (time.Duration, bool) {
 	if q := n.mu.peers[id]; q != nil {
 		if q.up {
@@ -51,8 +50,8 @@ func (n *Node) downtimeLocked(id ID) (time.Duration, bool) {
 	return max(link.Now()-since, 1), known
 }
 
-// heardAbsences takes over what a peer says of nodes that this one never saw. Of
-// two that differ the shorter absence holds.
+// handleDowntimes records the downtimes that a peer reports for nodes that this node has never
+// seen. If two reports differ, the shorter downtime wins.
 func (n *Node) handleDowntimes(payload []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

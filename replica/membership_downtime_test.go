@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// A holder of a seat has been away for long when the other nodes are restarted one
-// after the other. They tell each other, so that a spare node does not wait as long
-// once more.
+// A member has been down for a long time when the other nodes are restarted one by one. The nodes
+// exchange the downtime, so a spare node does not have to wait for the full period again.
 func TestDowntimeSurvivesRestarts(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3
@@ -22,15 +21,15 @@ func TestDowntimeSurvivesRestarts(t *testing.T) {
 		c.hosts = []*host{c.hosts[0], c.hosts[1], spare}
 		for _, h := range c.hosts[:2] {
 			h.restart()
-			c.eventually("it is back", func() bool { return h.node.Status().Leader != 0 })
+			c.eventually("the restarted node has a leader", func() bool { return h.node.Status().Leader != 0 })
 			<-time.After(2 * time.Second)
 		}
 		spare.start()
 		<-time.After(5 * time.Second)
 		if st := spare.node.Status(); st.Founded {
-			t.Errorf("the spare node has a seat before its time: %+v", st)
+			t.Errorf("the spare node became a member too early: %+v", st)
 		}
-		c.eventually("it has one", func() bool { return spare.node.Status().Role == Follower })
+		c.eventually("the spare node is a voter", func() bool { return spare.node.Status().Role == Follower })
 		c.converge()
 	})
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// refusalLasts is how long what a master said of a node is true without being said
-// again, and how long a stranger counts as being there.
+// refusalTTL is how long a master's refusal stays valid unless it is repeated, and how long a node
+// of another cluster counts as present after its last contact.
 const refusalTTL = 5 * time.Second
 
-// A Stranger is a node with a store of another cluster, which this one does not
-// link to.
+// A Stranger is a node whose store belongs to another cluster. This node does not replicate with
+// it.
 type Stranger struct {
 	ID      ID
 	Seat    string
 	Address string
-	Kin     bool // its store and this node's go back to the same cluster
-	Waiting bool // it was restored or recovered too, and has not served yet
+	Kin     bool // its store and this node's store descend from the same cluster
+	Waiting bool // it was also restored or recovered, and has not served yet
 }
 
-// refusals are what a node knows of who does not fit to whom.
+// refusals records rejected peers, and the master's rejection of this node.
 type refusals struct {
-	foreign map[ID]refusal // nodes of other clusters that called, or were called
-	own     refusal        // why the master does not take this node in
+	foreign map[ID]refusal // nodes of other clusters that this node dialed or was dialed by
+	own     refusal        // why the master does not add this node
 }
 
 type refusal struct {
@@ -37,7 +37,7 @@ type refusal struct {
 
 func (r *refusal) current() bool { return r.at != 0 && link.Now()-r.at < refusalTTL }
 
-// noteStranger remembers a node of another cluster. n.mu is not held.
+// noteForeign records a node of another cluster. The caller must not hold n.mu.
 func (n *Node) noteForeign(p link.Hello) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,21 +65,21 @@ func (r *refusals) list(own [16]byte) []Stranger {
 	return out
 }
 
-// tellRefused tells the nodes that have no seat why, in this node's log, once,
-// and in theirs. Nodes of an earlier version do not listen.
+// sendRefusals sends each rejected node the reason why it gets no seat, so that the node can log
+// it. This node logs each reason once. Earlier versions ignore the payload.
 func (l *loop) sendRefusals(all []seat.Action) {
 	reasons := make(map[uint64]string, len(all))
 	for _, a := range all {
 		reasons[a.Peer.ID] = a.Why
 		if l.refused[a.Peer.ID] != a.Why {
-			l.n.log.Warn("A node is not taken in", "seat", a.Peer.Seat, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
+			l.n.log.Warn("Not adding a node to the cluster", "seat", a.Peer.Seat, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
 		}
 		l.n.mesh.Send(ID(a.Peer.ID), link.Urgent, append([]byte{kindRefusal}, a.Why...))
 	}
 	l.refused = reasons
 }
 
-// refusedBy takes in that a master does not give this node a seat.
+// handleRefusal records why a master does not add this node to the cluster.
 func (n *Node) handleRefusal(master ID, reason string) {
 	n.mu.Lock()
 	prev := n.mu.refusals.own
@@ -90,6 +90,6 @@ func (n *Node) handleRefusal(master ID, reason string) {
 	}
 	n.mu.Unlock()
 	if changed && prev.reason != reason {
-		n.log.Warn("The master does not take this node in", "master", n.addressOf(master), "reason", reason)
+		n.log.Warn("The master refuses to add this node to the cluster", "master", n.addressOf(master), "reason", reason)
 	}
 }

@@ -1,14 +1,14 @@
 package replica
 
-// A node that ran alone has a store with one seat. When it is configured as one of
-// several, the others may have run alone too, each with messages of its own. Only
-// one of these histories can go on, and a person chooses it: until all the others
-// are there and empty, the node leads its log and does not serve. Then it takes
-// them as learners, which is durable, and serves while they are caught up. They
-// get their seats together, by one change (package seat, resize.go).
+// A node that ran standalone has a store with one seat. When it is reconfigured as part of a
+// cluster, the other nodes may also have run standalone, each with its own messages. Only one of
+// these stores can be kept, and an operator chooses which. Until all other nodes are up and empty,
+// the node leads its log but does not serve clients. It then adds the other nodes as learners,
+// which makes the choice durable, and serves while they catch up. One membership change makes them
+// all voters (see resize.go in package seat).
 
-// waits reports whether this node holds the only seat of what is to be a cluster,
-// and has not begun to feed others.
+// waitingToGrow reports whether this node must not serve yet: it is the only voter, it is
+// configured for more replicas, and it has not started to replicate to other nodes.
 func (l *loop) waitingToGrow() bool {
 	if l.chosen && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 {
 		return !l.served
@@ -16,8 +16,7 @@ func (l *loop) waitingToGrow() bool {
 	return l.table != nil && l.table.Replicas == 1 && l.n.cfg.Replicas > 1 && (len(l.conf.GetLearners()) == 0 || l.n.anyForeign(l.conf.GetLearners()))
 }
 
-// elsewhere reports whether one of these nodes turned out to belong to another
-// cluster.
+// anyForeign reports whether any of the nodes belongs to another cluster.
 func (n *Node) anyForeign(ids []uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -29,7 +28,7 @@ func (n *Node) anyForeign(ids []uint64) bool {
 	return false
 }
 
-// Hold keeps a node that holds the only seat from taking others in, and says why.
-// An empty reason lets it. A driver that asks a record outside holds the node
-// until it knows that no other cluster is meant.
+// Hold prevents a single-voter cluster from adding members, for the given reason. An empty reason
+// lifts the hold. An election driver with an external cluster record holds the node until it has
+// checked that the record does not name another cluster.
 func (n *Node) Hold(reason string) { n.inbox.call(func(l *loop) { l.hold = reason }) }

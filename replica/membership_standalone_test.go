@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// alone runs a host as a node alone, lets it confirm some batches, and stops it.
+// runStandalone runs a host as a single-node cluster, confirms some batches, and stops it.
 func (c *cluster) runStandalone(h *host) {
 	c.t.Helper()
 	seats := c.seats
@@ -19,7 +19,7 @@ func (c *cluster) runStandalone(h *host) {
 	if err := h.node.FoundAll(table.Append(nil)); err != nil {
 		c.t.Fatal(err)
 	}
-	c.eventually("it leads alone", func() bool { return h.node.Leased() })
+	c.eventually("the standalone node leads", func() bool { return h.node.Leased() })
 	for range 50 {
 		if _, err := h.put(c.batch()); err != nil {
 			c.t.Fatal(err)
@@ -29,7 +29,7 @@ func (c *cluster) runStandalone(h *host) {
 	c.seats = seats
 }
 
-// seatsOf returns how many seats the cluster has, as a host knows.
+// seatsOf returns the number of seats in a host's table.
 func seatsOf(h *host) int {
 	if t := h.node.Status().Table; t != nil {
 		return t.Replicas
@@ -37,9 +37,9 @@ func seatsOf(h *host) int {
 	return 0
 }
 
-// A node that ran alone becomes the first of three, with what it confirmed. It does
-// not serve before the others are there, and they hold everything when they are
-// counted: the first one's disk is lost right after.
+// A standalone node becomes the first of three and keeps its confirmed data. It does not serve
+// until the other nodes are up. They have all the data once they are voters, which the test checks
+// by wiping the first node's disk right afterwards.
 func TestGrowFromOne(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]
@@ -48,11 +48,11 @@ func TestGrowFromOne(t *testing.T) {
 		c.hosts[1].start()
 		<-time.After(10 * time.Second)
 		if st := first.node.Status(); !st.Alone || st.Resizing == "" || len(st.Learners) > 0 {
-			t.Errorf("with one of two others: %+v", st)
+			t.Errorf("with only one of the two other nodes up: %+v", st)
 		}
 		c.hosts[2].start()
-		c.eventually("it may serve", func() bool { return !first.node.Status().Alone && first.node.Leased() })
-		if seatsOf(first) == 1 { // what is put now is on one disk, and told so
+		c.eventually("the first node serves", func() bool { return !first.node.Status().Alone && first.node.Leased() })
+		if seatsOf(first) == 1 { // this batch is confirmed on one disk only, as the table shows
 			if _, err := first.put(c.batch()); err != nil {
 				t.Error(err)
 			}
@@ -63,13 +63,13 @@ func TestGrowFromOne(t *testing.T) {
 		c.leader()
 		c.converge()
 		first.start()
-		c.eventually("it is back", func() bool { return first.node.Status().Role == Follower && seatsOf(first) == 3 })
+		c.eventually("the wiped node is a voter again", func() bool { return first.node.Status().Role == Follower && seatsOf(first) == 3 })
 		c.converge()
 	})
 }
 
-// Growing is taken up again after a crash at any time, and the first node serves
-// at once: it is decided whose history goes on.
+// Growth resumes after a crash at any point. The first node serves at once, because the choice of
+// its store is already durable.
 func TestGrowFromOneAfterCrashes(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]
@@ -77,12 +77,12 @@ func TestGrowFromOneAfterCrashes(t *testing.T) {
 		for _, h := range c.hosts {
 			h.start()
 		}
-		c.eventually("it feeds somebody", func() bool { return len(first.node.Status().Learners) > 0 })
+		c.eventually("the first node has a learner", func() bool { return len(first.node.Status().Learners) > 0 })
 		for _, h := range c.hosts {
 			h.kill(c.rng.IntN(101))
 		}
 		first.start()
-		c.eventually("it serves alone", func() bool { return first.node.Leased() && !first.node.Status().Alone })
+		c.eventually("the first node serves alone", func() bool { return first.node.Leased() && !first.node.Status().Alone })
 		for _, h := range c.hosts[1:] {
 			h.start()
 		}
@@ -91,8 +91,8 @@ func TestGrowFromOneAfterCrashes(t *testing.T) {
 	})
 }
 
-// Nodes that all ran alone do not become a cluster, and none of them serves, until
-// a person has emptied all but one.
+// Nodes that all ran standalone do not form a cluster, and none of them serves until an operator
+// has emptied all but one.
 func TestThreeHistories(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		kept := c.hosts[1]

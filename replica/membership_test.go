@@ -6,8 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// While a joint change is under way the newcomer is told apart from a member that
-// can be counted on.
+// During a joint change, joining identifies the new voter, which is not yet a full member.
 func TestJoining(t *testing.T) {
 	for _, c := range []struct {
 		now, before []uint64

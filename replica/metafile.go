@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// Small files of a node's directory: magic 4 | version 1 | payload | CRC-32C 4
-// of all before. Each is replaced as a whole.
+// Metadata files in the node's directory. Each is replaced atomically and has the format: magic (4
+// bytes) | version (1) | payload | CRC-32C of the preceding bytes (4).
 const (
-	fileBootstrap = "FOUNDING"  // the founding record, see founding.go
-	fileRecovery  = "RESCUE"    // a person made this store go on alone, see rescue.go
-	fileInstall   = "INSTALL"   // a snapshot's installation is under way
-	fileLoss      = "LOSS"      // how far the master was that this node lost last
-	fileSucceeded = "SUCCEEDED" // this store's cluster was given up, see succession.go
-	filePeers     = "PEERS"     // highest incarnation seen of each identity
-	filePort      = "PORT"      // where links listened last, when the port is left open
+	fileBootstrap = "FOUNDING"  // the bootstrap record; see bootstrap.go
+	fileRecovery  = "RESCUE"    // an operator forced a recovery from this store; see recover_force.go
+	fileInstall   = "INSTALL"   // a snapshot installation is in progress
+	fileLoss      = "LOSS"      // log position of the last master that this node lost
+	fileSucceeded = "SUCCEEDED" // a recovery replaced this store's cluster; see recover_fence.go
+	filePeers     = "PEERS"     // highest incarnation seen for each peer
+	filePort      = "PORT"      // last replication port, if the configured port is 0
 
 	metaVersion  = 1
 	diskCategory = vfs.DiskWriteCategory("replica")
@@ -31,11 +31,11 @@ const (
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 	errDamaged = errors.New("file is damaged")
-	errNewer   = errors.New("file is of a newer version")
+	errNewer   = errors.New("file was written by a newer version")
 	metaMagic  = map[string]string{fileBootstrap: "QFND", fileInstall: "QINS", filePeers: "QPRS", filePort: "QPRT", fileRecovery: "QRSC", fileLoss: "QLSS", fileSucceeded: "QSUC"}
 )
 
-// writeSealed replaces a file: when it returns nil the new content is durable.
+// writeMeta atomically replaces a metadata file. The content is durable when it returns nil.
 func (n *Node) writeMeta(name string, payload []byte) error {
 	b := append([]byte(metaMagic[name]), metaVersion)
 	b = append(b, payload...)
@@ -46,7 +46,7 @@ func (n *Node) writeMeta(name string, payload []byte) error {
 	return nil
 }
 
-// readSealed returns a file's payload, nil when there is none.
+// readMeta returns the payload of a metadata file, or nil if the file does not exist.
 func (n *Node) readMeta(name string) ([]byte, error) {
 	b, err := readAll(n.fs, n.path(name))
 	if isNotExist(err) {
@@ -74,7 +74,7 @@ func readAll(fs vfs.FS, path string) ([]byte, error) {
 	return b, errors.Join(err, f.Close())
 }
 
-// removeSealed removes a file durably.
+// removeMeta durably removes a metadata file.
 func (n *Node) removeMeta(name string) error {
 	if err := n.fs.Remove(n.path(name)); err != nil && !isNotExist(err) {
 		return err

@@ -10,11 +10,10 @@ import (
 	"time"
 )
 
-// The nemesis kills and restarts nodes with what was not flushed lost in part,
-// holds and breaks links, lets disks fail and hang, and wipes nodes, while
-// proposers work. Afterwards: what was confirmed was applied once on every
-// node, what was refused nowhere, all machines were equal at equal index all
-// the time, and at no moment did two nodes hold the lease.
+// TestNemesis injects faults while proposers run. It kills and restarts nodes with partial loss of
+// unflushed data, stalls and breaks connections, makes disks fail and hang, and wipes nodes. Every
+// confirmed batch must be applied once on every node, and no refused batch anywhere. All machines
+// must be equal at equal indexes, and two nodes must never hold the lease at the same time.
 func TestNemesis(t *testing.T) {
 	search(t, 2, 25, nemesis)
 }
@@ -23,11 +22,11 @@ func nemesis(t *testing.T, seed uint64, steps int) {
 	size := 3 + 2*int(seed%2)
 	c := newCluster(t, seed, size)
 	defer c.closeAll()
-	for i, h := range c.hosts { // small, so that the log is cut and snapshots are sent
+	for i, h := range c.hosts { // small limits, so that the log is truncated and snapshots are sent
 		h.tweak = func(cfg *Config) {
 			cfg.Limits = Limits{SegmentBytes: 16 << 10, LogBytes: 48 << 10, CatchUpBytes: 256 << 10}
 			slow := slowMachine{Machine: cfg.Machine, delay: time.Duration(c.rng.Int64N(int64(3 * time.Second))), begun: new(atomic.Int32)}
-			if cfg.Machine = slow; i > 0 { // the first host is of a released version
+			if cfg.Machine = slow; i > 0 { // the first host acts like a released version
 				cfg.Machine = preparingMachine{slow}
 			}
 		}
@@ -69,10 +68,10 @@ func nemesis(t *testing.T, seed uint64, steps int) {
 	}
 }
 
-// work proposes to whoever serves.
+// work proposes batches to every node that considers itself leader.
 func (c *cluster) work(ctx context.Context, name string, rng *rand.Rand) {
 	for i := 0; ctx.Err() == nil; i++ {
-		<-time.After(time.Duration(rng.Int64N(int64(80 * time.Millisecond)))) // the toy writes all that it ever saw, again and again
+		<-time.After(time.Duration(rng.Int64N(int64(80 * time.Millisecond)))) // limit the load: the toy rewrites its state file often
 		for _, h := range c.hosts {
 			n := h.live.Load()
 			if n == nil || n.Status().Role != Leader {
@@ -86,7 +85,7 @@ func (c *cluster) work(ctx context.Context, name string, rng *rand.Rand) {
 	}
 }
 
-// watchLease looks for two masters.
+// watchLease reports a violation if two nodes hold the lease.
 func (c *cluster) watchLease(ctx context.Context) {
 	for ctx.Err() == nil {
 		<-time.After(time.Millisecond)
@@ -103,7 +102,7 @@ func (c *cluster) watchLease(ctx context.Context) {
 	}
 }
 
-// trouble does one thing. Disks are lost only while nobody else's is.
+// injectFault injects or repairs one random fault. At most one disk is lost at a time.
 func (c *cluster) injectFault() {
 	h := c.hosts[c.rng.IntN(len(c.hosts))]
 	o := others(c, h)[c.rng.IntN(len(c.hosts)-1)]
@@ -148,8 +147,8 @@ func (c *cluster) injectFault() {
 	}
 }
 
-// seated reports whether a node that lost its disk is a voter again, under its
-// new identity: only then may another one lose its disk.
+// isVoter reports whether a node that lost its disk is a voter again under its new identity. Only
+// then may another node lose its disk.
 func (c *cluster) isVoter(lost *host) bool {
 	if lost.node == nil {
 		return false
@@ -166,7 +165,7 @@ func (c *cluster) isVoter(lost *host) bool {
 	return false
 }
 
-// calm ends all trouble.
+// heal repairs the network and restarts stopped and failed nodes.
 func (c *cluster) heal() {
 	for _, a := range c.hosts {
 		for _, b := range c.hosts {

@@ -19,15 +19,15 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// ID is raft's identity of a node. It is born with the store directory.
+// ID is a node's raft ID. It is created with the store directory.
 type ID = link.ID
 
-// A Node is one replica. Open makes it, Run runs it.
+// A Node is one replica. Create it with Open and start it with Run.
 type Node struct {
 	cfg     Config
 	fs      vfs.FS
 	log     *slog.Logger
-	master  *slog.Logger // under the name that operators know
+	master  *slog.Logger // master and slave log under ActiveMQ's logger names
 	slave   *slog.Logger
 	wal     *wal.Log
 	mesh    *link.Mesh
@@ -43,7 +43,7 @@ type Node struct {
 	loop         *loop
 	incarnations incarnations
 	fingerprints fingerprintCache
-	record       []byte // the founding record, as found at open
+	record       []byte // the bootstrap record read at open
 
 	disk        atomic.Pointer[Disk]   // see SetDisk
 	serving     atomic.Pointer[string] // see SetServing
@@ -51,7 +51,7 @@ type Node struct {
 
 	flushes, commits histogram.Histogram // see Latencies
 
-	probation atomic.Bool // a person chose this node, and it has not served yet
+	probation atomic.Bool // an operator chose this node for a recovery, and it has not served yet
 
 	mu struct {
 		sync.Mutex
@@ -64,13 +64,13 @@ type Node struct {
 		incoming      incoming
 		bootstrapAcks map[ID]chan struct{}
 		refusals      refusals
-		downSince     map[ID]time.Duration // link.Now() since when nodes are away that this one never saw, as others say
-		addrs         []string             // where the driver says that the others are
-		learnedAddrs  []string             // where members are that it does not know, or no longer
+		downSince     map[ID]time.Duration // link.Now() since when peers report nodes as down that this node never saw
+		addrs         []string             // peer addresses from the election driver
+		learnedAddrs  []string             // member addresses learned from hellos and missing from addrs
 	}
 
 	snapshotTasks sync.WaitGroup
-	stop          context.CancelFunc // ends what Run started
+	stop          context.CancelFunc // stops the goroutines that Run started
 	stopping      context.Context
 	stopped       chan struct{}
 }
@@ -80,9 +80,9 @@ const (
 	slaveComponent  = "org.apache.activemq.leveldb.replicated.SlaveLevelDBStore"
 )
 
-// Open opens identity, log and links of the node in cfg.Dir. cfg.Machine is
-// open already. Nothing runs until Run. What an earlier run may have forgotten
-// is found out here, see recovery.go.
+// Open opens the identity, the log and the replication port of the node in cfg.Dir. cfg.Machine
+// must be open. Nothing runs until Run is called. Open also checks whether the node has lost
+// acknowledged entries; see open.go.
 func Open(cfg Config) (*Node, error) {
 	cfg.Limits = cfg.Limits.withDefaults()
 	if cfg.FS == nil {
@@ -103,7 +103,7 @@ func Open(cfg Config) (*Node, error) {
 	n.mu.changed = make(chan struct{})
 	n.mu.peers = make(map[ID]*peer)
 	n.mu.bootstrapAcks = make(map[ID]chan struct{})
-	n.mu.incoming.staged = true // perhaps by an earlier run
+	n.mu.incoming.staged = true // an earlier run may have left files
 	n.inbox.init()
 	n.props.init(n)
 	n.disk.Store(&Disk{Room: spaceUnknown})
@@ -150,9 +150,9 @@ func (n *Node) path(elem ...string) string {
 	return n.fs.PathJoin(append([]string{n.cfg.Dir}, elem...)...)
 }
 
-// Run runs the node until ctx ends. A node whose disk fails leaves raft, but
-// Run stays, so that the reason can be seen; it returns ctx's error or what
-// ended the links. The node cannot be run again.
+// Run runs the node until ctx is done. If the disk fails, the node leaves raft, but Run continues
+// so that the status can show the reason. Run returns ctx's error or the error that stopped the
+// mesh. A node can be run only once.
 func (n *Node) Run(ctx context.Context) error {
 	defer close(n.stopped)
 	defer context.AfterFunc(ctx, n.stop)()
@@ -189,9 +189,9 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// closeBehind waits for the writer and closes the log. A writer that hangs in
-// the disk of a failed node is not waited for: the process should be able to
-// end, and nobody counts on what it writes any more.
+// closeAfterWriter waits for the writer and closes the log. It waits only briefly if the node has
+// failed: the writer may hang in the disk, the process must be able to exit, and nothing depends on
+// those writes.
 func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 	timeout := time.NewTimer(n.cfg.Limits.AppendDead)
 	defer timeout.Stop()
@@ -205,14 +205,14 @@ func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 		}
 		n.release()
 	case <-timeout.C:
-		n.log.Error("The disk still hangs; the log is left as it is")
+		n.log.Error("The disk still hangs; stopping without closing the log")
 	}
 }
 
 func (n *Node) release() {
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
-			n.log.Warn("Closing the log", "error", err)
+			n.log.Warn("Cannot close the log", "error", err)
 		}
 	}
 	if n.lock != nil {
@@ -232,15 +232,15 @@ func (n *Node) do(f func(*loop) error) error {
 	}
 }
 
-// reply answers a caller when the turn is over. done has room for it.
+// reply sends err to done at the end of the turn. done must be buffered.
 func (l *loop) reply(done chan<- error, err error) {
 	l.replies = append(l.replies, func() { done <- err })
 }
 
-// Address returns where this node's links listen, as the others should dial it.
+// Address returns the replication address that other nodes should dial.
 func (n *Node) Address() string { return n.address }
 
-// Entry returns the data of a committed entry. It is not changed by the caller.
+// Entry returns the data of a committed entry. The caller must not modify it.
 func (n *Node) Entry(i wal.Index) ([]byte, error) {
 	es, err := n.wal.Entries(i, i+1, 0)
 	if err != nil {
@@ -249,13 +249,13 @@ func (n *Node) Entry(i wal.Index) ([]byte, error) {
 	return es[0].Data, nil
 }
 
-// Forget makes a follower forget its leader. It has no effect while this node
-// has promised the leader its lease, see lease.go.
+// Forget makes a follower forget its leader. It has no effect while the leader's lease depends on
+// this node; see lease.go.
 func (n *Node) Forget() { n.inbox.call(func(l *loop) { l.forget() }) }
 
-// Stand makes a node forget its leader and ask for votes. A wrong candidacy is
-// harmless: the others are asked whether they would vote, first.
+// Stand makes the node forget its leader and start an election. An unnecessary call is harmless,
+// because the election begins with a pre-vote.
 func (n *Node) Stand() { n.inbox.call(func(l *loop) { l.campaign() }) }
 
-// Table returns the seats of the cluster as of what is applied; nil before.
+// Table returns the applied seat table, or nil if the node belongs to no cluster.
 func (n *Node) Table() *seat.Table { return n.Status().Table }

@@ -18,27 +18,28 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// dirStaging holds the snapshot that is being received; kept, so that a transfer can go on.
+// dirStaging holds the snapshot that is being received. It survives restarts, so that a transfer
+// can resume.
 const dirStaging = "staging"
 
-// start is what raft begins with.
+// startState is the state from which raft starts.
 type startState struct {
 	applied         wal.Index
-	table           *seat.Table // nil: no cluster yet
+	table           *seat.Table // nil if the node belongs to no cluster
 	conf            *pb.ConfState
-	recoveryPending bool     // table and conf are not in the state yet
-	chosen          bool     // a person decided that this node goes on with what it has, see rescue.go
-	served          bool     // … and it has served since
-	yielded         bool     // … or it has seen another such node serve
-	former          [16]byte // the cluster that its store is from
+	recoveryPending bool     // table and conf are not yet stored in the Machine
+	chosen          bool     // an operator chose this node's store for a recovery; see recover_force.go
+	served          bool     // the chosen node has served since the recovery
+	yielded         bool     // the chosen node saw another recovered node serve
+	former          [16]byte // the cluster that the recovered store came from
 }
 
-// self is this node's identity, and what it remembers of others'.
+// self holds this node's identity and the incarnations of its peers.
 type self struct {
 	mu       sync.Mutex
 	identity seat.Identity
-	orphaned bool     // no member of a cluster, but the Machine has the state of one
-	former   [16]byte // which one that is; zero: not known
+	orphaned bool     // the node is not a member, but has data from a cluster
+	former   [16]byte // the cluster of the orphaned data; zero if unknown
 	seen     map[ID]uint64
 }
 
@@ -50,10 +51,10 @@ func (s *self) get() seat.Identity {
 
 func (s *self) id() ID { return ID(s.get().ID) }
 
-// recover finds out what an earlier run left: nothing, a member of a cluster,
-// an unfinished founding or installation, or one that may have forgotten what
-// it acknowledged. The last never speaks under its old identity again: it keeps
-// its files, takes a new identity, and is caught up like an empty node [M4].
+// loadState examines the files of an earlier run. It finds an empty directory, a cluster member, an
+// unfinished bootstrap or snapshot installation, or a node that may have lost acknowledged entries.
+// In the last case the node must never use its old identity again. It keeps its files, takes a new
+// identity, and catches up like an empty node [M4].
 func (n *Node) loadState() (startState, error) {
 	if err := n.fs.RemoveAll(n.path(storedir.Snapshot)); err != nil {
 		return startState{}, err
@@ -67,7 +68,7 @@ func (n *Node) loadState() (startState, error) {
 	s, err := n.openMember()
 	var lost *lostLogError
 	if errors.As(err, &lost) {
-		n.log.Error("This node may have forgotten what it acknowledged: it keeps its files, takes a new identity and will be caught up", "reason", lost.reason, "identity", idText(n.self.id()))
+		n.log.Error("This node may have lost acknowledged entries: it keeps its files, takes a new identity and will resynchronize from the master", "reason", lost.reason, "identity", idText(n.self.id()))
 		s, err = n.resetIdentity()
 	}
 	if err == nil {
@@ -75,14 +76,14 @@ func (n *Node) loadState() (startState, error) {
 		index, _, membership := n.cfg.Machine.Applied()
 		n.self.orphaned = s.table == nil && (index > 0 || LostLog(n.fs, n.cfg.Dir) != "")
 		if n.self.orphaned && index > 0 {
-			n.self.former, _ = ClusterOf(membership) // what is damaged is of no use, either
+			n.self.former, _ = ClusterOf(membership) // a damaged membership leaves the cluster unknown
 		}
 		n.self.mu.Unlock()
 	}
 	return s, err
 }
 
-// amnesia is why a node may not go on under its identity.
+// lostLogError explains why a node must not continue under its identity.
 type lostLogError struct{ reason string }
 
 func (a *lostLogError) Error() string { return "acknowledged entries may be lost: " + a.reason }
@@ -91,7 +92,7 @@ func lostLogf(format string, args ...any) error {
 	return &lostLogError{fmt.Sprintf(format, args...)}
 }
 
-// openMember opens the log and checks it against identity and state.
+// openMember opens the log and checks it against the identity and the Machine's state.
 func (n *Node) openMember() (startState, error) {
 	log, err := n.openLog()
 	if errors.Is(err, wal.ErrCorrupt) {
@@ -112,7 +113,7 @@ func (n *Node) openMember() (startState, error) {
 	switch last := log.LastIndex(); {
 	case n.self.get().Cluster == [16]byte{}:
 		if last > 0 {
-			return startState{}, lostLogf("a log up to index %d without a cluster", last)
+			return startState{}, lostLogf("the log has entries up to index %d, but the node belongs to no cluster", last)
 		}
 		return startState{conf: &pb.ConfState{}}, nil
 	case last == 0 || raft.IsEmptyHardState(hardState(log.State())):
@@ -124,21 +125,21 @@ func (n *Node) openMember() (startState, error) {
 	return n.checkLog(index, term, membership)
 }
 
-// checkLog sees to it that the log goes on where the state ends.
+// checkLog checks that the log continues where the Machine's state ends.
 func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startState, error) {
 	if index == 0 {
 		return startState{}, lostLogf("the state is missing")
 	}
 	if t, err := n.wal.Term(index); err != nil || t != term {
-		return startState{}, lostLogf("the state is at index %d, term %d, and the log, from %d to %d, does not have it", index, term, n.wal.FirstIndex(), n.wal.LastIndex())
+		return startState{}, lostLogf("the state is at index %d, term %d, but the log (entries %d to %d) does not contain that entry", index, term, n.wal.FirstIndex(), n.wal.LastIndex())
 	}
 	conf, table, err := decodeMembership(membership)
 	if err != nil {
-		return startState{}, lostLogf("the membership in the state: %v", err)
+		return startState{}, lostLogf("membership in the state: %v", err)
 	}
 	s, err := n.applyRecovery(startState{applied: index, table: table, conf: conf})
 	if err == nil && !isMember(s.conf, n.self.id()) {
-		return startState{}, lostLogf("this identity was replaced")
+		return startState{}, lostLogf("this node was replaced by another member")
 	}
 	return s, err
 }
@@ -159,21 +160,20 @@ func hardState(st wal.State) *pb.HardState {
 	return &pb.HardState{Term: &st.Term, Vote: &st.Vote, Commit: &c}
 }
 
-// openLog opens the log. Where it is much longer than a segment, the files of
-// those that go are used again.
+// openLog opens the log. Segment files are recycled if the log is much larger than one segment.
 func (n *Node) openLog() (*wal.Log, error) {
 	l := n.cfg.Limits
 	return wal.Open(n.path(storedir.Log), wal.Options{FS: n.fs, SegmentSize: l.SegmentBytes, Recycle: l.LogBytes >= 4*l.SegmentBytes})
 }
 
-// reborn puts the log aside and makes a new identity. The new identity comes
-// last: until it is durable the old one finds its log missing, and is reborn.
+// resetIdentity moves the log aside and creates a new identity. The identity is written last. After
+// a crash before that point, the old identity finds its log missing, and the reset runs again.
 func (n *Node) resetIdentity() (startState, error) {
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
-			n.log.Warn("Closing the log", "error", err)
+			n.log.Warn("Cannot close the log", "error", err)
 		}
-		n.wal = nil // in case it cannot be opened anew
+		n.wal = nil // in case the new log cannot be opened
 	}
 	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, fileSucceeded} {
 		if err := n.moveAside(name); err != nil {
@@ -196,7 +196,7 @@ func (n *Node) resetIdentity() (startState, error) {
 	return startState{conf: &pb.ConfState{}}, nil
 }
 
-// aside renames a file or directory that is kept for a person to look at.
+// moveAside renames a file or directory to name.lost-N, so that an operator can inspect it.
 func (n *Node) moveAside(name string) error {
 	for i := 1; ; i++ {
 		to := n.path(fmt.Sprintf("%s.lost-%d", name, i))
@@ -211,13 +211,13 @@ func (n *Node) moveAside(name string) error {
 	}
 }
 
-// LostLog returns the last log with entries that a node has put aside in dir, because it was
-// damaged, and "" if there is none. It may have what is nowhere else.
+// LostLog returns the path of the latest non-empty log in dir that a node moved aside as damaged,
+// or "" if there is none. That log may contain the only copy of some entries.
 func LostLog(fs vfs.FS, dir string) string {
 	all := listMovedAside(fs, dir, storedir.Log)
 	for _, path := range slices.Backward(all) {
-		// A node that died before it had its new identity has put an empty one aside behind it.
-		// And there may be somebody else's directory of that name.
+		// Skip empty logs. A node that crashed before it saved its new identity also moves an empty
+		// log aside. An unrelated directory may have such a name, too.
 		if r, err := wal.Verify(fs, path); r.Entries > 0 || err != nil {
 			return path
 		}
@@ -225,7 +225,7 @@ func LostLog(fs vfs.FS, dir string) string {
 	return ""
 }
 
-// asides returns what was put aside under a name, the last one last.
+// listMovedAside returns the paths that moveAside created for name, oldest first.
 func listMovedAside(fs vfs.FS, dir, name string) (all []string) {
 	for i := 1; ; i++ {
 		path := fs.PathJoin(dir, fmt.Sprintf("%s.lost-%d", name, i))
@@ -238,8 +238,7 @@ func listMovedAside(fs vfs.FS, dir, name string) (all []string) {
 
 func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// openPeers reads the remembered incarnations. Without the file nothing is
-// remembered.
+// openPeers loads the saved incarnations of the peers. The file is optional.
 func (n *Node) openPeers() error {
 	n.incarnations.n = n
 	n.self.seen = make(map[ID]uint64)
@@ -259,8 +258,8 @@ func (n *Node) openPeers() error {
 	return nil
 }
 
-// savePeers writes the remembered incarnations. What cannot be written is
-// remembered until the process ends, so that is no reason to fail.
+// savePeers saves the incarnations of the peers. A write error does not fail the node, because the
+// incarnations stay in memory until the process exits.
 func (n *Node) savePeers() error {
 	n.self.mu.Lock()
 	var b []byte
@@ -270,7 +269,7 @@ func (n *Node) savePeers() error {
 	}
 	n.self.mu.Unlock()
 	if err := n.writeMeta(filePeers, b); err != nil {
-		n.log.Warn("The starts of other nodes are remembered until this process ends only", "error", err)
+		n.log.Warn("Cannot save the incarnations of the peers: they will be lost at the next restart", "error", err)
 	}
 	return nil
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// [M4] A node whose log is gone while its state is there never speaks under its
-// old identity again: under it the leader's heartbeat would carry a commit
-// index that it does not have, and raft would panic.
+// [M4] A node that has its state but has lost its log never uses its old identity again. Otherwise
+// the leader's heartbeat would carry a commit index beyond its log, and raft would panic.
 func TestLogIsGone(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
@@ -32,13 +31,13 @@ func TestLogIsGone(t *testing.T) {
 			t.Errorf("after losing its log: %+v", st)
 		}
 		if err := victim.node.Found(c.table(victim)); !errors.Is(err, ErrFounded) {
-			t.Errorf("a node with a store founds: %v", err)
+			t.Errorf("bootstrap of a node with a store: %v, want ErrFounded", err)
 		}
 	})
 }
 
-// [M4] The same for a log with damage below what was flushed: it is kept, not
-// skipped.
+// [M4] A node whose log is damaged in the flushed part also takes a new identity. The damaged log
+// is kept, and the damage is not skipped.
 func TestLogIsDamaged(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
@@ -52,7 +51,7 @@ func TestLogIsDamaged(t *testing.T) {
 		damage(t, victim)
 		victim.start()
 		if st := victim.node.Status(); st.ID == prev {
-			t.Error("goes on under its old identity")
+			t.Error("the node kept its old identity")
 		}
 		if _, err := victim.mem.Stat("/node/log.lost-1"); err != nil {
 			t.Errorf("the damaged log is not kept: %v", err)
@@ -60,8 +59,8 @@ func TestLogIsDamaged(t *testing.T) {
 	})
 }
 
-// What is left of a store may be the only copy. Empty nodes that have founded another cluster since do
-// not replace it.
+// Orphaned data may be the only copy. A cluster that empty nodes have bootstrapped since must not
+// overwrite it.
 func TestOrphanedStateIsNotReplaced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
@@ -91,33 +90,33 @@ func TestOrphanedStateIsNotReplaced(t *testing.T) {
 		}
 		master := c.leader()
 		kept.start()
-		c.eventually("the master says why there is no link", func() bool {
-			return strings.Contains(fmt.Sprint(master.node.Status().NoLinks), "what is left")
+		c.eventually("the master reports why it cannot connect", func() bool {
+			return strings.Contains(fmt.Sprint(master.node.Status().NoLinks), "leftover data")
 		})
 		<-time.After(20 * time.Second)
 		if st := kept.node.Status(); !st.Remains {
-			t.Errorf("another cluster has replaced what was left: %+v", st)
+			t.Errorf("another cluster overwrote the orphaned data: %+v", st)
 		}
 	})
 }
 
-// A node that dies while it takes a new identity finds an empty log at its next start, and puts
-// that aside, too. What may have the only copy of everything is the one before.
+// A node that crashes while it takes a new identity finds an empty log at its next start and moves
+// that aside too. LostLog must return the earlier log, which may be the only copy of the data.
 func TestLostLogHasEntries(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		if _, err := l.put(c.batch()); err != nil {
 			t.Fatal(err)
 		}
 		l.close()
-		if err := l.mem.Rename("/node/log", "/node/log.lost-1"); err != nil { // the first thing that it does
+		if err := l.mem.Rename("/node/log", "/node/log.lost-1"); err != nil { // the first step of resetIdentity
 			t.Fatal(err)
 		}
 		l.start()
 		if _, err := l.mem.Stat("/node/log.lost-2"); err != nil {
-			t.Errorf("no empty log was put aside: %v", err)
+			t.Errorf("no empty log was moved aside: %v", err)
 		}
 		if got := LostLog(l.mem, "/node"); got != "/node/log.lost-1" {
-			t.Errorf("the log to go on with is %q", got)
+			t.Errorf("LostLog returned %q", got)
 		}
 	})
 }
@@ -145,8 +144,8 @@ func damage(t *testing.T, h *host) {
 	}
 }
 
-// [M4] The commit index that a restart finds may be behind the state, because
-// it alone is never flushed. Unclamped, raft panics at the start.
+// [M4] After a restart the commit index may be behind the state, because it is never flushed on its
+// own. Without clamping, raft would panic at the start.
 func TestCommitIsClamped(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for l.toy.Low() != l.node.Status().LastIndex {

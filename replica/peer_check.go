@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// halfPatience is how long only one of two nodes reaches the other before a
-	// member is dialed where it says that it listens; as long again, and it is told.
+	// oneWayDelay is how long a peer may be connected in only one direction before this node dials
+	// the address in the peer's hello. A warning follows after twice this time.
 	oneWayDelay = 2 * time.Second
-	// mostBack bounds the addresses that are dialed though no configuration has them.
+	// maxLearnedAddrs limits the number of dialed addresses that are not in the configuration.
 	maxLearnedAddrs = 16
 )
 
-// reach is about nodes that are not linked as they should be: connections in one
-// direction only, and lists of nodes that differ.
+// peerCheck detects misconfigured peers: connections in only one direction, and settings that
+// differ between nodes.
 type peerCheck struct {
 	oneWay map[ID]oneWayPeer
-	warned map[string]bool // warnings that were given
+	warned map[string]bool // warnings already logged
 }
 
 type oneWayPeer struct {
@@ -29,7 +29,7 @@ type oneWayPeer struct {
 	warned bool
 }
 
-// SetAddresses says where to look for the other nodes.
+// SetAddresses sets the addresses at which this node dials its peers.
 func (n *Node) SetAddresses(addrs []string) {
 	n.mu.Lock()
 	n.mu.addrs = slices.Clone(addrs)
@@ -38,9 +38,9 @@ func (n *Node) SetAddresses(addrs []string) {
 	n.mesh.SetPeers(all)
 }
 
-// halves looks at peers with a connection in one direction only. A member of this
-// cluster may have moved, or be missing in this node's list: it is dialed where it
-// says that it listens. What does not end by that is for a person.
+// checkOneWay handles peers that are connected in only one direction. A member of this cluster may
+// have moved or be missing from this node's list, so it is dialed at the address in its hello. If
+// the problem persists, checkOneWay logs a warning for the operator.
 func (l *loop) checkOneWay() {
 	n, now, seen := l.n, link.Now(), make(map[ID]oneWayPeer)
 	look := func(p link.Hello, text string) {
@@ -60,13 +60,13 @@ func (l *loop) checkOneWay() {
 			n.dialBack(p.Address)
 		}
 		if n.dials(p.Address) {
-			look(p, "A node connects to this one and cannot be reached from here: look at its address, and at firewalls")
+			look(p, "A peer connects to this node, but this node cannot reach it: check the peer's address and the firewalls")
 		} else {
-			look(p, "A node connects to this one and is not in this node's list: give all nodes the same one")
+			look(p, "A peer connects to this node but is not in this node's list of peers: give all nodes the same list")
 		}
 	}
 	for _, p := range out {
-		look(p, "A node is reached and does not connect to this one: either its list lacks this node, or it cannot reach it at this node's own address")
+		look(p, "This node reaches a peer, but the peer does not connect back: either its list of peers lacks this node, or it cannot reach this node's address")
 	}
 	l.peerCheck.oneWay = seen
 }
@@ -88,11 +88,11 @@ func (n *Node) dialBack(addr string) {
 	}
 	addrs := n.mu.addrs
 	n.mu.Unlock()
-	n.log.Info("A member of this cluster is not where it was, or not in the list, and is dialed where it says that it is", "address", addr)
+	n.log.Info("A cluster member has moved or is not in the list of peers: dialing the address that it advertises", "address", addr)
 	n.SetAddresses(addrs)
 }
 
-// introduce tells a peer what has to be the same in the configuration of all nodes.
+// sendConfig sends a peer the settings that must be the same on all nodes.
 func (n *Node) sendConfig(to ID) {
 	if n.cfg.Broker != "" {
 		n.mesh.Send(to, link.Bulk, append([]byte{kindBroker}, n.cfg.Broker...))
@@ -102,34 +102,34 @@ func (n *Node) sendConfig(to ID) {
 	}
 }
 
-// heardList compares a peer's list of nodes with this node's. With names that
-// differ, nodes that are linked do not recognise each other.
+// checkPeerList compares a peer's list of nodes with this node's list. If the names differ,
+// connected nodes do not recognize each other as members.
 func (l *loop) checkPeerList(id ID, list string) {
 	own := l.n.cfg.Names
 	if len(own) == 0 || sameNames(own, strings.Split(list, ",")) {
 		return
 	}
 	seat := l.n.seatOf(id)
-	l.warnOnce(fmt.Sprintf("Node %s has another list of nodes (peers) than this one: %s there, %s here. Write the same on all nodes", seat, list, strings.Join(own, ",")))
+	l.warnOnce(fmt.Sprintf("Node %s has a different list of peers: it has %s, and this node has %s. Use the same list on all nodes", seat, list, strings.Join(own, ",")))
 }
 
-// heardBroker compares the names of the brokers. Clients see the master's, and at
-// ZooKeeper nodes of another name are another cluster.
+// checkBrokerName compares a peer's broker name with this node's. Clients see the master's name,
+// and in ZooKeeper a different name means a different cluster.
 func (l *loop) checkBrokerName(id ID, name string) {
 	if own := l.n.cfg.Broker; own != "" && own != name {
-		l.warnOnce(fmt.Sprintf("Node %s has brokerName %q, and this one %q. Write the same on all nodes", l.n.seatOf(id), name, own))
+		l.warnOnce(fmt.Sprintf("Node %s has brokerName %q, but this node has %q. Use the same name on all nodes", l.n.seatOf(id), name, own))
 	}
 }
 
-// heardSeat looks whether a peer was started for this node's place, as with a
-// configuration that was copied as it was.
+// checkSeatName warns if a peer has this node's member name, which happens when a configuration is
+// copied unchanged.
 func (l *loop) checkSeatName(p link.Hello) {
 	if p.Seat != "" && strings.EqualFold(p.Seat, l.n.cfg.Seat) {
-		l.warnOnce(fmt.Sprintf("The node at %s says that it is %s, as this one does. Give each its own self (--self), or hostname and bind", p.Address, p.Seat))
+		l.warnOnce(fmt.Sprintf("The node at %s has the same name as this node, %s. Give each node its own self (--self), or its own hostname and bind", p.Address, p.Seat))
 	}
 }
 
-// warnOnce logs a warning that was not given before.
+// warnOnce logs a warning unless the same text has already been logged.
 func (l *loop) warnOnce(text string) {
 	if !l.peerCheck.warned[text] && len(l.peerCheck.warned) < 1000 {
 		if l.peerCheck.warned == nil {
@@ -140,8 +140,7 @@ func (l *loop) warnOnce(text string) {
 	}
 }
 
-// sameNames reports whether two lists have the same names in any order. Host names
-// are the same in capitals.
+// sameNames reports whether two lists contain the same names, ignoring order and case.
 func sameNames(a, b []string) bool {
 	norm := func(names []string) []string {
 		out := make([]string, 0, len(names))

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// A node listens elsewhere after a restart, and the others have its old address in
-// their lists. It is a member, so they dial it where it is now.
+// A member restarts on a different port while the other nodes still list its old address. They dial
+// the address that it advertises.
 func TestMovedMember(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		moved := others(c, l)[0]
 		moved.close()
 		moved.tweak = func(cfg *Config) { cfg.Bind = moved.name + ":2" }
 		moved.start()
-		c.eventually("it follows again", func() bool { return moved.node.Status().Leader != 0 })
+		c.eventually("the moved node follows the leader", func() bool { return moved.node.Status().Leader != 0 })
 		c.converge()
-		c.eventually("the table has its address", func() bool {
+		c.eventually("the table has the new address", func() bool {
 			s := c.leader().node.Table().Seat(uint64(moved.node.Status().ID))
 			return s.Address == moved.name+":2"
 		})
 	})
 }
 
-// Lists that name the same machines in different words are told by each node, with
-// the other node and both lists. Capitals in host names make no difference.
+// If the lists of peers name the same machines differently, each node logs the other node and both
+// lists. Host names are compared without regard to case.
 func TestListsDiffer(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		lists := [][]string{{"h0", "h1", "h2"}, {"H2", "h0", "h1"}, {"h0", "localhost", "h2"}}
@@ -42,18 +42,18 @@ func TestListsDiffer(t *testing.T) {
 				if i == 2 || j == 2 {
 					want = 1
 				}
-				line := "Node " + o.name + " has another list of nodes (peers) than this one: " +
-					strings.Join(lists[j], ",") + " there, " + strings.Join(lists[i], ",") + " here"
+				line := "Node " + o.name + " has a different list of peers: it has " +
+					strings.Join(lists[j], ",") + ", and this node has " + strings.Join(lists[i], ",") + ". Use"
 				if got := h.lines.count(line); got != want {
-					t.Errorf("%s tells %d times, want %d: %s", h.name, got, want, line)
+					t.Errorf("%s logged %d times, want %d: %s", h.name, got, want, line)
 				}
 			}
 		}
 	})
 }
 
-// A node that was started with another one's configuration is told by both, and so
-// are names of the broker that differ.
+// If a node is started with another node's configuration, both log a warning. Different broker
+// names are logged too.
 func TestCopiedConfiguration(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i, h := range c.hosts {
@@ -69,17 +69,17 @@ func TestCopiedConfiguration(t *testing.T) {
 		}
 		<-time.After(time.Second)
 		for i, want := range []int{0, 1, 1} {
-			if got := c.hosts[i].lines.count("says that it is h1, as this one does"); got != want {
-				t.Errorf("h%d tells %d times of a second h1, want %d", i, got, want)
+			if got := c.hosts[i].lines.count("has the same name as this node, h1"); got != want {
+				t.Errorf("h%d logged the duplicate name h1 %d times, want %d", i, got, want)
 			}
 		}
 		if !c.hosts[0].lines.has("has brokerName") || !c.hosts[2].lines.has("has brokerName") {
-			t.Error("the names of the broker are not compared")
+			t.Error("the different broker names were not logged")
 		}
 	})
 }
 
-// An empty node that others do not list stays outside, and both sides say so.
+// An empty node that the others do not list cannot join, and both sides log why.
 func TestUnlistedNode(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		outside := c.hosts[2]
@@ -90,11 +90,11 @@ func TestUnlistedNode(t *testing.T) {
 			h.node.SetAddresses([]string{"h0:1", "h1:1"})
 		}
 		<-time.After(10 * time.Second)
-		if !c.hosts[0].lines.has("is not in this node's list") || !outside.lines.has("does not connect to this one") {
-			t.Error("nobody tells")
+		if !c.hosts[0].lines.has("is not in this node's list") || !outside.lines.has("does not connect back") {
+			t.Error("the warning is missing on at least one side")
 		}
 		if up := len(outside.node.up()); up != 0 {
-			t.Errorf("%d links to a node that nobody lists", up)
+			t.Errorf("%d links to an unlisted node", up)
 		}
 	})
 }

@@ -7,23 +7,22 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// slaves are the members that a leader serves, as operators read of them: each
-// is announced when its link comes up, when it has what the log had then, and
-// when it goes.
+// slaves writes ActiveMQ's log lines about the leader's slaves: when a slave connects, when it has
+// reached the index that the log had at that time, and when it disconnects.
 type slaves struct {
 	seen map[ID]*slaveProgress
 }
 
 type slaveProgress struct {
-	barrier   wal.Index // the log's end when it connected
+	barrier   wal.Index // the last index when the slave connected
 	announced bool
 	caughtUp  bool
 }
 
 func (s *slaves) init() { s.seen = make(map[ID]*slaveProgress) }
 
-// begin starts a reign: whoever has a link has connected. It is announced with the next
-// beat, when the node has told that it is the master, as ActiveMQ's log has it.
+// begin starts a term as leader and registers the connected slaves. They are logged at the next
+// tick, after the node has logged that it is the master, to match the order in ActiveMQ's log.
 func (s *slaves) begin(l *loop) {
 	clear(s.seen)
 	s.note(l)
@@ -52,7 +51,7 @@ func (s *slaves) announce(l *loop, id ID, line *slaveProgress) {
 	}
 }
 
-// look announces what changed.
+// logChanges logs the slaves that have connected or caught up.
 func (s *slaves) logChanges(l *loop) {
 	for id, match := range s.note(l) {
 		line := s.seen[id]
@@ -64,7 +63,7 @@ func (s *slaves) logChanges(l *loop) {
 	}
 }
 
-// note takes in who is there, and returns how far each is.
+// note registers the connected slaves and returns the match index of each.
 func (s *slaves) note(l *loop) map[ID]wal.Index {
 	if l.rn == nil {
 		return nil

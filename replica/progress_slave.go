@@ -8,25 +8,25 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// attachment is a slave's way to what its master had when it found it, as
-// operators read of it. When the log suffices no files move: the missing range
-// is "requested", and progress counts its bytes and segments, reckoned from the
-// mean size of the master's entries [S12].
+// attachment tracks a slave's progress toward the end of the master's log, as it was when the slave
+// found the master, and logs the progress in ActiveMQ's format. If the slave can catch up from the
+// log, no files are transferred. The missing range is then logged as "requested", and its bytes and
+// segments are estimated from the mean size of the master's entries [S12].
 type attachment struct {
 	master   ID
-	from     wal.Index // own end of the log when the master was found
-	target   wal.Index // the master's
-	bytes    int64     // of the range
-	known    bool      // the master has reported
+	from     wal.Index // this node's last index when it found the master
+	target   wal.Index // the master's last index at that time
+	bytes    int64     // estimated size of the missing range
+	known    bool      // the master has sent a report
 	attached bool
-	end      wal.Index     // of the master's log, by its last report
-	near     bool          // this node was no more than a report behind
-	loggedAt time.Duration // when progress was printed last
+	end      wal.Index     // the master's last index, from its latest report
+	near     bool          // this node has been at most one report behind
+	loggedAt time.Duration // when progress was last logged
 }
 
 const progressEvery = time.Second
 
-// follow begins anew with another leader.
+// reset restarts the tracking after a change of leader.
 func (a *attachment) reset(l *loop) {
 	if l.leader == 0 || l.leader == l.id {
 		*a = attachment{}
@@ -36,7 +36,7 @@ func (a *attachment) reset(l *loop) {
 	l.n.slave.Info("Attaching to master: tcp://" + l.n.addressOf(l.leader))
 }
 
-// reported takes the first report of the master as what has to be reached.
+// handleReport processes a report from the master. The first report sets the catch-up target.
 func (a *attachment) handleReport(l *loop, r report) {
 	if a.master != l.leader || r.Role != Leader {
 		return
@@ -48,7 +48,7 @@ func (a *attachment) handleReport(l *loop, r report) {
 	}
 	a.known, a.target, a.loggedAt = true, r.LastIndex, link.Now()
 	for _, first := range l.n.wal.Files() {
-		if first <= min(a.from+1, a.target) { // it has that file, and needs no more than the end
+		if first <= min(a.from+1, a.target) { // the slave has this file and needs at most its tail
 			l.n.slave.Info(fmt.Sprintf("Slave skipping download of: log/%016x.log", uint64(first)))
 		}
 	}
@@ -61,7 +61,7 @@ func (a *attachment) handleReport(l *loop, r report) {
 	l.n.slave.Info(fmt.Sprintf("Slave requested: log/%016x-%016x", uint64(a.from+1), uint64(a.target)))
 }
 
-// progress prints how far the slave is, and when it is there.
+// progress logs the slave's progress, and "Attached" once it has reached the target.
 func (a *attachment) progress(l *loop) {
 	if !a.known || a.attached || l.table == nil {
 		return
@@ -80,8 +80,8 @@ func (a *attachment) progress(l *loop) {
 	}
 }
 
-// behind returns why this node has not been near the end of its leader's log yet, empty
-// if it has. Without a leader nobody knows.
+// behindReason returns why this node has not yet come close to the end of the leader's log. It
+// returns "" if the node has caught up, or if there is no leader to compare with.
 func (l *loop) behindReason() string {
 	if l.leader == 0 || l.leaderTerm != nil {
 		return ""
@@ -91,13 +91,13 @@ func (l *loop) behindReason() string {
 	l.n.mu.Unlock()
 	switch {
 	case in.fetching:
-		return "this node receives a snapshot of its master"
+		return "this node is receiving a snapshot from the master"
 	case l.attach.near:
 		return ""
 	case in.lastError != "":
-		return "this node needs a snapshot of its master and cannot take it: " + in.lastError
+		return "this node needs a snapshot from the master but cannot receive it: " + in.lastError
 	}
-	return "this node is reading its master's log"
+	return "this node is catching up with the master's log"
 }
 
 func (a *attachment) logProgress(l *loop, at wal.Index) {
@@ -115,7 +115,7 @@ func (a *attachment) logProgress(l *loop, at wal.Index) {
 	l.n.slave.Info(progressText(int64(float64(a.bytes)*part), a.bytes, done, files))
 }
 
-// seatOf returns the name of the place that a peer was started for.
+// seatOf returns the seat name that a peer was started with.
 func (n *Node) seatOf(id ID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -125,7 +125,7 @@ func (n *Node) seatOf(id ID) string {
 	return ""
 }
 
-// addressOf returns where a peer's links listen.
+// addressOf returns a peer's replication address, or its ID if the address is unknown.
 func (n *Node) addressOf(id ID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,9 +12,9 @@ import (
 const (
 	entryFormat  = 1
 	entryHeader  = 17      // format, nonce, first sequence
-	maxEntry     = 1 << 20 // bytes of an entry's data [M10]
+	maxEntry     = 1 << 20 // maximum size of an entry's data in bytes [M10]
 	maxBatch     = maxEntry - entryHeader - binary.MaxVarintLen32
-	maxUnflushed = 2 // entries on their way to the disk; what comes meanwhile gathers in the next
+	maxUnflushed = 2 // entries waiting for a flush; further proposals accumulate for the next entry
 )
 
 type proposal struct {
@@ -22,41 +22,41 @@ type proposal struct {
 	done  func(any, error)
 }
 
-// Flying are the proposals of an entry that is in the log.
+// An inflightEntry holds the proposals of an entry that is in the log but not yet applied.
 type inflightEntry struct {
 	proposals []proposal
-	since     time.Duration // link.Now() when they were gathered for it
+	since     time.Duration // link.Now() when the entry was built
 }
 
-// A reign is one term of this node as leader, as its proposers see it. Their
-// proposals end in the order in which they came: applied in log order, then, at
-// the end of the reign, unknown for those in the log and refused for the rest.
+// A leaderTerm holds the proposals of one term in which this node leads. Proposals complete in the
+// order of their arrival. They are applied in log order. When the term ends, those in the log get
+// ErrUnknown and the rest get ErrRefused.
 type leaderTerm struct {
 	term  uint64
 	nonce uint64
 
 	// guarded by proposals.mu
-	waiting  []proposal      // not in the log
-	refused  []proposal      // taken from waiting, but raft would not have them
-	inflight []inflightEntry // in the log, one element an entry, not applied
-	first    uint64          // sequence of the first batch of flight[0]
-	next     uint64          // sequence of the next batch
-	bytes    int64           // data of the entries in flight
+	waiting  []proposal      // not yet in the log
+	refused  []proposal      // taken from waiting, but dropped by raft
+	inflight []inflightEntry // in the log but not applied, one element per entry
+	first    uint64          // sequence number of the first batch of inflight[0]
+	next     uint64          // sequence number of the next batch
+	bytes    int64           // total data size of the entries in flight
 
-	// loop's own
-	paused bool // a hand-over is under way: nothing enters the log
-	broken bool // raft dropped a proposal: nothing more enters the log
+	// owned by the loop
+	paused bool // a leadership transfer is in progress: append nothing
+	broken bool // raft dropped a proposal: append nothing more in this term
 }
 
-// proposals keeps the reigns. done functions are called by the applier's
-// goroutine, except for a refusal that has none to wait for.
+// proposals tracks the proposals of all leader terms. The applier goroutine calls the done
+// functions, except for a refusal that has no earlier proposal to wait for.
 type proposals struct {
 	node    *Node
 	mu      sync.Mutex
-	current *leaderTerm            // the present one, nil when not leading
-	last    *leaderTerm            // ended, but not all of its proposals are
-	nonces  map[uint64]*leaderTerm // those with proposals that have not ended
-	buf     []byte                 // loop's own: the entry in the making
+	current *leaderTerm            // nil if not leading
+	last    *leaderTerm            // an ended term that still has open proposals
+	nonces  map[uint64]*leaderTerm // terms with open proposals, by nonce
+	buf     []byte                 // the entry being built; owned by the loop
 }
 
 func (p *proposals) init(n *Node) {
@@ -64,20 +64,19 @@ func (p *proposals) init(n *Node) {
 	p.nonces = make(map[uint64]*leaderTerm)
 }
 
-// Propose puts batch into the log, together with others that wait. It never
-// blocks; done is called exactly once: with the result of Machine.Apply on the
-// apply goroutine, in the order of the proposals, or with ErrRefused or
-// ErrUnknown. batch belongs to the node until then. After a refusal in one
-// reign every later proposal of that reign is refused too.
+// Propose appends batch to the log, in one entry with other waiting batches. It never blocks. done
+// is called exactly once: either with the result of Machine.Apply, on the applier goroutine and in
+// proposal order, or with ErrRefused or ErrUnknown. The node owns batch until then. After one
+// proposal is refused, all later proposals of the same term are refused too.
 func (n *Node) Propose(batch []byte, done func(result any, err error)) {
 	n.ProposeIn(0, batch, done)
 }
 
-// ProposeIn is Propose for who serves in the reign of one term: in any other
-// reign of this node the batch is refused. A node may lead again before those
-// who served in its last reign have heard of its end; without the term their
-// later proposals would enter the log where earlier ones were refused [M11].
-// Term 0 is any.
+// ProposeIn is like Propose, but refuses the batch unless this node leads in the given term. Term 0
+// matches any term.
+//
+// A node can be re-elected before its callers notice that the previous term has ended. Without the
+// term, their later proposals would enter the log although earlier ones were refused [M11].
 func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err error)) {
 	if len(batch) > maxBatch {
 		done(nil, ErrTooLarge)
@@ -90,13 +89,13 @@ func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err er
 	n.inbox.poke()
 }
 
-// add queues q and reports whether somebody will end it.
+// add queues q. If it returns false, the caller must refuse q itself.
 func (p *proposals) add(term uint64, q proposal) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.current
 	if r == nil || term != 0 && r.term != term {
-		r = p.last // refused, but not before those ahead of it have ended
+		r = p.last // q will be refused, but only after the earlier proposals have completed
 	}
 	if r == nil {
 		return false
@@ -116,8 +115,8 @@ func (p *proposals) begin(term uint64) *leaderTerm {
 	return r
 }
 
-// end closes the reign. Its proposals are ended by the applier, behind what is
-// committed already.
+// end closes the term. The applier completes its proposals after the entries that are already
+// committed.
 func (p *proposals) end(r *leaderTerm) {
 	p.mu.Lock()
 	present := p.current == r
@@ -130,7 +129,7 @@ func (p *proposals) end(r *leaderTerm) {
 	}
 }
 
-// abort ends the present reign, if there is one, from any goroutine.
+// abort ends the current term, if any. It is safe for concurrent use.
 func (p *proposals) abort() {
 	p.mu.Lock()
 	r := p.current
@@ -140,8 +139,8 @@ func (p *proposals) abort() {
 	}
 }
 
-// gather builds the data of the next entry out of what waits; nil when nothing
-// does, or when enough is in flight. The slice is good until the next call.
+// gather builds the data of the next entry from the waiting proposals. It returns nil if there are
+// none, or if too many bytes are in flight. The result is valid until the next call.
 func (p *proposals) gather(r *leaderTerm) []byte {
 	p.mu.Lock()
 	if p.current != r || len(r.waiting) == 0 || r.bytes >= p.node.cfg.Limits.InFlightBytes {
@@ -181,7 +180,7 @@ func (p *proposals) gather(r *leaderTerm) []byte {
 	return p.buf
 }
 
-// drop takes back the entry that gather built last: raft would not have it.
+// drop undoes the last gather after raft has dropped the entry.
 func (p *proposals) drop(r *leaderTerm, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -191,8 +190,8 @@ func (p *proposals) drop(r *leaderTerm, size int) {
 	r.bytes -= int64(size)
 }
 
-// applied returns the proposals of an entry that is being applied, nil when it
-// is not of a reign of this process or the reign's proposals have ended.
+// applied removes and returns the proposals of an entry that is being applied. It returns nil if
+// another process proposed the entry, or if the term's proposals have already completed.
 func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -209,15 +208,15 @@ func (p *proposals) applied(nonce, first uint64, size int) []proposal {
 	return f.proposals
 }
 
-// idle reports whether nothing of r is in the log and not applied.
+// idle reports whether all of r's entries have been applied.
 func (p *proposals) idle(r *leaderTerm) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(r.inflight) == 0
 }
 
-// conclude ends what is left of r: unknown, then refused. Called by the
-// applier.
+// conclude fails the remaining proposals of r: first those in the log with ErrUnknown, then the
+// rest with ErrRefused. It runs on the applier goroutine.
 func (p *proposals) conclude(r *leaderTerm) {
 	p.mu.Lock()
 	inflight, refused := r.inflight, r.refused
@@ -244,7 +243,7 @@ func (p *proposals) conclude(r *leaderTerm) {
 	}
 }
 
-// finish ends everything, after all goroutines have ended.
+// finish fails all remaining proposals after the node's goroutines have exited.
 func (p *proposals) finish() {
 	p.mu.Lock()
 	p.current = nil

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// [M11] Who served in one reign of a node proposes nothing in the next, also
-// when the node leads again before that is known. Without the term "b", later
-// than the unknown "a" of the same connection, is in the log alone.
+// [M11] A caller from one term cannot propose in the next, even if the node is re-elected before
+// the caller notices. Without the term check, "b" would enter the log although the outcome of the
+// earlier "a" is unknown.
 func TestTermsDoNotMix(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
@@ -33,7 +33,7 @@ func TestTermsDoNotMix(t *testing.T) {
 	put(1, "c")
 	put(2, "d")
 	if n.props.gather(next) == nil {
-		t.Error("the reign's own proposal is not taken")
+		t.Error("the proposal of the current term was not gathered")
 	}
 	n.props.finish()
 	want := []string{"a: " + ErrUnknown.Error(), "b: " + ErrRefused.Error(), "c: " + ErrRefused.Error(), "d: " + ErrUnknown.Error()}
@@ -42,9 +42,9 @@ func TestTermsDoNotMix(t *testing.T) {
 	}
 }
 
-// A leader whose process stood still steps down before it takes anything more,
-// though nobody else could be elected meanwhile. Without loop.awake it takes
-// what lies unread in connections that their clients have given up.
+// A leader whose process was paused steps down before it accepts another proposal, even if no other
+// node was elected. Without loop.checkPause, it would accept stale requests from connections that
+// clients have abandoned.
 func TestPauseEndsLeadership(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		term := old.node.Status().Term
@@ -54,16 +54,16 @@ func TestPauseEndsLeadership(t *testing.T) {
 			l.n.ProposeIn(term, []byte("late"), func(_ any, err error) { outcome <- err })
 		})
 		if err := <-outcome; !errors.Is(err, ErrRefused) {
-			t.Errorf("taken after a standstill: %v", err)
+			t.Errorf("proposal after a pause: %v, want ErrRefused", err)
 		}
-		c.eventually("a new reign", func() bool { return c.leader().node.Status().Term > term })
+		c.eventually("a new term", func() bool { return c.leader().node.Status().Term > term })
 		<-time.After(time.Second)
 		c.converge()
 	})
 }
 
-// [M11] Leadership lost with proposals in flight: they are unknown, later ones
-// refused, all in order, each exactly once.
+// [M11] When leadership is lost, proposals in flight end with ErrUnknown and later ones with
+// ErrRefused. Each completes exactly once, in order.
 func TestOutcomes(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for _, h := range others(c, old) {
@@ -86,7 +86,7 @@ func TestOutcomes(t *testing.T) {
 		for k := range 40 {
 			o := <-got
 			if o.k != k {
-				t.Fatalf("outcome of %d came as the %dth", o.k, k)
+				t.Fatalf("proposal %d completed at position %d", o.k, k)
 			}
 			switch {
 			case errors.Is(o.err, ErrUnknown) && refused == 0:
@@ -107,8 +107,8 @@ func TestOutcomes(t *testing.T) {
 	})
 }
 
-// [M11] What comes after the end of a reign is refused behind those that are
-// unknown, not ahead of them.
+// [M11] Proposals that arrive after a term has ended are refused only after the earlier ones have
+// ended with ErrUnknown.
 func TestRefusalWaitsItsTurn(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
@@ -143,7 +143,7 @@ func TestRefusalWaitsItsTurn(t *testing.T) {
 	}
 }
 
-// What waits while an entry is flushed goes into one entry.
+// Proposals that arrive during a flush share one entry.
 func TestGroupCommit(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for _, h := range c.hosts {

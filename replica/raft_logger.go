@@ -6,7 +6,8 @@ import (
 	"log/slog"
 )
 
-// raftLogger sends what raft has to say where the debugging lines go.
+// raftLogger adapts slog to raft's logger interface. It logs raft's informational messages at debug
+// level.
 type raftLogger struct{ *slog.Logger }
 
 func (g raftLogger) Debug(v ...any)              { g.Logger.Debug(fmt.Sprint(v...)) }

@@ -11,32 +11,33 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// When a person has made a new cluster out of one store, the others may turn out not to be
-// lost. Two of them could elect a master, who would serve what was given up, beside the new
-// cluster. So a node that has started heeds a successor of its cluster: it neither stands nor
-// votes, and after a while leaves raft for good. Nodes that have had a leader for long do not
-// care: they were not lost, and the decision was wrong.
+// After an operator has recovered a new cluster from one store, the other stores may come back. Two
+// of them could elect a master and serve the abandoned data next to the new cluster. So a node that
+// has just started fences itself when it sees a successor of its cluster. It neither starts
+// elections nor votes, and after fenceAfter it leaves raft permanently. Nodes that have had a
+// leader for a long time ignore successors: their cluster was never lost, and the recovery was a
+// mistake.
 //
-// A node that is to go on alone says so in its hello, by being empty and of a cluster, and is
-// no successor before it serves.
+// A recovered node that has not served yet sends a hello with both Empty and a cluster ID. It does
+// not count as a successor until it serves.
 
 const (
-	// heedAfter is how long a node has to see a successor before it gives up.
+	// fenceAfter is how long a node must see a successor before it leaves raft permanently.
 	fenceAfter = 10 * time.Second
-	// settledAfter is how long a node has a leader before it heeds successors no more. It
-	// has tried all addresses by then.
+	// settledAfter is how long a node must have had a leader before it ignores successors. By then
+	// it has dialed every address.
 	settledAfter = 30 * time.Second
 )
 
-// ErrSucceeded is why a node takes no part whose cluster was given up.
-var ErrSucceeded = errors.New("a person gave this node's cluster up, and made another one out of one of its stores")
+// ErrSucceeded means that a node has left raft because a recovery replaced its cluster.
+var ErrSucceeded = errors.New("an operator replaced this node's cluster with a new cluster recovered from one of its stores")
 
 func (n *Node) errSucceeded() error {
-	return fmt.Errorf("%w: the messages in %s stay there and are not served. To have this node join the new cluster, stop it, move that directory away, and start it",
+	return fmt.Errorf("%w: the messages in %s are kept but not served. To add this node to the new cluster, stop it, move that directory away, and start it again",
 		ErrSucceeded, n.cfg.Dir)
 }
 
-// succeeded reports whether a node of a cluster is there that was made out of this one's.
+// succeeded reports whether a node is reachable whose cluster was recovered from the cluster own.
 func (r *refusals) succeeded(own [16]byte) bool {
 	for _, s := range r.foreign {
 		if s.current() && !s.peer.Empty && seat.Succeeds(s.peer.Cluster, own) {
@@ -46,14 +47,15 @@ func (r *refusals) succeeded(own [16]byte) bool {
 	return false
 }
 
-// meetsSuccessorOf reports whether a node is there that serves a cluster which was made out of former.
+// seesSuccessorOf reports whether a reachable node serves a cluster that was recovered from former.
 func (n *Node) seesSuccessorOf(former [16]byte) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.refusals.succeeded(former)
 }
 
-// meetsKin reports whether a node is there whose store goes back to the same cluster.
+// seesRelatedCluster reports whether a reachable node has a store that descends from the same
+// cluster as this node's store.
 func (n *Node) seesRelatedCluster() bool {
 	own := n.self.get().Cluster
 	n.mu.Lock()
@@ -66,7 +68,7 @@ func (n *Node) seesRelatedCluster() bool {
 	return false
 }
 
-// barredBySuccessor reports whether this node must leave the place to a successor.
+// fenced reports whether this node must stay out of elections because its cluster has a successor.
 func (l *loop) fenced() bool {
 	if l.table == nil || l.settled {
 		return false
@@ -75,13 +77,14 @@ func (l *loop) fenced() bool {
 	defer l.n.mu.Unlock()
 	for _, q := range l.n.mu.peers {
 		if q.up && q.report.Settled {
-			return false // this node restarts in a cluster that lives
+			return false // this node is restarting in a cluster that is still running
 		}
 	}
 	return l.n.mu.refusals.succeeded(l.table.Cluster)
 }
 
-// heed gives up when a successor has been there for long. That lasts.
+// checkSuccessor steps down when a successor appears, and retires the node permanently if the
+// successor stays for fenceAfter. It also tracks whether the node has settled.
 func (l *loop) checkSuccessor() {
 	now := link.Now()
 	switch {
@@ -104,14 +107,14 @@ func (l *loop) checkSuccessor() {
 	}
 }
 
-// retire takes the node out of raft, now and at each start.
+// retire removes the node from raft, now and at every later start.
 func (n *Node) retire() error {
 	err := n.writeMeta(fileSucceeded, nil)
 	n.fail(n.errSucceeded())
 	return err
 }
 
-// asksVote reports whether a message is a request that a node without a part ignores.
+// isVoteRequest reports whether m asks for a vote or pre-vote. A fenced node ignores such messages.
 func isVoteRequest(m *pb.Message) bool {
 	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgPreVote
 }

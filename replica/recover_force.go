@@ -12,14 +12,14 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A cluster that has lost a majority of its stores cannot confirm anything, and no
-// vote can change that. A person may decide that one of the stores that are left
-// goes on: it becomes that of a new cluster with one seat, with all that is in its
-// log. The other nodes of the old cluster are strangers to it. See succession.go for
-// what becomes of them.
+// A cluster that has lost a majority of its stores can neither confirm messages nor elect a leader.
+// An operator can then force a recovery from one surviving store. That store, with its whole log,
+// starts a new cluster with one voter. The other nodes of the old cluster cannot join it with their
+// data; see recover_fence.go.
 //
-// The file RESCUE says so. It has the new cluster's identity, 16 bytes, the former
-// one's, 16 bytes, 1 when the node has served since, and 1 when it has yielded.
+// A recoveryRecord is the content of the file RESCUE: the new cluster ID (16 bytes), the former
+// cluster ID (16 bytes), a byte that is 1 if the node has served since, and a byte that is 1 if it
+// has yielded.
 type recoveryRecord struct {
 	next, former [16]byte
 	served       bool
@@ -43,27 +43,30 @@ func (n *Node) writeRecovery(r recoveryRecord) error {
 }
 
 const (
-	// Unfinished is a file of a store that is still being made by a recovery. No node opens
+	// Unfinished is the marker file of a store that a recovery is still building. No node opens
 	// such a store.
 	Unfinished = "UNFINISHED"
 
-	// Restoring is a directory in that of a store which is being made from a backup.
+	// Restoring is a subdirectory of a store that is being restored from a backup.
 	Restoring = "restoring"
 
-	// Leaving is a directory in that of a store which is being put aside, with what is put aside already.
+	// Leaving is a subdirectory of a store that is being moved aside. It holds the parts that have
+	// already been moved.
 	Leaving = "leaving"
 
-	// Fresh stands behind a store's name in that of the store which a recovery makes beside it.
+	// Fresh is the suffix of the directory in which a recovery builds the new store, next to the
+	// old one.
 	Fresh = ".new"
-	// Ready is what Unfinished says there when that store is to take the other one's place.
+	// Ready is the content of the Unfinished file once the new store is ready to replace the old
+	// one.
 	Ready = "ready"
 )
 
-// Finished returns an error for a directory whose store is still being made or put aside, or whose
-// former store is away and the new one not in its place yet. Nothing in it may be opened.
+// Finished returns an error if the store in dir is incomplete and must not be opened: it is still
+// being built or moved aside, or the old store is gone and the new one is not yet in place.
 func Finished(fs vfs.FS, dir string) error {
 	if _, err := fs.Stat(fs.PathJoin(dir, Leaving)); err == nil {
-		return errors.New("a part of the store is put aside: quorate site follow was interrupted; repeat it")
+		return errors.New("the store is partly moved aside because quorate site follow was interrupted: run that command again")
 	}
 	_, err := fs.Stat(fs.PathJoin(dir, Unfinished))
 	unfinished := err == nil
@@ -73,17 +76,17 @@ func Finished(fs vfs.FS, dir string) error {
 		unfinished = unfinished || err == nil && string(phase) == Ready || restoring == nil
 	}
 	if unfinished {
-		return errors.New("the store is not finished: the command that makes it was interrupted; repeat it")
+		return errors.New("the store is incomplete because the command that creates it was interrupted: run that command again")
 	}
 	return nil
 }
 
-// ErrNoSurvivor is returned where this node cannot go on alone.
-var ErrNoSurvivor = errors.New("this node cannot go on without the others")
+// ErrNoSurvivor is returned when this node cannot safely continue as a single-node cluster.
+var ErrNoSurvivor = errors.New("this node cannot continue without the other nodes")
 
-// GoOn makes this node's store that of a new cluster from the next start, as Refound
-// does. It does so only if nothing that was confirmed can be missing here: with two
-// seats each confirmation was on both disks.
+// GoOn turns this node's store into a new single-voter cluster at the next start, like Refound. It
+// does so only if the store must contain every confirmed message. That is true in a cluster of two,
+// where every confirmation needs both disks.
 func (n *Node) GoOn() error {
 	st := n.Status()
 	switch {
@@ -92,20 +95,20 @@ func (n *Node) GoOn() error {
 	case st.Table == nil || !st.Founded:
 		return fmt.Errorf("%w: it has no store", ErrNoSurvivor)
 	case st.Table.Replicas != 2 || st.Joining != 0 || st.Role == Learner:
-		return fmt.Errorf("%w: something that was confirmed may be on other disks only", ErrNoSurvivor)
+		return fmt.Errorf("%w: confirmed messages may exist only on other nodes", ErrNoSurvivor)
 	}
 	former := st.Table.Cluster
 	return n.writeRecovery(recoveryRecord{next: seat.Successor(former, time.Now()), former: former})
 }
 
-// Choose says that this node, which ran alone, has the messages that the cluster is to
-// go on with. It serves at once, and takes in the others when they are empty.
+// Choose selects the store of this node, which ran standalone, as the data of the cluster. The node
+// serves at once and adds the other nodes when they are empty.
 func (n *Node) Choose() error {
 	return n.do(func(l *loop) error {
 		if !l.waitingToGrow() {
-			return errors.New("this node does not wait for a decision")
+			return errors.New("this node is not waiting for an operator's decision")
 		}
-		if l.yielded { // it serves when no other node of its line runs
+		if l.yielded { // the node will serve once no node of a related cluster is running
 			r := recoveryRecord{next: l.table.Cluster, former: l.former}
 			l.yielded, l.forced = false, true
 			n.writer.push(writeTask{call: func() error { return n.writeRecovery(r) }})
@@ -120,7 +123,8 @@ func (n *Node) Choose() error {
 	})
 }
 
-// rescued replaces the membership of the former cluster where a person decided so.
+// applyRecovery replaces the former cluster's membership if an operator has forced a recovery from
+// this store.
 func (n *Node) applyRecovery(s startState) (startState, error) {
 	r, err := n.readRecovery()
 	if err != nil || r == nil || s.table == nil {
@@ -133,7 +137,7 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 	}
 	ident := n.self.get()
 	if ident.Cluster != r.next && r.former != s.table.Cluster {
-		return s, nil // of an earlier life of this directory
+		return s, nil // the record is left over from an earlier use of this directory
 	}
 	ident.Cluster = r.next
 	if err := n.saveIdentity(ident); err != nil {
@@ -143,24 +147,26 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 	s.table = &seat.Table{Cluster: ident.Cluster, Replicas: 1, Version: s.table.Version + 1,
 		Seats: []seat.Seat{{Name: n.cfg.Seat, ID: ident.ID, Incarnation: ident.Incarnation}}}
 	s.recoveryPending, s.chosen, s.served = true, true, r.served
-	n.log.Warn("This node goes on alone, as a person decided", "cluster", fmt.Sprintf("%x", ident.Cluster))
+	n.log.Warn("Starting a new single-node cluster from this store, as requested by an operator", "cluster", fmt.Sprintf("%x", ident.Cluster))
 	return s, nil
 }
 
-// keepRescue puts the new membership into the log, and with it into the state.
+// commitRecovery proposes the recovered membership, so that it reaches the log and the Machine's
+// state.
 func (l *loop) commitRecovery() {
 	if l.recoveryPending && l.confProposed <= l.commit {
 		l.reconfigure(nextTable(l.table), change(pb.ConfChangeAddNode, uint64(l.id)))
 	}
 }
 
-// lookout is how long a node that is to go on alone looks for nodes of the former
-// cluster before it serves: they may live, and serve.
+// formerClusterWait is how long a recovered node looks for nodes of the former cluster before it
+// serves. Those nodes may still be running and serving.
 const formerClusterWait = 3 * time.Second
 
-// yield notes that another node was made from the same former cluster and already serves, as after a
-// restore on two nodes. That node has confirmed messages that this one lacks. So this one must not take
-// over when that one restarts: it waits for Choose, also after its own restart.
+// yield records that another node was recovered from the same former cluster and already serves,
+// for example after a restore on two nodes. The other node has confirmed messages that this node
+// lacks, so this node must not take over when the other restarts. It waits for Choose, even after
+// its own restart.
 func (l *loop) yield() {
 	if !l.chosen || l.served || l.yielded || l.forced || !l.n.seesSuccessorOf(l.former) {
 		return
@@ -170,8 +176,8 @@ func (l *loop) yield() {
 	l.n.writer.push(writeTask{call: func() error { return l.n.writeRecovery(r) }})
 }
 
-// serveAlone lets a node that a person chose serve, unless a node of the former
-// cluster is there. Later ones do not matter any more: they are told, and heed it.
+// serveAlone lets a recovered node serve, unless a node of the former cluster is reachable. Former
+// members that appear later see this cluster and fence themselves.
 func (l *loop) serveAlone() {
 	l.yield()
 	if !l.chosen || l.served || l.yielded || l.recoveryPending || l.leaderTerm == nil || l.hold != "" || link.Now()-l.electedAt < formerClusterWait || l.n.seesRelatedCluster() {

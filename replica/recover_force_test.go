@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// refound gives a stopped host's store a new cluster, as a person decides.
+// forceRecover starts a new cluster from a stopped host's store, as an operator would.
 func (c *cluster) forceRecover(h *host) {
 	c.t.Helper()
 	ident, err := seat.LoadIdentity(h.mem, "/node")
@@ -30,9 +30,8 @@ func (h *host) serves() bool {
 	return st.Role == Leader && !st.Alone && h.node.Leased()
 }
 
-// Two of three disks are lost. The third store has everything, and serves nobody
-// until a person decides that it goes on. Then it serves at once, and feeds the
-// others as they come.
+// Two of three disks are lost. The third store has all data but does not serve until an operator
+// forces a recovery. It then serves at once and adds the other nodes as they start.
 func TestRefoundAfterLostMajority(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 30 {
@@ -54,31 +53,30 @@ func TestRefoundAfterLostMajority(t *testing.T) {
 		}
 		<-time.After(20 * time.Second)
 		if kept.node.Leased() {
-			t.Error("one of three serves")
+			t.Error("a minority serves")
 		}
 		for _, h := range c.hosts {
 			h.close()
 		}
-		for range 2 { // a person repeats it
+		for range 2 { // the operator repeats the command
 			c.forceRecover(kept)
 		}
-		for range 3 { // the decision holds wherever it was interrupted
+		for range 3 { // the recovery survives a crash at any point
 			kept.start()
-			c.eventually("it serves alone", kept.serves)
+			c.eventually("the recovered node serves alone", kept.serves)
 			kept.kill(c.rng.IntN(101))
 		}
 		kept.start()
 		lost[0].start()
-		c.eventually("it feeds the first that comes", func() bool { return len(kept.node.Status().Learners) == 1 })
+		c.eventually("the first empty node is a learner", func() bool { return len(kept.node.Status().Learners) == 1 })
 		lost[1].start()
 		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 	})
 }
 
-// Two members of a cluster that was given up come back with their disks. They are a
-// majority of it, and yet they must not serve what was given up: not beside the new
-// cluster, and not when that is away.
+// Two members of a replaced cluster come back with their disks. They are a majority of that cluster
+// but must not serve its data, whether the new cluster is up or down.
 func TestFormerMembersAreFenced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -89,14 +87,14 @@ func TestFormerMembersAreFenced(t *testing.T) {
 		}
 		c.forceRecover(kept)
 		kept.start()
-		c.eventually("it serves alone", kept.serves)
-		separate := newChecker() // they may elect one of them before they see the successor
+		c.eventually("the recovered node serves alone", kept.serves)
+		separate := newChecker() // they may elect a leader before they see the successor
 		for _, h := range former {
 			h.ownChecker = separate
 			h.start()
 		}
 		for _, h := range former {
-			c.eventually("it gives up", func() bool { return errors.Is(h.node.Status().Failed, ErrSucceeded) })
+			c.eventually("the former member is fenced", func() bool { return errors.Is(h.node.Status().Failed, ErrSucceeded) })
 		}
 		kept.close()
 		for _, h := range former {
@@ -105,11 +103,11 @@ func TestFormerMembersAreFenced(t *testing.T) {
 		<-time.After(20 * time.Second)
 		for _, h := range former {
 			if h.node.Leased() {
-				t.Errorf("%s serves what was given up", h.name)
+				t.Errorf("%s serves the replaced cluster", h.name)
 			}
 		}
 		kept.start()
-		c.eventually("it serves again, though they are there", kept.serves)
+		c.eventually("the recovered node serves although the former members are up", kept.serves)
 		for _, h := range former {
 			h.close()
 			h.wipe()
@@ -121,8 +119,8 @@ func TestFormerMembersAreFenced(t *testing.T) {
 	})
 }
 
-// A person gives up a cluster that lives. The node that was to go on alone finds the
-// others and does not serve, and they do not care.
+// An operator forces a recovery although the cluster is still running. The recovered node finds the
+// other nodes and does not serve, and they are unaffected.
 func TestRecoveryWhileClusterRuns(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -132,7 +130,7 @@ func TestRecoveryWhileClusterRuns(t *testing.T) {
 		c.forceRecover(recovered)
 		recovered.ownChecker = newChecker()
 		recovered.start()
-		c.eventually("it leads its own log", func() bool { return recovered.node.Status().Role == Leader })
+		c.eventually("the recovered node leads its own log", func() bool { return recovered.node.Status().Role == Leader })
 		<-time.After(20 * time.Second)
 		if recovered.serves() {
 			t.Error("two clusters serve")
@@ -142,13 +140,13 @@ func TestRecoveryWhileClusterRuns(t *testing.T) {
 		defer recovered.close()
 		l = c.leader()
 		if _, err := l.put(c.batch()); err != nil {
-			t.Errorf("the cluster that lives: %v", err)
+			t.Errorf("put on the running cluster: %v", err)
 		}
 	})
 }
 
-// The same, but the line to the others is cut, and two clusters serve until it is whole again.
-// A member of the one that lives may restart then, and is not lost to it.
+// An operator forces a recovery during a network partition, so two clusters serve. After the
+// partition heals, a member of the original cluster can restart without being fenced.
 func TestRunningClusterIsNotFenced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -163,25 +161,25 @@ func TestRunningClusterIsNotFenced(t *testing.T) {
 		}
 		recovered.start()
 		defer recovered.close()
-		c.eventually("it serves alone", recovered.serves)
+		c.eventually("the recovered node serves alone", recovered.serves)
 		for _, h := range c.hosts {
 			c.net.Cut(h.name, recovered.name, false)
 		}
 		slave := others(c, l)[0]
 		slave.restart()
-		c.eventually("it sees the successor", func() bool { return len(slave.node.Status().Strangers) > 0 })
+		c.eventually("the restarted slave sees the successor", func() bool { return len(slave.node.Status().Strangers) > 0 })
 		<-time.After(2 * fenceAfter)
 		if err := slave.node.Status().Failed; err != nil {
 			t.Error(err)
 		}
 		if _, err := c.leader().put(c.batch()); err != nil {
-			t.Errorf("the cluster that lives: %v", err)
+			t.Errorf("put on the running cluster: %v", err)
 		}
 	})
 }
 
-// A person takes one store, and later, while its node is away, another one. When the first
-// is back there are two clusters that serve alone, and the later decision holds.
+// An operator recovers from one store, and later from another while the first node is down. When
+// the first node returns, there are two single-node clusters, and the later recovery wins.
 func TestLaterRecoveryWins(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -199,15 +197,15 @@ func TestLaterRecoveryWins(t *testing.T) {
 		second.start()
 		c.eventually("the second serves alone", second.serves)
 		first.start()
-		c.eventually("the first gives up", func() bool { return errors.Is(first.node.Status().Failed, ErrSucceeded) })
+		c.eventually("the first is fenced", func() bool { return errors.Is(first.node.Status().Failed, ErrSucceeded) })
 		if !second.serves() {
 			t.Error("the second does not serve any more")
 		}
 	})
 }
 
-// A second node is restored by mistake while the first one serves. It does not take over when the first
-// one is away, even after its own restart, until a person chooses it.
+// A second node is restored by mistake while the first serves. It does not take over when the first
+// is down, even after its own restart, until an operator chooses it.
 func TestSecondRestoreYields(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -239,7 +237,7 @@ func TestSecondRestoreYields(t *testing.T) {
 	})
 }
 
-// A node dies while it installs a snapshot, and its store is the one that is left.
+// The only surviving store belongs to a node that crashed while installing a snapshot.
 func TestRefoundWhileInstalling(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 30 {
@@ -262,12 +260,12 @@ func TestRefoundWhileInstalling(t *testing.T) {
 		}
 		c.forceRecover(kept)
 		kept.start()
-		c.eventually("it serves alone", kept.serves)
+		c.eventually("the recovered node serves alone", kept.serves)
 	})
 }
 
-// One of two disks is lost. The other has all that was confirmed, and goes on when a
-// person says that the first is not to be waited for.
+// One of two disks is lost. The other has all confirmed data and continues alone at an operator's
+// request.
 func TestGoOn(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.bootstrap()
@@ -282,15 +280,15 @@ func TestGoOn(t *testing.T) {
 		old := lost.mem.Cut(memdisk.Loss{})
 		lost.kill(0)
 		lost.wipe()
-		c.eventually("it stands still", func() bool { return !kept.node.Leased() })
+		c.eventually("the survivor has lost its lease", func() bool { return !kept.node.Leased() })
 		if err := kept.node.GoOn(); err != nil {
 			t.Fatal(err)
 		}
 		kept.restart()
-		c.eventually("it serves alone", kept.serves)
+		c.eventually("the survivor serves alone", kept.serves)
 		lost.mem = old
 		lost.start()
-		c.eventually("the old disk is no member", func() bool { return errors.Is(lost.node.Status().Failed, ErrSucceeded) })
+		c.eventually("the node with the old disk is fenced", func() bool { return errors.Is(lost.node.Status().Failed, ErrSucceeded) })
 		lost.close()
 		lost.wipe()
 		lost.start()
@@ -299,7 +297,7 @@ func TestGoOn(t *testing.T) {
 	})
 }
 
-// Three nodes may have confirmed what one of them does not have.
+// In a cluster of three, one node may lack confirmed data, so GoOn is refused.
 func TestGoOnOfThreeIsRefused(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		if err := l.node.GoOn(); !errors.Is(err, ErrNoSurvivor) {

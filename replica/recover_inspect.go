@@ -15,34 +15,34 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Position is a place in a cluster's log. Of two stores of a cluster the one with the
-// later term, then the higher index, has more.
+// A Position is a position in a cluster's log. Of two stores of one cluster, the one with the later
+// term, and then the higher index, is more up to date.
 type Position struct {
 	Term  uint64
 	Index wal.Index
 }
 
-// Less reports whether a store that ends at p has less than one that ends at q.
+// Less reports whether a store that ends at p is less up to date than a store that ends at q.
 func (p Position) Less(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
 
-// A Loss is how a node lost its last master: when that was, and how far the master's
-// log had got as far as the node was told.
+// A Loss records when a node lost its last master, and the last log position that the master had
+// reported.
 type Loss struct {
 	At     time.Time
 	Master Position
 }
 
-// A Survivor is a store that no node uses, as it tells of itself.
+// A Survivor describes a store that no node has open.
 type Survivor struct {
-	Identity seat.Identity // of no cluster where the node has put a damaged log aside
-	Loss     *Loss         // nil: not known
-	GivenUp  bool          // its node has seen another cluster that was made out of this one
-	Chosen   bool          // a person made it the store of a new cluster, which has not served yet
+	Identity seat.Identity // has no cluster if the node moved a damaged log aside
+	Loss     *Loss         // nil if unknown
+	GivenUp  bool          // the node has seen a cluster that was recovered from its own
+	Chosen   bool          // an operator recovered a new cluster from this store, and it has not served yet
 }
 
-// Survey reads what the store in dir tells of itself, and changes nothing.
+// Survey reads the metadata of the store in dir without modifying it.
 func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	ident, err := seat.LoadIdentity(fs, dir)
@@ -61,8 +61,8 @@ func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 	return s, nil
 }
 
-// SeatsOf returns the seats of the cluster whose store is in dir, as its log has them
-// last. membership is that of the Machine's state.
+// SeatsOf returns the latest seat table of the store in dir, including changes that are only in its
+// log. membership is the membership in the Machine's state.
 func SeatsOf(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership []byte) (*seat.Table, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	var t *seat.Table
@@ -92,19 +92,19 @@ func SeatsOf(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership []b
 		i += wal.Index(len(entries))
 	}
 	if t == nil {
-		return nil, fmt.Errorf("%s: the members of its cluster are not known", dir)
+		return nil, fmt.Errorf("%s: cannot determine the members of its cluster", dir)
 	}
 	return t, nil
 }
 
-// noteLoss keeps how far a master was that this node has lost, or leaves: if it never comes
-// back, a person wants to know what went with it.
+// noteLoss saves the log position of a master that this node has lost or is disconnecting from. If
+// the master never returns, the position shows an operator how much data is missing.
 func (n *Node) noteLoss(master ID) error {
 	n.mu.Lock()
 	q := n.mu.peers[master]
 	known := q != nil && q.reportedAt != 0
 	var r report
-	var at time.Time // when it was that far: it may have confirmed more before it was lost
+	var at time.Time // time of the report; the master may have confirmed more afterwards
 	if known {
 		r, at = q.report, time.Now().Add(q.reportedAt-link.Now())
 	}
@@ -115,7 +115,7 @@ func (n *Node) noteLoss(master ID) error {
 	b := binary.AppendUvarint(nil, uint64(at.UnixMilli()))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.LastTerm), uint64(r.LastIndex))
 	if err := n.writeMeta(fileLoss, b); err != nil {
-		n.log.Warn("It is not kept how far the lost master was", "error", err)
+		n.log.Warn("Cannot save the last log position of the lost master", "error", err)
 	}
 	return nil
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A store that was copied from a cluster becomes that of a new one in the way of a rescued
-// store, see rescue.go. It gets an identity of its own besides: the node that the copy is
-// from may still be there.
+// A restored copy of a store starts a new cluster in the same way as a forced recovery; see
+// recover_force.go. It also gets a new node identity, because the node that it was copied from may
+// still be running.
 
-// ClusterOf returns the cluster that a membership, as a Machine keeps it, is of.
+// ClusterOf returns the cluster ID in a membership that a Machine has stored.
 func ClusterOf(membership []byte) ([16]byte, error) {
 	_, table, err := decodeMembership(membership)
 	if err != nil {
@@ -24,12 +24,12 @@ func ClusterOf(membership []byte) ([16]byte, error) {
 	return table.Cluster, nil
 }
 
-// Refound makes the state and the log in dir, which are copies from the cluster old, those
-// of a new cluster, which goes on alone and takes in empty nodes. The directory has no
-// identity yet; that comes last, and decides.
+// Refound bootstraps a new cluster from the state and log in dir, which were copied from the
+// cluster old. The new cluster starts with one voter and adds empty nodes. dir must not have an
+// identity yet. The identity is written last and is the commit point.
 func Refound(fs vfs.FS, dir string, old [16]byte) error {
 	if _, err := seat.LoadIdentity(fs, dir); !isNotExist(err) {
-		return errors.Join(fmt.Errorf("%s has an identity: %w", dir, ErrFounded), err)
+		return errors.Join(fmt.Errorf("%s already has an identity: %w", dir, ErrFounded), err)
 	}
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	ident := seat.NewIdentity("")
@@ -40,9 +40,9 @@ func Refound(fs vfs.FS, dir string, old [16]byte) error {
 	return ident.Save(fs, dir)
 }
 
-// TakeFounding puts the founding record of the store in dir into a copy of it, also one that
-// its node has put aside together with a damaged log. A damaged one is left out: because of it
-// the new store's node would take its log for damaged, too.
+// TakeFounding copies the bootstrap record from the store in dir to the store copy in to. It also
+// finds a record that was moved aside with a damaged log. It skips a damaged record, which would
+// make the new node treat its log as damaged too.
 func TakeFounding(fs vfs.FS, dir, to string) error {
 	path := fs.PathJoin(dir, fileBootstrap)
 	if _, err := fs.Stat(path); isNotExist(err) {
@@ -62,8 +62,9 @@ func TakeFounding(fs vfs.FS, dir, to string) error {
 	return nil
 }
 
-// Founding returns where the log of the founder in dir begins, and the membership there; 0 if
-// the node was no founder. Its state may not be there yet.
+// Founding returns the bootstrap position and initial membership of the store in dir. The Machine's
+// state may not have reached that position yet. The index is 0 if the node did not take part in the
+// bootstrap.
 func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership []byte, err error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	b, err := n.readMeta(fileBootstrap)
@@ -72,17 +73,17 @@ func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership [
 	}
 	t, err := seat.Decode(b[1:])
 	if err != nil {
-		return 0, 0, nil, fmt.Errorf("founding record: %w", err)
+		return 0, 0, nil, fmt.Errorf("bootstrap record: %w", err)
 	}
 	_, membership = bootstrapMembership(t)
 	return bootstrapIndex, bootstrapTerm, membership, nil
 }
 
-// Committed returns committed entries from one on, as many as fit into maxBytes but at
-// least one, and the last that this node has applied. There are none above it.
+// Committed returns committed entries starting at from, up to maxBytes but at least one. It also
+// returns the last index that this node has applied. It returns no entries beyond that index.
 func (n *Node) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal.Index, err error) {
-	// What is committed may not be in the own log yet, or another entry in its place. What is
-	// applied is there.
+	// Use the applied index, not the commit index. A committed entry may not be in the local log
+	// yet, or the log may still have a conflicting entry at that index.
 	last, _, _ = n.cfg.Machine.Applied()
 	if from <= last {
 		es, err = n.wal.Entries(from, last+1, maxBytes)
@@ -90,9 +91,9 @@ func (n *Node) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal
 	return es, last, err
 }
 
-// KeepLog has the log above an entry kept for somebody who reads it now and then, as long
-// as it stays within Limits.LogBytes. Nobody reads it when above is the highest index.
+// KeepLog retains the entries after the given index for an occasional reader, as long as the log
+// stays within Limits.LogBytes. The maximum index value means that there is no reader.
 func (n *Node) KeepLog(above wal.Index) { n.retainAbove.Store(uint64(above)) }
 
-// TermOf returns the term of an entry that is in the log, or is the one before it.
+// TermOf returns the term of an entry in the log, or of the entry just before the first.
 func (n *Node) TermOf(i wal.Index) (uint64, error) { return n.wal.Term(i) }

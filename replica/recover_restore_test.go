@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A copy of a node's state and log founds a cluster of its own, which takes in empty nodes,
-// and which the node that it was copied from does not get into.
+// A copy of a node's state and log starts a new cluster. The new cluster adds empty nodes and
+// rejects members of the old cluster.
 func TestRefound(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 30 {
@@ -32,11 +32,11 @@ func TestRefound(t *testing.T) {
 		}
 		empty.wipe()
 		copied.start()
-		c.eventually("it leads", func() bool { return copied.node.Status().Role == Leader })
+		c.eventually("the restored node leads", func() bool { return copied.node.Status().Role == Leader })
 		empty.start()
 		c.eventually("the old member is refused", func() bool { return len(copied.node.Status().Strangers) > 0 })
 		if now := copied.node.Status().Table.Cluster; now == old {
-			t.Error("it is the old cluster")
+			t.Error("the restored node kept the old cluster ID")
 		}
 		l.kill(0)
 		l.wipe()
@@ -46,8 +46,8 @@ func TestRefound(t *testing.T) {
 	})
 }
 
-// A founding record that a node has put aside because it was damaged does not get into the new
-// store: its node would put everything aside again, at each start after a recovery.
+// A damaged bootstrap record that a node has moved aside is not copied into the new store.
+// Otherwise the node would move its log aside again after every recovery.
 func TestDamagedBootstrapRecordIsSkipped(t *testing.T) {
 	for name, damaged := range map[string]bool{"sound": false, "damaged": true} {
 		fs := vfs.NewMem()

@@ -6,8 +6,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Align has a log go on where the machine's state ends, if it does not have that entry. Then
-// the node died while it installed a snapshot, or its store was copied while it ran.
+// Align resets the log to continue after the Machine's state, if the log does not contain the
+// state's last entry. That happens if the node crashed while installing a snapshot, or if its store
+// was copied while it was running.
 func Align(l *wal.Log, m Machine) error {
 	index, term, _ := m.Applied()
 	if t, err := l.Term(index); index == 0 || err == nil && t == term {
@@ -16,12 +17,11 @@ func Align(l *wal.Log, m Machine) error {
 	return l.Reset(index, term)
 }
 
-// Replay applies the entries of a log above the machine's place, up to and with
-// the given one, as a node does that starts: to look at the state of a store
-// that no node has open.
+// Replay applies the entries after the Machine's position, up to and including upTo, as a starting
+// node would. It is used to inspect a store that no node has open.
 func Replay(l *wal.Log, m Machine, upTo wal.Index) error {
 	from, _, _ := m.Applied()
-	if from == 0 && l.FirstIndex() == bootstrapIndex+1 { // the founding itself is not in the log
+	if from == 0 && l.FirstIndex() == bootstrapIndex+1 { // the bootstrap has no log entry
 		m.Settle(bootstrapIndex, bootstrapTerm, nil)
 		from = bootstrapIndex
 	}

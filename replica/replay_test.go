@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A store that was copied while its node ran can have a state that its log does not reach.
-// The state counts then, and the log goes on behind it.
+// A store that was copied from a running node can have a state beyond the end of its log. The state
+// wins, and the log continues after it.
 func TestAlign(t *testing.T) {
 	log, err := wal.Open("/log", wal.Options{FS: memdisk.New()})
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// report is what a node tells the others of itself: every 200 ms, and at once
-// when its role or leader changes [M2].
+// report is the status that a node sends to its peers every 200 ms, and immediately when its role
+// or leader changes [M2].
 type report struct {
 	Seat, Address string
 	Role          Role
@@ -22,17 +22,17 @@ type report struct {
 	Weight        int
 	Unfit         string
 	Founded       bool
-	Keep          wal.Index // a leader's: what slaves still need of the log begins behind it
-	LogBytes      uint64    // size of the log, and how many entries it has
+	Keep          wal.Index // leader only: slaves still need the entries after this index
+	LogBytes      uint64    // size of the log; LogEntries is its number of entries
 	LogEntries    uint64
-	Coming        wal.Index // a leader's: what slaves that are catching up need begins behind it
-	Disk          Disk      // Room is -1 of a node that has failed
-	Reads         uint64    // see Config.Reads; 0 of a node that does not tell
-	Settled       bool      // see succession.go
+	Coming        wal.Index // leader only: slaves that are catching up need the entries after this index
+	Disk          Disk      // Room is -1 if the node has failed
+	Reads         uint64    // see Config.Reads; 0 if the node does not report it
+	Settled       bool      // see recover_fence.go
 	Serving       string    // see SetServing
 }
 
-// roomUnknown is the room of a node that does not tell it.
+// spaceUnknown is the Disk.Room of a node that does not report its free space.
 const spaceUnknown = math.MaxInt64
 
 const reportFormat = 1
@@ -51,7 +51,7 @@ func (r *report) encode() []byte {
 	for _, s := range [...]string{r.Seat, r.Address, r.Unfit} {
 		b = appendText(b, s)
 	}
-	// Released versions read no further.
+	// Released versions stop decoding here.
 	for _, v := range [...]uint64{uint64(r.Coming), uint64(max(r.Disk.Room, -1)) + 1, uint64(r.Disk.Used), r.Reads} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -122,7 +122,7 @@ func (l *loop) report() {
 	}
 }
 
-// reported takes in a peer's report.
+// handleReport records a peer's report.
 func (n *Node) handleReport(id ID, r report) {
 	n.mu.Lock()
 	q := n.peerLocked(id)
@@ -135,8 +135,9 @@ func (n *Node) handleReport(id ID, r report) {
 	n.inbox.call(func(l *loop) { l.handleLeaderReport(id, r) })
 }
 
-// heardReport takes a leader at its word that it leads no more: it never will
-// again in that term, so nobody needs to wait for it to fall silent.
+// handleLeaderReport processes a report from this node's leader. If the leader reports that it has
+// stepped down, the follower forgets it at once instead of waiting for a timeout. A node never
+// leads twice in one term.
 func (l *loop) handleLeaderReport(id ID, r report) {
 	if id != l.leader || l.rn == nil || l.leaderTerm != nil {
 		return
@@ -149,16 +150,16 @@ func (l *loop) handleLeaderReport(id ID, r report) {
 	}
 }
 
-// peer is what is known of another node.
+// peer is this node's record of another node.
 type peer struct {
 	hello      link.Hello
 	up         bool
 	since      time.Duration // link.Now() when up changed
 	report     report
 	reportedAt time.Duration
-	match      wal.Index  // while this node leads
-	behind     bool       // likewise
-	lag        lagTracker // likewise
+	match      wal.Index  // valid only while this node leads
+	behind     bool       // valid only while this node leads
+	lag        lagTracker // valid only while this node leads
 }
 
 func (n *Node) peerLocked(id ID) *peer {
@@ -170,7 +171,7 @@ func (n *Node) peerLocked(id ID) *peer {
 	return q
 }
 
-// up returns the peers with a whole link.
+// up returns the peers that are connected in both directions.
 func (n *Node) up() map[ID]bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// [M2] Reports travel over the links. Without them a driver ranks blindly.
+// [M2] Nodes exchange status reports. An election driver needs them to rank the candidates.
 func TestReports(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i, h := range c.hosts {
@@ -22,18 +22,18 @@ func TestReports(t *testing.T) {
 		for _, h := range others(c, l) {
 			for _, p := range h.node.Status().Peers {
 				if p.ID == st.ID && (p.LastIndex != st.LastIndex || p.LastTerm != st.LastTerm || !p.Unfit || p.Role != Leader || p.Leader != st.ID || p.Weight == 0) {
-					t.Errorf("%s knows of %s: %+v", h.name, l.name, p)
+					t.Errorf("%s has this status for %s: %+v", h.name, l.name, p)
 				}
 			}
 		}
 		<-time.After(6 * time.Second)
 		if u := l.node.Status().Unfit; u != "" {
-			t.Errorf("unfit for ever: %s", u)
+			t.Errorf("still not eligible for election: %s", u)
 		}
 	})
 }
 
-// [S12] Operators read of slaves that come, catch up and go.
+// [S12] The log shows when slaves connect, catch up and disconnect.
 func TestProgressLogLines(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		s := others(c, l)[0]
@@ -49,12 +49,12 @@ func TestProgressLogLines(t *testing.T) {
 		<-time.After(time.Second)
 		for _, line := range []string{"Slave has connected: " + id, "Slave has now caught up: " + id, "Slave has disconnected: " + id} {
 			if !l.lines.has(line) {
-				t.Errorf("the master does not say %q", line)
+				t.Errorf("the master did not log %q", line)
 			}
 		}
 		for _, line := range []string{"Attaching to master: tcp://" + l.name + ":1", "Slave requested: log/", "Attaching... Downloaded ", "msg=Attached"} {
 			if !s.lines.has(line) {
-				t.Errorf("the slave does not say %q", line)
+				t.Errorf("the slave did not log %q", line)
 			}
 		}
 	})

@@ -16,42 +16,44 @@ import (
 )
 
 const (
-	checkpointIdle  = 30 * time.Second // how long a checkpoint is kept when nobody needs it
-	checkpointRetry = 5 * time.Second  // between one that could not be made and the next
+	checkpointIdle  = 30 * time.Second // how long an unused checkpoint is kept
+	checkpointRetry = 5 * time.Second  // delay before a failed checkpoint is retried
 )
 
-// A checkpoint is a copy of the Machine's state that can be sent.
+// A checkpoint is a copy of the Machine's state that can be sent as a snapshot.
 type checkpoint struct {
 	dir       string
 	index     wal.Index
 	term      uint64
 	conf      *pb.ConfState
-	users     int           // transfers that read it
-	idle      time.Duration // link.Now() when it was made or last used
-	delivered bool          // everybody who was sent it has it: no log is kept for the next one
-	size      int64         // of its files
-	free      int64         // half of what the disk had free when it was made, 0 if that is not known
+	users     int           // number of transfers that read it
+	idle      time.Duration // link.Now() when it was created or last used
+	delivered bool          // all transfers succeeded, so no log is kept for a further transfer
+	size      int64         // total size of its files
+	free      int64         // half the free disk space when it was created; 0 if unknown
 }
 
-// checkpoints are the leader's; the loop owns them, the applier makes them.
+// checkpoints manages the leader's checkpoints. The loop owns them, and the applier creates them.
 type checkpoints struct {
 	n       *Node
 	current *checkpoint
-	old     []*checkpoint // superseded, but being read
+	old     []*checkpoint // superseded, but still being sent
 	wanted  bool
 	making  bool
-	next    time.Duration // link.Now() before which none is made
+	next    time.Duration // link.Now() before which no checkpoint is created
 	count   int
-	cancel  context.CancelFunc // ends the transfers of this reign
+	cancel  context.CancelFunc // cancels the transfers of this term
 	ctx     context.Context
 }
 
 func (s *checkpoints) init(n *Node) { s.n = n }
 
-// snapshot is raft's Storage.Snapshot: the checkpoint that is ready, if it is
-// not older than the last change of the configuration and the log goes on
-// behind it, with room for what comes while it travels; a learner ignores one that
-// does not know it [M7]. Else one is made.
+// snapshot implements raft's Storage.Snapshot. It returns the current checkpoint if that is usable,
+// and otherwise requests a new one.
+//
+// The checkpoint must not predate the last configuration change, because a learner ignores a
+// snapshot that does not list it [M7]. The log must also continue after the checkpoint, with enough
+// retention left for the entries that arrive during the transfer.
 func (l *loop) snapshot() (*pb.Snapshot, error) {
 	c := l.checkpoints.current
 	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || c.index+1 < l.n.wal.Tail(l.catchUpBytes()/2) {
@@ -63,8 +65,8 @@ func (l *loop) snapshot() (*pb.Snapshot, error) {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: &index, Term: &term}}, nil
 }
 
-// make has the applier make the checkpoint that raft asked for. It comes behind
-// everything that was handed out before, a change of the configuration included.
+// make has the applier create the checkpoint that raft requested. The task runs after all entries
+// already queued for the applier, including configuration changes.
 func (s *checkpoints) make() {
 	if !s.wanted || s.making || link.Now() < s.next {
 		return
@@ -78,8 +80,8 @@ func (s *checkpoints) make() {
 	}})
 }
 
-// checkpoint makes one, or leaves nothing of it behind: its files would keep the room of
-// tables that the Machine has given up, and the next one is tried soon.
+// checkpoint creates a checkpoint in dir. On failure it removes dir, because its files would pin
+// the space of tables that the Machine has deleted, and a retry follows soon.
 func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 	if err := n.failure(); err != nil {
 		return nil, err
@@ -104,7 +106,7 @@ func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 	return c, c.measure(n)
 }
 
-// measure finds out what the size of the snapshot and its disk allow.
+// measure records the checkpoint's size and the free disk space, which limit log retention.
 func (c *checkpoint) measure(n *Node) error {
 	files, err := n.listFiles(c.dir, "")
 	for _, f := range files {
@@ -120,7 +122,7 @@ func (s *checkpoints) made(l *loop, c *checkpoint, err error) {
 	s.making = false
 	if err != nil {
 		s.next = link.Now() + checkpointRetry
-		s.n.log.Warn("Snapshot cannot be made", "error", err)
+		s.n.log.Warn("Cannot create a snapshot", "error", err)
 		return
 	}
 	if s.current != nil {
@@ -130,7 +132,7 @@ func (s *checkpoints) made(l *loop, c *checkpoint, err error) {
 	s.expire()
 }
 
-// expire removes what nobody reads any more.
+// expire removes checkpoints that are unused and either superseded or idle.
 func (s *checkpoints) expire() {
 	kept := s.old[:0]
 	for _, c := range s.old {
@@ -150,13 +152,12 @@ func (s *checkpoints) expire() {
 func (s *checkpoints) remove(c *checkpoint) {
 	s.n.snapshotTasks.Go(func() {
 		if err := s.n.fs.RemoveAll(c.dir); err != nil {
-			s.n.log.Warn("Removing a snapshot", "dir", c.dir, "error", err)
+			s.n.log.Warn("Cannot remove a snapshot", "dir", c.dir, "error", err)
 		}
 	})
 }
 
-// needed returns the index from which the log is kept for slaves that are being sent
-// a snapshot, or will be at once.
+// needed returns the log retention index for slaves that are receiving a snapshot or are about to.
 func (s *checkpoints) needed() wal.Index {
 	low := noIndex
 	for _, c := range append([]*checkpoint{s.current}, s.old...) {
@@ -167,7 +168,7 @@ func (s *checkpoints) needed() wal.Index {
 	return low
 }
 
-// end stops the transfers of a reign.
+// end cancels the snapshot transfers of this term.
 func (s *checkpoints) end() {
 	if s.cancel != nil {
 		s.cancel()
@@ -175,8 +176,8 @@ func (s *checkpoints) end() {
 	}
 }
 
-// sendSnapshot sends the checkpoint of a MsgSnap on a connection of its own.
-// Every transfer ends with a word to raft.
+// sendSnapshot sends the checkpoint for a MsgSnap over a separate connection. The result of every
+// transfer is reported to raft.
 func (l *loop) sendSnapshot(m *pb.Message) {
 	to, c := ID(m.GetTo()), l.checkpoints.current
 	if c == nil || uint64(c.index) != m.GetSnapshot().GetMetadata().GetIndex() {
@@ -213,7 +214,7 @@ func (l *loop) snapshotSent(to ID, c *checkpoint, err error) {
 	} else {
 		delete(l.catchUp.snapshotIndex, to)
 		if errors.Is(err, errRefused) {
-			l.catchUp.size = 0 // it may be for good: its snapshot is not worth more of the disk
+			l.catchUp.size = 0 // the slave may keep refusing, so do not keep extra log for it
 		}
 		status = raft.SnapshotFailure
 	}

@@ -10,15 +10,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A fingerprint tells files apart.
+// A fingerprint is the SHA-256 hash of a file.
 type fingerprint [sha256.Size]byte
 
-// sums remembers the fingerprints of the files of snapshots while the process
-// lives, so that a transfer that is taken up again reads nothing twice. These files
-// are written once: name, size and time of the last change tell one from the next.
+// fingerprintCache caches the fingerprints of snapshot files in memory, so that a resumed transfer
+// does not read a file twice. Snapshot files are immutable, so name, size and modification time
+// identify a file.
 type fingerprintCache struct {
 	mu    sync.Mutex
-	known map[string]cachedFingerprint // by name within the snapshot
+	known map[string]cachedFingerprint // by file name within the snapshot
 }
 
 type cachedFingerprint struct {
@@ -51,7 +51,7 @@ func (s *fingerprintCache) remember(fs vfs.FS, path, name string, sum fingerprin
 	s.known[name] = cachedFingerprint{info.Size(), info.ModTime(), sum}
 }
 
-// keep forgets what no file of a snapshot is called.
+// keep drops all cache entries except those of the given files.
 func (s *fingerprintCache) keep(files []snapshotFile) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,10 +64,11 @@ func (s *fingerprintCache) keep(files []snapshotFile) {
 	}
 }
 
-// clear forgets everything: the disk may have other bytes than were written.
+// clear empties the cache. The files on disk may differ from the bytes that were written.
 func (s *fingerprintCache) clear() { s.keep(nil) }
 
-// fingerprint returns that of a file of a snapshot, which has the given name there.
+// fingerprint returns the fingerprint of the file at path. name is the file's name within the
+// snapshot.
 func (n *Node) fingerprint(path, name string) (fingerprint, error) {
 	if sum, ok := n.fingerprints.get(n.fs, path, name); ok {
 		return sum, nil

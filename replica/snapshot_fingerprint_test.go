@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A file that ends in its own CRC-32C, as META of a checkpoint does, has the same
-// one whatever it says. A slave that had META of a transfer that broke off then
-// kept it, put it beside a newer index, and failed at each start from there on.
+// A file that ends with its own CRC-32C, such as a checkpoint's META, has the same CRC whatever its
+// content. If fingerprints were CRCs, a slave would keep a stale META from an interrupted transfer
+// next to a newer index, and fail at every start.
 func TestFilesThatEndInTheirChecksum(t *testing.T) {
 	n := &Node{fs: vfs.NewMem()}
 	seen := map[fingerprint]string{}
@@ -31,7 +31,7 @@ func TestFilesThatEndInTheirChecksum(t *testing.T) {
 			t.Fatal(err)
 		}
 		if same, ok := seen[sum]; ok {
-			t.Errorf("%q passes for %q", text, same)
+			t.Errorf("%q has the same fingerprint as %q", text, same)
 		}
 		seen[sum] = text
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// offer gives raft the snapshot that is ready, as the word of the present leader:
-// what is in it was committed, so every later leader has it too, whoever sent it.
-// Without a leader it waits for the next one.
+// offer passes a prepared snapshot to raft as if the current leader had sent it. This is safe
+// whichever node sent it: a snapshot contains only committed entries, which every later leader has.
+// If there is no leader, the snapshot waits for the next one.
 func (l *loop) offer() {
 	m := l.offered
 	if m == nil || l.rn != nil && l.leader == 0 {
@@ -27,15 +27,14 @@ func (l *loop) offer() {
 		l.ready()
 	}
 	if !l.installing {
-		l.unstage() // raft has no use for it
+		l.unstage() // raft ignored the snapshot
 	}
 }
 
-// install switches state and log to the received snapshot; it runs on the
-// writer, so votes wait for it: what takes long was done by receiveSnapshot. The
-// marker comes first, then what was committed before is applied, then the
-// Machine switches by its pointer file, then the log. finishInstall goes on after
-// a crash between the two.
+// install switches the state and the log to a received snapshot. It runs on the writer goroutine
+// and delays votes, so receiveSnapshot has already done the slow work. install writes the marker
+// file, waits until earlier committed entries are applied, switches the Machine, and then resets
+// the log. finishInstall continues after a crash between the last two steps.
 func (n *Node) install(s *pb.Snapshot) error {
 	index, term := wal.Index(s.GetMetadata().GetIndex()), s.GetMetadata().GetTerm()
 	mark := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(index)), term)
@@ -58,7 +57,7 @@ func (n *Node) install(s *pb.Snapshot) error {
 	if err := n.finishInstall(); err != nil {
 		return err
 	}
-	n.mesh.UpdateSelf() // it may have entered the cluster with it
+	n.mesh.UpdateSelf() // the snapshot may have made this node a member
 	return n.announceInstalled(index)
 }
 
@@ -85,9 +84,9 @@ func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *seat.Table)
 	l.reportDue = true
 }
 
-// finishInstall makes log and identity follow the Machine if it stands where
-// the marker of an installation says, and removes the marker. A marker that it
-// does not match is of an installation that did not get to the Machine.
+// finishInstall updates the log and the identity if the Machine is at the position in the
+// installation marker, and removes the marker. If the positions differ, the installation stopped
+// before it switched the Machine.
 func (n *Node) finishInstall() error {
 	b, err := n.readMeta(fileInstall)
 	if errors.Is(err, errDamaged) {
@@ -109,7 +108,7 @@ func (n *Node) finishInstall() error {
 func (n *Node) followState(index wal.Index, term uint64, membership []byte) error {
 	_, table, err := decodeMembership(membership)
 	if err != nil {
-		return lostLogf("the membership in a snapshot: %v", err)
+		return lostLogf("membership in the snapshot: %v", err)
 	}
 	if t, err := n.wal.Term(index); err != nil || t != term {
 		if err := n.wal.Reset(index, term); err != nil {
@@ -129,10 +128,10 @@ func (n *Node) followState(index wal.Index, term uint64, membership []byte) erro
 		return nil
 	}
 	if r, err := n.readRecovery(); err != nil || r != nil && r.next == ident.Cluster {
-		return err // the state gets its new membership later, see rescue.go
+		return err // the state gets its new membership later; see recover_force.go
 	}
 	if ident.Cluster != [16]byte{} {
-		return fmt.Errorf("snapshot of cluster %x on a node of cluster %x", table.Cluster, ident.Cluster)
+		return fmt.Errorf("the snapshot is from cluster %x, but this node belongs to cluster %x", table.Cluster, ident.Cluster)
 	}
 	ident.Cluster = table.Cluster
 	n.self.mu.Lock()

@@ -20,17 +20,16 @@ import (
 )
 
 const (
-	// partSuffix marks a file of the staging directory that is not verified.
+	// partSuffix marks an unverified file in the staging directory.
 	partSuffix = ".part"
-	// flushEvery is how many bytes are received between two flushes. While it
-	// flushes, a node does not read, and the sender's patience is short.
+	// flushEvery is the number of bytes received between two flushes. A node does not read while it
+	// flushes, so each flush must finish within the sender's timeout.
 	flushEvery = 4 << 20
 )
 
-// receiveSnapshot receives a snapshot into the staging directory, has the Machine
-// prepare it, and offers it to raft. Until then this node does all that it did
-// before: it votes, and applies what is committed. Verified files of a transfer that
-// broke off are not sent again.
+// receiveSnapshot receives a snapshot into the staging directory, has the Machine prepare it, and
+// offers it to raft. Meanwhile the node keeps voting and applying committed entries. Verified files
+// from an interrupted transfer are not sent again.
 func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(n.stopping, func() { _ = conn.Close() })()
@@ -54,24 +53,24 @@ func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 		n.abortReceive(err)
 		return
 	}
-	n.inbox.call(func(l *loop) { l.offered = d.offer }) // the turn offers it
+	n.inbox.call(func(l *loop) { l.offered = d.offer }) // loop.turn passes it to raft
 }
 
-// giveUp ends the receiving of a snapshot that cannot be taken.
+// abortReceive ends a snapshot transfer that has failed or was refused.
 func (n *Node) abortReceive(err error) {
 	n.slave.Warn(fmt.Sprintf("Unexpected session error: %v", err))
 	if errors.Is(err, errNoSpace) || platform.Is(err, syscall.ENOSPC) {
-		n.clearStaging() // the log needs the room
+		n.clearStaging() // the log needs the space
 	}
 	n.releaseStaging(err)
 }
 
-// patience are files without a name that a slave claims to hold, which no sender has.
-// They are there to be sent slowly: enough for hours.
+// keepAlivePadding lists nameless files that the slave claims to have and that match no file of the
+// sender. It gives sendSlowly enough bytes to keep the connection alive for a long time.
 var keepAlivePadding = bytes.Repeat(appendText(appendText(nil, ""), string(make([]byte, sha256.Size))), 200)
 
-// refuse refuses a snapshot, and keeps its sender from trying again until a channel
-// is closed or a while has passed.
+// refuse rejects a snapshot. It delays the reply, and so the sender's next attempt, until the
+// channel is closed or retryAfter has passed.
 func (n *Node) refuse(s stream, reason string, until <-chan struct{}) {
 	b := appendText(nil, reason)
 	err := s.sendSlowly(len(b), func(put func([]byte)) error {
@@ -80,11 +79,11 @@ func (n *Node) refuse(s stream, reason string, until <-chan struct{}) {
 		return nil
 	})
 	if err != nil {
-		n.log.Debug("Refusing a snapshot", "error", err)
+		n.log.Debug("Cannot send a snapshot refusal", "error", err)
 	}
 }
 
-// pause waits for a time, a channel, or the end of the node.
+// pause waits until d has passed, the channel is closed, or the node stops.
 func (n *Node) pause(d time.Duration, until <-chan struct{}) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -95,9 +94,9 @@ func (n *Node) pause(d time.Duration, until <-chan struct{}) {
 	}
 }
 
-// prepare has the Machine prepare the snapshot in the staging directory, and tells
-// the master when it is ready to be installed: until then the master keeps the log
-// behind it. It does not matter whether the master is still there to hear it.
+// prepare has the Machine prepare the staged snapshot, and then notifies the master that the
+// snapshot is ready to install. Until then the master keeps the log entries that follow the
+// snapshot. A failure to notify the master is not an error.
 func (n *Node) prepare(s stream) error {
 	p, ok := n.cfg.Machine.(Preparer)
 	if !ok {
@@ -113,7 +112,7 @@ func (n *Node) prepare(s stream) error {
 		}
 		failed = fmt.Errorf("prepare the snapshot: %w", failed)
 		n.setReceiveError(failed)
-		n.fingerprints.clear() // perhaps the disk has other bytes than were written
+		n.fingerprints.clear() // the files on disk may differ from the bytes that were written
 		n.pause(retryAfter, nil)
 		return failed
 	})
@@ -121,25 +120,25 @@ func (n *Node) prepare(s stream) error {
 		return failed
 	}
 	if err != nil {
-		n.log.Debug("Confirming a snapshot", "error", err)
+		n.log.Debug("Cannot acknowledge a snapshot", "error", err)
 	}
 	return nil
 }
 
-// A download is one transfer on the slave's side.
+// A download is the slave's side of one snapshot transfer.
 type download struct {
 	n     *Node
 	s     stream
-	offer *pb.Message // for raft
+	offer *pb.Message // the MsgSnap for raft
 	files []snapshotFile
-	held  map[string]bool // files that an earlier transfer left, and are as long as they should be
-	bytes int64           // of all files
+	held  map[string]bool // files that are already staged and have the expected size
+	bytes int64           // total size of all files
 	done  int64
 	count int
 }
 
-// expect reads what is to come, and looks whether it can be taken. Without a download
-// there is nobody to be told of the error.
+// readManifest reads the snapshot's manifest and checks that the node can receive it. If the
+// returned download is nil, the error cannot be sent to the master.
 func (n *Node) readManifest(p link.Hello, s stream) (*download, error) {
 	head, err := s.receive()
 	if err != nil {
@@ -150,7 +149,7 @@ func (n *Node) readManifest(p link.Hello, s stream) (*download, error) {
 		return nil, err
 	}
 	if ID(m.GetTo()) != n.self.id() || ID(m.GetFrom()) != p.ID {
-		return nil, fmt.Errorf("snapshot from %s for %s", idText(ID(m.GetFrom())), idText(ID(m.GetTo())))
+		return nil, fmt.Errorf("misaddressed snapshot from %s to %s", idText(ID(m.GetFrom())), idText(ID(m.GetTo())))
 	}
 	n.slave.Info("Attaching to master: tcp://" + p.Address)
 	d := &download{n: n, s: s, offer: m, files: files, held: make(map[string]bool)}
@@ -171,14 +170,14 @@ func (d *download) fetch() error {
 	return d.sync()
 }
 
-// begin finds what an earlier transfer left, removes what does not belong, and looks
-// whether there is room for the rest.
+// begin keeps usable files from an earlier transfer, removes all others, and checks that there is
+// enough space for the missing files.
 func (d *download) begin() error {
 	n, fs, dir := d.n, d.n.fs, d.n.path(dirStaging)
 	n.mu.Lock()
 	n.mu.incoming.staged, n.mu.incoming.fetching = true, true
 	n.mu.Unlock()
-	n.inbox.call(func(l *loop) { l.attach.near = false }) // or the master would not send it
+	n.inbox.call(func(l *loop) { l.attach.near = false }) // otherwise the master would not send a snapshot
 	if err := fs.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
@@ -211,8 +210,8 @@ func (d *download) begin() error {
 	return n.checkSpace(missing)
 }
 
-// reply tells what is here already. To know the fingerprints all of it may have to
-// be read, which can take long: the answer leaves slowly.
+// reply sends the list of staged files. Computing their fingerprints can take a long time, so the
+// reply is sent slowly to keep the connection alive.
 func (d *download) reply() error {
 	size := len(appendText(nil, "")) + len(keepAlivePadding)
 	for name := range d.held {
@@ -228,7 +227,7 @@ func (d *download) reply() error {
 			put(appendText(nil, f.name))
 			sum, err := d.n.fingerprint(d.n.fs.PathJoin(d.n.path(dirStaging), f.name), f.name)
 			if err != nil {
-				sum = fingerprint{} // that of no file, so it is sent again
+				sum = fingerprint{} // matches no file, so the file is sent again
 			}
 			put(appendText(nil, string(sum[:])))
 			if err := d.n.stopping.Err(); err != nil {
@@ -239,7 +238,7 @@ func (d *download) reply() error {
 	})
 }
 
-// file receives one file, or learns that the one held is good.
+// file receives one file, unless the master confirms that the staged copy is identical.
 func (d *download) file(f snapshotFile) error {
 	record, err := d.s.receive()
 	if err != nil {
@@ -291,7 +290,7 @@ func (d *download) store(path string, size int64) (fingerprint, error) {
 		if _, err = io.ReadFull(d.s, b); err != nil {
 			break
 		}
-		_, _ = sum.Write(b) // before the file, which may change b
+		_, _ = sum.Write(b) // hash first: file.Write may modify b
 		_, err = file.Write(b)
 		left -= int64(len(b))
 		if waiting += len(b); waiting >= flushEvery && err == nil {
@@ -314,7 +313,7 @@ func progressText(done, of int64, files, ofFiles int) string {
 	return fmt.Sprintf("Attaching... Downloaded %.2f/%.2f kb and %d/%d files", float64(done)/1024, float64(of)/1024, files, ofFiles)
 }
 
-// sync makes the names durable.
+// sync flushes the directories that contain the received files.
 func (d *download) sync() error {
 	dirs := map[string]bool{d.n.path(dirStaging): true}
 	for _, f := range d.files {

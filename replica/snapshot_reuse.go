@@ -7,21 +7,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Nodes that apply the same log write many files with the same bytes, though under
-// other names. A slave that needs a snapshot links those that it has into the staging
-// directory: they are not sent, and take no room a second time.
+// Nodes that apply the same log write many identical files, although under different names. A slave
+// that needs a snapshot hard-links such files into the staging directory. They are not transferred
+// and use no extra space.
 
-// A mark makes it likely that two files of the same size are the same. It is made of
-// their ends, where a table has its own contents listed. Whether they are is told by
-// their fingerprints.
+// A tailHash is a hash of the end of a file, where a table has its index. Two files with the same
+// size and tailHash are probably identical. Their fingerprints decide.
 type tailHash [8]byte
 
 const (
-	tailHashBytes = 16 << 10 // of the end
-	minReuseBytes = 64 << 10 // shorter files are not worth it
+	tailHashBytes = 16 << 10 // bytes hashed at the end of a file
+	minReuseBytes = 64 << 10 // smaller files are not worth reusing
 )
 
-// markOf returns the mark of a file, zero for a short one.
+// tailHashOf returns the tailHash of a file, or zero if the file is too small to reuse.
 func tailHashOf(fs vfs.FS, path string, size int64) (tailHash, error) {
 	if size < minReuseBytes {
 		return tailHash{}, nil
@@ -36,7 +35,8 @@ func tailHashOf(fs vfs.FS, path string, size int64) (tailHash, error) {
 	return tailHash(sum[:len(tailHash{})]), errors.Join(err, f.Close())
 }
 
-// share links files of the present state that the snapshot seems to have as well.
+// reuseLocalFiles hard-links files of the current state that appear to be in the snapshot into the
+// staging directory.
 func (d *download) reuseLocalFiles() error {
 	p, ok := d.n.cfg.Machine.(Preparer)
 	if !ok {
@@ -63,7 +63,7 @@ func (d *download) reuseLocalFiles() error {
 	for _, path := range paths {
 		info, err := fs.Stat(path)
 		if err != nil || !sizes[info.Size()] {
-			continue // gone meanwhile, or another one
+			continue // deleted in the meantime, or not in the snapshot
 		}
 		tail, err := tailHashOf(fs, path, info.Size())
 		name, ok := wanted[kind{info.Size(), tail}]

@@ -18,25 +18,25 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A snapshot's way over its own connection. Records are length 4 | payload |
-// CRC-32C 4.
+// The snapshot protocol runs over a separate connection. A record is: length (4 bytes) | payload |
+// CRC-32C (4).
 //
 //	sender    record: format, term, from, to, index, term of index, ConfState, files (name, size),
-//	          marks of the files (8 bytes each; the first releases send none and read no further)
-//	receiver  record: refusal (empty: go on), files that it has already (name, SHA-256)
-//	sender    for each file: record: 1 when the receiver has it; else record: 0, then
-//	          its bytes, then record: SHA-256
-//	receiver  record: refusal (empty: held durably, and ready to be installed)
+//	          tail hashes (8 bytes each; the first releases neither send nor read them)
+//	receiver  record: refusal (empty to continue), files that it already has (name, SHA-256)
+//	sender    for each file: record: 1 if the receiver has the file; otherwise record: 0,
+//	          then the file's bytes, then record: SHA-256
+//	receiver  record: refusal (empty if the snapshot is durable and ready to install)
 //
-// Whoever reads a record is patient while its bytes come, and so are the released
-// versions. A receiver that takes long for an answer sends it slowly.
+// In all released versions, a reader does not time out while bytes keep arriving. A receiver that
+// needs a long time for a reply therefore sends it slowly.
 //
-// A CRC would not do for the files: one that ends in its own, as META of a
-// checkpoint does, has the same CRC whatever it says.
+// Files are compared by SHA-256, not by CRC. A file that ends with its own CRC, such as a
+// checkpoint's META, has the same CRC whatever its content.
 const (
 	streamSnapshot = "snapshot"
-	streamFormat   = 2                // 1 had CRCs of files
-	streamTimeout  = 10 * time.Second // without progress
+	streamFormat   = 2                // format 1 compared files by CRC
+	streamTimeout  = 10 * time.Second // maximum time without progress
 	streamBuffer   = 64 << 10
 	maxRecord      = 16 << 20
 	maxFiles       = 1 << 20
@@ -44,16 +44,16 @@ const (
 
 var (
 	errStream  = errors.New("malformed snapshot stream")
-	errRefused = errors.New("slave refuses the snapshot")
+	errRefused = errors.New("the slave refused the snapshot")
 )
 
 type snapshotFile struct {
 	name string
 	size int64
-	tail tailHash // zero: not known
+	tail tailHash // zero if unknown
 }
 
-// stream reads and writes records with a deadline that progress moves.
+// stream reads and writes records. Every read or write extends the deadline.
 type stream struct {
 	conn net.Conn
 }
@@ -76,9 +76,9 @@ func (s stream) send(payload []byte) error {
 	return err
 }
 
-// slowly sends a record of size bytes, which f puts together. Until f returns, a byte
-// of what it has put leaves now and then, which keeps the reader patient. After an
-// error of f the record is not complete.
+// sendSlowly sends a record of size bytes that f produces through put. While f runs, one byte of
+// its output is sent periodically, so that the reader does not time out. If f returns an error, the
+// record stays incomplete.
 func (s stream) sendSlowly(size int, f func(put func([]byte)) error) error {
 	var out struct {
 		sync.Mutex
@@ -108,7 +108,7 @@ func (s stream) sendSlowly(size int, f func(put func([]byte)) error) error {
 			b := out.b[:k]
 			out.b = out.b[k:]
 			out.Unlock()
-			_, _ = s.Write(b) // what is wrong shows at the end
+			_, _ = s.Write(b) // the final write reports any error
 		}
 	})
 	err := f(put)
@@ -140,7 +140,7 @@ func (s stream) receive() ([]byte, error) {
 	return b[:size], nil
 }
 
-// ship sends the checkpoint in dir to the receiver of m.
+// streamCheckpoint sends the checkpoint in dir to the recipient of m.
 func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) error {
 	files, err := n.listFiles(dir, "")
 	if err != nil {
@@ -182,7 +182,8 @@ func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) 
 	return err
 }
 
-// reply reads the receiver's word: an error when it refuses.
+// reply reads the receiver's reply and returns the files that it already has. A refusal is returned
+// as an error.
 func (s stream) reply() (map[string]fingerprint, error) {
 	b, err := s.receive()
 	if err != nil {
@@ -223,13 +224,13 @@ func (n *Node) streamFile(s stream, path string, f snapshotFile, held map[string
 		return err
 	}
 	if k != f.size {
-		return fmt.Errorf("file has %d bytes, %d were announced", k, f.size)
+		return fmt.Errorf("file has %d bytes, but the manifest lists %d", k, f.size)
 	}
 	n.fingerprints.remember(n.fs, path, f.name, fingerprint(sum.Sum(nil)))
 	return s.send(sum.Sum(nil))
 }
 
-// listFiles returns the files below dir, by name.
+// listFiles returns the files below dir, sorted by name.
 func (n *Node) listFiles(dir, prefix string) ([]snapshotFile, error) {
 	names, err := n.fs.List(dir)
 	if err != nil {
@@ -264,7 +265,7 @@ func encodeManifest(m *pb.Message, files []snapshotFile) []byte {
 	}
 	conf, err := proto.Marshal(meta.GetConfState())
 	if err != nil {
-		panic(err) // a message of numbers
+		panic(err) // cannot fail: the message contains only numbers
 	}
 	b = append(binary.AppendUvarint(b, uint64(len(conf))), conf...)
 	b = binary.AppendUvarint(b, uint64(len(files)))
@@ -274,7 +275,7 @@ func encodeManifest(m *pb.Message, files []snapshotFile) []byte {
 	return b
 }
 
-// decodeShipment returns the message for raft and the files that follow.
+// decodeManifest returns the MsgSnap for raft and the list of files that follow.
 func decodeManifest(b []byte) (*pb.Message, []snapshotFile, error) {
 	if len(b) == 0 || b[0] != streamFormat {
 		return nil, nil, errStream
@@ -308,7 +309,7 @@ func decodeManifest(b []byte) (*pb.Message, []snapshotFile, error) {
 	}, files, nil
 }
 
-// localName refuses names that lead out of the staging directory.
+// localName reports whether name is a safe file name inside the staging directory.
 func localName(name string) bool {
 	for part := range strings.SplitSeq(name, "/") {
 		if part == "" || part == "." || part == ".." || strings.ContainsAny(part, "\\\x00") || strings.HasSuffix(part, partSuffix) {

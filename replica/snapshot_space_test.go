@@ -7,12 +7,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// secretive is a file system that does not tell how much room it has.
+// noUsageFS is a file system that does not report its free space.
 type noUsageFS struct{ vfs.FS }
 
 func (noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
 
-// Snapshots are made and taken also where nobody tells how full the disk is.
+// Snapshots can be created and received even if the free disk space is unknown.
 func TestUnknownFreeSpace(t *testing.T) {
 	n := &Node{fs: noUsageFS{vfs.NewMem()}}
 	if err := n.checkSpace(1 << 50); err != nil {

@@ -8,16 +8,16 @@ import (
 	"github.com/quorate/quorate/durable"
 )
 
-// incoming is the snapshot that this node receives, if any.
+// incoming is the state of the snapshot that this node is receiving, if any.
 type incoming struct {
-	busy      chan struct{} // closed when the node is done with it; nil: there is none
-	lastError string        // why the last one could not be taken; empty: it could
-	fetching  bool          // it is on its way, or being prepared
-	staged    bool          // there may be files in the staging directory
+	busy      chan struct{} // closed when the staging directory is released; nil if it is free
+	lastError string        // why the last snapshot failed; empty if it succeeded
+	fetching  bool          // a snapshot is being received or prepared
+	staged    bool          // the staging directory may contain files
 }
 
-// receivingBegins claims the staging directory. When another snapshot has it, it
-// returns what is closed when that one is done with.
+// claimStaging claims the staging directory and returns nil. If the directory is in use, it returns
+// a channel that is closed on release.
 func (n *Node) claimStaging() (busy <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -28,8 +28,7 @@ func (n *Node) claimStaging() (busy <-chan struct{}) {
 	return nil
 }
 
-// receivingEnds gives the staging directory free. The error is why the snapshot was
-// not taken.
+// releaseStaging releases the staging directory. err is the reason why the snapshot failed, or nil.
 func (n *Node) releaseStaging(err error) {
 	n.setReceiveError(err)
 	n.mu.Lock()
@@ -41,7 +40,7 @@ func (n *Node) releaseStaging(err error) {
 	}
 }
 
-// troubled notes why a snapshot cannot be taken, nil if it can.
+// setReceiveError records why a snapshot cannot be received. A nil error clears the reason.
 func (n *Node) setReceiveError(err error) {
 	text := ""
 	if err != nil {
@@ -55,13 +54,13 @@ func (n *Node) setReceiveError(err error) {
 	}
 }
 
-// unstage ends the receiving of a snapshot that is installed, or of no use.
+// unstage cleans up after a snapshot that was installed or is not needed.
 func (l *loop) unstage() {
 	n := l.n
 	n.snapshotTasks.Go(func() {
 		if p, ok := n.cfg.Machine.(Preparer); ok {
 			if err := p.Abandon(); err != nil {
-				n.log.Warn("Giving up a snapshot that is not needed", "error", err)
+				n.log.Warn("Cannot discard a snapshot that is not needed", "error", err)
 			}
 		}
 		n.clearStaging()
@@ -69,8 +68,8 @@ func (l *loop) unstage() {
 	})
 }
 
-// tidy removes what a transfer has left that is not taken up again: this node has
-// caught up without it, or leads.
+// removeStaleStaging removes the files of an interrupted transfer that will not resume, because
+// this node has caught up from the log or has become leader.
 func (l *loop) removeStaleStaging() {
 	n := l.n
 	if l.leaderTerm == nil && !l.attach.near {
@@ -87,11 +86,11 @@ func (l *loop) removeStaleStaging() {
 	}
 }
 
-// clearStaging removes the staging directory, which the caller has claimed.
+// clearStaging removes the staging directory. The caller must have claimed it.
 func (n *Node) clearStaging() {
 	err := n.fs.RemoveAll(n.path(dirStaging))
 	if err != nil {
-		n.log.Warn("Removing a received snapshot", "error", err)
+		n.log.Warn("Cannot remove a received snapshot", "error", err)
 	}
 	n.fingerprints.clear()
 	n.mu.Lock()
@@ -99,20 +98,21 @@ func (n *Node) clearStaging() {
 	n.mu.incoming.staged = err != nil
 }
 
-// errNoRoom is why a node refuses a snapshot that its disk cannot take.
-var errNoSpace = errors.New("no room for the snapshot")
+// errNoSpace means that a snapshot does not fit on the disk.
+var errNoSpace = errors.New("not enough disk space for the snapshot")
 
-// room gives an error when the disk cannot take so many more bytes, with what the
-// log needs meanwhile. Where the file system does not tell, there is room.
+// checkSpace returns an error unless the disk has space for the given number of bytes plus one log
+// segment. If the file system does not report its free space, the check passes.
 func (n *Node) checkSpace(bytes int64) error {
 	usage, known := durable.Room(n.fs, n.cfg.Dir)
 	need := uint64(bytes + n.cfg.Limits.SegmentBytes)
 	if !known || usage.AvailBytes >= need {
 		return nil
 	}
-	return fmt.Errorf("%w: %d MB are needed beside the present state, %d MB are free in %s",
+	return fmt.Errorf("%w: %d MB are needed in addition to the current state, but only %d MB are free in %s",
 		errNoSpace, need>>20, usage.AvailBytes>>20, n.cfg.Dir)
 }
 
-// retryAfter is how long a node puts off a master whose snapshot it cannot take.
+// retryAfter is how long a node delays the master's next attempt after it could not accept a
+// snapshot.
 const retryAfter = 30 * time.Second

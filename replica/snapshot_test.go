@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 )
 
-// [M6, M7] A new identity takes a seat: learner, snapshot closed at or above the
-// learner's own change, then one joint change. A snapshot from before the change
-// would be ignored by the learner, for ever.
+// [M6, M7] A new identity takes over a seat. It becomes a learner, receives a snapshot that
+// includes that change, and is promoted by one joint change. The learner would ignore an older
+// snapshot forever.
 func TestReplaceByNewIdentity(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 100 {
@@ -17,7 +17,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// A checkpoint from before the change is at hand.
+		// Create a checkpoint that predates the change.
 		_ = l.node.do(func(l *loop) error { l.checkpoints.wanted = true; return nil })
 		<-time.After(100 * time.Millisecond)
 		victim := others(c, l)[1]
@@ -25,7 +25,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 		victim.kill(0)
 		victim.wipe()
 		victim.start()
-		c.eventually("the new identity sits in its seat", func() bool {
+		c.eventually("the new identity holds the seat", func() bool {
 			t := l.node.Status().Table
 			for _, s := range t.Seats {
 				if s.Name == victim.name && ID(s.ID) == victim.node.Status().ID {
@@ -41,7 +41,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 		c.converge()
 		for _, line := range []string{"Slave requested: STATE", "Slave requested: sub/BIG", "2/2 files"} {
 			if !victim.lines.has(line) {
-				t.Errorf("the slave does not say %q", line)
+				t.Errorf("the slave did not log %q", line)
 			}
 		}
 		l.kill(0)
@@ -51,8 +51,7 @@ func TestReplaceByNewIdentity(t *testing.T) {
 	})
 }
 
-// [S12, M7] What an interrupted transfer left and is verified is not sent
-// again; what differs is.
+// [S12, M7] Verified files from an interrupted transfer are not sent again. Files that differ are.
 func TestSnapshotResumes(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		victim := others(c, l)[1]
@@ -73,14 +72,14 @@ func TestSnapshotResumes(t *testing.T) {
 		c.converge()
 		for _, line := range []string{"Slave skipping download of: sub/BIG", "Slave requested: STATE", "2/2 files"} {
 			if !victim.lines.has(line) {
-				t.Errorf("the slave does not say %q", line)
+				t.Errorf("the slave did not log %q", line)
 			}
 		}
 	})
 }
 
-// A transfer that breaks off is reported, and begun again: without the report
-// the slave stays in raft's snapshot state for ever [M7].
+// An interrupted transfer is reported to raft and restarted. Without the report, the slave would
+// stay in raft's snapshot state forever [M7].
 func TestSnapshotInterrupted(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		victim := others(c, l)[1]
@@ -99,8 +98,8 @@ func TestSnapshotInterrupted(t *testing.T) {
 	})
 }
 
-// A snapshot that cannot be made is not tried all the time, and leaves nothing on the disk,
-// which may be full because of it.
+// A failed snapshot is retried only after a delay. It leaves no files behind, because they may be
+// what filled the disk.
 func TestSnapshotCannotBeMade(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		l.toy.full.Store(true)
@@ -113,7 +112,7 @@ func TestSnapshotCannotBeMade(t *testing.T) {
 		if err != nil || len(left) > 1 {
 			t.Errorf("%d snapshots are left, %v", len(left), err)
 		}
-		if n := l.lines.count("Snapshot cannot be made"); n == 0 || n > 10 {
+		if n := l.lines.count("Cannot create a snapshot"); n == 0 || n > 10 {
 			t.Errorf("tried %d times in half a minute", n)
 		}
 		l.toy.full.Store(false)

@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Role of a node in the log's term.
+// Role is a node's raft role in the current term.
 type Role uint8
 
-// A Learner has no vote: it is being caught up, or no member of the cluster.
+// The roles. A Learner has no vote: it is catching up, or it is not a member.
 const (
 	Follower Role = iota
 	Candidate
@@ -30,65 +30,65 @@ func (r Role) String() string {
 	return [...]string{"follower", "candidate", "leader", "learner"}[r]
 }
 
-// Status is a copy of a node's state.
+// Status is a point-in-time copy of a node's state.
 type Status struct {
 	ID        ID
 	Seat      string
 	Role      Role
 	Term      uint64
-	Leader    ID // 0: none known
+	Leader    ID // 0 if unknown
 	LastIndex wal.Index
 	LastTerm  uint64
 	Commit    wal.Index
 	Applied   wal.Index
-	Table     *seat.Table // nil before the cluster is known; not to be changed
+	Table     *seat.Table // nil until the node belongs to a cluster; must not be modified
 	Peers     []PeerStatus
 	Failed    error  // why the node left raft
-	Behind    string // why this node has not been near the end of its leader's log yet; empty: it has
-	Unfit     string // why the node should not stand; empty: it may
-	Stuck     bool   // its disk has not answered for so long that a master would resign
-	Voting    bool   // a vote of its own, for itself or another, is on its way to the disk
-	Joining   ID     // has a seat, but the one before it still counts as well: until that is over no other disk may be lost
-	Founded   bool   // belongs to a cluster
-	Empty     bool   // has no store: it may found, or wait to be added
-	Remains   bool   // belongs to no cluster, and has what is left of a store
-	Alone     bool   // has the only seat of what is to be a cluster: it must not serve before the others are there
-	Chosen    bool   // with Alone: a person decided that this node goes on, and it looks for nodes of the former cluster
-	Succeeded bool   // another cluster was made out of this one, and this node must not stand
-	Held      bool   // with Alone: only what was said to Hold keeps it from growing
-	Resizing  string // while leading: why the seats are not as many as configured
-	Learners  []ID   // fed by the leader, and no voters yet
-	Refused   string // why the master gives this node no seat
-	Yielded   bool   // with Chosen: it has seen another node serve that was made from the same cluster, and waits for Choose
+	Behind    string // why this node has not yet caught up with the leader; empty if it has
+	Unfit     string // why the node is not eligible for election; empty if it is
+	Stuck     bool   // the current disk write has taken longer than Limits.AppendSlow
+	Voting    bool   // this node's vote, for itself or another node, is being flushed
+	Joining   ID     // voter added by an unfinished joint change; no other disk may be lost until it completes
+	Founded   bool   // the node belongs to a cluster
+	Empty     bool   // the node has no store: it may bootstrap, or wait to be added
+	Remains   bool   // the node belongs to no cluster but has orphaned data
+	Alone     bool   // the node is the only voter of a larger cluster and must not serve yet
+	Chosen    bool   // with Alone: an operator chose this node for a recovery, and it is looking for former members
+	Succeeded bool   // a recovery replaced this node's cluster, so it must not start an election
+	Held      bool   // with Alone: only Hold prevents the cluster from growing
+	Resizing  string // leader only: why the number of voters differs from the configuration
+	Learners  []ID   // nodes that receive the log but do not vote yet
+	Refused   string // why the master does not add this node to the cluster
+	Yielded   bool   // with Chosen: another node recovered from the same cluster has served, so this node waits for Choose
 	Strangers []Stranger
-	NoLinks   map[string]string // by address, why there is no link, where a person has to set something right
+	NoLinks   map[string]string // connection errors that an operator must fix, by address
 }
 
-// PeerStatus is what a node knows of another one.
+// PeerStatus is a node's view of another node.
 type PeerStatus struct {
 	ID        ID
 	Seat      string
 	Address   string
-	Up        bool          // links in both directions
-	Encrypted bool          // … which are over TLS
-	Heard     time.Duration // since its last valid byte
-	Reported  bool          // the fields below are known
+	Up        bool          // connected in both directions
+	Encrypted bool          // both connections use TLS
+	Heard     time.Duration // time since the last valid frame
+	Reported  bool          // the peer has sent a report, so the fields below are valid
 	LastTerm  uint64
 	LastIndex wal.Index
-	Match     wal.Index     // how far it is known to agree; only a leader knows
-	Behind    bool          // has not got near the end of the log since its link came up; only a leader knows
-	Late      time.Duration // since it last had all that the leader had; 0 when it has; only a leader knows
+	Match     wal.Index     // leader only: highest index known to be replicated to the peer
+	Behind    bool          // leader only: the peer has not come near the end of the log since it connected
+	Late      time.Duration // leader only: time since the peer last had the whole log; 0 if it has
 	Weight    int
 	Unfit     bool
 	WhyUnfit  string
-	Disk      Disk   // its Room is -1 when the node has failed
-	Reads     uint64 // the peer's Config.Reads; 0 of an earlier version, and until it has told since its links came up
+	Disk      Disk   // Room is -1 if the peer has failed
+	Reads     uint64 // the peer's Config.Reads; 0 for earlier versions, and until its first report on this connection
 	Role      Role
 	Term      uint64
 	Leader    ID
 	Founded   bool
-	Empty     bool   // has no store, as it said when the link was made
-	Serving   string // see SetServing; empty of an earlier version
+	Empty     bool   // the peer had no store when it connected
+	Serving   string // see SetServing; empty for earlier versions
 }
 
 // view is the part of Status that the loop publishes.
@@ -166,15 +166,16 @@ func (q *peer) status(id ID) PeerStatus {
 	return s
 }
 
-// Latencies returns how long the flushes of this node's log took, and how long the entries of this node as a leader
-// took from their way into the log until a majority had flushed them and they were applied here.
+// Latencies returns two histograms. flushes is the duration of this node's log flushes. commits is
+// the time from appending an entry as leader until a majority has flushed it and this node has
+// applied it.
 func (n *Node) Latencies() (flushes, commits histogram.Counts) {
 	return n.flushes.Look(), n.commits.Look()
 }
 
-// Changed returns a channel that is closed at the next change of role, leader,
-// term, links, peers' roles, membership, fitness, failure or what this node lacks,
-// and when a vote has reached the disk.
+// Changed returns a channel that is closed at the next change of role, leader, term, connections,
+// peer roles, membership, eligibility, failure or catch-up state. It is also closed when a vote has
+// been flushed.
 func (n *Node) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -192,33 +193,33 @@ func (n *Node) notifyLocked() {
 	n.mu.changed = make(chan struct{})
 }
 
-// A Disk is what the nodes tell each other of their disks.
+// Disk is the disk usage that nodes report to each other.
 type Disk struct {
-	Room int64 // bytes that clients may add; math.MaxInt64 where that is not known
-	Used int64 // bytes that pending messages take
+	Room int64 // free space for clients in bytes; math.MaxInt64 if unknown
+	Used int64 // bytes used by pending messages
 }
 
-// SetDisk says how this node's disk stands. The others are told, and find it in their
-// PeerStatus. Where there is less than no room, the log is kept shorter.
+// SetDisk sets this node's disk usage, which other nodes see in PeerStatus. If Room is negative,
+// the node retains less of the log.
 func (n *Node) SetDisk(d Disk) {
 	if old := n.disk.Swap(&d); old.Room > 0 != (d.Room > 0) {
 		n.inbox.call(func(l *loop) { l.reportDue = true })
 	}
 }
 
-// SetServing says where this node serves clients, in words that only its caller and the callers on the other nodes know. The others are told at once, and
-// find them in their PeerStatus.
+// SetServing sets the addresses at which this node serves clients. The text is opaque to this
+// package. It is sent to the other nodes at once and appears in their PeerStatus.
 func (n *Node) SetServing(where string) {
 	if old := n.serving.Swap(&where); *old != where {
 		n.inbox.call(func(l *loop) { l.reportDue = true })
 	}
 }
 
-// Leave takes the node out of raft for err, as a broken disk does.
+// Leave removes the node from raft with the given error, as a disk failure does.
 func (n *Node) Leave(err error) { n.fail(err) }
 
-// SetUnfit makes the node say for d that it should not stand, and why. An empty
-// reason ends it.
+// SetUnfit marks the node as not eligible for election for the duration d, with a reason. An empty
+// reason makes it eligible again.
 func (n *Node) SetUnfit(reason string, d time.Duration) {
 	n.mu.Lock()
 	n.mu.unfit, n.mu.unfitUntil = reason, 0
@@ -230,7 +231,7 @@ func (n *Node) SetUnfit(reason string, d time.Duration) {
 	n.inbox.call(func(l *loop) { l.reportDue = true })
 }
 
-// lapseUnfit tells when the time of SetUnfit is over.
+// expireUnfit clears the reason and signals Changed when the duration of SetUnfit has passed.
 func (n *Node) expireUnfit() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -240,9 +241,9 @@ func (n *Node) expireUnfit() {
 	}
 }
 
-// fail takes the node out of raft for good, with its reason [S11]. Nothing is
-// tried again: only a new Open finds out what the disk holds. Safe from every
-// goroutine; it waits for none.
+// fail permanently removes the node from raft and records the reason [S11]. Nothing is retried,
+// because only a new Open can determine the contents of the disk. fail is safe for concurrent use
+// and does not wait for other goroutines.
 func (n *Node) fail(err error) {
 	n.mu.Lock()
 	if n.mu.failed != nil {
@@ -254,7 +255,7 @@ func (n *Node) fail(err error) {
 	n.mu.Unlock()
 	n.lease.end()
 	n.props.abort()
-	n.log.Error("This node has failed and takes no part until it is restarted", "error", err)
+	n.log.Error("This node has failed and will not take part in the cluster until it is restarted", "error", err)
 	n.inbox.call(func(l *loop) { l.leave() })
 }
 
@@ -296,7 +297,7 @@ func (l *loop) publish() {
 	}
 }
 
-// noteMatches copies how far the slaves agree into their status.
+// noteMatches copies the replication progress of each slave into its peer status.
 func (l *loop) noteMatches() {
 	last, now := l.n.wal.LastIndex(), link.Now()
 	l.n.mu.Lock()

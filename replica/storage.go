@@ -10,21 +10,21 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// maxRead is how much of the log is read for raft in one turn of the loop, so
-// that a lagging slave never delays heartbeats [S7].
+// maxRead limits how many bytes of log raft reads in one turn of the loop, so that a lagging slave
+// never delays heartbeats [S7].
 const maxRead = 1 << 20
 
-// readError is what storage panics with: raft would panic on any error of its
-// storage, and this one can be told from a broken invariant. The loop recovers
-// it and the node fails.
+// readError is the panic value for a failed log read. Raft would panic on any storage error anyway,
+// and this type distinguishes the case from a broken invariant. The loop recovers the panic and
+// fails the node.
 type readError struct{ err error }
 
-// storage is raft's view of the log. It is used by the loop only.
+// storage implements raft.Storage on the log. Only the loop uses it.
 type storage struct {
 	log     *wal.Log
 	state   *pb.HardState
 	conf    *pb.ConfState
-	budget  int // bytes that Entries may still give in this step; negative: no limit
+	budget  int // bytes that Entries may still return in this step; negative means unlimited
 	prepare func() (*pb.Snapshot, error)
 }
 
@@ -32,8 +32,8 @@ func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return s.state, s.conf, nil
 }
 
-// Entries returns [lo, hi), fewer when they exceed max or the turn's budget,
-// and none when the budget is used up.
+// Entries returns the entries in [lo, hi), limited by max and by the remaining budget. It returns
+// no entries once the budget is used up.
 func (s *storage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	size := min(max, maxRead)
 	if s.budget >= 0 {
@@ -66,7 +66,7 @@ func (s *storage) Term(i uint64) (uint64, error) {
 func (s *storage) LastIndex() (uint64, error)  { return uint64(s.log.LastIndex()), nil }
 func (s *storage) FirstIndex() (uint64, error) { return uint64(s.log.FirstIndex()), nil }
 
-// Snapshot returns the checkpoint that is ready, or has one made.
+// Snapshot returns the current checkpoint, or requests a new one.
 func (s *storage) Snapshot() (*pb.Snapshot, error) { return s.prepare() }
 
 func storageError(desc string, i uint64, err error) error {
@@ -81,7 +81,7 @@ func storageError(desc string, i uint64, err error) error {
 
 func max0(n int) int { return max(n, 0) }
 
-// fromLog gives entries raft's form. The data is shared.
+// fromLog converts log entries to raft entries. The data is shared.
 func fromLog(es []wal.Entry) []*pb.Entry {
 	type box struct {
 		e           pb.Entry
@@ -99,7 +99,7 @@ func fromLog(es []wal.Entry) []*pb.Entry {
 	return out
 }
 
-// toLog gives entries the log's form. The data is shared.
+// toLog converts raft entries to log entries and appends them to to. The data is shared.
 func toLog(to []wal.Entry, es []*pb.Entry) []wal.Entry {
 	for _, e := range es {
 		to = append(to, wal.Entry{

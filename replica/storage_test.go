@@ -2,8 +2,8 @@ package replica
 
 import "testing"
 
-// [M10] Reading for a slave that is far behind is bounded in one turn; without
-// the budget one answer of the slave reads all that may be in flight.
+// [M10] The log read for a lagging slave is limited per turn. Without the budget, one response
+// would make raft read the whole in-flight window.
 func TestReadingIsBounded(t *testing.T) {
 	withLeader(t, func(t *testing.T, _ *cluster, l *host) {
 		for range 4 {

@@ -15,36 +15,37 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// handOverPatience bounds a hand-over: proposals wait while it goes on.
+// transferTimeout limits a leadership transfer, during which proposals wait.
 const transferTimeout = 5 * time.Second
 
-// ErrNobody is returned when no other node can lead, or none did in time.
+// ErrNobody is returned when no other node can become leader, or none did in time.
 var ErrNobody = errors.New("no other node can take over")
 
-// ErrCatchingUp is an ErrNobody: the node that was named is being sent a snapshot.
-var ErrCatchingUp = fmt.Errorf("%w: it is being caught up, wait until its lag is 0", ErrNobody)
+// ErrCatchingUp wraps ErrNobody. The target node is receiving a snapshot.
+var ErrCatchingUp = fmt.Errorf("%w: the target node is still catching up; wait until its lag is 0", ErrNobody)
 
-// A handover is a planned change of leader: nothing more enters the log, what
-// is in it is applied here and held by the slave, then the slave stands at once.
-// Proposals that come meanwhile wait; they are refused when the reign ends, and
-// go on when the hand-over fails before the slave was told.
+// A leaderTransfer is a planned change of leader. The leader stops appending and waits until it has
+// applied its whole log and the target has stored it. It then makes the target start an election at
+// once. New proposals wait meanwhile. They are refused when the term ends, or proceed if the
+// transfer fails before MsgTimeoutNow was sent.
 type leaderTransfer struct {
 	to       ID
 	deadline time.Duration
-	drain    bool // wait for what is in the log
-	asked    bool // raft knows
-	sent     bool // the slave was told to stand: there is no way back
+	drain    bool // wait until the log is applied and replicated
+	asked    bool // TransferLeader was called
+	sent     bool // MsgTimeoutNow was sent, so the transfer cannot be cancelled
 	err      error
 	done     func(error)
 }
 
-// Transfer hands the leadership on to a voter. Nil: this node leads no more.
+// Transfer transfers leadership to the given voter. It returns nil once this node has stopped
+// leading.
 func (n *Node) Transfer(ctx context.Context, to ID) error {
 	return n.transferLeadership(ctx, func(*loop) (ID, error) { return to, nil })
 }
 
-// HandOver hands the leadership on to the slave that is furthest. If there is
-// none, this node goes on leading and the error is ErrNobody.
+// HandOver transfers leadership to the most up-to-date slave. If no slave is eligible, this node
+// remains leader and HandOver returns ErrNobody.
 func (n *Node) HandOver(ctx context.Context) error {
 	return n.transferLeadership(ctx, func(l *loop) (ID, error) {
 		if to := l.bestSlave(); to != 0 {
@@ -54,14 +55,14 @@ func (n *Node) HandOver(ctx context.Context) error {
 	})
 }
 
-// Resign hands the leadership on to the slave that is furthest, and steps down
-// if none takes it.
+// Resign transfers leadership to the most up-to-date slave. If the transfer fails, this node steps
+// down anyway.
 func (n *Node) Resign(ctx context.Context) error {
 	err := n.HandOver(ctx)
 	if err == nil || errors.Is(err, ErrNotLeader) || errors.Is(err, ErrStopped) {
 		return err
 	}
-	n.log.Info("Steps down without a successor", "reason", err)
+	n.log.Info("Stepping down as master without a successor", "reason", err)
 	return n.do(func(l *loop) error { l.stepDown(); return nil })
 }
 
@@ -99,11 +100,11 @@ func (l *loop) beginTransfer(h *leaderTransfer) {
 	case l.leaderTerm == nil:
 		h.done(ErrNotLeader)
 	case l.transfer != nil:
-		h.done(errors.New("a hand-over is under way"))
+		h.done(errors.New("a leadership transfer is already in progress"))
 	case h.to == l.id:
 		h.done(nil)
 	case !voter || !l.responsive(h.to):
-		h.done(fmt.Errorf("%w: node %s does not answer", ErrNobody, idText(h.to)))
+		h.done(fmt.Errorf("%w: node %s is not responding", ErrNobody, idText(h.to)))
 	case l.progress(h.to).State == tracker.StateSnapshot:
 		h.done(ErrCatchingUp)
 	default:
@@ -112,7 +113,7 @@ func (l *loop) beginTransfer(h *leaderTransfer) {
 	}
 }
 
-// advanceHandover does what a hand-over waits for.
+// advanceTransfer performs the next step of the leadership transfer in progress.
 func (l *loop) advanceTransfer() {
 	h := l.transfer
 	late := link.Now() >= h.deadline
@@ -130,17 +131,18 @@ func (l *loop) advanceTransfer() {
 	}
 	h.err = ErrNobody
 	if h.sent {
-		l.stepDown() // the slave may still hear that it should stand, and the others would vote for it
+		l.stepDown() // the target may still receive MsgTimeoutNow, and the others would vote for it
 		return
 	}
 	l.leaderTerm.paused = false
 	l.endTransfer()
 	if h.asked && !aborted {
-		l.rn.TransferLeader(uint64(l.id)) // takes it back
+		l.rn.TransferLeader(uint64(l.id)) // cancels the transfer
 	}
 }
 
-// endHandover tells who waits for it. Without an error the leadership is gone.
+// endTransfer reports the result to the caller of the transfer. A nil error means that this node
+// has stopped leading.
 func (l *loop) endTransfer() {
 	if h := l.transfer; h != nil {
 		l.transfer = nil
@@ -148,7 +150,7 @@ func (l *loop) endTransfer() {
 	}
 }
 
-// abdicate gives the leadership up without waiting for this node's own disk.
+// resignNow gives up leadership without waiting for this node's own disk.
 func (l *loop) resignNow() {
 	if l.leaderTerm == nil || l.transfer != nil && l.transfer.asked {
 		return
@@ -170,15 +172,15 @@ func (l *loop) resignNow() {
 	})
 }
 
-// answers reports whether a node has a link, and has not been silent on it for so
-// long that it may be frozen.
+// responsive reports whether a node is connected and has sent data recently. A node that has been
+// silent for longer may be frozen.
 func (l *loop) responsive(id ID) bool {
 	return l.n.up()[id] && l.n.mesh.Heard(id) < maxPause/2
 }
 
 func (l *loop) match(id ID) wal.Index { return wal.Index(l.progress(id).Match) }
 
-// progress returns what raft knows of a member while this node leads.
+// progress returns raft's replication progress for a member. Only the leader has it.
 func (l *loop) progress(id ID) (p tracker.Progress) {
 	l.rn.WithProgress(func(v uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if ID(v) == id {
@@ -188,8 +190,8 @@ func (l *loop) progress(id ID) (p tracker.Progress) {
 	return p
 }
 
-// bestSlave returns the voter to hand over to: answering, fit, furthest in the
-// log, then of the highest weight. 0: there is none.
+// bestSlave returns the best target for a leadership transfer, or 0 if there is none. Among the
+// responsive and eligible voters it prefers the longest log, then the highest weight.
 func (l *loop) bestSlave() ID {
 	type slave struct {
 		id     ID

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// [M3] A hand-over loses nothing: what waits meanwhile is refused, what is in
-// the log is applied first. Without the drain some end as unknown.
+// [M3] A leadership transfer loses nothing. Entries in the log are applied first, and waiting
+// proposals are refused. Without the drain, some would end with ErrUnknown.
 func TestTransfer(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, _ *host) {
 		for range 5 {
@@ -16,7 +16,7 @@ func TestTransfer(t *testing.T) {
 			for _, h := range c.hosts {
 				h.disk.slow.Store(0)
 			}
-			l.disk.slow.Store(int64(30 * time.Millisecond)) // the slaves have it long before this one has
+			l.disk.slow.Store(int64(30 * time.Millisecond)) // the slaves flush long before the leader
 			outcomes := make(chan error, 300)
 			for range 100 {
 				b := c.batch()
@@ -28,22 +28,22 @@ func TestTransfer(t *testing.T) {
 				t.Fatal(err)
 			}
 			if l.node.Status().Role == Leader {
-				t.Errorf("%s has handed over, and says that it leads", l.name)
+				t.Errorf("%s still reports that it leads after the transfer", l.name)
 			}
 			for range 100 {
 				if err := <-outcomes; err != nil && !errors.Is(err, ErrRefused) {
-					t.Errorf("outcome at a hand-over: %v", err)
+					t.Errorf("outcome during a leadership transfer: %v", err)
 				}
 			}
 			if got := c.leader(); got != to {
-				t.Errorf("%s leads, %s was to", got.name, to.name)
+				t.Errorf("%s leads, want %s", got.name, to.name)
 			}
 		}
 		c.converge()
 	})
 }
 
-// [M3] Without a successor resigning is stepping down.
+// [M3] If no slave can take over, Resign steps down.
 func TestResignAlone(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for _, h := range others(c, l) {
@@ -63,8 +63,8 @@ func TestResignAlone(t *testing.T) {
 	})
 }
 
-// A slave that has fallen silent takes nothing over: the leader goes on. Chosen, it
-// would cost the cluster its leader until the link is given up.
+// The leader does not transfer leadership to a silent slave. Such a transfer would leave the
+// cluster without a leader until the connection times out.
 func TestHandOverToSilentSlaves(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		term := l.node.Status().Term
@@ -73,13 +73,13 @@ func TestHandOverToSilentSlaves(t *testing.T) {
 		}
 		<-time.After(maxPause * 3 / 4)
 		if err := l.node.HandOver(context.Background()); !errors.Is(err, ErrNobody) {
-			t.Errorf("hand-over: %v", err)
+			t.Errorf("HandOver: %v", err)
 		}
 		if err := l.node.Transfer(context.Background(), others(c, l)[0].node.Status().ID); !errors.Is(err, ErrNobody) {
-			t.Errorf("hand-over to a silent slave: %v", err)
+			t.Errorf("Transfer to a silent slave: %v", err)
 		}
 		if st := l.node.Status(); st.Role != Leader || st.Term != term {
-			t.Errorf("%s in term %d, it led in term %d", st.Role, st.Term, term)
+			t.Errorf("%s in term %d, want leader in term %d", st.Role, st.Term, term)
 		}
 	})
 }

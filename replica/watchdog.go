@@ -9,14 +9,13 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// ErrStalled is why a node fails whose disk stands still. It may go on later; the
-// node does not.
-var ErrStalled = errors.New("the disk stands still")
+// ErrStalled is the failure of a node whose disk hangs. The node stays failed even if the disk
+// recovers.
+var ErrStalled = errors.New("the disk is not responding")
 
-// watch is the goroutine that looks at how long the writer has been at it. It
-// takes no lock that is held over a disk operation: heartbeats do not wait for
-// the disk either, so without it a leader whose disk hangs would stay in office
-// and confirm nothing [M13].
+// watch is the watchdog goroutine, which times the writer's current append. It takes no lock that
+// is held during disk I/O. Heartbeats do not wait for the disk, so without the watchdog a leader
+// with a hanging disk would remain leader and confirm nothing [M13].
 func (n *Node) watch(ctx context.Context) {
 	lim := n.cfg.Limits
 	every := max(lim.AppendSlow/8, time.Millisecond)
@@ -35,11 +34,11 @@ func (n *Node) watch(ctx context.Context) {
 		switch {
 		case since == 0:
 		case age >= lim.AppendDead:
-			n.fail(fmt.Errorf("%w: an append to the log is not durable after %v", ErrStalled, age.Round(tickInterval)))
+			n.fail(fmt.Errorf("%w: a log write has not completed after %v", ErrStalled, age.Round(tickInterval)))
 			return
 		case age >= lim.AppendSlow && warned != since:
 			warned = since
-			reason := fmt.Sprintf("disk: an append to the log is not durable after %v", age.Round(tickInterval))
+			reason := fmt.Sprintf("slow disk: a log write has not completed after %v", age.Round(tickInterval))
 			n.log.Warn("Disk is slow", "reason", reason)
 			n.SetUnfit(reason, lim.Unfit)
 			n.inbox.call(func(l *loop) { l.resignNow() })
@@ -47,17 +46,16 @@ func (n *Node) watch(ctx context.Context) {
 	}
 }
 
-// waiting tells how long the writer has been at one append while this process ran.
-// A process that stood still, or a machine that was suspended, learns nothing
-// about its disk: it is not to blame for that time.
+// appendTimer measures the duration of one append, counting only time in which the process was
+// running. A paused process or a suspended machine says nothing about the disk.
 type appendTimer struct {
-	every     time.Duration // between two looks
-	lastCheck time.Duration // when it looked last
-	since     int64         // of the append
+	every     time.Duration // interval between checks
+	lastCheck time.Duration // time of the last check
+	since     int64         // start time of the append
 	age       time.Duration
 }
 
-// look gives the time for an append that began at since, 0 for none.
+// update returns the age of the append that started at since. since is 0 if the writer is idle.
 func (w *appendTimer) update(now time.Duration, since int64) time.Duration {
 	passed := min(now-w.lastCheck, 2*w.every)
 	w.lastCheck = now

@@ -13,29 +13,28 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// writer is the goroutine that writes the log. It takes all that waits, flushes
-// once, and then delivers the answers that waited for it: that is where
-// batches of several turns become one flush.
+// writer is the goroutine that writes the log. It appends all queued entries, flushes once, and
+// then delivers the responses that depend on the flush. This is the group commit across turns of
+// the loop.
 type writer struct {
 	node  *Node
 	mu    sync.Mutex
 	queue []writeTask
 	wake  chan struct{}
 
-	dirty bool        // the writer's own: something that answers depend on is not flushed
-	buf   []wal.Entry // the writer's own
+	dirty bool        // owned by the writer: data that responses depend on is not flushed yet
+	buf   []wal.Entry // owned by the writer
 
-	since    atomic.Int64 // link.Now() when what is being written was taken, 0 when idle
-	unsynced atomic.Int32 // messages with entries that are pushed and not durable
-	votes    atomic.Int32 // messages whose answers give a vote, likewise
+	since    atomic.Int64 // link.Now() when the current write started; 0 if idle
+	unsynced atomic.Int32 // queued messages with entries that are not durable yet
+	votes    atomic.Int32 // queued messages that grant a vote and are not durable yet
 }
 
-// A writeTask is a message of raft for the log, or a call in its place in the
-// order.
+// A writeTask is a raft storage message, or a function that runs in order with those messages.
 type writeTask struct {
 	msg  *pb.Message
 	call func() error
-	slow bool // the call may take long without that being the disk's fault
+	slow bool // the call may be slow even on a healthy disk, so the watchdog ignores it
 }
 
 func (w *writer) init(n *Node) {
@@ -81,8 +80,8 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// write does the tasks. Calls and snapshots stand alone between the groups
-// that are flushed together.
+// write runs the tasks. Consecutive appends share one flush. Calls and snapshots run individually
+// between those groups.
 func (w *writer) write(tasks []writeTask) error {
 	defer w.since.Store(0)
 	for from := 0; from < len(tasks); {
@@ -106,8 +105,8 @@ func (w *writer) write(tasks []writeTask) error {
 	return nil
 }
 
-// group appends the messages of one group, flushes once if an answer depends
-// on it, and delivers the answers.
+// group appends a group of messages, flushes once if a response depends on it, and delivers the
+// responses.
 func (w *writer) group(tasks []writeTask) error {
 	answers := false
 	for _, t := range tasks {
@@ -130,7 +129,7 @@ func (w *writer) group(tasks []writeTask) error {
 	return nil
 }
 
-// kept counts out a message that is durable.
+// markDurable updates the counters after m has become durable.
 func (w *writer) markDurable(m *pb.Message) {
 	if len(m.GetEntries()) > 0 {
 		w.unsynced.Add(-1)
@@ -140,16 +139,15 @@ func (w *writer) markDurable(m *pb.Message) {
 	}
 }
 
-// gives reports whether an answer that waits for a message gives somebody a vote, or
-// promises one.
+// grantsVote reports whether a response attached to m grants a vote or a pre-vote.
 func grantsVote(m *pb.Message) bool {
 	return slices.ContainsFunc(m.GetResponses(), func(r *pb.Message) bool {
 		return (r.GetType() == pb.MsgVoteResp || r.GetType() == pb.MsgPreVoteResp) && !r.GetReject()
 	})
 }
 
-// append writes a message's entries and state. A commit index alone need not
-// be durable for any answer.
+// append writes the entries and hard state of m. A change of only the commit index does not require
+// a flush.
 func (w *writer) append(m *pb.Message) error {
 	var st *wal.State
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
@@ -179,7 +177,7 @@ func (w *writer) flush() error {
 	return nil
 }
 
-// alone does a call, or installs the snapshot of a message.
+// runSingle runs a call or installs the snapshot of a message.
 func (w *writer) runSingle(t writeTask) error {
 	if t.call != nil {
 		if t.slow {
@@ -187,7 +185,7 @@ func (w *writer) runSingle(t writeTask) error {
 		}
 		return t.call()
 	}
-	w.since.Store(0) // the state machine's work, not the log's
+	w.since.Store(0) // do not time the Machine's work as a log write
 	if err := w.node.install(t.msg.GetSnapshot()); err != nil {
 		return err
 	}
@@ -202,7 +200,7 @@ func (w *writer) runSingle(t writeTask) error {
 	return nil
 }
 
-// deliver hands on the messages that waited for a flush.
+// deliver sends responses that were waiting for a flush.
 func (n *Node) deliver(ms []*pb.Message) {
 	self := n.self.id()
 	local := ms[:0:0]
@@ -216,8 +214,8 @@ func (n *Node) deliver(ms []*pb.Message) {
 	n.inbox.step(local...)
 }
 
-// send gives a message to its peer's link. What cannot be sent is reported as
-// lost.
+// send queues a message for its recipient. If an append cannot be queued, raft is told that the
+// peer is unreachable.
 func (n *Node) send(m *pb.Message) {
 	to := ID(m.GetTo())
 	if n.mesh.Send(to, classOf(m.GetType()), encodeMessage(m)) {

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The election waits for a vote that is on its way to the disk, and is told when it
-// is there. A refusal is none.
+// The writer counts votes that are not flushed yet and signals Changed when they are, so that the
+// election can wait for them. A rejected vote does not count.
 func TestUnflushedVote(t *testing.T) {
 	n := &Node{}
 	n.mu.changed = make(chan struct{})
@@ -27,11 +27,11 @@ func TestUnflushedVote(t *testing.T) {
 	changed := n.Changed()
 	n.writer.markDurable(grant)
 	if n.writer.votes.Load() != 0 {
-		t.Error("a vote that is on disk counts as on its way")
+		t.Error("a flushed vote counts as unflushed")
 	}
 	select {
 	case <-changed:
 	default:
-		t.Error("nobody is told that the vote is on disk")
+		t.Error("Changed was not signalled after the vote was flushed")
 	}
 }

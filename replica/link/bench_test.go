@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// sink counts what it receives.
+// sink counts the bytes that it receives.
 type sink struct {
 	up    chan struct{}
 	bytes atomic.Int64

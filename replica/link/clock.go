@@ -9,8 +9,8 @@ import (
 
 var clock atomic.Pointer[func() time.Duration]
 
-// Now is a clock that never jumps and counts the time that the machine was
-// suspended [M8]. Its zero is arbitrary.
+// Now returns a monotonic time that includes time during which the machine was suspended [M8]. Its
+// zero point is arbitrary.
 func Now() time.Duration {
 	if f := clock.Load(); f != nil {
 		return (*f)()
@@ -22,7 +22,7 @@ func Now() time.Duration {
 	return t
 }
 
-// SetClock replaces Now for tests in virtual time, nil restores it.
+// SetClock replaces the clock of Now, for tests in virtual time. A nil f restores the real clock.
 func SetClock(f func() time.Duration) {
 	if f == nil {
 		clock.Store(nil)

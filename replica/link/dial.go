@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// A dialer keeps trying one address.
+// A dialer keeps redialing one address.
 type dialer struct {
 	addr         string
 	cancel       context.CancelFunc
-	wake         chan struct{} // do not wait any longer
-	silentCloses int           // attempts in a row that ended without a word when TLS began
+	wake         chan struct{} // cuts the delay before the next attempt short
+	silentCloses int           // consecutive attempts that the peer closed at the start of TLS
 }
 
-// SetPeers says where other nodes may be found. Addresses that are new are
-// dialed, for ever; those that are gone are given up with their links.
+// SetPeers sets the addresses of the other nodes. New addresses are dialed indefinitely. Links to
+// removed addresses are closed.
 func (m *Mesh) SetPeers(addrs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,7 +30,7 @@ func (m *Mesh) SetPeers(addrs []string) {
 	m.dialLocked()
 }
 
-// dialLocked starts and ends dialers as the list wants it, once Run has begun.
+// dialLocked starts and stops dialers to match the address list. It does nothing before Run.
 func (m *Mesh) dialLocked() {
 	if m.mu.ctx == nil || m.mu.ctx.Err() != nil {
 		return
@@ -53,7 +53,7 @@ func (m *Mesh) dialLocked() {
 	}
 }
 
-// poke makes all dialers try at once: somebody has come up.
+// wakeDialers makes all dialers retry at once, because a peer has just connected.
 func (m *Mesh) wakeDialers() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +65,7 @@ func (m *Mesh) wakeDialers() {
 	}
 }
 
-// dial makes a connection, serves it until it breaks, and begins again.
+// dial connects, writes until the connection breaks, and redials with backoff.
 func (m *Mesh) dial(ctx context.Context, d *dialer) {
 	wait, last := m.cfg.Retry[0], ""
 	for ctx.Err() == nil {
@@ -76,7 +76,7 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 		}
 		m.noteDialResult(d.addr, err)
 		if text := reason(err); text != last {
-			m.cfg.Log.Log(ctx, severity(err), "No link", "to", d.addr, "reason", text)
+			m.cfg.Log.Log(ctx, severity(err), "No replication connection", "to", d.addr, "reason", text)
 			last = text
 		}
 		if m.cfg.Clock()-began > m.cfg.Retry[1] {
@@ -90,8 +90,7 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 	}
 }
 
-// reason gives the text of an error without the ports of our own end, which
-// differ each time.
+// reason returns the text of an error without the local port, which differs for each attempt.
 func reason(err error) string {
 	if op := new(net.OpError); errors.As(err, &op) {
 		return op.Op + ": " + op.Err.Error()
@@ -99,7 +98,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// severity is a warning for what a person has to set right.
+// severity returns the warning level for errors that an operator must fix, and the debug level for
+// all others.
 func severity(err error) slog.Level {
 	if errors.Is(err, ErrToken) || errors.Is(err, ErrProtocol) || errors.As(err, new(refusal)) || errors.As(err, new(errTLS)) {
 		return slog.LevelWarn
@@ -107,7 +107,7 @@ func severity(err error) slog.Level {
 	return slog.LevelDebug
 }
 
-// rest waits for d, for a poke or for ctx.
+// sleep waits until the delay has passed, the dialer is woken, or ctx is done.
 func (d *dialer) sleep(ctx context.Context, wait time.Duration) {
 	t := time.NewTimer(wait)
 	defer t.Stop()
@@ -118,7 +118,7 @@ func (d *dialer) sleep(ctx context.Context, wait time.Duration) {
 	}
 }
 
-var errDuplicate = errors.New("this node is linked already by another address")
+var errDuplicate = errors.New("already connected to this peer at another address")
 
 // transmit dials once and writes until the connection breaks.
 func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
@@ -135,9 +135,9 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 	}
 	m.logEncryption(out, tlsErr)
 	m.noteDialResult(d.addr, nil)
-	stop := context.AfterFunc(ctx, func() { p.drop(out, errors.New("the address is not wanted any more")) })
+	stop := context.AfterFunc(ctx, func() { p.drop(out, errors.New("the address was removed from the list of peers")) })
 	defer stop()
-	// The other side never writes on this connection: a read ends when it broke.
+	// The peer never writes on this connection, so Read returns only when it breaks.
 	m.wg.Go(func() {
 		var b [1]byte
 		_, err := c.Read(b[:])
@@ -151,13 +151,14 @@ func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 	return err
 }
 
-// meet connects to the node of a dialer, over TLS if this node has it. Where that is optional, a
-// node without it is linked all the same, and so is one whose certificate is wrong. bare is why.
+// connectPeer connects to a dialer's address, over TLS if it is configured. If TLS is optional, it
+// falls back to plain TCP for a peer without TLS or with an invalid certificate. The third result
+// is the reason for the fallback.
 func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.Conn, tlsErr, err error) {
 	hello, c, err = m.connect(ctx, d.addr, "", m.cfg.TLS != nil)
 	if !errors.Is(err, errClosedOnTLS) {
 		d.silentCloses = 0
-	} else if d.silentCloses++; d.silentCloses > 1 { // a process that ends does it, too, but once
+	} else if d.silentCloses++; d.silentCloses > 1 { // an exiting process also closes the connection, but only once
 		err = errTLS{err}
 	}
 	if !m.cfg.TLSOptional || !errors.As(err, new(errTLS)) && !errors.As(err, new(refusal)) {
@@ -166,16 +167,16 @@ func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.C
 	tlsErr = err
 	hello, c, err = m.connect(ctx, d.addr, "", false)
 	if errors.As(err, new(refusal)) && err.Error() != tlsErr.Error() {
-		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the other side may take only links with it
+		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the peer may require TLS
 	}
 	return hello, c, tlsErr, err
 }
 
-// connect dials and shakes hands. The look-up of a name may take as long as a
-// dead name server makes it, so the limit of the handshake begins after it.
+// connect dials and performs the handshake. A name lookup can be slow if a name server is down, so
+// the handshake timeout starts after the dial.
 func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hello, net.Conn, error) {
 	if len(kind) > maxKind {
-		return Hello{}, nil, fmt.Errorf("kind of a stream has %d bytes, %d are allowed", len(kind), maxKind)
+		return Hello{}, nil, fmt.Errorf("stream kind has %d bytes, the limit is %d", len(kind), maxKind)
 	}
 	dialing, cancel := context.WithTimeout(ctx, tcp.LookupTime+m.cfg.HandshakeTime)
 	defer cancel()
@@ -198,7 +199,8 @@ func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hel
 	return hello, c, nil
 }
 
-// introduce shakes hands on a connection that was just made, first for TLS.
+// handshake performs the TLS handshake, if requested, and the link handshake on a dialed
+// connection.
 func (m *Mesh) handshake(raw net.Conn, addr, kind string, secure bool) (Hello, net.Conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
 		return Hello{}, nil, err

@@ -10,20 +10,20 @@ import (
 	"slices"
 )
 
-// A frame on a link, integers big-endian:
+// Frame format, with big-endian integers:
 //
 //	u16 size      of the fragment, 0 to 65,535
-//	u8  class     0 to 2; or 0xff: a sign of life, without a fragment;
-//	              or 0xfe: the sender's hello has changed, the fragment is an
-//	              empty text and the hello, as in the handshake
-//	u8  flags     bit 0: first fragment of a payload, bit 1: last, bit 2: it
-//	              begins with a u32, the length of the payload; only with bit 0
-//	              alone
+//	u8  class     0 to 2; or 0xff: keep-alive, without a fragment;
+//	              or 0xfe: the sender's hello has changed, and the fragment is
+//	              an empty string and the hello, as in the handshake
+//	u8  flags     bit 0: first fragment of a payload; bit 1: last fragment;
+//	              bit 2: the fragment starts with the payload's length as a u32
+//	              (only with bit 0 and without bit 1)
 //	u32 CRC-32C   of the four bytes above and the fragment
 //	…   fragment
 //
-// A payload longer than a fragment is cut; the fragments of one class follow
-// each other in order, those of other classes may come between them.
+// A long payload is split into fragments. The fragments of one class are sent in order, but
+// fragments of other classes may come between them.
 const (
 	frameHeader    = 8
 	maxFragment    = 1<<16 - 1 - frameHeader
@@ -31,14 +31,14 @@ const (
 	flagLast       = 2
 	flagLength     = 4
 	lengthBytes    = 4
-	maxPrealloc    = 1<<20 + 1<<16 // bytes: an entry of the log with what is around it
+	maxPrealloc    = 1<<20 + 1<<16 // bytes; fits one log entry with its framing
 	keepAliveFrame = 0xff
 	helloFrame     = 0xfe
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrFrame is returned for bytes that are not a frame.
+// ErrFrame is returned for a malformed frame.
 var ErrFrame = errors.New("malformed frame")
 
 func appendFrame(b []byte, class byte, flags byte, fragment []byte) []byte {
@@ -48,8 +48,8 @@ func appendFrame(b []byte, class byte, flags byte, fragment []byte) []byte {
 	return seal(append(b, fragment...), at)
 }
 
-// appendFirst appends the first of several fragments of a payload, and gives
-// how much of the payload is in it.
+// appendFirst appends the first fragment of a multi-fragment payload, and returns the number of
+// payload bytes in it.
 func appendFirst(b []byte, class byte, payload []byte) ([]byte, int) {
 	at, n := len(b), maxFragment-lengthBytes
 	b = binary.BigEndian.AppendUint16(b, maxFragment)
@@ -58,23 +58,23 @@ func appendFirst(b []byte, class byte, payload []byte) ([]byte, int) {
 	return seal(append(b, payload[:n]...), at), n
 }
 
-// seal puts the checksum into the frame that begins at a place of b.
+// seal writes the checksum of the frame that starts at b[at].
 func seal(b []byte, at int) []byte {
 	sum := crc32.Update(crc32.Checksum(b[at:at+4], castagnoli), castagnoli, b[at+frameHeader:])
 	binary.BigEndian.PutUint32(b[at+4:], sum)
 	return b
 }
 
-// A frameReader puts payloads together again.
+// A frameReader reassembles payloads from frames.
 type frameReader struct {
 	r    *bufio.Reader
-	max  int // bytes of a payload
+	max  int // maximum payload size in bytes
 	part [classes][]byte
 	open [classes]bool
-	want [classes]int // bytes of the whole payload; 0: not told
+	want [classes]int // announced payload size; 0 if not announced
 }
 
-// next reads one frame and gives the payload that it completes, nil if none.
+// next reads one frame. It returns the payload that the frame completes, or nil.
 func (f *frameReader) next() (Class, []byte, error) {
 	h, err := f.r.Peek(frameHeader)
 	if err != nil {
@@ -117,7 +117,7 @@ func valid(class, flags byte, size int) bool {
 
 var errSum = fmt.Errorf("%w: wrong checksum", ErrFrame)
 
-// join reads a fragment behind what is there of its payload.
+// join reads a fragment and appends it to the partial payload of its class.
 func (f *frameReader) join(c Class, flags byte, size int, sum, want uint32) (Class, []byte, error) {
 	if first := flags&flagFirst != 0; first == f.open[c] {
 		return 0, nil, fmt.Errorf("%w: fragments of class %d out of order", ErrFrame, c)
@@ -150,8 +150,8 @@ func (f *frameReader) join(c Class, flags byte, size int, sum, want uint32) (Cla
 	return c, payload, nil
 }
 
-// length reads how long the payload becomes, so that it is not moved while it
-// grows, and adds that to the checksum. Who only says so gets roomAhead at most.
+// length reads the announced payload size and adds it to the checksum. It preallocates the payload
+// to avoid copies, but no more than maxPrealloc, because the data may never arrive.
 func (f *frameReader) length(c Class, sum uint32) (uint32, error) {
 	b, err := f.r.Peek(lengthBytes)
 	if err != nil {
@@ -171,14 +171,14 @@ func (f *frameReader) length(c Class, sum uint32) (uint32, error) {
 }
 
 func (f *frameReader) lengthMismatch(c Class, n int) error {
-	return fmt.Errorf("%w: a payload of %d bytes, %d were told", ErrFrame, n, f.want[c])
+	return fmt.Errorf("%w: payload has %d bytes, but %d were announced", ErrFrame, n, f.want[c])
 }
 
 func (f *frameReader) tooLong() error {
-	return fmt.Errorf("%w: a payload longer than %d bytes", ErrFrame, f.max)
+	return fmt.Errorf("%w: payload exceeds %d bytes", ErrFrame, f.max)
 }
 
-// fragment reads so many bytes behind those of part, and checks them.
+// fragment reads size bytes, appends them to part, and verifies the checksum.
 func (f *frameReader) fragment(part []byte, size int, sum, want uint32) ([]byte, error) {
 	have := len(part)
 	if part == nil {

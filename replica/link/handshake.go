@@ -16,40 +16,40 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// The handshake. D dialed, A accepted; every block is a u16 length and as many
-// bytes, at most maxBlock of them, and HMACs are SHA-256 under the token:
+// The handshake between the dialer D and the acceptor A. A block is a u16 length followed by at
+// most maxBlock bytes. The HMACs use SHA-256, keyed with the token:
 //
 //	D → A  magic(8)  nonceD(32)
 //	A → D  magic(8)  nonceA(32)
 //	D → A  block D: kind string, hello      HMAC("D", nonceD, nonceA, block D)
 //	A → D  block A: verdict string, hello   HMAC("A", nonceD, nonceA, block D, block A)
 //
-// The kind is empty for a link, else it names a stream; the verdict is empty
-// for yes. Neither side allocates by what it was told, beyond maxBlock. Over TLS all
-// this goes through it, and the HMACs cover 32 bytes more, which only the two ends of
-// this very connection have (see binding).
+// The kind is empty for a link and otherwise names a stream. An empty verdict accepts the
+// connection. Neither side allocates more than maxBlock for a length that the peer sends. With TLS,
+// the handshake runs inside the TLS connection, and the HMACs also cover 32 bytes that only its two
+// ends know (see channelBinding).
 const (
 	family    = "QUORATE"
-	magic     = family + "3" // 2 did not tell the incarnations before, 1 not the length of a payload ahead
+	magic     = family + "3" // version 2 lacked earlier incarnations; version 1 also lacked payload lengths
 	nonceSize = 32
 	maxBlock  = 2048
 	maxText   = 512
 	maxKind   = 64
 )
 
-// ErrToken is returned when the other side does not know the token.
-var ErrToken = errors.New("the other side does not prove the securityToken")
+// ErrToken is returned when the peer does not prove that it has the token.
+var ErrToken = errors.New("the peer did not authenticate with this node's securityToken")
 
-// ErrProtocol is returned when the other side is a node of a version whose links
-// are not like ours.
-var ErrProtocol = errors.New("the other side is of a version that this one cannot be in a cluster with")
+// ErrProtocol is returned when the peer uses an incompatible version of the link protocol.
+var ErrProtocol = errors.New("the peer uses an incompatible version of the replication protocol")
 
-// A refusal is the verdict of the other side.
+// A refusal is the peer's reason for rejecting the connection.
 type refusal struct{ reason string }
 
-func (r refusal) Error() string { return "refused by the other side: " + r.reason }
+func (r refusal) Error() string { return "refused by the peer: " + r.reason }
 
-// dialHandshake is D's part, once the deadline is set. It returns the other side's hello.
+// dialHandshake performs the dialer's side of the handshake and returns the peer's hello. The
+// caller has set the deadline.
 func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 	nonces, err := exchange(c, true, nil)
 	if err != nil {
@@ -61,7 +61,7 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 	}
 	remote, proof, err := readBlock(c)
 	if errors.Is(err, io.EOF) || platform.Is(err, syscall.ECONNRESET) {
-		return Hello{}, fmt.Errorf("%w, or does not accept ours: %w", ErrToken, err)
+		return Hello{}, fmt.Errorf("%w, or it rejected that token: %w", ErrToken, err)
 	}
 	if err != nil {
 		return Hello{}, err
@@ -79,8 +79,8 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 	return peer, m.finish(c, peer)
 }
 
-// acceptHandshake is A's part, once the deadline is set and the first bytes may be read. It
-// returns the other side's hello and the kind.
+// acceptHandshake performs the acceptor's side of the handshake and returns the peer's hello and
+// the kind. The caller has set the deadline. first holds any bytes that it has already read.
 func (m *Mesh) acceptHandshake(c net.Conn, first []byte) (Hello, string, error) {
 	nonces, err := exchange(c, false, first)
 	if err != nil {
@@ -118,7 +118,7 @@ func (m *Mesh) acceptHandshake(c net.Conn, first []byte) (Hello, string, error) 
 	return peer, kind, c.SetDeadline(time.Time{})
 }
 
-// finish admits the side that accepted.
+// finish admits the acceptor and clears the handshake deadline.
 func (m *Mesh) finish(c net.Conn, peer Hello) error {
 	if err := m.admit(peer); err != nil {
 		return err
@@ -128,24 +128,24 @@ func (m *Mesh) finish(c net.Conn, peer Hello) error {
 
 func (m *Mesh) admit(peer Hello) error {
 	if peer.ID == 0 {
-		return errors.New("a node without an identity")
+		return errors.New("the peer has no identity")
 	}
 	if self := m.cfg.Self(); peer.ID == self.ID {
 		if peer.Incarnation == self.Incarnation {
 			return errSelf
 		}
-		return fmt.Errorf("%w at %s: a directory was copied; empty that of the copy, and it is caught up", errCopy, peer.Address)
+		return fmt.Errorf("%w at %s: a store directory was copied; empty the copy, and that node will resynchronize", errCopy, peer.Address)
 	}
 	return m.cfg.Handler.Admit(peer)
 }
 
 var (
-	errSelf = errors.New("this node itself")
-	errCopy = errors.New("this node's own identity is used by another one")
+	errSelf = errors.New("the address belongs to this node itself")
+	errCopy = errors.New("this node's identity is in use by another node")
 )
 
-// exchange sends a nonce and reads the other one, of which the first bytes may be here. It returns
-// nonceD, nonceA, and what ties them to a connection over TLS.
+// exchange sends this side's nonce and reads the peer's. first holds any bytes that were already
+// read. It returns nonceD, nonceA and the TLS channel binding, concatenated.
 func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 	binding, err := channelBinding(c)
 	if err != nil {
@@ -166,16 +166,16 @@ func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 		return nil, err
 	}
 	if string(remote[:len(family)]) != family {
-		return nil, fmt.Errorf("not a node of this protocol: it began with %q, expected %q", remote[:len(magic)], magic)
+		return nil, fmt.Errorf("the peer does not use the replication protocol: it sent %q, expected %q", remote[:len(magic)], magic)
 	}
 	if _, err := io.ReadFull(c, remote[len(magic):]); err != nil {
 		return nil, err
 	}
 	if string(remote[:len(magic)]) != magic {
 		if !dialed {
-			_, _ = c.Write(local) // so that the other side can say why, too
+			_, _ = c.Write(local) // lets the peer log the version mismatch too
 		}
-		return nil, fmt.Errorf("%w: it began with %q, this node with %q", ErrProtocol, remote[:len(magic)], magic)
+		return nil, fmt.Errorf("%w: it sent %q, and this node uses %q", ErrProtocol, remote[:len(magic)], magic)
 	}
 	if dialed {
 		return slices.Concat(local[len(magic):], remote[len(magic):], binding), nil
@@ -186,7 +186,7 @@ func exchange(c net.Conn, dialed bool, first []byte) ([]byte, error) {
 	return slices.Concat(remote[len(magic):], local[len(magic):], binding), nil
 }
 
-// proof binds the direction, both nonces and the blocks so far to the token.
+// proof returns the HMAC of the direction, both nonces and the blocks so far, keyed with the token.
 func (m *Mesh) proof(direction string, nonces []byte, blocks ...[]byte) []byte {
 	h := hmac.New(sha256.New, []byte("quorate link "+m.cfg.Token))
 	h.Write([]byte(direction))
@@ -213,7 +213,7 @@ func readBlock(c net.Conn) (block, proof []byte, err error) {
 	}
 	size := int(binary.BigEndian.Uint16(n[:]))
 	if size > maxBlock {
-		return nil, nil, fmt.Errorf("a block of %d bytes is announced, %d are allowed", size, maxBlock)
+		return nil, nil, fmt.Errorf("handshake block has %d bytes, the limit is %d", size, maxBlock)
 	}
 	b := make([]byte, size+sha256.Size)
 	if _, err := io.ReadFull(c, b); err != nil {
@@ -247,7 +247,7 @@ func appendHello(b []byte, h Hello) []byte {
 
 var errBlock = errors.New("malformed handshake")
 
-// parseBlock reads a text and a hello.
+// parseBlock decodes a string followed by a hello.
 func parseBlock(b []byte) (string, Hello, error) {
 	const flag = 8 + 16 + 8 + 4
 	const fixed = flag + 1 + len(Starts{})*8

@@ -1,11 +1,11 @@
-// Package link joins the nodes of a cluster: an authenticated mesh that carries
-// payloads in three classes and tells at once when a link breaks. It knows
-// frames, not what they mean.
+// Package link provides the replication connections between the nodes of a cluster. The
+// authenticated mesh carries opaque payloads in three priority classes and reports broken
+// connections immediately.
 //
-// Two nodes are joined by two TCP connections, one for each direction: a node
-// sends on the connection that it dialed, and receives on the one that it
-// accepted. A link is up while both are; as soon as one breaks the link is down
-// and the other one is closed. DESIGN.md draws the handshake and the frames.
+// A link between two nodes consists of two TCP connections, one for each direction. A node sends on
+// the connection that it dialed and receives on the connection that it accepted. The link is up
+// while both are open. If one breaks, the link goes down and the other is closed. handshake.go and
+// frame.go show the wire formats, and DESIGN.md explains them.
 package link
 
 import (
@@ -16,88 +16,87 @@ import (
 	"time"
 )
 
-// ID is the identity of a node, born with its directory; never zero.
+// ID identifies a node. It is created with the node's directory and is never zero.
 type ID uint64
 
-// Starts are the last incarnations of an identity, oldest first; zeros where it
-// had fewer. They tell a directory that was started again from a copy of it.
+// Starts lists the latest incarnations of a node, oldest first, padded with leading zeros. It
+// distinguishes a restarted directory from a copy of it.
 type Starts [32]uint64
 
-// A Hello is what a node says of itself when a connection begins. The other
-// side has proof that the holder of the token said it.
+// A Hello is the description that a node sends at the start of a connection. It is authenticated
+// with the token.
 type Hello struct {
 	ID          ID
-	Cluster     [16]byte // zero: belongs to none yet
-	Seat        string   // the place that it takes in the cluster
-	Incarnation uint64   // of this start, higher than those before
-	Before      Starts   // the incarnations before it
+	Cluster     [16]byte // zero if the node belongs to no cluster
+	Seat        string   // the node's member name
+	Incarnation uint64   // identifies this start; higher than all earlier ones
+	Before      Starts   // the earlier incarnations
 	Replicas    int
-	Address     string // where its own links listen, host:port
-	Empty       bool   // has no store
+	Address     string // the node's replication address, host:port
+	Empty       bool   // the node has no store
 }
 
-// A Class is an order of precedence. What is urgent never waits for more than
-// a fragment of the other two, which take turns.
+// A Class is the priority of a payload. Urgent payloads wait for at most one fragment of the other
+// two classes, which alternate.
 type Class uint8
 
 // The classes.
 const (
 	Urgent Class = iota // votes, heartbeats, probes
-	Append              // entries of the log
-	Bulk                // the rest
+	Append              // log entries
+	Bulk                // everything else
 	classes
 )
 
-// A Handler is told what happens on links. Its methods run on goroutines of the
-// mesh; for one peer Up and Down alternate, and Receive comes between them, in
-// the order in which the peer sent within a class.
+// A Handler receives the events of a Mesh. Its methods run on the mesh's goroutines. For each peer,
+// Up and Down alternate, and Receive is called only between them. Payloads of one class arrive in
+// the order in which they were sent.
 type Handler interface {
-	// Admit refuses a peer by an error, which the peer is told.
+	// Admit rejects a peer by returning an error. The error text is sent to the peer.
 	Admit(peer Hello) error
 	Up(peer Hello)
 	Down(peer ID, err error)
-	// Receive is handed a payload that is the handler's from then on. It must
-	// not block.
+	// Receive takes ownership of a payload. It must not block.
 	Receive(peer ID, class Class, payload []byte)
-	// Stream is handed a connection of its own, which a peer opened by Open. The
-	// handler closes it. It is closed when Run ends while Stream is running.
+	// Stream handles a separate connection that a peer opened with Open. The handler must close it.
+	// The mesh also closes it if Run ends while Stream is running.
 	Stream(peer Hello, kind string, conn net.Conn)
 }
 
-// An Updater is a Handler that wants to know when a linked peer says something
-// new of itself, see UpdateSelf. Update comes between Up and Down; Admit is
-// asked before, and the link ends when it refuses.
+// An Updater is a Handler that is notified when a connected peer changes its hello; see UpdateSelf.
+// Update is called between Up and Down. Admit is called first, and the link is closed if it returns
+// an error.
 type Updater interface {
 	Update(peer Hello)
 }
 
-// A Network makes connections: TCP, or a twin in memory for tests.
+// A Network creates connections. It is TCP, or an in-memory network in tests.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Config of a Mesh. Zero values choose the defaults named.
+// Config configures a Mesh. A zero field selects the default given in its comment.
 type Config struct {
-	Self    func() Hello // asked for each connection
-	Token   string       // both sides prove that they know it, without sending it
+	Self    func() Hello // called for each connection
+	Token   string       // shared secret; both sides prove that they have it without sending it
 	Network Network
 	Bind    string // host:port
 	Handler Handler
 	Log     *slog.Logger
-	Clock   func() time.Duration // Now
+	Clock   func() time.Duration // defaults to Now
 
-	TLS         *tls.Config // links are over TLS when set; both ends show a certificate
-	TLSName     string      // that the certificate of each node has; empty: the host of the node's address
-	TLSOptional bool        // a node without TLS is linked all the same
+	TLS         *tls.Config // enables TLS if not nil; both ends present a certificate
+	TLSName     string      // name required in every node's certificate; empty means the host of the node's address
+	TLSOptional bool        // also connect to nodes without TLS
 
-	KeepAlive     time.Duration    // an idle connection shows life so often; 100 ms
-	Silence       time.Duration    // a connection without any byte for so long is closed; 3 s
+	KeepAlive     time.Duration    // keep-alive interval on an idle connection; 100 ms
+	Silence       time.Duration    // a connection is closed after this time without data; 3 s
 	HandshakeTime time.Duration    // 5 s
-	QueueBytes    [classes]int     // payloads waiting for a peer; 1, 64 and 16 MiB
-	HalfOpen      int              // handshakes under way that others began; 64
+	QueueBytes    [classes]int     // send queue limit per peer and class; 1, 64 and 16 MiB
+	HalfOpen      int              // maximum number of concurrent incoming handshakes; 64
 	MaxPayload    int              // bytes; 16 MiB
-	Retry         [2]time.Duration // pause between attempts to dial, first and longest; 50 ms, 1 s
+	Retry         [2]time.Duration // initial and maximum delay between dial attempts; 50 ms, 1 s
 }
 
 func (c Config) withDefaults() Config {

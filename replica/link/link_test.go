@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// station is a handler that passes on what it is told.
+// chanHandler is a Handler that forwards its events to channels.
 type chanHandler struct {
 	up      chan Hello
 	down    chan ID
@@ -34,7 +34,7 @@ func (s *chanHandler) Down(id ID, _ error)                     { s.down <- id }
 func (s *chanHandler) Receive(_ ID, c Class, p []byte)         { s.got <- append([]byte{byte(c)}, p...) }
 func (s *chanHandler) Stream(_ Hello, _ string, conn net.Conn) { s.streams <- conn }
 
-// node is a running mesh of a test.
+// node is a running mesh on a real socket.
 type node struct {
 	*Mesh
 	*chanHandler
@@ -83,7 +83,7 @@ func take[T any](t *testing.T, c <-chan T, desc string) T {
 func pair(t *testing.T) (a, b *node) {
 	t.Helper()
 	a, b = start(t, 1, "secret"), start(t, 2, "secret")
-	a.SetPeers([]string{a.addr, b.addr}) // its own address is no peer
+	a.SetPeers([]string{a.addr, b.addr}) // the node's own address must be ignored
 	b.SetPeers([]string{a.addr})
 	if h := take(t, a.up, "link"); h.ID != 2 || h.Address != b.addr {
 		t.Fatalf("hello %+v", h)
@@ -107,7 +107,7 @@ func TestLink(t *testing.T) {
 		}
 	}
 	if a.Heard(2) > time.Minute || a.Heard(3) != forever || len(a.Peers()) != 1 {
-		t.Error("who is linked")
+		t.Error("Heard or Peers returned the wrong peers")
 	}
 	c, err := a.Open(context.Background(), 2, "snapshot")
 	if err != nil {
@@ -118,12 +118,12 @@ func TestLink(t *testing.T) {
 	defer other.Close()
 	for _, end := range []net.Conn{c, other} {
 		if got := timeoutOf(t, end); got != 0 {
-			t.Errorf("the kernel gives up a stream after %v", got)
+			t.Errorf("a stream has a TCP user timeout of %v", got)
 		}
 	}
 	a.lookup(2).mu.Lock()
 	if got := timeoutOf(t, a.lookup(2).out.conn); got != userTimeout {
-		t.Errorf("the kernel gives up a link after %v", got)
+		t.Errorf("a link has a TCP user timeout of %v", got)
 	}
 	a.lookup(2).mu.Unlock()
 	if _, err := c.Write([]byte("x")); err != nil {
@@ -139,7 +139,7 @@ func TestLink(t *testing.T) {
 	}
 }
 
-// timeoutOf returns how long the kernel waits for a peer that takes nothing.
+// timeoutOf returns the TCP user timeout of a connection.
 func timeoutOf(t *testing.T, c net.Conn) time.Duration {
 	t.Helper()
 	raw, err := c.(*net.TCPConn).SyscallConn()
@@ -186,11 +186,11 @@ func TestUnauthenticatedPeers(t *testing.T) {
 	a.SetPeers([]string{b.addr})
 	_, _, err := a.connect(context.Background(), b.addr, "", false)
 	if err == nil {
-		t.Error("a wrong token was let in")
+		t.Error("a wrong token was accepted")
 	}
 	b.refuse = errors.New("too late")
 	c, d := start(t, 3, "other"), b
-	if _, _, err := c.connect(context.Background(), d.addr, "", false); err == nil || err.Error() != "refused by the other side: too late" {
+	if _, _, err := c.connect(context.Background(), d.addr, "", false); err == nil || err.Error() != "refused by the peer: too late" {
 		t.Errorf("refusal: %v", err)
 	}
 	for _, junk := range []string{"GET / HTTP/1.1\r\n\r\n", magic, magic + string(make([]byte, 32)) + "\xff\xff" + string(make([]byte, 5000))} {
@@ -203,16 +203,16 @@ func TestUnauthenticatedPeers(t *testing.T) {
 		}
 		_ = nc.(*net.TCPConn).CloseWrite()
 		if n, err := io.Copy(io.Discard, nc); n > 200 {
-			t.Errorf("a stranger was told %d bytes, %v", n, err)
+			t.Errorf("an unauthenticated peer received %d bytes, %v", n, err)
 		}
 		nc.Close()
 	}
 	if len(a.up) != 0 {
-		t.Error("a stranger is linked")
+		t.Error("an unauthenticated peer has a link")
 	}
 }
 
-// Nodes whose links are of another version do not link, and both sides learn why.
+// Nodes with different protocol versions do not connect, and both sides get the reason.
 func TestOtherVersion(t *testing.T) {
 	a := start(t, 1, "secret")
 	c, err := net.Dial("tcp", a.addr)
@@ -225,7 +225,7 @@ func TestOtherVersion(t *testing.T) {
 	}
 	announced, err := io.ReadAll(c)
 	if len(announced) != len(magic)+nonceSize || string(announced[:len(magic)]) != magic {
-		t.Errorf("who dialed was told %q, %v", announced, err)
+		t.Errorf("the dialer received %q, %v", announced, err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -246,8 +246,7 @@ func TestOtherVersion(t *testing.T) {
 	}
 }
 
-// What one side said cannot be said by another: the reflection of our own proof
-// is no proof.
+// A proof is valid in only one direction, so a peer that echoes this node's proof is rejected.
 func TestReflection(t *testing.T) {
 	a := start(t, 1, "secret")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -261,14 +260,14 @@ func TestReflection(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		_, _ = io.Copy(c, c) // a mirror
+		_, _ = io.Copy(c, c) // echo
 	}()
 	if _, _, err := a.connect(context.Background(), l.Addr().String(), "", false); !errors.Is(err, ErrToken) {
-		t.Errorf("a mirror: %v", err)
+		t.Errorf("connect to an echo server: %v", err)
 	}
 }
 
-// Urgent payloads pass what waits in the other classes.
+// Urgent payloads overtake queued payloads of the other classes.
 func TestUrgentFirst(t *testing.T) {
 	q := newQueue([classes]int{1 << 20, 64 << 20, 16 << 20})
 	q.put(Append, make([]byte, 1<<20))
@@ -281,8 +280,8 @@ func TestUrgentFirst(t *testing.T) {
 	}
 }
 
-// Payloads of every size around that of a fragment come as they went, and who
-// was told the length of one makes room for it once.
+// Payloads with sizes around the fragment size arrive unchanged. A payload with an announced length
+// is allocated once.
 func TestSizes(t *testing.T) {
 	q := newQueue([classes]int{64 << 20, 64 << 20, 64 << 20})
 	var want [][]byte
@@ -307,7 +306,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// A length that the fragments do not have is refused.
+// A payload whose fragments do not add up to the announced length is rejected.
 func TestWrongLength(t *testing.T) {
 	payload := make([]byte, 100_000)
 	b, n := appendFirst(nil, byte(Append), payload)
@@ -321,7 +320,7 @@ func TestWrongLength(t *testing.T) {
 			t.Errorf("%d bytes of %d: %v", n+rest, len(payload), err)
 		}
 	}
-	// More than was told is refused before the payload ends.
+	// Data beyond the announced length is rejected before the last fragment.
 	f := frameReader{r: bufio.NewReader(bytes.NewReader(appendFrame(b[:len(b):len(b)], byte(Append), 0, make([]byte, len(payload)-n+1)))), max: 1 << 20}
 	if _, _, err := f.next(); err != nil {
 		t.Fatal(err)
@@ -336,7 +335,7 @@ func TestWrongLength(t *testing.T) {
 	}
 }
 
-// Who announces a payload does not get the room for it before it comes.
+// Announcing a large payload does not allocate its full size before the data arrives.
 func TestAnnouncedOnly(t *testing.T) {
 	b, _ := appendFirst(nil, byte(Append), make([]byte, 16<<20))
 	f := frameReader{r: bufio.NewReader(bytes.NewReader(b)), max: 16 << 20}
@@ -344,22 +343,22 @@ func TestAnnouncedOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := cap(f.part[Append]); n > 2<<20 {
-		t.Errorf("room for %d bytes was made, %d came", n, len(b))
+		t.Errorf("%d bytes were allocated, %d arrived", n, len(b))
 	}
 }
 
 func TestQueueIsBounded(t *testing.T) {
 	q := newQueue([classes]int{100, 100, 100})
 	if !q.put(Urgent, make([]byte, 200)) {
-		t.Error("one payload always fits")
+		t.Error("an empty queue rejected a payload")
 	}
 	if q.put(Urgent, make([]byte, 1)) {
-		t.Error("and no second one")
+		t.Error("a full queue accepted a payload")
 	}
 }
 
-// reseal gives the frames in b, as far as their lengths lead, the checksums of an
-// honest writer: so the fuzzer reaches what lies behind them.
+// reseal writes correct checksums into the complete frames in b, so that the fuzzer reaches the
+// code after the checksum test.
 func reseal(b []byte) {
 	for at := 0; at+frameHeader <= len(b); {
 		end := at + frameHeader + int(binary.BigEndian.Uint16(b[at:]))
@@ -372,7 +371,7 @@ func reseal(b []byte) {
 }
 
 func FuzzFrames(f *testing.F) {
-	const limit = 200 // bytes of a payload
+	const limit = 200 // maximum payload size in bytes
 	announced := binary.BigEndian.AppendUint32(nil, maxFragment+1)
 	f.Add(appendFrame(appendFrame(nil, 0, flagFirst|flagLast, []byte("x")), keepAliveFrame, 0, nil), true, limit)
 	f.Add(appendFrame(appendFrame(nil, 1, flagFirst, []byte("first")), 1, flagLast, []byte("last")), true, limit)
@@ -396,7 +395,7 @@ func FuzzFrames(f *testing.F) {
 			}
 			for c := range r.part {
 				if n := cap(r.part[c]); n > 2*len(b)+maxPrealloc {
-					t.Fatalf("room for %d bytes, %d came", n, len(b))
+					t.Fatalf("%d bytes were allocated, %d arrived", n, len(b))
 				}
 			}
 		}

@@ -14,27 +14,27 @@ import (
 	"time"
 )
 
-// A Mesh is one node's links to all the others. New makes it, Listen opens its
-// port, Run runs it, once.
+// A Mesh holds one node's links to all other nodes. Create it with New, then call Listen, and then
+// call Run once.
 type Mesh struct {
 	cfg Config
 
 	mu struct {
 		sync.Mutex
 		listener net.Listener
-		ctx      context.Context // of Run; nil before
+		ctx      context.Context // Run's context; nil before Run
 		addrs    []string
 		dialers  map[string]*dialer
-		refusals map[string]string // by address, why there is no link: what a person has to set right
+		refusals map[string]string // connection errors that an operator must fix, by address
 		peers    map[ID]*peer
-		halfOpen *list.List            // of net.Conn, the oldest first
-		failures map[string]failureLog // by reason, of handshakes that failed
+		halfOpen *list.List            // connections in the handshake (net.Conn), oldest first
+		failures map[string]failureLog // failed handshakes, by reason
 	}
-	helloVersion atomic.Uint64 // how often UpdateSelf was called
+	helloVersion atomic.Uint64 // number of UpdateSelf calls
 	wg           sync.WaitGroup
 }
 
-// New returns a mesh that does nothing yet.
+// New returns a mesh that is not yet listening or running.
 func New(cfg Config) *Mesh {
 	m := &Mesh{cfg: cfg.withDefaults()}
 	m.mu.dialers = make(map[string]*dialer)
@@ -49,7 +49,7 @@ func New(cfg Config) *Mesh {
 func (m *Mesh) Listen() (net.Addr, error) {
 	l, err := m.cfg.Network.Listen(m.cfg.Bind)
 	if err != nil {
-		return nil, fmt.Errorf("links: listen on %s: %w", m.cfg.Bind, err)
+		return nil, fmt.Errorf("listen for replication connections on %s: %w", m.cfg.Bind, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,8 +57,8 @@ func (m *Mesh) Listen() (net.Addr, error) {
 	return l.Addr(), nil
 }
 
-// Run accepts and dials until ctx ends; every goroutine and connection of the
-// mesh has ended when it returns. It returns an error only if the port broke.
+// Run accepts and dials connections until ctx is done. When it returns, all goroutines of the mesh
+// have exited and all connections are closed. It returns an error only if the listener fails.
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer m.wg.Wait()
@@ -67,7 +67,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	l := m.mu.listener
 	if l == nil {
 		m.mu.Unlock()
-		return errors.New("links: run before listen")
+		return errors.New("link: Run called before Listen")
 	}
 	m.mu.ctx = ctx
 	m.dialLocked()
@@ -83,14 +83,14 @@ func (m *Mesh) Run(ctx context.Context) error {
 				continue
 			}
 			m.shut(l)
-			return fmt.Errorf("links: accept on %s: %w", l.Addr(), err)
+			return fmt.Errorf("accept replication connections on %s: %w", l.Addr(), err)
 		}
 		m.wg.Go(func() { m.accepted(ctx, c) })
 	}
 }
 
-// temporary reports whether an accept is worth another try: one connection was
-// bad, or descriptors are short.
+// temporary reports whether Accept should be retried, for example after a bad connection or when
+// file descriptors run out.
 func temporary(err error) bool { return !errors.Is(err, net.ErrClosed) }
 
 func pause(ctx context.Context, d time.Duration) bool {
@@ -114,11 +114,11 @@ func (m *Mesh) shut(l net.Listener) {
 	peers := slices.Collect(maps.Values(m.mu.peers))
 	m.mu.Unlock()
 	for _, p := range peers {
-		p.drop(nil, errors.New("this node closes its links"))
+		p.drop(nil, errors.New("this node is closing its replication connections"))
 	}
 }
 
-// accepted holds the conversation on a connection that somebody made to us.
+// accepted handles an incoming connection until it closes.
 func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 	e := m.begin(raw)
 	c, peer, kind, err := m.accept(raw)
@@ -146,7 +146,7 @@ func (m *Mesh) accepted(ctx context.Context, raw net.Conn) {
 	m.receive(ctx, peer, c)
 }
 
-// begin counts a handshake in. The oldest one makes room when there are too many.
+// begin registers an incoming handshake. If there are too many, it closes the oldest.
 func (m *Mesh) begin(c net.Conn) *list.Element {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,19 +159,19 @@ func (m *Mesh) begin(c net.Conn) *list.Element {
 	return m.mu.halfOpen.PushBack(c)
 }
 
-// A complaint is what was logged of handshakes that failed for one reason.
+// A failureLog rate-limits the log lines for handshakes that failed for one reason.
 type failureLog struct {
-	at    time.Duration // of the last line
-	count int           // since then
+	at    time.Duration // time of the last log line
+	count int           // failures since that line
 }
 
 const (
-	failureLogEvery   = time.Minute // the same reason again
-	maxFailureReasons = 32          // reasons that are kept apart
+	failureLogEvery   = time.Minute // minimum interval between log lines for one reason
+	maxFailureReasons = 32          // number of distinct reasons that are tracked
 )
 
-// complain logs what failed: a new reason at once, one that goes on once a minute.
-// That a node calls itself is no fault: it may know itself by another address.
+// logFailure logs a failed handshake: a new reason at once, a repeated reason once a minute. A node
+// that dials itself is not logged, because its own address may be listed under another name.
 func (m *Mesh) logFailure(c net.Conn, err error) {
 	if errors.Is(err, errSelf) {
 		return
@@ -184,16 +184,16 @@ func (m *Mesh) logFailure(c net.Conn, err error) {
 		m.mu.failures[text] = known
 		return
 	}
-	m.cfg.Log.Warn("A link is refused", "remote", c.RemoteAddr(), "reason", text, "count", known.count)
+	m.cfg.Log.Warn("Rejected a replication connection", "remote", c.RemoteAddr(), "reason", text, "count", known.count)
 	if len(m.mu.failures) >= maxFailureReasons {
 		clear(m.mu.failures)
 	}
 	m.mu.failures[text] = failureLog{at: now}
 }
 
-// receive reads a link until it breaks. The connection counts once its first
-// frame is here: a peer that has another one to this node already closes it
-// without a word.
+// receive reads from an accepted connection until it breaks. The connection is attached only after
+// its first frame, because a peer that is already connected to this node closes it without sending
+// one.
 func (m *Mesh) receive(ctx context.Context, hello Hello, c net.Conn) {
 	p := m.peer(hello.ID)
 	in := newInbound(m, hello, c)
@@ -205,12 +205,12 @@ func (m *Mesh) receive(ctx context.Context, hello Hello, c net.Conn) {
 	m.wakeDialers()
 	err := in.read(p)
 	if ctx.Err() != nil {
-		err = errors.New("this node closes its links")
+		err = errors.New("this node is closing its replication connections")
 	}
 	p.drop(in, err)
 }
 
-// peer gives the peer of an identity, made on first use.
+// peer returns the peer with the given ID, and creates it on first use.
 func (m *Mesh) peer(id ID) *peer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -228,16 +228,16 @@ func (m *Mesh) lookup(id ID) *peer {
 	return m.mu.peers[id]
 }
 
-// Send queues a payload for a peer. It never blocks. It reports false, and the
-// payload is lost, when no link is up or too much waits already. The payload is
-// the mesh's from then on.
+// Send queues a payload for a peer and takes ownership of it. Send never blocks. It drops the
+// payload and returns false if the link is down, the queue is full, or the payload exceeds
+// MaxPayload.
 func (m *Mesh) Send(to ID, class Class, payload []byte) bool {
 	p := m.lookup(to)
 	return p != nil && len(payload) <= m.cfg.MaxPayload && p.send(class, payload)
 }
 
-// Heard gives the time since the last byte of a valid frame from a peer, a very
-// long one when its link is down.
+// Heard returns the time since the last valid frame from a peer, or the maximum duration if the
+// link is down.
 func (m *Mesh) Heard(id ID) time.Duration {
 	if p := m.lookup(id); p != nil {
 		return p.silence(m.cfg.Clock())
@@ -245,14 +245,14 @@ func (m *Mesh) Heard(id ID) time.Duration {
 	return forever
 }
 
-// Encrypted reports whether a peer's link is up, and over TLS in both directions.
+// Encrypted reports whether the link to a peer is up and uses TLS in both directions.
 func (m *Mesh) Encrypted(id ID) bool {
 	p := m.lookup(id)
 	return p != nil && p.encrypted()
 }
 
-// UpdateSelf tells all peers that what Config.Self gives has changed. ID and
-// incarnation must be the same.
+// UpdateSelf sends all peers the new result of Config.Self. The ID and the incarnation must not
+// change.
 func (m *Mesh) UpdateSelf() {
 	m.helloVersion.Add(1)
 	m.mu.Lock()
@@ -263,7 +263,7 @@ func (m *Mesh) UpdateSelf() {
 	}
 }
 
-// Peers gives those whose links are up.
+// Peers returns the peers whose links are up.
 func (m *Mesh) Peers() []Hello {
 	m.mu.Lock()
 	peers := slices.Collect(maps.Values(m.mu.peers))
@@ -277,15 +277,14 @@ func (m *Mesh) Peers() []Hello {
 	return up
 }
 
-// Refusals returns why there is no link to an address, where a person has to set
-// something right.
+// Refusals returns the connection errors that an operator must fix, by address.
 func (m *Mesh) Refusals() map[string]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return maps.Clone(m.mu.refusals)
 }
 
-// refused notes how an attempt to dial ended; nil: it succeeded.
+// noteDialResult records the result of a dial attempt. err is nil on success.
 func (m *Mesh) noteDialResult(addr string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -296,8 +295,8 @@ func (m *Mesh) noteDialResult(addr string, err error) {
 	}
 }
 
-// Half returns the peers with a connection in one direction only: those that made
-// it, and those to which this node made it.
+// Half returns the peers that are connected in only one direction: in lists those that dialed this
+// node, and out those that this node dialed.
 func (m *Mesh) Half() (in, out []Hello) {
 	m.mu.Lock()
 	peers := slices.Collect(maps.Values(m.mu.peers))
@@ -315,9 +314,8 @@ func (m *Mesh) Half() (in, out []Hello) {
 	return in, out
 }
 
-// Open makes a connection of its own to a peer whose link is up. The peer's
-// Handler is given the other end with the same kind, which must not be empty.
-// The caller closes it.
+// Open opens a separate connection to a peer whose link is up. The peer's Handler.Stream receives
+// the other end and the kind, which must not be empty. The caller must close the connection.
 func (m *Mesh) Open(ctx context.Context, to ID, kind string) (net.Conn, error) {
 	p := m.lookup(to)
 	if p == nil {
@@ -325,7 +323,7 @@ func (m *Mesh) Open(ctx context.Context, to ID, kind string) (net.Conn, error) {
 	}
 	addr, secure, ok := p.dialed()
 	if !ok {
-		return nil, fmt.Errorf("open a stream to %d: its link is down", to)
+		return nil, fmt.Errorf("open a stream to %d: the replication connection is down", to)
 	}
 	hello, c, err := m.connect(ctx, addr, kind, secure)
 	if err != nil {
@@ -333,7 +331,7 @@ func (m *Mesh) Open(ctx context.Context, to ID, kind string) (net.Conn, error) {
 	}
 	if hello.ID != to {
 		_ = c.Close()
-		return nil, fmt.Errorf("open a stream to %s: another node answers there", addr)
+		return nil, fmt.Errorf("open a stream to %s: a different node answered at that address", addr)
 	}
 	return c, nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
-// event is something that a handler was told, with the time in the bubble.
+// event is one call of a Handler, with its virtual time.
 type event struct {
 	kind  string // up, down, update, stream, payload
 	hello Hello
@@ -24,7 +24,7 @@ type event struct {
 	at    time.Time
 }
 
-// member is a mesh on a network in memory. It must run in a bubble.
+// member is a mesh on an in-memory network. It must run in a synctest bubble.
 type member struct {
 	*Mesh
 	network Network
@@ -67,7 +67,7 @@ func joinWith(t *testing.T, network Network, host string, id ID, incarnation uin
 	return m
 }
 
-// leave ends the mesh and returns when all of it has ended.
+// leave stops the mesh and waits for Run to return.
 func (m *member) leave(t *testing.T) {
 	t.Helper()
 	m.cancel()
@@ -109,7 +109,7 @@ func (m *member) Stream(h Hello, _ string, c net.Conn) {
 	_ = c.Close()
 }
 
-// seen gives the events of a kind.
+// seen returns the events of one kind.
 func (m *member) seen(desc string) []event {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,7 +122,7 @@ func (m *member) seen(desc string) []event {
 	return es
 }
 
-// lines counts what is logged.
+// lines collects log output.
 type lines struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -146,7 +146,7 @@ func (l *lines) all() string {
 	return l.text.String()
 }
 
-// alias is a network on which hosts have second names.
+// alias is a network on which hosts have additional names.
 type alias struct {
 	Network
 	names map[string]string
@@ -193,12 +193,13 @@ func TestKeepAlive(t *testing.T) {
 	})
 }
 
-// Whichever direction is lost, both sides give the link up, and come back.
+// If either direction goes silent, both sides close the link. They reconnect when the network
+// recovers.
 func TestSilence(t *testing.T) {
 	for name, hold := range map[string]func(*memnet.Net, bool){
-		"both":       func(n *memnet.Net, on bool) { n.Cut("a", "b", on) },
-		"there only": func(n *memnet.Net, on bool) { n.Hold("a", "b", on) },
-		"back only":  func(n *memnet.Net, on bool) { n.Hold("b", "a", on) },
+		"both":        func(n *memnet.Net, on bool) { n.Cut("a", "b", on) },
+		"a to b only": func(n *memnet.Net, on bool) { n.Hold("a", "b", on) },
+		"b to a only": func(n *memnet.Net, on bool) { n.Hold("b", "a", on) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -241,12 +242,12 @@ func TestBrokenLinkIsNoticedAtOnce(t *testing.T) {
 		}
 		a.leave(t)
 		b.cancel()
-		<-b.done // its port broke
+		<-b.done // Run fails because its listener was closed
 	})
 }
 
-// A network of 10 MB/s with 40 MB waiting for it carries urgent payloads past
-// them: what a link hands over at once, and a socket's buffer, is all they meet.
+// With 40 MB queued on a 10 MB/s network, urgent payloads overtake the queue. They wait only for
+// one write and the socket buffer.
 func TestUrgentIsNotDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
@@ -276,11 +277,11 @@ func TestUrgentIsNotDelayed(t *testing.T) {
 			t.Errorf("an urgent payload took %v", worst)
 		}
 		if len(b.seen("payload")) >= 51 {
-			t.Error("nothing was waiting")
+			t.Error("the queue drained too early")
 		}
 		time.Sleep(5 * time.Second)
 		if got := len(b.seen("payload")); got != 51 {
-			t.Errorf("%d payloads came, of 51", got)
+			t.Errorf("%d payloads arrived, want 51", got)
 		}
 		a.leave(t)
 		b.leave(t)
@@ -318,8 +319,8 @@ func TestUpdateSelf(t *testing.T) {
 	})
 }
 
-// A restarted node whose former life is still linked, as far as its peer can
-// tell, takes its own place.
+// A restarted node replaces the connections of its previous incarnation, which its peer still
+// considers open.
 func TestRestartBehindAHalfOpenLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
@@ -339,7 +340,7 @@ func TestRestartBehindAHalfOpenLink(t *testing.T) {
 	})
 }
 
-// Up and Down alternate, and payloads come between them, however links break.
+// Up and Down alternate, and payloads arrive only between them, however often links break.
 func TestOrderOfEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(2)
@@ -370,8 +371,8 @@ func TestOrderOfEvents(t *testing.T) {
 	})
 }
 
-// Strangers who say nothing cost a bounded number of connections for a bounded
-// time, and keep nobody out.
+// Unauthenticated connections that send nothing are limited in number and duration, and do not lock
+// out real peers.
 func TestIdleHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
@@ -386,26 +387,26 @@ func TestIdleHandshakes(t *testing.T) {
 		half := a.Mesh.mu.halfOpen.Len()
 		a.Mesh.mu.Unlock()
 		if half > 65 {
-			t.Errorf("%d handshakes under way", half)
+			t.Errorf("%d handshakes in progress", half)
 		}
 		b := join(t, n, "b", 2, 1, "a:1")
 		time.Sleep(time.Second)
 		if len(a.Peers()) != 1 {
-			t.Error("a peer is kept out")
+			t.Error("a peer is locked out")
 		}
 		time.Sleep(5 * time.Second)
 		a.Mesh.mu.Lock()
 		half = a.Mesh.mu.halfOpen.Len()
 		a.Mesh.mu.Unlock()
-		if logged := a.lines.count("A link is refused"); half != 0 || logged == 0 || logged > 10 {
-			t.Errorf("%d handshakes under way, %d lines", half, logged)
+		if logged := a.lines.count("Rejected a replication connection"); half != 0 || logged == 0 || logged > 10 {
+			t.Errorf("%d handshakes in progress, %d log lines", half, logged)
 		}
 		a.leave(t)
 		b.leave(t)
 	})
 }
 
-// What was recorded from a peer does not open a link again.
+// A replayed handshake is rejected.
 func TestReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
@@ -423,16 +424,16 @@ func TestReplay(t *testing.T) {
 		}
 		got, err := io.ReadAll(c)
 		if len(got) != len(magic)+nonceSize {
-			t.Errorf("a replayed handshake was told %d bytes, %v", len(got), err)
+			t.Errorf("a replayed handshake received %d bytes, %v", len(got), err)
 		}
-		if a.lines.count("does not prove") != 1 {
+		if a.lines.count("did not authenticate") != 1 {
 			t.Errorf("lines: %s", a.lines.text.String())
 		}
 		a.leave(t)
 	})
 }
 
-// recorder keeps what is written on connections that were dialed.
+// recorder records the bytes written to dialed connections.
 type recorder struct {
 	Network
 	mu   sync.Mutex
@@ -462,8 +463,8 @@ func (c recorded) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Run ends with everything that it began, a stream and a handshake included:
-// the bubble would not end otherwise.
+// Run stops all its goroutines, including those of a stream and a handshake. Otherwise the synctest
+// bubble would not end.
 func TestRunLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)
@@ -474,7 +475,7 @@ func TestRunLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := a.Open(t.Context(), 2, strings.Repeat("x", maxKind+1)); err == nil {
-			t.Error("a kind that is too long")
+			t.Error("a kind that is too long was accepted")
 		}
 		if _, err := n.Host("x").Dial(t.Context(), "b:1"); err != nil {
 			t.Fatal(err)

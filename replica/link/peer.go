@@ -13,12 +13,12 @@ import (
 
 const forever = time.Duration(math.MaxInt64)
 
-// A peer is another node, with a connection in each direction or without.
+// A peer is another node and its connections, at most one in each direction.
 type peer struct {
 	id      ID
 	handler Handler
 
-	calls sync.Mutex // held over Up and Down, so that they come in order
+	calls sync.Mutex // held during Up and Down, to keep them in order
 
 	mu  sync.Mutex
 	in  *inbound
@@ -26,8 +26,8 @@ type peer struct {
 	up  bool
 }
 
-// attachIn takes a connection that the peer made. One that it had before is
-// dead, whatever our kernel thinks.
+// attachIn attaches a connection that the peer dialed. Any earlier inbound connection is dead, even
+// if the local kernel has not noticed, and is closed.
 func (p *peer) attachIn(in *inbound) {
 	p.calls.Lock()
 	defer p.calls.Unlock()
@@ -43,7 +43,8 @@ func (p *peer) attachIn(in *inbound) {
 	p.joinLocked()
 }
 
-// attachOut takes a connection that we made, unless there is one.
+// attachOut attaches a connection that this node dialed. It returns false if the peer already has
+// one.
 func (p *peer) attachOut(out *outbound) bool {
 	p.calls.Lock()
 	defer p.calls.Unlock()
@@ -58,7 +59,7 @@ func (p *peer) attachOut(out *outbound) bool {
 	return true
 }
 
-// joinLocked tells of a link that is complete. p.calls is held.
+// joinLocked calls Up once both directions are attached. p.calls must be held.
 func (p *peer) joinLocked() {
 	p.mu.Lock()
 	up := !p.up && p.in != nil && p.out != nil && p.in.hello.Incarnation == p.out.hello.Incarnation
@@ -72,7 +73,7 @@ func (p *peer) joinLocked() {
 	case up:
 		p.handler.Up(in.hello)
 		in.up.Store(true)
-	case stale: // one of them belongs to an earlier life of the peer
+	case stale: // one connection belongs to an earlier incarnation of the peer
 		if in.hello.Incarnation < out.hello.Incarnation {
 			p.dropLocked(in, net.ErrClosed)
 		} else {
@@ -81,8 +82,8 @@ func (p *peer) joinLocked() {
 	}
 }
 
-// drop ends a connection and, with it, the link. The other direction is closed
-// too. A nil connection is any. Connections that were replaced do not matter.
+// drop closes a connection. If the link was up, it also closes the other direction and calls Down.
+// If which is nil, drop closes both. A connection that has been replaced does not affect the link.
 func (p *peer) drop(which any, err error) {
 	p.calls.Lock()
 	defer p.calls.Unlock()
@@ -133,7 +134,7 @@ func (p *peer) send(c Class, payload []byte) bool {
 	return up && out.queue.put(c, payload)
 }
 
-// wake makes the writer look whether there is something to say.
+// wake makes the outbound writer check for data to send.
 func (p *peer) wake() {
 	p.mu.Lock()
 	out := p.out
@@ -152,7 +153,7 @@ func (p *peer) live() (Hello, bool) {
 	return p.in.hello, true
 }
 
-// dialed returns where the link was made to, and whether over TLS.
+// dialed returns the address of the outbound connection, and whether it uses TLS.
 func (p *peer) dialed() (addr string, secure, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,17 +178,18 @@ func (p *peer) silence(now time.Duration) time.Duration {
 	return now - time.Duration(p.in.lastFrame.Load())
 }
 
-// An inbound is a connection that a peer made: we read.
+// An inbound is a connection that the peer dialed. This node only reads from it.
 type inbound struct {
 	m         *Mesh
-	hello     Hello // changed by its own reader, under both locks of the peer
+	hello     Hello // updated by the reading goroutine, under both of the peer's locks
 	conn      net.Conn
 	frames    frameReader
-	lastFrame atomic.Int64 // by the mesh's clock
+	lastFrame atomic.Int64 // time on the mesh's clock
 	up        atomic.Bool  // Up was called
 }
 
-// readAhead holds many small frames; what is bigger is read where it stays.
+// readAhead is the read buffer size. It holds many small frames. Larger fragments are read directly
+// into their payload.
 const readAhead = 16 << 10
 
 func newInbound(m *Mesh, hello Hello, c net.Conn) *inbound {
@@ -197,7 +199,7 @@ func newInbound(m *Mesh, hello Hello, c net.Conn) *inbound {
 	return in
 }
 
-// next reads a frame; silence is an error.
+// next reads a frame. It fails if none arrives within Config.Silence.
 func (in *inbound) next() (Class, []byte, error) {
 	if err := in.conn.SetReadDeadline(time.Now().Add(in.m.cfg.Silence)); err != nil {
 		return 0, nil, err
@@ -209,18 +211,18 @@ func (in *inbound) next() (Class, []byte, error) {
 	return class, payload, err
 }
 
-// first waits for the sign of life that a writer begins with.
+// first waits for the keep-alive frame that starts every connection.
 func (in *inbound) first() error {
 	_, payload, err := in.next()
 	if err == nil && payload != nil {
-		err = fmt.Errorf("%w: a payload before the first sign of life", ErrFrame)
+		err = fmt.Errorf("%w: payload before the first keep-alive", ErrFrame)
 	}
 	return err
 }
 
-// read hands payloads to the handler until the connection breaks. A peer sends
-// none before it has the first frame from here, which is written after our side
-// is attached: so the link is up, or was just now.
+// read passes payloads to the handler until the connection breaks. A peer sends no payload before
+// it has this node's first frame, which is written after the outbound connection is attached. So
+// the link is up when a payload arrives, or has only just gone down.
 func (in *inbound) read(p *peer) error {
 	for {
 		class, payload, err := in.next()
@@ -240,16 +242,16 @@ func (in *inbound) read(p *peer) error {
 	}
 }
 
-var errHalf = errors.New("the other direction broke")
+var errHalf = errors.New("the connection in the other direction broke")
 
-// renew takes what the peer now says of itself.
+// updateHello handles a changed hello from the peer.
 func (in *inbound) updateHello(p *peer, payload []byte) error {
 	_, h, err := parseBlock(payload)
 	if err != nil {
 		return err
 	}
 	if h.ID != p.id || h.Incarnation != in.hello.Incarnation {
-		return fmt.Errorf("%w: a peer became another one", ErrFrame)
+		return fmt.Errorf("%w: the peer changed its identity", ErrFrame)
 	}
 	if err := in.m.admit(h); err != nil {
 		return err
@@ -265,14 +267,14 @@ func (in *inbound) updateHello(p *peer, payload []byte) error {
 	return nil
 }
 
-// An outbound is a connection that we made: we write.
+// An outbound is a connection that this node dialed. This node only writes to it.
 type outbound struct {
 	m            *Mesh
 	hello        Hello
 	addr         string
 	conn         net.Conn
 	queue        *queue
-	helloVersion uint64 // number of the self-description that the peer has
+	helloVersion uint64 // version of this node's hello that the peer has
 
 	once sync.Once
 	done chan struct{}
@@ -289,11 +291,11 @@ func (o *outbound) close() {
 	})
 }
 
-// chunk is how much is written at once: what an urgent frame may wait for.
+// chunk is the size of one write, and so bounds the data that an urgent frame waits for.
 const chunk = 128 << 10
 
-// write sends a sign of life, then what is queued, and when there is nothing
-// another sign within the period.
+// write sends a keep-alive frame and then the queued payloads. While the queue is empty, it sends a
+// keep-alive frame at least every Config.KeepAlive.
 func (o *outbound) write() error {
 	keepAlive := time.NewTicker(o.m.cfg.KeepAlive / 2)
 	defer keepAlive.Stop()
@@ -310,7 +312,7 @@ func (o *outbound) write() error {
 				continue
 			case <-keepAlive.C:
 				if !idle {
-					idle = true // something was written within half a period
+					idle = true // data was written in the last half interval
 					continue
 				}
 				buf = appendFrame(buf, keepAliveFrame, 0, nil)

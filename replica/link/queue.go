@@ -2,23 +2,24 @@ package link
 
 import "sync"
 
-// A queue holds payloads on their way to one peer, by class.
+// A queue holds the outgoing payloads for one peer, by class.
 type queue struct {
 	limit [classes]int
-	wake  chan struct{} // has a token when there may be something to write
+	wake  chan struct{} // signalled when there may be data to write
 
 	mu      sync.Mutex
 	waiting [classes]fifo
 	bytes   [classes]int
-	sent    [classes]int // of the first payload in line, already written
-	turn    Class        // Append or Bulk: who is next
+	sent    [classes]int // bytes of the first queued payload that are already written
+	turn    Class        // the next class to send: Append or Bulk
 }
 
 func newQueue(limit [classes]int) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1), turn: Append}
 }
 
-// put queues a payload, unless the class is full. One payload always fits.
+// put queues a payload, or returns false if its class is full. An empty class accepts a payload of
+// any size.
 func (q *queue) put(c Class, payload []byte) bool {
 	q.mu.Lock()
 	if q.bytes[c] > 0 && q.bytes[c]+len(payload) > q.limit[c] {
@@ -40,8 +41,8 @@ func (q *queue) signal() {
 	}
 }
 
-// fill appends frames to b until it holds at least enough bytes or nothing
-// waits: everything urgent first, then the other two in turn, a fragment each.
+// fill appends frames to b until b has at least enough bytes or the queue is empty. Urgent payloads
+// go first. The other two classes alternate, one fragment at a time.
 func (q *queue) fill(b []byte, enough int) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,13 +93,13 @@ func (q *queue) fragment(b []byte, c Class) []byte {
 	return b
 }
 
-// A line is first in, first out. Its memory is used again.
+// A fifo is a queue of payloads that reuses its memory.
 type fifo struct {
 	items [][]byte
-	head  int // those before it have left
+	head  int // index of the first queued item
 }
 
-// What a line may keep in memory while it is empty, in items.
+// maxIdleFIFO is the largest capacity, in items, that an empty fifo keeps.
 const maxIdleFIFO = 1 << 10
 
 func (l *fifo) empty() bool   { return l.head == len(l.items) }

@@ -10,42 +10,42 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// TCP is the real Network.
+// TCP is the Network that uses real sockets.
 type TCP struct{}
 
-// The kernel gives a link up when the peer takes nothing for userTimeout. Sockets
-// hold little that is not sent, so that an urgent frame waits for little.
+// The kernel closes a link connection if the peer accepts no data for userTimeout. The send buffer
+// is small, so that little data can queue ahead of an urgent frame.
 const (
 	userTimeout = 3 * time.Second
 	sendBuffer  = 256 << 10
 )
 
-// Listen opens a port.
+// Listen listens on a TCP address.
 func (TCP) Listen(addr string) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAlive: time.Second, Control: control}
 	return lc.Listen(context.Background(), "tcp", addr)
 }
 
-// peers remembers where the names of other nodes led to.
+// peers is the shared dialer. It caches the resolved addresses of the other nodes.
 var peers = tcp.Dialer{Timeout: time.Second, KeepAlive: time.Second, Control: control}
 
-// Dial connects. It gives up by itself.
+// Dial connects to a TCP address. It has its own timeout.
 func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return peers.DialContext(ctx, "tcp", addr)
 }
 
-// control sets what an accepted socket inherits from its listener, too.
+// control sets the socket options. Accepted sockets inherit them from the listener.
 func control(_, _ string, c syscall.RawConn) error {
 	return platform.SetSendBuffer(c, sendBuffer)
 }
 
-// bound sets the limit of a link. A stream has none: the kernel would also give up
-// a peer that is there and does not read for a while, as one does that flushes a
-// big file to a slow disk. Those who use a stream set its deadlines.
+// setUserTimeout sets the TCP user timeout on a link connection. Streams have none, because it
+// would also disconnect a live peer that stops reading while it flushes a large file to a slow
+// disk. Users of a stream set their own deadlines.
 func setUserTimeout(c net.Conn) error {
 	s, ok := c.(syscall.Conn)
 	if !ok {
-		return nil // a network in memory
+		return nil // in-memory network
 	}
 	raw, err := s.SyscallConn()
 	if err != nil {

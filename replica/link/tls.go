@@ -14,30 +14,31 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// A connection over TLS begins with this byte, any other one with magic. So one port takes both.
+// handshakeRecord is the first byte of a TLS connection. A plain connection starts with magic, so
+// one port accepts both.
 const handshakeRecord = 0x16
 
-// mostBefore is what a peer may send before its handshake is over: enough for a long chain of
-// certificates, and little in memory if everybody sends it.
+// maxHandshakeBytes limits how much a peer may send during the TLS handshake. It fits a long
+// certificate chain and bounds the memory used by many concurrent handshakes.
 const maxHandshakeBytes = 32 << 10
 
 var (
-	errPlainHere        = errors.New(`it speaks TLS, and this node does not: give all nodes bind="ssl://…"`)
-	errPlainThere       = errors.New(`it has no TLS, and this node wants it: give all nodes bind="ssl://…"`)
-	errHandshakeTooLong = fmt.Errorf("it sent more than %d bytes before it proved who it is", maxHandshakeBytes)
-	errClosedOnTLS      = errors.New("it ends the connection when TLS begins, as a node without TLS does")
+	errPlainHere        = errors.New(`the peer uses TLS, but this node does not: give all nodes bind="ssl://…"`)
+	errPlainThere       = errors.New(`this node uses TLS, but the peer does not: give all nodes bind="ssl://…"`)
+	errHandshakeTooLong = fmt.Errorf("the peer sent more than %d bytes before authenticating", maxHandshakeBytes)
+	errClosedOnTLS      = errors.New("the peer closed the connection at the start of the TLS handshake; it may not support TLS")
 )
 
-// An errTLS is why a connection over TLS did not come to stand, and a person has to mend that.
+// An errTLS is a TLS failure that an operator must fix.
 type errTLS struct{ error }
 
 func (e errTLS) Unwrap() error { return e.error }
 
-// opening is an accepted connection before it is known who made it.
+// limitedConn limits the bytes read from an accepted connection until the peer is authenticated.
 type limitedConn struct {
 	net.Conn
-	first []byte // read already
-	left  int    // bytes that may still come; -1: any number
+	first []byte // bytes already read from the connection
+	left  int    // bytes that may still be read; -1 means unlimited
 }
 
 // Read implements net.Conn.
@@ -58,8 +59,8 @@ func (o *limitedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// accept shakes hands with whoever connected, over TLS if the other side begins with it. What
-// follows travels on the connection that it returns.
+// accept performs the handshake on an incoming connection, over TLS if the peer starts with TLS.
+// All further data must use the returned connection.
 func (m *Mesh) accept(raw net.Conn) (c net.Conn, peer Hello, kind string, err error) {
 	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
 		return raw, Hello{}, "", err
@@ -73,7 +74,7 @@ func (m *Mesh) accept(raw net.Conn) (c net.Conn, peer Hello, kind string, err er
 		return raw, peer, kind, err
 	}
 	if m.cfg.TLS == nil {
-		_, _ = io.WriteString(raw, magic) // so that the other side can say why, too
+		_, _ = io.WriteString(raw, magic) // lets the peer log the reason too
 		drain(raw)
 		return raw, Hello{}, "", errPlainHere
 	}
@@ -88,11 +89,11 @@ func (m *Mesh) accept(raw net.Conn) (c net.Conn, peer Hello, kind string, err er
 	return secure, peer, kind, err
 }
 
-// listenOn takes what the other side still sends, until it closes or the time of the handshake is
-// over. A connection that is closed before would take the last word along with it.
+// drain discards input until the peer closes the connection or the handshake times out. Closing
+// with unread input would reset the connection and could discard the reply.
 func drain(c net.Conn) { _, _ = io.CopyN(io.Discard, c, maxHandshakeBytes) }
 
-// secure puts TLS on a connection to an address.
+// secure performs the client's TLS handshake on a connection to addr.
 func (m *Mesh) secure(raw net.Conn, addr string) (net.Conn, error) {
 	c, err := sslcontext.Dial(raw, m.cfg.TLS, m.certificateName(addr))
 	header, badHeader := errors.AsType[tls.RecordHeaderError](err)
@@ -109,15 +110,15 @@ func (m *Mesh) secure(raw net.Conn, addr string) (net.Conn, error) {
 	return nil, errTLS{explainAlert(err)}
 }
 
-// alerted says what an alert of the other side means.
+// explainAlert turns a TLS alert from the peer into an error for the operator.
 func explainAlert(err error) error {
 	if alert := sslcontext.Alert(err); alert != nil {
-		return errTLS{fmt.Errorf("it refuses TLS with this node (%w): its log says why", alert)}
+		return errTLS{fmt.Errorf("the peer rejected the TLS handshake (%w): see its log for the reason", alert)}
 	}
 	return err
 }
 
-// certified returns the name that the certificate of the node at an address has to have.
+// certificateName returns the name that the certificate of the node at addr must contain.
 func (m *Mesh) certificateName(addr string) string {
 	if m.cfg.TLSName != "" {
 		return m.cfg.TLSName
@@ -129,21 +130,21 @@ func (m *Mesh) certificateName(addr string) string {
 	return host
 }
 
-// protected returns why a peer may not take part over this connection: its certificate is somebody
-// else's, a client's perhaps, or it has none.
+// checkCertificate returns an error if the peer's certificate was issued for another name, as a
+// client certificate would be, or if TLS is required and the peer does not use it.
 func (m *Mesh) checkCertificate(c net.Conn, peer Hello) error {
 	secure, ok := c.(sslcontext.Conn)
 	switch {
 	case ok:
 		return sslcontext.Named(secure.ConnectionState().PeerCertificates[0], m.certificateName(peer.Address))
 	case m.cfg.TLS != nil && !m.cfg.TLSOptional:
-		return fmt.Errorf(`%s has no TLS, and %s takes only links that have it: give all nodes bind="ssl://…"`, peer.Seat, m.cfg.Self().Seat)
+		return fmt.Errorf(`%s does not use TLS, but %s requires it: give all nodes bind="ssl://…"`, peer.Seat, m.cfg.Self().Seat)
 	}
 	return nil
 }
 
-// binding ties the proofs of the token to this very connection over TLS, so that nobody can stand
-// in the middle of it, whatever certificates he has.
+// channelBinding returns keying material that ties the token proofs to this TLS connection. This
+// defeats a man in the middle even if it has valid certificates.
 func channelBinding(c net.Conn) ([]byte, error) {
 	secure, ok := c.(sslcontext.Conn)
 	if !ok {
@@ -158,13 +159,13 @@ func overTLS(c net.Conn) bool {
 	return ok
 }
 
-// tell says whether a connection that was just made is encrypted, where the others are to be.
+// logEncryption logs whether a new outbound connection is encrypted, if TLS is configured.
 func (m *Mesh) logEncryption(out *outbound, tlsErr error) {
 	log := m.cfg.Log.With("to", out.addr, "node", out.hello.Seat)
 	switch {
 	case tlsErr != nil:
-		log.Warn("A link is not encrypted", "reason", reason(tlsErr))
+		log.Warn("Replication connection is not encrypted", "reason", reason(tlsErr))
 	case m.cfg.TLS != nil:
-		log.Info("A link is encrypted", "certificate", out.conn.(sslcontext.Conn).ConnectionState().PeerCertificates[0].Subject.String())
+		log.Info("Replication connection is encrypted", "certificate", out.conn.(sslcontext.Conn).ConnectionState().PeerCertificates[0].Subject.String())
 	}
 }

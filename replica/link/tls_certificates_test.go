@@ -15,12 +15,13 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// hosts makes a certificate one for other hosts than this machine.
+// hosts returns an option that issues a certificate for the given hosts instead of this machine.
 func hosts(names ...string) func(*x509.Certificate) {
 	return func(c *x509.Certificate) { c.DNSNames, c.IPAddresses = names, nil }
 }
 
-// stores returns what a node reads that has a pair, and trusts an authority that has revoked others.
+// stores returns the TLS context of a node with the key pair own. It trusts the CA trust, which has
+// revoked the given certificates.
 func stores(t testing.TB, trust, own *ca.Pair, revoked ...*ca.Pair) *sslcontext.Context {
 	t.Helper()
 	dir := t.TempDir()
@@ -35,39 +36,39 @@ func stores(t testing.TB, trust, own *ca.Pair, revoked ...*ca.Pair) *sslcontext.
 	return c
 }
 
-// TestWhoIsLinked: two nodes, each with TLS, without, or with both as long as a cluster gets it. What
-// keeps them apart is in the log of each, by its name.
+// TestTLSCombinations connects two nodes on which TLS is required, optional or off. If they cannot
+// connect, each must log the specific reason.
 func TestTLSCombinations(t *testing.T) {
 	const none, plain, encrypted = "no link", "plain", "encrypted"
 	type side struct {
 		tls, optional bool
 		name          string // TLSName
-		host          string // of its certificate; "": its own
-		stranger      bool   // another authority has issued it
+		host          string // host in its certificate; empty for its own name
+		stranger      bool   // another CA issued the certificate
 		revoked       bool
 	}
 	must, both, bare := side{tls: true}, side{tls: true, optional: true}, side{}
 	for name, c := range map[string]struct {
 		a, b       side
 		want       string
-		logA, logB string // has to be in a's log, and in b's
+		logA, logB string // expected in the logs of a and b
 	}{
-		"both with TLS":         {must, must, encrypted, "A link is encrypted", `certificate="CN=a"`},
+		"both with TLS":         {must, must, encrypted, "Replication connection is encrypted", `certificate="CN=a"`},
 		"both without":          {bare, bare, plain, "", ""},
-		"one with, one without": {must, bare, none, "b has no TLS, and a takes only links that have it", "it speaks TLS, and this node does not"},
-		"without, the other with": {bare, must, none, "refused by the other side: a has no TLS, and b takes only links that have it",
-			"it has no TLS, and this node wants it"},
-		"on the way, without":      {both, bare, plain, "A link is not encrypted", "it speaks TLS, and this node does not"},
-		"on the way, both":         {both, both, encrypted, "A link is encrypted", "A link is encrypted"},
-		"on the way, with":         {both, must, encrypted, "A link is encrypted", "A link is encrypted"},
-		"another host":             {must, side{tls: true, host: "c"}, none, "the certificate of CN=b is for c, and not for b", "it refuses TLS"},
-		"another host, accepted":   {both, side{tls: true, optional: true, host: "c"}, plain, "the certificate of CN=b is for c, and not for b", "A link is not encrypted"},
-		"another host, on the way": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is for c, and not for a; without TLS: refused", ""},
+		"one with, one without": {must, bare, none, "b does not use TLS, but a requires it", "the peer uses TLS, but this node does not"},
+		"without, the other with": {bare, must, none, "refused by the peer: a does not use TLS, but b requires it",
+			"this node uses TLS, but the peer does not"},
+		"optional, without":      {both, bare, plain, "Replication connection is not encrypted", "the peer uses TLS, but this node does not"},
+		"both optional":          {both, both, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
+		"optional, required":     {both, must, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
+		"another host":           {must, side{tls: true, host: "c"}, none, "the certificate of CN=b is for c, and not for b", "the peer rejected the TLS handshake"},
+		"another host, accepted": {both, side{tls: true, optional: true, host: "c"}, plain, "the certificate of CN=b is for c, and not for b", "Replication connection is not encrypted"},
+		"another host, optional": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is for c, and not for a; without TLS: refused", ""},
 		"a configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node", host: "node"}, encrypted,
-			"A link is encrypted", "A link is encrypted"},
+			"Replication connection is encrypted", "Replication connection is encrypted"},
 		"without the configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node"}, none, "the certificate of CN=b is for b, and not for node", ""},
-		"another authority":           {must, side{tls: true, stranger: true}, none, "the certificate of CN=b: x509: certificate signed by unknown authority", "it refuses TLS"},
-		"revoked":                     {must, side{tls: true, revoked: true}, none, "the certificate of CN=b: it was revoked on", "it refuses TLS"},
+		"another CA":                  {must, side{tls: true, stranger: true}, none, "the certificate of CN=b: x509: certificate signed by unknown authority", "the peer rejected the TLS handshake"},
+		"revoked":                     {must, side{tls: true, revoked: true}, none, "the certificate of CN=b: it was revoked on", "the peer rejected the TLS handshake"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -112,7 +113,7 @@ func TestTLSCombinations(t *testing.T) {
 				}
 				for m, want := range map[*member]string{a: c.logA, b: c.logB} {
 					if m.lines.count(want) == 0 {
-						t.Errorf("%s does not say %q:\n%s", m.hello.Seat, want, m.lines.all())
+						t.Errorf("%s did not log %q:\n%s", m.hello.Seat, want, m.lines.all())
 					}
 				}
 				a.leave(t)
@@ -122,7 +123,7 @@ func TestTLSCombinations(t *testing.T) {
 	}
 }
 
-// TestExpired: a certificate that has ended is told of once from each side, and not with each attempt.
+// An expired certificate is logged once for each direction, not for each attempt.
 func TestExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, root := memnet.New(1), ca.New(t, "root")
@@ -131,14 +132,14 @@ func TestExpired(t *testing.T) {
 		b := joinWith(t, n.Host("b"), "b", 2, 1, over(root.Issue(t, "b", hosts("b"), ca.Expired)), "a:1")
 		time.Sleep(30 * time.Second)
 		if got := a.lines.count("has expired"); got != 2 {
-			t.Errorf("%d lines say so:\n%s", got, a.lines.all())
+			t.Errorf("%d log lines report the expiry, want 2:\n%s", got, a.lines.all())
 		}
 		a.leave(t)
 		b.leave(t)
 	})
 }
 
-// TestStreamsOverTLS: a stream is encrypted as its link is.
+// A stream is encrypted if its link is.
 func TestStreamsOverTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, root := memnet.New(1), ca.New(t, "root")
@@ -150,7 +151,7 @@ func TestStreamsOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !overTLS(c) {
-			t.Error("it is not encrypted")
+			t.Error("the stream is not encrypted")
 		}
 		if _, err := c.Write(make([]byte, 1<<20)); err != nil {
 			t.Error(err)
@@ -158,14 +159,14 @@ func TestStreamsOverTLS(t *testing.T) {
 		c.Close()
 		time.Sleep(time.Second)
 		if len(b.seen("stream")) != 1 {
-			t.Error("nobody was handed the stream")
+			t.Error("the handler did not receive the stream")
 		}
 		a.leave(t)
 		b.leave(t)
 	})
 }
 
-// TestRenewal: a new certificate costs no link, and counts for the next one.
+// Renewing a certificate does not break existing links. New links use the new certificate.
 func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, root, dir := memnet.New(1), ca.New(t, "root"), t.TempDir()
@@ -182,31 +183,31 @@ func TestRenewal(t *testing.T) {
 		secure := func(c *Config) { c.TLS = context.Mutual() }
 		a, b := joinWith(t, n.Host("a"), "a", 1, 1, secure, "b:1"), joinWith(t, n.Host("b"), "b", 2, 1, secure, "a:1")
 		time.Sleep(time.Second)
-		write("second certificate") // of another length: the clock of the files may stand still
+		write("second certificate") // a different size, because the modification time may not change
 		time.Sleep(10 * time.Second)
 		if len(a.seen("down")) != 0 || a.lines.count("CN=first") != 1 {
-			t.Errorf("the link did not last:\n%s", a.lines.all())
+			t.Errorf("the renewal broke the link:\n%s", a.lines.all())
 		}
 		n.Reset("a", "b")
 		time.Sleep(time.Second)
 		if !a.Encrypted(2) || a.lines.count("CN=second certificate") != 1 {
-			t.Errorf("the new certificate does not count:\n%s", a.lines.all())
+			t.Errorf("the new certificate is not used:\n%s", a.lines.all())
 		}
 		a.leave(t)
 		b.leave(t)
 	})
 }
 
-// TestStrangersBeforeTLS: what does not become a link leaves a line that says so, however long it is.
+// A connection with invalid input is rejected with exactly one log line, however much it sends.
 func TestInvalidInputBeforeTLS(t *testing.T) {
 	record := func(size int) string { return "\x16\x03\x01" + string([]byte{byte(size >> 8), byte(size)}) }
-	hello := record(1<<14) + "\x01\x00\xff\xfc" // it announces more than one record
+	hello := record(1<<14) + "\x01\x00\xff\xfc" // announces a message longer than one record
 	for name, c := range map[string]struct{ sent, want string }{
 		"nothing":         {"", "EOF"},
-		"another service": {"GET / HTTP/1.1\r\n\r\n", "not a node of this protocol"},
+		"another service": {"GET / HTTP/1.1\r\n\r\n", "does not use the replication protocol"},
 		"no record":       {"\x16GET / HTTP/1.1\r\n\r\n", "first record does not look like a TLS handshake"},
 		"half a record":   {record(100) + "\x01\x00", "EOF"},
-		"without end":     {hello + strings.Repeat(strings.Repeat("x", 1<<14-4)+record(1<<14)+"xxxx", 3), "before it proved who it is"},
+		"without end":     {hello + strings.Repeat(strings.Repeat("x", 1<<14-4)+record(1<<14)+"xxxx", 3), "before authenticating"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -216,11 +217,11 @@ func TestInvalidInputBeforeTLS(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				_, _ = io.WriteString(conn, c.sent) // it may be cut short
+				_, _ = io.WriteString(conn, c.sent) // the peer may close the connection early
 				conn.Close()
 				time.Sleep(10 * time.Second)
-				if a.lines.count("A link is refused") != 1 || a.lines.count(c.want) != 1 {
-					t.Errorf("it does not say %q once:\n%s", c.want, a.lines.all())
+				if a.lines.count("Rejected a replication connection") != 1 || a.lines.count(c.want) != 1 {
+					t.Errorf("%q was not logged exactly once:\n%s", c.want, a.lines.all())
 				}
 				a.leave(t)
 			})

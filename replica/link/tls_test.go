@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
-// certified gives a configuration for both ends, under a certificate of its own.
+// selfSignedConfig returns a TLS configuration for both ends, with a self-signed certificate.
 func selfSignedConfig(t *testing.T, hosts ...string) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -39,8 +39,8 @@ func selfSignedConfig(t *testing.T, hosts ...string) *tls.Config {
 		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
 }
 
-// With TLS links come up, carry payloads and break as without; who does not
-// speak it, or trusts another authority, is refused.
+// Links over TLS connect, carry payloads and break like plain links. A peer without TLS or with
+// another CA is rejected.
 func TestTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1)

@@ -8,56 +8,56 @@ import (
 	"time"
 )
 
-// A Participant is a node as another one sees it before a cluster exists.
+// A Participant describes a node that may take part in a bootstrap.
 type Participant struct {
 	Seat        string
 	ID          uint64
 	Address     string
 	Incarnation uint64
-	Empty       bool   // has no store
-	Founded     bool   // belongs to a cluster
-	Replicas    int    // that it is configured for; 0: not known
-	Order       uint64 // the lowest founds; with a list the lowest name
+	Empty       bool   // the node has no store
+	Founded     bool   // the node belongs to a cluster
+	Replicas    int    // its configured number of voters; 0 if unknown
+	Order       uint64 // the node with the lowest Order bootstraps; with a list of peers, the lowest name does
 }
 
-// A Founding is what a node without a cluster sees.
+// A Founding is the input of the bootstrap decision, as seen by a node without a cluster.
 type Founding struct {
 	Replicas int
 	Self     Participant
-	Others   []Participant // present now; the newest of an identity
-	All      bool          // every name must be there (no outside record can tell of an older cluster)
-	Names    []string      // all seats, with All
-	Init     bool          // with All: a person says that a quorum is enough, and that this node founds
-	Record   bool          // a cluster is recorded outside already
-	Waited   time.Duration // since a quorum of empty nodes was first seen
-	Cluster  [16]byte      // random: the new cluster's id
-	Vacant   func() uint64 // random identities for seats that nobody takes
+	Others   []Participant // the other running nodes; only the latest entry for each ID
+	All      bool          // all listed nodes must be up, because no external record could reveal an older cluster
+	Names    []string      // with All: the names of all members
+	Init     bool          // with All: an operator has told this node to bootstrap with only a quorum
+	Record   bool          // an external cluster record already exists
+	Waited   time.Duration // time since a quorum of empty nodes was first seen
+	Cluster  [16]byte      // random ID for the new cluster
+	Vacant   func() uint64 // returns random IDs for vacant seats
 }
 
-// Patience is how long a founder waits for the nodes beyond a quorum.
+// Patience is how long a bootstrap waits for the remaining nodes once a quorum is up.
 const Patience = 10 * time.Second
 
-// Found decides whether this node founds the cluster now, and with which table.
-// Otherwise it says what it waits for. A node with a store never founds, and
-// nobody does where a member of a cluster can be seen.
+// Found decides whether this node bootstraps the cluster now. It returns the initial table, or nil
+// and the reason for waiting. A node with a store never bootstraps, and neither does a node that
+// can see a member of a cluster.
 func Found(f Founding) (*Table, string) {
 	switch {
 	case f.Self.ID == 0:
-		return nil, "this node is not among those that are there"
+		return nil, "this node is not among the registered nodes"
 	case !f.Self.Empty || f.Self.Founded:
-		return nil, "this node has a store already, and never founds"
+		return nil, "this node already has a store, so it does not bootstrap a cluster"
 	case f.Record:
-		return nil, "a cluster is recorded already: its master has to take this node in"
+		return nil, "a cluster is already recorded: its master must add this node"
 	}
 	for _, p := range f.Others {
 		if p.Founded {
-			return nil, fmt.Sprintf("%s belongs to a cluster: its master has to take this node in", p.Seat)
+			return nil, fmt.Sprintf("%s belongs to a cluster: its master must add this node", p.Seat)
 		}
 		if !p.Empty {
-			return nil, fmt.Sprintf("%s has a store without a cluster: a person has to look at it", p.Seat)
+			return nil, fmt.Sprintf("%s has a store but belongs to no cluster: an operator must inspect it", p.Seat)
 		}
 		if p.Replicas != 0 && p.Replicas != f.Replicas {
-			return nil, fmt.Sprintf("%s is configured for replicas=%d and this node for %d: make them the same", p.Seat, p.Replicas, f.Replicas)
+			return nil, fmt.Sprintf("%s has replicas=%d, but this node has replicas=%d: use the same value on all nodes", p.Seat, p.Replicas, f.Replicas)
 		}
 	}
 	all := append([]Participant{f.Self}, f.Others...)
@@ -74,22 +74,22 @@ func distinct(all []Participant) string {
 	seats, ids := map[string]bool{}, map[uint64]bool{}
 	for _, p := range all {
 		if seats[p.Seat] {
-			return fmt.Sprintf("two nodes say that they are %s: give each a place of its own", p.Seat)
+			return fmt.Sprintf("two nodes are named %s: give each node a different name", p.Seat)
 		}
 		if ids[p.ID] {
-			return fmt.Sprintf("%s has the identity of another node: its directory was copied", p.Seat)
+			return fmt.Sprintf("%s has the same identity as another node: its store directory was copied", p.Seat)
 		}
 		seats[p.Seat], ids[p.ID] = true, true
 	}
 	return ""
 }
 
-// foundAll founds when every named seat has somebody.
+// bootstrapAll bootstraps once every listed node is up.
 func bootstrapAll(f Founding, all []Participant) (*Table, string) {
 	var table []Participant
 	var missing []string
 	if len(f.Names) != f.Replicas {
-		return nil, fmt.Sprintf("replicas is %d and %d nodes are listed", f.Replicas, len(f.Names))
+		return nil, fmt.Sprintf("replicas is %d, but %d nodes are listed", f.Replicas, len(f.Names))
 	}
 	if sorted := slices.Sorted(slices.Values(f.Names)); len(slices.Compact(sorted)) != f.Replicas {
 		return nil, "a node is listed twice"
@@ -111,13 +111,13 @@ func bootstrapAll(f Founding, all []Participant) (*Table, string) {
 	case len(missing) > 0:
 		return nil, "missing: " + strings.Join(missing, ", ")
 	case f.Self.Seat != slices.Min(f.Names):
-		return nil, slices.Min(f.Names) + " founds, being the first of the list in the order of the alphabet"
+		return nil, slices.Min(f.Names) + " bootstraps the cluster, because it is first in the list in alphabetical order"
 	}
 	return newTable(f, table, nil), ""
 }
 
-// foundQuorum founds with the nodes that are there, once they are a quorum and
-// the others have had their time.
+// bootstrapQuorum bootstraps with the running nodes, once they form a quorum and the wait for the
+// others has expired.
 func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 	slices.SortFunc(all, func(a, b Participant) int { return cmp.Compare(a.Order, b.Order) })
 	if len(all) > f.Replicas {
@@ -125,19 +125,19 @@ func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 	}
 	switch {
 	case len(all) < quorum(f.Replicas):
-		return nil, fmt.Sprintf("%d of %d nodes are there, %d are needed", len(all), f.Replicas, quorum(f.Replicas))
+		return nil, fmt.Sprintf("%d of %d nodes are up, %d are needed", len(all), f.Replicas, quorum(f.Replicas))
 	case len(all) < f.Replicas && f.Waited < Patience:
-		return nil, fmt.Sprintf("%d of %d nodes are there, the rest has %v to come", len(all), f.Replicas, (Patience - f.Waited).Round(time.Second))
+		return nil, fmt.Sprintf("%d of %d nodes are up, waiting up to %v for the rest", len(all), f.Replicas, (Patience - f.Waited).Round(time.Second))
 	case all[0].ID != f.Self.ID:
-		return nil, all[0].Seat + " founds, having come first"
+		return nil, all[0].Seat + " bootstraps the cluster, because it registered first"
 	}
 	return newTable(f, all, nil), ""
 }
 
 func quorum(replicas int) int { return replicas/2 + 1 }
 
-// newTable gives the holders their seats. The rest is vacant: named by missing,
-// else called vacant-1 and so on.
+// newTable gives each of holders a seat. The remaining seats are vacant. They take their names from
+// missing, and then vacant-1, vacant-2 and so on.
 func newTable(f Founding, holders []Participant, missing []string) *Table {
 	t := &Table{Cluster: f.Cluster, Replicas: f.Replicas, Version: 1}
 	for _, p := range holders {
@@ -154,7 +154,7 @@ func newTable(f Founding, holders []Participant, missing []string) *Table {
 	return t
 }
 
-// unused draws an identity that nobody in the table has.
+// unused draws an ID that is not in the table.
 func (t *Table) unused(draw func() uint64) uint64 {
 	for {
 		if id := draw(); id != 0 && t.Seat(id) == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// host is a place with a directory, which can be wiped.
+// host is a named machine with a store directory that can be wiped.
 type host struct {
 	name     string
 	up       bool
@@ -20,13 +20,13 @@ type host struct {
 
 func (h *host) founded() bool { return h.identity.Cluster != [16]byte{} }
 
-// site is hosts that may or may not see each other, and an outside record.
+// site is a set of hosts with network partitions and an external cluster record.
 type site struct {
 	rnd      *rand.Rand
 	hosts    []*host
 	cut      map[[2]int]bool
-	names    []string // with a list of peers
-	record   *Table   // with an ensemble, made by compare-and-set
+	names    []string // set if the hosts use a list of peers
+	record   *Table   // the record in ZooKeeper, created by compare-and-set
 	clusters map[[16]byte]*Table
 	ids      uint64
 }
@@ -49,8 +49,8 @@ func (s *site) wipe(h *host) {
 	h.identity, h.order = Identity{ID: s.ids, Seat: h.name}, s.rnd.Uint64N(1000)
 }
 
-// view is what host i sees: those with a link, which is all that a list of peers
-// shows, and what an ensemble shows of those that may be told.
+// view returns the view of host i: the hosts that it can reach, and the external record if there is
+// one.
 func (s *site) view(i int) Founding {
 	see := func(h *host) Participant {
 		return Participant{Seat: h.name, ID: h.identity.ID, Empty: !h.founded(), Founded: h.founded(), Order: h.order, Replicas: h.replicas}
@@ -69,8 +69,8 @@ func (s *site) view(i int) Founding {
 	return f
 }
 
-// try lets host i found, if it will. The record reaches those with a link, some
-// of them: the founder may stop half-way.
+// try lets host i bootstrap if Found allows it. The record reaches only some of the other hosts,
+// because the sender may stop halfway.
 func (s *site) try(t *testing.T, i int) {
 	f := s.view(i)
 	tb, reason := Found(f)
@@ -82,7 +82,7 @@ func (s *site) try(t *testing.T, i int) {
 	}
 	s.check(t, i, tb, f)
 	if s.names == nil {
-		s.record = tb // nobody was first: the view has no record
+		s.record = tb // the compare-and-set succeeds, because the view had no record
 	}
 	s.clusters[tb.Cluster] = tb
 	for j, h := range s.hosts {
@@ -106,19 +106,19 @@ func (s *site) check(t *testing.T, i int, tb *Table, f Founding) {
 		t.Fatalf("%d of %d seats are held: %+v", held, tb.Replicas, tb)
 	}
 	if s.hosts[i].founded() {
-		t.Fatalf("%s founds with a store", f.Self.Seat)
+		t.Fatalf("%s bootstraps although it has a store", f.Self.Seat)
 	}
 	for _, p := range f.Others {
 		if p.Founded {
-			t.Fatalf("%s founds beside %s, which belongs to a cluster", f.Self.Seat, p.Seat)
+			t.Fatalf("%s bootstraps although %s belongs to a cluster", f.Self.Seat, p.Seat)
 		}
 	}
 }
 
-// TestFoundingAtRandom wipes, stops and parts nodes at random, and lets each try
-// to found whenever it likes. With a list there is never a second cluster while a
-// member of the first is left anywhere; with an ensemble never one at all while
-// its record stands; and nobody founds within sight of a member.
+// TestBootstrapAtRandom wipes, stops and partitions nodes at random, and lets them try to bootstrap
+// at any time. With a list of peers, there is no second cluster while any member of the first
+// remains. With ZooKeeper, there is no second cluster while the record exists. No node bootstraps
+// while it can see a member.
 func TestBootstrapAtRandom(t *testing.T) {
 	founded := 0
 	seed.Each(t, 200, func(t *testing.T, n uint64) {
@@ -146,12 +146,12 @@ func TestBootstrapAtRandom(t *testing.T) {
 				}
 			}
 			if len(alive) > 1 || s.names == nil && len(s.clusters) > 1 {
-				t.Fatalf("%d clusters, %d founded", len(alive), len(s.clusters))
+				t.Fatalf("%d clusters exist, %d were bootstrapped", len(alive), len(s.clusters))
 			}
 		}
 		founded += len(s.clusters)
 	})
 	if founded < 50 && !t.Failed() {
-		t.Errorf("only %d clusters were founded: the run says nothing", founded)
+		t.Errorf("only %d clusters were bootstrapped, too few for a meaningful test", founded)
 	}
 }

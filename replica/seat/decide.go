@@ -8,42 +8,45 @@ import (
 	"time"
 )
 
-// A View is what the leader sees when it asks what the seats need.
+// A View is the leader's view of the cluster, the input of Decide.
 type View struct {
 	Self     Peer                          // the leader
-	Peers    []Peer                        // every other node that it has a link to
-	Replicas int                           // seats that the leader is configured for; 0: as many as there are
-	Names    []string                      // names of all seats, where the configuration lists them
-	Learners []uint64                      // identities without a vote; those that no seat names are newcomers
-	Hold     string                        // why the only holder of a seat does not begin to grow; empty: it may
-	Chosen   bool                          // a person decided that the only holder's messages go on
-	Gone     func(id uint64) time.Duration // since when an identity has no link; 0: it has one
-	Ordered  []string                      // seats whose holders, once they have no link, may be replaced by anybody: a person says so
-	Surplus  time.Duration                 // a holder is gone that long before a node of another name takes its seat; ≤ 0: never
-	Changing bool                          // a change of the membership is under way
+	Peers    []Peer                        // all other connected nodes
+	Replicas int                           // the leader's configured number of voters; 0 keeps the current number
+	Names    []string                      // names of all members, if the configuration lists them
+	Learners []uint64                      // non-voting members; those that no seat refers to are newcomers
+	Hold     string                        // why a single-voter cluster must not start to grow; empty if it may
+	Chosen   bool                          // an operator chose the only voter's store as the cluster's data
+	Gone     func(id uint64) time.Duration // how long a node has been disconnected; 0 if it is connected
+	Ordered  []string                      // seats that an operator released: any node may replace their disconnected members
+	Surplus  time.Duration                 // downtime after which a spare node replaces a member; ≤ 0 means never
+	Changing bool                          // a membership change is in progress
 }
 
-// A Peer is a node that is linked.
+// A Peer is a connected node.
 type Peer struct {
 	ID          uint64
-	Seat        string // the place that it was started for
+	Seat        string // the member name that the node was started with
 	Address     string
 	Incarnation uint64
-	Member      bool // says that it belongs to this cluster
-	Empty       bool // has no store
-	Replicas    int  // that it is configured for; 0: not known
-	CaughtUp    bool // its log is at, or hardly behind, the leader's
+	Member      bool // the node reports that it belongs to this cluster
+	Empty       bool // the node has no store
+	Replicas    int  // its configured number of voters; 0 if unknown
+	CaughtUp    bool // its log is at or near the end of the leader's log
 }
 
-// A Kind says what to do.
+// Kind is the type of an Action.
 type Kind uint8
 
-// The kinds. AddLearner and DropLearner change one seat's Learner; Swap is the
-// joint change that makes the learner a voter and removes the holder. AddNewcomer
-// and DropNewcomer change who learns for a seat that does not exist yet; Resize is
-// the joint change that makes the seats more or fewer. Rename notes that a holder
-// has another name or address. Refuse and Wait change nothing: they tell an
-// operator why a node is not taken in, and why the seats are not as configured.
+// The kinds of Action.
+//
+// AddLearner and DropLearner change the Learner of one seat. Swap is the joint change that promotes
+// that learner and removes the old member. AddNewcomer and DropNewcomer change the learners for
+// seats that do not exist yet. Resize is the joint change that adds or removes seats. Rename
+// records a member's new name or address.
+//
+// Refuse and Wait change nothing. They explain to an operator why a node is not added, and why the
+// number of seats differs from the configuration.
 const (
 	None Kind = iota
 	AddLearner
@@ -62,23 +65,23 @@ func (k Kind) String() string {
 		"add newcomer", "drop newcomer", "resize", "rename", "wait"}[k]
 }
 
-// An Action is what to propose next.
+// An Action is the next membership change to propose.
 type Action struct {
 	Kind  Kind
 	Seat  string // the seat's name in the table
-	Peer  Peer   // who is added, swapped in, or refused
-	Old   uint64 // who leaves with a Swap, DropLearner or DropNewcomer
-	Seats []Seat // all of them, after a Resize or Rename
-	Held  bool   // with Wait: nothing is missing but View.Hold being empty
+	Peer  Peer   // the node that is added, promoted or refused
+	Old   uint64 // the node that Swap, DropLearner or DropNewcomer removes
+	Seats []Seat // all seats after a Resize or Rename
+	Held  bool   // with Wait: only View.Hold prevents the change
 	Why   string
 }
 
-// learnerPatience is how long a learner may be away before its place is free.
+// learnerTimeout is how long a learner may be disconnected before it is dropped.
 const learnerTimeout = time.Minute
 
-// Decide says what the membership needs next: one small change at a time. The
-// voters are never more nor fewer than the seats, and a holder with a link keeps
-// its seat. An identity that learns for one seat does not stop the others.
+// Decide returns the next membership change, one small step at a time. The number of voters always
+// equals the number of seats, and a connected member never loses its seat. A learner for one seat
+// does not block changes to other seats.
 func Decide(t *Table, v View) Action {
 	if v.Changing || t == nil {
 		return Action{}
@@ -109,13 +112,13 @@ func Decide(t *Table, v View) Action {
 	return refused
 }
 
-// Refusals returns a Refuse for each linked node that is given no seat.
+// Refusals returns a Refuse action for each connected node that gets no seat.
 func Refusals(t *Table, v View) []Action {
 	var all []Action
 	for _, p := range v.unseated(t) {
 		a := admit(t, p, v)
-		if a.Kind == None && (!p.Empty || p.Member) { // there will be a seat, but not for it
-			a = Action{Kind: Refuse, Peer: p, Why: "it has a store, and the cluster grows by empty nodes only: stop it, move its store directory away, and start it"}
+		if a.Kind == None && (!p.Empty || p.Member) { // the cluster is growing, but this node does not qualify
+			a = Action{Kind: Refuse, Peer: p, Why: "the node already has a store, and only empty nodes can be added: stop it, move its store directory away, and start it again"}
 		}
 		if a.Kind == Refuse {
 			all = append(all, a)
@@ -124,7 +127,7 @@ func Refusals(t *Table, v View) []Action {
 	return all
 }
 
-// unseated returns the linked nodes that neither hold a seat nor learn for one.
+// unseated returns the connected nodes that are neither voters nor learners.
 func (v *View) unseated(t *Table) []Peer {
 	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(p Peer) bool {
 		return t.Seat(p.ID) != nil || slices.Contains(v.Learners, p.ID)
@@ -133,57 +136,57 @@ func (v *View) unseated(t *Table) []Peer {
 	return peers
 }
 
-// learning goes on with a seat that somebody is caught up for.
+// advanceLearner returns the next step for a seat that has a learner.
 func advanceLearner(t *Table, s *Seat, v View) Action {
 	i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.ID == s.Learner })
 	if !s.Vacant && v.Gone(s.ID) == 0 {
-		return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the seat's holder has come back"}
+		return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the member that was being replaced has reconnected"}
 	}
 	if i < 0 {
 		if v.Gone(s.Learner) > learnerTimeout {
-			return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the learner has gone"}
+			return Action{Kind: DropLearner, Seat: s.Name, Old: s.Learner, Why: "the learner is unreachable"}
 		}
 		return Action{}
 	}
 	if p := v.Peers[i]; p.CaughtUp {
 		if other := t.Named(p.Seat); other != nil || p.Seat == "" {
-			p.Seat = s.Name // its own name is another seat's
+			p.Seat = s.Name // the node has no name, or a seat already has that name
 		}
 		return Action{Kind: Swap, Seat: s.Name, Peer: p, Old: s.ID, Why: "the learner has caught up"}
 	}
 	return Action{}
 }
 
-// admit finds a seat for a node that has none.
+// admit finds a seat for a node that is not a member.
 func admit(t *Table, p Peer, v View) Action {
 	refuse := func(seat, format string, args ...any) Action {
 		return Action{Kind: Refuse, Seat: seat, Peer: p, Why: fmt.Sprintf(format, args...)}
 	}
 	want := cmp.Or(v.Replicas, t.Replicas)
 	if p.Replicas != 0 && p.Replicas != want {
-		return refuse("", "it is configured for replicas=%d and the master for %d: give all nodes the same configuration", p.Replicas, want)
+		return refuse("", "the node has replicas=%d, but the master has replicas=%d: give all nodes the same configuration", p.Replicas, want)
 	}
 	s := t.Named(p.Seat)
 	if s == nil && want > t.Replicas {
-		return Action{} // there will be a seat for it
+		return Action{} // resize will add a seat for the node
 	}
 	if s == nil {
 		return placeSpare(t, p, v, refuse)
 	}
 	switch {
 	case s.Learner != 0:
-		return refuse(s.Name, "another node is being caught up for seat %s: start this one for a place of its own, or stop the other", s.Name)
+		return refuse(s.Name, "another node is already catching up as member %s: give this node a different name, or stop the other node", s.Name)
 	case s.Vacant || v.Gone(s.ID) > 0:
-		return take(s, p, "it comes to the place of a holder that has gone")
+		return take(s, p, "it replaces an unreachable member of the same name")
 	}
-	return refuse(s.Name, "seat %s is held by a live node: start this one for a place of its own, or stop the other", s.Name)
+	return refuse(s.Name, "a running node is already member %s: give this node a different name, or stop the other node", s.Name)
 }
 
 func take(s *Seat, p Peer, reason string) Action {
 	return Action{Kind: AddLearner, Seat: s.Name, Peer: p, Old: s.ID, Why: reason}
 }
 
-// surplus finds a seat for a node to whose place none belongs.
+// placeSpare finds a seat for a spare node, whose name matches no seat.
 func placeSpare(t *Table, p Peer, v View, refuse func(seat, format string, args ...any) Action) Action {
 	var longest *Seat
 	for i := range t.Seats {
@@ -191,29 +194,29 @@ func placeSpare(t *Table, p Peer, v View, refuse func(seat, format string, args 
 		switch {
 		case s.Learner != 0:
 		case s.Vacant:
-			return take(s, p, "the seat was never taken")
+			return take(s, p, "it fills a position that has been vacant since the bootstrap")
 		case slices.Contains(v.Ordered, s.Name) && v.Gone(s.ID) > 0:
-			return take(s, p, "its holder has gone, and a person gave its seat up")
+			return take(s, p, "it replaces an unreachable member at an operator's request")
 		case v.unlisted(s.Name) && !v.unlisted(p.Seat) && v.Gone(s.ID) > 0:
-			return take(s, p, "its holder has gone, and the list of nodes names this one in its place")
+			return take(s, p, "it replaces an unreachable member that was removed from the list of peers")
 		case longest == nil || v.Gone(s.ID) > v.Gone(longest.ID):
 			longest = s
 		}
 	}
 	if longest != nil && v.Surplus > 0 && v.Gone(longest.ID) > v.Surplus {
-		return take(longest, p, fmt.Sprintf("its holder has been gone for %v", v.Gone(longest.ID).Round(time.Second)))
+		return take(longest, p, fmt.Sprintf("it replaces a member that has been unreachable for %v", v.Gone(longest.ID).Round(time.Second)))
 	}
-	hint := "it takes nobody's place, since replaceAfter is 0: quorate cluster replace gives it that of a lost node"
+	hint := "the node replaces no member automatically, because replaceAfter is 0: run quorate cluster replace to have it replace a lost node"
 	if v.Surplus > 0 {
-		hint = fmt.Sprintf("it takes the place of a holder that has been gone for %v", v.Surplus)
+		hint = fmt.Sprintf("the node will replace any member that has been unreachable for %v", v.Surplus)
 	}
 	if p.Member {
-		return refuse("", "its seat has been given to another node while it was away, and the cluster has all its messages: stop it; the seats are now %s; %s",
+		return refuse("", "the node was replaced while it was down, and the cluster has all its messages: stop it; the members are now %s; %s",
 			strings.Join(t.names(), ", "), hint)
 	}
 	if strings.Contains(p.Seat, ":/") && !strings.Contains(p.Seat, "://") {
-		hint = "with port 0 in bind, the name is the hostname and the store's directory, so a new disk needs the old path; otherwise " + hint
+		hint = "with port 0 in bind, a node's name is its hostname and store directory, so a new disk needs the old path; otherwise " + hint
 	}
-	return refuse("", "the cluster has %d seats (%s) and none is called %q or free: correct the node's hostname, bind or peers; %s",
+	return refuse("", "the cluster has %d members (%s), none is named %q, and no position is vacant: correct the node's hostname, bind or peers; %s",
 		t.Replicas, strings.Join(t.names(), ", "), p.Seat, hint)
 }

@@ -13,38 +13,37 @@ import (
 	"github.com/quorate/quorate/internal/atomicfile"
 )
 
-// An Identity is who a directory is. It is born with the directory; whoever
-// copies the directory copies it, which the incarnation gives away [S8].
+// An Identity identifies a store directory and is created with it. A copy of the directory has the
+// same ID, but its incarnation reveals it as a copy [S8].
 type Identity struct {
-	Cluster     [16]byte // zero: belongs to none yet
-	ID          uint64   // raft's
-	Seat        string   // the place that it was last started for
-	Incarnation uint64   // raised, durably, at each start
-	Before      Starts   // the incarnations before it
+	Cluster     [16]byte // zero if the node belongs to no cluster
+	ID          uint64   // raft node ID
+	Seat        string   // the member name at the last start
+	Incarnation uint64   // durably increased at each start
+	Before      Starts   // the earlier incarnations
 }
 
-// Starts are the last incarnations of an identity, oldest first; zeros where it
-// had fewer.
+// Starts lists the latest incarnations of a node, oldest first, padded with leading zeros.
 type Starts [32]uint64
 
-// Begin begins another incarnation. The step is random: a copy of the directory,
-// started as often, has another number.
+// Begin starts a new incarnation. The increment is random, so a copy of the directory gets a
+// different number even after the same number of starts.
 func (i *Identity) Begin() {
 	copy(i.Before[:], i.Before[1:])
 	i.Before[len(i.Before)-1] = i.Incarnation
 	i.Incarnation += 1 + NewID()>>32
 }
 
-// NewIdentity gives a fresh identity, which is nowhere yet.
+// NewIdentity returns a new identity that is not saved yet.
 func NewIdentity(name string) Identity { return Identity{ID: NewID(), Seat: name} }
 
-// NewCluster returns the identity of a new cluster.
+// NewCluster returns a random cluster ID.
 func NewCluster() (c [16]byte) {
 	_, _ = rand.Read(c[:]) // never fails [crypto/rand]
 	return c
 }
 
-// NewID gives a random identity that is not zero.
+// NewID returns a random non-zero node ID.
 func NewID() uint64 {
 	var b [8]byte
 	for {
@@ -55,10 +54,10 @@ func NewID() uint64 {
 	}
 }
 
-// The file: magic 4, version 2, cluster 16, then uvarints identity and
-// incarnation, the seat as a string with a uvarint length, the incarnations
-// before as uvarints, CRC-32C of all that, 4 bytes, little-endian. Version 1 has no
-// incarnations before: they rose by one.
+// The identity file contains: magic (4 bytes), version 2 (1), cluster ID (16), node ID and
+// incarnation as uvarints, the seat name with a uvarint length, the earlier incarnations as
+// uvarints, and a little-endian CRC-32C of the preceding bytes (4). Version 1 does not list the
+// earlier incarnations, which increased by one.
 const (
 	identityFile    = "IDENTITY"
 	identityMagic   = "QIDT"
@@ -66,11 +65,10 @@ const (
 	maxIdentity     = 64 << 10
 )
 
-// ErrIdentity is returned for a file that is not an identity.
+// ErrIdentity is returned for a malformed identity file.
 var ErrIdentity = errors.New("malformed identity")
 
-// LoadIdentity reads the identity of a directory. A directory without one gives
-// an error that is fs.ErrNotExist.
+// LoadIdentity reads the identity of a directory. If there is none, the error wraps fs.ErrNotExist.
 func LoadIdentity(fs vfs.FS, dir string) (Identity, error) {
 	path := fs.PathJoin(dir, identityFile)
 	f, err := fs.Open(path)
@@ -98,7 +96,7 @@ func decodeIdentity(b []byte) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: wrong checksum", ErrIdentity)
 	}
 	if body[4] == 0 || body[4] > identityVersion {
-		return Identity{}, fmt.Errorf("%w: version %d, this one knows %d", ErrIdentity, body[4], identityVersion)
+		return Identity{}, fmt.Errorf("%w: version %d, but this release supports up to version %d", ErrIdentity, body[4], identityVersion)
 	}
 	i := Identity{Cluster: [16]byte(body[5:21])}
 	r := reader{b: body[fixed:]}
@@ -111,7 +109,7 @@ func decodeIdentity(b []byte) (Identity, error) {
 		}
 	}
 	if r.bad || len(r.b) != 0 || i.ID == 0 {
-		return Identity{}, fmt.Errorf("%w: cut off, or too long", ErrIdentity)
+		return Identity{}, fmt.Errorf("%w: truncated or too long", ErrIdentity)
 	}
 	return i, nil
 }
@@ -128,8 +126,7 @@ func (i Identity) encode() []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// Save makes the identity durable in a directory, in place of the one there:
-// written aside, flushed, renamed, and the directory flushed.
+// Save atomically and durably replaces the identity file in dir.
 func (i Identity) Save(fs vfs.FS, dir string) error {
 	if err := atomicfile.Replace(fs, dir, identityFile, i.encode(), vfs.DiskWriteCategory("seat")); err != nil {
 		return fmt.Errorf("write %s: %w", fs.PathJoin(dir, identityFile), err)

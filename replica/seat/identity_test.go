@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// After a power cut in the middle of Save, whichever operation was the last, the
-// file is the old one or the new one; after Save has returned it is the new one.
+// After a power cut at any point in Save, the file is either the old or the new one. After Save has
+// returned, it is the new one.
 func TestIdentitySurvivesPowerCuts(t *testing.T) {
 	old := Identity{Cluster: [16]byte{1}, ID: 7, Seat: "h1:1", Incarnation: 4}
 	raised := old
@@ -43,7 +43,7 @@ func TestIdentitySurvivesPowerCuts(t *testing.T) {
 	}
 }
 
-// A damaged file is no missing file: nobody may be tempted to make a new one.
+// A damaged file must not look like a missing file, or the caller would create a new identity.
 func TestDamagedIdentity(t *testing.T) {
 	good := Identity{Cluster: [16]byte{1}, ID: 7, Seat: "h1:1", Incarnation: 4}.encode()
 	for i := range len(good) + 1 {
@@ -87,8 +87,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Peers may have seen any start of a node whose file is of version 1, and must
-// still take it for the same.
+// Peers may have seen any earlier start of a node with a version 1 file, and must still recognize
+// the node.
 func TestIdentityOfVersion1(t *testing.T) {
 	b := append([]byte(identityMagic), 1)
 	b = append(b, make([]byte, 16)...)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Former members recognise what was made of their cluster, however often that was, and
-// whatever the clocks say. Of two that were made out of the same one the later holds.
+// Former members recognize the successors of their cluster across several recoveries, even with
+// clock skew. Of two recoveries from the same cluster, the later wins.
 func TestLineage(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	first := NewCluster()
@@ -17,15 +17,15 @@ func TestLineage(t *testing.T) {
 		a, b              [16]byte
 		succeeds, related bool
 	}{
-		{"the next one", second, first, true, true},
-		{"the one after it", third, second, true, true},
-		{"the one after it, and the first", third, first, true, true},
+		{"successor", second, first, true, true},
+		{"successor of the successor", third, second, true, true},
+		{"second successor and the original", third, first, true, true},
 		{"backwards", first, second, false, true},
-		{"two out of the same", later, second, true, true},
-		{"two out of the same, backwards", second, later, false, true},
+		{"two recoveries from one cluster", later, second, true, true},
+		{"two recoveries from one cluster, backwards", second, later, false, true},
 		{"another cluster", Successor(NewCluster(), now), first, false, false},
 		{"itself", second, second, false, false},
-		{"nothing known of the former", Successor([16]byte{}, now), [16]byte{}, false, false},
+		{"former cluster unknown", Successor([16]byte{}, now), [16]byte{}, false, false},
 	} {
 		if got := Succeeds(c.a, c.b); got != c.succeeds {
 			t.Errorf("%s: succeeds is %t", c.name, got)
@@ -35,6 +35,6 @@ func TestLineage(t *testing.T) {
 		}
 	}
 	if Succeeds(second, twin) == Succeeds(twin, second) {
-		t.Error("two that were made in the same second do not know which one holds")
+		t.Error("two recoveries in the same second have no winner")
 	}
 }

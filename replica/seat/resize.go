@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// resize brings the number of seats to what the leader is configured for.
+// resize returns the next step toward the number of seats that the leader is configured for.
 //
-// A cluster grows by newcomers: they learn without a vote, and one joint change
-// gives all of them their seats when all hold the data. So what is confirmed is
-// always on a majority of the seats that there are.
+// A cluster grows by adding newcomers, which are learners without a seat. When all of them have
+// caught up, one joint change makes them voters. Confirmed messages are therefore always on a
+// majority of the current voters.
 func resize(t *Table, v View) Action {
 	var newcomers []uint64
 	for _, id := range v.Learners {
@@ -24,7 +24,7 @@ func resize(t *Table, v View) Action {
 	case want > t.Replicas:
 		return grow(t, v, newcomers)
 	case len(newcomers) > 0:
-		return Action{Kind: DropNewcomer, Old: newcomers[0], Why: "the cluster is not to grow any more"}
+		return Action{Kind: DropNewcomer, Old: newcomers[0], Why: "the configuration no longer asks for more nodes"}
 	case want < t.Replicas:
 		return shrink(t, v)
 	}
@@ -42,9 +42,9 @@ func grow(t *Table, v View, newcomers []uint64) Action {
 	lost := slices.IndexFunc(newcomers, func(id uint64) bool { return v.Gone(id) > learnerTimeout })
 	switch {
 	case len(newcomers) > missing:
-		return Action{Kind: DropNewcomer, Old: newcomers[max(lost, 0)], Why: "another node has come for its place"}
+		return Action{Kind: DropNewcomer, Old: newcomers[max(lost, 0)], Why: "another node has joined in its place"}
 	case len(next) > 0 && (len(newcomers) < missing || lost >= 0):
-		return Action{Kind: AddNewcomer, Peer: next[0], Why: fmt.Sprintf("the cluster grows from %d to %d nodes", t.Replicas, v.Replicas)}
+		return Action{Kind: AddNewcomer, Peer: next[0], Why: fmt.Sprintf("the cluster is growing from %d to %d nodes", t.Replicas, v.Replicas)}
 	}
 	seats := slices.Clone(t.Seats)
 	var names []string
@@ -58,21 +58,21 @@ func grow(t *Table, v View, newcomers []uint64) Action {
 		}
 	}
 	if len(seats) == v.Replicas {
-		return Action{Kind: Resize, Seats: seats, Why: fmt.Sprintf("all %d nodes hold the data", v.Replicas)}
+		return Action{Kind: Resize, Seats: seats, Why: fmt.Sprintf("all %d nodes have caught up", v.Replicas)}
 	}
-	reason := fmt.Sprintf("the cluster grows from %d to %d nodes when all have caught up; ", t.Replicas, v.Replicas)
+	reason := fmt.Sprintf("the cluster will grow from %d to %d nodes when all have caught up; ", t.Replicas, v.Replicas)
 	if len(names) > 0 {
 		reason += "catching up: " + strings.Join(names, ", ")
 	}
 	if n := missing - len(names); n > 0 {
-		reason = fmt.Sprintf("%s, not there: %d", strings.TrimSuffix(reason, "; "), n)
+		reason = fmt.Sprintf("%s, not connected: %d", strings.TrimSuffix(reason, "; "), n)
 	}
 	return Action{Kind: Wait, Why: reason}
 }
 
-// begin says why the only holder does not begin to grow. The others may have
-// histories of their own, of which only one can go on. So all of them have to be
-// there and empty; with one learner the choice is made, and durable.
+// checkFirstGrowth returns a Wait action if a single-voter cluster cannot start to grow yet. The
+// other nodes may have their own data, and only one store can be kept, so all of them must be up
+// and empty. Adding the first learner makes that choice durable.
 func checkFirstGrowth(v View, next []Peer, missing int) Action {
 	switch {
 	case len(next) >= missing && v.Hold == "":
@@ -80,7 +80,7 @@ func checkFirstGrowth(v View, next []Peer, missing int) Action {
 	case len(next) >= missing:
 		return Action{Kind: Wait, Why: v.Hold, Held: true}
 	case v.Names == nil:
-		reason := fmt.Sprintf("%d other nodes have to be there without a store of their own, and %d are", missing, len(next))
+		reason := fmt.Sprintf("%d other nodes must be up with an empty store (currently %d)", missing, len(next))
 		if v.Hold != "" {
 			reason += "; " + v.Hold
 		}
@@ -92,11 +92,10 @@ func checkFirstGrowth(v View, next []Peer, missing int) Action {
 			names = append(names, name)
 		}
 	}
-	return Action{Kind: Wait, Why: "not there, or with a store of their own: " + strings.Join(names, ", ")}
+	return Action{Kind: Wait, Why: "nodes that are down or have their own store: " + strings.Join(names, ", ")}
 }
 
-// candidates returns the linked nodes that could take a seat which is still to
-// be made, by name.
+// candidates returns the connected nodes that qualify for a new seat, sorted by name.
 func (v *View) candidates(t *Table, newcomers []uint64) []Peer {
 	var out []Peer
 	taken := map[string]bool{v.Self.Seat: true}
@@ -124,13 +123,13 @@ func (v *View) byName() []Peer {
 	})
 }
 
-// unlisted reports whether the configuration lists the seats and this is none.
+// unlisted reports whether the configuration lists the members and name is not among them.
 func (v *View) unlisted(name string) bool {
 	return v.Names != nil && !slices.ContainsFunc(v.Names, func(n string) bool { return strings.EqualFold(n, name) })
 }
 
-// shrink gives up the seats of nodes that have been stopped, when all that are to
-// stay are there and configured for it.
+// shrink removes the seats of stopped nodes, once all remaining nodes are connected and configured
+// for the smaller size.
 func shrink(t *Table, v View) Action {
 	var stay []Seat
 	var leave, mismatched []string
@@ -145,16 +144,16 @@ func shrink(t *Table, v View) Action {
 			leave = append(leave, s.Name)
 		}
 	}
-	reason := fmt.Sprintf("the cluster has %d seats and is configured for %d: ", t.Replicas, v.Replicas)
+	reason := fmt.Sprintf("the cluster has %d members but is configured for %d: ", t.Replicas, v.Replicas)
 	switch {
 	case len(mismatched) > 0:
-		return Action{Kind: Wait, Why: reason + "stop the nodes that are to leave, and give the others the same configuration: " + strings.Join(mismatched, ", ")}
+		return Action{Kind: Wait, Why: reason + "stop the nodes that should leave, and give the others the same configuration: " + strings.Join(mismatched, ", ")}
 	case len(stay) > v.Replicas:
-		return Action{Kind: Wait, Why: reason + "stop the nodes that are to leave"}
+		return Action{Kind: Wait, Why: reason + "stop the nodes that should leave"}
 	case len(stay) < v.Replicas:
-		return Action{Kind: Wait, Why: fmt.Sprintf("%sall %d have to be there, and %d are", reason, v.Replicas, len(stay))}
+		return Action{Kind: Wait, Why: fmt.Sprintf("%sall %d must be up (currently %d)", reason, v.Replicas, len(stay))}
 	case len(leave) > 0:
-		return Action{Kind: Wait, Why: fmt.Sprintf("%sseats are given up when their nodes have been gone for %v: %s", reason, time.Duration(learnerTimeout), strings.Join(leave, ", "))}
+		return Action{Kind: Wait, Why: fmt.Sprintf("%smembers are removed after they have been down for %v: %s", reason, time.Duration(learnerTimeout), strings.Join(leave, ", "))}
 	}
 	return Action{Kind: Resize, Seats: stay, Why: fmt.Sprintf("the cluster is configured for %d nodes", v.Replicas)}
 }
@@ -170,9 +169,9 @@ func (v *View) holder(id uint64) (Peer, bool) {
 	return v.Peers[i], true
 }
 
-// rename follows holders that say another name or address than the table has, as
-// after a change of the configuration: a seat's name is where its next holder
-// comes to. A name that another seat keeps is not given twice.
+// rename updates the seats of members that report a new name or address, for example after a
+// configuration change. The name matters because a replacement node finds its seat by name. A name
+// that another seat keeps is not assigned twice.
 func rename(t *Table, v View) Action {
 	seats, keeps := slices.Clone(t.Seats), map[string]int{}
 	for i := range seats {
@@ -206,5 +205,5 @@ func rename(t *Table, v View) Action {
 	if len(changes) == 0 {
 		return Action{}
 	}
-	return Action{Kind: Rename, Old: id, Seats: seats, Why: "holders are now " + strings.Join(changes, ", ")}
+	return Action{Kind: Rename, Old: id, Seats: seats, Why: "members are now " + strings.Join(changes, ", ")}
 }

@@ -9,18 +9,20 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios runs the files of testdata. A file begins with "found" or with
-// "table replicas=N", whose seats h1:1, h2:1 … are held by the identities 1, 2 …
-// and linked; then:
+// TestScenarios runs the files in testdata. A file starts with "found" or with "table replicas=N".
+// The latter creates the seats h1:1, h2:1 … with the connected members 1, 2 …. The commands
+// are:
 //
-//	up id=N seat=NAME [replicas=N] [store]  a node gets a link
-//	down id=N [for=DURATION]            a link has been away so long
-//	caughtup id=N
-//	surplus after=DURATION, order seat=NAME, vacate seat=NAME
-//	configure replicas=N [list=(a,b,c)] what the nodes are told, the first being the leader; it is linked
-//	hold: TEXT                          the driver does not let the cluster grow; empty: it does
-//	decide                              says what is next, does it, shows the table
-//	found …                             see there
+//	up id=N seat=NAME [replicas=N] [store]  a node connects
+//	down id=N [for=DURATION]                a node has been down for this long
+//	caughtup id=N                           a node has caught up
+//	surplus after=DURATION                  sets View.Surplus
+//	order seat=NAME                         an operator releases a seat
+//	vacate seat=NAME                        makes a seat vacant
+//	configure replicas=N [list=(a,b,c)]     configures the connected nodes; the first member leads
+//	hold: TEXT                              sets View.Hold; empty lets the cluster grow
+//	decide                                  prints and performs the next action, and prints the table
+//	found …                                 see scenario.found
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &scenario{linked: map[uint64]Peer{}, gone: map[uint64]time.Duration{}, surplus: 10 * time.Minute}
@@ -95,7 +97,7 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	case "found":
 		return s.found(t, d)
 	default:
-		t.Fatalf("no command %s", d.Cmd)
+		t.Fatalf("unknown command %s", d.Cmd)
 	}
 	return ""
 }
@@ -145,7 +147,7 @@ func (s *scenario) text() string {
 	return b.String()
 }
 
-// found reads one node a line, the first being the one that is asked:
+// found runs Found. The input has one node per line, and the first node decides:
 //
 //	found replicas=N [list=(a,b,c)] [waited=DURATION] [init] [record]
 //	NAME id=N order=N [store] [founded] [replicas=N]
@@ -207,7 +209,7 @@ func participant(t *testing.T, line string) Participant {
 		case "founded":
 			p.Empty, p.Founded = false, true
 		default:
-			t.Fatalf("no word %s", w)
+			t.Fatalf("unknown keyword %s", w)
 		}
 	}
 	return p

@@ -1,12 +1,11 @@
-// Package seat decides who is a member of a cluster: founding, seats and their
-// replacement, as pure functions over what a node sees [M6], and the identity of
-// a node's directory [S8].
+// Package seat decides cluster membership. Bootstrap, replacement and resizing are pure functions
+// of a node's view [M6]. The package also stores the identity of a node's directory [S8].
 //
-// A cluster always has exactly as many voters as it has seats. A seat has a
-// name, which belongs to a place (an entry of the peers list, a host and port),
-// and a holder, which is an identity born with a directory. Whoever comes back
-// to its place without its directory is somebody else: it is caught up as a
-// learner and takes the seat by one joint change, never before.
+// A seat is a named voter position, and a cluster always has exactly one voter per seat. The name
+// comes from the node's configuration: an entry in the list of peers, or a host and port. The
+// member that holds the seat is identified by an ID that is created with its store directory. A
+// node that returns under the same name with an empty directory is a new member. It catches up as a
+// learner, and only then takes over the seat in one joint change.
 package seat
 
 import (
@@ -17,26 +16,26 @@ import (
 	"strings"
 )
 
-// A Table is the members of a cluster, as the application sees raft's
-// configuration. It is changed only together with it.
+// A Table lists the members of a cluster. It is the application's view of raft's configuration and
+// changes only together with it.
 type Table struct {
 	Cluster  [16]byte
 	Replicas int
-	Seats    []Seat // exactly Replicas
-	Version  uint64 // rises with each change
+	Seats    []Seat // exactly Replicas elements
+	Version  uint64 // increases with each change
 }
 
-// A Seat is one voter.
+// A Seat is one voter position and the member that holds it.
 type Seat struct {
 	Name        string
-	ID          uint64 // of its holder
-	Vacant      bool   // the holder is made up and never answers: nobody came when the cluster was founded
-	Address     string // of the holder's links when it took the seat
-	Incarnation uint64 // of the holder then
-	Learner     uint64 // an identity that is caught up to take this seat; 0: none
+	ID          uint64 // the member's node ID
+	Vacant      bool   // no node took the seat at bootstrap; ID is a placeholder that never responds
+	Address     string // the member's replication address when it took the seat or was last renamed
+	Incarnation uint64 // the member's incarnation when it took the seat
+	Learner     uint64 // ID of the learner that is catching up to take this seat; 0 if none
 }
 
-// Seat gives the seat that an identity holds or learns for, nil if none.
+// Seat returns the seat whose member or learner has the given ID, or nil.
 func (t *Table) Seat(id uint64) *Seat {
 	for i := range t.Seats {
 		if s := &t.Seats[i]; s.ID == id || s.Learner == id {
@@ -46,8 +45,8 @@ func (t *Table) Seat(id uint64) *Seat {
 	return nil
 }
 
-// Named gives the seat of a name, nil if there is none. Host names are the same
-// in capitals.
+// Named returns the seat with the given name, or nil. It prefers an exact match and otherwise
+// ignores case, as host names do.
 func (t *Table) Named(name string) *Seat {
 	for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
 		for i := range t.Seats {
@@ -67,10 +66,10 @@ func (t *Table) names() []string {
 	return names
 }
 
-// The encoding: magic 4, version 1, cluster 16, then uvarints and strings with
-// a uvarint length: table version, replicas, and for each seat name, identity,
-// flags (bit 0 vacant), address, incarnation, learner; CRC-32C of all before,
-// 4 bytes, little-endian.
+// An encoded table contains: magic (4 bytes), format version (1), cluster ID (16), table version,
+// replicas and number of seats. For each seat follow name, ID, flags (bit 0: vacant), address,
+// incarnation and learner. It ends with a little-endian CRC-32C of the preceding bytes (4). Numbers
+// are uvarints, and strings have a uvarint length.
 const (
 	tableMagic   = "QTBL"
 	tableVersion = 1
@@ -79,8 +78,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrTable is returned for bytes that are not a table.
-var ErrTable = errors.New("malformed table of seats")
+// ErrTable is returned for a malformed or invalid table.
+var ErrTable = errors.New("malformed member table")
 
 // Append appends the table's encoding.
 func (t *Table) Append(b []byte) []byte {
@@ -108,33 +107,33 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// Check says what makes a table unfit for a cluster, nil if nothing does: as
-// many seats as replicas, every identity and every name once.
+// Check returns an error unless the table is valid. A valid table has a cluster ID, one seat per
+// replica, and unique IDs and names.
 func (t *Table) Check() error {
 	switch {
 	case t.Cluster == [16]byte{}:
 		return fmt.Errorf("%w: no cluster", ErrTable)
 	case t.Replicas < 1 || t.Replicas > maxReplicas || len(t.Seats) != t.Replicas:
-		return fmt.Errorf("%w: %d seats for %d replicas", ErrTable, len(t.Seats), t.Replicas)
+		return fmt.Errorf("%w: %d members for %d replicas", ErrTable, len(t.Seats), t.Replicas)
 	}
 	ids, names := map[uint64]bool{0: true}, map[string]bool{"": true}
 	for _, s := range t.Seats {
 		if ids[s.ID] || names[s.Name] {
-			return fmt.Errorf("%w: seat %q has no identity or name of its own", ErrTable, s.Name)
+			return fmt.Errorf("%w: member %q has a missing or duplicate ID or name", ErrTable, s.Name)
 		}
 		ids[s.ID], names[s.Name] = true, true
 	}
 	for _, s := range t.Seats {
 		if s.Learner != 0 && ids[s.Learner] {
-			return fmt.Errorf("%w: the learner for seat %q is somebody else already", ErrTable, s.Name)
+			return fmt.Errorf("%w: the learner for member %q has a duplicate ID", ErrTable, s.Name)
 		}
 		ids[s.Learner] = true
 	}
 	return nil
 }
 
-// Decode reads what Append wrote: a table that passes Check, or an error. The
-// table shares nothing with b.
+// Decode decodes the output of Append and validates it with Check. The table shares no memory with
+// b.
 func Decode(b []byte) (*Table, error) {
 	const fixed = len(tableMagic) + 1 + 16
 	if len(b) < fixed+4 || string(b[:4]) != tableMagic {
@@ -145,14 +144,14 @@ func Decode(b []byte) (*Table, error) {
 		return nil, fmt.Errorf("%w: wrong checksum", ErrTable)
 	}
 	if body[4] != tableVersion {
-		return nil, fmt.Errorf("%w: version %d, this one knows %d", ErrTable, body[4], tableVersion)
+		return nil, fmt.Errorf("%w: version %d, but this release supports version %d", ErrTable, body[4], tableVersion)
 	}
 	t := &Table{Cluster: [16]byte(body[5:21])}
 	r := reader{b: body[fixed:]}
 	t.Version = r.number()
 	replicas, seats := r.number(), r.number()
 	if replicas == 0 || replicas > maxReplicas || seats > maxReplicas {
-		return nil, fmt.Errorf("%w: %d replicas, %d seats", ErrTable, replicas, seats)
+		return nil, fmt.Errorf("%w: %d replicas, %d members", ErrTable, replicas, seats)
 	}
 	t.Replicas = int(replicas)
 	for range seats {
@@ -160,7 +159,7 @@ func Decode(b []byte) (*Table, error) {
 		t.Seats = append(t.Seats, s)
 	}
 	if r.bad || len(r.b) != 0 {
-		return nil, fmt.Errorf("%w: cut off, or too long", ErrTable)
+		return nil, fmt.Errorf("%w: truncated or too long", ErrTable)
 	}
 	if err := t.Check(); err != nil {
 		return nil, err
@@ -168,7 +167,7 @@ func Decode(b []byte) (*Table, error) {
 	return t, nil
 }
 
-// A reader reads from b; once it is bad it gives zero values only.
+// A reader decodes values from b. After an error it sets bad and returns only zero values.
 type reader struct {
 	b   []byte
 	bad bool

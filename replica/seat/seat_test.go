@@ -94,14 +94,14 @@ func founding(ps []Participant, all bool) Founding {
 func TestFound(t *testing.T) {
 	for name, c := range map[string]struct {
 		f    func() Founding
-		want string // part of the reason; empty: founds
+		want string // substring of the reason; empty if the node bootstraps
 	}{
-		"all there": {func() Founding { return founding(participants(3), true) }, ""},
-		"one away":  {func() Founding { return founding(participants(2), true) }, "missing: h3:1"},
+		"all up":   {func() Founding { return founding(participants(3), true) }, ""},
+		"one down": {func() Founding { return founding(participants(2), true) }, "missing: h3:1"},
 		"not first": {func() Founding {
 			ps := participants(3)
 			return founding([]Participant{ps[1], ps[0], ps[2]}, true)
-		}, "h1:1 founds"},
+		}, "h1:1 bootstraps"},
 		// [M6] 2: two wiped nodes next to a survivor with the data
 		"a survivor": {func() Founding {
 			ps := participants(3)
@@ -112,8 +112,8 @@ func TestFound(t *testing.T) {
 			ps := participants(3)
 			ps[0].Empty = false
 			return founding(ps, true)
-		}, "never founds"},
-		"quorum, waiting": {func() Founding { return founding(participants(2), false) }, "has 10s to come"},
+		}, "does not bootstrap"},
+		"quorum, waiting": {func() Founding { return founding(participants(2), false) }, "waiting up to 10s"},
 		"quorum, waited": {func() Founding {
 			f := founding(participants(2), false)
 			f.Waited = Patience
@@ -137,13 +137,13 @@ func TestFound(t *testing.T) {
 	}
 }
 
-// world is a cluster whose seats are decided on at random.
+// world is a model cluster that applies the actions of Decide.
 type world struct {
 	t         *Table
 	linked    map[uint64]Peer
 	gone      map[uint64]time.Duration
 	newcomers []uint64 // learners without a seat
-	want      int      // seats that the leader is configured for; 0: as many as there are
+	want      int      // the leader's configured number of voters; 0 keeps the current number
 	names     []string
 }
 
@@ -190,9 +190,8 @@ func (w *world) do(a Action) {
 	}
 }
 
-// TestDecideAtRandom lets nodes come, go and be wiped, and holds what must
-// always be: as many voters as seats, no two of them alike, and nobody who is
-// linked loses its seat.
+// TestDecideAtRandom connects, disconnects and wipes nodes at random, and checks the invariants:
+// there is one voter per seat, the voters are distinct, and no connected member loses its seat.
 func TestDecideAtRandom(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	for range 300 {
@@ -200,17 +199,17 @@ func TestDecideAtRandom(t *testing.T) {
 		next := uint64(100)
 		for range 200 {
 			switch rnd.IntN(4) {
-			case 0: // a seat's holder goes or comes
+			case 0: // a member disconnects or reconnects
 				s := w.t.Seats[rnd.IntN(3)]
 				if _, up := w.linked[s.ID]; up {
 					delete(w.linked, s.ID)
 				} else if s.ID < 100 || rnd.IntN(2) == 0 {
 					w.linked[s.ID] = Peer{ID: s.ID, Seat: s.Name, Member: true, CaughtUp: true}
 				}
-			case 1: // somebody new, at a place of the table or beside it
+			case 1: // a new node connects, with a member's name or as a spare
 				next++
 				w.linked[next] = Peer{ID: next, Seat: fmt.Sprintf("h%d:1", 1+rnd.IntN(5))}
-			case 2: // somebody catches up, or goes
+			case 2: // a node catches up or disconnects
 				for id, p := range w.linked {
 					p.CaughtUp = true
 					w.linked[id] = p
@@ -228,7 +227,7 @@ func TestDecideAtRandom(t *testing.T) {
 			a := Decide(w.t, w.view())
 			if a.Kind == Swap {
 				if _, up := w.linked[a.Old]; up {
-					t.Fatalf("%+v takes the seat of a linked holder", a)
+					t.Fatalf("%+v takes the seat of a connected member", a)
 				}
 				if !a.Peer.CaughtUp {
 					t.Fatalf("%+v takes a seat without having caught up", a)
@@ -257,8 +256,8 @@ func TestDecide(t *testing.T) {
 	wiped := Peer{ID: 50, Seat: "h3:1"}
 	w := &world{t: table(3), linked: up(1, 2, 3), gone: map[uint64]time.Duration{}}
 	w.linked[50] = wiped
-	if a := Decide(w.t, w.view()); a.Kind != Refuse || !strings.Contains(a.Why, "live node") {
-		t.Errorf("a second holder: %+v", a)
+	if a := Decide(w.t, w.view()); a.Kind != Refuse || !strings.Contains(a.Why, "a running node is already member") {
+		t.Errorf("a second node with a member's name: %+v", a)
 	}
 	delete(w.linked, 3)
 	a := Decide(w.t, w.view())
@@ -277,16 +276,16 @@ func TestDecide(t *testing.T) {
 	w.do(a)
 	w.linked[60] = Peer{ID: 60, Seat: "h9:1"}
 	if a := Decide(w.t, w.view()); a.Kind != Refuse {
-		t.Errorf("a surplus node: %+v", a)
+		t.Errorf("a spare node: %+v", a)
 	}
 	delete(w.linked, 50)
 	w.gone[50] = 11 * time.Minute
 	if a := Decide(w.t, w.view()); a.Kind != AddLearner || a.Peer.ID != 60 {
-		t.Errorf("a surplus node after ten minutes: %+v", a)
+		t.Errorf("a spare node after ten minutes: %+v", a)
 	}
 }
 
-// A cluster that grows does not take a node with a store, and tells it what to do.
+// A growing cluster refuses a node that has a store, and the reason says how to fix it.
 func TestGrowthRefusesExistingStore(t *testing.T) {
 	v := View{
 		Self: Peer{ID: 1, Seat: "a"}, Replicas: 3, Chosen: true, Gone: func(uint64) time.Duration { return 0 },
@@ -299,7 +298,7 @@ func TestGrowthRefusesExistingStore(t *testing.T) {
 		}
 	}
 	if !slices.Equal(refused, []string{"c", "d"}) {
-		t.Errorf("told: %q", refused)
+		t.Errorf("refused: %q", refused)
 	}
 }
 

@@ -1,12 +1,10 @@
-// Package overlay builds programs from sources that differ a little from those
-// on disk, with the go command's -overlay. Nothing on disk is changed: the
-// different files lie in a directory of their own, beside a list that says whose
-// place they take.
+// Package overlay builds programs from patched sources with the go command's -overlay flag. The
+// original files are not modified. The patched files go into a separate directory, with a list of
+// the files that they replace.
 //
-// A difference is a small replacement of text (Patch) that fails when the text is
-// not there exactly once, so that nobody believes in one that no longer applies.
-// Simulation holds those that make Go's runtime deterministic, Mutants the bugs
-// that the laboratory has to find.
+// A Patch is a small text replacement. It fails unless its text occurs exactly once, so an outdated
+// patch cannot go unnoticed. Simulation holds the patches that make the Go runtime deterministic.
+// Mutants holds the bugs that the simulation and the torture tests must find.
 package overlay
 
 import (
@@ -18,13 +16,13 @@ import (
 	"strings"
 )
 
-// A Patch replaces Old by New in File, which is one of
+// A Patch replaces Old with New in File. File has one of these forms:
 //
-//	"replica/loop.go"                of this module
-//	"go:runtime/proc.go"             of Go's own library
-//	"go.etcd.io/raft/v3:raft.go"     of a module that this one requires
+//	"replica/loop.go"                a file of this module
+//	"go:runtime/proc.go"             a file of the standard library
+//	"go.etcd.io/raft/v3:raft.go"     a file of a required module
 //
-// With an empty Old, File is a new one.
+// If Old is empty, the patch creates File.
 type Patch struct {
 	File     string
 	Old, New string
@@ -35,17 +33,16 @@ func (p *Patch) apply(text string) (string, error) {
 		return p.New, nil
 	}
 	if n := strings.Count(text, p.Old); n != 1 {
-		return "", fmt.Errorf("patch %s: %q is there %d times, 1 is expected: the source has changed, the patch has to follow", p.File, p.Old, n)
+		return "", fmt.Errorf("patch %s: %q occurs %d times, want 1: the source has changed, so update the patch", p.File, p.Old, n)
 	}
 	return strings.Replace(text, p.Old, p.New, 1), nil
 }
 
-// Write writes the patched files into dir, an existing directory that is used
-// for nothing else, and gives the flags that go build needs. root is that of this
-// module.
+// Write writes the patched files into dir and returns the flags for go build. dir must exist and be
+// used for nothing else. root is the root directory of this module.
 func Write(root, dir string, patches ...Patch) (flags []string, err error) {
-	replace := make(map[string]string) // what lies in dir, by what it stands for
-	modules := make(map[string]string) // copies of modules, which cannot be in an overlay
+	replace := make(map[string]string) // patched file in dir, by original path
+	modules := make(map[string]string) // copied modules; the module cache cannot be overlaid
 	for _, p := range patches {
 		from, to, err := locate(root, dir, p.File, modules)
 		if err != nil {
@@ -89,7 +86,7 @@ func Write(root, dir string, patches ...Patch) (flags []string, err error) {
 	return flags, nil
 }
 
-// locate finds a patch's file, and where its patched form goes.
+// locate returns the path of a patch's original file and the path of the patched file.
 func locate(root, dir, file string, modules map[string]string) (from, to string, err error) {
 	module, path, ok := strings.Cut(file, ":")
 	switch {
@@ -130,7 +127,7 @@ func copyModule(root, dir, module string) (string, error) {
 	})
 }
 
-// modfile writes a go.mod in which copies take the place of modules.
+// modfile writes a go.mod that replaces modules with their patched copies.
 func modfile(root, dir string, modules map[string]string) (string, error) {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		b, err := os.ReadFile(filepath.Join(root, name))

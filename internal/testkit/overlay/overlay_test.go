@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Every patch still finds its text, exactly once.
+// Every patch matches its source text exactly once.
 func TestPatches(t *testing.T) {
 	root, err := filepath.Abs("../../..")
 	if err != nil {

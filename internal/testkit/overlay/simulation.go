@@ -2,16 +2,14 @@ package overlay
 
 import _ "embed"
 
-// Simulation makes Go's runtime deterministic for a program that is built with
-// the tags in SimulationTags and runs with GOMAXPROCS=1: no thread watches the
-// others, so that a goroutine gives way only where it waits; every random number of
-// the runtime comes from one generator that the program seeds; and time does not
-// pass (Go's own tag faketime) except in a bubble, where it is virtual already.
+// Simulation makes the Go runtime deterministic for a program that is built with SimulationTags and
+// runs with GOMAXPROCS=1. There is no sysmon thread, so a goroutine yields only when it blocks. All
+// random numbers of the runtime come from one generator that the program seeds. Time is virtual
+// inside a synctest bubble and does not advance outside it (Go's faketime tag).
 //
-// Two things are added that the real runtime has not. A goroutine that waits for a
-// lock counts as idle, so that virtual time goes on when the holder of the lock
-// waits for a slow disk. And the goroutines of one host can be stopped together,
-// as SIGSTOP does.
+// The patches also add two features. A goroutine that waits for a lock counts as idle, so virtual
+// time advances while the lock's holder waits for a slow disk. And all goroutines of one host can
+// be paused together, as with SIGSTOP.
 var Simulation = []Patch{
 	{"go:runtime/simulation.go", "", runtimeFile},
 
@@ -25,13 +23,12 @@ var Simulation = []Patch{
 		"	gp, inheritTime, tryWakeP := findRunnable() // blocks until work is available\n	if simStash(gp) {\n		goto top\n	}\n",
 	},
 
-	// Without a thread of its own for the initialisation there is only one thread, so
-	// nothing races.
+	// Do not lock initialization to its own thread. With a single thread, nothing races.
 	{"go:runtime/proc.go", "	lockOSThread()\n\n	if mp != &m0 {\n", "	if mp != &m0 {\n"},
 	{"go:runtime/proc.go", "	needUnlock := true\n", "	needUnlock := false\n"},
 	{"go:runtime/proc.go", "	needUnlock = false\n	unlockOSThread()\n", "	needUnlock = false\n"},
 
-	// The host of a goroutine is inherited like its labels for the profiler.
+	// A goroutine inherits its host in the same way as its profiler labels.
 	{"go:runtime/runtime2.go", "	labels          unsafe.Pointer // profiler labels\n", "	labels          unsafe.Pointer // profiler labels\n	simHost         *simHost\n"},
 	{"go:runtime/proc.go", "	gp.labels = nil\n", "	gp.labels = nil\n	gp.simHost = nil\n"},
 	{"go:runtime/proc.go", "			newg.labels = mp.curg.labels\n", "			newg.labels = mp.curg.labels\n			newg.simHost = mp.curg.simHost\n"},

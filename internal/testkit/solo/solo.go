@@ -1,6 +1,5 @@
-// Package solo is a broker over a store in memory, whose log has one node: what a
-// protocol's conversation is tested with. A test can hold the log back, or lose what
-// is proposed to it.
+// Package solo runs a broker with an in-memory store and a single-node log, for protocol tests. A
+// test can delay proposals or make them fail.
 package solo
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Node is the broker with its log.
+// A Node is a broker with its log.
 type Node struct {
 	Broker *broker.Broker
 	Store  *store.Store
@@ -26,7 +25,7 @@ type Node struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	serving sync.WaitGroup
-	done    chan struct{} // the log has ended
+	done    chan struct{} // closed when the apply goroutine has exited
 	wake    sync.Cond
 	mu      struct {
 		sync.Mutex
@@ -50,7 +49,7 @@ type proposal struct {
 	done  func(any, error)
 }
 
-// Start returns a node that serves until the test ends. cfg may leave everything out.
+// Start returns a node that serves until the test ends. All fields of cfg are optional.
 func Start(t testing.TB, cfg broker.Config) *Node {
 	t.Helper()
 	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
@@ -88,7 +87,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	return n
 }
 
-// Reign makes the node the master, as an election does.
+// Reign starts a new term with this node as master, as an election does.
 func (n *Node) Reign() {
 	n.t.Helper()
 	n.mu.Lock()
@@ -107,8 +106,8 @@ func (n *Node) Reign() {
 	}
 }
 
-// Failover ends the reign, as the loss of the mastership does, and begins another one.
-// What was in memory only is lost; connections break.
+// Failover ends the term as master and starts a new one. State that was only in memory is lost, and
+// all connections are closed.
 func (n *Node) Failover() {
 	n.t.Helper()
 	n.Hold(false, true)
@@ -149,8 +148,8 @@ func (n *Node) Handle(c net.Conn, handler func(context.Context, net.Conn)) {
 	})
 }
 
-// Serve listens and hands each connection to handler, on a goroutine of its own. It
-// returns the address.
+// Serve listens on a local port and runs handler for each connection in a new goroutine. It returns
+// the address.
 func (n *Node) Serve(handler func(context.Context, net.Conn)) string {
 	n.t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
@@ -173,7 +172,7 @@ func (n *Node) Serve(handler func(context.Context, net.Conn)) string {
 	return port.Addr().String()
 }
 
-// Cut breaks every connection.
+// Cut closes every connection that Serve has accepted.
 func (n *Node) Cut() {
 	n.open.Lock()
 	defer n.open.Unlock()
@@ -183,8 +182,8 @@ func (n *Node) Cut() {
 	n.open.conns = nil
 }
 
-// Hold says what becomes of proposals: held ones wait, lost ones end with an unknown
-// outcome.
+// Hold controls the handling of proposals. If held is true, they wait. If lost is true, they fail
+// with store.ErrUnknown.
 func (n *Node) Hold(held, lost bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -192,7 +191,7 @@ func (n *Node) Hold(held, lost bool) {
 	n.wake.Broadcast()
 }
 
-// Propose is for the store.
+// Propose queues a batch. It is part of the store's log interface.
 func (n *Node) Propose(batch []byte, done func(any, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -200,14 +199,14 @@ func (n *Node) Propose(batch []byte, done func(any, error)) {
 	n.wake.Broadcast()
 }
 
-// Entry is for the store.
+// Entry returns the data of an entry. It is part of the store's log interface.
 func (n *Node) Entry(i wal.Index) ([]byte, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.entries[i], nil
 }
 
-// apply takes proposals in their order until the node is closed.
+// apply applies proposals in order until the node is closed.
 func (n *Node) apply() {
 	defer close(n.done)
 	for {
