@@ -105,7 +105,7 @@ func (n *Node) openMember() (startState, error) {
 	if err := n.finishInstall(); err != nil {
 		return startState{}, err
 	}
-	founding, err := n.resumeBootstrap()
+	initial, err := n.resumeBootstrap()
 	if err != nil {
 		return startState{}, err
 	}
@@ -118,8 +118,8 @@ func (n *Node) openMember() (startState, error) {
 		return startState{conf: &pb.ConfState{}}, nil
 	case last == 0 || raft.IsEmptyHardState(hardState(log.State())):
 		return startState{}, lostLogf("the log is missing")
-	case index == 0 && founding != nil && log.FirstIndex() <= 2:
-		index, term, membership = bootstrapIndex, bootstrapTerm, founding
+	case index == 0 && initial != nil && log.FirstIndex() <= 2:
+		index, term, membership = bootstrapIndex, bootstrapTerm, initial
 		n.cfg.Machine.Settle(index, term, membership)
 	}
 	return n.checkLog(index, term, membership)

@@ -98,8 +98,8 @@ func TestSnapshotInterrupted(t *testing.T) {
 	})
 }
 
-// A failed snapshot is retried only after a delay. It leaves no files behind, because they may be
-// what filled the disk.
+// A failed snapshot is retried only after a delay. It leaves no files behind, because those files
+// may have filled the disk.
 func TestSnapshotCannotBeMade(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		l.toy.full.Store(true)

@@ -214,8 +214,8 @@ func (n *Node) deliver(ms []*pb.Message) {
 	n.inbox.step(local...)
 }
 
-// send queues a message for its recipient. If an append cannot be queued, raft is told that the
-// peer is unreachable.
+// send queues a message for its recipient. If an append cannot be queued, send reports the peer to
+// raft as unreachable.
 func (n *Node) send(m *pb.Message) {
 	to := ID(m.GetTo())
 	if n.mesh.Send(to, classOf(m.GetType()), encodeMessage(m)) {

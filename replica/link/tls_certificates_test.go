@@ -61,14 +61,14 @@ func TestTLSCombinations(t *testing.T) {
 		"optional, without":      {both, bare, plain, "Replication connection is not encrypted", "the peer uses TLS, but this node does not"},
 		"both optional":          {both, both, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
 		"optional, required":     {both, must, encrypted, "Replication connection is encrypted", "Replication connection is encrypted"},
-		"another host":           {must, side{tls: true, host: "c"}, none, "the certificate of CN=b is for c, and not for b", "the peer rejected the TLS handshake"},
-		"another host, accepted": {both, side{tls: true, optional: true, host: "c"}, plain, "the certificate of CN=b is for c, and not for b", "Replication connection is not encrypted"},
-		"another host, optional": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is for c, and not for a; without TLS: refused", ""},
+		"another host":           {must, side{tls: true, host: "c"}, none, "the certificate of CN=b is valid for c, but not for b", "the peer rejected the TLS handshake"},
+		"another host, accepted": {both, side{tls: true, optional: true, host: "c"}, plain, "the certificate of CN=b is valid for c, but not for b", "Replication connection is not encrypted"},
+		"another host, optional": {side{tls: true, optional: true, host: "c"}, must, none, "the certificate of CN=a is valid for c, but not for a; without TLS: refused", ""},
 		"a configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node", host: "node"}, encrypted,
 			"Replication connection is encrypted", "Replication connection is encrypted"},
-		"without the configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node"}, none, "the certificate of CN=b is for b, and not for node", ""},
+		"without the configured name": {side{tls: true, name: "node", host: "node"}, side{tls: true, name: "node"}, none, "the certificate of CN=b is valid for b, but not for node", ""},
 		"another CA":                  {must, side{tls: true, stranger: true}, none, "the certificate of CN=b: x509: certificate signed by unknown authority", "the peer rejected the TLS handshake"},
-		"revoked":                     {must, side{tls: true, revoked: true}, none, "the certificate of CN=b: it was revoked on", "the peer rejected the TLS handshake"},
+		"revoked":                     {must, side{tls: true, revoked: true}, none, "the certificate of CN=b was revoked on", "the peer rejected the TLS handshake"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

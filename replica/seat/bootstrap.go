@@ -27,7 +27,7 @@ type Founding struct {
 	Others   []Participant // the other running nodes; only the latest entry for each ID
 	All      bool          // all listed nodes must be up, because no external record could reveal an older cluster
 	Names    []string      // with All: the names of all members
-	Init     bool          // with All: an operator has told this node to bootstrap with only a quorum
+	Init     bool          // with All: an operator requested a bootstrap on this node with only a quorum
 	Record   bool          // an external cluster record already exists
 	Waited   time.Duration // time since a quorum of empty nodes was first seen
 	Cluster  [16]byte      // random ID for the new cluster
@@ -136,11 +136,11 @@ func bootstrapQuorum(f Founding, all []Participant) (*Table, string) {
 
 func quorum(replicas int) int { return replicas/2 + 1 }
 
-// newTable gives each of holders a seat. The remaining seats are vacant. They take their names from
+// newTable gives each of members a seat. The remaining seats are vacant. They take their names from
 // missing, and then vacant-1, vacant-2 and so on.
-func newTable(f Founding, holders []Participant, missing []string) *Table {
+func newTable(f Founding, members []Participant, missing []string) *Table {
 	t := &Table{Cluster: f.Cluster, Replicas: f.Replicas, Version: 1}
-	for _, p := range holders {
+	for _, p := range members {
 		t.Seats = append(t.Seats, Seat{Name: p.Seat, ID: p.ID, Address: p.Address, Incarnation: p.Incarnation})
 	}
 	for _, name := range missing {

@@ -85,7 +85,7 @@ func participants(n int) []Participant {
 	return ps
 }
 
-func founding(ps []Participant, all bool) Founding {
+func bootstrapInput(ps []Participant, all bool) Founding {
 	next := uint64(1000)
 	return Founding{Replicas: 3, Self: ps[0], Others: ps[1:], All: all, Names: []string{"h1:1", "h2:1", "h3:1"},
 		Vacant: func() uint64 { next++; return next }}
@@ -96,38 +96,38 @@ func TestFound(t *testing.T) {
 		f    func() Founding
 		want string // substring of the reason; empty if the node bootstraps
 	}{
-		"all up":   {func() Founding { return founding(participants(3), true) }, ""},
-		"one down": {func() Founding { return founding(participants(2), true) }, "missing: h3:1"},
+		"all up":   {func() Founding { return bootstrapInput(participants(3), true) }, ""},
+		"one down": {func() Founding { return bootstrapInput(participants(2), true) }, "missing: h3:1"},
 		"not first": {func() Founding {
 			ps := participants(3)
-			return founding([]Participant{ps[1], ps[0], ps[2]}, true)
+			return bootstrapInput([]Participant{ps[1], ps[0], ps[2]}, true)
 		}, "h1:1 bootstraps"},
 		// [M6] 2: two wiped nodes next to a survivor with the data
 		"a survivor": {func() Founding {
 			ps := participants(3)
 			ps[2].Empty, ps[2].Founded = false, true
-			return founding(ps, true)
+			return bootstrapInput(ps, true)
 		}, "belongs to a cluster"},
 		"has a store": {func() Founding {
 			ps := participants(3)
 			ps[0].Empty = false
-			return founding(ps, true)
+			return bootstrapInput(ps, true)
 		}, "does not bootstrap"},
-		"quorum, waiting": {func() Founding { return founding(participants(2), false) }, "waiting up to 10s"},
+		"quorum, waiting": {func() Founding { return bootstrapInput(participants(2), false) }, "waiting up to 10s"},
 		"quorum, waited": {func() Founding {
-			f := founding(participants(2), false)
+			f := bootstrapInput(participants(2), false)
 			f.Waited = Patience
 			return f
 		}, ""},
 		"below quorum": {func() Founding {
-			f := founding(participants(1), false)
+			f := bootstrapInput(participants(1), false)
 			f.Waited = time.Hour
 			return f
 		}, "2 are needed"},
 		"copied directory": {func() Founding {
 			ps := participants(3)
 			ps[1].ID = ps[2].ID
-			return founding(ps, false)
+			return bootstrapInput(ps, false)
 		}, "was copied"},
 	} {
 		tb, reason := Found(c.f())
