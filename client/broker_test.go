@@ -20,14 +20,14 @@ import (
 )
 
 // A house is a broker with a door for each protocol.
-type house struct {
+type testBroker struct {
 	*solo.Node
 	urls map[string]string // by scheme
 }
 
-func open(t testing.TB) *house {
+func open(t testing.TB) *testBroker {
 	n := solo.Start(t, broker.Config{})
-	h := &house{Node: n}
+	h := &testBroker{Node: n}
 	h.urls = map[string]string{
 		"stomp": "stomp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) }),
 		"tcp":   "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }),
@@ -42,7 +42,7 @@ type user struct {
 	*client.Client
 }
 
-func (h *house) dial(t *testing.T, scheme string, o client.Options) *user {
+func (h *testBroker) dial(t *testing.T, scheme string, o client.Options) *user {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	t.Cleanup(cancel)
@@ -99,7 +99,7 @@ func (u *user) receive(s *client.Subscription, texts ...string) (all []*client.D
 }
 
 // each runs a test with clients of both protocols, which have to behave alike.
-func each(t *testing.T, test func(t *testing.T, h *house, u *user)) {
+func forEachProtocol(t *testing.T, test func(t *testing.T, h *testBroker, u *user)) {
 	for _, scheme := range []string{"stomp", "tcp"} {
 		t.Run(scheme, func(t *testing.T) {
 			h := open(t)
@@ -108,10 +108,10 @@ func each(t *testing.T, test func(t *testing.T, h *house, u *user)) {
 	}
 }
 
-// TestNothingIsLostOrDoubled cuts the connections again and again while a client sends:
+// TestNothingIsLostOrDuplicated cuts the connections again and again while a client sends:
 // each message is confirmed, and is in the queue once and in its place.
-func TestNothingIsLostOrDoubled(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+func TestNothingIsLostOrDuplicated(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const n = 2000
 		var confirmed sync.WaitGroup
 		for i := range n {
@@ -143,7 +143,7 @@ func TestNothingIsLostOrDoubled(t *testing.T) {
 // TestTransactions commits more transactions on one connection than may be open, and rolls
 // back each tenth.
 func TestTransactions(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const n = 1100
 		s := u.subscribe(client.Spec{Destination: "/queue/in"})
 		for i := range n {
@@ -172,7 +172,7 @@ func TestTransactions(t *testing.T) {
 // TestTransactionEndsWithItsConnection loses the connection within a transaction: nothing of
 // it has happened, and the message comes again.
 func TestTransactionEndsWithItsConnection(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		s := u.subscribe(client.Spec{Destination: "/queue/in"})
 		u.send("/queue/in", "a")
 		tx, err := u.Begin(u.ctx)
@@ -193,7 +193,7 @@ func TestTransactionEndsWithItsConnection(t *testing.T) {
 // TestAcknowledging acknowledges one message alone, several with the last of them, and
 // refuses one.
 func TestAcknowledging(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d", "e", "f")
 		s := u.subscribe(client.Spec{Destination: "/queue/q"})
 		u.must(u.receive(s, "a", "b")[1].Ack(u.ctx))
@@ -222,7 +222,7 @@ func TestUnreadMessagesGoBackUnmarked(t *testing.T) {
 
 // TestBrowser looks at more messages than its prefetch, and takes none.
 func TestBrowser(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d")
 		s := u.subscribe(client.Spec{Destination: "/queue/q", Browse: true, Prefetch: 2})
 		u.must(u.receive(s, "a", "b", "c", "d")[0].Ack(u.ctx))
@@ -235,7 +235,7 @@ func TestBrowser(t *testing.T) {
 
 // TestDurableSubscription has a topic's messages wait for their subscriber.
 func TestDurableSubscription(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		spec := client.Spec{Destination: "/topic/t", Durable: "sub", Selector: "n > 1"}
 		u.must(u.subscribe(spec).Unsubscribe(u.ctx))
 		for n, text := range []string{"a", "b", "c"} {
@@ -249,7 +249,7 @@ func TestDurableSubscription(t *testing.T) {
 // TestTemporaryDestination has one client answer another, before and after the connection was
 // lost.
 func TestTemporaryDestination(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		server := h.dial(t, "tcp", client.Options{})
 		requests := server.subscribe(client.Spec{Destination: "/queue/requests"})
 		answers := u.subscribe(client.Spec{Destination: "/temp-queue/answers"})
@@ -273,7 +273,7 @@ func TestTemporaryDestination(t *testing.T) {
 
 // TestRefusals has the broker refuse what it cannot do. The client goes on.
 func TestRefusals(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		var refused *client.ServerError
 		if _, err := u.Subscribe(u.ctx, client.Spec{Destination: "/queue/q", Selector: "a ="}); !errors.As(err, &refused) {
 			t.Errorf("a selector that is none: %v", err)
@@ -288,7 +288,7 @@ func TestRefusals(t *testing.T) {
 
 // TestDeletedQueue deletes the queue of a drill with the subscription to it.
 func TestDeletedQueue(t *testing.T) {
-	each(t, func(t *testing.T, h *house, u *user) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const queue = "/queue/" + frame.DrillQueues + "x"
 		u.send(queue, "a")
 		s := u.subscribe(client.Spec{Destination: queue})

@@ -125,21 +125,21 @@ type Client struct {
 
 	mu struct {
 		sync.Mutex
-		link     *link             // nil while there is none
-		linked   chan struct{}     // closed when there is one again
-		err      error             // why the client ended
-		sends    map[receipt]*send // unconfirmed
-		first    *send             // and in their order
-		last     *send
-		sequence uint64
-		receipts receipt
-		subs     []*Subscription
-		subNo    int
-		probe    probe
-		stats    Stats
-		waiting  time.Time   // since when a confirmation is overdue; zero if none is
-		patience *time.Timer // while there is no link, if the target has a Timeout
-		late     bool        // it has run out
+		conn         *connection       // nil while there is none
+		connected    chan struct{}     // closed when there is one again
+		err          error             // why the client ended
+		sends        map[receipt]*send // unconfirmed
+		first        *send             // and in their order
+		last         *send
+		sequence     uint64
+		receipts     receipt
+		subs         []*Subscription
+		subNo        int
+		probe        probe
+		stats        Stats
+		waitingSince time.Time   // since when a confirmation is overdue; zero if none is
+		timeoutTimer *time.Timer // while there is no link, if the target has a Timeout
+		timedOut     bool        // it has run out
 	}
 }
 
@@ -152,7 +152,7 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	}
 	o = o.withDefaults()
 	c := &Client{target: t, opt: o, dialer: tcp.Dialer{Timeout: o.DialTimeout}, window: make(chan struct{}, o.Window), ended: make(chan struct{})}
-	if c.tls, err = secure(&t, &o); err != nil {
+	if c.tls, err = tlsConfig(&t, &o); err != nil {
 		return nil, err
 	}
 	if t.OpenWire {
@@ -160,21 +160,21 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	} else {
 		c.protocol = newStomp(&c.opt)
 	}
-	c.mu.linked = make(chan struct{})
+	c.mu.connected = make(chan struct{})
 	c.mu.sends = make(map[receipt]*send)
 	l, err := c.connect(ctx, t.StartupAttempts, true)
 	if err != nil {
 		return nil, err
 	}
-	life, cancel := context.WithCancel(context.Background())
+	runCtx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
-	c.begin(l)
-	go c.run(life, l)
+	c.activate(l)
+	go c.run(runCtx, l)
 	return c, nil
 }
 
 // run keeps a link until the client is closed.
-func (c *Client) run(ctx context.Context, l *link) {
+func (c *Client) run(ctx context.Context, l *connection) {
 	defer close(c.ended)
 	delay := c.target.InitialDelay
 	for {
@@ -184,14 +184,14 @@ func (c *Client) run(ctx context.Context, l *link) {
 			l.fail(ErrClosed)
 		}
 		l.work.Wait()
-		c.lose(l)
-		if l.useful.Load() {
+		c.deactivate(l)
+		if l.progressed.Load() {
 			delay = c.target.InitialDelay
 		} else if pause(ctx, delay) == nil { // a broker that lets us in and throws us out is not asked without a pause
-			delay = c.target.longer(delay)
+			delay = c.target.nextDelay(delay)
 		}
 		if ctx.Err() != nil {
-			c.giveUp(ErrClosed)
+			c.shutDown(ErrClosed)
 			return
 		}
 		next, err := c.connect(ctx, c.target.MaxAttempts, false)
@@ -201,29 +201,29 @@ func (c *Client) run(ctx context.Context, l *link) {
 			} else {
 				err = fmt.Errorf("%w: %w", ErrClosed, errors.Join(l.cause, err))
 			}
-			c.giveUp(err)
+			c.shutDown(err)
 			return
 		}
 		l = next
-		c.begin(l)
+		c.activate(l)
 	}
 }
 
 // begin makes a link the current one: subscriptions first, then what was not
 // confirmed, in its order, before anybody else can send.
-func (c *Client) begin(l *link) {
+func (c *Client) activate(l *connection) {
 	c.mu.Lock()
-	if c.mu.late = false; c.mu.patience != nil {
-		c.mu.patience.Stop()
+	if c.mu.timedOut = false; c.mu.timeoutTimer != nil {
+		c.mu.timeoutTimer.Stop()
 	}
 	for _, s := range c.mu.subs {
-		l.request(s.receipt, s.packet, func(err error) { c.subscribedAgain(s, err) })
+		l.request(s.receipt, s.packet, func(err error) { c.handleResubscribe(s, err) })
 	}
-	refused := c.sendAgain(l)
-	c.mu.link = l
+	refused := c.resend(l)
+	c.mu.conn = l
 	c.mu.stats.Address = l.address
 	c.mu.stats.Connects++
-	close(c.mu.linked)
+	close(c.mu.connected)
 	c.mu.Unlock()
 	l.start()
 	for _, s := range refused {
@@ -234,15 +234,15 @@ func (c *Client) begin(l *link) {
 }
 
 // lose ends what belonged to the link.
-func (c *Client) lose(l *link) {
+func (c *Client) deactivate(l *connection) {
 	c.mu.Lock()
-	c.mu.link, c.mu.linked = nil, make(chan struct{})
+	c.mu.conn, c.mu.connected = nil, make(chan struct{})
 	c.mu.stats.Address = ""
-	waiting := l.takeWaiting()
-	refused := c.blame(l)
+	waiting := l.takePending()
+	refused := c.identifyRefused(l)
 	close(l.lost)
 	if c.target.Timeout > 0 {
-		c.mu.patience = time.AfterFunc(c.target.Timeout, c.timeout)
+		c.mu.timeoutTimer = time.AfterFunc(c.target.Timeout, c.timeout)
 	}
 	c.mu.Unlock()
 	for _, done := range waiting {
@@ -260,10 +260,10 @@ func (c *Client) lose(l *link) {
 func (c *Client) timeout() {
 	c.mu.Lock()
 	var first *send
-	if c.mu.link == nil && c.mu.err == nil {
-		c.mu.late = true
+	if c.mu.conn == nil && c.mu.err == nil {
+		c.mu.timedOut = true
 		first = c.takeSends()
-		c.mu.waiting, c.mu.probe = time.Time{}, probe{}
+		c.mu.waitingSince, c.mu.probe = time.Time{}, probe{}
 	}
 	c.mu.Unlock()
 	c.endSends(first, fmt.Errorf("%w: %w for %v", ErrUnknown, ErrNoConnection, c.target.Timeout))
@@ -285,16 +285,16 @@ func (c *Client) endSends(first *send, err error) {
 }
 
 // giveUp ends every send and subscription with err.
-func (c *Client) giveUp(err error) {
+func (c *Client) shutDown(err error) {
 	c.mu.Lock()
 	c.mu.err = err
-	if c.mu.patience != nil {
-		c.mu.patience.Stop()
+	if c.mu.timeoutTimer != nil {
+		c.mu.timeoutTimer.Stop()
 	}
 	first := c.takeSends()
 	subs := c.mu.subs
 	c.mu.subs = nil
-	close(c.mu.linked)
+	close(c.mu.connected)
 	c.mu.Unlock()
 	c.endSends(first, err)
 	for _, s := range subs {
@@ -303,16 +303,16 @@ func (c *Client) giveUp(err error) {
 }
 
 // current waits for a link.
-func (c *Client) current(ctx context.Context) (*link, error) {
+func (c *Client) current(ctx context.Context) (*connection, error) {
 	for {
 		c.mu.Lock()
-		l, linked, err := c.mu.link, c.mu.linked, c.mu.err
+		l, connected, err := c.mu.conn, c.mu.connected, c.mu.err
 		c.mu.Unlock()
 		if l != nil || err != nil {
 			return l, err
 		}
 		select {
-		case <-linked:
+		case <-connected:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -323,10 +323,10 @@ func (c *Client) current(ctx context.Context) (*link, error) {
 // with ErrClosed.
 func (c *Client) Close() error {
 	c.mu.Lock()
-	l := c.mu.link
+	l := c.mu.conn
 	c.mu.Unlock()
 	if l != nil {
-		l.goodbye()
+		l.disconnect()
 	}
 	c.cancel()
 	<-c.ended

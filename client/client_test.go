@@ -77,7 +77,7 @@ func TestUnconfirmedIsSentAgain(t *testing.T) {
 	end(t, c, w)
 }
 
-func TestRefusedSendEndsAlone(t *testing.T) {
+func TestRefusedSendDoesNotAffectOthers(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})
 	out := newTally()
@@ -171,7 +171,7 @@ func TestCommitIsUnknownWhenTheConnectionBreaks(t *testing.T) {
 	end(t, c, w)
 }
 
-func TestDialTellsWhyTheLoginFailed(t *testing.T) {
+func TestDialReportsLoginFailure(t *testing.T) {
 	p := listen(t)
 	go func() {
 		c, err := p.l.Accept()
@@ -188,7 +188,7 @@ func TestDialTellsWhyTheLoginFailed(t *testing.T) {
 	}
 }
 
-func TestSilentBrokerIsGivenUp(t *testing.T) {
+func TestHeartBeatTimeout(t *testing.T) {
 	p := listen(t)
 	lost := make(chan error, 10)
 	var c *Client

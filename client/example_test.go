@@ -65,23 +65,23 @@ func Example() {
 
 // startBroker starts a broker in memory.
 func startBroker() (url string, stop func()) {
-	t := new(endings)
+	t := new(fakeTB)
 	h := open(t)
 	return "failover:(" + h.urls["tcp"] + ")", t.stop
 }
 
 // endings is a test that only knows how to end.
-type endings struct {
+type fakeTB struct {
 	testing.TB
 	all []func()
 }
 
-func (t *endings) Helper()           {}
-func (t *endings) Cleanup(f func())  { t.all = append(t.all, f) }
-func (t *endings) Fatal(args ...any) { log.Panic(args...) }
-func (t *endings) Error(args ...any) { log.Print(args...) }
+func (t *fakeTB) Helper()           {}
+func (t *fakeTB) Cleanup(f func())  { t.all = append(t.all, f) }
+func (t *fakeTB) Fatal(args ...any) { log.Panic(args...) }
+func (t *fakeTB) Error(args ...any) { log.Print(args...) }
 
-func (t *endings) stop() {
+func (t *fakeTB) stop() {
 	for _, f := range slices.Backward(t.all) {
 		f()
 	}

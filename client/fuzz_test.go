@@ -12,10 +12,10 @@ import (
 // A recording is a connection whose broker says what it says, whatever it hears.
 type recording struct {
 	net.Conn
-	said *bytes.Reader
+	input *bytes.Reader
 }
 
-func (r recording) Read(p []byte) (int, error)         { return r.said.Read(p) }
+func (r recording) Read(p []byte) (int, error)         { return r.input.Read(p) }
 func (r recording) Write(p []byte) (int, error)        { return len(p), nil }
 func (r recording) Close() error                       { return nil }
 func (r recording) SetReadDeadline(t time.Time) error  { return nil }
@@ -27,23 +27,23 @@ func FuzzBroker(f *testing.F) {
 	f.Add(false, []byte("CONNECTED\nversion:1.2\nheart-beat:10,10\n\n\x00"+
 		"RECEIPT\nreceipt-id:r1\n\n\x00MESSAGE\nsubscription:1\nmessage-id:a\nack:1\ndestination:/queue/q\n\nbody\x00"+
 		"MESSAGE\nsubscription:1\nbrowser:end\n\n\x00ERROR\nreceipt-id:r2\nmessage:no\n\nbecause\x00"))
-	f.Fuzz(func(t *testing.T, openwire bool, said []byte) {
+	f.Fuzz(func(t *testing.T, openwire bool, input []byte) {
 		c := &Client{opt: Options{}.withDefaults(), window: make(chan struct{}, 1)}
 		c.mu.sends = make(map[receipt]*send)
 		c.protocol = newStomp(&c.opt)
 		if openwire {
 			c.protocol = newOpenwire(&c.opt, &c.target)
 		}
-		l := &link{c: c, conn: recording{said: bytes.NewReader(said)}, address: "host:1", wake: make(chan struct{}, 1), broken: make(chan struct{}), lost: make(chan struct{})}
+		l := &connection{c: c, netConn: recording{input: bytes.NewReader(input)}, address: "host:1", wake: make(chan struct{}, 1), broken: make(chan struct{}), lost: make(chan struct{})}
 		var err error
-		if l.talk, err = c.protocol.login(l); err != nil {
+		if l.codec, err = c.protocol.login(l); err != nil {
 			return
 		}
 		s := &Subscription{c: c, number: 1, spec: Spec{Destination: "/queue/q"}, wake: make(chan struct{}, 1)}
 		c.mu.subs = []*Subscription{s}
 		for err == nil {
-			var h heard
-			if h, err = l.talk.read(); h.delivery == nil {
+			var h incoming
+			if h, err = l.codec.read(); h.delivery == nil {
 				continue
 			}
 			c.deliver(h.number, h.delivery)
@@ -58,7 +58,7 @@ func FuzzBroker(f *testing.F) {
 			}
 		}
 		l.write(c.protocol.unsubscribe(s, true, 3))
-		l.write(c.protocol.bye(c.mu.subs, 4))
+		l.write(c.protocol.disconnect(c.mu.subs, 4))
 	})
 }
 

@@ -19,30 +19,30 @@ import (
 // transactions have a producer each, whose numbers rise for ever: by them the broker
 // recognises what comes twice.
 type openwire struct {
-	opt    *Options
-	target *Target
-	again  atomic.Bool // it was logged in before
+	opt       *Options
+	target    *Target
+	reconnect atomic.Bool // it was logged in before
 
-	connection       *wire.ConnectionID
-	session          *wire.SessionID
-	producer, within *wire.ProducerID // within transactions
-	numbers          atomic.Int64     // of within
-	last             atomic.Pointer[place]
+	connection           *wire.ConnectionID
+	session              *wire.SessionID
+	producer, txProducer *wire.ProducerID // within transactions
+	txSequence           atomic.Int64     // of within
+	lastDestination      atomic.Pointer[cachedDestination]
 }
 
 // A place is a destination as it was written, for the next message to the same one.
-type place struct {
+type cachedDestination struct {
 	name string
 	to   *wire.Destination
 }
 
-const theSession = 1
+const sessionID = 1
 
 func newOpenwire(o *Options, t *Target) *openwire {
 	id := "ID:quorate-" + rand.Text()
-	return &openwire{opt: o, target: t, connection: &wire.ConnectionID{Value: id}, session: &wire.SessionID{ConnectionID: id, Value: theSession},
-		producer: &wire.ProducerID{ConnectionID: id, SessionID: theSession, Value: 1},
-		within:   &wire.ProducerID{ConnectionID: id, SessionID: theSession, Value: 2}}
+	return &openwire{opt: o, target: t, connection: &wire.ConnectionID{Value: id}, session: &wire.SessionID{ConnectionID: id, Value: sessionID},
+		producer:   &wire.ProducerID{ConnectionID: id, SessionID: sessionID, Value: 1},
+		txProducer: &wire.ProducerID{ConnectionID: id, SessionID: sessionID, Value: 2}}
 }
 
 // offer is what this side of a connection would like.
@@ -57,7 +57,7 @@ func (p *openwire) offer() wire.Options {
 func (p *openwire) info() *wire.ConnectionInfo {
 	o := p.opt
 	info := &wire.ConnectionInfo{ConnectionID: p.connection, ClientID: o.ClientID, UserName: o.Login, Password: o.Passcode, Manageable: true,
-		FaultTolerant: p.target.MaxAttempts != 0, FailoverReconnect: p.again.Load()}
+		FaultTolerant: p.target.MaxAttempts != 0, FailoverReconnect: p.reconnect.Load()}
 	if info.ClientID == "" {
 		info.ClientID = p.connection.Value // ActiveMQ demands one
 	}
@@ -70,7 +70,7 @@ func head(r receipt) wire.Head { return wire.Head{CommandID: int32(r), ResponseR
 func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
 	producer, sequence := p.producer, int64(number)
 	if tx != nil {
-		producer, sequence = p.within, p.numbers.Add(1)
+		producer, sequence = p.txProducer, p.txSequence.Add(1)
 	}
 	w := &wire.Message{Head: head(r), Kind: wire.TypeBytesMessage, ProducerID: producer, Persistent: m.Persistent, Priority: 4,
 		MessageID: &wire.MessageID{ProducerID: producer, ProducerSequenceID: sequence}, Timestamp: time.Now().UnixMilli()}
@@ -92,13 +92,13 @@ func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, e
 
 // destination reads a name of STOMP's form. Its options are for subscriptions.
 func (p *openwire) destination(name string) (*wire.Destination, error) {
-	if l := p.last.Load(); l != nil && l.name == name {
+	if l := p.lastDestination.Load(); l != nil && l.name == name {
 		return l.to, nil
 	}
 	plain, _, _ := strings.Cut(name, "?")
 	to, err := parseDestination(plain, p.connection.Value)
 	if err == nil {
-		p.last.Store(&place{name, to})
+		p.lastDestination.Store(&cachedDestination{name, to})
 	}
 	return to, err
 }
@@ -113,7 +113,7 @@ func (p *openwire) transact(tx *Tx, s step, r receipt) packet {
 }
 
 func (p *openwire) consumer(s *Subscription) *wire.ConsumerID {
-	return &wire.ConsumerID{ConnectionID: p.connection.Value, SessionID: theSession, Value: int64(s.number)}
+	return &wire.ConsumerID{ConnectionID: p.connection.Value, SessionID: sessionID, Value: int64(s.number)}
 }
 
 func (p *openwire) subscribe(s *Subscription) (packet, error) {
@@ -141,14 +141,14 @@ func (p *openwire) unsubscribe(s *Subscription, deletes bool, r receipt) packet 
 func (s *Subscription) lastSeen() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h, ok := s.mu.last.(*handle); ok {
+	if h, ok := s.mu.last.(*ackHandle); ok {
 		return h.id.BrokerSequenceID
 	}
 	return wire.NothingDelivered
 }
 
 // A handle is by what a delivery is acknowledged.
-type handle struct {
+type ackHandle struct {
 	id     *wire.MessageID
 	from   *wire.Destination
 	number int32 // of the delivery, on its connection
@@ -165,7 +165,7 @@ type stream struct {
 // settle acknowledges one message, or all up to it if the subscription is cumulative. A
 // transaction has those that it had already.
 func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
-	h := d.handle.(*handle)
+	h := d.handle.(*ackHandle)
 	a := &wire.MessageAck{Head: head(r), Destination: h.from, ConsumerID: h.stream.consumer, AckType: wire.AckIndividual,
 		FirstMessageID: h.id, LastMessageID: h.id, MessageCount: 1}
 	if tx != nil {
@@ -182,7 +182,7 @@ func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 }
 
 // bye tells how far the application has read: one number is for all subscriptions.
-func (p *openwire) bye(subs []*Subscription, r receipt) packet {
+func (p *openwire) disconnect(subs []*Subscription, r receipt) packet {
 	last := int64(wire.NothingDelivered)
 	for _, s := range subs {
 		last = max(last, s.lastSeen())

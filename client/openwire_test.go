@@ -18,8 +18,8 @@ func TestWrongPort(t *testing.T) {
 	}
 }
 
-// TestCloseGivesBackWhatWasNotRead closes a client that was given more than was read.
-func TestCloseGivesBackWhatWasNotRead(t *testing.T) {
+// TestCloseReturnsUnreadMessages closes a client that was given more than was read.
+func TestCloseReturnsUnreadMessages(t *testing.T) {
 	h := open(t)
 	u := h.dial(t, "tcp", client.Options{})
 	u.send("/queue/q", "a", "b", "c")
@@ -33,18 +33,18 @@ func TestCloseGivesBackWhatWasNotRead(t *testing.T) {
 // says, and what comes later at once.
 func TestTimeout(t *testing.T) {
 	h := open(t)
-	door, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	passed := make(chan net.Conn, 2)
 	go func() { // lets one connection through
 		defer close(passed)
-		in, err := door.Accept()
+		in, err := listener.Accept()
 		if err != nil {
 			return
 		}
-		door.Close()
+		listener.Close()
 		out, err := net.Dial("tcp", strings.TrimPrefix(h.urls["tcp"], "tcp://"))
 		if err != nil {
 			in.Close()
@@ -55,7 +55,7 @@ func TestTimeout(t *testing.T) {
 		go func() { _, _ = out.(*net.TCPConn).ReadFrom(in) }()
 		_, _ = in.(*net.TCPConn).ReadFrom(out)
 	}()
-	c, err := client.Dial(t.Context(), "failover:(tcp://"+door.Addr().String()+")?timeout=50", client.Options{DialTimeout: 20 * time.Second})
+	c, err := client.Dial(t.Context(), "failover:(tcp://"+listener.Addr().String()+")?timeout=50", client.Options{DialTimeout: 20 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

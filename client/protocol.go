@@ -5,7 +5,7 @@ package client
 // Its methods may be called by any goroutine.
 type protocol interface {
 	// login logs in on a new connection.
-	login(l *link) (conversation, error)
+	login(l *connection) (codec, error)
 
 	// send sends a message, as the client's number so many or in a transaction.
 	send(m *Message, number uint64, tx *Tx, r receipt) (packet, error)
@@ -16,7 +16,7 @@ type protocol interface {
 	settle(d *Delivery, refused bool, tx *Tx, r receipt) packet
 	transact(tx *Tx, s step, r receipt) packet
 	// bye is the last request of a connection, which has these subscriptions.
-	bye(subs []*Subscription, r receipt) packet
+	disconnect(subs []*Subscription, r receipt) packet
 }
 
 // A packet is a request in the words of the protocol that made it.
@@ -36,9 +36,9 @@ const (
 
 // A conversation is a protocol on one connection. One goroutine reads, and one at a time
 // appends.
-type conversation interface {
+type codec interface {
 	// read waits for what the broker says next.
-	read() (heard, error)
+	read() (incoming, error)
 	// append appends the bytes of a packet. They have to reach the broker in the order in
 	// which they were appended. After an error b is as it was: the broker cannot take the
 	// packet.
@@ -47,7 +47,7 @@ type conversation interface {
 
 // What a client hears is a delivery, or the outcome of a request, or nothing that
 // matters.
-type heard struct {
+type incoming struct {
 	delivery *Delivery
 	number   int          // of the delivery's subscription
 	receipt  receipt      // of the request, if the broker named one

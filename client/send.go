@@ -49,12 +49,12 @@ func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) er
 	select {
 	case c.window <- struct{}{}:
 	case <-c.ended:
-		return c.reason()
+		return c.closeError()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	c.mu.Lock()
-	if err := c.mu.err; err != nil || c.mu.late {
+	if err := c.mu.err; err != nil || c.mu.timedOut {
 		c.mu.Unlock()
 		<-c.window
 		if err == nil {
@@ -65,8 +65,8 @@ func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) er
 	defer c.mu.Unlock()
 	s := &send{receipt: c.newReceipt(), done: done}
 	var err error
-	if s.packet, err = c.protocol.send(m, c.mu.sequence+1, nil, s.receipt); err == nil && c.mu.link != nil && c.mu.probe.alone == nil {
-		err = c.mu.link.write(s.packet)
+	if s.packet, err = c.protocol.send(m, c.mu.sequence+1, nil, s.receipt); err == nil && c.mu.conn != nil && c.mu.probe.current == nil {
+		err = c.mu.conn.write(s.packet)
 	}
 	if err != nil {
 		<-c.window
@@ -75,8 +75,8 @@ func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) er
 	c.mu.sequence++
 	c.append(s)
 	c.mu.stats.Sent++
-	if c.mu.waiting.IsZero() {
-		c.mu.waiting = time.Now()
+	if c.mu.waitingSince.IsZero() {
+		c.mu.waitingSince = time.Now()
 	}
 	return nil
 }
@@ -116,11 +116,11 @@ func (c *Client) settleSend(r receipt, err error) bool {
 		return false
 	}
 	c.remove(s)
-	c.probed(s)
+	c.advanceProbe(s)
 	if err == nil {
-		c.confirmed()
+		c.recordConfirm()
 	} else if len(c.mu.sends) == 0 {
-		c.mu.waiting = time.Time{}
+		c.mu.waitingSince = time.Time{}
 	}
 	c.mu.Unlock()
 	s.done(err)
@@ -129,7 +129,7 @@ func (c *Client) settleSend(r receipt, err error) bool {
 }
 
 // reason is why the client ended.
-func (c *Client) reason() error {
+func (c *Client) closeError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.err

@@ -24,20 +24,20 @@ func (c *Client) Stats() Stats {
 	defer c.mu.Unlock()
 	s := c.mu.stats
 	s.Waiting = len(c.mu.sends)
-	if !c.mu.waiting.IsZero() {
-		s.Gap = time.Since(c.mu.waiting)
+	if !c.mu.waitingSince.IsZero() {
+		s.Gap = time.Since(c.mu.waitingSince)
 	}
 	return s
 }
 
 // confirmed counts a confirmation and the gap before it. mu is held.
-func (c *Client) confirmed() {
+func (c *Client) recordConfirm() {
 	now := time.Now()
 	c.mu.stats.Confirmed++
-	if gap := now.Sub(c.mu.waiting); gap > c.mu.stats.LongestGap {
+	if gap := now.Sub(c.mu.waitingSince); gap > c.mu.stats.LongestGap {
 		c.mu.stats.LongestGap, c.mu.stats.LongestGapAt = gap, now
 	}
-	if c.mu.waiting = now; len(c.mu.sends) == 0 {
-		c.mu.waiting = time.Time{}
+	if c.mu.waitingSince = now; len(c.mu.sends) == 0 {
+		c.mu.waitingSince = time.Time{}
 	}
 }

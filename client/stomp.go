@@ -21,7 +21,7 @@ type stomp struct {
 func newStomp(o *Options) *stomp { return &stomp{opt: o, producer: rand.Text()} }
 
 // login sends CONNECT and reads CONNECTED.
-func (p *stomp) login(l *link) (conversation, error) {
+func (p *stomp) login(l *connection) (codec, error) {
 	o := p.opt
 	host, _, _ := net.SplitHostPort(l.address)
 	f := frame.Frame{Command: frame.Connect, Headers: []frame.Header{
@@ -33,10 +33,10 @@ func (p *stomp) login(l *link) (conversation, error) {
 			f.Headers = append(f.Headers, h)
 		}
 	}
-	if _, err := l.conn.Write(f.Append(nil, frame.V10)); err != nil {
+	if _, err := l.netConn.Write(f.Append(nil, frame.V10)); err != nil {
 		return nil, err
 	}
-	r := frame.NewReader(source{l})
+	r := frame.NewReader(deadlineReader{l})
 	answer, err := r.Read()
 	if err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
@@ -52,11 +52,11 @@ func (p *stomp) login(l *link) (conversation, error) {
 		return nil, fmt.Errorf("log in: the broker speaks version %q, this client 1.2", v)
 	}
 	r.SetVersion(frame.V12)
-	return &stompConversation{link: l, reader: r}, l.heartBeats(answer.Value("heart-beat"))
+	return &stompCodec{conn: l, reader: r}, l.heartBeats(answer.Value("heart-beat"))
 }
 
 // heartBeats takes what both sides can do [STOMP 1.2 Heart-beating].
-func (l *link) heartBeats(v string) error {
+func (l *connection) heartBeats(v string) error {
 	l.heartbeat = []byte{'\n'}
 	if v == "" {
 		return nil
@@ -67,11 +67,11 @@ func (l *link) heartBeats(v string) error {
 	if err1 != nil || err2 != nil {
 		return fmt.Errorf("log in: heart-beat %q", v)
 	}
-	if mine := l.c.opt.HeartBeat[0]; mine > 0 && wants > 0 {
-		l.beat = max(mine, time.Duration(wants)*time.Millisecond)
+	if local := l.c.opt.HeartBeat[0]; local > 0 && wants > 0 {
+		l.beatInterval = max(local, time.Duration(wants)*time.Millisecond)
 	}
-	if mine := l.c.opt.HeartBeat[1]; mine > 0 && sends > 0 {
-		l.silence = 2 * max(mine, time.Duration(sends)*time.Millisecond)
+	if local := l.c.opt.HeartBeat[1]; local > 0 && sends > 0 {
+		l.readTimeout = 2 * max(local, time.Duration(sends)*time.Millisecond)
 	}
 	return nil
 }
@@ -171,35 +171,35 @@ func (p *stomp) transact(tx *Tx, s step, r receipt) packet {
 	return request([...]string{begin: frame.Begin, commit: frame.Commit, abort: frame.Abort}[s], r, tx)
 }
 
-func (p *stomp) bye(_ []*Subscription, r receipt) packet {
+func (p *stomp) disconnect(_ []*Subscription, r receipt) packet {
 	return request(frame.Disconnect, r, nil)
 }
 
 // A stompConversation is a connection that speaks STOMP.
-type stompConversation struct {
-	link   *link
+type stompCodec struct {
+	conn   *connection
 	reader *frame.Reader
 }
 
-func (c *stompConversation) append(b []byte, p packet) ([]byte, error) {
+func (c *stompCodec) append(b []byte, p packet) ([]byte, error) {
 	return append(b, p.([]byte)...), nil
 }
 
-func (c *stompConversation) read() (heard, error) {
+func (c *stompCodec) read() (incoming, error) {
 	f, err := c.reader.Read()
 	if err != nil {
-		return heard{}, err
+		return incoming{}, err
 	}
 	switch f.Command {
 	case frame.Message:
 		number, _ := strconv.Atoi(f.Value("subscription")) // one that is not ours is nobody's
-		return heard{number: number, delivery: &Delivery{
-			Headers: slices.Clone(f.Headers), Body: f.Body, End: f.Value("browser") == "end", link: c.link, handle: f.Value("ack"),
+		return incoming{number: number, delivery: &Delivery{
+			Headers: slices.Clone(f.Headers), Body: f.Body, End: f.Value("browser") == "end", conn: c.conn, handle: f.Value("ack"),
 		}}, nil
 	case frame.Receipt:
-		return heard{receipt: parseReceipt(f.Value("receipt-id"))}, nil
+		return incoming{receipt: parseReceipt(f.Value("receipt-id"))}, nil
 	case frame.Error:
-		return heard{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: true}, nil
+		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: true}, nil
 	}
-	return heard{}, nil
+	return incoming{}, nil
 }

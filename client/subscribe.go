@@ -48,11 +48,11 @@ type Delivery struct {
 	Headers []frame.Header
 	Body    []byte
 	// End marks the end of what a browser sees; nothing is to be acknowledged.
-	End    bool
-	link   *link
-	sub    *Subscription
-	handle any  // by which the protocol acknowledges it
-	seen   bool // by a browser: there is nothing to acknowledge
+	End     bool
+	conn    *connection
+	sub     *Subscription
+	handle  any  // by which the protocol acknowledges it
+	browsed bool // by a browser: there is nothing to acknowledge
 }
 
 // Header returns the value of a header, "" if it is not there.
@@ -99,10 +99,10 @@ func (c *Client) Subscribe(ctx context.Context, spec Spec) (*Subscription, error
 
 // firstSubscribe subscribes on one link. The subscription is known before the
 // frame leaves, because messages may come before the receipt.
-func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *link) error {
+func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *connection) error {
 	result := make(chan error, 1)
 	c.mu.Lock()
-	if c.mu.link != l {
+	if c.mu.conn != l {
 		c.mu.Unlock()
 		return ErrUnknown
 	}
@@ -126,7 +126,7 @@ func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *link) e
 }
 
 // subscribedAgain ends a subscription that a later connection refused.
-func (c *Client) subscribedAgain(s *Subscription, err error) {
+func (c *Client) handleResubscribe(s *Subscription, err error) {
 	var refused *ServerError
 	if errors.As(err, &refused) {
 		c.dropSubscription(s)
@@ -136,7 +136,7 @@ func (c *Client) subscribedAgain(s *Subscription, err error) {
 
 // dropSubscription forgets a subscription and returns the link that has it, nil if there
 // is none.
-func (c *Client) dropSubscription(s *Subscription) *link {
+func (c *Client) dropSubscription(s *Subscription) *connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := len(c.mu.subs)
@@ -144,7 +144,7 @@ func (c *Client) dropSubscription(s *Subscription) *link {
 	if len(c.mu.subs) == before {
 		return nil
 	}
-	return c.mu.link
+	return c.mu.conn
 }
 
 // deliver passes a message to its subscription.
@@ -196,13 +196,13 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 			d := s.mu.inbox[0]
 			s.mu.inbox[0] = nil
 			s.mu.inbox = s.mu.inbox[1:]
-			if d.link.isBroken() {
+			if d.conn.isBroken() {
 				continue
 			}
 			s.mu.last = d.handle
 			s.mu.Unlock()
 			if s.spec.Browse && !d.End {
-				d.see()
+				d.ackBrowsed()
 			}
 			return d, nil
 		}
@@ -221,12 +221,12 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 
 // see acknowledges what a browser has seen: without that it gets no more than its
 // prefetch. Nothing is taken from the queue.
-func (d *Delivery) see() {
+func (d *Delivery) ackBrowsed() {
 	_ = d.AckAsync(nil) // a connection that is gone takes the browser along
-	d.seen = true
+	d.browsed = true
 }
 
-func (l *link) isBroken() bool {
+func (l *connection) isBroken() bool {
 	select {
 	case <-l.broken:
 		return true
@@ -237,7 +237,7 @@ func (l *link) isBroken() bool {
 
 // Unsubscribe ends the subscription; what was not acknowledged goes to others.
 func (s *Subscription) Unsubscribe(ctx context.Context) error {
-	err := s.leave(ctx, false)
+	err := s.unsubscribe(ctx, false)
 	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrLost) {
 		return nil // it went with the connection
 	}
@@ -247,9 +247,9 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 // Delete ends the subscription and deletes its queue, whose name has to begin with
 // frame.DrillQueues. One that is not empty, or has other consumers, is refused with
 // a *ServerError, which costs the connection. After ErrUnknown the queue may be there or not.
-func (s *Subscription) Delete(ctx context.Context) error { return s.leave(ctx, true) }
+func (s *Subscription) Delete(ctx context.Context) error { return s.unsubscribe(ctx, true) }
 
-func (s *Subscription) leave(ctx context.Context, deletes bool) error {
+func (s *Subscription) unsubscribe(ctx context.Context, deletes bool) error {
 	l := s.c.dropSubscription(s)
 	s.end(ErrUnsubscribed)
 	if l == nil {
@@ -259,7 +259,7 @@ func (s *Subscription) leave(ctx context.Context, deletes bool) error {
 }
 
 // call sends a packet and waits for its receipt.
-func (l *link) call(ctx context.Context, p func(receipt) packet) error {
+func (l *connection) call(ctx context.Context, p func(receipt) packet) error {
 	result := make(chan error, 1)
 	if err := l.callAsync(p, func(err error) { result <- err }); err != nil {
 		return err
@@ -273,7 +273,7 @@ func (l *link) call(ctx context.Context, p func(receipt) packet) error {
 }
 
 // callAsync is call without the waiting. Without done no receipt is asked for.
-func (l *link) callAsync(p func(receipt) packet, done func(error)) error {
+func (l *connection) callAsync(p func(receipt) packet, done func(error)) error {
 	if l.isBroken() {
 		return ErrLost
 	}
@@ -293,25 +293,25 @@ func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, false) 
 func (d *Delivery) Nack(ctx context.Context) error { return d.settle(ctx, true) }
 
 func (d *Delivery) settle(ctx context.Context, refused bool) error {
-	if d.seen || d.End {
+	if d.browsed || d.End {
 		return nil
 	}
-	return d.link.call(ctx, d.settling(refused))
+	return d.conn.call(ctx, d.settlePacket(refused))
 }
 
 // AckAsync acknowledges without waiting. done may be nil.
 func (d *Delivery) AckAsync(done func(error)) error {
-	if d.seen || d.End {
+	if d.browsed || d.End {
 		if done != nil {
 			done(nil)
 		}
 		return nil
 	}
-	return d.link.callAsync(d.settling(false), done)
+	return d.conn.callAsync(d.settlePacket(false), done)
 }
 
-func (d *Delivery) settling(refused bool) func(receipt) packet {
-	return func(r receipt) packet { return d.link.c.protocol.settle(d, refused, nil, r) }
+func (d *Delivery) settlePacket(refused bool) func(receipt) packet {
+	return func(r receipt) packet { return d.conn.c.protocol.settle(d, refused, nil, r) }
 }
 
 // String names the message, for logs.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-func TestSubscribeThatIsGivenUpLeavesNothingBehind(t *testing.T) {
+func TestCanceledSubscribeUnsubscribes(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})
 	ctx, cancel := context.WithCancel(context.Background())

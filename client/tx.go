@@ -6,7 +6,7 @@ import "context"
 // rolled back, and its calls return ErrLost.
 type Tx struct {
 	c      *Client
-	link   *link
+	conn   *connection
 	number receipt
 }
 
@@ -16,16 +16,16 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c, link: l, number: c.nextReceipt()}
-	return tx, tx.say(c.protocol.transact(tx, begin, 0))
+	tx := &Tx{c: c, conn: l, number: c.nextReceipt()}
+	return tx, tx.write(c.protocol.transact(tx, begin, 0))
 }
 
 // say sends a packet of the transaction without waiting.
-func (tx *Tx) say(p packet) error {
-	if tx.link.isBroken() {
+func (tx *Tx) write(p packet) error {
+	if tx.conn.isBroken() {
 		return ErrLost
 	}
-	return tx.link.write(p)
+	return tx.conn.write(p)
 }
 
 // Send adds a message. It does not wait: what the broker has against it ends
@@ -35,15 +35,15 @@ func (tx *Tx) Send(m *Message) error {
 	if err != nil {
 		return err
 	}
-	return tx.say(p)
+	return tx.write(p)
 }
 
 // Ack adds an acknowledgement. The delivery must be of the same connection.
 func (tx *Tx) Ack(d *Delivery) error {
-	if d.link != tx.link {
+	if d.conn != tx.conn {
 		return ErrLost
 	}
-	return tx.say(tx.c.protocol.settle(d, false, tx, 0))
+	return tx.write(tx.c.protocol.settle(d, false, tx, 0))
 }
 
 // Commit makes it happen, as a whole, and returns when the broker has
@@ -59,5 +59,5 @@ func (tx *Tx) Abort(ctx context.Context) error {
 }
 
 func (tx *Tx) end(ctx context.Context, s step) error {
-	return tx.link.call(ctx, func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) })
+	return tx.conn.call(ctx, func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) })
 }

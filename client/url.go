@@ -46,7 +46,7 @@ func (t *Target) Order() []string {
 }
 
 // longer returns the delay after one of d.
-func (t *Target) longer(d time.Duration) time.Duration {
+func (t *Target) nextDelay(d time.Duration) time.Duration {
 	return min(time.Duration(float64(d)*t.Multiplier), t.MaxDelay)
 }
 
@@ -82,7 +82,7 @@ var schemes = map[string]scheme{
 func ParseURL(s string) (Target, error) {
 	t := Target{Randomize: true, InitialDelay: 10 * time.Millisecond, MaxDelay: 500 * time.Millisecond,
 		Multiplier: 2, MaxAttempts: -1, StartupAttempts: -1}
-	s = tidy(s)
+	s = normalizeURL(s)
 	rest, failover := strings.CutPrefix(s, "failover:")
 	if !failover {
 		t.MaxAttempts, t.StartupAttempts = 0, 1
@@ -90,7 +90,7 @@ func ParseURL(s string) (Target, error) {
 	}
 	addresses, query, err := brokerurl.SplitFlat(rest)
 	if err != nil {
-		return t, fmt.Errorf("broker URL %q: %w", shown(s), err)
+		return t, fmt.Errorf("broker URL %q: %w", redact(s), err)
 	}
 	for _, address := range addresses {
 		if err := t.add(address); err != nil {
@@ -103,33 +103,33 @@ func ParseURL(s string) (Target, error) {
 // add takes one address. Of its options only the inactivity is ours.
 func (t *Target) add(s string) error {
 	u, err := url.Parse(s)
-	s = shown(s)
+	s = redact(s)
 	if err != nil {
-		return fmt.Errorf("broker URL %q: %w", s, explainAddress(s))
+		return fmt.Errorf("broker URL %q: %w", s, addressError(s))
 	}
-	speaks, known := schemes[u.Scheme]
+	sch, known := schemes[u.Scheme]
 	if !known || u.Hostname() == "" || strings.ContainsAny(u.Host, ",;") {
-		return fmt.Errorf("broker URL %q: %w", s, explainAddress(s))
+		return fmt.Errorf("broker URL %q: %w", s, addressError(s))
 	}
 	if u.Scheme == "tcp" && t.meansSTOMP(u.Port()) {
-		speaks = schemes["stomp"]
+		sch = schemes["stomp"]
 	}
-	if len(t.Addresses) > 0 && speaks.openWire != t.OpenWire {
+	if len(t.Addresses) > 0 && sch.openWire != t.OpenWire {
 		return fmt.Errorf("broker URL %q: a client speaks either OpenWire (tcp, nio, ssl) or STOMP (stomp, stomp+ssl) with all its brokers", s)
 	}
-	if len(t.Addresses) > 0 && speaks.secure != t.Secure {
+	if len(t.Addresses) > 0 && sch.secure != t.Secure {
 		return fmt.Errorf("broker URL %q: a client speaks with all its brokers over TLS (ssl, stomp+ssl), or with none", s)
 	}
-	t.OpenWire, t.Secure = speaks.openWire, speaks.secure
+	t.OpenWire, t.Secure = sch.openWire, sch.secure
 	port := u.Port()
 	if port == "" {
-		port = speaks.port
+		port = sch.port
 	}
 	t.Addresses = append(t.Addresses, net.JoinHostPort(u.Hostname(), port))
 	for name, values := range u.Query() {
 		if name == inactivity {
 			err = t.setInactivity(values[0])
-		} else if _, known := stores[name]; known {
+		} else if _, known := tlsOptions[name]; known {
 			err = t.setStore(name, values[0])
 		}
 		if err != nil {
@@ -142,10 +142,10 @@ func (t *Target) add(s string) error {
 var password = regexp.MustCompile(`(?i)(password=)[^&),]*`)
 
 // shown returns what an error may repeat of a URL.
-func shown(s string) string { return password.ReplaceAllString(s, "$1…") }
+func redact(s string) string { return password.ReplaceAllString(s, "$1…") }
 
 // stores are the options of an address for TLS.
-var stores = map[string]func(*sslcontext.Client) *string{
+var tlsOptions = map[string]func(*sslcontext.Client) *string{
 	"socket.trustStore":         func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
 	"socket.trustStorePassword": func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
 	"socket.keyStore":           func(c *sslcontext.Client) *string { return &c.KeyStore.Path },
@@ -154,7 +154,7 @@ var stores = map[string]func(*sslcontext.Client) *string{
 }
 
 func (t *Target) setStore(name, v string) error {
-	if field := stores[name]; field != nil {
+	if field := tlsOptions[name]; field != nil {
 		*field(&t.Stores) = v
 		return nil
 	}
@@ -190,12 +190,12 @@ func (t *Target) setInactivity(v string) error {
 
 // tuning are options of ActiveMQ's own client that change nothing of what is sent and
 // received. Those with a dot are groups.
-var tuning = []string{"backup", "backupPoolSize", "connectionTimeout", "jms.", "keepAlive", "maxCacheSize", "nested.", "priorityBackup",
+var ignoredOptions = []string{"backup", "backupPoolSize", "connectionTimeout", "jms.", "keepAlive", "maxCacheSize", "nested.", "priorityBackup",
 	"priorityURIs", "rebalanceUpdateURIs", "soTimeout", "socket.", "tcpNoDelay", "trackMessages", "trackTransactionProducers", "transport.",
 	"updateURIsSupported", "updateURIsURL", "useKeepAlive", "warnAfterReconnectAttempts", "wireFormat."}
 
-func tunes(name string) bool {
-	return slices.ContainsFunc(tuning, func(t string) bool {
+func isIgnoredOption(name string) bool {
+	return slices.ContainsFunc(ignoredOptions, func(t string) bool {
 		return name == t || strings.HasSuffix(t, ".") && strings.HasPrefix(name, t)
 	})
 }
@@ -203,7 +203,7 @@ func tunes(name string) bool {
 func (t *Target) setOptions(query string) error {
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return fmt.Errorf("options %q of the broker URL: %w", shown(query), err)
+		return fmt.Errorf("options %q of the broker URL: %w", redact(query), err)
 	}
 	exponential, startup := true, false
 	for name, vs := range values {
@@ -235,10 +235,10 @@ func (t *Target) setOptions(query string) error {
 			err = t.setInactivity(v)
 		default:
 			if nested, ok := strings.CutPrefix(name, "nested."); ok && strings.HasPrefix(nested, "socket.") {
-				if _, known := stores[nested]; known {
+				if _, known := tlsOptions[nested]; known {
 					err = t.setStore(nested, v)
 				}
-			} else if !tunes(name) {
+			} else if !isIgnoredOption(name) {
 				return fmt.Errorf("broker URL: unknown option %q", name)
 			}
 		}

@@ -32,7 +32,7 @@ func watchDeadLetters(t *testing.T, n *solo.Node) deadLetters {
 func TestUndeliverableMessagesAreDeadLetters(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	dead := watchDeadLetters(t, n)
-	sub, _ := login(t, address, "sub", five(60), func(c *wire.Connect) {
+	sub, _ := login(t, address, "sub", mqtt5(60), func(c *wire.Connect) {
 		c.Properties.MaximumPacketSize = 200
 		c.Properties.Set(wire.MaximumPacketSize)
 	})
@@ -41,7 +41,7 @@ func TestUndeliverableMessagesAreDeadLetters(t *testing.T) {
 	large := strings.Repeat("x", 300)
 	pub.publish("t", large)
 	pub.publish("t", "refused")
-	sub.say(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
+	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
 	for _, body := range []string{large, "refused"} {
 		if got := <-dead; got != body {
 			t.Errorf("the dead letter is %.20q, want %.20q", got, body)
@@ -61,18 +61,18 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.options.Prefetch, c.before.Topic, c.after.Topic = 1, "t", "t"
 			n, address := serve(t, broker.Config{}, c.options)
-			sub, _ := login(t, address, "sub", five(3600))
-			sub.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{c.before}})
+			sub, _ := login(t, address, "sub", mqtt5(3600))
+			sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{c.before}})
 			want[*wire.Suback](sub)
 			pub, _ := login(t, address, "pub")
 			pub.publish("t", "1")
 			pub.publish("t", "2")
 			n.Failover()
-			sub, _ = login(t, address, "sub", five(3600))
+			sub, _ = login(t, address, "sub", mqtt5(3600))
 			first := want[*wire.Publish](sub)
-			sub.say(&wire.Subscribe{ID: 2, Filters: []wire.Filter{c.after}})
+			sub.send(&wire.Subscribe{ID: 2, Filters: []wire.Filter{c.after}})
 			want[*wire.Suback](sub)
-			sub.say(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
+			sub.send(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
 			if m := sub.receive("t", "2"); m.QoS != c.after.QoS {
 				t.Errorf("the message has QoS %d, want %d", m.QoS, c.after.QoS)
 			}
@@ -83,40 +83,40 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 func TestChangedNoLocalSurvivesAFailover(t *testing.T) {
 	for _, noLocal := range []bool{true, false} {
 		n, address := serve(t, broker.Config{}, Options{})
-		sub, _ := login(t, address, "sub", five(3600))
+		sub, _ := login(t, address, "sub", mqtt5(3600))
 		for _, on := range []bool{!noLocal, noLocal} {
-			sub.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: on}}})
+			sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: on}}})
 			want[*wire.Suback](sub)
 		}
 		for range 2 {
-			sub.say(&wire.Publish{Topic: "t", Payload: []byte("own")})
+			sub.send(&wire.Publish{Topic: "t", Payload: []byte("own")})
 			if !noLocal {
 				sub.receive("t", "own")
 			}
-			sub.settled()
+			sub.sync()
 			pub, _ := login(t, address, "pub")
 			pub.publish("t", "other")
 			sub.receive("t", "other")
-			sub.settled()
+			sub.sync()
 			n.Failover()
-			sub, _ = login(t, address, "sub", five(3600))
+			sub, _ = login(t, address, "sub", mqtt5(3600))
 		}
 	}
 }
 
 func TestRefusedPublishMayBeSentAgain(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting) // so that the message is stored
+	sub, _ := login(t, address, "sub", keepSession) // so that the message is stored
 	sub.subscribe(1, "t")
-	pub, _ := login(t, address, "pub", five(0))
+	pub, _ := login(t, address, "pub", mqtt5(0))
 	tooLarge := (&wire.Properties{}).Set(wire.User)
 	for i := range 20 {
 		tooLarge.User = append(tooLarge.User, wire.UserProperty{Name: strings.Repeat("k", i+1), Value: strings.Repeat("v", 60_000)})
 	}
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x"), Properties: tooLarge})
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x"), Properties: tooLarge})
 	if a := want[*wire.Ack](pub); !a.Code.Failed() {
 		t.Fatalf("the answer is %+v, want an error", a)
 	}
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 	sub.receive("t", "x")
 }

@@ -104,7 +104,7 @@ func TestConformanceTables(t *testing.T) {
 func TestReasonCodes(t *testing.T) {
 	all := []error{wire.ErrMalformed, wire.ErrTooLarge, os.ErrClosed}
 	for f := range codes.fault {
-		all = append(all, wrong(f, "test"))
+		all = append(all, protocolErrorf(f, "test"))
 	}
 	for kind := range codes.kind {
 		all = append(all, &broker.Error{Kind: kind})

@@ -4,7 +4,7 @@ import "bytes"
 
 // Begins reports whether a client that sends these bytes first speaks MQTT: a CONNECT, whose length is at most four
 // bytes, and the protocol's name. sure is false while they are too few to tell.
-func Begins(first []byte) (speaks, sure bool) {
+func Begins(first []byte) (match, certain bool) {
 	if len(first) == 0 {
 		return false, false
 	}
@@ -17,19 +17,19 @@ func Begins(first []byte) (speaks, sure bool) {
 			return false, false
 		}
 		if rest[i] < 0x80 {
-			return named(rest[i+1:])
+			return matchProtocolName(rest[i+1:])
 		}
 	}
 	return false, true
 }
 
-func named(b []byte) (speaks, sure bool) {
-	sure = true
+func matchProtocolName(b []byte) (match, certain bool) {
+	certain = true
 	for _, name := range []string{"\x00\x04MQTT", "\x00\x06MQIsdp"} {
 		if bytes.HasPrefix(b, []byte(name)) {
 			return true, true
 		}
-		sure = sure && !bytes.HasPrefix([]byte(name), b)
+		certain = certain && !bytes.HasPrefix([]byte(name), b)
 	}
-	return false, sure
+	return false, certain
 }

@@ -18,10 +18,10 @@ const (
 	badTopic
 	badFilter
 	badAlias
-	tooMany
-	silence
-	badMethod
-	badClient
+	receiveMaximumExceeded
+	keepAliveTimeout
+	badAuthMethod
+	badClientID
 	badTopicText // a subscriber may reject the topic
 	badText      // or a property
 	reservedTopic
@@ -38,7 +38,7 @@ type protocolError struct {
 
 func (e *protocolError) Error() string { return e.detail }
 
-func wrong(f fault, format string, args ...any) error {
+func protocolErrorf(f fault, format string, args ...any) error {
 	return &protocolError{f, fmt.Sprintf(format, args...)}
 }
 
@@ -49,8 +49,8 @@ var codes = struct {
 }{
 	fault: map[fault]wire.Code{
 		badPacket: wire.Malformed, badSequence: wire.ProtocolError, badTopic: wire.InvalidTopic, badFilter: wire.InvalidFilter,
-		badAlias: wire.InvalidAlias, tooMany: wire.ReceiveMaximumExceeded, silence: wire.KeepAliveTimeout,
-		badMethod: wire.BadAuthMethod, badClient: wire.InvalidClientID,
+		badAlias: wire.InvalidAlias, receiveMaximumExceeded: wire.ReceiveMaximumExceeded, keepAliveTimeout: wire.KeepAliveTimeout,
+		badAuthMethod: wire.BadAuthMethod, badClientID: wire.InvalidClientID,
 		badTopicText: wire.InvalidTopic, badText: wire.ImplementationSpecific, reservedTopic: wire.NotAuthorized,
 	},
 	kind: map[broker.Kind]wire.Code{
@@ -118,9 +118,9 @@ func refusesMessage(err error) bool {
 }
 
 // refusal returns the code of a CONNACK of 3.1 and 3.1.1 for an error, as ActiveMQ chooses it.
-func refusal(err error) wire.Code {
+func connackCodeV3(err error) wire.Code {
 	var p *protocolError
-	if errors.As(err, &p) && p.fault == badClient {
+	if errors.As(err, &p) && p.fault == badClientID {
 		return wire.RefusedIdentifier
 	}
 	if errors.Is(err, wire.ErrVersion) {
@@ -137,7 +137,7 @@ func refusal(err error) wire.Code {
 
 // silent reports whether nothing may be answered: the outcome is unknown, or this node does not serve any more, and
 // the client will ask the next one.
-func silent(err error) bool {
+func isFailover(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }

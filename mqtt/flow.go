@@ -17,18 +17,18 @@ const yieldAfter = 500 * time.Millisecond
 type flow struct {
 	source  *broker.Subscription // nil before the subscription has begun
 	yielded bool                 // a shared subscription has returned messages, and waits for an acknowledgement
-	stalled []*parcel            // in order; the identifier of the first is still in use
+	stalled []*outbound          // in order; the identifier of the first is still in use
 }
 
 // suspend takes a waiting message out of the budget of the connection. conversation.mu is held.
-func (p *parcel) suspend() {
+func (p *outbound) suspend() {
 	if p.delivery != nil {
 		p.delivery.Suspend()
 	}
 }
 
 // setPrefetch limits the deliveries of a subscription to what the client can take. mu is held.
-func (c *conversation) setPrefetch(s *subscription) {
+func (c *connection) setPrefetch(s *subscription) {
 	if s.source == nil {
 		return
 	}
@@ -36,23 +36,23 @@ func (c *conversation) setPrefetch(s *subscription) {
 	switch {
 	case s.yielded:
 		n = 0
-	case s.group != "" && s.wanted > 0:
-		n = min(n, c.mu.flight.limit)
+	case s.group != "" && s.currentQoS > 0:
+		n = min(n, c.mu.window.limit)
 	}
 	s.source.SetPrefetch(n)
 }
 
 // yieldLater starts the timer for waiting messages of shared subscriptions. mu is held.
-func (c *conversation) yieldLater() {
-	if w := &c.mu.flight; w.timer == nil {
+func (c *connection) yieldLater() {
+	if w := &c.mu.window; w.timer == nil {
 		w.timer = time.AfterFunc(yieldAfter, c.yield)
 	}
 }
 
 // yield returns the waiting messages of shared subscriptions to the other members.
-func (c *conversation) yield() {
+func (c *connection) yield() {
 	c.mu.Lock()
-	w := &c.mu.flight
+	w := &c.mu.window
 	waiting := w.shared
 	w.shared, w.timer = nil, nil
 	for _, p := range waiting {
@@ -68,8 +68,8 @@ func (c *conversation) yield() {
 }
 
 // advance continues after an exchange has left the window. mu is held.
-func (c *conversation) advance() {
-	w := &c.mu.flight
+func (c *connection) advance() {
+	w := &c.mu.window
 	for _, s := range w.yielded {
 		s.yielded = false
 		c.setPrefetch(s)

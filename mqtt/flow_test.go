@@ -11,7 +11,7 @@ import (
 // TestFullWindowBlocksNoOtherSubscription: megabytes wait for the Receive Maximum, and QoS 0 passes them.
 func TestFullWindowBlocksNoOtherSubscription(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V5, Options{})
+	s := newFixture(t, wire.V5, Options{})
 	sub := s.subscriber("sub", 1, "large", persistent, receiveMaximum(1))
 	sub.subscribe(0, "small")
 	large := strings.Repeat("x", 300<<10)
@@ -28,7 +28,7 @@ func TestFullWindowBlocksNoOtherSubscription(t *testing.T) {
 // TestBusyMemberKeepsNoSharedMessages: a member with a full window leaves all messages to the others, and continues later.
 func TestBusyMemberKeepsNoSharedMessages(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V5, Options{})
+	s := newFixture(t, wire.V5, Options{})
 	busy := s.subscriber("busy", 1, "$share/g/t", receiveMaximum(1))
 	busy.subscribe(1, "own")
 	s.send(wire.Publish{Topic: "own", QoS: 1}, "x")
@@ -48,7 +48,7 @@ func TestBusyMemberKeepsNoSharedMessages(t *testing.T) {
 func TestLargeSharedMessageWaitsForAnotherMember(t *testing.T) {
 	t.Parallel()
 	for qos := range byte(2) {
-		s := newStage(t, wire.V5, Options{})
+		s := newFixture(t, wire.V5, Options{})
 		small, large := s.subscriber("small", qos, "$share/g/t", packetSize(100)), strings.Repeat("x", 200)
 		s.send(wire.Publish{Topic: "t", QoS: qos}, large, "1", large, "2")
 		small.receive("t", "1")

@@ -14,7 +14,7 @@ import (
 )
 
 // patience is for what has to come, on a machine that has much else to do.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // serve starts a node that speaks MQTT, and returns its address.
 func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
@@ -53,7 +53,7 @@ func login(t testing.TB, address, client string, change ...func(*wire.Connect)) 
 		f(c)
 	}
 	p := dial(t, address, c.Version)
-	p.say(c)
+	p.send(c)
 	ack := want[*wire.Connack](p)
 	if ack.Code != wire.Accepted {
 		t.Fatalf("login of %s: code %s", client, ack.Code)
@@ -62,15 +62,15 @@ func login(t testing.TB, address, client string, change ...func(*wire.Connect)) 
 }
 
 // lasting asks for a session that outlives the connection.
-func lasting(c *wire.Connect) { c.Clean = false }
+func keepSession(c *wire.Connect) { c.Clean = false }
 
-func (p *peer) say(packets ...wire.Packet) {
+func (p *peer) send(packets ...wire.Packet) {
 	p.t.Helper()
 	var b []byte
 	for _, q := range packets {
 		b = q.Append(b, p.v)
 	}
-	_ = p.SetWriteDeadline(time.Now().Add(patience))
+	_ = p.SetWriteDeadline(time.Now().Add(testTimeout))
 	if _, err := p.Write(b); err != nil {
 		p.t.Fatalf("say %s: %v", packets[0].Type(), err)
 	}
@@ -79,7 +79,7 @@ func (p *peer) say(packets ...wire.Packet) {
 // want reads a packet of one kind.
 func want[P wire.Packet](p *peer) P {
 	p.t.Helper()
-	_ = p.SetReadDeadline(time.Now().Add(patience))
+	_ = p.SetReadDeadline(time.Now().Add(testTimeout))
 	got, err := p.r.Read()
 	if err != nil {
 		p.t.Fatalf("waiting for a %T: %v", *new(P), err)
@@ -104,7 +104,7 @@ func (p *peer) wantAck(kind wire.Type) uint16 {
 // wantEnd waits for the server to close.
 func (p *peer) wantEnd() {
 	p.t.Helper()
-	_ = p.SetReadDeadline(time.Now().Add(patience))
+	_ = p.SetReadDeadline(time.Now().Add(testTimeout))
 	got, err := p.r.Read()
 	var ne net.Error
 	if err == nil || errors.As(err, &ne) && ne.Timeout() {
@@ -122,14 +122,14 @@ func (p *peer) subscribe(qos byte, filters ...string) []wire.Code {
 	for _, f := range filters {
 		s.Filters = append(s.Filters, wire.Filter{Topic: f, QoS: qos})
 	}
-	p.say(s)
+	p.send(s)
 	return want[*wire.Suback](p).Codes
 }
 
 // publish publishes with QoS 1 and waits for the answer.
 func (p *peer) publish(topic, payload string) {
 	p.t.Helper()
-	p.say(&wire.Publish{Topic: topic, QoS: 1, ID: 77, Payload: []byte(payload)})
+	p.send(&wire.Publish{Topic: topic, QoS: 1, ID: 77, Payload: []byte(payload)})
 	if id := p.wantAck(wire.TypePuback); id != 77 {
 		p.t.Fatalf("PUBACK for %d", id)
 	}
@@ -143,18 +143,18 @@ func (p *peer) receive(topic, payload string) *wire.Publish {
 		p.t.Fatalf("%q on %q, want %q on %q", m.Payload, m.Topic, payload, topic)
 	}
 	if m.QoS == 1 {
-		p.say(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
+		p.send(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
 	}
 	return m
 }
 
 // settled waits until the server has handled what was said before, and the log has it.
-func (p *peer) settled() {
+func (p *peer) sync() {
 	p.t.Helper()
-	p.say(&wire.Unsubscribe{ID: 9, Filters: []string{"nobody/has/this"}})
+	p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"nobody/has/this"}})
 	if a := want[*wire.Suback](p); a.Kind != wire.TypeUnsuback {
 		p.t.Fatalf("%s instead of UNSUBACK", a.Kind)
 	}
-	p.say(&wire.Ack{Kind: wire.TypePubrel, ID: 9}) // whose answer comes when the log has all that was said before
+	p.send(&wire.Ack{Kind: wire.TypePubrel, ID: 9}) // whose answer comes when the log has all that was said before
 	p.wantAck(wire.TypePubcomp)
 }

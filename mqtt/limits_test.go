@@ -20,7 +20,7 @@ func TestRefusedChangeOfQoSKeepsTheSubscription(t *testing.T) {
 	address := serveLimited(t, limits.Quotas{Durables: 1})
 	member, _ := login(t, address, "member", func(c *wire.Connect) { c.Version = wire.V5 })
 	member.subscribe(1, "$share/group/stored")
-	p, _ := login(t, address, "device", lasting)
+	p, _ := login(t, address, "device", keepSession)
 	p.subscribe(0, "live")
 	if codes := p.subscribe(1, "live"); !slices.Equal(codes, []wire.Code{wire.SubscribeFailed}) {
 		t.Fatalf("codes %v, want a refusal", codes)
@@ -32,16 +32,16 @@ func TestRefusedChangeOfQoSKeepsTheSubscription(t *testing.T) {
 
 func TestSubscriptionsOfOfflineSessionsAreLimited(t *testing.T) {
 	address := serveLimited(t, limits.Quotas{Durables: 1})
-	p, _ := login(t, address, "first", lasting)
+	p, _ := login(t, address, "first", keepSession)
 	p.subscribe(0, "a")
-	p.say(&wire.Disconnect{})
+	p.send(&wire.Disconnect{})
 	p.wantEnd()
-	second, _ := login(t, address, "second", lasting)
+	second, _ := login(t, address, "second", keepSession)
 	if codes := second.subscribe(0, "b"); !slices.Equal(codes, []wire.Code{wire.SubscribeFailed}) {
 		t.Fatalf("codes %v, want a refusal", codes)
 	}
 	p, _ = login(t, address, "first") // a clean session replaces the stored one
-	p.settled()
+	p.sync()
 	if codes := second.subscribe(0, "b"); !slices.Equal(codes, []wire.Code{0}) {
 		t.Fatalf("codes %v, want QoS 0", codes)
 	}
@@ -49,22 +49,22 @@ func TestSubscriptionsOfOfflineSessionsAreLimited(t *testing.T) {
 
 func TestStoredSessionResumesAtTheLimit(t *testing.T) {
 	address := serveLimited(t, limits.Quotas{Consumers: 2})
-	p, _ := login(t, address, "device", lasting)
+	p, _ := login(t, address, "device", keepSession)
 	p.subscribe(0, "live")
-	p.say(&wire.Disconnect{})
+	p.send(&wire.Disconnect{})
 	p.wantEnd()
 	other, _ := login(t, address, "other")
 	other.subscribe(0, "a", "b")
 
-	p, _ = login(t, address, "device", lasting)
-	p.settled()
+	p, _ = login(t, address, "device", keepSession)
+	p.sync()
 	other.publish("live", "1")
 	p.receive("live", "1")
 }
 
 func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
 	address, long := serveLimited(t, limits.Quotas{SessionBytes: 10_000}), strings.Repeat("x", 10_000)
-	p, _ := login(t, address, "device", five(60))
+	p, _ := login(t, address, "device", mqtt5(60))
 	p.subscribe(0, long)
 	for _, filter := range []string{"plain", "$share/group/t"} {
 		if codes := p.subscribe(1, filter); !slices.Equal(codes, []wire.Code{wire.QuotaExceeded}) {
@@ -74,8 +74,8 @@ func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
 	if code := connackCode(t, address, "new"); code != wire.QuotaExceeded {
 		t.Errorf("a new stored session gets code %#x", code)
 	}
-	login(t, address, "not stored", five(0))
-	if _, ack := login(t, address, "device", five(60)); !ack.Present {
+	login(t, address, "not stored", mqtt5(0))
+	if _, ack := login(t, address, "device", mqtt5(60)); !ack.Present {
 		t.Error("the stored session is gone")
 	}
 }
@@ -84,9 +84,9 @@ func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
 func connackCode(t *testing.T, address, client string) wire.Code {
 	t.Helper()
 	c := &wire.Connect{ClientID: client}
-	five(60)(c)
+	mqtt5(60)(c)
 	p := dial(t, address, c.Version)
-	p.say(c)
+	p.send(c)
 	return want[*wire.Connack](p).Code
 }
 
@@ -94,17 +94,17 @@ func connackCode(t *testing.T, address, client string) wire.Code {
 func TestResumedSessionsCountForTheirUser(t *testing.T) {
 	address := serveLimited(t, limits.Quotas{UserSubscriptions: limits.PerUser{Default: 3}})
 	leave := func(p *peer) {
-		p.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		p.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		p.wantEnd()
 	}
 	for i := range 2 {
-		p, _ := login(t, address, fmt.Sprint("device", i), five(60))
+		p, _ := login(t, address, fmt.Sprint("device", i), mqtt5(60))
 		if codes := p.subscribe(0, "a", "b"); !slices.Equal(codes, []wire.Code{0, 0}) {
 			t.Fatalf("codes %v", codes)
 		}
 		leave(p)
 	}
-	first, _ := login(t, address, "device0", five(60))
+	first, _ := login(t, address, "device0", mqtt5(60))
 	if codes := first.subscribe(0, "c"); !slices.Equal(codes, []wire.Code{0}) {
 		t.Fatalf("the third subscription gets %v", codes)
 	}
@@ -112,8 +112,8 @@ func TestResumedSessionsCountForTheirUser(t *testing.T) {
 		t.Fatalf("a session beyond the limit gets code %#x", code)
 	}
 	leave(first)
-	second, ack := login(t, address, "device1", five(60))
-	if second.settled(); !ack.Present {
+	second, ack := login(t, address, "device1", mqtt5(60))
+	if second.sync(); !ack.Present {
 		t.Fatal("the refused session is gone")
 	}
 	sender, _ := login(t, address, "sender")

@@ -89,13 +89,13 @@ func (o Options) withDefaults() Options {
 }
 
 // connections numbers the connections of the process.
-var connections atomic.Uint64
+var connectionCount atomic.Uint64
 
 // Serve holds the conversation of one connection until it is over, then closes the connection. It returns nil when
 // the client or the broker ended it orderly, else what was wrong. If conn has a method Established(), it is called
 // once the client has logged in.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
-	c := newConversation(ctx, conn, b, o.withDefaults())
+	c := newConnection(ctx, conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { c.end(nil) })
 	defer stop()
 	c.read()

@@ -17,7 +17,7 @@ import (
 )
 
 // five asks for MQTT 5, with a session that lasts for some seconds.
-func five(expiry uint32) func(*wire.Connect) {
+func mqtt5(expiry uint32) func(*wire.Connect) {
 	return func(c *wire.Connect) {
 		c.Version, c.Clean = wire.V5, false
 		if expiry > 0 {
@@ -29,19 +29,19 @@ func five(expiry uint32) func(*wire.Connect) {
 // TestRequestAndResponse: what MQTT 5 says of a message arrives with it.
 func TestRequestAndResponse(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	server, _ := login(t, address, "server", five(0))
-	server.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "ask/#", QoS: 1}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
+	server, _ := login(t, address, "server", mqtt5(0))
+	server.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "ask/#", QoS: 1}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
 	want[*wire.Suback](server)
-	client, _ := login(t, address, "client", five(0))
-	said := (&wire.Properties{
+	client, _ := login(t, address, "client", mqtt5(0))
+	sent := (&wire.Properties{
 		MessageExpiry: 600, ResponseTopic: "answers/client", CorrelationData: []byte{0xff, 0}, ContentType: "text/plain", PayloadFormat: 1, TopicAlias: 3,
 		User: []wire.UserProperty{{Name: "a", Value: "1"}, {Name: "a", Value: "2"}},
 	}).Set(wire.MessageExpiry, wire.ResponseTopic, wire.CorrelationData, wire.ContentType, wire.PayloadFormat, wire.TopicAlias, wire.User)
-	client.say(&wire.Publish{Topic: "ask/time", QoS: 1, ID: 1, Properties: said, Payload: []byte("?")},
+	client.send(&wire.Publish{Topic: "ask/time", QoS: 1, ID: 1, Properties: sent, Payload: []byte("?")},
 		&wire.Publish{QoS: 1, ID: 2, Properties: (&wire.Properties{TopicAlias: 3}).Set(wire.TopicAlias), Payload: []byte("!")})
 	got := server.receive("ask/time", "?").Properties
-	if got.ResponseTopic != said.ResponseTopic || !slices.Equal(got.CorrelationData, said.CorrelationData) || got.ContentType != said.ContentType || got.PayloadFormat != 1 ||
-		got.MessageExpiry == 0 || got.MessageExpiry > 600 || !slices.Equal(got.User, said.User) || !slices.Equal(got.SubscriptionIDs, []uint32{7}) || got.Has(wire.TopicAlias) {
+	if got.ResponseTopic != sent.ResponseTopic || !slices.Equal(got.CorrelationData, sent.CorrelationData) || got.ContentType != sent.ContentType || got.PayloadFormat != 1 ||
+		got.MessageExpiry == 0 || got.MessageExpiry > 600 || !slices.Equal(got.User, sent.User) || !slices.Equal(got.SubscriptionIDs, []uint32{7}) || got.Has(wire.TopicAlias) {
 		t.Errorf("properties %+v", got)
 	}
 	server.receive("ask/time", "!")
@@ -50,19 +50,19 @@ func TestRequestAndResponse(t *testing.T) {
 // TestEnhancedAuthentication: it is refused, with the code that says so.
 func TestEnhancedAuthentication(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	for want5, asked := range map[wire.Code]*wire.Properties{
+	for wantCode, props := range map[wire.Code]*wire.Properties{
 		wire.BadAuthMethod: (&wire.Properties{AuthMethod: "SCRAM-SHA-256", AuthData: []byte("n,,n=a,r=b")}).Set(wire.AuthMethod, wire.AuthData),
 		wire.ProtocolError: (&wire.Properties{AuthData: []byte("x")}).Set(wire.AuthData),
 	} {
 		p := dial(t, address, wire.V5)
-		p.say(&wire.Connect{Version: wire.V5, ClientID: "c", Clean: true, Properties: asked})
-		if ack := want[*wire.Connack](p); ack.Code != want5 {
-			t.Errorf("CONNACK with code %s, want %s", ack.Code, want5)
+		p.send(&wire.Connect{Version: wire.V5, ClientID: "c", Clean: true, Properties: props})
+		if ack := want[*wire.Connack](p); ack.Code != wantCode {
+			t.Errorf("CONNACK with code %s, want %s", ack.Code, wantCode)
 		}
 		p.wantEnd()
 	}
-	p, _ := login(t, address, "c", five(0))
-	p.say(&wire.Disconnect{Kind: wire.TypeAuth, Code: wire.Code(0x19)})
+	p, _ := login(t, address, "c", mqtt5(0))
+	p.send(&wire.Disconnect{Kind: wire.TypeAuth, Code: wire.Code(0x19)})
 	if d := want[*wire.Disconnect](p); d.Code != wire.ProtocolError {
 		t.Errorf("DISCONNECT with code %s, want %s", d.Code, wire.ProtocolError)
 	}
@@ -70,42 +70,42 @@ func TestEnhancedAuthentication(t *testing.T) {
 
 // TestSessionExpiry: a session of MQTT 5 lasts as long as its client wants.
 func TestSessionExpiry(t *testing.T) {
-	var late atomic.Int64
-	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(late.Load())) }})
+	var clockOffset atomic.Int64
+	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 	for _, c := range []struct {
 		expiry  uint32
-		away    time.Duration
+		offline time.Duration
 		present bool
 	}{{0, 0, false}, {60, 0, true}, {60, time.Hour, false}, {1<<32 - 1, 1000 * time.Hour, true}} {
-		first, _ := login(t, address, "device", five(c.expiry))
+		first, _ := login(t, address, "device", mqtt5(c.expiry))
 		first.subscribe(1, "t")
-		first.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		first.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		first.wantEnd()
-		late.Add(int64(c.away))
-		next, ack := login(t, address, "device", five(0))
+		clockOffset.Add(int64(c.offline))
+		next, ack := login(t, address, "device", mqtt5(0))
 		if ack.Present != c.present {
-			t.Errorf("after %s of %d s: session present %v", c.away, c.expiry, ack.Present)
+			t.Errorf("after %s of %d s: session present %v", c.offline, c.expiry, ack.Present)
 		}
-		next.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		next.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		next.wantEnd()
 	}
 }
 
-// TestSessionGoesOn: a session does not expire because of an earlier connection, whose client had gone long before.
-func TestSessionGoesOn(t *testing.T) {
-	var late atomic.Int64
-	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(late.Load())) }})
+// TestResumedSessionDoesNotExpire: a session does not expire because of an earlier connection, whose client had gone long before.
+func TestResumedSessionDoesNotExpire(t *testing.T) {
+	var clockOffset atomic.Int64
+	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 	for i := range 10 {
 		name := fmt.Sprint("device", i)
-		first, _ := login(t, address, name, five(60))
+		first, _ := login(t, address, name, mqtt5(60))
 		first.subscribe(1, "t")
-		first.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		first.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		first.Close() // at once, as most clients do
-		second, _ := login(t, address, name, five(60))
-		late.Add(int64(time.Hour))
-		second.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		second, _ := login(t, address, name, mqtt5(60))
+		clockOffset.Add(int64(time.Hour))
+		second.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		second.wantEnd()
-		if _, ack := login(t, address, name, five(60)); !ack.Present {
+		if _, ack := login(t, address, name, mqtt5(60)); !ack.Present {
 			t.Fatalf("%s was away for a moment, and has lost its session", name)
 		}
 	}
@@ -113,16 +113,16 @@ func TestSessionGoesOn(t *testing.T) {
 
 // TestSilentSessionExpires: a session expires also if its client has gone without a word.
 func TestSilentSessionExpires(t *testing.T) {
-	var late atomic.Int64
-	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(late.Load())) }})
-	device, _ := login(t, address, "device", five(60), func(c *wire.Connect) { c.KeepAlive = 1 })
+	var clockOffset atomic.Int64
+	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
+	device, _ := login(t, address, "device", mqtt5(60), func(c *wire.Connect) { c.KeepAlive = 1 })
 	device.subscribe(1, "t")
 	if d := want[*wire.Disconnect](device); d.Code != wire.KeepAliveTimeout {
 		t.Errorf("farewell with code %s", d.Code)
 	}
 	device.wantEnd()
-	late.Add(int64(time.Hour))
-	if _, ack := login(t, address, "device", five(60)); ack.Present {
+	clockOffset.Add(int64(time.Hour))
+	if _, ack := login(t, address, "device", mqtt5(60)); ack.Present {
 		t.Error("the session has not expired")
 	}
 }
@@ -141,21 +141,21 @@ func durables(n *solo.Node, client string) (all int) {
 func TestAbandonedSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for _, name := range []string{"gone", "back"} {
-		device, _ := login(t, address, name, five(60))
+		device, _ := login(t, address, name, mqtt5(60))
 		device.subscribe(1, "t")
-		device.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		device.wantEnd()
 	}
 	n.Failover()
 	later := Options{Now: func() time.Time { return time.Now().Add(time.Hour) }}
-	login(t, address, "back", five(60))
-	newSweeper(n.Broker, Options{}).look(t.Context())
+	login(t, address, "back", mqtt5(60))
+	newSweeper(n.Broker, Options{}).sweep(t.Context())
 	if durables(n, "gone") != 1 {
 		t.Error("a session is deleted before its time")
 	}
-	newSweeper(n.Broker, later).look(t.Context())
-	if gone, back := durables(n, "gone"), durables(n, "back"); gone != 0 || back != 1 {
-		t.Errorf("%d subscriptions of the client that has gone, %d of the other", gone, back)
+	newSweeper(n.Broker, later).sweep(t.Context())
+	if offlineCount, onlineCount := durables(n, "gone"), durables(n, "back"); offlineCount != 0 || onlineCount != 1 {
+		t.Errorf("%d subscriptions of the client that has gone, %d of the other", offlineCount, onlineCount)
 	}
 }
 
@@ -167,37 +167,37 @@ func TestWillDelay(t *testing.T) {
 	delayed := func(c *wire.Connect) {
 		c.Will = &wire.Publish{Topic: "will", Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
 	}
-	first, _ := login(t, address, "device", five(7200), delayed)
+	first, _ := login(t, address, "device", mqtt5(7200), delayed)
 	first.Close()
-	second, _ := login(t, address, "device", five(7200), delayed)
+	second, _ := login(t, address, "device", mqtt5(7200), delayed)
 	second.publish("t", "back")
 	sub.receive("t", "back")
 	second.Close()
-	login(t, address, "device", five(0), func(c *wire.Connect) { c.Clean = true })
+	login(t, address, "device", mqtt5(0), func(c *wire.Connect) { c.Clean = true })
 	sub.receive("will", "gone")
-	third, _ := login(t, address, "another", five(0), delayed) // whose session ends with the connection
+	third, _ := login(t, address, "another", mqtt5(0), delayed) // whose session ends with the connection
 	third.Close()
 	sub.receive("will", "gone")
 }
 
-// TestSubscriptionGoesOn: what the client has said of a subscription holds as long as its session.
-func TestSubscriptionGoesOn(t *testing.T) {
+// TestSubscriptionOptionsPersist: what the client has said of a subscription holds as long as its session.
+func TestSubscriptionOptionsPersist(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", five(3600))
-	sub.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 2, AsPublished: true}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
+	sub, _ := login(t, address, "sub", mqtt5(3600))
+	sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 2, AsPublished: true}}, Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
 	want[*wire.Suback](sub)
 	for range 2 {
 		pub, _ := login(t, address, "pub")
 		for _, retain := range []bool{true, false} {
-			pub.say(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: retain, Payload: []byte("x")})
+			pub.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: retain, Payload: []byte("x")})
 			pub.wantAck(wire.TypePuback)
 			if m := sub.receive("t", "x"); m.Retain != retain || !slices.Equal(m.Properties.SubscriptionIDs, []uint32{7}) {
 				t.Errorf("retained %v, want %v; identifiers %v", m.Retain, retain, m.Properties.SubscriptionIDs)
 			}
 		}
-		sub.settled()
+		sub.sync()
 		n.Failover()
-		sub, _ = login(t, address, "sub", five(3600))
+		sub, _ = login(t, address, "sub", mqtt5(3600))
 	}
 }
 
@@ -206,7 +206,7 @@ func TestShared(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	const filter = "$share/workers/jobs/#"
 	worker := func(name string, expiry uint32) *peer {
-		w, ack := login(t, address, name, five(expiry))
+		w, ack := login(t, address, name, mqtt5(expiry))
 		if !ack.Present {
 			if codes := w.subscribe(2, filter); codes[0] != 1 {
 				t.Fatalf("code %s", codes[0])
@@ -226,53 +226,53 @@ func TestShared(t *testing.T) {
 	one = worker("one", 3600)
 	one.receive("jobs/a", "1")
 	one.receive("jobs/a", "2")
-	one.say(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
+	one.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
 	want[*wire.Suback](one)
 	pub, _ = login(t, address, "pub")
 	pub.publish("jobs/b", "3") // there is still another member
 	two = worker("two", 3600)
 	two.receive("jobs/b", "3")
-	two.say(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
+	two.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
 	want[*wire.Suback](two)
 	pub.publish("jobs/b", "nobody")
 	three := worker("three", 0)
-	three.settled()
-	three.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	three.sync()
+	three.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	three.wantEnd()
 	if durables(n, "$share/workers") != 0 {
 		t.Error("the subscription has outlived its last member")
 	}
 }
 
-// TestPartTogether: a shared subscription ends with its last members, also if they leave it at the same time.
-func TestPartTogether(t *testing.T) {
+// TestLastMembersLeaveTogether: a shared subscription ends with its last members, also if they leave it at the same time.
+func TestLastMembersLeaveTogether(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	const filter = "$share/workers/jobs"
 	var members []*peer
 	for _, name := range []string{"one", "two"} {
-		p, _ := login(t, address, name, five(3600))
+		p, _ := login(t, address, name, mqtt5(3600))
 		p.subscribe(1, filter)
-		p.settled()
+		p.sync()
 		members = append(members, p)
 	}
 	type answer struct {
 		to   *peer
 		kind wire.Type
 	}
-	had := map[answer]bool{}
+	seen := map[answer]bool{}
 	until := func(a answer) {
-		_ = a.to.SetReadDeadline(time.Now().Add(patience))
-		for !had[a] {
+		_ = a.to.SetReadDeadline(time.Now().Add(testTimeout))
+		for !seen[a] {
 			got, err := a.to.r.Read()
 			if err != nil {
 				t.Fatalf("waiting for %s: %v", a.kind, err)
 			}
-			had[answer{a.to, got.Type()}] = true
+			seen[answer{a.to, got.Type()}] = true
 		}
 	}
 	n.Hold(true, false)
 	for _, p := range members {
-		p.say(&wire.Unsubscribe{ID: 2, Filters: []string{filter}}, &wire.Ping{Kind: wire.TypePingreq})
+		p.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}}, &wire.Ping{Kind: wire.TypePingreq})
 		until(answer{p, wire.TypePingresp}) // it has begun to part
 	}
 	n.Hold(false, false)
@@ -287,16 +287,16 @@ func TestPartTogether(t *testing.T) {
 // TestSharedRefused has filters of shared subscriptions that are none.
 func TestSharedRefused(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	c, _ := login(t, address, "c", five(0))
+	c, _ := login(t, address, "c", mqtt5(0))
 	if codes := c.subscribe(1, "$share/group", "$share//a", "fine"); !slices.Equal(codes, []wire.Code{wire.InvalidFilter, wire.InvalidFilter, 1}) {
 		t.Errorf("codes %v", codes)
 	}
 }
 
-// TestUnsubscribeMakesRoom: messages that nobody wants any more take no place from others.
-func TestUnsubscribeMakesRoom(t *testing.T) {
+// TestUnsubscribeFreesWindow: messages that nobody wants any more take no place from others.
+func TestUnsubscribeFreesWindow(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", five(0), func(c *wire.Connect) {
+	sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
 		c.Properties = (&wire.Properties{ReceiveMaximum: 1}).Set(wire.ReceiveMaximum)
 	})
 	sub.subscribe(1, "a", "b")
@@ -305,23 +305,23 @@ func TestUnsubscribeMakesRoom(t *testing.T) {
 		pub.publish("a", fmt.Sprint(i))
 	}
 	m := want[*wire.Publish](sub)
-	sub.say(&wire.Unsubscribe{ID: 2, Filters: []string{"a"}})
+	sub.send(&wire.Unsubscribe{ID: 2, Filters: []string{"a"}})
 	want[*wire.Suback](sub)
-	sub.say(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
+	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
 	pub.publish("b", "last")
 	sub.receive("b", "last")
 }
 
-// TestBackAtOnce: a client that is back before the log has that it had gone keeps its session, however long it stays then.
-func TestBackAtOnce(t *testing.T) {
-	var late atomic.Int64
+// TestReconnectBeforeDisconnectIsLogged: a client that is back before the log has that it had gone keeps its session, however long it stays then.
+func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
+	var clockOffset atomic.Int64
 	leaves := make(chan struct{}, 1)
 	o := Options{Now: func() time.Time {
 		select {
 		case leaves <- struct{}{}:
 		default:
 		}
-		return time.Now().Add(time.Duration(late.Load()))
+		return time.Now().Add(time.Duration(clockOffset.Load()))
 	}}
 	n, over := solo.Start(t, broker.Config{}), make(chan struct{}, 10)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
@@ -332,26 +332,26 @@ func TestBackAtOnce(t *testing.T) {
 		t.Helper()
 		select {
 		case <-ch:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("nothing came")
 		}
 	}
-	first, _ := login(t, address, "device", five(60))
+	first, _ := login(t, address, "device", mqtt5(60))
 	first.subscribe(1, "t")
 	n.Hold(true, false)
 	first.Close()
 	wait(leaves)
 	next, connect := dial(t, address, wire.V5), &wire.Connect{ClientID: "device"}
-	five(60)(connect)
-	next.say(connect)
+	mqtt5(60)(connect)
+	next.send(connect)
 	n.Hold(false, false)
 	if ack := want[*wire.Connack](next); !ack.Present {
 		t.Error("the session is not there when the client comes back")
 	}
 	wait(over)
-	late.Store(int64(time.Hour))
+	clockOffset.Store(int64(time.Hour))
 	n.Failover()
-	if _, ack := login(t, address, "device", five(60)); !ack.Present {
+	if _, ack := login(t, address, "device", mqtt5(60)); !ack.Present {
 		t.Error("the session has expired while its client was there")
 	}
 }
@@ -359,7 +359,7 @@ func TestBackAtOnce(t *testing.T) {
 // TestReceiveMaximum: a client gets no more than it can hold, and a farewell when another takes its place.
 func TestReceiveMaximum(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", five(0), func(c *wire.Connect) {
+	sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
 		c.Properties = (&wire.Properties{ReceiveMaximum: 1}).Set(wire.ReceiveMaximum)
 	})
 	sub.subscribe(1, "t")
@@ -367,10 +367,10 @@ func TestReceiveMaximum(t *testing.T) {
 	pub.publish("t", "1")
 	pub.publish("t", "2")
 	m := want[*wire.Publish](sub)
-	sub.settled() // the second one has not come
-	sub.say(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
+	sub.sync() // the second one has not come
+	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
 	sub.receive("t", "2")
-	login(t, address, "sub", five(0))
+	login(t, address, "sub", mqtt5(0))
 	if d := want[*wire.Disconnect](sub); d.Code != wire.SessionTakenOver {
 		t.Errorf("farewell with code %s", d.Code)
 	}
@@ -379,12 +379,12 @@ func TestReceiveMaximum(t *testing.T) {
 // TestEmptySession: a session goes on that has no subscription: its client drops else what it has sent and nobody has acknowledged.
 func TestEmptySession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	for client, change := range map[string]func(*wire.Connect){"a minute": five(60), "for ever": five(1<<32 - 1), "MQTT 3.1.1": lasting} {
+	for client, change := range map[string]func(*wire.Connect){"a minute": mqtt5(60), "for ever": mqtt5(1<<32 - 1), "MQTT 3.1.1": keepSession} {
 		device, ack := login(t, address, client, change)
 		if ack.Present {
 			t.Error("a new session is said to be an old one")
 		}
-		device.settled()
+		device.sync()
 		for _, end := range []struct {
 			name string
 			do   func()
@@ -392,7 +392,7 @@ func TestEmptySession(t *testing.T) {
 			{"the end of the master", n.Failover},
 			{"the end of the connection", func() { device.Close() }},
 			{"a farewell", func() {
-				device.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 				device.wantEnd()
 			}},
 		} {
@@ -408,40 +408,40 @@ func TestEmptySession(t *testing.T) {
 // one meanwhile.
 func TestDeletedSubscription(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	device, _ := login(t, address, "device", five(60))
+	device, _ := login(t, address, "device", mqtt5(60))
 	device.subscribe(1, "t")
-	device.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	device.wantEnd()
-	asClient(t.Context(), n.Broker, Options{}.withDefaults(), "device", asOwner, func(c *conversation) {
-		if err := c.outcome(func(done func(error)) { c.bc.RemoveDurable("device", "AT_LEAST_ONCE:t", done) }); err != nil {
+	asClient(t.Context(), n.Broker, Options{}.withDefaults(), "device", asOwner, func(c *connection) {
+		if err := c.awaitResult(func(done func(error)) { c.bc.RemoveDurable("device", "AT_LEAST_ONCE:t", done) }); err != nil {
 			t.Error(err)
 		}
 	})
-	device, ack := login(t, address, "device", five(60))
+	device, ack := login(t, address, "device", mqtt5(60))
 	if !ack.Present {
 		t.Error("the session is not said to go on")
 	}
-	device.settled()
+	device.sync()
 	pub, _ := login(t, address, "pub")
 	pub.publish("t", "x")
 	device.receive("t", "x")
 }
 
-// TestWillOfAnError: the will of a client that leaves because something is wrong is published.
-func TestWillOfAnError(t *testing.T) {
+// TestWillAfterErrorDisconnect: the will of a client that leaves because something is wrong is published.
+func TestWillAfterErrorDisconnect(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
 	sub.subscribe(1, "wills/#")
 	for _, code := range []wire.Code{wire.Success, wire.ProtocolError, wire.DisconnectWithWill} {
 		topic := "wills/" + code.String()
-		device, _ := login(t, address, "device", five(0), func(c *wire.Connect) { c.Will = &wire.Publish{Topic: topic, QoS: 1, Payload: []byte("gone")} })
-		device.say(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: code})
+		device, _ := login(t, address, "device", mqtt5(0), func(c *wire.Connect) { c.Will = &wire.Publish{Topic: topic, QoS: 1, Payload: []byte("gone")} })
+		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: code})
 		device.wantEnd()
 		if code != wire.Success {
 			sub.receive(topic, "gone")
 		}
 	}
-	sub.settled()
+	sub.sync()
 }
 
 // TestNewSessionSameMessage: a client that begins a new session gives its first message the identifier that it had in the one before. It is not taken
@@ -451,17 +451,17 @@ func TestNewSessionSameMessage(t *testing.T) {
 	sub, _ := login(t, address, "sub")
 	sub.subscribe(1, "t")
 	birth := &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("online")}
-	device, _ := login(t, address, "device", five(60))
-	device.say(birth)
+	device, _ := login(t, address, "device", mqtt5(60))
+	device.send(birth)
 	device.wantAck(wire.TypePubrec)
 	sub.receive("t", "online")
-	device.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	device.wantEnd()
 	n.Hold(true, false)
 	next, connect := dial(t, address, wire.V5), &wire.Connect{ClientID: "device"}
-	five(60)(connect)
+	mqtt5(60)(connect)
 	connect.Clean = true
-	next.say(connect, birth)
+	next.send(connect, birth)
 	want[*wire.Connack](next)
 	n.Hold(false, false)
 	next.wantAck(wire.TypePubrec)
@@ -471,12 +471,12 @@ func TestNewSessionSameMessage(t *testing.T) {
 // TestRefusedMessage: a client that refuses a message with QoS 2 does not get it again, nor is it to release it.
 func TestRefusedMessage(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", five(60))
+	sub, _ := login(t, address, "sub", mqtt5(60))
 	sub.subscribe(2, "t")
 	pub, _ := login(t, address, "pub")
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 	pub.wantAck(wire.TypePubrec)
-	sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
+	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
 	for { // no answer of the server waits for the move to the dead letter queue
 		if dead, _ := n.Broker.Destination(message.Destination{Kind: message.Queue, Name: "ActiveMQ.DLQ"}); dead.Pending == 1 {
 			break
@@ -484,6 +484,6 @@ func TestRefusedMessage(t *testing.T) {
 		runtime.Gosched()
 	}
 	n.Failover()
-	sub, _ = login(t, address, "sub", five(60))
-	sub.settled()
+	sub, _ = login(t, address, "sub", mqtt5(60))
+	sub.sync()
 }

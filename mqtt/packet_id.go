@@ -11,13 +11,13 @@ import (
 // of its own, which is noted with the session, and in it the identifier follows from the message's number. So two
 // messages with one identifier are of one subscription, whose order is the same with each master.
 const (
-	mostIDs   = 1<<15 - 1
-	rangeSize = 1 << 8
-	ranges    = 1 << 7 // messages of further subscriptions have identifiers that are given in turn
+	maxSequentialID = 1<<15 - 1
+	rangeSize       = 1 << 8
+	rangeCount      = 1 << 7 // messages of further subscriptions have identifiers that are given in turn
 )
 
 // A number is where a message waits, its queue and its number there, and the identifier that follows from it.
-type number struct {
+type position struct {
 	queue, seq uint64
 	id         uint16
 }
@@ -32,29 +32,29 @@ func preferredID(d *broker.Delivery) uint16 {
 		if queue, seq = d.VolatileNumber(); queue == 0 {
 			return 0
 		}
-		seq += mostIDs / 2
+		seq += maxSequentialID / 2
 	}
-	return uint16((queue*spread+seq)%mostIDs) + 1
+	return uint16((queue*spread+seq)%maxSequentialID) + 1
 }
 
 // numbered returns the number of a message, the zero value if it has no identifier of its own.
-func (s *subscription) numbered(queue, seq uint64) number {
+func (s *subscription) positionOf(queue, seq uint64) position {
 	if s.firstID == 0 || queue == 0 {
-		return number{}
+		return position{}
 	}
-	return number{queue, seq, s.firstID + uint16(seq%rangeSize)}
+	return position{queue, seq, s.firstID + uint16(seq%rangeSize)}
 }
 
 // reserve gives a subscription a range, if it needs one.
-func (c *conversation) reserve(s *subscription) {
+func (c *connection) reserveRange(s *subscription) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.firstID == 0 && (s.wanted < 2 || !c.lasting) {
+	if s.firstID == 0 && (s.currentQoS < 2 || !c.persistent) {
 		return
 	}
 	c.mu.ranged = slices.DeleteFunc(c.mu.ranged, func(o *subscription) bool { return o == s || c.mu.subs[o.filter] != o })
 	if s.firstID == 0 {
-		var taken [ranges]bool
+		var taken [rangeCount]bool
 		for _, o := range c.mu.ranged {
 			taken[(o.firstID-1<<15)/rangeSize] = true
 		}

@@ -11,9 +11,9 @@ import (
 )
 
 // done waits for what a client of Paho was told to do.
-func done(t *testing.T, token paho.Token) {
+func waitToken(t *testing.T, token paho.Token) {
 	t.Helper()
-	if !token.WaitTimeout(patience) {
+	if !token.WaitTimeout(testTimeout) {
 		t.Fatal("no answer")
 	}
 	if err := token.Error(); err != nil {
@@ -26,21 +26,21 @@ func TestPaho(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	client := func(id string, clean bool) paho.Client {
 		c := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + address).SetClientID(id).SetCleanSession(clean).SetProtocolVersion(4))
-		done(t, c.Connect())
+		waitToken(t, c.Connect())
 		t.Cleanup(func() { c.Disconnect(0) })
 		return c
 	}
 	const n = 100
 	sub, got := client("sub", false), make(chan string, 3*n)
 	for qos := range 3 {
-		done(t, sub.Subscribe(fmt.Sprintf("q%d/+", qos), byte(qos), func(_ paho.Client, m paho.Message) {
+		waitToken(t, sub.Subscribe(fmt.Sprintf("q%d/+", qos), byte(qos), func(_ paho.Client, m paho.Message) {
 			got <- fmt.Sprintf("%s %s %d", m.Topic(), m.Payload(), m.Qos())
 		}))
 	}
 	pub := client("pub", true)
 	for qos := range 3 {
 		for i := range n {
-			done(t, pub.Publish(fmt.Sprintf("q%d/t", qos), byte(qos), false, fmt.Sprint(i)))
+			waitToken(t, pub.Publish(fmt.Sprintf("q%d/t", qos), byte(qos), false, fmt.Sprint(i)))
 		}
 		for i := range n {
 			select {
@@ -48,7 +48,7 @@ func TestPaho(t *testing.T) {
 				if want := fmt.Sprintf("q%d/t %d %d", qos, i, qos); m != want {
 					t.Fatalf("%s, want %s", m, want)
 				}
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatalf("message %d of QoS %d did not come", i, qos)
 			}
 		}

@@ -20,12 +20,12 @@ func payload(m *message.Message) []byte {
 		return nil
 	}
 	var s strings.Builder
-	write(&s, all)
+	writeValue(&s, all)
 	return []byte(s.String())
 }
 
 // write writes a value as toString does in Java, but for bytes, which are the list of them.
-func write(s *strings.Builder, v any) {
+func writeValue(s *strings.Builder, v any) {
 	switch v := v.(type) {
 	case nil:
 		s.WriteString("null")
@@ -38,11 +38,11 @@ func write(s *strings.Builder, v any) {
 	case []byte:
 		s.WriteString(strings.ReplaceAll(fmt.Sprint(v), " ", ", "))
 	case []any:
-		writeList(s, "[]", v, func(e any) { write(s, e) })
+		writeList(s, "[]", v, func(e any) { writeValue(s, e) })
 	case []wire.Property:
 		writeList(s, "{}", v, func(p wire.Property) {
 			s.WriteString(p.Name + "=")
-			write(s, p.Value)
+			writeValue(s, p.Value)
 		})
 	default:
 		fmt.Fprint(s, v)

@@ -20,9 +20,9 @@ const (
 const userPrefix = "ActiveMQ.MQTT.User."
 
 // internal reports whether a property of a message is not a user property.
-func internal(name string) bool {
+func isInternalProperty(name string) bool {
 	switch name {
-	case quality, retain, message.BrokerPath, message.DiscardOnExpiry, contentType, payloadFormat, correlationData:
+	case qosProperty, retainProperty, message.BrokerPath, message.DiscardOnExpiry, contentType, payloadFormat, correlationData:
 		return true
 	}
 	return false
@@ -35,17 +35,17 @@ func checkProperties(p *wire.Properties) error {
 	}
 	switch {
 	case p.Has(wire.SubscriptionID):
-		return wrong(badSequence, "a PUBLISH from a client has a subscription identifier [MQTT-3.3.4-6]")
+		return protocolErrorf(badSequence, "a PUBLISH from a client has a subscription identifier [MQTT-3.3.4-6]")
 	case strings.ContainsAny(p.ResponseTopic, "+#"):
-		return wrong(badSequence, "response topic %.100q has a wildcard [MQTT-3.3.2-14]", p.ResponseTopic)
+		return protocolErrorf(badSequence, "response topic %.100q has a wildcard [MQTT-3.3.2-14]", p.ResponseTopic)
 	case !acceptable(p.ResponseTopic):
-		return wrong(badText, "response topic %.100q %s", p.ResponseTopic, hasControl)
+		return protocolErrorf(badText, "response topic %.100q %s", p.ResponseTopic, hasControl)
 	case !acceptable(p.ContentType):
-		return wrong(badText, "content type %.100q %s", p.ContentType, hasControl)
+		return protocolErrorf(badText, "content type %.100q %s", p.ContentType, hasControl)
 	}
 	for _, u := range p.User {
 		if !acceptable(u.Name) || !acceptable(u.Value) {
-			return wrong(badText, "user property %.100q %s", u.Name, hasControl)
+			return protocolErrorf(badText, "user property %.100q %s", u.Name, hasControl)
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func checkProperties(p *wire.Properties) error {
 
 // takeProperties takes over what MQTT 5 says of a message. User properties become properties that selectors and other
 // protocols see.
-func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
+func (c *connection) importProperties(m *message.Message, p *wire.Properties) {
 	if p == nil {
 		return
 	}
@@ -65,7 +65,7 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 		set(message.DiscardOnExpiry, true) // [MQTT-3.3.2-5]
 	}
 	if p.ResponseTopic != "" {
-		m.ReplyTo = c.names.topic(p.ResponseTopic)
+		m.ReplyTo = c.strategy.topic(p.ResponseTopic)
 	}
 	if p.Has(wire.CorrelationData) && utf8.Valid(p.CorrelationData) {
 		if m.CorrelationID = string(p.CorrelationData); m.CorrelationID == "" {
@@ -81,7 +81,7 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 		set(payloadFormat, int32(p.PayloadFormat))
 	}
 	for _, u := range p.User {
-		if internal(u.Name) || strings.HasPrefix(u.Name, userPrefix) {
+		if isInternalProperty(u.Name) || strings.HasPrefix(u.Name, userPrefix) {
 			u.Name = userPrefix + u.Name
 		}
 		set(u.Name, u.Value)
@@ -89,7 +89,7 @@ func (c *conversation) takeProperties(m *message.Message, p *wire.Properties) {
 }
 
 // properties returns what a client of MQTT 5 is told beside a message.
-func (c *conversation) properties(p *parcel, m *message.Message) *wire.Properties {
+func (c *connection) exportProperties(p *outbound, m *message.Message) *wire.Properties {
 	out := new(wire.Properties)
 	if m.Expiration != 0 {
 		const second = 1000
@@ -98,7 +98,7 @@ func (c *conversation) properties(p *parcel, m *message.Message) *wire.Propertie
 		out.Set(wire.MessageExpiry)
 	}
 	if m.ReplyTo.Kind == message.Topic {
-		if name := c.names.name(m.ReplyTo); name != "" && len(name) <= maxString {
+		if name := c.strategy.name(m.ReplyTo); name != "" && len(name) <= maxString {
 			out.ResponseTopic = name
 			out.Set(wire.ResponseTopic)
 		}
@@ -138,7 +138,7 @@ func addProperty(out *wire.Properties, p message.Property) {
 			out.CorrelationData = v
 			out.Set(wire.CorrelationData)
 		}
-	case !internal(p.Name):
+	case !isInternalProperty(p.Name):
 		name, nameFits := toText(strings.TrimPrefix(p.Name, userPrefix))
 		if value, ok := textOf(p.Value); ok && nameFits {
 			out.User = append(out.User, wire.UserProperty{Name: name, Value: value})

@@ -13,42 +13,42 @@ import (
 )
 
 // quality is the property that tells clients of all protocols with which QoS a message was published, as in ActiveMQ.
-const quality = "ActiveMQ.MQTT.QoS"
+const qosProperty = "ActiveMQ.MQTT.QoS"
 
 // retain is the property that has the broker keep a message for those who subscribe later.
-const retain = "ActiveMQ.Retain"
+const retainProperty = "ActiveMQ.Retain"
 
 // retainer stands in the identifiers of messages that were published to be retained. The broker takes the property away, which is
 // for itself, and a subscription of MQTT 5 may want to know.
-const retainer = ":-1:2:"
+const retainedIDMarker = ":-1:2:"
 
 // publish hands a message to the broker, which may hold the sender back.
-func (c *conversation) publish(p *wire.Publish) (err error) {
+func (c *connection) publish(p *wire.Publish) (err error) {
 	if p.Topic, err = c.topicOf(p); err == nil {
 		err = checkPublish(p)
 	}
 	if err != nil && !refusesMessage(err) {
 		return err
 	}
-	done := c.acceptance(p)
+	done := c.confirmFunc(p)
 	if err != nil {
 		return c.refuseMessage(p, done, err)
 	}
 	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics { // they are the server's [MQTT-4.7.2]
 		if c.version >= wire.V5 {
-			err = wrong(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
+			err = protocolErrorf(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
 		}
 		if err == nil || done == nil {
 			c.bc.CountRefused(c.message(p)) // the client is not told, as with ActiveMQ
 		}
-		return c.answered(done, err)
+		return c.answerInOrder(done, err)
 	}
-	if !c.produces { // one for all topics, as with ActiveMQ, so who reads "#" is not told of one for each topic
-		c.produces = true
+	if !c.hasProducer { // one for all topics, as with ActiveMQ, so who reads "#" is not told of one for each topic
+		c.hasProducer = true
 		c.bc.AddProducer(c.id+":-1:1", message.Destination{})
 	}
 	err = c.send(p, done)
-	if err == nil || silent(err) {
+	if err == nil || isFailover(err) {
 		return err
 	}
 	return c.refuseMessage(p, done, err)
@@ -65,7 +65,7 @@ func checkPublish(p *wire.Publish) error {
 // refuseMessage tells a client of MQTT 5 why its message is refused. Earlier versions of MQTT have no
 // negative acknowledgement, so the connection ends: refuseMessage returns the error. The exception is a
 // missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2] and ActiveMQ sends one.
-func (c *conversation) refuseMessage(p *wire.Publish, done func(error), err error) error {
+func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error) error {
 	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic[:min(len(p.Topic), 200)], "error", err)
 	if p.QoS == 2 {
 		delete(c.received, p.ID)
@@ -77,34 +77,34 @@ func (c *conversation) refuseMessage(p *wire.Publish, done func(error), err erro
 		c.bc.CountRefused(c.message(p))
 		err = nil
 	}
-	return c.answered(done, err)
+	return c.answerInOrder(done, err)
 }
 
 // published reports whether a message was published on this connection.
-func (c *conversation) published(m *message.Message) bool {
+func (c *connection) published(m *message.Message) bool {
 	rest, ok := strings.CutPrefix(m.ID, c.id)
 	return ok && strings.HasPrefix(rest, ":")
 }
 
 // send hands a message to the broker once, however often the client sends it with QoS 2 until it is released [MQTT-4.3.3-2].
-func (c *conversation) send(p *wire.Publish, done func(error)) error {
+func (c *connection) send(p *wire.Publish, done func(error)) error {
 	m := c.message(p)
 	if p.QoS < 2 {
 		return c.bc.Send(m, nil, done)
 	}
-	note := received(p)
+	note := receivedNoteFor(p)
 	old := c.received[p.ID]
 	if c.takeRefusal(p.ID) && old == note {
 		old = "" // the identifier is free again [MQTT-4.3.3-9]
 	}
-	if old == note && !c.lasting {
-		return c.answered(done, nil)
+	if old == note && !c.persistent {
+		return c.answerInOrder(done, nil)
 	}
 	if c.received == nil {
 		c.received = make(map[uint16]string)
 	}
 	c.received[p.ID] = note
-	if !c.lasting {
+	if !c.persistent {
 		return c.bc.Send(m, nil, done)
 	}
 	if old != "" && old != note {
@@ -117,7 +117,7 @@ const receivedNote = "in "
 
 // received is the note of a message that came with QoS 2 and is not released. A client that was restarted meanwhile, and remembers nothing,
 // may give the identifier to another message: that is a new one.
-func received(p *wire.Publish) string {
+func receivedNoteFor(p *wire.Publish) string {
 	sum := crc32.Update(crc32.Checksum([]byte(p.Topic), castagnoli), castagnoli, p.Payload)
 	return fmt.Sprintf(receivedNote+"%d %08x", p.ID, sum)
 }
@@ -125,7 +125,7 @@ func received(p *wire.Publish) string {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // expectAgain takes up what earlier connections of the session have begun and not released.
-func (c *conversation) expectAgain(notes []string) {
+func (c *connection) restoreReceived(notes []string) {
 	for _, n := range notes {
 		var id uint16
 		if _, err := fmt.Sscanf(n, receivedNote+"%d", &id); err != nil {
@@ -139,7 +139,7 @@ func (c *conversation) expectAgain(notes []string) {
 }
 
 // answered gives a PUBLISH its answer in the order of the requests, without a message for the broker.
-func (c *conversation) answered(done func(error), err error) error {
+func (c *connection) answerInOrder(done func(error), err error) error {
 	if done != nil {
 		c.bc.After(func(lost error) { done(cmp.Or(lost, err)) })
 	}
@@ -147,25 +147,25 @@ func (c *conversation) answered(done func(error), err error) error {
 }
 
 // message turns a PUBLISH into a message.
-func (c *conversation) message(p *wire.Publish) *message.Message {
+func (c *connection) message(p *wire.Publish) *message.Message {
 	c.sequence++
 	var digits [20]byte
-	properties, producer := []message.Property{{Name: quality, Value: int32(p.QoS)}}, ":-1:1:"
+	properties, producer := []message.Property{{Name: qosProperty, Value: int32(p.QoS)}}, ":-1:1:"
 	if p.Retain {
-		producer = retainer
-		properties = append(properties, message.Property{Name: retain, Value: true})
+		producer = retainedIDMarker
+		properties = append(properties, message.Property{Name: retainProperty, Value: true})
 	}
 	m := &message.Message{
 		ID:          c.id + producer + string(strconv.AppendUint(digits[:0], c.sequence, 10)),
-		Destination: c.names.topic(p.Topic), Timestamp: c.opt.Now().UnixMilli(), Priority: 4, Persistent: p.QoS > 0, UserID: c.userID,
+		Destination: c.strategy.topic(p.Topic), Timestamp: c.opt.Now().UnixMilli(), Priority: 4, Persistent: p.QoS > 0, UserID: c.userID,
 		Format: message.Bytes, Body: p.Payload, Properties: properties,
 	}
-	c.takeProperties(m, p.Properties)
+	c.importProperties(m, p.Properties)
 	return m
 }
 
 // acceptance returns what is called when the majority has the message: it writes the client's answer. QoS 0 has none.
-func (c *conversation) acceptance(p *wire.Publish) func(error) {
+func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	if p.QoS == 0 {
 		return nil
 	}
@@ -178,10 +178,10 @@ func (c *conversation) acceptance(p *wire.Publish) func(error) {
 		switch {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})
-		case silent(err):
+		case isFailover(err):
 		case c.version >= wire.V5:
 			if kind == wire.TypePubrec {
-				c.noteRefusal(id)
+				c.recordRefusal(id)
 			}
 			c.push(item{ack: kind, id: id, code: codeIn(kind, err), answer: true})
 		default:
@@ -191,7 +191,7 @@ func (c *conversation) acceptance(p *wire.Publish) func(error) {
 }
 
 // noteRefusal records that the message with an identifier got a PUBREC with an error.
-func (c *conversation) noteRefusal(id uint16) {
+func (c *connection) recordRefusal(id uint16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.refused == nil {
@@ -201,7 +201,7 @@ func (c *conversation) noteRefusal(id uint16) {
 }
 
 // takeRefusal reports whether the previous message with an identifier was refused, and clears that record.
-func (c *conversation) takeRefusal(id uint16) bool {
+func (c *connection) takeRefusal(id uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	refused := c.mu.refused[id]
@@ -210,7 +210,7 @@ func (c *conversation) takeRefusal(id uint16) bool {
 }
 
 // release ends an exchange of QoS 2 [MQTT-4.3.3].
-func (c *conversation) release(id uint16) {
+func (c *connection) release(id uint16) {
 	done := func(err error) {
 		if err == nil {
 			c.push(item{ack: wire.TypePubcomp, id: id, answer: true})
@@ -218,7 +218,7 @@ func (c *conversation) release(id uint16) {
 	}
 	note := c.received[id]
 	delete(c.received, id)
-	if c.lasting {
+	if c.persistent {
 		c.bc.Forget(c.clientID, []string{note}, done)
 		return
 	}

@@ -10,30 +10,30 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestOnceFromClient: the master changes between the steps of an exchange of QoS 2, and the client goes on where it was.
-func TestOnceFromClient(t *testing.T) {
+// TestQoS2FromClientAcrossFailover: the master changes between the steps of an exchange of QoS 2, and the client goes on where it was.
+func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(1, "t")
-	pub, _ := login(t, address, "pub", lasting)
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("one")})
+	pub, _ := login(t, address, "pub", keepSession)
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("one")})
 	pub.wantAck(wire.TypePubrec)
 	n.Failover()
-	pub, ack := login(t, address, "pub", lasting)
+	pub, ack := login(t, address, "pub", keepSession)
 	if !ack.Present {
 		t.Error("the session of the exchange is not said to go on")
 	}
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: true, Payload: []byte("one")}) // the PUBREC was lost
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: true, Payload: []byte("one")}) // the PUBREC was lost
 	pub.wantAck(wire.TypePubrec)
-	pub.say(&wire.Ack{Kind: wire.TypePubrel, ID: 5})
+	pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5})
 	pub.wantAck(wire.TypePubcomp)
 	n.Failover()
-	pub, _ = login(t, address, "pub", lasting)
-	pub.say(&wire.Ack{Kind: wire.TypePubrel, ID: 5}) // the PUBCOMP was lost
+	pub, _ = login(t, address, "pub", keepSession)
+	pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5}) // the PUBCOMP was lost
 	pub.wantAck(wire.TypePubcomp)
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // another message
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // another message
 	pub.wantAck(wire.TypePubrec)
-	sub, _ = login(t, address, "sub", lasting)
+	sub, _ = login(t, address, "sub", keepSession)
 	sub.receive("t", "one")
 	sub.receive("t", "two")
 }
@@ -45,12 +45,12 @@ func TestRestartedClient(t *testing.T) {
 	sub, _ := login(t, address, "sub")
 	sub.subscribe(1, "t")
 	for _, payload := range []string{"one", "two"} {
-		pub, _ := login(t, address, "pub", lasting)
-		pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
+		pub, _ := login(t, address, "pub", keepSession)
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
 		pub.wantAck(wire.TypePubrec)
 		sub.receive("t", payload)
 		if payload == "two" {
-			pub.say(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
+			pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
 			pub.wantAck(wire.TypePubcomp)
 		}
 	}
@@ -59,26 +59,26 @@ func TestRestartedClient(t *testing.T) {
 	}
 }
 
-// TestOnceToClient is the same for a message on its way to the client.
-func TestOnceToClient(t *testing.T) {
+// TestQoS2ToClientAcrossFailover is the same for a message on its way to the client.
+func TestQoS2ToClientAcrossFailover(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "t")
 	pub, _ := login(t, address, "pub")
 	for i := range 3 {
-		pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
 		pub.wantAck(wire.TypePubrec)
 	}
 	var ids []uint16
 	for i := range 3 {
 		ids = append(ids, sub.receive("t", fmt.Sprint(i)).ID)
 	}
-	sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: ids[0]})
+	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: ids[0]})
 	if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
 		t.Fatalf("PUBREL for %d, want %d", id, ids[0])
 	}
 	n.Failover()
-	sub, _ = login(t, address, "sub", lasting)
+	sub, _ = login(t, address, "sub", keepSession)
 	if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
 		t.Errorf("PUBREL for %d, want %d, which the client may wait for", id, ids[0])
 	}
@@ -89,34 +89,34 @@ func TestOnceToClient(t *testing.T) {
 		}
 	}
 	for _, id := range ids {
-		sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: id})
+		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id})
 		sub.wantAck(wire.TypePubrel)
-		sub.say(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
+		sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
 	}
-	sub.settled()
+	sub.sync()
 	n.Failover()
-	sub, _ = login(t, address, "sub", lasting)
-	sub.settled() // nothing comes again
+	sub, _ = login(t, address, "sub", keepSession)
+	sub.sync() // nothing comes again
 }
 
-// TestLeftBehind: what a client had sent and nobody has handled is not handled beside what it sends again.
-func TestLeftBehind(t *testing.T) {
+// TestUnhandledPacketsAreDropped: what a client had sent and nobody has handled is not handled beside what it sends again.
+func TestUnhandledPacketsAreDropped(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub")
 	sub.subscribe(1, "t")
 	publish := func(p *peer, id uint16, payload string) {
-		p.say(&wire.Publish{Topic: "t", QoS: 2, ID: id, Payload: []byte(payload)})
+		p.send(&wire.Publish{Topic: "t", QoS: 2, ID: id, Payload: []byte(payload)})
 		p.wantAck(wire.TypePubrec)
-		p.say(&wire.Ack{Kind: wire.TypePubrel, ID: id})
+		p.send(&wire.Ack{Kind: wire.TypePubrel, ID: id})
 		p.wantAck(wire.TypePubcomp)
 	}
-	pub, _ := login(t, address, "pub", lasting)
+	pub, _ := login(t, address, "pub", keepSession)
 	publish(pub, 1, "first")
 	n.Hold(true, false)
-	pub.say(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "x", QoS: 1}}}, // waits for the log
+	pub.send(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "x", QoS: 1}}}, // waits for the log
 		&wire.Publish{Topic: "t", QoS: 2, ID: 3, Payload: []byte("second")})
 	next := dial(t, address, wire.V311)
-	next.say(&wire.Connect{Version: wire.V311, ClientID: "pub"})
+	next.send(&wire.Connect{Version: wire.V311, ClientID: "pub"})
 	pub.wantEnd()
 	n.Hold(false, false)
 	want[*wire.Connack](next)
@@ -126,37 +126,37 @@ func TestLeftBehind(t *testing.T) {
 	sub.receive("t", "first")
 	sub.receive("t", "second")
 	sub.receive("t", "third")
-	sub.settled()
+	sub.sync()
 }
 
-// TestReleasedAndWaiting: only one of two things came into the log before a connection ended: that the client has a message, and not that this has left
+// TestReleasedMessageStillQueued: only one of two things came into the log before a connection ended: that the client has a message, and not that this has left
 // its queue. The client does not get it again, however late its turn comes, also if that is with a later connection.
-func TestReleasedAndWaiting(t *testing.T) {
+func TestReleasedMessageStillQueued(t *testing.T) {
 	for _, connections := range []int{1, 2} {
 		n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
-		sub, _ := login(t, address, "sub", lasting)
+		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "t")
 		pub, _ := login(t, address, "pub")
 		for i := range 3 {
-			pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
+			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
 			pub.wantAck(wire.TypePubrec)
 		}
-		first := number{id: sub.receive("t", "0").ID}
+		first := position{id: sub.receive("t", "0").ID}
 		for _, q := range n.Store.Queues() {
 			if s := q.Subscription; s != nil && s.Client == "sub" {
 				first.queue, first.seq = uint64(q.ID), uint64(q.Last)-2
 			}
 		}
 		n.Failover()
-		second := parcel{at: number{first.queue, first.seq + 1, first.id + 1}}
-		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", asOwner, func(c *conversation) {
+		second := outbound{pos: position{first.queue, first.seq + 1, first.id + 1}}
+		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", asOwner, func(c *connection) {
 			c.wait(func(done func(error)) error { return c.bc.Note("sub", second.note(), done) })
 		})
 		var got []string
 		for i := range connections {
-			sub, _ = login(t, address, "sub", lasting)
-			_ = sub.SetReadDeadline(time.Now().Add(patience))
-			for heard := false; !slices.Contains(got, "2") && !heard; {
+			sub, _ = login(t, address, "sub", keepSession)
+			_ = sub.SetReadDeadline(time.Now().Add(testTimeout))
+			for pubcompSent := false; !slices.Contains(got, "2") && !pubcompSent; {
 				p, err := sub.r.Read()
 				if err != nil {
 					t.Fatal(err)
@@ -165,12 +165,12 @@ func TestReleasedAndWaiting(t *testing.T) {
 				case *wire.Publish:
 					if i+1 == connections { // else the next one has to wait
 						got = append(got, string(p.Payload))
-						sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
+						sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
 					}
 				case *wire.Ack:
-					sub.say(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID}, &wire.Ping{Kind: wire.TypePingreq})
+					sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID}, &wire.Ping{Kind: wire.TypePingreq})
 				case *wire.Ping:
-					heard = i+1 < connections // the PUBCOMP
+					pubcompSent = i+1 < connections // the PUBCOMP
 				}
 			}
 		}
@@ -180,19 +180,19 @@ func TestReleasedAndWaiting(t *testing.T) {
 	}
 }
 
-// TestQuickReturn: a client is told that its message is released also if the log did not have that yet when it came back.
-func TestQuickReturn(t *testing.T) {
+// TestReconnectBeforeReleaseIsLogged: a client is told that its message is released also if the log did not have that yet when it came back.
+func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "t")
 	pub, _ := login(t, address, "pub")
-	pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 	id := sub.receive("t", "x").ID
 	n.Hold(true, false)
-	sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: id}, &wire.Ping{Kind: wire.TypePingreq})
+	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id}, &wire.Ping{Kind: wire.TypePingreq})
 	want[*wire.Ping](sub)
 	next := dial(t, address, wire.V311)
-	next.say(&wire.Connect{Version: wire.V311, ClientID: "sub"})
+	next.send(&wire.Connect{Version: wire.V311, ClientID: "sub"})
 	sub.wantEnd()
 	n.Hold(false, false)
 	want[*wire.Connack](next)
@@ -201,16 +201,16 @@ func TestQuickReturn(t *testing.T) {
 	}
 }
 
-// TestSeveralExactly: messages of several subscriptions have identifiers of their own, which they keep when the master changes.
-func TestSeveralExactly(t *testing.T) {
+// TestQoS2IdentifierRanges: messages of several subscriptions have identifiers of their own, which they keep when the master changes.
+func TestQoS2IdentifierRanges(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "a", "b", "c")
 	pub, _ := login(t, address, "pub")
 	publish := func(topic string) {
-		pub.say(&wire.Publish{Topic: topic, QoS: 2, ID: 1, Payload: []byte(topic)})
+		pub.send(&wire.Publish{Topic: topic, QoS: 2, ID: 1, Payload: []byte(topic)})
 		pub.wantAck(wire.TypePubrec)
-		pub.say(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
+		pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
 		pub.wantAck(wire.TypePubcomp)
 	}
 	given, owners := map[string]uint16{}, map[uint16]string{}
@@ -228,11 +228,11 @@ func TestSeveralExactly(t *testing.T) {
 		publish(topic)
 		receive()
 	}
-	sub.say(&wire.Unsubscribe{ID: 3, Filters: []string{"a"}})
+	sub.send(&wire.Unsubscribe{ID: 3, Filters: []string{"a"}})
 	want[*wire.Suback](sub)
 	delete(owners, given["a"]/rangeSize) // it may be given to another one
 	n.Failover()
-	sub, _ = login(t, address, "sub", lasting)
+	sub, _ = login(t, address, "sub", keepSession)
 	receive()
 	receive()
 	sub.subscribe(2, "d")
@@ -245,7 +245,7 @@ func TestRetained(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
 	retain := func(topic, payload string, qos byte) {
-		pub.say(&wire.Publish{Topic: topic, Retain: true, QoS: qos, ID: uint16(qos), Payload: []byte(payload)})
+		pub.send(&wire.Publish{Topic: topic, Retain: true, QoS: qos, ID: uint16(qos), Payload: []byte(payload)})
 		if qos == 1 {
 			pub.wantAck(wire.TypePuback)
 		}
@@ -259,14 +259,14 @@ func TestRetained(t *testing.T) {
 				t.Errorf("%s is not marked as retained", w)
 			}
 		}
-		sub.settled()
+		sub.sync()
 	}
 	retain("home/a", "a1", 1)
 	retain("home/a", "a2", 1)
 	retain("home/b", "b1", 0)
 	retain("home/c", "c1", 1)
 	retain("home/c", "", 1)
-	pub.settled()
+	pub.sync()
 	expect(1, "a2", "b1")
 	n.Failover()
 	expect(0, "a2", "b1")
@@ -299,10 +299,10 @@ func TestDroppedPublishIsCounted(t *testing.T) {
 func TestDollarTopics(t *testing.T) {
 	_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})
 	pub, _ := login(t, address, "pub")
-	pub.say(&wire.Publish{Topic: "$own/x", Retain: true, QoS: 1, ID: 1, Payload: []byte("kept")})
+	pub.send(&wire.Publish{Topic: "$own/x", Retain: true, QoS: 1, ID: 1, Payload: []byte("kept")})
 	pub.wantAck(wire.TypePuback)
 	for qos := range byte(2) {
-		all, _ := login(t, address, "all", lasting)
+		all, _ := login(t, address, "all", keepSession)
 		all.subscribe(qos, "#", "+/x")
 		own, _ := login(t, address, "own")
 		own.subscribe(qos, "$own/+")
@@ -311,6 +311,6 @@ func TestDollarTopics(t *testing.T) {
 		pub.publish("plain", "2")
 		own.receive("$own/x", "1")
 		all.receive("plain", "2")
-		all.settled()
+		all.sync()
 	}
 }

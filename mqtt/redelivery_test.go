@@ -10,7 +10,7 @@ import (
 // its exchange. Other subscriptions continue meanwhile.
 func TestIdentifierWaitsForTheLog(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V311, Options{Prefetch: 2 * rangeSize})
+	s := newFixture(t, wire.V311, Options{Prefetch: 2 * rangeSize})
 	sub := s.subscriber("sub", 2, "t", persistent)
 	sub.subscribe(1, "other")
 	s.send(wire.Publish{Topic: "t", QoS: 2}, numbers(rangeSize+1)...)
@@ -40,7 +40,7 @@ func TestRedeliveryKeepsItsQoS(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ before, after byte }{{1, 0}, {2, 0}, {2, 1}, {1, 2}} {
 		for _, virtual := range []bool{false, true} {
-			s := newStage(t, wire.V5, Options{VirtualTopics: virtual})
+			s := newFixture(t, wire.V5, Options{VirtualTopics: virtual})
 			sub := s.subscriber("sub", c.before, "t", persistent)
 			s.send(wire.Publish{Topic: "t", QoS: 2}, "sent")
 			id := want[*wire.Publish](sub).ID
@@ -51,7 +51,7 @@ func TestRedeliveryKeepsItsQoS(t *testing.T) {
 			s.equal("QoS and identifier", []any{m.QoS, m.ID}, []any{c.before, id})
 			s.send(wire.Publish{Topic: "t", QoS: 2}, "new")
 			s.equal("QoS of a new message", sub.receive("t", "new").QoS, c.after)
-			sub.say(&wire.Unsubscribe{ID: 1, Filters: []string{"t"}})
+			sub.send(&wire.Unsubscribe{ID: 1, Filters: []string{"t"}})
 			want[*wire.Suback](sub)
 			s.equal("notes after UNSUBSCRIBE", len(s.Broker.Noted(formerNote)), 0)
 		}
@@ -61,14 +61,14 @@ func TestRedeliveryKeepsItsQoS(t *testing.T) {
 // TestRefusedReplacement: a subscription continues if the client may not have it with a higher QoS.
 func TestRefusedReplacement(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V311, Options{})
+	s := newFixture(t, wire.V311, Options{})
 	const advisory = "ActiveMQ/Advisory/x" // which has no durable subscriptions
 	sub := s.subscriber("sub", 0, advisory, persistent)
 	s.equal("SUBACK", sub.subscribe(1, advisory), []wire.Code{wire.SubscribeFailed})
 	s.send(wire.Publish{Topic: advisory}, "x")
 	sub.receive(advisory, "x")
 
-	s = newStage(t, wire.V311, Options{MaxConsumers: 1})
+	s = newFixture(t, wire.V311, Options{MaxConsumers: 1})
 	sub = s.subscriber("sub", 0, "t", persistent)
 	s.equal("SUBACK at the limit", sub.subscribe(1, "t"), []wire.Code{1})
 	s.send(wire.Publish{Topic: "t", QoS: 1}, "x")

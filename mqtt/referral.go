@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	referralPatience = 5 * time.Second // of a connection that is lost, until its client is told where to go
-	referring        = time.Second     // for all clients to be told
+	referralTimeout = 5 * time.Second // of a connection that is lost, until its client is told where to go
+	referTimeout    = time.Second     // for all clients to be told
 )
 
 // A Referral is what clients of MQTT 5 are told when their server ends [MQTT-4.11].
@@ -20,7 +20,7 @@ type Referral struct {
 }
 
 // packet returns the last packet of a connection.
-func (r Referral) packet(greeted bool) wire.Packet {
+func (r Referral) packet(connackQueued bool) wire.Packet {
 	p, code := new(wire.Properties), wire.UseAnotherServer
 	if r.Alone {
 		code = wire.ServerShuttingDown
@@ -29,10 +29,10 @@ func (r Referral) packet(greeted bool) wire.Packet {
 		p.ServerReference = r.To
 		p.Set(wire.ServerReference)
 	}
-	if !greeted && r.Alone {
+	if !connackQueued && r.Alone {
 		code = wire.ServerUnavailable // a CONNACK has no word for the end of a server
 	}
-	if !greeted {
+	if !connackQueued {
 		return &wire.Connack{Code: code, Properties: p}
 	}
 	return &wire.Disconnect{Kind: wire.TypeDisconnect, Code: code, Properties: p}
@@ -42,21 +42,21 @@ func (r Referral) packet(greeted bool) wire.Packet {
 // ready for use, once.
 type Clients struct {
 	mu       sync.Mutex
-	all      map[*conversation]struct{}
+	all      map[*connection]struct{}
 	leaving  bool
 	referral *Referral
-	changed  chan struct{} // closed when the last one has gone; nil: nobody waits
+	empty    chan struct{} // closed when the last one has gone; nil: nobody waits
 }
 
 // join takes a client in that is about to log in. It reports false if it is sent away.
-func (s *Clients) join(c *conversation) bool {
+func (s *Clients) join(c *connection) bool {
 	if s == nil {
 		return true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.all == nil {
-		s.all = make(map[*conversation]struct{})
+		s.all = make(map[*connection]struct{})
 	}
 	s.all[c] = struct{}{}
 	if s.referral != nil {
@@ -65,15 +65,15 @@ func (s *Clients) join(c *conversation) bool {
 	return !s.leaving
 }
 
-func (s *Clients) remove(c *conversation) {
+func (s *Clients) remove(c *connection) {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.all, c); len(s.all) == 0 && s.changed != nil {
-		close(s.changed)
-		s.changed = nil
+	if delete(s.all, c); len(s.all) == 0 && s.empty != nil {
+		close(s.empty)
+		s.empty = nil
 	}
 }
 
@@ -102,23 +102,23 @@ func (s *Clients) Refer(r Referral) {
 	for c := range s.all {
 		c.refer(r)
 	}
-	gone := make(chan struct{})
+	empty := make(chan struct{})
 	if len(s.all) == 0 {
-		close(gone)
+		close(empty)
 	} else {
-		s.changed = gone
+		s.empty = empty
 	}
 	s.mu.Unlock()
-	late := time.NewTimer(referring)
-	defer late.Stop()
+	timeout := time.NewTimer(referTimeout)
+	defer timeout.Stop()
 	select {
-	case <-gone:
-	case <-late.C:
+	case <-empty:
+	case <-timeout.C:
 	}
 }
 
 // refer tells a client where to go, and ends its connection. Those up to 3.1.1 have no word for it.
-func (c *conversation) refer(r Referral) {
+func (c *connection) refer(r Referral) {
 	c.Turns.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,12 +126,12 @@ func (c *conversation) refer(r Referral) {
 	if c.version < wire.V5 {
 		return // its connection is about to be closed
 	}
-	c.Dismiss(item{packet: r.packet(c.mu.greeted)})
+	c.Dismiss(item{packet: r.packet(c.mu.connackQueued)})
 }
 
 // lose ends a connection because this node does not serve any more, or because the outcome of a request is unknown, which has the
 // same reason. Nothing is answered. A client of MQTT 5 is about to be told where to go.
-func (c *conversation) lose(err error) {
+func (c *connection) endOnFailover(err error) {
 	if c.version < wire.V5 || c.opt.Clients == nil {
 		c.end(err)
 		return
@@ -139,10 +139,10 @@ func (c *conversation) lose(err error) {
 	c.Because(err)
 	c.Turns.Close()
 	c.mu.Lock()
-	first := !c.mu.lost
-	c.mu.lost = true
+	first := !c.mu.awaitingReferral
+	c.mu.awaitingReferral = true
 	c.mu.Unlock()
 	if first {
-		time.AfterFunc(referralPatience, func() { c.end(err) })
+		time.AfterFunc(referralTimeout, func() { c.end(err) })
 	}
 }

@@ -13,22 +13,22 @@ func TestReferral(t *testing.T) {
 	clients, unleased := new(Clients), atomic.Bool{}
 	_, address := serve(t, broker.Config{}, Options{Clients: clients, Leased: func() bool { return !unleased.Load() }})
 	old, _ := login(t, address, "old")
-	idle, _ := login(t, address, "idle", five(0))
-	owed, _ := login(t, address, "owed", five(0))
+	idle, _ := login(t, address, "idle", mqtt5(0))
+	pending, _ := login(t, address, "owed", mqtt5(0))
 	unleased.Store(true)
-	owed.say(&wire.Publish{Topic: "t", QoS: 1, ID: 1})
+	pending.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1})
 	if !clients.Leave() {
 		t.Error("there is nobody to tell")
 	}
 	old.wantEnd()
 	late := dial(t, address, wire.V5)
-	late.say(&wire.Connect{Version: wire.V5, ClientID: "late", Clean: true})
-	told := make(chan struct{})
+	late.send(&wire.Connect{Version: wire.V5, ClientID: "late", Clean: true})
+	referred := make(chan struct{})
 	go func() {
-		defer close(told)
+		defer close(referred)
 		clients.Refer(Referral{To: "node2:1883"})
 	}()
-	for _, p := range []*peer{idle, owed} {
+	for _, p := range []*peer{idle, pending} {
 		d := want[*wire.Disconnect](p)
 		if d.Code != wire.UseAnotherServer || d.Properties.ServerReference != "node2:1883" {
 			t.Errorf("%+v, %+v", d, d.Properties)
@@ -39,8 +39,8 @@ func TestReferral(t *testing.T) {
 		t.Errorf("%+v, %+v", a, a.Properties)
 	}
 	late.Close()
-	<-told
+	<-referred
 	latest := dial(t, address, wire.V311)
-	latest.say(&wire.Connect{Version: wire.V311, ClientID: "latest", Clean: true})
+	latest.send(&wire.Connect{Version: wire.V311, ClientID: "latest", Clean: true})
 	latest.wantEnd()
 }

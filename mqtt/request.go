@@ -4,7 +4,7 @@ import "github.com/quorate/quorate/mqtt/wire"
 
 // request handles a packet that may have to wait, behind those before it: the broker holds a PUBLISH back while it has no
 // room, and a new subscription waits for the log.
-func (c *conversation) request(p wire.Packet) {
+func (c *connection) request(p wire.Packet) {
 	c.Turns.Do(&c.requests, weight(p), func() { c.handle(p) })
 }
 
@@ -19,7 +19,7 @@ func weight(p wire.Packet) int {
 }
 
 // handle does what a packet asks for.
-func (c *conversation) handle(p wire.Packet) {
+func (c *connection) handle(p wire.Packet) {
 	var err error
 	switch p := p.(type) {
 	case *wire.Publish:
@@ -31,18 +31,18 @@ func (c *conversation) handle(p wire.Packet) {
 	case *wire.Unsubscribe:
 		err = c.unsubscribe(p)
 	case *wire.Disconnect:
-		c.leave()
+		c.detachSession()
 		c.Turns.Close() // what is settled from now on may be back in its queue: see hand
 		c.bc.Close()
 		c.end(nil)
 	}
 	switch {
 	case err == nil:
-	case silent(err):
-		c.lose(err)
+	case isFailover(err):
+		c.endOnFailover(err)
 	default:
 		c.Turns.Close()
-		c.leave()
+		c.detachSession()
 		c.fail(err)
 	}
 }

@@ -4,57 +4,57 @@ package mqtt
 // breaks off before it has acknowledged them, its next connection gets them again.
 
 // owed begins such a note: "owed FILTER".
-const owed = "owed "
+const pendingRetainedNote = "owed "
 
 // An owing is what a subscription knows of its retained messages. It is guarded by conversation.mu.
-type owing struct {
-	noted      bool
-	presenting bool // there may be more of them
-	unread     int  // of those that are on their way, acknowledgements to come
+type pendingRetained struct {
+	stored  bool
+	sending bool // there may be more of them
+	unacked int  // of those that are on their way, acknowledgements to come
 }
 
 // owe notes that there are retained messages to come. It returns when the log has that.
-func (c *conversation) owe(s *subscription) {
-	if !c.lasting || s.qos == 0 {
+func (c *connection) storePendingRetained(s *subscription) {
+	if !c.persistent || s.qos == 0 {
 		return
 	}
 	c.mu.Lock()
-	noted := s.owing.noted
-	s.owing.noted, s.owing.presenting = true, true
+	noted := s.pendingRetained.stored
+	s.pendingRetained.stored, s.pendingRetained.sending = true, true
 	c.mu.Unlock()
 	if !noted {
-		c.wait(func(done func(error)) error { return c.bc.Note(c.clientID, owed+s.filter, done) })
+		c.wait(func(done func(error)) error { return c.bc.Note(c.clientID, pendingRetainedNote+s.filter, done) })
 	}
 }
 
 // presented tells that there are no more.
-func (c *conversation) presented(s *subscription) {
+func (c *connection) finishRetained(s *subscription) {
 	c.mu.Lock()
-	s.owing.presenting = false
+	s.pendingRetained.sending = false
 	c.mu.Unlock()
-	c.paid(s)
+	c.clearPendingRetained(s)
 }
 
 // has notes that the client has a retained message, or never will. mu is held.
-func (p *parcel) has() {
-	if p.owed {
-		p.owed = false
-		p.sub.owing.unread--
+func (p *outbound) retainedDone() {
+	if p.pendingRetained {
+		p.pendingRetained = false
+		p.sub.pendingRetained.unacked--
 	}
 }
 
 // paid forgets that a subscription has retained messages to come, if the client has all of them. s may be nil.
-func (c *conversation) paid(s *subscription) {
+func (c *connection) clearPendingRetained(s *subscription) {
 	if s == nil {
 		return
 	}
 	c.mu.Lock()
-	paid := s.owing.noted && !s.owing.presenting && s.owing.unread == 0
-	if paid {
-		s.owing.noted = false
+	complete := s.pendingRetained.stored && !s.pendingRetained.sending && s.pendingRetained.unacked == 0
+	if complete {
+		s.pendingRetained.stored = false
 	}
 	c.mu.Unlock()
-	if paid {
-		c.bc.Forget(c.clientID, []string{owed + s.filter}, nil)
+	if complete {
+		c.bc.Forget(c.clientID, []string{pendingRetainedNote + s.filter}, nil)
 	}
 }

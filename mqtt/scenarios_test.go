@@ -16,7 +16,7 @@ import (
 )
 
 // A stage is a broker with a clock that the test can advance, and clients of one version.
-type stage struct {
+type fixture struct {
 	*testing.T
 	*solo.Node
 	address string
@@ -24,29 +24,29 @@ type stage struct {
 	ahead   atomic.Int64
 }
 
-func newStage(t *testing.T, v wire.Version, o Options) *stage {
-	s := &stage{T: t, v: v}
+func newFixture(t *testing.T, v wire.Version, o Options) *fixture {
+	s := &fixture{T: t, v: v}
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
 	s.Node, s.address = serve(t, broker.Config{Now: o.Now, NoAdvisories: true}, o)
 	return s
 }
 
-func (s *stage) pass(d time.Duration) { s.ahead.Add(int64(d)) }
+func (s *fixture) advanceClock(d time.Duration) { s.ahead.Add(int64(d)) }
 
 // client connects with a clean session, unless change asks for more.
-func (s *stage) client(id string, change ...func(*wire.Connect)) *peer {
+func (s *fixture) client(id string, change ...func(*wire.Connect)) *peer {
 	s.Helper()
 	p, _ := s.connect(id, change...)
 	return p
 }
 
-func (s *stage) connect(id string, change ...func(*wire.Connect)) (*peer, *wire.Connack) {
+func (s *fixture) connect(id string, change ...func(*wire.Connect)) (*peer, *wire.Connack) {
 	s.Helper()
 	version := func(c *wire.Connect) { c.Version, c.Properties = s.v, new(wire.Properties) }
 	return login(s.T, s.address, id, append([]func(*wire.Connect){version}, change...)...)
 }
 
-func (s *stage) subscriber(id string, qos byte, filter string, change ...func(*wire.Connect)) *peer {
+func (s *fixture) subscriber(id string, qos byte, filter string, change ...func(*wire.Connect)) *peer {
 	s.Helper()
 	p := s.client(id, change...)
 	s.equal("SUBACK", p.subscribe(qos, filter), []wire.Code{wire.Code(qos)})
@@ -54,25 +54,25 @@ func (s *stage) subscriber(id string, qos byte, filter string, change ...func(*w
 }
 
 // equal compares the printed forms of two values.
-func (s *stage) equal(what string, got, want any) {
+func (s *fixture) equal(description string, got, want any) {
 	s.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		s.Errorf("%s: got %.300s, want %.300s", what, fmt.Sprint(got), fmt.Sprint(want))
+		s.Errorf("%s: got %.300s, want %.300s", description, fmt.Sprint(got), fmt.Sprint(want))
 	}
 }
 
 // send publishes each payload from a new client, and completes the exchanges.
-func (s *stage) send(m wire.Publish, payloads ...string) {
+func (s *fixture) send(m wire.Publish, payloads ...string) {
 	s.Helper()
 	p := s.client("")
 	for i, payload := range payloads {
 		m.ID, m.Payload = uint16(i+1), []byte(payload)
-		p.say(&m)
+		p.send(&m)
 		if m.QoS > 0 {
 			s.equal("code", want[*wire.Ack](p).Code, wire.Success)
 		}
 	}
-	p.settled()
+	p.sync()
 	p.Close()
 }
 
@@ -103,17 +103,17 @@ func userProperties(pairs ...string) *wire.Properties {
 	return p
 }
 
-func (p *peer) ack(kind wire.Type, id uint16) { p.say(&wire.Ack{Kind: kind, ID: id}) }
+func (p *peer) ack(kind wire.Type, id uint16) { p.send(&wire.Ack{Kind: kind, ID: id}) }
 
 func (p *peer) disconnect() {
 	p.t.Helper()
-	p.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	p.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	p.wantEnd()
 }
 
 func (p *peer) ping() {
 	p.t.Helper()
-	p.say(&wire.Ping{Kind: wire.TypePingreq})
+	p.send(&wire.Ping{Kind: wire.TypePingreq})
 	want[*wire.Ping](p)
 }
 
@@ -123,7 +123,7 @@ func (p *peer) subscribeWith(f wire.Filter, id ...uint32) {
 	if len(id) > 0 {
 		s.Properties = (&wire.Properties{SubscriptionIDs: id}).Set(wire.SubscriptionID)
 	}
-	p.say(s)
+	p.send(s)
 	if code := want[*wire.Suback](p).Codes[0]; code.Failed() {
 		p.t.Fatalf("SUBACK %s", code)
 	}
@@ -139,17 +139,17 @@ func numbers(n int) []string {
 
 type scenario struct {
 	only wire.Version // 0: both versions
-	run  func(*stage)
+	run  func(*fixture)
 }
 
 // scenarios check the statements of the specifications; see conformance_test.go.
 var scenarios = map[string]scenario{
-	"encoding": {0, func(s *stage) {
+	"encoding": {0, func(s *fixture) {
 		p := dial(s.T, s.address, s.v)
 		exchange := func(send, expected []byte) {
 			s.Helper()
 			got := make([]byte, len(expected))
-			_ = p.SetDeadline(time.Now().Add(patience))
+			_ = p.SetDeadline(time.Now().Add(testTimeout))
 			if _, err := p.Write(send); err != nil {
 				s.Fatal(err)
 			}
@@ -168,7 +168,7 @@ var scenarios = map[string]scenario{
 		exchange(rawPacket(s.v, 0x32, "\x00\x01u\x03\x04§"), rawPacket(s.v, 0x40, "\x03\x04"))
 		exchange(rawPacket(s.v, 0xa2, "\x05\x06§\x00\x01t"), rawPacket(s.v, 0xb0, "\x05\x06§§"))
 	}},
-	"connect-fields": {0, func(s *stage) {
+	"connect-fields": {0, func(s *fixture) {
 		sub, p := s.subscriber("sub", 0, "w"), dial(s.T, s.address, s.v)
 		const id = "0123456789abcdefghXYZAB"
 		if _, err := p.Write(rawPacket(s.v, 0x10, "¶\xc6\x00\x00§\x00\x17"+id+"§\x00\x01w\x00\x01x\x00\x01u\x00\x01p")); err != nil {
@@ -179,13 +179,13 @@ var scenarios = map[string]scenario{
 		p.Close()
 		sub.receive("w", "x")
 	}},
-	"protocol-level": {0, func(s *stage) {
+	"protocol-level": {0, func(s *fixture) {
 		p := dial(s.T, s.address, wire.V311)
-		p.say(&wire.Connect{Version: 6, Clean: true})
+		p.send(&wire.Connect{Version: 6, Clean: true})
 		s.equal("code", want[*wire.Connack](p).Code, wire.RefusedVersion)
 		p.wantEnd()
 	}},
-	"empty-client-id": {0, func(s *stage) {
+	"empty-client-id": {0, func(s *fixture) {
 		one, first := s.connect("")
 		two, second := s.connect("")
 		one.ping()
@@ -196,13 +196,13 @@ var scenarios = map[string]scenario{
 			return
 		}
 		p := dial(s.T, s.address, s.v)
-		p.say(&wire.Connect{Version: s.v})
+		p.send(&wire.Connect{Version: s.v})
 		s.equal("code", want[*wire.Connack](p).Code, wire.RefusedIdentifier)
 		p.wantEnd()
 	}},
-	"refused-connect": {0, func(s *stage) {
+	"refused-connect": {0, func(s *fixture) {
 		sub, p := s.subscriber("sub", 0, "t"), dial(s.T, s.address, s.v)
-		p.say(&wire.Connect{Version: s.v, ClientID: "$share/x"}, &wire.Publish{Topic: "t", Payload: []byte("refused")})
+		p.send(&wire.Connect{Version: s.v, ClientID: "$share/x"}, &wire.Publish{Topic: "t", Payload: []byte("refused")})
 		ack := want[*wire.Connack](p)
 		s.equal("code", ack.Code, map[wire.Version]wire.Code{wire.V311: wire.RefusedIdentifier, wire.V5: wire.InvalidClientID}[s.v])
 		s.equal("session present", ack.Present, false)
@@ -210,7 +210,7 @@ var scenarios = map[string]scenario{
 		s.send(wire.Publish{Topic: "t"}, "next")
 		sub.receive("t", "next")
 	}},
-	"takeover": {0, func(s *stage) {
+	"takeover": {0, func(s *fixture) {
 		first, second := s.client("c"), s.client("c")
 		if s.v == wire.V5 {
 			s.equal("code", want[*wire.Disconnect](first).Code, wire.SessionTakenOver)
@@ -218,7 +218,7 @@ var scenarios = map[string]scenario{
 		first.wantEnd()
 		second.ping()
 	}},
-	"keep-alive": {0, func(s *stage) {
+	"keep-alive": {0, func(s *fixture) {
 		begin := time.Now()
 		p := s.client("c", func(c *wire.Connect) { c.KeepAlive = 1 })
 		if s.v == wire.V5 {
@@ -227,7 +227,7 @@ var scenarios = map[string]scenario{
 		p.wantEnd()
 		s.equal("at least one and a half periods", time.Since(begin) >= 1500*time.Millisecond, true)
 	}},
-	"session": {0, func(s *stage) {
+	"session": {0, func(s *fixture) {
 		connect := func(id string, present bool, change ...func(*wire.Connect)) *peer {
 			s.Helper()
 			p, ack := s.connect(id, change...)
@@ -238,7 +238,7 @@ var scenarios = map[string]scenario{
 		p.subscribe(1, "t")
 		p.disconnect()
 		s.send(wire.Publish{Topic: "t", QoS: 1}, "stored")
-		connect("other", false, persistent).settled()
+		connect("other", false, persistent).sync()
 		p = connect("c", true, persistent)
 		p.receive("t", "stored")
 		p.disconnect()
@@ -250,7 +250,7 @@ var scenarios = map[string]scenario{
 		p.disconnect()
 		connect("c", false, persistent)
 	}},
-	"will": {0, func(s *stage) {
+	"will": {0, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "#")
 		s.client("none").Close()
 		s.client("orderly", withWill(wire.Publish{Topic: "orderly"})).disconnect()
@@ -267,28 +267,28 @@ var scenarios = map[string]scenario{
 		later.receive("t", "last")
 		sub.receive("t", "last")
 	}},
-	"will-properties": {wire.V5, func(s *stage) {
+	"will-properties": {wire.V5, func(s *fixture) {
 		sub, sent := s.subscriber("sub", 0, "w"), userProperties("b", "1", "a", "2", "b", "0")
 		s.client("c", withWill(wire.Publish{Topic: "w", Properties: sent})).Close()
 		s.equal("user properties", sub.receive("w", "").Properties.User, sent.User)
 	}},
-	"qos-1-from-client": {0, func(s *stage) {
+	"qos-1-from-client": {0, func(s *fixture) {
 		sub, pub := s.subscriber("sub", 1, "t"), s.client("pub")
 		ids := map[uint16]bool{}
 		for _, dup := range []bool{false, true} {
-			pub.say(&wire.Publish{Topic: "t", QoS: 1, ID: 5, Dup: dup})
+			pub.send(&wire.Publish{Topic: "t", QoS: 1, ID: 5, Dup: dup})
 			s.equal("PUBACK", pub.wantAck(wire.TypePuback), 5)
 			m := want[*wire.Publish](sub)
 			s.equal("QoS, DUP, identifier in use", []any{m.QoS, m.Dup, ids[m.ID]}, []any{1, false, false})
 			ids[m.ID] = true
 		}
 	}},
-	"qos-2-from-client": {0, func(s *stage) {
+	"qos-2-from-client": {0, func(s *fixture) {
 		sub := s.subscriber("sub", 0, "t")
 		for _, pub := range []*peer{s.client("a"), s.client("b", persistent)} {
 			for range 2 {
 				for _, dup := range []bool{false, true} {
-					pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: dup, Payload: []byte("x")})
+					pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: dup, Payload: []byte("x")})
 					s.equal("PUBREC", pub.wantAck(wire.TypePubrec), 5)
 				}
 				pub.ack(wire.TypePubrel, 5)
@@ -299,15 +299,15 @@ var scenarios = map[string]scenario{
 			sub.receive("t", "last")
 		}
 	}},
-	"expired-from-client": {wire.V5, func(s *stage) {
+	"expired-from-client": {wire.V5, func(s *fixture) {
 		pub := s.client("pub", persistent)
-		pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Properties: expiresIn(60)})
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Properties: expiresIn(60)})
 		pub.wantAck(wire.TypePubrec)
-		s.pass(time.Hour)
+		s.advanceClock(time.Hour)
 		pub.ack(wire.TypePubrel, 5)
 		s.equal("PUBCOMP", pub.wantAck(wire.TypePubcomp), 5)
 	}},
-	"resend": {0, func(s *stage) {
+	"resend": {0, func(s *fixture) {
 		for qos := byte(1); qos <= 2; qos++ {
 			id := fmt.Sprint("q", qos)
 			sub := s.subscriber(id, qos, id, persistent)
@@ -341,17 +341,17 @@ var scenarios = map[string]scenario{
 			for _, id := range ids {
 				sub.ack(map[byte]wire.Type{1: wire.TypePuback, 2: wire.TypePubcomp}[qos], id)
 			}
-			sub.settled()
+			sub.sync()
 			sub.disconnect()
 			s.send(wire.Publish{Topic: id, QoS: 1}, "last")
 			s.client(id, persistent).receive(id, "last")
 		}
 	}},
-	"order": {0, func(s *stage) {
+	"order": {0, func(s *fixture) {
 		sub, pub := s.subscriber("sub", 1, "t", persistent), s.client("pub")
 		for qos, kind := range map[byte]wire.Type{1: wire.TypePuback, 2: wire.TypePubrec} {
 			for i, payload := range numbers(50) {
-				pub.say(&wire.Publish{Topic: "t", QoS: qos, ID: uint16(i + 1), Payload: []byte(payload)})
+				pub.send(&wire.Publish{Topic: "t", QoS: qos, ID: uint16(i + 1), Payload: []byte(payload)})
 			}
 			for i, payload := range numbers(50) {
 				s.equal("acknowledgement", pub.wantAck(kind), i+1)
@@ -363,9 +363,9 @@ var scenarios = map[string]scenario{
 			}
 		}
 	}},
-	"granted-qos": {0, func(s *stage) {
+	"granted-qos": {0, func(s *fixture) {
 		sub := s.client("sub")
-		sub.say(&wire.Subscribe{ID: 7, Filters: []wire.Filter{{Topic: "2", QoS: 2}, {Topic: "0"}, {Topic: strings.Repeat("x", 20_000)}, {Topic: "1", QoS: 1}}})
+		sub.send(&wire.Subscribe{ID: 7, Filters: []wire.Filter{{Topic: "2", QoS: 2}, {Topic: "0"}, {Topic: strings.Repeat("x", 20_000)}, {Topic: "1", QoS: 1}}})
 		ack, refused := want[*wire.Suback](sub), map[wire.Version]wire.Code{wire.V311: wire.SubscribeFailed, wire.V5: wire.InvalidFilter}[s.v]
 		s.equal("SUBACK", []any{ack.ID, ack.Codes}, []any{7, []wire.Code{2, 0, refused, 1}})
 		for i := range byte(9) {
@@ -375,7 +375,7 @@ var scenarios = map[string]scenario{
 			s.equal("QoS and DUP", []any{m.QoS, m.Dup}, []any{min(granted, published), false})
 		}
 	}},
-	"overlap": {0, func(s *stage) {
+	"overlap": {0, func(s *fixture) {
 		sub := s.client("sub")
 		sub.subscribeWith(wire.Filter{Topic: "a/+"}, 10)
 		sub.subscribeWith(wire.Filter{Topic: "a/#", QoS: 2}, 12)
@@ -386,7 +386,7 @@ var scenarios = map[string]scenario{
 			s.equal("identifiers", append(one.Properties.SubscriptionIDs, two.Properties.SubscriptionIDs...), []byte{10 + one.QoS, 10 + two.QoS})
 		}
 	}},
-	"matching": {0, func(s *stage) {
+	"matching": {0, func(s *fixture) {
 		topics := []string{"a", "A", "a/", "/a", "a/b", "a/b/c", "a.b", "a b", "a,b", "a, b", "a\uFE50b", "*", ">", "a/*", "\uFEFFa", "\u00e9", "e\u0301"}
 		filters := map[string][]string{"#": topics, "a/#": {"a", "a/", "a/b", "a/b/c", "a/*"}, "a/+": {"a/", "a/b", "a/*"}, "+/a": {"/a"}, "a/+/c": {"a/b/c"}}
 		for _, topic := range topics {
@@ -408,8 +408,8 @@ var scenarios = map[string]scenario{
 			}
 		}
 	}},
-	"dollar": {0, func(s *stage) {
-		s = newStage(s.T, s.v, Options{DollarTopics: true})
+	"dollar": {0, func(s *fixture) {
+		s = newFixture(s.T, s.v, Options{DollarTopics: true})
 		subs := []*peer{s.subscriber("", 0, "#"), s.subscriber("", 0, "+/x")}
 		s.send(wire.Publish{Topic: "$a/x"}, "hidden")
 		s.send(wire.Publish{Topic: "a/x"}, "x")
@@ -417,11 +417,11 @@ var scenarios = map[string]scenario{
 			sub.receive("a/x", "x")
 		}
 	}},
-	"retained": {0, func(s *stage) {
+	"retained": {0, func(s *fixture) {
 		live := s.subscriber("live", 0, "b")
 		s.send(wire.Publish{Topic: "a", QoS: 2, Retain: true}, "old")
 		s.send(wire.Publish{Topic: "a", Retain: true}, "new")
-		s.send(wire.Publish{Topic: "a", QoS: 1, Properties: userProperties(retain, "true")}, "not retained")
+		s.send(wire.Publish{Topic: "a", QoS: 1, Properties: userProperties(retainProperty, "true")}, "not retained")
 		s.send(wire.Publish{Topic: "b", QoS: 1, Retain: true}, "x", "")
 		s.send(wire.Publish{Topic: "c", QoS: 1, Retain: true}, "x") // the sessions of all publishers have ended
 		s.equal("RETAIN for an existing subscription", live.receive("b", "x").Retain, false)
@@ -433,7 +433,7 @@ var scenarios = map[string]scenario{
 			s.equal("RETAIN and QoS", []any{a.Retain, a.QoS, c.Retain, c.QoS}, []any{true, 0, true, 1})
 		}
 	}},
-	"retain-options": {wire.V5, func(s *stage) {
+	"retain-options": {wire.V5, func(s *fixture) {
 		s.send(wire.Publish{Topic: "t", Retain: true}, "kept")
 		for handling, expected := range [][]bool{{true, true}, {true, false}, {false, false}} {
 			sub := s.client("")
@@ -453,14 +453,14 @@ var scenarios = map[string]scenario{
 			s.equal("RETAIN", sub.receive("u", "x").Retain, flag)
 		}
 	}},
-	"resubscribe": {0, func(s *stage) { // while messages flow, with every change of the QoS
+	"resubscribe": {0, func(s *fixture) { // while messages flow, with every change of the QoS
 		for id, change := range map[string]func(*wire.Connect){"clean": func(*wire.Connect) {}, "persistent": persistent} {
 			sub, pub, next := s.subscriber(id, 0, id, change), s.client(""), 0
 			for round, qos := range []byte{1, 0, 2, 1} {
 				for i := range 40 {
 					if i == 20 {
 						s.Hold(id == "persistent" && round == 0, false) // the stored subscription cannot be created yet
-						sub.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: id, QoS: qos}}})
+						sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: id, QoS: qos}}})
 					}
 					pub.publish(id, fmt.Sprint(round*40+i))
 				}
@@ -482,7 +482,7 @@ var scenarios = map[string]scenario{
 			}
 		}
 	}},
-	"unsubscribe": {0, func(s *stage) {
+	"unsubscribe": {0, func(s *fixture) {
 		sub := s.client("sub", persistent)
 		sub.subscribe(2, "a/+", "b", "c")
 		s.send(wire.Publish{Topic: "b", QoS: 2}, "begun")
@@ -491,7 +491,7 @@ var scenarios = map[string]scenario{
 			filters []string
 			codes   []wire.Code
 		}{{[]string{"none"}, []wire.Code{0x11}}, {[]string{"b", "a/x", "c"}, []wire.Code{0, 0x11, 0}}} {
-			sub.say(&wire.Unsubscribe{ID: 8, Filters: c.filters})
+			sub.send(&wire.Unsubscribe{ID: 8, Filters: c.filters})
 			ack := want[*wire.Suback](sub)
 			if s.equal("UNSUBACK", []any{ack.Kind, ack.ID}, []any{wire.TypeUnsuback, 8}); s.v == wire.V5 {
 				s.equal("codes", ack.Codes, c.codes)
@@ -504,12 +504,12 @@ var scenarios = map[string]scenario{
 		}
 		sub.receive("a/x", "x")
 	}},
-	"refused-publish": {0, func(s *stage) {
+	"refused-publish": {0, func(s *fixture) {
 		for _, m := range []wire.Publish{{Topic: strings.Repeat("x", 20_000)}, {Topic: "door\n"}, {Topic: "\uFFFF"}} {
 			for m.QoS = 1; m.QoS <= 2; m.QoS++ {
 				pub := s.client("")
 				m.ID = 1
-				if pub.say(&m); s.v == wire.V311 {
+				if pub.send(&m); s.v == wire.V311 {
 					pub.wantEnd()
 					continue
 				}
@@ -519,7 +519,7 @@ var scenarios = map[string]scenario{
 			}
 		}
 	}},
-	"problem-information": {wire.V5, func(s *stage) {
+	"problem-information": {wire.V5, func(s *fixture) {
 		p := s.subscriber("c", 2, "t", func(c *wire.Connect) { c.Properties.Set(wire.RequestProblem) })
 		s.send(wire.Publish{Topic: "t", QoS: 2}, "x")
 		answers := map[wire.Packet]wire.Code{
@@ -529,78 +529,78 @@ var scenarios = map[string]scenario{
 			&wire.Publish{Topic: "$x", QoS: 2, ID: 1}:                    wire.NotAuthorized,
 		}
 		for request, code := range answers {
-			p.say(request)
+			p.send(request)
 			ack := want[*wire.Ack](p)
 			s.equal(ack.Kind.String(), []any{ack.Code, ack.Properties == nil}, []any{code, true})
 		}
-		p.say(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "$share/g"}}}, &wire.Unsubscribe{ID: 2, Filters: []string{"none"}})
+		p.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "$share/g"}}}, &wire.Unsubscribe{ID: 2, Filters: []string{"none"}})
 		for range 2 {
 			s.equal("properties", want[*wire.Suback](p).Properties == nil, true)
 		}
 	}},
-	"unauthorized-publish": {wire.V311, func(s *stage) {
+	"unauthorized-publish": {wire.V311, func(s *fixture) {
 		pub, _ := login(s.T, serveGuarded(s.T, Options{}).address, "pub", asUser("eve"))
 		pub.publish("sales/x", "x")
 	}},
-	"transient-error": {wire.V311, func(s *stage) {
+	"transient-error": {wire.V311, func(s *fixture) {
 		s.subscriber("sub", 1, "t", persistent)
 		pub := s.client("pub")
 		s.Hold(false, true)
-		pub.say(&wire.Publish{Topic: "t", QoS: 1, ID: 1})
+		pub.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1})
 		pub.wantEnd()
 		s.Hold(false, false)
 	}},
-	"properties": {wire.V5, func(s *stage) {
+	"properties": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 1, "t", persistent)
 		for format, data := range []string{"", "\xff\x00"} {
 			sub.disconnect()
-			sent := userProperties("b", "1", retain, "true", "", "", quality, "2", contentType, "x", userPrefix+"a", "\uFEFF", "b", "0").
+			sent := userProperties("b", "1", retainProperty, "true", "", "", qosProperty, "2", contentType, "x", userPrefix+"a", "\uFEFF", "b", "0").
 				Set(wire.PayloadFormat, wire.ContentType, wire.ResponseTopic, wire.CorrelationData, wire.MessageExpiry)
 			sent.PayloadFormat, sent.ContentType, sent.ResponseTopic, sent.CorrelationData, sent.MessageExpiry = byte(format), "a/b", "r/1.5,*>", []byte(data), 7200
 			s.send(wire.Publish{Topic: "t", QoS: 1, Properties: sent}, "x")
-			s.pass(time.Hour)
+			s.advanceClock(time.Hour)
 			s.Failover() // so that the message is read from the store
 			sub = s.client("sub", persistent)
 			got := sub.receive("t", "x").Properties
 			s.equal("the expiry is reduced by an hour", got.MessageExpiry <= 3600 && got.MessageExpiry > 3000, true)
 			got.MessageExpiry = sent.MessageExpiry
 			s.equal("properties", got, sent)
-			sub.settled()
+			sub.sync()
 		}
 	}},
-	"aliases": {wire.V5, func(s *stage) {
+	"aliases": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 0, "#")
 		pub, ack := s.connect("pub", persistent)
 		alias := func(n uint16) *wire.Properties { return (&wire.Properties{TopicAlias: n}).Set(wire.TopicAlias) }
 		for n := range ack.Properties.TopicAliasMaximum {
-			pub.say(&wire.Publish{Topic: fmt.Sprint(n), Properties: alias(n + 1)}, &wire.Publish{Properties: alias(n + 1)})
+			pub.send(&wire.Publish{Topic: fmt.Sprint(n), Properties: alias(n + 1)}, &wire.Publish{Properties: alias(n + 1)})
 			for range 2 {
 				s.equal("the server uses an alias", sub.receive(fmt.Sprint(n), "").Properties.Has(wire.TopicAlias), false)
 			}
 		}
 		pub.disconnect()
 		pub = s.client("pub", persistent)
-		pub.say(&wire.Publish{Properties: alias(1)})
+		pub.send(&wire.Publish{Properties: alias(1)})
 		s.equal("code", want[*wire.Disconnect](pub).Code, wire.ProtocolError)
 	}},
-	"no-local": {wire.V5, func(s *stage) {
-		for _, s := range []*stage{s, newStage(s.T, s.v, Options{VirtualTopics: true})} {
+	"no-local": {wire.V5, func(s *fixture) {
+		for _, s := range []*fixture{s, newFixture(s.T, s.v, Options{VirtualTopics: true})} {
 			for id, change := range map[string]func(*wire.Connect){"clean": func(*wire.Connect) {}, "persistent": persistent} {
 				sub := s.client(id, change)
 				for _, on := range []bool{true, false, true} {
 					sub.subscribeWith(wire.Filter{Topic: id, QoS: 1, NoLocal: on})
-					if sub.say(&wire.Publish{Topic: id, Payload: []byte("own")}); !on {
+					if sub.send(&wire.Publish{Topic: id, Payload: []byte("own")}); !on {
 						sub.receive(id, "own")
 					}
-					sub.settled()
+					sub.sync()
 					s.send(wire.Publish{Topic: id, QoS: 1}, "other")
 					sub.receive(id, "other")
 				}
 			}
 		}
 	}},
-	"no-local-will": {wire.V5, func(s *stage) {
-		for _, s := range []*stage{s, newStage(s.T, s.v, Options{VirtualTopics: true})} {
+	"no-local-will": {wire.V5, func(s *fixture) {
+		for _, s := range []*fixture{s, newFixture(s.T, s.v, Options{VirtualTopics: true})} {
 			witness := s.subscriber("witness", 1, "t")
 			sub := s.client("sub", persistent, withWill(wire.Publish{Topic: "t", QoS: 1, Payload: []byte("gone")}))
 			sub.subscribeWith(wire.Filter{Topic: "t", QoS: 1, NoLocal: true})
@@ -610,7 +610,7 @@ var scenarios = map[string]scenario{
 			s.client("sub", persistent).receive("t", "other")
 		}
 	}},
-	"receive-maximum": {wire.V5, func(s *stage) {
+	"receive-maximum": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "t", receiveMaximum(2))
 		s.send(wire.Publish{Topic: "t", QoS: 2}, numbers(3)...)
 		first := sub.receive("t", "0")
@@ -618,48 +618,48 @@ var scenarios = map[string]scenario{
 		sub.ack(wire.TypePubrec, first.ID)
 		sub.wantAck(wire.TypePubrel)
 		sub.ping()
-		sub.settled()
+		sub.sync()
 		sub.ack(wire.TypePubcomp, first.ID)
 		sub.receive("t", "2")
 	}},
-	"packet-size": {wire.V5, func(s *stage) {
+	"packet-size": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 1, "t", packetSize(20), receiveMaximum(1))
 		fits := strings.Repeat("x", 12)
 		s.send(wire.Publish{Topic: "t", QoS: 1}, fits+"x", fits)
 		sub.receive("t", fits)
-		sub.say(&wire.Publish{Topic: "#"})
+		sub.send(&wire.Publish{Topic: "#"})
 		d := want[*wire.Disconnect](sub)
 		s.equal("DISCONNECT", []any{d.Code, d.Properties == nil}, []any{wire.InvalidTopic, true})
 		p, c := dial(s.T, s.address, s.v), &wire.Connect{Version: s.v, Properties: (&wire.Properties{AuthMethod: "x"}).Set(wire.AuthMethod)}
 		packetSize(20)(c)
-		p.say(c)
+		p.send(c)
 		ack := want[*wire.Connack](p)
 		s.equal("CONNACK", []any{ack.Code, ack.Properties == nil}, []any{wire.BadAuthMethod, true})
 	}},
-	"expiry": {wire.V5, func(s *stage) {
-		away, slow := s.subscriber("away", 1, "t", persistent), s.subscriber("slow", 1, "t", persistent, receiveMaximum(1))
-		away.disconnect()
+	"expiry": {wire.V5, func(s *fixture) {
+		offline, slow := s.subscriber("away", 1, "t", persistent), s.subscriber("slow", 1, "t", persistent, receiveMaximum(1))
+		offline.disconnect()
 		s.send(wire.Publish{Topic: "t", QoS: 1, Properties: expiresIn(600)}, numbers(3)...)
 		s.send(wire.Publish{Topic: "t", QoS: 1}, "last")
 		first := want[*wire.Publish](slow)
-		s.pass(time.Hour)
+		s.advanceClock(time.Hour)
 		slow.ack(wire.TypePuback, first.ID)
 		slow.receive("t", "last")
 		s.client("away", persistent).receive("t", "last")
 		eventually(s.T, "five expired messages are discarded", func() bool { return s.Broker.Totals().Count(broker.ReasonExpiredDiscarded) == 5 })
 	}},
-	"expiry-after-sending": {wire.V5, func(s *stage) {
+	"expiry-after-sending": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "t", persistent)
 		s.send(wire.Publish{Topic: "t", QoS: 2, Properties: expiresIn(600)}, "x")
 		id := sub.receive("t", "x").ID
 		for _, end := range []func(){sub.disconnect, s.Failover} {
 			end()
-			s.pass(time.Hour)
+			s.advanceClock(time.Hour)
 			sub = s.client("sub", persistent)
 			s.equal("identifier", sub.receive("t", "x").ID, id)
 		}
 	}},
-	"shared-qos": {wire.V5, func(s *stage) {
+	"shared-qos": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 0, "$share/g/t", persistent)
 		for qos := range byte(3) {
 			s.equal("SUBACK", sub.subscribe(qos, "$share/g/t"), []wire.Code{wire.Code(min(qos, 1))})
@@ -667,11 +667,11 @@ var scenarios = map[string]scenario{
 			s.equal("QoS", sub.receive("t", "x").QoS, min(qos, 1))
 		}
 	}},
-	"negative-acknowledgement": {wire.V5, func(s *stage) {
+	"negative-acknowledgement": {wire.V5, func(s *fixture) {
 		for _, filter := range []string{"t", "$share/g/t"} {
 			sub := s.subscriber("sub", 1, filter, persistent)
 			s.send(wire.Publish{Topic: "t", QoS: 1}, "refused")
-			sub.say(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
+			sub.send(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
 			sub.disconnect()
 			s.send(wire.Publish{Topic: "t", QoS: 1}, "next")
 			sub = s.client("sub", persistent)
@@ -689,7 +689,7 @@ func TestScenarios(t *testing.T) {
 			if c.only == 0 || c.only == v {
 				t.Run(name+"/"+v.String(), func(t *testing.T) {
 					t.Parallel()
-					c.run(newStage(t, v, Options{}))
+					c.run(newFixture(t, v, Options{}))
 				})
 			}
 		}
@@ -697,13 +697,13 @@ func TestScenarios(t *testing.T) {
 }
 
 // eventually waits for a state of the broker that has no signal.
-func eventually(t *testing.T, what string, reached func() bool) {
+func eventually(t *testing.T, description string, reached func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !reached(); <-tick.C {
+	for end := time.Now().Add(testTimeout); !reached(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("timeout: %s", what)
+			t.Fatalf("timeout: %s", description)
 		}
 	}
 }

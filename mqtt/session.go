@@ -13,47 +13,47 @@ import (
 // broker's durable subscriptions do not tell stands in notes: all of them, since those with QoS 0 have no durable one, and somebody may delete that of the others.
 
 // about begins such a note: "about QOS FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
-const about = broker.SubscriptionNote
+const subscriptionNote = broker.SubscriptionNote
 
 // note returns what is to be noted of a subscription; "" if that is nothing. Of a shared one its membership is noted.
-func (c *conversation) note(s *subscription) string {
-	plain := s.firstID == 0 && s.id == 0 && !s.asPublished && s.wanted == s.qos
-	if !c.lasting || plain && s.group != "" {
+func (c *connection) note(s *subscription) string {
+	plain := s.firstID == 0 && s.id == 0 && !s.asPublished && s.currentQoS == s.qos
+	if !c.persistent || plain && s.group != "" {
 		return ""
 	}
-	return fmt.Sprintf("%s%d %d %d %t %t %s", about, s.wanted, s.firstID, s.id, s.noLocal, s.asPublished, s.filter)
+	return fmt.Sprintf("%s%d %d %d %t %t %s", subscriptionNote, s.currentQoS, s.firstID, s.id, s.noLocal, s.asPublished, s.filter)
 }
 
 // remember notes what the next connection of the client has to know of a subscription. The log has it before any message of
 // the subscription.
-func (c *conversation) remember(s *subscription) error {
-	old := s.noted
-	if s.noted = c.note(s); s.noted == old {
+func (c *connection) storeSubscription(s *subscription) error {
+	old := s.storedNote
+	if s.storedNote = c.note(s); s.storedNote == old {
 		return nil
 	}
 	if old != "" {
 		c.bc.Forget(c.clientID, []string{old}, nil)
 	}
-	if s.noted == "" {
+	if s.storedNote == "" {
 		return nil
 	}
-	return c.bc.Note(c.clientID, s.noted, nil)
+	return c.bc.Note(c.clientID, s.storedNote, nil)
 }
 
 // logged waits until the next master would know what a lasting session has.
-func (c *conversation) logged() error {
-	if !c.lasting {
+func (c *connection) awaitLog() error {
+	if !c.persistent {
 		return nil
 	}
-	return c.outcome(c.bc.After)
+	return c.awaitResult(c.bc.After)
 }
 
 // disclaim forgets what is noted of a subscription that was refused. The client's next connection would begin it.
-func (c *conversation) disclaim(s *subscription) {
-	if c.logged() != nil {
+func (c *connection) deleteRefusedNotes(s *subscription) {
+	if c.awaitLog() != nil {
 		return
 	}
-	c.bc.Forget(c.clientID, []string{s.noted}, nil)
+	c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 	if s.group != "" {
 		for owner, note := range c.memberNotes(s) {
 			c.bc.Forget(owner, []string{note}, nil)
@@ -63,13 +63,13 @@ func (c *conversation) disclaim(s *subscription) {
 
 // recall gives subscriptions what is noted of them, adds those of which nothing else is left, and has those first that have a range of
 // identifiers.
-func (c *conversation) recall(all []*subscription, notes []string) []*subscription {
+func (c *connection) applyNotes(all []*subscription, notes []string) []*subscription {
 	byFilter := make(map[string]*subscription, len(all))
 	for _, s := range slices.Backward(all) { // of two with the same filter, the first counts
-		s.wanted, byFilter[s.filter] = s.qos, s
+		s.currentQoS, byFilter[s.filter] = s.qos, s
 	}
 	for _, n := range notes {
-		rest, ok := strings.CutPrefix(n, about)
+		rest, ok := strings.CutPrefix(n, subscriptionNote)
 		if !ok {
 			continue
 		}
@@ -86,18 +86,18 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 			s.noLocal = noted.noLocal
 			all, byFilter[filter] = append(all, s), s
 		}
-		if s.noted != "" || s.group == "" && !waits(s.qos) && waits(noted.qos) { // of one that was replaced
+		if s.storedNote != "" || s.group == "" && !storesOffline(s.qos) && storesOffline(noted.qos) { // of one that was replaced
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
 		}
-		s.noted, s.wanted, s.firstID, s.id, s.asPublished = n, noted.qos, noted.firstID, noted.id, noted.asPublished
+		s.storedNote, s.currentQoS, s.firstID, s.id, s.asPublished = n, noted.qos, noted.firstID, noted.id, noted.asPublished
 		s.setNoLocal(noted.noLocal)
 	}
 	for _, s := range all {
 		filter, split := strings.CutSuffix(s.filter, splitSuffix)
 		if split && byFilter[filter] == nil {
 			whole := c.newSubscription(filter, s.qos)
-			whole.wanted, whole.noLocal = s.wanted, s.noLocal
+			whole.currentQoS, whole.noLocal = s.currentQoS, s.noLocal
 			all, byFilter[filter] = append(all, whole), whole
 		}
 	}
@@ -113,12 +113,12 @@ func (c *conversation) recall(all []*subscription, notes []string) []*subscripti
 		}
 	}
 	for _, n := range notes {
-		filter, ok := strings.CutPrefix(n, owed)
+		filter, ok := strings.CutPrefix(n, pendingRetainedNote)
 		if !ok {
 			continue
 		}
 		if s := byFilter[filter]; s != nil {
-			s.beginning, s.owing.noted = true, true
+			s.starting, s.pendingRetained.stored = true, true
 		} else {
 			c.bc.Forget(c.clientID, []string{n}, nil)
 		}

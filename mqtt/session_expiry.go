@@ -20,13 +20,13 @@ import (
 
 // Notes about the end of a session.
 const (
-	left  = "left " // when its client has gone, and for how many seconds the session lasts
-	lasts = "for "  // for how many seconds it lasts
+	disconnectedNote = "left " // when its client has gone, and for how many seconds the session lasts
+	lifetimeNote     = "for "  // for how many seconds it lasts
 )
 
 const (
-	lookPeriod = time.Minute // between two looks for sessions that have expired
-	maxLeft    = 100_000     // exchanges of QoS 2 that are remembered for clients that are away, and sessions without a subscription
+	defaultSweepPeriod = time.Minute // between two looks for sessions that have expired
+	maxOfflineNotes    = 100_000     // exchanges of QoS 2 that are remembered for clients that are away, and sessions without a subscription
 )
 
 // A Keeper is a broker that remembers sessions.
@@ -42,13 +42,13 @@ type Keeper interface {
 
 // ExpireSessions deletes sessions that have expired and whose clients do not come back, until ctx ends.
 func ExpireSessions(ctx context.Context, b Keeper, o Options) {
-	t := time.NewTicker(cmp.Or(o.SweepPeriod, lookPeriod))
+	t := time.NewTicker(cmp.Or(o.SweepPeriod, defaultSweepPeriod))
 	defer t.Stop()
 	s := newSweeper(b, o)
 	for {
 		select {
 		case <-t.C:
-			s.look(ctx)
+			s.sweep(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -57,19 +57,19 @@ func ExpireSessions(ctx context.Context, b Keeper, o Options) {
 
 // A sweeper looks for what clients have left behind.
 type sweeper struct {
-	b    Keeper
-	o    Options
-	most int
-	away map[string]int64 // since when clients and groups are seen to be away, in milliseconds since 1970
+	b            Keeper
+	o            Options
+	limit        int
+	offlineSince map[string]int64 // since when clients and groups are seen to be away, in milliseconds since 1970
 }
 
 func newSweeper(b Keeper, o Options) *sweeper {
-	return &sweeper{b: b, o: o.withDefaults(), most: maxLeft, away: map[string]int64{}}
+	return &sweeper{b: b, o: o.withDefaults(), limit: maxOfflineNotes, offlineSince: map[string]int64{}}
 }
 
 // look ends sessions that have expired, and bounds what the others have begun.
-func (s *sweeper) look(ctx context.Context) {
-	now, all, away, came := s.o.Now().UnixMilli(), s.b.Noted(""), map[string]int64{}, s.b.Came()
+func (s *sweeper) sweep(ctx context.Context) {
+	now, all, offline, reconnected := s.o.Now().UnixMilli(), s.b.Noted(""), map[string]int64{}, s.b.Came()
 	for owner, notes := range all {
 		if ctx.Err() != nil {
 			return
@@ -77,36 +77,36 @@ func (s *sweeper) look(ctx context.Context) {
 		if s.b.HasClient(owner) {
 			continue
 		}
-		since, ok := s.away[owner]
-		if !ok || came[owner] {
-			since = now
+		offlineSince, ok := s.offlineSince[owner]
+		if !ok || reconnected[owner] {
+			offlineSince = now
 		}
 		switch {
-		case strings.HasPrefix(owner, share):
-			if !deserted(notes) || now-since >= desertion.Milliseconds() && s.disband(ctx, owner) {
+		case strings.HasPrefix(owner, sharePrefix):
+			if !noPersistentMembers(notes) || now-offlineSince >= sharedGracePeriod.Milliseconds() && s.deleteShared(ctx, owner) {
 				continue
 			}
-		case s.o.Abandoned > 0 && now >= since+s.o.Abandoned.Milliseconds():
-			asClient(ctx, s.b, s.o, owner, asBroker, (*conversation).leave)
+		case s.o.Abandoned > 0 && now >= offlineSince+s.o.Abandoned.Milliseconds():
+			asClient(ctx, s.b, s.o, owner, asBroker, (*connection).detachSession)
 			continue
-		case now >= s.end(since, notes):
-			asClient(ctx, s.b, s.o, owner, asOwner, (*conversation).leave)
+		case now >= s.expiryTime(offlineSince, notes):
+			asClient(ctx, s.b, s.o, owner, asOwner, (*connection).detachSession)
 			continue
 		}
-		away[owner] = since
+		offline[owner] = offlineSince
 	}
-	s.away = away
-	s.bound(ctx, all, unfinished, "Exchanges of QoS 2 were forgotten that MQTT clients have begun and not finished: if they come back, messages may come twice")
-	s.bound(ctx, all, idle, "MQTT sessions without a subscription were forgotten: if their clients come back, they may not send again what was not acknowledged")
+	s.offlineSince = offline
+	s.evict(ctx, all, exchangeNotes, "Exchanges of QoS 2 were forgotten that MQTT clients have begun and not finished: if they come back, messages may come twice")
+	s.evict(ctx, all, emptySessionNotes, "MQTT sessions without a subscription were forgotten: if their clients come back, they may not send again what was not acknowledged")
 }
 
 // end returns when a session expires whose client is away.
-func (s *sweeper) end(since int64, notes []string) int64 {
+func (s *sweeper) expiryTime(since int64, notes []string) int64 {
 	end, from := expiryOf(notes)
 	if len(from) == 0 { // the master has gone before its client
-		if n := lifetime(notes); n != "" {
+		if n := findLifetimeNote(notes); n != "" {
 			var seconds int64
-			if _, err := fmt.Sscanf(n, lasts+"%d", &seconds); err == nil {
+			if _, err := fmt.Sscanf(n, lifetimeNote+"%d", &seconds); err == nil {
 				end = since + seconds*1000
 			}
 		}
@@ -115,8 +115,8 @@ func (s *sweeper) end(since int64, notes []string) int64 {
 }
 
 // lifetime returns the note that says how long a session lasts, "" if there is none.
-func lifetime(notes []string) string {
-	i := slices.IndexFunc(notes, func(n string) bool { return strings.HasPrefix(n, lasts) })
+func findLifetimeNote(notes []string) string {
+	i := slices.IndexFunc(notes, func(n string) bool { return strings.HasPrefix(n, lifetimeNote) })
 	if i < 0 {
 		return ""
 	}
@@ -124,7 +124,7 @@ func lifetime(notes []string) string {
 }
 
 // unfinished returns the notes of exchanges of QoS 2.
-func unfinished(notes []string) (all []string) {
+func exchangeNotes(notes []string) (all []string) {
 	for _, n := range notes {
 		if strings.HasPrefix(n, receivedNote) || strings.HasPrefix(n, sentNote) {
 			all = append(all, n)
@@ -134,9 +134,9 @@ func unfinished(notes []string) (all []string) {
 }
 
 // idle returns the notes of a session that has nothing.
-func idle(notes []string) []string {
+func emptySessionNotes(notes []string) []string {
 	if slices.ContainsFunc(notes, func(n string) bool {
-		return !strings.HasPrefix(n, lasts) && !strings.HasPrefix(n, left) && !broker.IsOwnerNote(n)
+		return !strings.HasPrefix(n, lifetimeNote) && !strings.HasPrefix(n, disconnectedNote) && !broker.IsOwnerNote(n)
 	}) {
 		return nil
 	}
@@ -148,25 +148,27 @@ func idle(notes []string) []string {
 func noteWeight(client string, notes []string) int { return len(notes) * (1 + len(client)/256) }
 
 // bound forgets notes of one kind of the clients that are away for longest, if there are too many.
-func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(notes []string) []string, warning string) {
+func (s *sweeper) evict(ctx context.Context, all map[string][]string, kind func(notes []string) []string, warning string) {
 	n, clients := 0, []string(nil)
-	for client := range s.away {
+	for client := range s.offlineSince {
 		if u := noteWeight(client, kind(all[client])); u > 0 {
 			n += u
 			clients = append(clients, client)
 		}
 	}
-	if n <= s.most {
+	if n <= s.limit {
 		return
 	}
-	slices.SortFunc(clients, func(a, b string) int { return cmp.Or(cmp.Compare(s.away[a], s.away[b]), cmp.Compare(a, b)) })
+	slices.SortFunc(clients, func(a, b string) int {
+		return cmp.Or(cmp.Compare(s.offlineSince[a], s.offlineSince[b]), cmp.Compare(a, b))
+	})
 	forgotten, sessions := 0, 0
 	for _, client := range clients {
-		if n <= s.most*9/10 {
+		if n <= s.limit*9/10 {
 			break
 		}
 		notes := kind(all[client])
-		asClient(ctx, s.b, s.o, client, asOwner, func(c *conversation) {
+		asClient(ctx, s.b, s.o, client, asOwner, func(c *connection) {
 			c.wait(func(done func(error)) error {
 				c.bc.Forget(client, notes, done)
 				return nil
@@ -176,7 +178,7 @@ func (s *sweeper) bound(ctx context.Context, all map[string][]string, kind func(
 		forgotten += len(notes)
 		sessions++
 	}
-	s.o.Logger.Warn(warning, "forgotten", forgotten, "sessions", sessions, "limit", s.most)
+	s.o.Logger.Warn(warning, "forgotten", forgotten, "sessions", sessions, "limit", s.limit)
 }
 
 // An authority says whose permissions apply to work on a session whose client is not connected.
@@ -188,11 +190,11 @@ const (
 )
 
 // asClient does something in the name of a client that is away. One that is there again is left alone.
-func asClient(ctx context.Context, b Broker, o Options, client string, as authority, do func(*conversation)) {
+func asClient(ctx context.Context, b Broker, o Options, client string, as authority, do func(*connection)) {
 	conn, other := net.Pipe()
 	defer other.Close()
-	c := newConversation(ctx, conn, b, o)
-	c.version, c.clientID, c.names.virtual = wire.V5, client, true
+	c := newConnection(ctx, conn, b, o)
+	c.version, c.clientID, c.strategy.virtual = wire.V5, client, true
 	bc, err := b.Connect(broker.ConnInfo{ID: c.id, Protocol: "mqtt+5", ClientID: client, Trusted: as == asBroker, AsOwner: as == asOwner}, c)
 	if err != nil {
 		return
@@ -211,10 +213,10 @@ func expiryOf(notes []string) (end int64, from []string) {
 	end = math.MaxInt64
 	for _, n := range notes {
 		var at, expiry int64
-		if !strings.HasPrefix(n, left) {
+		if !strings.HasPrefix(n, disconnectedNote) {
 			continue
 		}
-		if _, err := fmt.Sscanf(n, left+"%d %d", &at, &expiry); err == nil && at >= last {
+		if _, err := fmt.Sscanf(n, disconnectedNote+"%d %d", &at, &expiry); err == nil && at >= last {
 			last, end = at, at+expiry*1000
 		}
 		from = append(from, n)
@@ -223,10 +225,10 @@ func expiryOf(notes []string) (end int64, from []string) {
 }
 
 // noteLifetime notes how long the session lasts if the master goes before its client does, and returns the other notes.
-func (c *conversation) noteLifetime(notes []string) []string {
-	old, now := lifetime(notes), ""
-	if c.lasting || old != "" && !c.fresh {
-		now = fmt.Sprint(lasts, c.expiry)
+func (c *connection) storeLifetime(notes []string) []string {
+	old, now := findLifetimeNote(notes), ""
+	if c.persistent || old != "" && !c.cleanStart {
+		now = fmt.Sprint(lifetimeNote, c.expiry)
 	}
 	if old != now && old != "" {
 		c.bc.Forget(c.clientID, []string{old}, nil)

@@ -4,7 +4,7 @@ import "strings"
 
 // admitSession returns an error if the user may not use the client's session, or if the session would exceed
 // a limit. It changes nothing in the session. The caller calls release after it has resumed the session.
-func (c *conversation) admitSession() (release func(), err error) {
+func (c *connection) admitSession() (release func(), err error) {
 	if err := c.mayUseSession(); err != nil {
 		return nil, err
 	}
@@ -12,9 +12,9 @@ func (c *conversation) admitSession() (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.lasting && len(notes) == 0 {
+	if c.persistent && len(notes) == 0 {
 		// A session that an earlier version stored may have subscriptions and no notes.
-		if err := c.bc.MayStoreSession(); err != nil && len(c.remembered()) == 0 {
+		if err := c.bc.MayStoreSession(); err != nil && len(c.sessionSubscriptions()) == 0 {
 			return nil, err
 		}
 	}
@@ -23,12 +23,12 @@ func (c *conversation) admitSession() (release func(), err error) {
 
 // uncountedSubscriptions returns how many subscriptions the session will resume that do not count for its
 // user while the client is offline. Those are all but its own durable subscriptions.
-func (c *conversation) uncountedSubscriptions(notes []string) (n int) {
-	if end, _ := expiryOf(notes); c.fresh || c.opt.Now().UnixMilli() >= end {
+func (c *connection) uncountedSubscriptions(notes []string) (n int) {
+	if end, _ := expiryOf(notes); c.cleanStart || c.opt.Now().UnixMilli() >= end {
 		return 0
 	}
 	stored := map[string]bool{}
-	for _, s := range append(c.remembered(), c.memberships(notes)...) {
+	for _, s := range append(c.sessionSubscriptions(), c.memberships(notes)...) {
 		if stored[s.filter] = true; s.durable == "" || s.group != "" {
 			n++
 		}
@@ -43,15 +43,15 @@ func (c *conversation) uncountedSubscriptions(notes []string) (n int) {
 
 // notedFilter returns the topic filter in the note of a subscription. ok is false for another note.
 func notedFilter(note string) (filter string, ok bool) {
-	if f := strings.SplitN(note, " ", 7); strings.HasPrefix(note, about) && len(f) == 7 {
+	if f := strings.SplitN(note, " ", 7); strings.HasPrefix(note, subscriptionNote) && len(f) == 7 {
 		return f[6], true
 	}
 	return "", false
 }
 
 // mayStore returns an error if a new subscription would exceed a limit on stored sessions.
-func (c *conversation) mayStore(s *subscription) error {
-	if !c.lasting {
+func (c *connection) mayStore(s *subscription) error {
+	if !c.persistent {
 		return nil
 	}
 	if err := c.bc.MayStoreSession(); err != nil || c.note(s) == "" {

@@ -12,7 +12,7 @@ import (
 
 // mayUseSession returns an error if the user may not resume, replace or change the client's stored
 // session. A session that an earlier version stored has no owner, so every user is another user.
-func (c *conversation) mayUseSession() error {
+func (c *connection) mayUseSession() error {
 	if c.bc.OwnsSession(nil) { // the broker has no logins
 		return nil
 	}
@@ -29,35 +29,35 @@ func (c *conversation) mayUseSession() error {
 }
 
 // sessionSources returns the destinations that another user must be able to read.
-func (c *conversation) sessionSources(notes []string) (all []place) {
+func (c *connection) sessionSources(notes []string) (all []target) {
 	stored := map[string]bool{}
 	// The session may have been created through a connector with the other subscription strategy.
-	for _, s := range append(c.storedSubscriptions(c.names.virtual || len(notes) > 0), c.memberships(notes)...) {
-		all, stored[s.filter] = append(all, s.place), true
+	for _, s := range append(c.storedSubscriptions(c.strategy.virtual || len(notes) > 0), c.memberships(notes)...) {
+		all, stored[s.filter] = append(all, s.target), true
 	}
 	for _, n := range notes {
 		if filter, ok := notedFilter(n); ok && !stored[filter] {
-			all = append(all, place{from: c.names.topic(filter)})
+			all = append(all, target{from: c.strategy.topic(filter)})
 		}
 	}
 	if topic, ok := c.delayedWillTopic(); ok {
-		all = append(all, place{from: topic})
+		all = append(all, target{from: topic})
 	}
-	if len(all) == 0 && len(unfinished(notes)) > 0 && slices.ContainsFunc(notes, broker.IsOwnerNote) {
+	if len(all) == 0 && len(exchangeNotes(notes)) > 0 && slices.ContainsFunc(notes, broker.IsOwnerNote) {
 		// The topics of unfinished QoS 2 exchanges are not stored.
-		all = append(all, place{from: message.Destination{Kind: message.Topic, Name: ">"}})
+		all = append(all, target{from: message.Destination{Kind: message.Topic, Name: ">"}})
 	}
 	return all
 }
 
 // noteOwner stores the user as the owner of the session, and removes the notes of earlier owners.
 // If the session is not stored, it only removes them.
-func (c *conversation) noteOwner(earlier []string, stored bool) error {
+func (c *connection) storeOwner(earlier []string, stored bool) error {
 	own := ""
 	if stored {
 		own = c.bc.OwnerNote()
 	}
-	if own != "" && (c.fresh || !slices.Contains(earlier, own)) {
+	if own != "" && (c.cleanStart || !slices.Contains(earlier, own)) {
 		if err := c.bc.Note(c.clientID, own, nil); err != nil {
 			return err
 		}

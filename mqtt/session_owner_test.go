@@ -60,11 +60,11 @@ func cleanStart(c *wire.Connect) { c.Clean = true }
 // visit connects as "till", subscribes, and disconnects.
 func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...string) *wire.Connack {
 	g.t.Helper()
-	p, ack := login(g.t, g.address, "till", five(expiry), asUser(user))
+	p, ack := login(g.t, g.address, "till", mqtt5(expiry), asUser(user))
 	if len(filters) > 0 && p.subscribe(qos, filters...)[0] != wire.Code(qos) {
 		g.t.Fatalf("%s cannot subscribe to %v", user, filters)
 	}
-	p.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	p.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	p.wantEnd()
 	return ack
 }
@@ -72,13 +72,13 @@ func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...str
 // refuses checks that a user cannot connect as "till" in any way.
 func (g *guardedNode) refuses(user string) {
 	g.t.Helper()
-	for i, ways := range [][]func(*wire.Connect){{cleanStart}, {lasting}, {five(0)}, {five(1)}, {five(1), cleanStart}} {
+	for i, ways := range [][]func(*wire.Connect){{cleanStart}, {keepSession}, {mqtt5(0)}, {mqtt5(1)}, {mqtt5(1), cleanStart}} {
 		c := &wire.Connect{Version: wire.V311, ClientID: "till"}
 		for _, change := range append(ways, asUser(user)) {
 			change(c)
 		}
 		p := dial(g.t, g.address, c.Version)
-		p.say(c)
+		p.send(c)
 		if code := want[*wire.Connack](p).Code; code != wire.NotAuthorized && code != wire.RefusedAuthorized {
 			g.t.Fatalf("CONNECT %d of %s: code %s, want not authorized", i, user, code)
 		}
@@ -117,9 +117,9 @@ func TestSessionOwner(t *testing.T) {
 			g := serveGuarded(t, c.options)
 			g.visit("ann", 7200, c.qos, c.filter)
 			if c.ownerless { // as an earlier version stores it
-				asClient(t.Context(), g.Broker, Options{}.withDefaults(), "", asBroker, func(c *conversation) {
+				asClient(t.Context(), g.Broker, Options{}.withDefaults(), "", asBroker, func(c *connection) {
 					owners, _ := splitOwners(g.Broker.Noted("")["till"])
-					_ = c.outcome(func(done func(error)) { c.bc.Forget("till", owners, done) })
+					_ = c.awaitResult(func(done func(error)) { c.bc.Forget("till", owners, done) })
 				})
 			}
 			sender, _ := login(t, g.address, "sender", asUser("root"))
@@ -127,8 +127,8 @@ func TestSessionOwner(t *testing.T) {
 			g.refuses("eve")
 			g.failover()
 			g.refuses("eve")
-			after(t, g.Broker, c.options, time.Hour)
-			device, ack := login(t, g.address, "till", five(7200), asUser("ann"))
+			sweepAfter(t, g.Broker, c.options, time.Hour)
+			device, ack := login(t, g.address, "till", mqtt5(7200), asUser("ann"))
 			if !ack.Present {
 				t.Fatal("the session has ended")
 			}
@@ -162,13 +162,13 @@ func TestExpiryHasCurrentPermissions(t *testing.T) {
 			g.visit("ann", 60, 1, "sales/x")
 			g.failover()
 			g.setGroupsOfAnn(groups)
-			after(t, g.Broker, o, time.Hour)
+			sweepAfter(t, g.Broker, o, time.Hour)
 			if got := g.stored(); got != kept {
 				t.Errorf("virtual topics %t, groups %q: %d subscriptions are kept, want %d", o.VirtualTopics, groups, got, kept)
 			}
 			o := o
 			o.Abandoned = time.Minute
-			if after(t, g.Broker, o, time.Hour); g.stored() != 0 {
+			if sweepAfter(t, g.Broker, o, time.Hour); g.stored() != 0 {
 				t.Errorf("virtual topics %t, groups %q: offlineDurableSubscriberTimeout does not delete the session", o.VirtualTopics, groups)
 			}
 		}
@@ -181,10 +181,10 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 		g := serveGuarded(t, Options{})
 		watcher, _ := login(t, g.address, "watcher", asUser("root"))
 		watcher.subscribe(1, "sales/#")
-		device, _ := login(t, g.address, "till", five(7200), asUser("ann"), func(c *wire.Connect) {
+		device, _ := login(t, g.address, "till", mqtt5(7200), asUser("ann"), func(c *wire.Connect) {
 			c.Will = &wire.Publish{Topic: "sales/will", QoS: 1, Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
 		})
-		device.say(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // with the will
+		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // with the will
 		device.wantEnd()
 		g.refuses("eve") // who would cancel the will, or publish it early
 		g.setGroupsOfAnn(groups)
@@ -226,18 +226,18 @@ func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 // TestSharedSubscriptionNotes: a refused member and a client id cannot change the notes of a shared subscription.
 func TestSharedSubscriptionNotes(t *testing.T) {
 	g := serveGuarded(t, Options{})
-	eve, _ := login(t, g.address, "eve", five(0), asUser("eve"))
+	eve, _ := login(t, g.address, "eve", mqtt5(0), asUser("eve"))
 	if code := eve.subscribe(1, "$share/g/sales/#")[0]; code != wire.NotAuthorized {
 		t.Fatalf("SUBACK %s", code)
 	}
-	eve.settled()
+	eve.sync()
 	if notes := g.Broker.Noted(""); len(notes) > 0 {
 		t.Errorf("a refused subscription left notes: %q", notes)
 	}
 	c := &wire.Connect{Version: wire.V311, ClientID: "$share/g/sales/#", Clean: true}
 	asUser("eve")(c)
 	p := dial(t, g.address, c.Version)
-	p.say(c)
+	p.send(c)
 	if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {
 		t.Errorf("a client id that names a shared subscription: code %s", code)
 	}

@@ -26,60 +26,60 @@ func TestPublishAndSubscribe(t *testing.T) {
 	sub.receive("a/x", "1")
 	pub.publish("b", "2")
 	sub.receive("b", "2")
-	pub.say(&wire.Publish{Topic: "b/c/d", Payload: []byte("3")})
+	pub.send(&wire.Publish{Topic: "b/c/d", Payload: []byte("3")})
 	if m := sub.receive("b/c/d", "3"); m.QoS != 0 {
 		t.Errorf("a message of QoS 0 came with %d", m.QoS)
 	}
-	sub.say(&wire.Ping{Kind: wire.TypePingreq})
+	sub.send(&wire.Ping{Kind: wire.TypePingreq})
 	if want[*wire.Ping](sub).Kind != wire.TypePingresp {
 		t.Error("no PINGRESP")
 	}
 }
 
-// TestLastingSession: what comes while the client is away waits for it, also while the master changes.
-func TestLastingSession(t *testing.T) {
+// TestPersistentSession: what comes while the client is away waits for it, also while the master changes.
+func TestPersistentSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, ack := login(t, address, "device", lasting)
+	sub, ack := login(t, address, "device", keepSession)
 	if ack.Present {
 		t.Error("a new session is said to be an old one")
 	}
 	sub.subscribe(1, "a/#")
-	sub.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	sub.wantEnd()
 	pub, _ := login(t, address, "p")
 	pub.publish("a/1", "one")
 	n.Failover()
 	pub, _ = login(t, address, "p")
 	pub.publish("a/2", "two")
-	sub, ack = login(t, address, "device", lasting)
+	sub, ack = login(t, address, "device", keepSession)
 	if !ack.Present {
 		t.Error("the session is not said to go on")
 	}
 	sub.receive("a/1", "one")
 	sub.receive("a/2", "two")
-	sub.settled()
+	sub.sync()
 	sub, _ = login(t, address, "device") // a clean session ends it
-	sub.settled()
-	if _, ack = login(t, address, "device", lasting); ack.Present {
+	sub.sync()
+	if _, ack = login(t, address, "device", keepSession); ack.Present {
 		t.Error("a clean session has left the old one")
 	}
 }
 
-// TestPassingSubscription: subscriptions with QoS 0 of a lasting session go on, since the client hears that the session does.
-func TestPassingSubscription(t *testing.T) {
+// TestQoS0SubscriptionPersists: subscriptions with QoS 0 of a lasting session go on, since the client hears that the session does.
+func TestQoS0SubscriptionPersists(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	for _, change := range []func(*wire.Connect){lasting, five(60)} {
+	for _, change := range []func(*wire.Connect){keepSession, mqtt5(60)} {
 		sub, _ := login(t, address, "device", change)
 		sub.subscribe(0, "t", "dropped")
-		sub.say(&wire.Unsubscribe{ID: 2, Filters: []string{"dropped"}})
+		sub.send(&wire.Unsubscribe{ID: 2, Filters: []string{"dropped"}})
 		want[*wire.Suback](sub)
-		sub.settled()
+		sub.sync()
 		n.Failover()
 		sub, ack := login(t, address, "device", change)
 		if !ack.Present {
 			t.Error("the session is not said to go on")
 		}
-		sub.settled()
+		sub.sync()
 		pub, _ := login(t, address, "pub")
 		pub.publish("dropped", "nobody")
 		pub.publish("t", "x")
@@ -96,7 +96,7 @@ func TestWill(t *testing.T) {
 		return func(c *wire.Connect) { c.Will = &wire.Publish{Topic: topic, QoS: 1, Payload: []byte("gone")} }
 	}
 	orderly, _ := login(t, address, "orderly", will("wills/orderly"))
-	orderly.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	orderly.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	orderly.wantEnd()
 	cut, _ := login(t, address, "cut", will("wills/cut"))
 	cut.Close()
@@ -106,8 +106,8 @@ func TestWill(t *testing.T) {
 	silent.wantEnd()
 }
 
-// TestWillBeforeReturn: what a client says when it is back comes after the will of its earlier connection.
-func TestWillBeforeReturn(t *testing.T) {
+// TestWillPrecedesReconnect: what a client says when it is back comes after the will of its earlier connection.
+func TestWillPrecedesReconnect(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
 	sub.subscribe(1, "status")
@@ -125,11 +125,11 @@ func TestWillBeforeReturn(t *testing.T) {
 	third.publish("status", "online again")
 	sub.receive("status", "offline")
 	sub.receive("status", "online again")
-	sub.settled()
+	sub.sync()
 }
 
-// TestServerEnds: no will is published when it is the server that goes: the client connects to the next master.
-func TestServerEnds(t *testing.T) {
+// TestNoWillOnServerShutdown: no will is published when it is the server that goes: the client connects to the next master.
+func TestNoWillOnServerShutdown(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
 	sub.subscribe(1, "wills/#")
@@ -142,7 +142,7 @@ func TestServerEnds(t *testing.T) {
 	login(t, ending, "device", func(c *wire.Connect) { c.Will = &wire.Publish{Topic: "wills/device", QoS: 1, Payload: []byte("gone")} })
 	cancel()
 	<-served
-	sub.settled()
+	sub.sync()
 }
 
 // TestSameClient: the newer connection wins, as ActiveMQ has it for MQTT [MQTT-3.1.4-2].
@@ -151,13 +151,13 @@ func TestSameClient(t *testing.T) {
 	first, _ := login(t, address, "twin")
 	second, _ := login(t, address, "twin")
 	first.wantEnd()
-	second.settled()
+	second.sync()
 }
 
 // TestRefused has what ends a connection.
 func TestRefused(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
-	for name, say := range map[string][]wire.Packet{
+	for name, packets := range map[string][]wire.Packet{
 		"no login":             {&wire.Ping{Kind: wire.TypePingreq}},
 		"two logins":           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Connect{Version: wire.V311, Clean: true}},
 		"a wildcard":           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Publish{Topic: "a/#"}},
@@ -167,8 +167,8 @@ func TestRefused(t *testing.T) {
 		"a packet of a server": {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Ping{Kind: wire.TypePingresp}},
 	} {
 		p := dial(t, address, wire.V311)
-		p.say(say...)
-		_ = p.SetReadDeadline(time.Now().Add(patience))
+		p.send(packets...)
+		_ = p.SetReadDeadline(time.Now().Add(testTimeout))
 		var err error
 		for err == nil { // there may be a CONNACK
 			_, err = p.r.Read()
@@ -181,75 +181,75 @@ func TestRefused(t *testing.T) {
 
 // introduced waits until the server has sent the retained messages of earlier subscriptions, and the log has what came of them. There is
 // one on "last".
-func (p *peer) introduced() {
+func (p *peer) awaitRetained() {
 	p.t.Helper()
 	p.subscribe(0, "last") // whose turn comes then
 	p.receive("last", "x")
-	p.settled()
+	p.sync()
 }
 
-// TestUnreadRetained: a lasting client gets a retained message again that it has not acknowledged, from the next master too, and
+// TestUnacknowledgedRetained: a lasting client gets a retained message again that it has not acknowledged, from the next master too, and
 // then no more.
-func TestUnreadRetained(t *testing.T) {
+func TestUnacknowledgedRetained(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		n, address := serve(t, broker.Config{}, Options{})
 		pub, _ := login(t, address, "pub")
-		pub.say(&wire.Publish{Topic: "state/door", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
+		pub.send(&wire.Publish{Topic: "state/door", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
 		pub.wantAck(wire.TypePubrec)
-		pub.say(&wire.Publish{Topic: "last", QoS: 1, ID: 2, Retain: true, Payload: []byte("x")})
+		pub.send(&wire.Publish{Topic: "last", QoS: 1, ID: 2, Retain: true, Payload: []byte("x")})
 		pub.wantAck(wire.TypePuback)
-		sub, _ := login(t, address, "sub", lasting)
+		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(qos, "state/#")
 		want[*wire.Publish](sub) // and no answer
 		n.Failover()
-		sub, _ = login(t, address, "sub", lasting)
+		sub, _ = login(t, address, "sub", keepSession)
 		m := want[*wire.Publish](sub)
 		if m.Topic != "state/door" || !m.Retain || m.QoS != qos {
 			t.Fatalf("%+v", m)
 		}
 		if qos == 1 {
-			sub.say(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
+			sub.send(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
 		} else {
-			sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: m.ID})
+			sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: m.ID})
 			sub.wantAck(wire.TypePubrel)
-			sub.say(&wire.Ack{Kind: wire.TypePubcomp, ID: m.ID})
+			sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: m.ID})
 		}
-		sub.introduced()
+		sub.awaitRetained()
 		n.Failover()
-		sub, _ = login(t, address, "sub", lasting)
-		sub.settled()
+		sub, _ = login(t, address, "sub", keepSession)
+		sub.sync()
 	}
 }
 
-// TestHalfRetained: a client that has a retained message, and may not have heard that we know, hears it from the next master. It takes no
+// TestRetainedReleaseIsRepeated: a client that has a retained message, and may not have heard that we know, hears it from the next master. It takes no
 // other message with that identifier before.
-func TestHalfRetained(t *testing.T) {
+func TestRetainedReleaseIsRepeated(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
-	pub.say(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
+	pub.send(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
 	pub.wantAck(wire.TypePubrec)
-	pub.say(&wire.Publish{Topic: "last", QoS: 1, ID: 2, Retain: true, Payload: []byte("x")})
+	pub.send(&wire.Publish{Topic: "last", QoS: 1, ID: 2, Retain: true, Payload: []byte("x")})
 	pub.wantAck(wire.TypePuback)
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "state")
 	id := want[*wire.Publish](sub).ID
-	sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: id})
+	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id})
 	sub.wantAck(wire.TypePubrel)
-	sub.introduced()
+	sub.awaitRetained()
 	n.Failover()
-	sub, _ = login(t, address, "sub", lasting)
+	sub, _ = login(t, address, "sub", keepSession)
 	if released := sub.wantAck(wire.TypePubrel); released != id {
 		t.Errorf("PUBREL for %d, want %d", released, id)
 	}
-	sub.say(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
-	sub.settled()
+	sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
+	sub.sync()
 	n.Failover()
-	sub, _ = login(t, address, "sub", lasting)
-	sub.settled()
+	sub, _ = login(t, address, "sub", keepSession)
+	sub.sync()
 }
 
-// TestEverything: a client that reads all topics is not told of a producer for each topic that devices publish to.
-func TestEverything(t *testing.T) {
+// TestNoProducerAdvisoryPerTopic: a client that reads all topics is not told of a producer for each topic that devices publish to.
+func TestNoProducerAdvisoryPerTopic(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
 	sub, _ := login(t, address, "sub")
@@ -264,19 +264,19 @@ func TestEverything(t *testing.T) {
 	}
 }
 
-// TestSubscribedForSure: a subscription with QoS 0 of a lasting session is confirmed when the next master knows it, and one that is ended at once does not
+// TestSubackWaitsForTheLog: a subscription with QoS 0 of a lasting session is confirmed when the next master knows it, and one that is ended at once does not
 // come back.
-func TestSubscribedForSure(t *testing.T) {
+func TestSubackWaitsForTheLog(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(0, "first")
 	n.Hold(true, false)
-	sub.say(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "t"}}}, &wire.Unsubscribe{ID: 3, Filters: []string{"t"}}, &wire.Ping{Kind: wire.TypePingreq})
+	sub.send(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "t"}}}, &wire.Unsubscribe{ID: 3, Filters: []string{"t"}}, &wire.Ping{Kind: wire.TypePingreq})
 	want[*wire.Ping](sub)
 	n.Hold(false, false)
 	want[*wire.Suback](sub)
 	want[*wire.Suback](sub)
-	if notes := n.Broker.Noted(about)["sub"]; len(notes) != 1 {
+	if notes := n.Broker.Noted(subscriptionNote)["sub"]; len(notes) != 1 {
 		t.Errorf("the session has %q", notes)
 	}
 }
@@ -284,69 +284,69 @@ func TestSubscribedForSure(t *testing.T) {
 // TestRefusedSubscription: what a client is refused does not begin with its next connection.
 func TestRefusedSubscription(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{MaxConsumers: 1})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	if codes := sub.subscribe(0, "wanted", "more"); !slices.Equal(codes, []wire.Code{0, wire.SubscribeFailed}) {
 		t.Fatalf("codes %v", codes)
 	}
-	sub.settled()
-	sub, _ = login(t, address, "sub", lasting)
-	sub.settled()
+	sub.sync()
+	sub, _ = login(t, address, "sub", keepSession)
+	sub.sync()
 	pub, _ := login(t, address, "pub")
 	pub.publish("more", "nobody")
 	pub.publish("wanted", "x")
 	sub.receive("wanted", "x")
 }
 
-// TestUnreadRetainedAgain: a retained message that comes again does not have the identifier under which the client may still have it: it would be an error
+// TestResentRetainedGetsNewIdentifier: a retained message that comes again does not have the identifier under which the client may still have it: it would be an error
 // for a client, or a repetition of another message.
-func TestUnreadRetainedAgain(t *testing.T) {
+func TestResentRetainedGetsNewIdentifier(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
-	pub.say(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
+	pub.send(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
 	pub.wantAck(wire.TypePubrec)
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "state")
-	had := map[uint16]bool{}
+	seen := map[uint16]bool{}
 	for range 4 { // it is drawn by lot
-		had[want[*wire.Publish](sub).ID] = true
-		sub, _ = login(t, address, "sub", lasting)
+		seen[want[*wire.Publish](sub).ID] = true
+		sub, _ = login(t, address, "sub", keepSession)
 	}
-	if len(had) == 1 {
+	if len(seen) == 1 {
 		t.Error("the message has always the same identifier")
 	}
 }
 
-// TestChangedQuality: a client that wants its messages with another QoS than before gets all that wait for it, and keeps that QoS.
-func TestChangedQuality(t *testing.T) {
+// TestChangedQoS: a client that wants its messages with another QoS than before gets all that wait for it, and keeps that QoS.
+func TestChangedQoS(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
-	sub, _ := login(t, address, "sub", lasting)
+	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(1, "t")
-	sub.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	sub.wantEnd()
 	publish := func(payload string) {
 		pub, _ := login(t, address, "pub")
-		pub.say(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
 		pub.wantAck(wire.TypePubrec)
 	}
 	publish("1")
 	publish("2")
-	sub, _ = login(t, address, "sub", lasting)
+	sub, _ = login(t, address, "sub", keepSession)
 	first := want[*wire.Publish](sub)
 	sub.subscribe(2, "t")
-	sub.say(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
+	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
 	for _, payload := range []string{"2", "3"} {
 		m := sub.receive("t", payload)
 		if m.QoS != 2 {
 			t.Errorf("message %s came with QoS %d", payload, m.QoS)
 		}
-		sub.say(&wire.Ack{Kind: wire.TypePubrec, ID: m.ID})
+		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: m.ID})
 		sub.wantAck(wire.TypePubrel)
-		sub.say(&wire.Ack{Kind: wire.TypePubcomp, ID: m.ID})
-		sub.settled()
+		sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: m.ID})
+		sub.sync()
 		if payload == "2" {
 			n.Failover()
 			publish("3")
-			sub, _ = login(t, address, "sub", lasting)
+			sub, _ = login(t, address, "sub", keepSession)
 		}
 	}
 }

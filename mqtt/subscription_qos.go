@@ -37,7 +37,7 @@ func parseFormerQoS(note string) (f formerQoS, filter string, ok bool) {
 
 // maxQoS returns the highest QoS for the message with a number. conversation.mu is held.
 func (s *subscription) maxQoS(queue, seq uint64) byte {
-	qos, last := s.wanted, uint64(0)
+	qos, last := s.currentQoS, uint64(0)
 	for _, f := range s.former {
 		if f.queue == queue && seq <= f.last && (last == 0 || f.last < last) {
 			qos, last = f.qos, f.last
@@ -48,8 +48,8 @@ func (s *subscription) maxQoS(queue, seq uint64) byte {
 
 // changeQoS sets the QoS of a subscription's future messages. It also deletes the former values that
 // no pending message has any more.
-func (c *conversation) changeQoS(s *subscription, qos byte) error {
-	if !c.lasting || s.live() || s.group != "" || qos == s.wanted && len(s.former) == 0 {
+func (c *connection) changeQoS(s *subscription, qos byte) error {
+	if !c.persistent || s.live() || s.group != "" || qos == s.currentQoS && len(s.former) == 0 {
 		return nil
 	}
 	queue, first, last, err := s.sub.Prefetched()
@@ -58,9 +58,9 @@ func (c *conversation) changeQoS(s *subscription, qos byte) error {
 	}
 	c.forgetFormer(s, func(f formerQoS) bool { return f.queue != queue || first == 0 || f.last < first })
 	c.mu.Lock()
-	f := formerQoS{queue, max(last, s.highest), s.wanted}
+	f := formerQoS{queue, max(last, s.highestSeq), s.currentQoS}
 	needed := qos != f.qos && f.qos > 0 && f.last > 0 && !slices.ContainsFunc(s.former, func(o formerQoS) bool { return o.last >= f.last })
-	if s.wanted = qos; needed {
+	if s.currentQoS = qos; needed {
 		s.former = append(s.former, f)
 	}
 	c.mu.Unlock()
@@ -71,18 +71,18 @@ func (c *conversation) changeQoS(s *subscription, qos byte) error {
 }
 
 // forgetFormer deletes the former values of a subscription's QoS that obsolete selects.
-func (c *conversation) forgetFormer(s *subscription, obsolete func(formerQoS) bool) {
+func (c *connection) forgetFormer(s *subscription, obsolete func(formerQoS) bool) {
 	var notes []string
 	c.mu.Lock()
 	s.former = slices.DeleteFunc(s.former, func(f formerQoS) bool {
-		gone := obsolete(f)
-		if gone {
+		remove := obsolete(f)
+		if remove {
 			notes = append(notes, f.note(s.filter))
 		}
-		return gone
+		return remove
 	})
 	c.mu.Unlock()
-	if len(notes) > 0 && c.logged() == nil { // a note may be on its way into the log
+	if len(notes) > 0 && c.awaitLog() == nil { // a note may be on its way into the log
 		c.bc.Forget(c.clientID, notes, nil)
 	}
 }

@@ -18,20 +18,20 @@ type overlap struct {
 }
 
 // replace begins s and then ends old. If s is refused, old continues.
-func (c *conversation) replace(old, s *subscription) error {
+func (c *connection) replace(old, s *subscription) error {
 	c.mu.Lock()
 	s.overlap = &overlap{old: old, ids: map[string]bool{}}
 	old.overlap = s.overlap
 	c.mu.Unlock()
 	err := c.beginNew(s)
 	if broker.KindOf(err) == broker.KindResourceLimit { // the connection may not have both subscriptions
-		if err := c.forget(old); err != nil {
+		if err := c.deleteSubscription(old); err != nil {
 			return err
 		}
-		s.noted = ""
+		s.storedNote = ""
 		s.closed.Store(false)
 		c.mu.Lock()
-		s.beginning = true
+		s.starting = true
 		c.mu.Unlock()
 		if err = c.beginNew(s); broker.KindOf(err) == broker.KindResourceLimit {
 			return cmp.Or(c.restore(old), err)
@@ -45,13 +45,13 @@ func (c *conversation) replace(old, s *subscription) error {
 		return err
 	}
 	// Messages that were routed before s existed are published while the log is written.
-	if err := c.outcome(func(done func(error)) { c.bc.Forget(c.clientID, []string{old.noted}, done) }); err != nil {
+	if err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, []string{old.storedNote}, done) }); err != nil {
 		return err
 	}
 	c.deliverBacklog(old)
 	c.mu.Lock()
 	old.replaced = true
-	c.handEarly(old)
+	c.dispatchDeferred(old)
 	c.mu.Unlock()
 	old.calls.Lock()
 	old.sub.Close(nil)
@@ -60,26 +60,26 @@ func (c *conversation) replace(old, s *subscription) error {
 }
 
 // backlogPatience is how long a client may take to read the backlog of a subscription that is replaced.
-const backlogPatience = 2 * time.Second
+const backlogTimeout = 2 * time.Second
 
 // deliverBacklog waits until the broker has delivered the pending messages of a subscription.
-func (c *conversation) deliverBacklog(s *subscription) {
+func (c *connection) deliverBacklog(s *subscription) {
 	empty := make(chan struct{})
 	if s.sub.Flow(1<<20, 0, func() { close(empty) }) != nil {
 		return // the subscription has ended
 	}
-	late := time.NewTimer(backlogPatience)
-	defer late.Stop()
+	timeout := time.NewTimer(backlogTimeout)
+	defer timeout.Stop()
 	select {
 	case <-empty:
-	case <-late.C:
+	case <-timeout.C:
 	case <-c.Over:
 	}
 }
 
 // overlaps records a message of an old subscription, and skips the same message of its replacement.
 // It reports whether the message is skipped. mu is held.
-func (c *conversation) overlaps(p *parcel) bool {
+func (c *connection) overlaps(p *outbound) bool {
 	o, id := p.sub.overlap, p.message.ID
 	if p.sub == o.old {
 		o.ids[id] = true
@@ -96,11 +96,11 @@ func (c *conversation) overlaps(p *parcel) bool {
 }
 
 // restore begins a subscription again whose replacement a limit has refused.
-func (c *conversation) restore(old *subscription) error {
+func (c *connection) restore(old *subscription) error {
 	s := c.newSubscription(old.filter, old.qos)
 	s.noLocal, s.resumed = old.noLocal, true
 	c.mu.Lock()
-	s.wanted, s.id, s.asPublished = old.wanted, old.id, old.asPublished
+	s.currentQoS, s.id, s.asPublished = old.currentQoS, old.id, old.asPublished
 	c.mu.Unlock()
 	return c.beginNew(s)
 }

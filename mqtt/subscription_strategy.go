@@ -13,18 +13,18 @@ type strategy struct {
 }
 
 const (
-	virtualTopic = "VirtualTopic."
-	consumer     = "Consumer."
+	virtualTopicPrefix = "VirtualTopic."
+	consumerPrefix     = "Consumer."
 )
 
 // qualities are the names of the QoS in those of lasting subscriptions.
-var qualities = [...]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE"}
+var qosNames = [...]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE"}
 
 // topic returns where a message for a topic is sent.
 func (s strategy) topic(name string) message.Destination {
 	d := message.Destination{Kind: message.Topic, Name: brokerName(name)}
-	if s.virtual && !strings.HasPrefix(d.Name, virtualTopic) {
-		d.Name = virtualTopic + d.Name
+	if s.virtual && !strings.HasPrefix(d.Name, virtualTopicPrefix) {
+		d.Name = virtualTopicPrefix + d.Name
 	}
 	return d
 }
@@ -33,44 +33,44 @@ func (s strategy) topic(name string) message.Destination {
 func (s strategy) name(d message.Destination) string {
 	n := d.Name
 	if s.virtual {
-		if i := strings.Index(n, virtualTopic); i >= 0 && i+len(virtualTopic) < len(n) {
-			n = n[i+len(virtualTopic):]
+		if i := strings.Index(n, virtualTopicPrefix); i >= 0 && i+len(virtualTopicPrefix) < len(n) {
+			n = n[i+len(virtualTopicPrefix):]
 		}
 	}
 	return topicName(n)
 }
 
 // A place is what a subscription reads from: a topic, with a name of its own if it is a durable subscription, or a queue.
-type place struct {
+type target struct {
 	from    message.Destination
 	durable string
 	group   string // whose durable subscription it is, if that is shared; else the client's
 }
 
 // place returns where the subscription of a client to a filter reads. One that is to last has QoS 1 or 2.
-func (s strategy) place(client, filter string, qos byte, lasting bool) place {
-	lasting = lasting && qos > 0
-	own := qualities[qos] + ":" + escapeCommas(filter)
+func (s strategy) target(client, filter string, qos byte, persistent bool) target {
+	persistent = persistent && qos > 0
+	own := qosNames[qos] + ":" + escapeCommas(filter)
 	converted := brokerName(filter)
 	switch {
 	case !s.virtual:
-		p := place{from: message.Destination{Kind: message.Topic, Name: converted}}
-		if lasting {
+		p := target{from: message.Destination{Kind: message.Topic, Name: converted}}
+		if persistent {
 			p.durable = own
 		}
 		return p
-	case !lasting:
-		return place{from: s.topic(filter)}
-	case strings.HasPrefix(converted, virtualTopic):
-		return place{from: message.Destination{Kind: message.Topic, Name: converted}, durable: own}
+	case !persistent:
+		return target{from: s.topic(filter)}
+	case strings.HasPrefix(converted, virtualTopicPrefix):
+		return target{from: message.Destination{Kind: message.Topic, Name: converted}, durable: own}
 	}
-	return place{from: message.Destination{Kind: message.Queue, Name: queuesOf(client) + qualities[qos] + "." + virtualTopic + converted}}
+	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
 }
 
 // queuesOf returns how the queues begin that a client's subscriptions to virtual topics read from.
 // The client identifier must stay one element of the name, so the one dot leader U+2024 replaces a dot.
-func queuesOf(client string) string {
-	return consumer + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
+func queuePrefix(client string) string {
+	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
 }
 
 // splitSuffix ends the filter of a durable subscription that an earlier version or ActiveMQ created for
@@ -79,9 +79,9 @@ func queuesOf(client string) string {
 const splitSuffix = "\x00"
 
 // ofDurable returns what a durable subscription stands for; ok is false if it is no client's of MQTT.
-func ofDurable(name string) (filter string, qos byte, ok bool) {
-	quality, filter, _ := strings.Cut(name, ":")
-	qos, ok = qualityOf(quality)
+func parseDurableName(name string) (filter string, qos byte, ok bool) {
+	qosName, filter, _ := strings.Cut(name, ":")
+	qos, ok = parseQoSName(qosName)
 	ok = ok && checkFilter(filter) == nil
 	if strings.Contains(filter, ",") {
 		return filter + splitSuffix, qos, ok
@@ -90,21 +90,21 @@ func ofDurable(name string) (filter string, qos byte, ok bool) {
 }
 
 // ofQueue is ofDurable for a queue of a client.
-func ofQueue(client, queue string) (filter string, qos byte, ok bool) {
-	rest, ok := strings.CutPrefix(queue, queuesOf(client))
+func parseQueueName(client, queue string) (filter string, qos byte, ok bool) {
+	rest, ok := strings.CutPrefix(queue, queuePrefix(client))
 	if !ok {
 		return "", 0, false
 	}
-	quality, converted, _ := strings.Cut(rest, ".")
-	converted, ok = strings.CutPrefix(converted, virtualTopic)
-	qos, known := qualityOf(quality)
+	qosName, converted, _ := strings.Cut(rest, ".")
+	converted, ok = strings.CutPrefix(converted, virtualTopicPrefix)
+	qos, known := parseQoSName(qosName)
 	filter = filterOf(converted)
 	return filter, qos, ok && known && checkFilter(filter) == nil
 }
 
-func qualityOf(name string) (byte, bool) {
-	for i := 1; i < len(qualities); i++ {
-		if name == qualities[i] {
+func parseQoSName(name string) (byte, bool) {
+	for i := 1; i < len(qosNames); i++ {
+		if name == qosNames[i] {
 			return byte(i), true
 		}
 	}

@@ -12,7 +12,7 @@ const (
 )
 
 // input is the source of the packet reader. It shows other goroutines whether the reader waits for the client.
-type input struct{ c *conversation }
+type input struct{ c *connection }
 
 func (in input) Read(p []byte) (int, error) {
 	in.c.reads.Add(1)
@@ -22,7 +22,7 @@ func (in input) Read(p []byte) (int, error) {
 
 // Drain implements [broker.Drainer]. It counts ticks instead of measuring time, because the reader
 // cannot work either while the process is not scheduled.
-func (c *conversation) Drain(stop <-chan struct{}) (ended bool) {
+func (c *connection) Drain(stop <-chan struct{}) (ended bool) {
 	tick := time.NewTicker(drainTick)
 	defer tick.Stop()
 	last := c.reads.Load()
@@ -44,7 +44,7 @@ func (c *conversation) Drain(stop <-chan struct{}) (ended bool) {
 }
 
 // over reports whether the connection has ended.
-func (c *conversation) over() bool {
+func (c *connection) ended() bool {
 	select {
 	case <-c.Over:
 		return true

@@ -12,7 +12,7 @@ func TestReconnectAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, o := range []Options{{}, {Refuse: true}} {
 		for _, v := range versions {
-			s := newStage(t, v, o)
+			s := newFixture(t, v, o)
 			sub := s.subscriber("sub", 0, "#")
 			for range 10 {
 				p := s.client("sensor", withWill(wire.Publish{Topic: "will"}))
@@ -20,7 +20,7 @@ func TestReconnectAtOnce(t *testing.T) {
 				for _, payload := range numbers(100) {
 					packets = append(packets, &wire.Publish{Topic: "t", Payload: []byte(payload)}, &wire.Ping{Kind: wire.TypePingreq})
 				}
-				p.say(append(packets, &wire.Disconnect{Kind: wire.TypeDisconnect})...)
+				p.send(append(packets, &wire.Disconnect{Kind: wire.TypeDisconnect})...)
 				p.Close()
 			}
 			s.client("sensor").publish("t", "last")
@@ -37,12 +37,12 @@ func TestReconnectAtOnce(t *testing.T) {
 // TestEndedSessionIsNotPresent: the client ends its session, and connects again at once.
 func TestEndedSessionIsNotPresent(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V5, Options{})
+	s := newFixture(t, wire.V5, Options{})
 	for round := range byte(6) {
 		p, ack := s.connect("c", persistent)
 		s.equal("session present", ack.Present, false)
 		p.subscribe(round%2, numbers(5)...)
-		p.say(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
+		p.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
 		p.Close()
 	}
 }
@@ -51,7 +51,7 @@ func TestEndedSessionIsNotPresent(t *testing.T) {
 func TestInterruptedCleanStart(t *testing.T) {
 	t.Parallel()
 	for _, v := range versions {
-		s := newStage(t, v, Options{})
+		s := newFixture(t, v, Options{})
 		p := s.client("c", persistent)
 		p.subscribe(1, numbers(100)...)
 		p.disconnect()
@@ -59,7 +59,7 @@ func TestInterruptedCleanStart(t *testing.T) {
 		s.Failover()
 		p, ack := s.connect("c", persistent)
 		s.equal("session present", ack.Present, false)
-		p.settled()
+		p.sync()
 		s.equal("durable subscriptions", durables(s.Node, "c"), 0)
 	}
 }

@@ -16,7 +16,7 @@ func topicNamed(name string) message.Destination {
 }
 
 // post sends a persistent message as another protocol does.
-func (s *stage) post(m message.Message) {
+func (s *fixture) post(m message.Message) {
 	s.Helper()
 	m.Persistent = true
 	if _, err := s.Broker.Post(s.Context(), &m); err != nil {
@@ -26,7 +26,7 @@ func (s *stage) post(m message.Message) {
 
 func TestTextFromOtherProtocols(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V5, Options{})
+	s := newFixture(t, wire.V5, Options{})
 	sub, long := s.subscriber("sub", 1, "#", persistent), strings.Repeat("ä", 40_000)
 	s.post(message.Message{
 		Destination: topicNamed("a*b.c>\n\xff"), ReplyTo: topicNamed("r.>"), CorrelationID: long,
@@ -42,19 +42,19 @@ func TestTextFromOtherProtocols(t *testing.T) {
 
 func TestControlCharactersAreRefused(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V5, Options{})
+	s := newFixture(t, wire.V5, Options{})
 	pub := s.client("pub")
 	for _, p := range []*wire.Properties{
 		userProperties("a", "\t"), userProperties("\u009f", "a"),
 		(&wire.Properties{ContentType: "\n"}).Set(wire.ContentType), (&wire.Properties{ResponseTopic: "\uFDD0"}).Set(wire.ResponseTopic),
 	} {
-		pub.say(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Properties: p})
+		pub.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Properties: p})
 		s.equal("PUBACK", want[*wire.Ack](pub).Code, wire.ImplementationSpecific)
 		c := dial(t, s.address, s.v)
-		c.say(&wire.Connect{Version: s.v, Will: &wire.Publish{Topic: "t", Properties: p}})
+		c.send(&wire.Connect{Version: s.v, Will: &wire.Publish{Topic: "t", Properties: p}})
 		s.equal("CONNACK", want[*wire.Connack](c).Code, wire.ImplementationSpecific)
 	}
-	pub.say(&wire.Publish{Topic: "$reserved", QoS: 1, ID: 1})
+	pub.send(&wire.Publish{Topic: "$reserved", QoS: 1, ID: 1})
 	s.equal("PUBACK for a reserved topic", want[*wire.Ack](pub).Code, wire.NotAuthorized)
 }
 
@@ -73,13 +73,13 @@ func TestCommaInNames(t *testing.T) {
 	t.Parallel()
 	const topic, client = "geo/52.5,13.4", "hall/1,a.b"
 	for _, virtual := range []bool{false, true} {
-		s := newStage(t, wire.V311, Options{VirtualTopics: virtual})
+		s := newFixture(t, wire.V311, Options{VirtualTopics: virtual})
 		s.subscriber(client, 1, topic, persistent).disconnect()
 		s.send(wire.Publish{Topic: topic, QoS: 1, Retain: true}, "x")
 		s.Failover()
 		sub := s.client(client, persistent)
 		sub.receive(topic, "x")
-		sub.settled()
+		sub.sync()
 		s.subscriber("later", 1, "#").receive(topic, "x")
 	}
 }
@@ -87,7 +87,7 @@ func TestCommaInNames(t *testing.T) {
 // TestStoredSubscriptionWithComma: an earlier version has stored a filter with a comma as two topics.
 func TestStoredSubscriptionWithComma(t *testing.T) {
 	t.Parallel()
-	s := newStage(t, wire.V311, Options{})
+	s := newFixture(t, wire.V311, Options{})
 	c, err := s.Broker.Connect(broker.ConnInfo{ClientID: "sub"}, noOutlet{})
 	if err == nil {
 		_, err = c.Subscribe(broker.Spec{Destination: topicNamed("a,b"), DurableName: "AT_LEAST_ONCE:a,b"})
@@ -99,14 +99,14 @@ func TestStoredSubscriptionWithComma(t *testing.T) {
 	s.post(message.Message{Destination: topicNamed("a"), Body: []byte("old")})
 	sub := s.client("sub", persistent)
 	sub.receive("a", "old")
-	sub.settled()
+	sub.sync()
 	s.Failover()
 	s.send(wire.Publish{Topic: "a,b", QoS: 1}, "new")
 	sub = s.client("sub", persistent)
 	sub.receive("a,b", "new")
-	sub.say(&wire.Unsubscribe{ID: 1, Filters: []string{"a,b"}})
+	sub.send(&wire.Unsubscribe{ID: 1, Filters: []string{"a,b"}})
 	want[*wire.Suback](sub)
-	s.equal("durable subscriptions and notes", []int{durables(s.Node, "sub"), len(s.Broker.Noted(about))}, []int{0, 0})
+	s.equal("durable subscriptions and notes", []int{durables(s.Node, "sub"), len(s.Broker.Noted(subscriptionNote))}, []int{0, 0})
 }
 
 // FuzzText: every string becomes acceptable, and a topic that a client may publish to keeps its bytes.

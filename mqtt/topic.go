@@ -6,7 +6,7 @@ import (
 
 // names swaps the characters that mean the same in names of MQTT and of ActiveMQ, so a
 // dot of one is a slash of the other. It is its own opposite.
-var names = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
+var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
 
 // A comma separates destinations in the broker, and is an ordinary character in MQTT. So the broker
 // has the small comma U+FE50 in its place, and U+FDD0, which no MQTT topic has, for a real small comma.
@@ -25,10 +25,10 @@ func escapeCommas(name string) string {
 }
 
 // brokerName converts a topic name or a filter to a name of the broker.
-func brokerName(name string) string { return escapeCommas(names.Replace(name)) }
+func brokerName(name string) string { return escapeCommas(separatorSwapper.Replace(name)) }
 
 // filterOf is the reverse of brokerName.
-func filterOf(name string) string { return unescapeCommas(names.Replace(name)) }
+func filterOf(name string) string { return unescapeCommas(separatorSwapper.Replace(name)) }
 
 func unescapeCommas(name string) string {
 	if !strings.Contains(name, smallComma) && !strings.Contains(name, escapedSmallComma) {
@@ -39,11 +39,11 @@ func unescapeCommas(name string) string {
 
 // wildcardsAsInBroker keeps the wildcards of MQTT out of a topic name [MQTT-3.3.2-2]. The name of an
 // advisory topic has them, and other protocols allow * and > within a name.
-var wildcardsAsInBroker = strings.NewReplacer("+", "*", "#", ">")
+var wildcardReplacer = strings.NewReplacer("+", "*", "#", ">")
 
 // topicName converts a name of the broker to a topic name that every client accepts.
 func topicName(name string) string {
-	text, _ := toText(wildcardsAsInBroker.Replace(filterOf(name))) // the name of a destination is never too long
+	text, _ := toText(wildcardReplacer.Replace(filterOf(name))) // the name of a destination is never too long
 	return text
 }
 
@@ -59,11 +59,11 @@ func hidden(filter, topic string) bool {
 func checkTopic(name string) error {
 	switch {
 	case name == "":
-		return wrong(badTopic, "a PUBLISH without a topic name")
+		return protocolErrorf(badTopic, "a PUBLISH without a topic name")
 	case strings.ContainsAny(name, "+#"):
-		return wrong(badTopic, "topic %.100q: a message goes to one topic, wildcards are for subscriptions", name)
+		return protocolErrorf(badTopic, "topic %.100q: a message goes to one topic, wildcards are for subscriptions", name)
 	case !acceptable(name):
-		return wrong(badTopicText, "topic %.100q %s", name, hasControl)
+		return protocolErrorf(badTopicText, "topic %.100q %s", name, hasControl)
 	}
 	return nil
 }
@@ -71,16 +71,16 @@ func checkTopic(name string) error {
 // checkFilter tells what is wrong with a topic filter [MQTT-4.7.1].
 func checkFilter(filter string) error {
 	if filter == "" {
-		return wrong(badFilter, "an empty topic filter")
+		return protocolErrorf(badFilter, "an empty topic filter")
 	}
 	levels := strings.Split(filter, "/")
 	for i, l := range levels {
 		switch {
 		case l == "#" && i == len(levels)-1, l == "+":
 		case strings.Contains(l, "#"):
-			return wrong(badFilter, "topic filter %.100q: # stands alone, at the end", filter)
+			return protocolErrorf(badFilter, "topic filter %.100q: # stands alone, at the end", filter)
 		case strings.Contains(l, "+"):
-			return wrong(badFilter, "topic filter %.100q: + stands alone between slashes", filter)
+			return protocolErrorf(badFilter, "topic filter %.100q: + stands alone between slashes", filter)
 		}
 	}
 	return nil

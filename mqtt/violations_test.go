@@ -95,7 +95,7 @@ func TestViolations(t *testing.T) {
 			t.Run(name+"/"+v.String(), func(t *testing.T) {
 				p := dial(t, address, v)
 				if c.code != 0 {
-					p.say(&wire.Connect{Version: v, Clean: true})
+					p.send(&wire.Connect{Version: v, Clean: true})
 					want[*wire.Connack](p)
 				}
 				if _, err := p.Write(rawPacket(v, c.first, c.rest)); err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	willPatience = 5 * time.Second // of a client's next connection, for the will of the one before
-	maxDelayed   = 10_000          // wills that wait; beyond that they are published at once
+	willTimeout     = 5 * time.Second // of a client's next connection, for the will of the one before
+	maxDelayedWills = 10_000          // wills that wait; beyond that they are published at once
 )
 
 // A will is published when its client goes without a farewell. That happens once, and before the client's next connection has
@@ -26,21 +26,21 @@ type will struct {
 
 	// Guarded by wills.
 	message *message.Message // nil: it was published, or is void
-	waiting *time.Timer      // for the delay; nil: it does not wait
+	timer   *time.Timer      // for the delay; nil: it does not wait
 }
 
 // A client is one of a broker's.
-type client struct {
-	of Broker
-	id string
+type clientKey struct {
+	broker Broker
+	id     string
 }
 
 // wills has those of the process that are not done.
 var wills struct {
 	sync.Mutex
-	of      map[client]*will
-	delayed int
-	bytes   int // of the delayed ones
+	byClient map[clientKey]*will
+	delayed  int
+	bytes    int // of the delayed ones
 }
 
 // take returns the message, once.
@@ -49,9 +49,9 @@ func (w *will) take() *message.Message {
 	defer wills.Unlock()
 	m := w.message
 	w.message = nil
-	if w.waiting != nil {
-		w.waiting.Stop()
-		w.waiting = nil
+	if w.timer != nil {
+		w.timer.Stop()
+		w.timer = nil
 		wills.delayed--
 		wills.bytes -= m.Size()
 	}
@@ -66,7 +66,7 @@ func (w *will) revoke() {
 }
 
 // takeWill keeps what is to be published if the client goes without a farewell.
-func (c *conversation) takeWill(p *wire.Publish) {
+func (c *connection) setWill(p *wire.Publish) {
 	if p == nil || strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
 		return
 	}
@@ -82,46 +82,46 @@ func (c *conversation) takeWill(p *wire.Publish) {
 }
 
 // delayedWillTopic returns the topic of a delayed will that a new connection of the client would cancel.
-func (c *conversation) delayedWillTopic() (topic message.Destination, ok bool) {
+func (c *connection) delayedWillTopic() (topic message.Destination, ok bool) {
 	wills.Lock()
 	defer wills.Unlock()
-	if w := wills.of[client{c.broker, c.clientID}]; w != nil && w.delay > 0 && w.message != nil {
+	if w := wills.byClient[clientKey{c.broker, c.clientID}]; w != nil && w.delay > 0 && w.message != nil {
 		return w.message.Destination, true
 	}
 	return topic, false
 }
 
 // inherit sees to the will of the client's connection before this one, which may not have come to it yet.
-func (c *conversation) inherit() {
-	key := client{c.broker, c.clientID}
+func (c *connection) resolvePreviousWill() {
+	key := clientKey{c.broker, c.clientID}
 	wills.Lock()
-	old := wills.of[key]
-	if wills.of == nil {
-		wills.of = make(map[client]*will)
+	old := wills.byClient[key]
+	if wills.byClient == nil {
+		wills.byClient = make(map[clientKey]*will)
 	}
-	if delete(wills.of, key); c.will != nil {
-		wills.of[key] = c.will
+	if delete(wills.byClient, key); c.will != nil {
+		wills.byClient[key] = c.will
 	}
 	wills.Unlock()
 	switch {
 	case old == nil:
 		return
-	case old.delay > 0 && !c.fresh:
+	case old.delay > 0 && !c.cleanStart:
 		old.revoke() // [MQTT-3.1.3-9]
 		return
 	}
 	c.Work.Go(func() { c.publishWill(c.ctx, old) })
-	late := time.NewTimer(willPatience)
-	defer late.Stop()
+	timeout := time.NewTimer(willTimeout)
+	defer timeout.Stop()
 	select {
 	case <-old.done:
-	case <-late.C:
+	case <-timeout.C:
 	case <-c.Over:
 	}
 }
 
 // bequeath has the will of a client that has gone published, or wait for its time.
-func (c *conversation) bequeath() {
+func (c *connection) scheduleWill() {
 	w := c.will
 	if w == nil {
 		return
@@ -133,35 +133,35 @@ func (c *conversation) bequeath() {
 		w.revoke()
 	}
 	wills.Lock()
-	waits := w.delay > 0 && c.expiry > 0 && w.message != nil && c.ctx.Err() == nil &&
-		wills.delayed < maxDelayed && wills.bytes+w.message.Size() <= limits.DelayedWillBytes
-	if waits {
+	delayed := w.delay > 0 && c.expiry > 0 && w.message != nil && c.ctx.Err() == nil &&
+		wills.delayed < maxDelayedWills && wills.bytes+w.message.Size() <= limits.DelayedWillBytes
+	if delayed {
 		wills.delayed++
 		wills.bytes += w.message.Size()
-		w.waiting = time.AfterFunc(min(w.delay, time.Duration(c.expiry)*time.Second), func() { // a DISCONNECT may have changed the latter
+		w.timer = time.AfterFunc(min(w.delay, time.Duration(c.expiry)*time.Second), func() { // a DISCONNECT may have changed the latter
 			c.publishWill(context.WithoutCancel(c.ctx), w)
-			c.forgetWill()
+			c.unregisterWill()
 		})
 	}
 	wills.Unlock()
-	if !waits {
+	if !delayed {
 		c.publishWill(c.ctx, w)
-		c.forgetWill()
+		c.unregisterWill()
 	}
 }
 
-func (c *conversation) forgetWill() {
-	key := client{c.broker, c.clientID}
+func (c *connection) unregisterWill() {
+	key := clientKey{c.broker, c.clientID}
 	wills.Lock()
 	defer wills.Unlock()
-	if wills.of[key] == c.will {
-		delete(wills.of, key)
+	if wills.byClient[key] == c.will {
+		delete(wills.byClient, key)
 	}
 }
 
 // publishWill publishes a will, unless that was done. When the server ends nothing is published: the client is about to connect
 // to the next master.
-func (c *conversation) publishWill(ctx context.Context, w *will) {
+func (c *connection) publishWill(ctx context.Context, w *will) {
 	m := w.take()
 	if m == nil {
 		return
@@ -175,7 +175,7 @@ func (c *conversation) publishWill(ctx context.Context, w *will) {
 		m.Expiration += now - m.Timestamp
 	}
 	m.Timestamp = now
-	if err := w.from.SendDeferred(ctx, m); err != nil && !silent(err) {
+	if err := w.from.SendDeferred(ctx, m); err != nil && !isFailover(err) {
 		w.from.CountRefused(m)
 		c.opt.Logger.Warn("An MQTT will was not published", "client", c.clientID, "topic", m.Destination.Name, "error", err)
 	}

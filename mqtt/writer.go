@@ -20,30 +20,30 @@ const (
 
 // An item is one packet in the queue of the writer: a message, an acknowledgement, or any other.
 type item struct {
-	parcel *parcel
-	ack    wire.Type
-	id     uint16 // of ack
-	code   wire.Code
-	packet wire.Packet // nil for the last one: there is nothing to say
-	answer bool        // it may only leave under the lease
+	outbound *outbound
+	ack      wire.Type
+	id       uint16 // of ack
+	code     wire.Code
+	packet   wire.Packet // nil for the last one: there is nothing to say
+	answer   bool        // it may only leave under the lease
 }
 
 // A writer encodes what the client is told.
 type writer struct {
-	c    *conversation
-	sent []*parcel // in the buffer
+	c    *connection
+	sent []*outbound // in the buffer
 }
 
 // push queues an item.
-func (c *conversation) push(it item) {
+func (c *connection) push(it item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(it)
 }
 
 // add is push for a caller that holds conversation.mu. Messages are bounded by the broker, all else by maxAnswers.
-func (c *conversation) add(it item) {
-	if it.parcel == nil {
+func (c *connection) add(it item) {
+	if it.outbound == nil {
 		c.Owed++
 	}
 	c.Add(it)
@@ -52,15 +52,15 @@ func (c *conversation) add(it item) {
 // Encode appends a packet to the buffer.
 func (w *writer) Encode(it *item) error {
 	c := w.c
-	if p := it.parcel; p != nil && p.pinning != nil {
+	if p := it.outbound; p != nil && p.pinning != nil {
 		if pinned, err := w.awaitPin(p); !pinned {
 			c.drop(p)
 			return err
 		}
 	}
-	c.Leased = c.Leased || it.answer || it.parcel != nil || it.ack == wire.TypePubrel
-	if it.parcel != nil {
-		return w.deliver(it.parcel)
+	c.Leased = c.Leased || it.answer || it.outbound != nil || it.ack == wire.TypePubrel
+	if it.outbound != nil {
+		return w.deliver(it.outbound)
 	}
 	c.Paid++
 	switch {
@@ -80,7 +80,7 @@ func (w *writer) appendPacket(p wire.Packet) error {
 	from := len(c.Buf)
 	fits := func(p wire.Packet) bool {
 		c.Buf = p.Append(c.Buf[:from], c.version)
-		return c.largest == 0 || len(c.Buf)-from <= c.largest
+		return c.maxPacketSize == 0 || len(c.Buf)-from <= c.maxPacketSize
 	}
 	if fits(p) {
 		return nil
@@ -99,11 +99,11 @@ func (w *writer) appendPacket(p wire.Packet) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: a %s exceeds the client's Maximum Packet Size of %d bytes", wire.ErrTooLarge, p.Type(), c.largest)
+	return fmt.Errorf("%w: a %s exceeds the client's Maximum Packet Size of %d bytes", wire.ErrTooLarge, p.Type(), c.maxPacketSize)
 }
 
 // awaitPin waits until the log has recorded that a message does not expire.
-func (w *writer) awaitPin(p *parcel) (pinned bool, err error) {
+func (w *writer) awaitPin(p *outbound) (pinned bool, err error) {
 	c := w.c
 	if len(p.pinning) == 0 {
 		if err := c.Flush(); err != nil {
@@ -122,7 +122,7 @@ func (w *writer) awaitPin(p *parcel) (pinned bool, err error) {
 }
 
 // deliver writes a message, a large one from where it lies.
-func (w *writer) deliver(p *parcel) error {
+func (w *writer) deliver(p *outbound) error {
 	c := w.c
 	if p.sub.closed.Load() {
 		c.drop(p)
@@ -142,7 +142,7 @@ func (w *writer) deliver(p *parcel) error {
 		return nil
 	}
 	c.Buf = pub.AppendHead(c.Buf, c.version)
-	if len(c.Buf)-from+len(pub.Payload) > min(cmp.Or(c.largest, maxPacket), maxPacket) {
+	if len(c.Buf)-from+len(pub.Payload) > min(cmp.Or(c.maxPacketSize, maxPacket), maxPacket) {
 		c.Buf = c.Buf[:from]
 		c.tooLarge(p)
 		return nil
@@ -158,7 +158,7 @@ func (w *writer) deliver(p *parcel) error {
 
 // tooLarge passes over a message that exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]. A
 // message of a shared subscription stays pending for the other members.
-func (c *conversation) tooLarge(p *parcel) {
+func (c *connection) tooLarge(p *outbound) {
 	const cause = "the message is larger than the Maximum Packet Size of its MQTT client"
 	if p.sub.group == "" {
 		c.skip(p, broker.Outcome{Result: broker.Poisoned, Cause: cause})
@@ -171,27 +171,27 @@ func (c *conversation) tooLarge(p *parcel) {
 }
 
 // outgoing turns a message into a PUBLISH.
-func (c *conversation) outgoing(p *parcel) wire.Publish {
+func (c *connection) outgoing(p *outbound) wire.Publish {
 	from := p.message.Destination
 	if d := p.delivery; d != nil {
 		if from = d.Destination; from.Kind == message.Queue && !d.Original().IsZero() {
 			from = d.Original()
 		}
 	}
-	if from != c.last {
-		c.last, c.lastName = from, c.names.name(from)
+	if from != c.lastDestination {
+		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
 	m := portable.Portable(p.message)
-	pub := wire.Publish{Topic: c.lastName, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: payload(m)}
+	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: payload(m)}
 	if c.version >= wire.V5 {
-		pub.Properties = c.properties(p, m)
+		pub.Properties = c.exportProperties(p, m)
 	}
 	return pub
 }
 
 // asPublished reports whether a message is marked as retained because it was published so [MQTT-3.3.1-13].
-func (c *conversation) asPublished(p *parcel) bool {
-	if c.version < wire.V5 || !strings.Contains(p.message.ID, retainer) {
+func (c *connection) asPublished(p *outbound) bool {
+	if c.version < wire.V5 || !strings.Contains(p.message.ID, retainedIDMarker) {
 		return false
 	}
 	c.mu.Lock()
@@ -205,7 +205,7 @@ func (w *writer) Sent() {
 		d := p.delivery
 		if d == nil {
 			w.c.mu.Lock()
-			w.c.introduced(p)
+			w.c.releaseRetainedBytes(p)
 			w.c.mu.Unlock()
 		}
 		if p.message = nil; d == nil {

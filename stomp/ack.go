@@ -49,13 +49,13 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	cumulative := sub.mode == ackClient && f.Command == frame.Ack
 	sub.settle(d, cumulative, t)
 	s.mu.Unlock()
-	done := s.settleAck(s.expect(f, expedited))
+	done := s.ackDoneFunc(s.receiptFor(f, expedited))
 	sub.calls.Lock()
 	defer sub.calls.Unlock()
 	if f.Command == frame.Nack {
-		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Rejected}, t.of(), done)
+		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Rejected}, t.brokerTx(), done)
 	} else {
-		d.Sub.Ack(d, cumulative, t.of(), done)
+		d.Sub.Ack(d, cumulative, t.brokerTx(), done)
 	}
 	return nil
 }
@@ -64,39 +64,39 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 // the message's before [STOMP 1.2 ACK], [STOMP 1.1 ACK]. mu is held.
 func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) {
 	if s.version >= frame.V12 {
-		id, err := need(f, "id")
+		id, err := requiredHeader(f, "id")
 		sub, d := s.byAckID(id)
 		if d != nil {
 			return sub, d, nil
 		}
-		return nil, nil, unexpected(f, id, err, sub != nil || id == "" && onlyAuto(s.allSubscriptions()))
+		return nil, nil, unexpectedAck(f, id, err, sub != nil || id == "" && onlyAuto(s.allSubscriptions()))
 	}
-	id, err := need(f, "message-id")
+	id, err := requiredHeader(f, "message-id")
 	var all []*subscription
 	if name, ok := f.Get("subscription"); !ok {
 		all = s.allSubscriptions()
 	} else if all = s.mu.subs[strings.TrimSpace(name)]; all == nil {
-		return nil, nil, wrong(unknownSubscription, "There is no subscription %.200q.", name)
+		return nil, nil, protocolErrorf(unknownSubscription, "There is no subscription %.200q.", name)
 	}
 	for _, sub := range all {
 		if d := sub.byMessageID(id); d != nil {
 			return sub, d, nil
 		}
 	}
-	return nil, nil, unexpected(f, id, err, onlyAuto(all))
+	return nil, nil, unexpectedAck(f, id, err, onlyAuto(all))
 }
 
 // unexpected returns the error for an acknowledgement of what the client does not hold.
 // done says that it was acknowledged before, so that nobody else can get it. missing is the
 // error if the frame names nothing.
-func unexpected(f *frame.Frame, id string, missing error, done bool) error {
+func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	switch {
 	case done:
-		return wrong(acknowledged, "Unexpected %s received for message-id [%.200s]: it was acknowledged.", f.Command, id)
+		return protocolErrorf(alreadyAcknowledged, "Unexpected %s received for message-id [%.200s]: it was acknowledged.", f.Command, id)
 	case missing != nil:
 		return missing
 	}
-	return wrong(unknownMessage, "Unexpected %s received for message-id [%.200s]: there is no such message on this connection, or it was acknowledged.", f.Command, id)
+	return protocolErrorf(unknownMessage, "Unexpected %s received for message-id [%.200s]: there is no such message on this connection, or it was acknowledged.", f.Command, id)
 }
 
 // onlyAuto reports whether there are subscriptions, and none of them waits for ACK frames.
@@ -121,14 +121,14 @@ func (s *session) byAckID(id string) (*subscription, *broker.Delivery) {
 	if sub == nil {
 		return nil, nil
 	}
-	if i, ok := sub.at(d); ok {
+	if i, ok := sub.indexOf(d); ok {
 		return sub, sub.unacked[i].d
 	}
 	return sub, nil
 }
 
 // at returns where a delivery stands in what is to be acknowledged.
-func (sub *subscription) at(id uint64) (int, bool) {
+func (sub *subscription) indexOf(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(sub.unacked, id, func(u unacked, id uint64) int { return cmp.Compare(u.d.ID, id) })
 }
 
@@ -155,7 +155,7 @@ func (sub *subscription) byMessageID(id string) *broker.Delivery {
 // is to be acknowledged. A transaction, if it is not nil, takes them when it is
 // committed. session.mu is held.
 func (sub *subscription) settle(d *broker.Delivery, cumulative bool, t *transaction) {
-	i, ok := sub.at(d.ID)
+	i, ok := sub.indexOf(d.ID)
 	switch {
 	case !ok:
 	case t != nil:
@@ -185,10 +185,10 @@ func (sub *subscription) drop(from, to int) {
 // stage notes what a transaction acknowledges. What is before something that it has
 // acknowledged cumulatively it has as well.
 func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
-	if t.from == nil {
-		t.from = make(map[*subscription]struct{})
+	if t.subs == nil {
+		t.subs = make(map[*subscription]struct{})
 	}
-	t.from[sub] = struct{}{}
+	t.subs[sub] = struct{}{}
 	for ; i >= 0 && sub.unacked[i].tx != t; i-- {
 		if sub.unacked[i].tx == nil {
 			sub.unacked[i].tx = t

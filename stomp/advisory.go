@@ -27,34 +27,34 @@ func isAdvisory(m *message.Message) bool {
 // advisoryBody returns the body of an advisory: the command of ActiveMQ that it is about, with
 // the fields that are known here. It is nil for what happens to messages.
 func advisoryBody(m *message.Message) []byte {
-	about := advised{m}
+	adv := advisory{m}
 	var o object
-	switch event := about.text("event"); event {
+	switch event := adv.text("event"); event {
 	case "ConnectionStarted":
-		client := about.text("clientId")
+		client := adv.text("clientId")
 		if client == "" {
-			client = about.text("connectionId")
+			client = adv.text("connectionId")
 		}
 		o = object{"ConnectionInfo": object{
-			"connectionId": object{"value": about.text("connectionId")}, "clientId": client,
-			"clientIp": "tcp://" + about.text("remoteAddress"), "userName": about.text("userName"),
+			"connectionId": object{"value": adv.text("connectionId")}, "clientId": client,
+			"clientIp": "tcp://" + adv.text("remoteAddress"), "userName": adv.text("userName"),
 		}}
 	case "ConnectionStopped":
-		o = object{"RemoveInfo": object{"objectId": object{"@class": "ConnectionId", "value": about.text("connectionId")}}}
+		o = object{"RemoveInfo": object{"objectId": object{"@class": "ConnectionId", "value": adv.text("connectionId")}}}
 	case "DestinationAdded", "DestinationRemoved":
 		operation := 0
 		if event == "DestinationRemoved" {
 			operation = 1
 		}
-		o = object{"DestinationInfo": object{"destination": about.destination(), "operationType": operation}}
+		o = object{"DestinationInfo": object{"destination": adv.destination(), "operationType": operation}}
 	case "ConsumerAdded":
-		o = object{"ConsumerInfo": about.consumer()}
+		o = object{"ConsumerInfo": adv.consumer()}
 	case "ProducerAdded":
-		o = object{"ProducerInfo": object{"producerId": about.id("producerId", ""), "destination": about.destination()}}
+		o = object{"ProducerInfo": object{"producerId": adv.id("producerId", ""), "destination": adv.destination()}}
 	case "ConsumerRemoved":
-		o = object{"RemoveInfo": object{"objectId": about.id("consumerId", "ConsumerId")}}
+		o = object{"RemoveInfo": object{"objectId": adv.id("consumerId", "ConsumerId")}}
 	case "ProducerRemoved":
-		o = object{"RemoveInfo": object{"objectId": about.id("producerId", "ProducerId")}}
+		o = object{"RemoveInfo": object{"objectId": adv.id("producerId", "ProducerId")}}
 	default:
 		return nil
 	}
@@ -66,15 +66,15 @@ func advisoryBody(m *message.Message) []byte {
 }
 
 // advised is what an advisory is about.
-type advised struct{ m *message.Message }
+type advisory struct{ m *message.Message }
 
-func (a advised) text(name string) string {
+func (a advisory) text(name string) string {
 	v, _ := a.m.Property(name)
 	s, _ := v.(string)
 	return s
 }
 
-func (a advised) destination() object {
+func (a advisory) destination() object {
 	d, err := message.ParseDestination(a.text("orignalDestination"))
 	if err != nil {
 		return object{}
@@ -83,7 +83,7 @@ func (a advised) destination() object {
 }
 
 // id returns the identifier of a consumer or producer, whose last part is its number.
-func (a advised) id(property, class string) object {
+func (a advisory) id(property, class string) object {
 	id := a.text(property)
 	n, _ := strconv.Atoi(id[strings.LastIndexByte(id, ':')+1:])
 	o := object{"connectionId": a.text("connectionId"), "sessionId": -1, "value": n}
@@ -95,7 +95,7 @@ func (a advised) id(property, class string) object {
 
 // consumer tells of a subscription, also what its properties do not say while the event is
 // still at hand.
-func (a advised) consumer() object {
+func (a advisory) consumer() object {
 	o := object{"consumerId": a.id("consumerId", ""), "destination": a.destination()}
 	for _, name := range []string{"selector", "subscriptionName"} {
 		if v := a.text(name); v != "" {

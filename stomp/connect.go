@@ -11,25 +11,25 @@ import (
 )
 
 // minBeat is the shortest interval at which a client gets heart-beats.
-const minBeat = 100 * time.Millisecond
+const minHeartBeat = 100 * time.Millisecond
 
 // connect negotiates the version, lets the client in and answers CONNECTED.
 func (s *session) connect(f *frame.Frame) error {
 	if s.connected {
-		return wrong(connectedTwice, "A connection logs in once; it did, as %q.", s.user)
+		return protocolErrorf(connectedTwice, "A connection logs in once; it did, as %q.", s.user)
 	}
 	version, err := negotiate(f)
 	if err != nil {
 		return err
 	}
-	theirs, err := s.heartBeats(f)
+	requested, err := s.parseHeartBeat(f)
 	if err != nil {
 		return err
 	}
 	login := f.Value("login")
 	if s.user, err = s.login(login, f.Value("passcode")); err != nil {
 		s.opt.Logger.Warn("STOMP login refused", "remote", s.remote, "user", login, "error", err)
-		return wrong(badLogin, "User name [%s] or password is invalid.", login)
+		return protocolErrorf(badLogin, "User name [%s] or password is invalid.", login)
 	}
 	// Without a client-id there can be no durable subscription, and the broker
 	// is not told one.
@@ -52,7 +52,7 @@ func (s *session) connect(f *frame.Frame) error {
 	if e, ok := s.conn.(interface{ Established() }); ok {
 		e.Established()
 	}
-	s.answer(f, theirs)
+	s.sendConnected(f, requested)
 	return nil
 }
 
@@ -79,19 +79,19 @@ func negotiate(f *frame.Frame) (frame.Version, error) {
 		}
 	}
 	if best == frame.Unknown {
-		return best, wrong(badVersion, "Invalid Protocol version[%s], supported versions are: [1.2, 1.1, 1.0]", accept)
+		return best, protocolErrorf(badVersion, "Invalid Protocol version[%s], supported versions are: [1.2, 1.1, 1.0]", accept)
 	}
 	return best, nil
 }
 
 // beats are the two numbers of a heart-beat header: how often its sender can
 // send, and wants to receive. Zero is never.
-type beats struct{ send, receive time.Duration }
+type heartBeatIntervals struct{ send, receive time.Duration }
 
-func (s *session) heartBeats(f *frame.Frame) (beats, error) {
+func (s *session) parseHeartBeat(f *frame.Frame) (heartBeatIntervals, error) {
 	v, ok := f.Get("heart-beat")
 	if !ok {
-		return beats{s.opt.HeartBeat[0], s.opt.HeartBeat[1]}, nil
+		return heartBeatIntervals{s.opt.HeartBeat[0], s.opt.HeartBeat[1]}, nil
 	}
 	x, y, ok := strings.Cut(v, ",")
 	send, err1 := strconv.ParseInt(strings.TrimSpace(x), 10, 64)
@@ -99,18 +99,18 @@ func (s *session) heartBeats(f *frame.Frame) (beats, error) {
 	const longest = 1 << 31 // about 25 days
 	send, receive = max(0, min(send, longest)), max(0, min(receive, longest))
 	if !ok || err1 != nil || err2 != nil {
-		return beats{}, wrong(badHeader, "The header heart-beat must be two numbers of milliseconds like \"5000,5000\", it was %.40q.", v)
+		return heartBeatIntervals{}, protocolErrorf(badHeader, "The header heart-beat must be two numbers of milliseconds like \"5000,5000\", it was %.40q.", v)
 	}
-	return beats{time.Duration(send) * time.Millisecond, time.Duration(receive) * time.Millisecond}, nil
+	return heartBeatIntervals{time.Duration(send) * time.Millisecond, time.Duration(receive) * time.Millisecond}, nil
 }
 
 // answer writes CONNECTED and starts the heart-beats: we take what the client
 // offers and give what it wants, but for absurdly short intervals
 // [STOMP 1.2 Heart-beating].
-func (s *session) answer(f *frame.Frame, theirs beats) {
-	ours := beats{send: theirs.receive, receive: theirs.send}
-	if ours.send > 0 {
-		ours.send = max(ours.send, minBeat)
+func (s *session) sendConnected(f *frame.Frame, requested heartBeatIntervals) {
+	agreed := heartBeatIntervals{send: requested.receive, receive: requested.send}
+	if agreed.send > 0 {
+		agreed.send = max(agreed.send, minHeartBeat)
 	}
 	session := s.clientID
 	if session == "" {
@@ -119,7 +119,7 @@ func (s *session) answer(f *frame.Frame, theirs beats) {
 	b := frame.Open(nil, frame.Connected)
 	for _, h := range []frame.Header{
 		{Name: "server", Value: s.opt.Server},
-		{Name: "heart-beat", Value: millis(ours.send) + "," + millis(ours.receive)},
+		{Name: "heart-beat", Value: millis(agreed.send) + "," + millis(agreed.receive)},
 		{Name: "session", Value: session},
 		{Name: "version", Value: s.version.String()},
 	} {
@@ -135,11 +135,11 @@ func (s *session) answer(f *frame.Frame, theirs beats) {
 	}
 	b = frame.Close(b, nil)
 	s.Push(item{frame: b})
-	if ours.receive > 0 {
-		s.Silence = time.Duration(float64(max(ours.receive, minBeat)) * s.opt.Grace)
+	if agreed.receive > 0 {
+		s.Silence = time.Duration(float64(max(agreed.receive, minHeartBeat)) * s.opt.Grace)
 	}
-	if ours.send > 0 {
-		s.Beat(ours.send*3/4, []byte{'\n'}) // on the wire in time
+	if agreed.send > 0 {
+		s.Beat(agreed.send*3/4, []byte{'\n'}) // on the wire in time
 	}
 }
 

@@ -48,11 +48,11 @@ func deliveredBody(d *broker.Delivery) []byte {
 func (s *session) appendMessage(b []byte, sub *subscription, d *broker.Delivery) []byte {
 	v := s.version
 	b = append(b, "MESSAGE\n"...)
-	if sub.named {
+	if sub.hasID {
 		b = v.AppendHeader(b, "subscription", sub.id)
 	}
 	if d.End {
-		return s.appendEnd(b, sub)
+		return s.appendBrowserEnd(b, sub)
 	}
 	m := d.Message
 	b = v.AppendHeader(b, "message-id", m.JMSMessageID())
@@ -105,7 +105,7 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 		b = s.appendDestination(b, "original-destination", o)
 	}
 	for _, p := range m.Properties {
-		if p.Name == "" || p.Name == message.BrokerPath || standard(p.Name) && (p.Name != "reply-to" || !m.ReplyTo.IsZero()) {
+		if p.Name == "" || p.Name == message.BrokerPath || isStandardHeader(p.Name) && (p.Name != "reply-to" || !m.ReplyTo.IsZero()) {
 			continue
 		}
 		if text, ok := propertyText(p.Value); ok {
@@ -116,7 +116,7 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 }
 
 // appendEnd appends what tells a browser that it has seen everything.
-func (s *session) appendEnd(b []byte, sub *subscription) []byte {
+func (s *session) appendBrowserEnd(b []byte, sub *subscription) []byte {
 	b = s.appendDestination(b, "destination", sub.destination)
 	b = s.version.AppendHeader(b, "message-id", s.id+":-1:0:"+strconv.FormatUint(sub.number, 10))
 	return append(b, "browser:end\n"...)

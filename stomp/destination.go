@@ -25,22 +25,22 @@ const (
 // without a prefix is a queue, or of the first one's kind. Options after "?" are
 // cut off and returned.
 func (s *session) destination(name string) (message.Destination, url.Values, error) {
-	base, query, some := strings.Cut(name, "?")
+	base, query, hasQuery := strings.Cut(name, "?")
 	var options url.Values
-	if some {
+	if hasQuery {
 		var err error
 		if options, err = url.ParseQuery(query); err != nil {
-			return message.Destination{}, nil, wrong(badHeader, "The options of destination %.200q cannot be read: they are like ?consumer.prefetchSize=10.", name)
+			return message.Destination{}, nil, protocolErrorf(badHeader, "The options of destination %.200q cannot be read: they are like ?consumer.prefetchSize=10.", name)
 		}
 	}
 	if !strings.Contains(base, ",") {
-		d, err := s.plainDestination(base, message.Queue)
+		d, err := s.singleDestination(base, message.Queue)
 		return d, options, err
 	}
 	var all []message.Destination
 	kind := message.Queue
 	for part := range strings.SplitSeq(strings.TrimRight(base, ", "), ",") {
-		d, err := s.plainDestination(part, kind)
+		d, err := s.singleDestination(part, kind)
 		if err != nil {
 			return message.Destination{}, nil, err
 		}
@@ -74,7 +74,7 @@ func isDestination(value string) bool {
 
 // plainDestination reads the name of one destination; kind is that of a name
 // without a prefix.
-func (s *session) plainDestination(name string, kind message.Kind) (message.Destination, error) {
+func (s *session) singleDestination(name string, kind message.Kind) (message.Destination, error) {
 	name = strings.TrimSpace(name) // "destination: /queue/x", which ActiveMQ understands, too
 	for _, p := range prefixes {
 		rest, ok := strings.CutPrefix(name, p.text)
@@ -85,12 +85,12 @@ func (s *session) plainDestination(name string, kind message.Kind) (message.Dest
 			return s.temporary(p.kind, name)
 		}
 		if rest = strings.TrimSpace(rest); rest == "" {
-			return message.Destination{}, wrong(badHeader, "The destination %.200q has no name.", name)
+			return message.Destination{}, protocolErrorf(badHeader, "The destination %.200q has no name.", name)
 		}
 		return message.Destination{Kind: p.kind, Name: rest}, nil
 	}
 	if name == "" {
-		return message.Destination{}, wrong(missingHeader, "The destination is empty.")
+		return message.Destination{}, protocolErrorf(missingHeader, "The destination is empty.")
 	}
 	return message.Destination{Kind: kind, Name: name}, nil
 }

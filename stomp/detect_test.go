@@ -8,8 +8,8 @@ func TestBegins(t *testing.T) {
 		"CONNECT": {true, true}, "\nSTOMP\n": {true, true}, "\r\nCONNECT\r\nlogin:a": {true, true},
 		"SEND\n": {false, true}, "connect": {false, true}, "\x00\x00\x00\xf0\x01ActiveMQ": {false, true},
 	} {
-		if speaks, sure := Begins([]byte(first)); speaks != want[0] || sure != want[1] {
-			t.Errorf("%q: %v, sure %v", first, speaks, sure)
+		if match, certain := Begins([]byte(first)); match != want[0] || certain != want[1] {
+			t.Errorf("%q: %v, sure %v", first, match, certain)
 		}
 	}
 }

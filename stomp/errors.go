@@ -22,7 +22,7 @@ const (
 	missingHeader
 	unknownSubscription
 	unknownMessage
-	acknowledged
+	alreadyAcknowledged
 	unknownTransaction
 	duplicateTransaction
 )
@@ -36,14 +36,14 @@ type protocolError struct {
 
 func (e *protocolError) Error() string { return e.detail }
 
-func wrong(f fault, format string, args ...any) error {
+func protocolErrorf(f fault, format string, args ...any) error {
 	return &protocolError{f, fmt.Sprintf(format, args...)}
 }
 
 // messages is the one table of the message header of ERROR frames: what the
 // protocol forbids, then what the broker refuses. An empty entry takes the
 // error's own text, where ActiveMQ's clients know it.
-var messages = struct {
+var errorMessages = struct {
 	fault map[fault]string
 	kind  map[broker.Kind]string
 }{
@@ -58,7 +58,7 @@ var messages = struct {
 		missingHeader:        "Missing header.",
 		unknownSubscription:  "No subscription matched.",
 		unknownMessage:       "",
-		acknowledged:         "",
+		alreadyAcknowledged:  "",
 		unknownTransaction:   "",
 		duplicateTransaction: "",
 	},
@@ -78,7 +78,7 @@ var messages = struct {
 
 // silent reports whether nothing may be answered: the outcome is unknown, or
 // this node does not serve any more, and the client will ask the next one.
-func silent(err error) bool {
+func isFailover(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
@@ -88,9 +88,9 @@ func describe(err error) (message, body string) {
 	body = err.Error()
 	var pe *protocolError
 	if errors.As(err, &pe) {
-		message = messages.fault[pe.fault]
+		message = errorMessages.fault[pe.fault]
 	} else {
-		message = messages.kind[broker.KindOf(err)]
+		message = errorMessages.kind[broker.KindOf(err)]
 	}
 	if message == "" {
 		message = body
@@ -104,7 +104,7 @@ func describe(err error) (message, body string) {
 // Where going on could lose something the connection ends all the same: what follows
 // cannot be read, the client was not let in, or a limit refused a message and the next
 // one would overtake it.
-func (s *session) survives(err error) bool {
+func (s *session) isRecoverable(err error) bool {
 	if !s.connected {
 		return false
 	}
@@ -123,13 +123,13 @@ func (s *session) survives(err error) bool {
 // reply that is owed for it, nil if none is.
 func (s *session) refuse(r *reply, err error) {
 	switch {
-	case silent(err):
+	case isFailover(err):
 		s.End(err)
-	case !s.survives(err):
+	case !s.isRecoverable(err):
 		s.fail(r.id(), err)
 	default:
 		if r == nil {
-			r = &reply{alone: true}
+			r = &reply{unordered: true}
 		}
 		r.refusal = s.errorFrame(r.receipt, err)
 		s.ready(r)

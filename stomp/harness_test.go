@@ -106,7 +106,7 @@ func (l *soloLog) close() {
 }
 
 // A house is a broker over a store in memory, and a port to it.
-type house struct {
+type testServer struct {
 	t       testing.TB
 	log     *soloLog
 	broker  *broker.Broker
@@ -118,9 +118,9 @@ type house struct {
 	open    []net.Conn
 }
 
-func newHouse(t testing.TB, limits broker.Limits, change func(*Options)) *house {
+func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
 	t.Helper()
-	h := newShut(t, limits, change)
+	h := newUnlistenedServer(t, limits, change)
 	ctx, cancel := context.WithCancel(context.Background())
 	var err error
 	if h.port, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
@@ -147,22 +147,22 @@ func newHouse(t testing.TB, limits broker.Limits, change func(*Options)) *house 
 }
 
 // newShut is newHouse without the port, for clients that call serve.
-func newShut(t testing.TB, limits broker.Limits, change func(*Options)) *house {
+func newUnlistenedServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
 	t.Helper()
 	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &house{t: t, log: newSoloLog(st), opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}, ended: make(chan error, 100000)}
+	h := &testServer{t: t, log: newSoloLog(st), opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}, ended: make(chan error, 100000)}
 	st.SetLog(h.log)
 	if change != nil {
 		change(&h.opt)
 	}
-	reigns := make(chan error, 1)
+	started := make(chan error, 1)
 	var b store.Batch
 	b.Reign(1, 1, 1)
-	st.Propose(&b, func(_ store.Result, err error) { reigns <- err })
-	if err := <-reigns; err != nil {
+	st.Propose(&b, func(_ store.Result, err error) { started <- err })
+	if err := <-started; err != nil {
 		t.Fatal(err)
 	}
 	h.broker = broker.New(broker.Config{Name: "test", Store: st, Limits: limits})
@@ -182,7 +182,7 @@ func newShut(t testing.TB, limits broker.Limits, change func(*Options)) *house {
 }
 
 // cut breaks every connection.
-func (h *house) cut() {
+func (h *testServer) cut() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, c := range h.open {
@@ -195,13 +195,13 @@ func (h *house) cut() {
 type peer struct {
 	t testing.TB
 	net.Conn
-	r    *frame.Reader
-	acks []string
-	ids  []string
-	tos  []string // reply-to
+	r        *frame.Reader
+	acks     []string
+	ids      []string
+	replyTos []string // reply-to
 }
 
-func (h *house) dial() *peer {
+func (h *testServer) dial() *peer {
 	h.t.Helper()
 	c, err := net.Dial("tcp", h.port.Addr().String())
 	if err != nil {
@@ -212,23 +212,23 @@ func (h *house) dial() *peer {
 }
 
 // login connects with version 1.2.
-func (h *house) login(headers ...string) *peer {
+func (h *testServer) login(headers ...string) *peer {
 	h.t.Helper()
 	c := h.dial()
-	c.say("CONNECT\naccept-version:1.2\n" + strings.Join(append(headers, ""), "\n") + "\n^@")
+	c.send("CONNECT\naccept-version:1.2\n" + strings.Join(append(headers, ""), "\n") + "\n^@")
 	c.want("CONNECTED")
 	return c
 }
 
 // say sends bytes; "^@" stands for NUL, "${ack1}", "${id1}" and "${to1}" for the
 // ack, message-id and reply-to of the first MESSAGE.
-func (c *peer) say(s string) {
+func (c *peer) send(s string) {
 	c.t.Helper()
 	s = strings.ReplaceAll(s, "^@", "\x00")
 	for i := range c.acks {
 		s = strings.ReplaceAll(s, fmt.Sprintf("${ack%d}", i+1), c.acks[i])
 		s = strings.ReplaceAll(s, fmt.Sprintf("${id%d}", i+1), c.ids[i])
-		s = strings.ReplaceAll(s, fmt.Sprintf("${to%d}", i+1), c.tos[i])
+		s = strings.ReplaceAll(s, fmt.Sprintf("${to%d}", i+1), c.replyTos[i])
 	}
 	c.SetWriteDeadline(time.Now().Add(2 * time.Minute))
 	if _, err := c.Write([]byte(s)); err != nil {
@@ -256,7 +256,7 @@ func (c *peer) read() (*frame.Frame, error) {
 		esc := strings.NewReplacer(`\`, `\\`, ":", `\c`) // for the next frame of 1.2
 		c.acks = append(c.acks, esc.Replace(f.Value("ack")))
 		c.ids = append(c.ids, f.Value("message-id"))
-		c.tos = append(c.tos, esc.Replace(f.Value("reply-to")))
+		c.replyTos = append(c.replyTos, esc.Replace(f.Value("reply-to")))
 	}
 	return f, nil
 }
@@ -274,9 +274,9 @@ func (c *peer) want(command string) *frame.Frame {
 }
 
 var (
-	changing = regexp.MustCompile(`ID:test-([0-9a-z]{11,}-)?\d+`)
-	port     = regexp.MustCompile(`127.0.0.1:\d+`)
-	clock    = regexp.MustCompile(`timestamp="\d+"`)
+	idPattern = regexp.MustCompile(`ID:test-([0-9a-z]{11,}-)?\d+`)
+	port      = regexp.MustCompile(`127.0.0.1:\d+`)
+	clock     = regexp.MustCompile(`timestamp="\d+"`)
 )
 
 // print shows a frame on one line, without what differs from run to run.
@@ -290,5 +290,5 @@ func print(f *frame.Frame) string {
 		fmt.Fprintf(&b, " body=%q", f.Body)
 	}
 	text := port.ReplaceAllString(b.String(), "HOST:PORT")
-	return clock.ReplaceAllString(changing.ReplaceAllString(text, "ID:test-N"), `timestamp="T"`)
+	return clock.ReplaceAllString(idPattern.ReplaceAllString(text, "ID:test-N"), `timestamp="T"`)
 }

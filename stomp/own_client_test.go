@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// TestOurClientLosesAndDoublesNothing cuts the connections again and again
+// TestOwnClientLosesAndDuplicatesNothing cuts the connections again and again
 // while our client sends and another receives: every message is confirmed, and
 // is in the queue once, because what was sent twice is recognised [M16].
-func TestOurClientLosesAndDoublesNothing(t *testing.T) {
+func TestOwnClientLosesAndDuplicatesNothing(t *testing.T) {
 	const n = 2000
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	ctx := context.Background()
 	url := "failover:(stomp://" + h.port.Addr().String() + ")?maxReconnectDelay=20"
 	c, err := client.Dial(ctx, url, client.Options{Window: 100, DialTimeout: time.Minute, HeartBeat: [2]time.Duration{-1, -1}})

@@ -8,12 +8,12 @@ import (
 // A reply is a receipt that is owed. Replies leave in the order of their
 // frames, each once it is ready and those before it have left.
 type reply struct {
-	receipt string
-	asked   bool   // for a receipt, whose name may be empty
-	refusal []byte // the ERROR frame that is written instead
-	ready   bool
-	alone   bool // not in the order
-	last    bool // the reply to DISCONNECT: nothing follows
+	receipt   string
+	requested bool   // for a receipt, whose name may be empty
+	refusal   []byte // the ERROR frame that is written instead
+	ready     bool
+	unordered bool // not in the order
+	last      bool // the reply to DISCONNECT: nothing follows
 }
 
 // id returns the receipt that the client asked for; r may be nil.
@@ -27,31 +27,31 @@ func (r *reply) id() string {
 // expect owes a receipt for f, if the client wants one; else it returns nil.
 // An expedited one leaves as soon as it is ready: a receipt does not say that
 // the frames before were processed [STOMP 1.2 RECEIPT].
-func (s *session) expect(f *frame.Frame, expedited bool) *reply {
+func (s *session) receiptFor(f *frame.Frame, expedited bool) *reply {
 	receipt, ok := f.Get("receipt")
 	if !ok {
 		return nil
 	}
-	r := &reply{receipt: receipt, asked: true, alone: expedited}
+	r := &reply{receipt: receipt, requested: true, unordered: expedited}
 	if !expedited {
-		s.owe(r)
+		s.addPending(r)
 	}
 	return r
 }
 
 // owed returns the reply for a frame that is refused, whether or not the client wants a
 // receipt for it.
-func (s *session) owed(f *frame.Frame, expedited bool) *reply {
-	r := s.expect(f, expedited)
+func (s *session) replyFor(f *frame.Frame, expedited bool) *reply {
+	r := s.receiptFor(f, expedited)
 	if r == nil {
-		if r = (&reply{alone: expedited}); !expedited {
-			s.owe(r)
+		if r = (&reply{unordered: expedited}); !expedited {
+			s.addPending(r)
 		}
 	}
 	return r
 }
 
-func (s *session) owe(r *reply) {
+func (s *session) addPending(r *reply) {
 	s.mu.Lock()
 	s.mu.replies = append(s.mu.replies, r)
 	s.Owed++
@@ -66,7 +66,7 @@ func (s *session) ready(r *reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.ready = true
-	if r.alone {
+	if r.unordered {
 		s.sendReply(r)
 		return
 	}
@@ -83,11 +83,11 @@ func (s *session) ready(r *reply) {
 
 // sendReply queues a reply for the writer. mu is held.
 func (s *session) sendReply(r *reply) {
-	if r.alone {
+	if r.unordered {
 		s.Owed++
 	}
 	var answer item
-	if r.refusal != nil || r.asked {
+	if r.refusal != nil || r.requested {
 		answer = item{receipt: r.receipt, frame: r.refusal, answer: true}
 	} else {
 		s.Owed--
@@ -102,7 +102,7 @@ func (s *session) sendReply(r *reply) {
 }
 
 // settle returns what the broker calls with the outcome of a frame.
-func (s *session) settle(r *reply) func(error) {
+func (s *session) doneFunc(r *reply) func(error) {
 	if r == nil {
 		return s.done
 	}
@@ -116,7 +116,7 @@ func (s *session) settle(r *reply) func(error) {
 }
 
 // outcome is settle for a frame without a receipt.
-func (s *session) outcome(err error) {
+func (s *session) handleResult(err error) {
 	if err != nil {
 		s.refuse(nil, err)
 	}
@@ -124,14 +124,14 @@ func (s *session) outcome(err error) {
 
 // acked is outcome for acknowledgements. One of a message that is gone, expired
 // or purged meanwhile, has nothing left to do.
-func (s *session) acked(err error) {
+func (s *session) handleAckResult(err error) {
 	if err != nil && broker.KindOf(err) != broker.KindNotFound {
 		s.refuse(nil, err)
 	}
 }
 
 // settleAck is settle for acknowledgements.
-func (s *session) settleAck(r *reply) func(error) {
+func (s *session) ackDoneFunc(r *reply) func(error) {
 	if r == nil {
 		return s.ackDone
 	}

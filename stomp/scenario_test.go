@@ -25,7 +25,7 @@ import (
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		users := map[string]string{}
-		h := newHouse(t, broker.Limits{}, func(o *Options) {
+		h := newTestServer(t, broker.Limits{}, func(o *Options) {
 			o.Login = func(login, passcode, _ string) (string, error) {
 				if len(users) > 0 && users[login] != passcode {
 					return "", errors.New("wrong passcode")
@@ -58,7 +58,7 @@ func TestScenarios(t *testing.T) {
 func play(c *peer, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "say":
-		c.say(d.Input)
+		c.send(d.Input)
 	case "read":
 		n := 1
 		d.MaybeScanArgs(c.t, "n", &n)

@@ -19,12 +19,12 @@ func (s *session) send(f *frame.Frame) error {
 	if err != nil {
 		return err
 	}
-	p, err := producer(f)
+	p, err := parseProducer(f)
 	if err != nil {
 		return err
 	}
-	r := s.expect(f, false)
-	s.Turns.Blocking(&s.line, func() { err = s.bc.SendFrom(p, m, t.of(), s.settle(r)) })
+	r := s.receiptFor(f, false)
+	s.Turns.Blocking(&s.requests, func() { err = s.bc.SendFrom(p, m, t.brokerTx(), s.doneFunc(r)) })
 	if err != nil {
 		if !m.Destination.Kind.IsTemp() { // else nobody waits for the message any more
 			t.fail(err)
@@ -36,7 +36,7 @@ func (s *session) send(f *frame.Frame) error {
 
 // standard reports whether a header of SEND has a meaning of its own or is one
 // that only the broker may set. All others become properties.
-func standard(name string) bool {
+func isStandardHeader(name string) bool {
 	switch name {
 	case "destination", "content-length", "receipt", "transaction", "persistent", "priority", "expires",
 		"correlation-id", "reply-to", "type", "timestamp", "JMSXGroupID", "JMSXGroupSeq",
@@ -55,7 +55,7 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 	if s.opt.UserIDs {
 		m.UserID = s.bc.UserID()
 	}
-	name, err := need(f, "destination")
+	name, err := requiredHeader(f, "destination")
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 	}
 	custom := 0
 	for _, h := range f.Headers {
-		if property(h) {
+		if isProperty(h) {
 			custom++
 			continue
 		}
@@ -90,13 +90,13 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 
 // property reports whether a header of SEND becomes a property: those without a meaning,
 // and a reply-to that is no destination. It is the client's own then, and returns as it was.
-func property(h frame.Header) bool {
-	return !standard(h.Name) || h.Name == "reply-to" && !isDestination(h.Value)
+func isProperty(h frame.Header) bool {
+	return !isStandardHeader(h.Name) || h.Name == "reply-to" && !isDestination(h.Value)
 }
 
 func addProperties(m *message.Message, f *frame.Frame) {
 	for _, h := range f.Headers {
-		if !property(h) {
+		if !isProperty(h) {
 			continue
 		}
 		m.Properties = append(m.Properties, message.Property{Name: h.Name, Value: h.Value})
@@ -115,17 +115,17 @@ func addProperties(m *message.Message, f *frame.Frame) {
 func (s *session) setHeader(m *message.Message, h frame.Header) (err error) {
 	switch h.Name {
 	case "persistent":
-		m.Persistent, err = yes(h)
+		m.Persistent, err = parseBool(h)
 	case "priority":
-		n, err := number(h)
+		n, err := parseInt(h)
 		m.Priority = uint8(max(0, min(n, 9)))
 		return err
 	case "expires":
-		n, err := number(h)
+		n, err := parseInt(h)
 		m.Expiration = max(0, min(n, 1<<62))
 		return err
 	case "timestamp":
-		n, err := number(h)
+		n, err := parseInt(h)
 		m.Timestamp = max(0, min(n, 1<<62))
 		return err
 	case "correlation-id":
@@ -137,7 +137,7 @@ func (s *session) setHeader(m *message.Message, h frame.Header) (err error) {
 	case "JMSXGroupID":
 		m.GroupID = h.Value
 	case "JMSXGroupSeq":
-		n, err := number(h)
+		n, err := parseInt(h)
 		m.GroupSeq = int32(max(-1<<31, min(n, 1<<31-1)))
 		return err
 	}
@@ -164,12 +164,12 @@ func (s *session) setJMSHeaders(m *message.Message, f *frame.Frame) (err error) 
 		case "JMSCorrelationID":
 			err = as("correlation-id")
 		case "JMSDeliveryMode":
-			m.Persistent, err = deliveryMode(h)
+			m.Persistent, err = parseDeliveryMode(h)
 		case "JMSReplyTo":
 			if isDestination(h.Value) {
 				err = as("reply-to")
 			} else if m.ReplyTo, err = message.ParseDestination(strings.TrimSpace(h.Value)); err != nil {
-				err = wrong(badHeader, "The header JMSReplyTo: %v.", err)
+				err = protocolErrorf(badHeader, "The header JMSReplyTo: %v.", err)
 			}
 		}
 		if err != nil {
@@ -180,22 +180,22 @@ func (s *session) setJMSHeaders(m *message.Message, f *frame.Frame) (err error) 
 }
 
 // deliveryMode reads JMSDeliveryMode, by name or number [JMS 1.1 §3.4.2].
-func deliveryMode(h frame.Header) (persistent bool, err error) {
+func parseDeliveryMode(h frame.Header) (persistent bool, err error) {
 	switch strings.ToUpper(strings.TrimSpace(h.Value)) {
 	case "PERSISTENT", "2":
 		return true, nil
 	case "NON_PERSISTENT", "1":
 		return false, nil
 	}
-	return false, wrong(badHeader, "The header JMSDeliveryMode must be PERSISTENT (2) or NON_PERSISTENT (1), it was %.40q.", h.Value)
+	return false, protocolErrorf(badHeader, "The header JMSDeliveryMode must be PERSISTENT (2) or NON_PERSISTENT (1), it was %.40q.", h.Value)
 }
 
 // producer reads how a client numbered its message or what id it gave it, if it
 // did [M16].
-func producer(f *frame.Frame) (broker.Producer, error) {
+func parseProducer(f *frame.Frame) (broker.Producer, error) {
 	p := broker.Producer{ID: f.Value(frame.HeaderDuplicate)}
 	if len(p.ID) > broker.MaxDuplicateID {
-		return p, wrong(badHeader, "The header %s has %d bytes, at most %d are allowed.", frame.HeaderDuplicate, len(p.ID), broker.MaxDuplicateID)
+		return p, protocolErrorf(badHeader, "The header %s has %d bytes, at most %d are allowed.", frame.HeaderDuplicate, len(p.ID), broker.MaxDuplicateID)
 	}
 	name, ok := f.Get(frame.HeaderProducer)
 	if !ok {
@@ -204,7 +204,7 @@ func producer(f *frame.Frame) (broker.Producer, error) {
 	v := f.Value(frame.HeaderSequence)
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil || n == 0 || name == "" || len(name) > 256 {
-		return broker.Producer{}, wrong(badHeader, "The headers %s (a name of at most 256 bytes) and %s (a number from 1) go together, they were %.40q and %.40q.",
+		return broker.Producer{}, protocolErrorf(badHeader, "The headers %s (a name of at most 256 bytes) and %s (a number from 1) go together, they were %.40q and %.40q.",
 			frame.HeaderProducer, frame.HeaderSequence, name, v)
 	}
 	p.Name, p.Sequence = name, n
@@ -213,21 +213,21 @@ func producer(f *frame.Frame) (broker.Producer, error) {
 
 // yes reads whether something is to be, as clients of many languages write it. What
 // says neither is refused: a message that is not persistent by mistake would be lost.
-func yes(h frame.Header) (bool, error) {
+func parseBool(h frame.Header) (bool, error) {
 	switch strings.ToLower(strings.TrimSpace(h.Value)) {
 	case "true", "yes", "1":
 		return true, nil
 	case "false", "no", "0", "":
 		return false, nil
 	}
-	return false, wrong(badHeader, "The header %q must be true or false, it was %.40q.", h.Name, h.Value)
+	return false, protocolErrorf(badHeader, "The header %q must be true or false, it was %.40q.", h.Name, h.Value)
 }
 
 // number reads a whole number. What is out of range its caller takes for the nearest.
-func number(h frame.Header) (int64, error) {
+func parseInt(h frame.Header) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(h.Value), 10, 64)
 	if err != nil {
-		return 0, wrong(badHeader, "The header %q must be a whole number, it was %.40q.", h.Name, h.Value)
+		return 0, protocolErrorf(badHeader, "The header %q must be a whole number, it was %.40q.", h.Name, h.Value)
 	}
 	return n, nil
 }
@@ -240,7 +240,7 @@ func (s *session) transaction(f *frame.Frame) (*transaction, error) {
 	}
 	t := s.txs[strings.TrimSpace(name)]
 	if t == nil {
-		return nil, wrong(unknownTransaction, "Invalid transaction id: %.100s", name)
+		return nil, protocolErrorf(unknownTransaction, "Invalid transaction id: %.100s", name)
 	}
 	return t, nil
 }

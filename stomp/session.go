@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-const maxOwed = 8192 // receipts, before no more frames are read
+const maxPendingReplies = 8192 // receipts, before no more frames are read
 
 // A session is one connection's conversation. It is the broker's Outlet.
 //
@@ -46,7 +46,7 @@ type session struct {
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
-	line duplex.Line // all frames but those that overtake
+	requests duplex.Line // all frames but those that overtake
 
 	mu struct {
 		sync.Mutex
@@ -62,17 +62,17 @@ func newSession(conn net.Conn, b Broker, o Options) *session {
 	s := &session{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
 	s.out.s = s
 	s.Init(conn, &s.mu.Mutex, &s.out, s.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})
-	s.id = o.IDPrefix + "-" + strconv.FormatUint(connections.Add(1), 10)
+	s.id = o.IDPrefix + "-" + strconv.FormatUint(connectionCount.Add(1), 10)
 	s.reader = frame.NewReader(&s.Conn)
 	s.reader.SetLimits(frame.Login())
-	s.done, s.ackDone = s.outcome, s.acked
+	s.done, s.ackDone = s.handleResult, s.handleAckResult
 	return s
 }
 
 // read reads and handles frames until the connection is over, or until
 // another goroutine has taken the reading over.
 func (s *session) read() {
-	me := s.Turns.Reader()
+	reader := s.Turns.Reader()
 	for {
 		f, err := s.reader.Read()
 		if err != nil {
@@ -80,11 +80,11 @@ func (s *session) read() {
 			return
 		}
 		s.route(f)
-		if s.Turns.Reader() != me {
-			s.Turns.Finish(&s.line)
+		if s.Turns.Reader() != reader {
+			s.Turns.Finish(&s.requests)
 			return
 		}
-		if !s.WaitForRoom(maxOwed) {
+		if !s.WaitForRoom(maxPendingReplies) {
 			return
 		}
 	}
@@ -96,15 +96,15 @@ func (s *session) route(f *frame.Frame) {
 	if s.Turns.Closed() {
 		return
 	}
-	busy := s.Turns.Busy(&s.line)
+	busy := s.Turns.Busy(&s.requests)
 	if busy && !overtakes(f) {
 		kept := *f
 		kept.Headers = slices.Clone(f.Headers)
-		late := func() {
+		handle := func() {
 			s.handle(&kept, false)
-			s.WaitForRoom(maxOwed)
+			s.WaitForRoom(maxPendingReplies)
 		}
-		if s.Turns.Leave(&s.line, len(f.Body), late) {
+		if s.Turns.Leave(&s.requests, len(f.Body), handle) {
 			return
 		}
 		busy = false
@@ -139,25 +139,25 @@ func (s *session) readFailed(err error) {
 	case s.IsEnding(), halfClosed:
 		err = nil
 	case isTimeout(err):
-		err = errSilent
+		err = errHeartBeatTimeout
 	}
 	if halfClosed {
-		s.OutliveHalf(s.gone)
+		s.OutliveHalf(s.notifyClosed)
 	} else {
-		s.Outlive(s.gone)
+		s.Outlive(s.notifyClosed)
 	}
-	s.Answer(s.gone)
+	s.Answer(s.notifyClosed)
 	s.End(err)
 }
 
 // gone tells the broker that the client has gone, if it was let in.
-func (s *session) gone() {
+func (s *session) notifyClosed() {
 	if s.bc != nil {
 		s.bc.Leave()
 	}
 }
 
-var errSilent = errors.New("the client was silent for longer than its heart-beat allows")
+var errHeartBeatTimeout = errors.New("the client was silent for longer than its heart-beat allows")
 
 func isTimeout(err error) bool {
 	var ne net.Error
@@ -167,7 +167,7 @@ func isTimeout(err error) bool {
 // Close ends the connection on the broker's behalf. It does not block. When
 // the outcome of what is in flight is unknown nothing is said.
 func (s *session) Close(err error) {
-	if err == nil || silent(err) {
+	if err == nil || isFailover(err) {
 		s.End(err)
 		return
 	}

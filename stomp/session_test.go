@@ -22,12 +22,12 @@ import (
 func TestNothingLeavesWithoutTheLease(t *testing.T) {
 	var leased atomic.Bool
 	leased.Store(true)
-	h := newHouse(t, broker.Limits{}, func(o *Options) { o.Leased = leased.Load })
+	h := newTestServer(t, broker.Limits{}, func(o *Options) { o.Leased = leased.Load })
 	c := h.login("heart-beat:0,100")
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
 	c.want(frame.Receipt)
 	leased.Store(false)
-	c.say("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\nx^@")
+	c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\nx^@")
 	beats := 0
 	buf := make([]byte, 1)
 	for beats < 3 {
@@ -58,18 +58,18 @@ func TestNothingLeavesWithoutTheLease(t *testing.T) {
 // and any byte is a sign of life [STOMP 1.2 Heart-beating].
 func TestHeartBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := newShut(t, broker.Limits{}, nil).serve()
-		c.say("CONNECT\naccept-version:1.2\nheart-beat:100,0\n\n^@")
+		c, s := newUnlistenedServer(t, broker.Limits{}, nil).serve()
+		c.send("CONNECT\naccept-version:1.2\nheart-beat:100,0\n\n^@")
 		c.want(frame.Connected)
 		for range 5 { // each in time, and all together longer than the limit
 			time.Sleep(80 * time.Millisecond)
-			c.say("\n")
+			c.send("\n")
 		}
 		last := time.Now()
 		if _, err := c.read(); err == nil {
 			t.Fatal("the connection is open")
 		}
-		if d := time.Since(last); d != 200*time.Millisecond || s.Cause() != errSilent {
+		if d := time.Since(last); d != 200*time.Millisecond || s.Cause() != errHeartBeatTimeout {
 			t.Errorf("ended %v after the last sign of life, with %v", d, s.Cause())
 		}
 	})
@@ -78,29 +78,29 @@ func TestHeartBeats(t *testing.T) {
 // [S4] A connection whose SEND is blocked still acknowledges, and its other
 // frames are handled in order afterwards.
 func TestAcksOvertakeABlockedSend(t *testing.T) {
-	h := newHouse(t, broker.Limits{InFlight: 4 << 10}, nil)
+	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
 	for i := range 2 {
-		c.say(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
+		c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
 	}
 	c.want(frame.Message)
 	h.log.set(true, false) // what is persistent stays in flight
 	body := strings.Repeat("x", 3000)
-	c.say("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
+	c.send("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
 		"SEND\ndestination:/queue/b\npersistent:true\nreceipt:2\n\n" + body + "^@" +
 		"BEGIN\ntransaction:t\nreceipt:3\n\n^@ACK\nid:${ack1}\n\n^@")
 	if f := c.want(frame.Message); string(f.Body) != "1" {
 		t.Fatalf("%s", print(f)) // the ACK made room for it
 	}
-	c.say("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
+	c.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
 	h.log.set(false, false)
 	for i := 1; i <= 4; i++ {
 		if f := c.want(frame.Receipt); f.Value("receipt-id") != fmt.Sprint(i) {
 			t.Fatalf("receipt %d: %s", i, print(f))
 		}
 	}
-	c.say("ACK\nid:${ack2}\n\n^@")
+	c.send("ACK\nid:${ack2}\n\n^@")
 	if f := c.want(frame.Message); string(f.Body) != "last" {
 		t.Fatalf("%s", print(f))
 	}
@@ -109,14 +109,14 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 // Refused ACKs overtake a blocked SEND, and so they may be handled while transactions behind it begin and end.
 func TestRefusedAcksBesideTransactions(t *testing.T) {
 	const many = 1000
-	h := newHouse(t, broker.Limits{InFlight: 4 << 10}, nil)
+	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
 	h.log.set(true, false) // what is persistent stays in flight
-	c.say(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
+	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
 		strings.Repeat("BEGIN\ntransaction:t\n\n^@ABORT\ntransaction:t\n\n^@", many) + "ACK\nid:none\n\n^@")
 	c.want(frame.Error) // all before it has been read
 	h.log.set(false, false)
-	c.say(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
+	c.send(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
 	for range many {
 		c.want(frame.Error)
 	}
@@ -125,22 +125,22 @@ func TestRefusedAcksBesideTransactions(t *testing.T) {
 
 // [S4] A client that goes while its SEND is blocked gives back at once what it was
 // given. Others may need that to make room. What it had sent enters then.
-func TestGoneWhileSending(t *testing.T) {
-	h := newHouse(t, broker.Limits{InFlight: 4 << 10}, nil)
+func TestDisconnectDuringBlockedSend(t *testing.T) {
+	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
 	c.want(frame.Message)
 	h.log.set(true, false) // what is persistent stays in flight
 	body := strings.Repeat("x", 3000)
-	c.say(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
+	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
 	c.Close()
 	other := h.login()
-	other.say("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n^@")
+	other.send("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n^@")
 	if f := other.want(frame.Message); string(f.Body) != "x" {
 		t.Errorf("%s", print(f))
 	}
 	h.log.set(false, false)
-	other.say("SUBSCRIBE\nid:b\ndestination:/queue/b\n\n^@")
+	other.send("SUBSCRIBE\nid:b\ndestination:/queue/b\n\n^@")
 	for range 3 {
 		if f := other.want(frame.Message); string(f.Body) != body {
 			t.Errorf("%s", print(f))
@@ -150,15 +150,15 @@ func TestGoneWhileSending(t *testing.T) {
 
 // A client that never reads costs the others nothing, and its end is clean.
 func TestSlowReaderBlocksOnlyItself(t *testing.T) {
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	slow, good := h.login(), h.login()
-	slow.say("SUBSCRIBE\nid:s\ndestination:/topic/t\n\n^@")
-	good.say("SUBSCRIBE\nid:s\ndestination:/topic/t\nreceipt:s\n\n^@")
+	slow.send("SUBSCRIBE\nid:s\ndestination:/topic/t\n\n^@")
+	good.send("SUBSCRIBE\nid:s\ndestination:/topic/t\nreceipt:s\n\n^@")
 	good.want(frame.Receipt)
 	body := bytes.Repeat([]byte("x"), 64<<10)
 	wire := (&frame.Frame{Command: frame.Send, Body: body, Headers: []frame.Header{{Name: "destination", Value: "/topic/t"}}}).Append(nil, frame.V12)
 	for range 200 { // more than the socket buffers hold
-		good.say(string(wire))
+		good.send(string(wire))
 		if f := good.want(frame.Message); len(f.Body) != len(body) {
 			t.Fatalf("a body of %d bytes", len(f.Body))
 		}
@@ -172,7 +172,7 @@ func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 // What cannot be read, or must not be overtaken, ends the connection, and the client gets to
 // know why. Testdata has the refusals that do not end it.
 func TestRefusedFrames(t *testing.T) {
-	h := newHouse(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
+	h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
 	for in, want := range map[string]string{
 		"SEND\ndestination:/queue/q\nreceipt:r\n\n" + strings.Repeat("x", 200) + "^@": "Resource limit reached.",
 		"SEND\ndestination:/queue/q\ncontent-length:2147483648\n\n":                   "Malformed frame.",
@@ -180,7 +180,7 @@ func TestRefusedFrames(t *testing.T) {
 		"FLY\n\n^@": "Unknown STOMP action: FLY",
 	} {
 		c := h.login()
-		c.say(in)
+		c.send(in)
 		f, err := c.read()
 		if err != nil {
 			t.Errorf("%.60q: %v", in, err)
@@ -197,13 +197,13 @@ func TestRefusedFrames(t *testing.T) {
 
 // A message sent again with its number is confirmed and not kept twice [M16].
 func TestSentTwiceIsKeptOnce(t *testing.T) {
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	c := h.login()
 	for i := range 3 {
-		c.say(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:true\nreceipt:%d\nquorate-producer:p\nquorate-sequence:%d\n\n%d^@", i, i/2+1, i))
+		c.send(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:true\nreceipt:%d\nquorate-producer:p\nquorate-sequence:%d\n\n%d^@", i, i/2+1, i))
 		c.want(frame.Receipt)
 	}
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@")
 	for _, want := range []string{"0", "2"} {
 		if f := c.want(frame.Message); string(f.Body) != want || f.Value("quorate-producer") != "" {
 			t.Errorf("%s, want %s", print(f), want)
@@ -213,17 +213,17 @@ func TestSentTwiceIsKeptOnce(t *testing.T) {
 
 // A client that does not number its messages gives them ids.
 func TestSentTwiceUnderOneID(t *testing.T) {
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	c := h.login()
 	for i, where := range []string{"/queue/q", "/queue/q", "/queue/other", "/queue/q"} {
 		id := "id"
 		if i == 3 {
 			id = "another"
 		}
-		c.say(fmt.Sprintf("SEND\ndestination:%s\npersistent:true\nreceipt:%d\nduplicate-id:%s\n\n%d^@", where, i, id, i))
+		c.send(fmt.Sprintf("SEND\ndestination:%s\npersistent:true\nreceipt:%d\nduplicate-id:%s\n\n%d^@", where, i, id, i))
 		c.want(frame.Receipt)
 	}
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/other\n\n^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/other\n\n^@")
 	got := map[string]string{}
 	for range 3 {
 		f := c.want(frame.Message)
@@ -232,14 +232,14 @@ func TestSentTwiceUnderOneID(t *testing.T) {
 	if want := map[string]string{"0": "id", "2": "id", "3": "another"}; !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	c.say("SEND\ndestination:/queue/q\nduplicate-id:" + strings.Repeat("x", broker.MaxDuplicateID+1) + "\n\n^@")
+	c.send("SEND\ndestination:/queue/q\nduplicate-id:" + strings.Repeat("x", broker.MaxDuplicateID+1) + "\n\n^@")
 	c.want(frame.Error)
 }
 
 // Ten thousand idle connections are affordable: here are some of them.
 func TestIdleConnectionsAreSmall(t *testing.T) {
 	const n = 500
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	conns := make([]*peer, n)
 	for i := range conns {
 		conns[i] = h.dial()
@@ -248,7 +248,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for _, c := range conns {
-		c.say("CONNECT\naccept-version:1.2\n\n^@")
+		c.send("CONNECT\naccept-version:1.2\n\n^@")
 		if _, err := io.ReadFull(c, make([]byte, 60)); err != nil {
 			t.Fatal(err)
 		}
@@ -267,9 +267,9 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 }
 
 func BenchmarkSendAndReceive(b *testing.B) {
-	h := newHouse(b, broker.Limits{}, nil)
+	h := newTestServer(b, broker.Limits{}, nil)
 	c := h.login()
-	c.say("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
+	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
 	c.want(frame.Receipt)
 	wire := (&frame.Frame{Command: frame.Send, Body: bytes.Repeat([]byte("x"), 1024), Counted: true,
 		Headers: []frame.Header{{Name: "destination", Value: "/queue/q"}}}).Append(nil, frame.V12)
@@ -300,16 +300,16 @@ func FuzzConversation(f *testing.F) {
 	} {
 		f.Add([]byte(s))
 	}
-	h := newHouse(f, broker.Limits{}, nil)
+	h := newTestServer(f, broker.Limits{}, nil)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		mine, theirs := net.Pipe()
+		clientEnd, serverEnd := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- Serve(t.Context(), theirs, h.broker, h.opt) }()
-		go io.Copy(io.Discard, mine)
-		mine.Write([]byte("CONNECT\naccept-version:1.2\n\n\x00"))
-		mine.SetWriteDeadline(time.Now().Add(time.Minute))
-		mine.Write(b)
-		mine.Close()
+		go func() { done <- Serve(t.Context(), serverEnd, h.broker, h.opt) }()
+		go io.Copy(io.Discard, clientEnd)
+		clientEnd.Write([]byte("CONNECT\naccept-version:1.2\n\n\x00"))
+		clientEnd.SetWriteDeadline(time.Now().Add(time.Minute))
+		clientEnd.Write(b)
+		clientEnd.Close()
 		select {
 		case <-done:
 		case <-time.After(time.Minute):

@@ -104,7 +104,7 @@ func (o Options) withDefaults() Options {
 
 // connections numbers the connections of the process, so that identifiers are
 // unique for its lifetime.
-var connections atomic.Uint64
+var connectionCount atomic.Uint64
 
 // Serve holds the conversation of one connection until it is over, then closes
 // the connection. It returns nil when the client or the broker ended it

@@ -26,14 +26,14 @@ const (
 // A subscription is the client's side of a broker's subscription.
 type subscription struct {
 	id             string // as the client calls it
-	named          bool   // it has an id: in 1.0 it need not
+	hasID          bool   // it has an id: in 1.0 it need not
 	key            string // in session.subs
 	number         uint64
 	mode           ackMode
 	destination    message.Destination
 	durable        string // its name, if it is durable
 	transformation string // the header of that name, which selects the text form of map messages
-	owner          *broker.Subscription
+	source         *broker.Subscription
 	calls          sync.Mutex  // the broker takes one of Ack, Reject and Close at a time
 	unacked        []unacked   // in the order of delivery; guarded by session.mu
 	staged         int         // so many at the start of unacked are known to be in transactions; likewise
@@ -43,14 +43,14 @@ type subscription struct {
 // subscribe begins a subscription. One whose id is in use comes beside the other, as with
 // ActiveMQ: clients that subscribe again to what they have go on working.
 func (s *session) subscribe(f *frame.Frame) error {
-	sub, spec, err := s.specify(f)
+	sub, spec, err := s.parseSubscribe(f)
 	if err != nil {
 		return err
 	}
-	r := s.expect(f, false)
+	r := s.receiptFor(f, false)
 	spec.Value, spec.Redelivers = sub, true
 	s.register(sub) // its first messages may come, and be acknowledged, before Subscribe returns
-	if sub.owner, err = s.bc.Subscribe(spec); err != nil {
+	if sub.source, err = s.bc.Subscribe(spec); err != nil {
 		s.unregister(sub)
 		s.refuse(r, err)
 		return nil
@@ -84,9 +84,9 @@ func (s *session) unregister(sub *subscription) {
 }
 
 // specify reads a SUBSCRIBE frame.
-func (s *session) specify(f *frame.Frame) (*subscription, broker.Spec, error) {
+func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, error) {
 	var spec broker.Spec
-	name, err := need(f, "destination")
+	name, err := requiredHeader(f, "destination")
 	if err != nil {
 		return nil, spec, err
 	}
@@ -96,15 +96,15 @@ func (s *session) specify(f *frame.Frame) (*subscription, broker.Spec, error) {
 	}
 	id, hasID := f.Get("id")
 	if !hasID && s.version >= frame.V11 {
-		return nil, spec, wrong(missingHeader, "A SUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
+		return nil, spec, protocolErrorf(missingHeader, "A SUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
 	}
-	sub := &subscription{id: id, named: hasID, key: strings.TrimSpace(id), mode: mode(f), destination: d, transformation: f.Value("transformation")}
+	sub := &subscription{id: id, hasID: hasID, key: strings.TrimSpace(id), mode: parseAckMode(f), destination: d, transformation: f.Value("transformation")}
 	if !hasID {
 		sub.key = name
 	}
 	s.nextSub++
 	sub.number = s.nextSub
-	spec.Destination, spec.Selector = d, convertible(f.Value("selector"))
+	spec.Destination, spec.Selector = d, withStringConversion(f.Value("selector"))
 	s.readOptions(&subscribeOptions{f: f, query: options}, &spec)
 	if s.clientID == "" && d.Kind.IsTopic() {
 		// ActiveMQ makes a subscription that nobody can come back to. Its client gets the
@@ -112,7 +112,7 @@ func (s *session) specify(f *frame.Frame) (*subscription, broker.Spec, error) {
 		spec.DurableName = ""
 	}
 	sub.durable = spec.DurableName
-	return sub, spec, s.allowed(sub, &spec)
+	return sub, spec, s.checkSubscription(sub, &spec)
 }
 
 // readOptions reads activemq.* headers and consumer.* options. Those that the
@@ -128,13 +128,13 @@ func (s *session) readOptions(o *subscribeOptions, spec *broker.Spec) {
 	spec.Backfill = spec.Retroactive
 	spec.MaxWaiting = o.number("maximumPendingMessageLimit", 0, 1<<30)
 	if s := o.text("selector"); s != "" && spec.Selector == "" {
-		spec.Selector = convertible(s)
+		spec.Selector = withStringConversion(s)
 	}
 }
 
 // convertible has a selector compare text with numbers: all properties of STOMP
 // are text. ActiveMQ does the same, and understands the opposite, too.
-func convertible(selector string) string {
+func withStringConversion(selector string) string {
 	const convert, not = "convert_string_expressions:", "no_convert_string_expressions:"
 	if strings.TrimSpace(selector) == "" || strings.HasPrefix(selector, convert) || strings.HasPrefix(selector, not) {
 		return selector
@@ -143,20 +143,20 @@ func convertible(selector string) string {
 }
 
 // allowed refuses what does not go together.
-func (s *session) allowed(sub *subscription, spec *broker.Spec) error {
+func (s *session) checkSubscription(sub *subscription, spec *broker.Spec) error {
 	switch {
-	case spec.Browser && !sub.named:
-		return wrong(missingHeader, "A browser needs the header \"id\", which tells its messages apart.")
+	case spec.Browser && !sub.hasID:
+		return protocolErrorf(missingHeader, "A browser needs the header \"id\", which tells its messages apart.")
 	case spec.Browser && spec.Destination.Kind.IsTopic():
-		return wrong(badHeader, "Only queues can be browsed, %v is a topic.", spec.Destination)
+		return protocolErrorf(badHeader, "Only queues can be browsed, %v is a topic.", spec.Destination)
 	case spec.DurableName != "" && spec.Destination.Kind != message.Topic:
-		return wrong(badHeader, "Only a subscription to a topic can be durable, %v is none.", spec.Destination)
+		return protocolErrorf(badHeader, "Only a subscription to a topic can be durable, %v is none.", spec.Destination)
 	}
 	return nil
 }
 
 // mode reads the header ack. What is neither of the two others is auto, as with ActiveMQ.
-func mode(f *frame.Frame) ackMode {
+func parseAckMode(f *frame.Frame) ackMode {
 	switch strings.TrimSpace(f.Value("ack")) {
 	case "client":
 		return ackClient

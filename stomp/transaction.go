@@ -15,11 +15,11 @@ const maxTransactions = 1000
 // acknowledge it again, as with ActiveMQ.
 type transaction struct {
 	tx   *broker.Tx
-	from map[*subscription]struct{} // whose messages it has acknowledged; guarded by session.mu
+	subs map[*subscription]struct{} // whose messages it has acknowledged; guarded by session.mu
 }
 
 // of returns the broker's transaction, nil if there is none.
-func (t *transaction) of() *broker.Tx {
+func (t *transaction) brokerTx() *broker.Tx {
 	if t == nil {
 		return nil
 	}
@@ -38,21 +38,21 @@ func (t *transaction) fail(err error) {
 func (s *session) release(t *transaction, committed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for sub := range t.from {
+	for sub := range t.subs {
 		sub.release(t, committed)
 	}
 }
 
 func (s *session) begin(f *frame.Frame) error {
-	name, err := need(f, "transaction")
+	name, err := requiredHeader(f, "transaction")
 	if err != nil {
 		return err
 	}
 	if s.txs[name] != nil {
-		return wrong(duplicateTransaction, "The transaction was already started: %.100s", name)
+		return protocolErrorf(duplicateTransaction, "The transaction was already started: %.100s", name)
 	}
 	if len(s.txs) >= maxTransactions {
-		return wrong(duplicateTransaction, "A connection may have %d transactions open.", maxTransactions)
+		return protocolErrorf(duplicateTransaction, "A connection may have %d transactions open.", maxTransactions)
 	}
 	tx, err := s.bc.Begin()
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *session) begin(f *frame.Frame) error {
 		s.txs = make(map[string]*transaction)
 	}
 	s.txs[name] = &transaction{tx: tx}
-	s.ready(s.expect(f, false))
+	s.ready(s.receiptFor(f, false))
 	return nil
 }
 
@@ -74,18 +74,18 @@ func (s *session) commit(f *frame.Frame) error {
 		return err
 	}
 	s.release(t, true)
-	r := s.expect(f, false)
+	r := s.receiptFor(f, false)
 	done := func(err error) {
 		switch {
 		case err == nil:
 			s.ready(r)
-		case silent(err):
+		case isFailover(err):
 			s.End(err)
 		default:
 			s.fail(r.id(), err)
 		}
 	}
-	s.Turns.Blocking(&s.line, func() { t.tx.Commit(done) })
+	s.Turns.Blocking(&s.requests, func() { t.tx.Commit(done) })
 	return nil
 }
 
@@ -95,12 +95,12 @@ func (s *session) abort(f *frame.Frame) error {
 		return err
 	}
 	s.release(t, false)
-	t.tx.Rollback(s.settle(s.expect(f, false)))
+	t.tx.Rollback(s.doneFunc(s.receiptFor(f, false)))
 	return nil
 }
 
 func (s *session) endTransaction(f *frame.Frame) (*transaction, error) {
-	if _, err := need(f, "transaction"); err != nil {
+	if _, err := requiredHeader(f, "transaction"); err != nil {
 		return nil, err
 	}
 	t, err := s.transaction(f)

@@ -17,43 +17,43 @@ func (s *session) unsubscribe(f *frame.Frame) error {
 	if name := o.text("subscriptionName", "subcriptionName", "durable-subscription-name"); name != "" && s.clientID != "" {
 		return s.removeDurable(f, name)
 	}
-	subs, err := s.named(f)
+	subs, err := s.findSubscriptions(f)
 	if err != nil {
 		return err
 	}
 	last := len(subs) - 1
 	deletes := f.Value(frame.HeaderDelete) == "true"
 	if d := subs[last].destination; deletes && (d.Kind != message.Queue || !strings.HasPrefix(d.Name, frame.DrillQueues)) {
-		return wrong(badHeader, "Only queues whose name begins with %s can be deleted by %s, %v is none.", frame.DrillQueues, frame.HeaderDelete, d)
+		return protocolErrorf(badHeader, "Only queues whose name begins with %s can be deleted by %s, %v is none.", frame.DrillQueues, frame.HeaderDelete, d)
 	}
-	r := s.expect(f, false)
+	r := s.receiptFor(f, false)
 	for _, sub := range subs[:last] {
-		s.forget(sub, nil)
+		s.endSubscription(sub, nil)
 	}
 	if !deletes {
-		s.forget(subs[last], s.settle(r))
-	} else if s.forgotten(subs[last], r) {
-		s.bc.DeleteUnused(subs[last].destination.Name, s.settle(r))
+		s.endSubscription(subs[last], s.doneFunc(r))
+	} else if s.endSubscriptionAndWait(subs[last], r) {
+		s.bc.DeleteUnused(subs[last].destination.Name, s.doneFunc(r))
 	}
 	return nil
 }
 
 // named returns the subscriptions that an UNSUBSCRIBE frame is for: those with its id, or
 // in 1.0 those to its destination. There is at least one.
-func (s *session) named(f *frame.Frame) (subs []*subscription, err error) {
+func (s *session) findSubscriptions(f *frame.Frame) (subs []*subscription, err error) {
 	id, ok := f.Get("id")
 	if ok {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if subs = slices.Clone(s.mu.subs[strings.TrimSpace(id)]); subs == nil {
-			return nil, wrong(unknownSubscription, "There is no subscription %.200q.", id)
+			return nil, protocolErrorf(unknownSubscription, "There is no subscription %.200q.", id)
 		}
 		return subs, nil
 	}
 	if s.version >= frame.V11 {
-		return nil, wrong(missingHeader, "An UNSUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
+		return nil, protocolErrorf(missingHeader, "An UNSUBSCRIBE frame of STOMP %v needs the header \"id\".", s.version)
 	}
-	name, err := need(f, "destination")
+	name, err := requiredHeader(f, "destination")
 	if err != nil {
 		return nil, err
 	}
@@ -63,16 +63,16 @@ func (s *session) named(f *frame.Frame) (subs []*subscription, err error) {
 	}
 	subs = slices.DeleteFunc(s.subscriptions(), func(sub *subscription) bool { return sub.destination != d })
 	if len(subs) == 0 {
-		return nil, wrong(unknownSubscription, "There is no subscription to %.200q.", name)
+		return nil, protocolErrorf(unknownSubscription, "There is no subscription to %.200q.", name)
 	}
 	return subs, nil
 }
 
 // forgotten ends a subscription and waits until the broker has done so. It reports false
 // if the connection ended first, or if the broker refused it, which is answered with r.
-func (s *session) forgotten(sub *subscription, r *reply) bool {
+func (s *session) endSubscriptionAndWait(sub *subscription, r *reply) bool {
 	closed := make(chan error, 1)
-	s.forget(sub, func(err error) { closed <- err })
+	s.endSubscription(sub, func(err error) { closed <- err })
 	select {
 	case err := <-closed:
 		if err != nil {
@@ -87,16 +87,16 @@ func (s *session) forgotten(sub *subscription, r *reply) bool {
 // forget ends a subscription. What is queued of it is not written any more;
 // what the client did not acknowledge goes to others. In auto mode the client may have
 // read messages that the writer has not acknowledged yet: it does so first.
-func (s *session) forget(sub *subscription, done func(error)) {
+func (s *session) endSubscription(sub *subscription, done func(error)) {
 	s.unregister(sub)
-	if sub.mode == ackAuto && s.closeBehind(sub, done) {
+	if sub.mode == ackAuto && s.closeAfterWrites(sub, done) {
 		return
 	}
 	sub.close(done)
 }
 
 // closeBehind ends a subscription behind what is being written. It reports false if nothing is.
-func (s *session) closeBehind(sub *subscription, done func(error)) bool {
+func (s *session) closeAfterWrites(sub *subscription, done func(error)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	writes := s.Writes()
@@ -109,19 +109,19 @@ func (s *session) closeBehind(sub *subscription, done func(error)) bool {
 func (sub *subscription) close(done func(error)) {
 	sub.calls.Lock()
 	defer sub.calls.Unlock()
-	sub.owner.Close(done)
+	sub.source.Close(done)
 }
 
 // removeDurable removes a durable subscription. If this connection has it in
 // use, that ends first.
 func (s *session) removeDurable(f *frame.Frame, name string) error {
-	r := s.expect(f, false)
+	r := s.receiptFor(f, false)
 	for _, sub := range s.subscriptions() {
-		if sub.durable == name && !s.forgotten(sub, r) {
+		if sub.durable == name && !s.endSubscriptionAndWait(sub, r) {
 			return nil
 		}
 	}
-	s.bc.RemoveDurable(s.clientID, name, s.settle(r))
+	s.bc.RemoveDurable(s.clientID, name, s.doneFunc(r))
 	return nil
 }
 

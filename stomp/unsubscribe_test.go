@@ -12,48 +12,48 @@ import (
 )
 
 // serve holds a conversation whose session the test can look into.
-func (h *house) serve() (*peer, *session) {
-	mine, theirs := net.Pipe()
-	return h.serveOn(mine, theirs)
+func (h *testServer) serve() (*peer, *session) {
+	clientEnd, serverEnd := net.Pipe()
+	return h.serveOn(clientEnd, serverEnd)
 }
 
-func (h *house) serveOn(mine, theirs net.Conn) (*peer, *session) {
-	s := newSession(theirs, h.broker, h.opt.withDefaults())
+func (h *testServer) serveOn(clientEnd, serverEnd net.Conn) (*peer, *session) {
+	s := newSession(serverEnd, h.broker, h.opt.withDefaults())
 	h.serving.Go(func() {
 		s.read()
 		<-s.Over
 		s.CleanUp()
 	})
-	h.t.Cleanup(func() { mine.Close() })
-	return &peer{t: h.t, Conn: mine, r: frame.NewReader(mine)}, s
+	h.t.Cleanup(func() { clientEnd.Close() })
+	return &peer{t: h.t, Conn: clientEnd, r: frame.NewReader(clientEnd)}, s
 }
 
 // What is delivered to a subscription while it ends takes no room from those that
 // follow: more than a connection has room for is dropped here.
 func TestDeliveriesWhileUnsubscribing(t *testing.T) {
-	h := newHouse(t, broker.Limits{}, nil)
+	h := newTestServer(t, broker.Limits{}, nil)
 	c, s := h.serve()
-	c.say("CONNECT\naccept-version:1.2\n\n^@")
+	c.send("CONNECT\naccept-version:1.2\n\n^@")
 	c.want(frame.Connected)
-	c.say("SUBSCRIBE\nid:old\ndestination:/queue/q\nack:client\nreceipt:s\n\n^@")
+	c.send("SUBSCRIBE\nid:old\ndestination:/queue/q\nack:client\nreceipt:s\n\n^@")
 	c.want(frame.Receipt)
 	s.mu.Lock()
 	sub := s.mu.subs["old"][0]
 	s.mu.Unlock()
 	sub.calls.Lock() // the broker does not hear of the end yet
-	c.say("UNSUBSCRIBE\nid:old\nreceipt:u\n\n^@")
+	c.send("UNSUBSCRIBE\nid:old\nreceipt:u\n\n^@")
 	for !sub.closed.Load() {
 		runtime.Gosched()
 	}
 	p := h.login()
 	body := strings.Repeat("x", 300<<10)
 	for i := range 10 {
-		p.say(fmt.Sprintf("SEND\ndestination:/queue/q\nreceipt:%d\n\n%s^@", i, body))
+		p.send(fmt.Sprintf("SEND\ndestination:/queue/q\nreceipt:%d\n\n%s^@", i, body))
 		p.want(frame.Receipt)
 	}
 	sub.calls.Unlock()
 	c.want(frame.Receipt)
-	c.say("SUBSCRIBE\nid:new\ndestination:/queue/q\n\n^@")
+	c.send("SUBSCRIBE\nid:new\ndestination:/queue/q\n\n^@")
 	for range 10 {
 		if f := c.want(frame.Message); f.Value("subscription") != "new" || len(f.Body) != len(body) {
 			t.Fatalf("a message for %s of %d bytes", f.Value("subscription"), len(f.Body))
@@ -62,12 +62,12 @@ func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 }
 
 // A held connection has written messages before its Write returns.
-type held struct {
+type blockingConn struct {
 	net.Conn
 	until chan struct{}
 }
 
-func (c held) Write(p []byte) (int, error) {
+func (c blockingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if strings.Contains(string(p), "MESSAGE\n") {
 		<-c.until
@@ -76,22 +76,22 @@ func (c held) Write(p []byte) (int, error) {
 }
 
 // What a client has read in auto mode does not come again, however fast it ends its subscription or leaves.
-func TestReadAndGone(t *testing.T) {
-	for _, farewell := range []string{"UNSUBSCRIBE\nid:1\nreceipt:u\n\n^@", "DISCONNECT\nreceipt:u\n\n^@"} {
-		h := newHouse(t, broker.Limits{}, nil)
-		mine, theirs := net.Pipe()
+func TestAutoAckBeforeUnsubscribe(t *testing.T) {
+	for _, closing := range []string{"UNSUBSCRIBE\nid:1\nreceipt:u\n\n^@", "DISCONNECT\nreceipt:u\n\n^@"} {
+		h := newTestServer(t, broker.Limits{}, nil)
+		clientEnd, serverEnd := net.Pipe()
 		written := make(chan struct{})
-		c, s := h.serveOn(mine, held{theirs, written})
-		c.say("CONNECT\naccept-version:1.2\n\n^@")
+		c, s := h.serveOn(clientEnd, blockingConn{serverEnd, written})
+		c.send("CONNECT\naccept-version:1.2\n\n^@")
 		c.want(frame.Connected)
-		c.say("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		c.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
 		p := h.login()
-		p.say("SEND\ndestination:/queue/q\n\nold^@")
+		p.send("SEND\ndestination:/queue/q\n\nold^@")
 		c.want(frame.Message)
 		s.mu.Lock()
 		sub := s.mu.subs["1"][0]
 		s.mu.Unlock()
-		c.say(farewell)
+		c.send(closing)
 		for !sub.closed.Load() {
 			runtime.Gosched()
 		}
@@ -100,10 +100,10 @@ func TestReadAndGone(t *testing.T) {
 		}
 		close(written)
 		c.want(frame.Receipt)
-		p.say("SUBSCRIBE\nid:2\ndestination:/queue/q\n\n^@")
-		p.say("SEND\ndestination:/queue/q\n\nnew^@")
+		p.send("SUBSCRIBE\nid:2\ndestination:/queue/q\n\n^@")
+		p.send("SEND\ndestination:/queue/q\n\nnew^@")
 		if f := p.want(frame.Message); string(f.Body) != "new" {
-			t.Errorf("after %q the message %q comes again", farewell, f.Body)
+			t.Errorf("after %q the message %q comes again", closing, f.Body)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (p *Connect) decode(d *decoder, flags byte) {
 	p.KeepAlive = d.uint16()
 	p.Properties = d.properties(TypeConnect)
 	p.ClientID = d.text()
-	p.will(d, bits)
+	p.decodeWill(d, bits)
 	if p.HasUser {
 		p.User = d.text()
 	}
@@ -62,7 +62,7 @@ func (p *Connect) decode(d *decoder, flags byte) {
 	}
 }
 
-func (p *Connect) will(d *decoder, bits byte) {
+func (p *Connect) decodeWill(d *decoder, bits byte) {
 	qos := bits >> 3 & 3
 	if bits&flagWill == 0 {
 		if d.version > V31 && (qos != 0 || bits&flagWillRetain != 0) {
@@ -74,12 +74,12 @@ func (p *Connect) will(d *decoder, bits byte) {
 		d.fail("a will of QoS 3 [MQTT-3.1.2-14]")
 		return
 	}
-	p.Will = &Publish{QoS: qos, Retain: bits&flagWillRetain != 0, Properties: d.properties(will), Topic: d.text(), Payload: d.binary()}
+	p.Will = &Publish{QoS: qos, Retain: bits&flagWillRetain != 0, Properties: d.properties(typeWill), Topic: d.text(), Payload: d.binary()}
 }
 
 // Append appends the packet in its own version.
 func (p *Connect) Append(b []byte, _ Version) []byte {
-	b, from := open(b, TypeConnect, 0)
+	b, from := beginPacket(b, TypeConnect, 0)
 	name := "MQTT"
 	if p.Version == V31 {
 		name = "MQIsdp"
@@ -108,7 +108,7 @@ func (p *Connect) Append(b []byte, _ Version) []byte {
 	if p.HasPass {
 		b = appendString(b, p.Password)
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }
 
 // Connack answers a CONNECT [MQTT-3.2].
@@ -130,10 +130,10 @@ func (p *Connack) decode(d *decoder, flags byte) {
 
 // Append appends the packet. MQTT 3.1 does not tell whether a session is present.
 func (p *Connack) Append(b []byte, v Version) []byte {
-	b, from := open(b, TypeConnack, 0)
+	b, from := beginPacket(b, TypeConnack, 0)
 	present := byte(0)
 	if p.Present && v > V31 {
 		present = 1
 	}
-	return closing(appendProperties(append(b, present, byte(p.Code)), p.Properties, v), from)
+	return endPacket(appendProperties(append(b, present, byte(p.Code)), p.Properties, v), from)
 }

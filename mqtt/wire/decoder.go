@@ -9,11 +9,11 @@ import (
 
 // A decoder reads the fields of one packet. After its first error it returns zero values only.
 type decoder struct {
-	b       []byte
-	version Version
-	topics  *string // the topic of the last PUBLISH: most clients have the same again
-	shared  bool    // b is used again: what stays has to be copied
-	err     error
+	b         []byte
+	version   Version
+	lastTopic *string // the topic of the last PUBLISH: most clients have the same again
+	shared    bool    // b is used again: what stays has to be copied
+	err       error
 }
 
 func (d *decoder) fail(format string, args ...any) {
@@ -24,9 +24,9 @@ func (d *decoder) fail(format string, args ...any) {
 }
 
 // more reports whether another element follows a list of n. It fails if the list would exceed its limit.
-func (d *decoder) more(n, limit int, what string) bool {
+func (d *decoder) more(n, limit int, elements string) bool {
 	if d.err == nil && len(d.b) > 0 && n >= limit {
-		d.err, d.b = fmt.Errorf("%w: more than %d %s", ErrTooLarge, limit, what), nil
+		d.err, d.b = fmt.Errorf("%w: more than %d %s", ErrTooLarge, limit, elements), nil
 	}
 	return d.err == nil && len(d.b) > 0
 }
@@ -75,10 +75,10 @@ func (d *decoder) length() int {
 	return 0
 }
 
-func (d *decoder) binary() []byte { return d.keep(d.take(int(d.uint16()))) }
+func (d *decoder) binary() []byte { return d.own(d.take(int(d.uint16()))) }
 
 // keep returns bytes that stay what they are.
-func (d *decoder) keep(b []byte) []byte {
+func (d *decoder) own(b []byte) []byte {
 	if d.shared && b != nil {
 		return append(make([]byte, 0, len(b)), b...)
 	}
@@ -107,13 +107,13 @@ func (d *decoder) string(b []byte) string {
 // topic reads a string that is likely to be the same as the last one.
 func (d *decoder) topic() string {
 	b := d.take(int(d.uint16()))
-	if d.topics == nil {
+	if d.lastTopic == nil {
 		return d.string(b)
 	}
-	if string(b) != *d.topics {
-		*d.topics = d.string(b)
+	if string(b) != *d.lastTopic {
+		*d.lastTopic = d.string(b)
 	}
-	return *d.topics
+	return *d.lastTopic
 }
 
 // id reads a packet identifier, which is never 0 [MQTT-2.3.1-1].

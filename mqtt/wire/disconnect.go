@@ -36,9 +36,9 @@ func (p *Disconnect) decode(d *decoder, flags byte) {
 
 // Append appends the packet.
 func (p *Disconnect) Append(b []byte, v Version) []byte {
-	b, from := open(b, p.Kind, 0)
+	b, from := beginPacket(b, p.Kind, 0)
 	if v >= V5 && (p.Code != Success || p.Properties != nil) {
 		b = appendProperties(append(b, byte(p.Code)), p.Properties, v)
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }

@@ -77,14 +77,14 @@ const (
 )
 
 // will stands for the properties of a will, which are in a CONNECT.
-const will Type = 0
+const typeWill Type = 0
 
 // homes says in which packets a property may be.
-var homes = map[Property][]Type{
-	PayloadFormat: {TypePublish, will}, MessageExpiry: {TypePublish, will}, ContentType: {TypePublish, will}, ResponseTopic: {TypePublish, will},
-	CorrelationData: {TypePublish, will}, SubscriptionID: {TypePublish, TypeSubscribe}, SessionExpiry: {TypeConnect, TypeConnack, TypeDisconnect},
+var allowedPackets = map[Property][]Type{
+	PayloadFormat: {TypePublish, typeWill}, MessageExpiry: {TypePublish, typeWill}, ContentType: {TypePublish, typeWill}, ResponseTopic: {TypePublish, typeWill},
+	CorrelationData: {TypePublish, typeWill}, SubscriptionID: {TypePublish, TypeSubscribe}, SessionExpiry: {TypeConnect, TypeConnack, TypeDisconnect},
 	AssignedClientID: {TypeConnack}, ServerKeepAlive: {TypeConnack}, AuthMethod: {TypeConnect, TypeConnack, TypeAuth}, AuthData: {TypeConnect, TypeConnack, TypeAuth},
-	RequestProblem: {TypeConnect}, WillDelay: {will}, RequestResponse: {TypeConnect}, ResponseInfo: {TypeConnack}, ServerReference: {TypeConnack, TypeDisconnect},
+	RequestProblem: {TypeConnect}, WillDelay: {typeWill}, RequestResponse: {TypeConnect}, ResponseInfo: {TypeConnack}, ServerReference: {TypeConnack, TypeDisconnect},
 	ReasonString:   {TypeConnack, TypePuback, TypePubrec, TypePubrel, TypePubcomp, TypeSuback, TypeUnsuback, TypeDisconnect, TypeAuth},
 	ReceiveMaximum: {TypeConnect, TypeConnack}, TopicAliasMaximum: {TypeConnect, TypeConnack}, TopicAlias: {TypePublish}, MaximumQoS: {TypeConnack},
 	RetainAvailable: {TypeConnack}, User: nil, MaximumPacketSize: {TypeConnect, TypeConnack}, WildcardAvailable: {TypeConnack},
@@ -92,8 +92,8 @@ var homes = map[Property][]Type{
 }
 
 // at has a bit for each packet that a property may be in.
-var at = func() (all [0x2b]uint32) {
-	for p, types := range homes {
+var allowedPacketMask = func() (all [0x2b]uint32) {
+	for p, types := range allowedPackets {
 		for _, t := range types {
 			all[p] |= 1 << t
 		}
@@ -136,15 +136,15 @@ func (d *decoder) properties(t Type) *Properties {
 
 func (d *decoder) property(t Type, p *Properties) {
 	id := Property(d.byte())
-	if int(id) >= len(at) || at[id] == 0 {
+	if int(id) >= len(allowedPacketMask) || allowedPacketMask[id] == 0 {
 		d.fail("property %#x is unknown", byte(id))
 		return
 	}
 	name := t.String()
-	if t == will {
+	if t == typeWill {
 		name = "a will"
 	}
-	if at[id]&(1<<t) == 0 {
+	if allowedPacketMask[id]&(1<<t) == 0 {
 		d.fail("property %#x in %s", byte(id), name)
 		return
 	}
@@ -153,14 +153,14 @@ func (d *decoder) property(t Type, p *Properties) {
 		return
 	}
 	p.Set(id)
-	if b := p.flag(id); b != nil {
+	if b := p.flagField(id); b != nil {
 		*b = d.byte()
 		if *b > 1 {
 			d.fail("property %#x is %d, want 0 or 1", byte(id), *b)
 		}
 		return
 	}
-	if s := p.text(id); s != nil {
+	if s := p.stringField(id); s != nil {
 		*s = d.text()
 		return
 	}
@@ -168,7 +168,7 @@ func (d *decoder) property(t Type, p *Properties) {
 }
 
 // flag returns the field of a property that is 0 or 1; nil if it is of another kind.
-func (p *Properties) flag(id Property) *byte {
+func (p *Properties) flagField(id Property) *byte {
 	switch id {
 	case PayloadFormat:
 		return &p.PayloadFormat
@@ -191,7 +191,7 @@ func (p *Properties) flag(id Property) *byte {
 }
 
 // text returns the field of a property that is a string; nil if it is of another kind.
-func (p *Properties) text(id Property) *string {
+func (p *Properties) stringField(id Property) *string {
 	switch id {
 	case ContentType:
 		return &p.ContentType
@@ -212,7 +212,7 @@ func (p *Properties) text(id Property) *string {
 }
 
 // long and short return the field of a property that is a number of four or two bytes; nil if it is of another kind.
-func (p *Properties) long(id Property) *uint32 {
+func (p *Properties) uint32Field(id Property) *uint32 {
 	switch id {
 	case MessageExpiry:
 		return &p.MessageExpiry
@@ -226,7 +226,7 @@ func (p *Properties) long(id Property) *uint32 {
 	return nil
 }
 
-func (p *Properties) short(id Property) *uint16 {
+func (p *Properties) uint16Field(id Property) *uint16 {
 	switch id {
 	case ServerKeepAlive:
 		return &p.ServerKeepAlive
@@ -241,13 +241,13 @@ func (p *Properties) short(id Property) *uint16 {
 }
 
 func (d *decoder) number(id Property, p *Properties) {
-	if n := p.long(id); n != nil {
+	if n := p.uint32Field(id); n != nil {
 		if *n = d.uint32(); *n == 0 && id == MaximumPacketSize {
 			d.fail("a maximum packet size of 0 [MQTT-3.1.2-24]")
 		}
 		return
 	}
-	if n := p.short(id); n != nil {
+	if n := p.uint16Field(id); n != nil {
 		if *n = d.uint16(); *n == 0 && id == ReceiveMaximum {
 			d.fail("a receive maximum of 0")
 		}
@@ -279,25 +279,25 @@ func appendProperties(b []byte, p *Properties, v Version) []byte {
 		return b
 	}
 	from := len(b)
-	for id := range Property(len(at)) {
+	for id := range Property(len(allowedPacketMask)) {
 		if p.Has(id) {
 			b = p.append(b, id)
 		}
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }
 
 func (p *Properties) append(b []byte, id Property) []byte {
-	if f := p.flag(id); f != nil {
+	if f := p.flagField(id); f != nil {
 		return append(b, byte(id), *f)
 	}
-	if s := p.text(id); s != nil {
+	if s := p.stringField(id); s != nil {
 		return appendString(append(b, byte(id)), *s)
 	}
-	if n := p.long(id); n != nil {
+	if n := p.uint32Field(id); n != nil {
 		return appendUint32(append(b, byte(id)), *n)
 	}
-	if n := p.short(id); n != nil {
+	if n := p.uint16Field(id); n != nil {
 		return appendUint16(append(b, byte(id)), *n)
 	}
 	switch id {

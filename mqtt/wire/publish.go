@@ -25,7 +25,7 @@ func (p *Publish) decode(d *decoder, flags byte) {
 		p.ID = d.id()
 	}
 	p.Properties = d.properties(TypePublish)
-	p.Payload = d.keep(d.take(len(d.b)))
+	p.Payload = d.own(d.take(len(d.b)))
 }
 
 // AppendHead appends the packet up to its payload, which has to follow.
@@ -41,8 +41,8 @@ func (p *Publish) AppendHead(b []byte, v Version) []byte {
 	if p.QoS > 0 {
 		n += 2
 	}
-	var room [64]byte
-	props := appendProperties(room[:0], p.Properties, v)
+	var scratch [64]byte
+	props := appendProperties(scratch[:0], p.Properties, v)
 	b = appendString(appendLength(append(b, byte(TypePublish)<<4|flags), n+len(props)), p.Topic)
 	if p.QoS > 0 {
 		b = appendUint16(b, p.ID)
@@ -86,12 +86,12 @@ func (p *Ack) Append(b []byte, v Version) []byte {
 	if p.Kind == TypePubrel {
 		flags = 2
 	}
-	b, from := open(b, p.Kind, flags)
+	b, from := beginPacket(b, p.Kind, flags)
 	b = appendUint16(b, p.ID)
 	if v >= V5 && (p.Code != Success || p.Properties != nil) {
 		if b = append(b, byte(p.Code)); p.Properties != nil {
 			b = appendProperties(b, p.Properties, v)
 		}
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }

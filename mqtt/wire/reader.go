@@ -21,11 +21,11 @@ type Reader struct {
 	limit   int
 	topic   string
 
-	small      []byte
-	large      *[]byte // nil: small is in use
-	buf        []byte
-	from, to   int
-	last, full int // bytes that the last read brought; reads in a row that filled the buffer
+	small               []byte
+	large               *[]byte // nil: small is in use
+	buf                 []byte
+	from, to            int
+	lastRead, fullReads int // bytes that the last read brought; reads in a row that filled the buffer
 }
 
 // NewReader returns a reader for packets of at most limit bytes behind the fixed header. A CONNECT sets the version of what follows it.
@@ -35,7 +35,7 @@ func NewReader(src io.Reader, limit int) *Reader {
 }
 
 // SetLimit bounds the packets that follow.
-func (r *Reader) SetLimit(n int) { r.limit = min(n, mostLength) }
+func (r *Reader) SetLimit(n int) { r.limit = min(n, maxRemainingLength) }
 
 // SetVersion says what the packets that follow are in.
 func (r *Reader) SetVersion(v Version) { r.version = v }
@@ -60,8 +60,8 @@ func (r *Reader) Read() (Packet, error) {
 	if n > r.limit {
 		return nil, fmt.Errorf("%w: %s of %d bytes, at most %d are allowed", ErrTooLarge, p.Type(), n, r.limit)
 	}
-	d := decoder{version: r.version, topics: &r.topic}
-	if d.b, d.shared, err = r.rest(n); err != nil {
+	d := decoder{version: r.version, lastTopic: &r.topic}
+	if d.b, d.shared, err = r.body(n); err != nil {
 		return nil, err
 	}
 	p.decode(&d, first&0xf)
@@ -83,7 +83,7 @@ func (r *Reader) header() (first byte, n int, err error) {
 	for shift := 0; shift < 28; shift += 7 {
 		c, err := r.byte()
 		if err != nil {
-			return 0, 0, inside(err)
+			return 0, 0, unexpectedEOF(err)
 		}
 		n |= int(c&0x7f) << shift
 		if c < 0x80 {
@@ -94,7 +94,7 @@ func (r *Reader) header() (first byte, n int, err error) {
 }
 
 // inside is the error of a source that ends within a packet.
-func inside(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
@@ -114,10 +114,10 @@ func (r *Reader) byte() (byte, error) {
 // fill reads into the empty buffer. A connection that brings much has a larger one meanwhile.
 func (r *Reader) fill() error {
 	switch {
-	case r.large == nil && r.full > 1:
+	case r.large == nil && r.fullReads > 1:
 		r.large = buffers.Get().(*[]byte)
 		r.buf = *r.large
-	case r.large != nil && r.last < smallBuffer:
+	case r.large != nil && r.lastRead < smallBuffer:
 		buffers.Put(r.large)
 		r.large, r.buf = nil, r.small
 	}
@@ -125,10 +125,10 @@ func (r *Reader) fill() error {
 	for range 100 {
 		n, err := r.src.Read(r.buf)
 		if n > 0 {
-			if r.to, r.last = n, n; n == len(r.buf) {
-				r.full++
+			if r.to, r.lastRead = n, n; n == len(r.buf) {
+				r.fullReads++
 			} else {
-				r.full = 0
+				r.fullReads = 0
 			}
 			return nil
 		}
@@ -140,7 +140,7 @@ func (r *Reader) fill() error {
 }
 
 // rest returns the n bytes of a packet behind its header: shared ones, if they are in the buffer.
-func (r *Reader) rest(n int) (b []byte, shared bool, err error) {
+func (r *Reader) body(n int) (b []byte, shared bool, err error) {
 	if n <= r.to-r.from {
 		b = r.buf[r.from : r.from+n]
 		r.from += n
@@ -158,7 +158,7 @@ func (r *Reader) rest(n int) (b []byte, shared bool, err error) {
 		m, err := io.ReadFull(r.src, b[len(b):min(n, cap(b))])
 		b = b[:len(b)+m]
 		if err != nil {
-			return nil, false, inside(err)
+			return nil, false, unexpectedEOF(err)
 		}
 	}
 	return b, false, nil

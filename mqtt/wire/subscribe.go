@@ -49,7 +49,7 @@ func (p *Subscribe) decode(d *decoder, flags byte) {
 
 // Append appends the packet.
 func (p *Subscribe) Append(b []byte, v Version) []byte {
-	b, from := open(b, TypeSubscribe, 2)
+	b, from := beginPacket(b, TypeSubscribe, 2)
 	b = appendProperties(appendUint16(b, p.ID), p.Properties, v)
 	for _, f := range p.Filters {
 		o := f.QoS | f.RetainHandling<<4
@@ -61,7 +61,7 @@ func (p *Subscribe) Append(b []byte, v Version) []byte {
 		}
 		b = append(appendString(b, f.Topic), o)
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }
 
 // Suback answers a SUBSCRIBE, and as UNSUBACK an UNSUBSCRIBE [MQTT-3.9, 3.11]. An UNSUBACK has codes in MQTT 5 only.
@@ -86,14 +86,14 @@ func (p *Suback) decode(d *decoder, flags byte) {
 
 // Append appends the packet.
 func (p *Suback) Append(b []byte, v Version) []byte {
-	b, from := open(b, p.Kind, 0)
+	b, from := beginPacket(b, p.Kind, 0)
 	b = appendProperties(appendUint16(b, p.ID), p.Properties, v)
 	if p.Kind == TypeSuback || v >= V5 {
 		for _, c := range p.Codes {
 			b = append(b, byte(c))
 		}
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }
 
 // Unsubscribe ends subscriptions [MQTT-3.10].
@@ -122,10 +122,10 @@ func (p *Unsubscribe) decode(d *decoder, flags byte) {
 
 // Append appends the packet.
 func (p *Unsubscribe) Append(b []byte, v Version) []byte {
-	b, from := open(b, TypeUnsubscribe, 2)
+	b, from := beginPacket(b, TypeUnsubscribe, 2)
 	b = appendProperties(appendUint16(b, p.ID), p.Properties, v)
 	for _, f := range p.Filters {
 		b = appendString(b, f)
 	}
-	return closing(b, from)
+	return endPacket(b, from)
 }

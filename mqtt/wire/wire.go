@@ -110,13 +110,13 @@ func newPacket(t Type) Packet {
 }
 
 // open begins a packet, and closing ends it.
-func open(b []byte, t Type, flags byte) ([]byte, int) {
+func beginPacket(b []byte, t Type, flags byte) ([]byte, int) {
 	b = append(b, byte(t)<<4|flags, 0)
 	return b, len(b)
 }
 
 // closing sets the length of the packet whose fields begin at from.
-func closing(b []byte, from int) []byte {
+func endPacket(b []byte, from int) []byte {
 	n := len(b) - from
 	if n < 0x80 {
 		b[from-1] = byte(n)
@@ -131,7 +131,7 @@ func closing(b []byte, from int) []byte {
 }
 
 // mostLength is the longest rest of a packet that four bytes can tell, in bytes.
-const mostLength = 1<<28 - 1
+const maxRemainingLength = 1<<28 - 1
 
 func appendLength(b []byte, n int) []byte {
 	for n >= 0x80 {

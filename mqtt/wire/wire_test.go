@@ -108,7 +108,7 @@ func TestManyPackets(t *testing.T) {
 	for i := range 300 {
 		b = (&Publish{Topic: "t", Payload: bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])}).Append(b, V311)
 	}
-	r := NewReader(pieces{bytes.NewReader(b)}, 1<<20)
+	r := NewReader(chunkedReader{bytes.NewReader(b)}, 1<<20)
 	var all []*Publish
 	for range 300 {
 		p, err := r.Read()
@@ -125,9 +125,9 @@ func TestManyPackets(t *testing.T) {
 }
 
 // pieces returns at most 3,000 bytes at a time.
-type pieces struct{ io.Reader }
+type chunkedReader struct{ io.Reader }
 
-func (r pieces) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 3000)]) }
+func (r chunkedReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 3000)]) }
 
 // FuzzRead: what is read can be written, and is then read as the same.
 func FuzzRead(f *testing.F) {
@@ -147,7 +147,7 @@ func FuzzRead(f *testing.F) {
 			}
 			v = r.Version()
 			first := p.Append(nil, v)
-			r2 := NewReader(bytes.NewReader(first), mostLength)
+			r2 := NewReader(bytes.NewReader(first), maxRemainingLength)
 			r2.SetVersion(v)
 			again, err := r2.Read()
 			if err != nil {

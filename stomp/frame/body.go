@@ -11,7 +11,7 @@ func (r *Reader) readBody(f *Frame, size int) (err error) {
 	if f.Body, err = r.readCounted(size); err != nil {
 		return err
 	}
-	if err := r.need(); err != nil {
+	if err := r.ensureBuffered(); err != nil {
 		return err
 	}
 	if c := r.buf[r.pos]; c != 0 {
@@ -43,7 +43,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 			}
 			continue
 		}
-		if err := r.need(); err != nil {
+		if err := r.ensureBuffered(); err != nil {
 			return nil, err
 		}
 		k := min(cap(body)-len(body), r.end-r.pos)
@@ -57,7 +57,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 func (r *Reader) readToNUL(limit int) ([]byte, error) {
 	var body []byte
 	for {
-		if err := r.need(); err != nil {
+		if err := r.ensureBuffered(); err != nil {
 			return nil, err
 		}
 		part := r.buf[r.pos:r.end]
@@ -79,7 +79,7 @@ func (r *Reader) readToNUL(limit int) ([]byte, error) {
 
 // readLine reads up to the next LF, which is taken and not returned. The line
 // is valid until the next read. NUL is nowhere allowed in a command or header.
-func (r *Reader) readLine(limit int, what string) ([]byte, error) {
+func (r *Reader) readLine(limit int, subject string) ([]byte, error) {
 	r.line = r.line[:0]
 	for {
 		part := r.buf[r.pos:r.end]
@@ -89,10 +89,10 @@ func (r *Reader) readLine(limit int, what string) ([]byte, error) {
 		}
 		// What comes first in the stream decides, however it was cut into reads.
 		if nul := bytes.IndexByte(part, 0); nul >= 0 && len(r.line)+nul <= limit {
-			return nil, malformed("NUL in a %s", what)
+			return nil, malformed("NUL in a %s", subject)
 		}
 		if len(r.line)+len(part) > limit {
-			return nil, tooBig("bytes of a "+what, limit)
+			return nil, tooBig("bytes of a "+subject, limit)
 		}
 		r.pos += len(part)
 		if i >= 0 {
@@ -111,7 +111,7 @@ func (r *Reader) readLine(limit int, what string) ([]byte, error) {
 }
 
 // need makes sure that at least one byte is buffered.
-func (r *Reader) need() error {
+func (r *Reader) ensureBuffered() error {
 	if r.pos < r.end {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (r *Reader) need() error {
 func (r *Reader) fill() error {
 	r.pos, r.end = 0, 0
 	if len(r.buf) == 0 {
-		r.buf = make([]byte, firstBuffer)
+		r.buf = make([]byte, minBuffer)
 	}
 	for range 100 {
 		n, err := r.src.Read(r.buf)
@@ -141,16 +141,16 @@ func (r *Reader) fill() error {
 
 func (r *Reader) adapt(n int) {
 	switch size := len(r.buf); {
-	case n == size && size < mostBuffer:
+	case n == size && size < maxBuffer:
 		grown := make([]byte, 2*size)
 		copy(grown, r.buf[:n])
-		r.buf, r.calm = grown, 0
-	case n <= size/4 && size > firstBuffer:
-		if r.calm++; r.calm == calmReads {
-			r.buf, r.calm = append(make([]byte, 0, size/2), r.buf[:n]...)[:size/2], 0
+		r.buf, r.smallReads = grown, 0
+	case n <= size/4 && size > minBuffer:
+		if r.smallReads++; r.smallReads == shrinkAfterReads {
+			r.buf, r.smallReads = append(make([]byte, 0, size/2), r.buf[:n]...)[:size/2], 0
 		}
 	default:
-		r.calm = 0
+		r.smallReads = 0
 	}
 }
 

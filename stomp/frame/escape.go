@@ -5,7 +5,7 @@ import "bytes"
 // appendPlain appends a name or value, its escapes resolved. A backslash that begins none of
 // the version's escapes stands for itself. By the letter it would be an error [STOMP 1.2 Value
 // Encoding], but many clients do not escape what they write, and ActiveMQ understands them.
-func appendPlain(b, s []byte, escaped bool, v Version) []byte {
+func appendUnescaped(b, s []byte, escaped bool, v Version) []byte {
 	if !escaped {
 		return append(b, s...)
 	}

@@ -151,7 +151,7 @@ func TestBufferFollowsTheTraffic(t *testing.T) {
 	if _, err := r.Read(); err != nil {
 		t.Fatal(err)
 	}
-	if len(r.buf) != firstBuffer {
+	if len(r.buf) != minBuffer {
 		t.Errorf("the buffer of a calm connection has %d bytes", len(r.buf))
 	}
 }

@@ -35,6 +35,6 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrMalformed}, args...)...)
 }
 
-func tooBig(what string, limit int) error {
-	return fmt.Errorf("%w: %s, allowed are %d", ErrTooBig, what, limit)
+func tooBig(subject string, limit int) error {
+	return fmt.Errorf("%w: %s, allowed are %d", ErrTooBig, subject, limit)
 }

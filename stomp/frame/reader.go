@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	firstBuffer = 512      // what an idle connection pays
-	mostBuffer  = 64 << 10 // what a busy one reads at once
-	bodyChunk   = 16 << 10 // a body this small is allocated whole
-	keptScratch = 4 << 10  // scratch that survives a frame
-	keptHeaders = 128      // headers whose slice survives a frame
-	fewHeaders  = 32       // up to here, a search for repeated headers is faster than a map
-	calmReads   = 64       // reads of a quarter of the buffer before it is halved
+	minBuffer        = 512      // what an idle connection pays
+	maxBuffer        = 64 << 10 // what a busy one reads at once
+	bodyChunk        = 16 << 10 // a body this small is allocated whole
+	keptScratch      = 4 << 10  // scratch that survives a frame
+	keptHeaders      = 128      // headers whose slice survives a frame
+	fewHeaders       = 32       // up to here, a search for repeated headers is faster than a map
+	shrinkAfterReads = 64       // reads of a quarter of the buffer before it is halved
 )
 
 // A Reader reads frames. It is not for use by several goroutines at once.
@@ -22,10 +22,10 @@ type Reader struct {
 	version Version
 	limits  Limits
 
-	buf      []byte // buf[pos:end] was read and not yet looked at
-	pos, end int
-	calm     int  // reads in a row that left most of buf unused
-	crlf     bool // the frame's command ended with CR LF
+	buf        []byte // buf[pos:end] was read and not yet looked at
+	pos, end   int
+	smallReads int  // reads in a row that left most of buf unused
+	crlf       bool // the frame's command ended with CR LF
 
 	line  []byte // a line that did not lie in buf in one piece
 	head  []byte // names and values of the frame's headers, unescaped
@@ -66,7 +66,7 @@ func (r *Reader) Read() (*Frame, error) {
 	*f = Frame{Headers: f.Headers[:0]}
 	line, err := r.readLine(r.limits.Command, "command")
 	if err != nil {
-		return nil, within(err)
+		return nil, unexpectedEOF(err)
 	}
 	r.crlf = bytes.HasSuffix(line, []byte{'\r'})
 	f.Command = command(bytes.TrimRight(line, "\r \t"))
@@ -75,17 +75,17 @@ func (r *Reader) Read() (*Frame, error) {
 	}
 	size, err := r.readHead(f)
 	if err != nil {
-		return nil, within(err)
+		return nil, unexpectedEOF(err)
 	}
 	if err := r.readBody(f, size); err != nil {
-		return nil, within(err)
+		return nil, unexpectedEOF(err)
 	}
 	r.shrink()
 	return f, nil
 }
 
 // within turns the end of the stream in the middle of a frame into an error.
-func within(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
@@ -133,7 +133,7 @@ func (r *Reader) readHead(f *Frame) (size int, err error) {
 		}
 		r.addHeader(line, escaped)
 	}
-	r.giveHeaders(f)
+	r.setHeaders(f)
 	return r.bodySize(f, sum)
 }
 
@@ -163,9 +163,9 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 		return
 	}
 	s := span{name: len(r.head)}
-	r.head = appendPlain(r.head, name, escaped, r.version)
+	r.head = appendUnescaped(r.head, name, escaped, r.version)
 	s.value = len(r.head)
-	r.head = appendPlain(r.head, value, escaped, r.version)
+	r.head = appendUnescaped(r.head, value, escaped, r.version)
 	s.end = len(r.head)
 	r.spans = append(r.spans, s)
 }
@@ -175,7 +175,7 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 const sharedHead = 512
 
 // giveHeaders adds the headers to f, without the repeated ones.
-func (r *Reader) giveHeaders(f *Frame) {
+func (r *Reader) setHeaders(f *Frame) {
 	var head string
 	if len(r.head) <= sharedHead {
 		head = string(r.head)

@@ -15,7 +15,7 @@ func (s *session) handle(f *frame.Frame, expedited bool) {
 	}
 	if err := s.dispatch(f, expedited); err != nil {
 		s.failTransaction(f, err)
-		s.refuse(s.owed(f, expedited), err)
+		s.refuse(s.replyFor(f, expedited), err)
 	}
 }
 
@@ -25,9 +25,9 @@ func (s *session) failTransaction(f *frame.Frame, err error) {
 	switch f.Command {
 	case frame.Send, frame.Ack, frame.Nack:
 		// One that names no transaction may have overtaken frames that are about to change txs.
-		name, within := f.Get("transaction")
+		name, inTx := f.Get("transaction")
 		var pe *protocolError
-		if within && (!errors.As(err, &pe) || pe.fault != acknowledged) {
+		if inTx && (!errors.As(err, &pe) || pe.fault != alreadyAcknowledged) {
 			s.txs[strings.TrimSpace(name)].fail(err)
 		}
 	}
@@ -41,7 +41,7 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 		return s.connect(f)
 	}
 	if !s.connected {
-		return wrong(notConnected, "The first frame must be CONNECT or STOMP, it was %.20q.", f.Command)
+		return protocolErrorf(notConnected, "The first frame must be CONNECT or STOMP, it was %.20q.", f.Command)
 	}
 	switch f.Command {
 	case frame.Send:
@@ -61,7 +61,7 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 	case frame.Disconnect:
 		return s.disconnect(f)
 	}
-	return wrong(badCommand, "Unknown STOMP action: %.40s", f.Command)
+	return protocolErrorf(badCommand, "Unknown STOMP action: %.40s", f.Command)
 }
 
 // disconnect ends the subscriptions, so that nobody is served any more who has
@@ -70,25 +70,25 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 func (s *session) disconnect(f *frame.Frame) error {
 	s.loggedOut.Store(true)
 	for _, sub := range s.subscriptions() {
-		s.forget(sub, nil)
+		s.endSubscription(sub, nil)
 	}
 	tx, err := s.bc.Begin()
 	if err != nil {
 		return err
 	}
 	r := &reply{last: true}
-	r.receipt, r.asked = f.Get("receipt")
-	s.owe(r)
-	tx.Rollback(s.settle(r))
+	r.receipt, r.requested = f.Get("receipt")
+	s.addPending(r)
+	tx.Rollback(s.doneFunc(r))
 	return nil
 }
 
 // need returns a header that must be there, without the spaces around it: clients write
 // "transaction: t" in every version.
-func need(f *frame.Frame, name string) (string, error) {
+func requiredHeader(f *frame.Frame, name string) (string, error) {
 	v := strings.TrimSpace(f.Value(name))
 	if v == "" {
-		return "", wrong(missingHeader, "A %s frame needs the header %q.", f.Command, name)
+		return "", protocolErrorf(missingHeader, "A %s frame needs the header %q.", f.Command, name)
 	}
 	return v, nil
 }

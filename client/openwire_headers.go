@@ -17,7 +17,7 @@ import (
 // a message looks the same through both.
 
 // kinds are the ways to begin the name of a destination.
-var kinds = []struct {
+var prefixes = []struct {
 	prefix string
 	kind   wire.Type
 	own    bool // the client's, which it names itself
@@ -28,7 +28,7 @@ var kinds = []struct {
 }
 
 // places are the kinds as package message has them, which joins and splits names.
-var places = map[wire.Type]message.Kind{wire.TypeQueue: message.Queue, wire.TypeTopic: message.Topic,
+var messageKinds = map[wire.Type]message.Kind{wire.TypeQueue: message.Queue, wire.TypeTopic: message.Topic,
 	wire.TypeTempQueue: message.TempQueue, wire.TypeTempTopic: message.TempTopic}
 
 // parseDestination reads a name such as "/queue/a", or several with commas between. Names of
@@ -40,9 +40,9 @@ func parseDestination(name, connection string) (*wire.Destination, error) {
 		if len(all) > 0 {
 			one.Kind = all[0].Kind
 		}
-		for _, k := range kinds {
+		for _, k := range prefixes {
 			if rest, ok := strings.CutPrefix(one.Name, k.prefix); ok {
-				if one = (message.Destination{Kind: places[k.kind], Name: rest}); k.own && rest != "" {
+				if one = (message.Destination{Kind: messageKinds[k.kind], Name: rest}); k.own && rest != "" {
 					one.Name = connection + ":" + rest
 				}
 				break
@@ -54,7 +54,7 @@ func parseDestination(name, connection string) (*wire.Destination, error) {
 		all = append(all, one)
 	}
 	joined := message.Join(all)
-	for t, k := range places {
+	for t, k := range messageKinds {
 		if k == joined.Kind {
 			return &wire.Destination{Kind: t, Name: joined.Name}, nil
 		}
@@ -70,13 +70,13 @@ func (p *openwire) name(d *wire.Destination) string {
 	if !strings.Contains(d.Name, ",") {
 		return p.nameOf(d.Kind, d.Name)
 	}
-	all, err := message.Destination{Kind: places[d.Kind], Name: d.Name}.Split()
+	all, err := message.Destination{Kind: messageKinds[d.Kind], Name: d.Name}.Split()
 	if err != nil {
 		return p.nameOf(d.Kind, d.Name)
 	}
 	var names []string
 	for _, one := range all {
-		for t, k := range places {
+		for t, k := range messageKinds {
 			if k == one.Kind {
 				names = append(names, p.nameOf(t, one.Name))
 			}
@@ -87,7 +87,7 @@ func (p *openwire) name(d *wire.Destination) string {
 
 func (p *openwire) nameOf(kind wire.Type, name string) string {
 	rest, own := strings.CutPrefix(name, p.connection.Value+":")
-	for _, k := range kinds {
+	for _, k := range prefixes {
 		if k.kind == kind && k.own == (own && (kind == wire.TypeTempQueue || kind == wire.TypeTempTopic)) {
 			if k.own {
 				name = rest
@@ -248,20 +248,20 @@ func (p *openwire) consumerInfo(spec *Spec) (*wire.ConsumerInfo, error) {
 	if info.Selector == "" {
 		info.Selector = o.text("selector")
 	}
-	info.Selector = convertible(info.Selector)
+	info.Selector = withStringConversion(info.Selector)
 	info.PrefetchSize = int32(spec.Prefetch)
 	if n := o.number("prefetchSize", 0, math.MaxInt32); info.PrefetchSize <= 0 {
 		info.PrefetchSize = int32(n)
 	}
 	if info.PrefetchSize == 0 {
-		info.PrefetchSize = usualPrefetch(info)
+		info.PrefetchSize = defaultPrefetch(info)
 	}
 	return info, o.err
 }
 
 // usualPrefetch is what ActiveMQ's client asks for [ActiveMQPrefetchPolicy].
-func usualPrefetch(info *wire.ConsumerInfo) int32 {
-	topic := places[info.Destination.Kind].IsTopic()
+func defaultPrefetch(info *wire.ConsumerInfo) int32 {
+	topic := messageKinds[info.Destination.Kind].IsTopic()
 	switch {
 	case info.Browser:
 		return 500
@@ -274,7 +274,7 @@ func usualPrefetch(info *wire.ConsumerInfo) int32 {
 }
 
 // convertible has a selector compare text with numbers, since all headers are text.
-func convertible(selector string) string {
+func withStringConversion(selector string) string {
 	const convert, not = "convert_string_expressions:", "no_convert_string_expressions:"
 	if strings.TrimSpace(selector) == "" || strings.HasPrefix(selector, convert) || strings.HasPrefix(selector, not) {
 		return selector

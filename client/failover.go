@@ -11,7 +11,7 @@ import (
 const stagger = 200 * time.Millisecond
 
 // connect tries every address, round after round.
-func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*link, error) {
+func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connection, error) {
 	delay := c.target.InitialDelay
 	var last error
 	for round := 0; rounds < 0 || round < rounds; round++ {
@@ -19,7 +19,7 @@ func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*link, 
 			if err := pause(ctx, delay); err != nil {
 				return nil, errors.Join(err, last)
 			}
-			delay = c.target.longer(delay)
+			delay = c.target.nextDelay(delay)
 		}
 		l, err := c.anyAddress(ctx)
 		if err == nil {
@@ -56,26 +56,26 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // anyAddress connects to the first address that answers. One that refuses lets
 // the next begin at once, one that is silent after stagger.
-func (c *Client) anyAddress(ctx context.Context) (*link, error) {
+func (c *Client) anyAddress(ctx context.Context) (*connection, error) {
 	addrs := c.target.Order()
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {
-		l   *link
+		l   *connection
 		err error
 	}
 	results := make(chan result)
-	running, won := 0, (*link)(nil)
+	running, winner := 0, (*connection)(nil)
 	var errs []error
 	take := func(r result) {
 		running--
 		switch {
 		case r.err != nil:
 			errs = append(errs, r.err)
-		case won == nil:
-			won = r.l
+		case winner == nil:
+			winner = r.l
 			cancel()
 		default:
-			r.l.conn.Close()
+			r.l.netConn.Close()
 		}
 	}
 	for _, addr := range addrs {
@@ -91,7 +91,7 @@ func (c *Client) anyAddress(ctx context.Context) (*link, error) {
 		case <-t.C:
 		}
 		t.Stop()
-		if won != nil {
+		if winner != nil {
 			break
 		}
 	}
@@ -99,8 +99,8 @@ func (c *Client) anyAddress(ctx context.Context) (*link, error) {
 		take(<-results)
 	}
 	cancel()
-	if won != nil {
-		return won, nil
+	if winner != nil {
+		return winner, nil
 	}
 	return nil, fmt.Errorf("no broker answers: %w", errors.Join(errs...))
 }

@@ -28,8 +28,8 @@ func drive(t *testing.T, program []string, each func(event), args ...string) []e
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program[0], append(program[1:], args...)...)
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func drive(t *testing.T, program []string, each func(event), args ...string) []e
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%v: %v\n%v\n%s", args, err, events, complaints.String())
+		t.Fatalf("%v: %v\n%v\n%s", args, err, events, stderr.String())
 	}
 	return events
 }
@@ -79,7 +79,7 @@ func TestForeignClients(t *testing.T) {
 	for name, program := range foreign.Clients(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHouse(t, broker.Limits{}, nil)
+			h := newTestServer(t, broker.Limits{}, nil)
 			at := h.port.Addr().String()
 			confirmed := 0
 			sent := drive(t, program, func(e event) {

@@ -12,51 +12,51 @@ import (
 )
 
 // A link is one connection that has logged in.
-type link struct {
+type connection struct {
 	c       *Client
-	conn    net.Conn
+	netConn net.Conn
 	address string
-	talk    conversation
+	codec   codec
 
 	// What login agreed on.
-	silence   time.Duration // after which the broker is taken for dead; 0 is never
-	beat      time.Duration // between heart-beats of ours; 0 is none
-	heartbeat []byte
-	farewell  []byte // what a broker wants to hear before the connection is closed
+	readTimeout     time.Duration // after which the broker is taken for dead; 0 is never
+	beatInterval    time.Duration // between heart-beats of ours; 0 is none
+	heartbeat       []byte
+	shutdownCommand []byte // what a broker wants to hear before the connection is closed
 
 	mu struct {
 		sync.Mutex
 		buf     []byte // not written yet
-		waiting map[receipt]func(error)
+		pending map[receipt]func(error)
 	}
-	wake   chan struct{} // holds a token when buf is not empty
-	once   sync.Once
-	broken chan struct{}
-	cause  error       // set before broken is closed
-	useful atomic.Bool // the broker has answered or delivered something
+	wake       chan struct{} // holds a token when buf is not empty
+	once       sync.Once
+	broken     chan struct{}
+	cause      error       // set before broken is closed
+	progressed atomic.Bool // the broker has answered or delivered something
 	// addressed reports that the error that ended the link named a request. The
 	// reader sets it; it is read after work is done.
-	addressed bool
-	unwritten atomic.Pointer[error] // why the writer gave up
-	lost      chan struct{}         // closed when the client knows
-	work      sync.WaitGroup
+	errorNamedRequest bool
+	writeErr          atomic.Pointer[error] // why the writer gave up
+	lost              chan struct{}         // closed when the client knows
+	work              sync.WaitGroup
 }
 
 // dial connects to one address and logs in. The look-up of a name has a limit of
 // its own, see tcp.Dialer.
-func (c *Client) dial(ctx context.Context, address string) (*link, error) {
+func (c *Client) dial(ctx context.Context, address string) (*connection, error) {
 	conn, err := c.dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opt.DialTimeout)
 	defer cancel()
-	if conn, err = encrypt(ctx, conn, c.tls, address); err != nil {
+	if conn, err = startTLS(ctx, conn, c.tls, address); err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	l := &link{c: c, conn: conn, address: address, wake: make(chan struct{}, 1), broken: make(chan struct{}), lost: make(chan struct{})}
-	l.talk, err = c.protocol.login(l)
+	l := &connection{c: c, netConn: conn, address: address, wake: make(chan struct{}, 1), broken: make(chan struct{}), lost: make(chan struct{})}
+	l.codec, err = c.protocol.login(l)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -68,48 +68,48 @@ func (c *Client) dial(ctx context.Context, address string) (*link, error) {
 }
 
 // source counts every byte as a sign of life.
-type source struct{ l *link }
+type deadlineReader struct{ l *connection }
 
-func (s source) Read(p []byte) (int, error) {
-	if s.l.unwritten.Load() != nil {
-		_ = s.l.conn.SetReadDeadline(time.Now().Add(lastWords))
-	} else if s.l.silence > 0 {
-		_ = s.l.conn.SetReadDeadline(time.Now().Add(s.l.silence))
+func (s deadlineReader) Read(p []byte) (int, error) {
+	if s.l.writeErr.Load() != nil {
+		_ = s.l.netConn.SetReadDeadline(time.Now().Add(errorGracePeriod))
+	} else if s.l.readTimeout > 0 {
+		_ = s.l.netConn.SetReadDeadline(time.Now().Add(s.l.readTimeout))
 	}
-	return s.l.conn.Read(p)
+	return s.l.netConn.Read(p)
 }
 
 // lastWords is how long the reader waits for an ERROR after a write failed.
-const lastWords = time.Second
+const errorGracePeriod = time.Second
 
 // stopWriting leaves the link to the reader: a broker that refuses a frame before it
 // has read all of it says so, and closes.
-func (l *link) stopWriting(err error) {
-	l.unwritten.Store(&err)
-	_ = l.conn.SetReadDeadline(time.Now().Add(lastWords))
+func (l *connection) stopWriting(err error) {
+	l.writeErr.Store(&err)
+	_ = l.netConn.SetReadDeadline(time.Now().Add(errorGracePeriod))
 }
 
 // start starts the reader and the writer; run waits for them.
-func (l *link) start() {
+func (l *connection) start() {
 	l.work.Go(l.read)
 	l.work.Go(l.writeLoop)
 }
 
 // fail breaks the link, once.
-func (l *link) fail(err error) {
+func (l *connection) fail(err error) {
 	l.once.Do(func() {
 		l.cause = err
 		close(l.broken)
-		l.conn.Close()
+		l.netConn.Close()
 	})
 }
 
 // write queues a packet. What is queued is bounded by the window of sends and the
 // prefetch of subscriptions. An error means that the broker cannot take the packet.
-func (l *link) write(p packet) error {
+func (l *connection) write(p packet) error {
 	l.mu.Lock()
 	var err error
-	l.mu.buf, err = l.talk.append(l.mu.buf, p)
+	l.mu.buf, err = l.codec.append(l.mu.buf, p)
 	l.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
@@ -119,12 +119,12 @@ func (l *link) write(p packet) error {
 }
 
 // request queues a packet whose receipt is waited for.
-func (l *link) request(r receipt, p packet, done func(error)) {
+func (l *connection) request(r receipt, p packet, done func(error)) {
 	l.mu.Lock()
-	if l.mu.waiting == nil {
-		l.mu.waiting = make(map[receipt]func(error))
+	if l.mu.pending == nil {
+		l.mu.pending = make(map[receipt]func(error))
 	}
-	l.mu.waiting[r] = done
+	l.mu.pending[r] = done
 	l.mu.Unlock()
 	outcome := l.write(p)
 	if outcome == nil {
@@ -141,26 +141,26 @@ func (l *link) request(r receipt, p packet, done func(error)) {
 }
 
 // take returns the callback of a receipt, nil if there is none (any more).
-func (l *link) take(r receipt) func(error) {
+func (l *connection) take(r receipt) func(error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	done := l.mu.waiting[r]
-	delete(l.mu.waiting, r)
+	done := l.mu.pending[r]
+	delete(l.mu.pending, r)
 	return done
 }
 
-func (l *link) takeWaiting() map[receipt]func(error) {
+func (l *connection) takePending() map[receipt]func(error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	waiting := l.mu.waiting
-	l.mu.waiting = nil
+	waiting := l.mu.pending
+	l.mu.pending = nil
 	return waiting
 }
 
-func (l *link) writeLoop() {
+func (l *connection) writeLoop() {
 	var beats <-chan time.Time
-	if l.beat > 0 {
-		t := time.NewTicker(l.beat * 3 / 4)
+	if l.beatInterval > 0 {
+		t := time.NewTicker(l.beatInterval * 3 / 4)
 		defer t.Stop()
 		beats = t.C
 	}
@@ -169,7 +169,7 @@ func (l *link) writeLoop() {
 		select {
 		case <-l.wake:
 		case <-beats:
-			if _, err := l.conn.Write(l.heartbeat); err != nil {
+			if _, err := l.netConn.Write(l.heartbeat); err != nil {
 				l.stopWriting(err)
 				return
 			}
@@ -181,7 +181,7 @@ func (l *link) writeLoop() {
 		buf := l.mu.buf
 		l.mu.buf = spare[:0]
 		l.mu.Unlock()
-		if _, err := l.conn.Write(buf); err != nil {
+		if _, err := l.netConn.Write(buf); err != nil {
 			l.stopWriting(err)
 			return
 		}
@@ -191,22 +191,22 @@ func (l *link) writeLoop() {
 	}
 }
 
-func (l *link) read() {
+func (l *connection) read() {
 	for {
-		h, err := l.talk.read()
-		if cause := l.unwritten.Load(); err != nil && cause != nil {
+		h, err := l.codec.read()
+		if cause := l.writeErr.Load(); err != nil && cause != nil {
 			err = *cause
 		}
 		if err != nil {
 			var ne net.Error
 			if errors.As(err, &ne) && ne.Timeout() {
-				err = fmt.Errorf("the broker was silent for %v", l.silence)
+				err = fmt.Errorf("the broker was silent for %v", l.readTimeout)
 			}
 			l.fail(err)
 			return
 		}
 		if h.delivery != nil {
-			l.useful.Store(true)
+			l.progressed.Store(true)
 			l.c.deliver(h.number, h.delivery)
 			continue
 		}
@@ -216,10 +216,10 @@ func (l *link) read() {
 		}
 		named := h.receipt != 0 && l.settle(h.receipt, outcome)
 		if named || h.receipt != 0 && outcome == nil {
-			l.useful.Store(true)
+			l.progressed.Store(true)
 		}
 		if h.last {
-			l.addressed = named
+			l.errorNamedRequest = named
 			l.fail(outcome)
 			return
 		}
@@ -227,7 +227,7 @@ func (l *link) read() {
 }
 
 // settle passes an outcome to whoever waits for it, and reports whether somebody did.
-func (l *link) settle(r receipt, err error) bool {
+func (l *connection) settle(r receipt, err error) bool {
 	if done := l.take(r); done != nil {
 		done(err)
 		return true
@@ -236,23 +236,23 @@ func (l *link) settle(r receipt, err error) bool {
 }
 
 // goodbye disconnects so that everything sent before was processed.
-func (l *link) goodbye() {
-	said := make(chan struct{})
+func (l *connection) disconnect() {
+	done := make(chan struct{})
 	l.c.mu.Lock()
 	subs := slices.Clone(l.c.mu.subs)
 	l.c.mu.Unlock()
 	r := l.c.nextReceipt()
-	l.request(r, l.c.protocol.bye(subs, r), func(err error) {
+	l.request(r, l.c.protocol.disconnect(subs, r), func(err error) {
 		if err == nil {
-			_, _ = l.conn.Write(l.farewell) // nothing depends on it any more
+			_, _ = l.netConn.Write(l.shutdownCommand) // nothing depends on it any more
 		}
 		l.fail(ErrClosed) // before the broker closes: nothing was lost
-		close(said)
+		close(done)
 	})
 	t := time.NewTimer(2 * time.Second)
 	defer t.Stop()
 	select {
-	case <-said:
+	case <-done:
 	case <-l.broken:
 	case <-t.C:
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 // An openwireConversation is a connection that speaks OpenWire.
-type openwireConversation struct {
+type openwireCodec struct {
 	protocol *openwire
-	link     *link
+	conn     *connection
 	reader   *wire.Reader
 	encoder  *wire.Encoder
 	streams  map[int64]*stream   // by the number of the subscription; the reader's
@@ -21,28 +21,28 @@ type openwireConversation struct {
 }
 
 // login agrees on the encoding, says who the client is, and begins its session.
-func (p *openwire) login(l *link) (conversation, error) {
-	c := &openwireConversation{protocol: p, link: l, reader: wire.NewReader(source{l}), encoder: wire.NewEncoder(),
+func (p *openwire) login(l *connection) (codec, error) {
+	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(),
 		streams: map[int64]*stream{}, temps: map[string]struct{}{}}
-	l.talk = c // what is read during the login may want an answer
+	l.codec = c // what is read during the login may want an answer
 	if err := c.negotiate(); err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
 	}
 	info := p.info()
 	info.Head = head(l.c.nextReceipt())
-	if err := c.ask(info); err != nil {
+	if err := c.call(info); err != nil {
 		return nil, err
 	}
-	p.again.Store(true)
-	return c, c.say(&wire.SessionInfo{SessionID: p.session}, &wire.ProducerInfo{ProducerID: p.producer}, &wire.ProducerInfo{ProducerID: p.within})
+	p.reconnect.Store(true)
+	return c, c.writeNow(&wire.SessionInfo{SessionID: p.session}, &wire.ProducerInfo{ProducerID: p.producer}, &wire.ProducerInfo{ProducerID: p.txProducer})
 }
 
 // negotiate exchanges offers, from which both sides conclude the same.
-func (c *openwireConversation) negotiate() error {
-	mine := c.protocol.offer()
-	info, err := mine.Info()
+func (c *openwireCodec) negotiate() error {
+	local := c.protocol.offer()
+	info, err := local.Info()
 	if err == nil {
-		err = c.say(info)
+		err = c.writeNow(info)
 	}
 	if err != nil {
 		return err
@@ -58,17 +58,17 @@ func (c *openwireConversation) negotiate() error {
 	if !ok {
 		return fmt.Errorf("%v instead of WireFormatInfo", d.Type())
 	}
-	agreed, err := handshake.Complete(mine, answer, c.encoder, c.reader)
+	agreed, err := handshake.Complete(local, answer, c.encoder, c.reader)
 	if err != nil {
 		return err
 	}
-	c.link.silence, c.link.beat = agreed.Inactivity, agreed.Inactivity/3
-	c.link.heartbeat, c.link.farewell = agreed.KeepAlive, agreed.Shutdown
+	c.conn.readTimeout, c.conn.beatInterval = agreed.Inactivity, agreed.Inactivity/3
+	c.conn.heartbeat, c.conn.shutdownCommand = agreed.KeepAlive, agreed.Shutdown
 	return nil
 }
 
 // say writes commands before the link has a writer.
-func (c *openwireConversation) say(all ...wire.Data) error {
+func (c *openwireCodec) writeNow(all ...wire.Data) error {
 	var b []byte
 	for _, d := range all {
 		var err error
@@ -76,13 +76,13 @@ func (c *openwireConversation) say(all ...wire.Data) error {
 			return err
 		}
 	}
-	_, err := c.link.conn.Write(b)
+	_, err := c.conn.netConn.Write(b)
 	return err
 }
 
 // ask writes a command and waits for its response.
-func (c *openwireConversation) ask(command wire.Command) error {
-	if err := c.say(command); err != nil {
+func (c *openwireCodec) call(command wire.Command) error {
+	if err := c.writeNow(command); err != nil {
 		return err
 	}
 	for {
@@ -98,15 +98,15 @@ func (c *openwireConversation) ask(command wire.Command) error {
 	}
 }
 
-func (c *openwireConversation) append(b []byte, p packet) (_ []byte, err error) {
+func (c *openwireCodec) append(b []byte, p packet) (_ []byte, err error) {
 	switch p := p.(type) {
 	case *wire.Message:
-		b, err = c.introduce(b, p.Destination, p.ReplyTo)
+		b, err = c.createTemps(b, p.Destination, p.ReplyTo)
 		if err == nil {
 			b, err = c.encoder.Append(b, p)
 		}
 	case *wire.ConsumerInfo:
-		b, err = c.introduce(b, p.Destination)
+		b, err = c.createTemps(b, p.Destination)
 		if err == nil {
 			b, err = c.encoder.Append(b, p)
 		}
@@ -124,7 +124,7 @@ func (c *openwireConversation) append(b []byte, p packet) (_ []byte, err error) 
 
 // introduce creates the client's own temporary destinations before their first use on a
 // connection: they ended with the last one.
-func (c *openwireConversation) introduce(b []byte, all ...*wire.Destination) ([]byte, error) {
+func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte, error) {
 	for _, d := range all {
 		if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !strings.HasPrefix(d.Name, c.protocol.connection.Value+":") {
 			continue
@@ -141,49 +141,49 @@ func (c *openwireConversation) introduce(b []byte, all ...*wire.Destination) ([]
 	return b, nil
 }
 
-func (c *openwireConversation) read() (heard, error) {
+func (c *openwireCodec) read() (incoming, error) {
 	d, err := c.reader.Read()
 	if err != nil {
-		return heard{}, err
+		return incoming{}, err
 	}
 	switch d := d.(type) {
 	case *wire.MessageDispatch:
 		return c.dispatched(d)
 	case *wire.Response:
-		return heard{receipt: receipt(d.CorrelationID)}, nil
+		return incoming{receipt: receipt(d.CorrelationID)}, nil
 	case *wire.ExceptionResponse:
-		return heard{receipt: receipt(d.CorrelationID), refused: refusal(d.Exception)}, nil
+		return incoming{receipt: receipt(d.CorrelationID), refused: refusal(d.Exception)}, nil
 	case *wire.ConnectionError:
 		// It belongs to no request, so nothing that is under way may count on its outcome.
-		return heard{}, fmt.Errorf("the broker reports: %v", refusal(d.Exception))
+		return incoming{}, fmt.Errorf("the broker reports: %v", refusal(d.Exception))
 	case *wire.ConsumerControl:
 		if d.Close {
-			return heard{}, errors.New("the broker closes a consumer that it finds too slow")
+			return incoming{}, errors.New("the broker closes a consumer that it finds too slow")
 		}
 	case *wire.KeepAliveInfo:
 		if d.ResponseRequired {
-			return heard{}, c.link.write(&wire.KeepAliveInfo{})
+			return incoming{}, c.conn.write(&wire.KeepAliveInfo{})
 		}
 	case *wire.ShutdownInfo:
-		return heard{}, errors.New("the broker shuts down")
+		return incoming{}, errors.New("the broker shuts down")
 	}
-	return heard{}, nil
+	return incoming{}, nil
 }
 
 // dispatched turns a command into a delivery. Without a message it says that a browser has
 // seen everything.
-func (c *openwireConversation) dispatched(d *wire.MessageDispatch) (heard, error) {
+func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	if d.ConsumerID == nil {
-		return heard{}, errors.New("a message for no consumer")
+		return incoming{}, errors.New("a message for no consumer")
 	}
-	h := heard{number: int(d.ConsumerID.Value), delivery: &Delivery{link: c.link}}
+	h := incoming{number: int(d.ConsumerID.Value), delivery: &Delivery{conn: c.conn}}
 	if d.Message == nil {
 		h.delivery.End = true
 		h.delivery.Headers = header(header(nil, "destination", c.protocol.name(d.Destination)), "browser", "end")
 		return h, nil
 	}
 	if d.Message.MessageID == nil {
-		return heard{}, errors.New("a message without an id")
+		return incoming{}, errors.New("a message without an id")
 	}
 	s := c.streams[d.ConsumerID.Value]
 	if s == nil {
@@ -191,7 +191,7 @@ func (c *openwireConversation) dispatched(d *wire.MessageDispatch) (heard, error
 		c.streams[d.ConsumerID.Value] = s
 	}
 	s.delivered++
-	h.delivery.handle = &handle{id: d.Message.MessageID, from: d.Destination, number: s.delivered, stream: s}
+	h.delivery.handle = &ackHandle{id: d.Message.MessageID, from: d.Destination, number: s.delivered, stream: s}
 	h.delivery.Headers, h.delivery.Body = c.protocol.headers(d), body(d.Message)
 	return h, nil
 }

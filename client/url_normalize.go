@@ -9,11 +9,11 @@ import (
 )
 
 // several finds a second address where one is wanted.
-var several = regexp.MustCompile(`[,;]\s*([a-z+]+://|[\w.-]+:\d)`)
+var multipleAddresses = regexp.MustCompile(`[,;]\s*([a-z+]+://|[\w.-]+:\d)`)
 
 // tidy returns a broker URL without the blanks and quotes around it, and its first
 // scheme in small letters.
-func tidy(s string) string {
+func normalizeURL(s string) string {
 	s = strings.TrimSpace(s)
 	if len(s) > 1 && (s[0] == '"' || s[0] == '\'') && s[len(s)-1] == s[0] {
 		s = strings.TrimSpace(s[1 : len(s)-1])
@@ -25,10 +25,10 @@ func tidy(s string) string {
 }
 
 // explainAddress says what is wrong with an address that is none.
-func explainAddress(s string) error {
+func addressError(s string) error {
 	const want = "it should be like tcp://host:61616 or stomp://host:61613, with TLS ssl://host:61617 or stomp+ssl://host:61614"
 	address, _, _ := strings.Cut(s, "?")
-	if several.MatchString(address) {
+	if multipleAddresses.MatchString(address) {
 		return errors.New("several addresses need failover:(…,…), with commas between them")
 	}
 	if u, err := url.Parse("tcp://" + s); err == nil && !strings.Contains(address, "/") && strings.Count(address, ":") == 1 && u.Port() != "" {

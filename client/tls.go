@@ -11,7 +11,7 @@ import (
 )
 
 // secure returns what a client encrypts with, nil if it does not.
-func secure(t *Target, o *Options) (*tls.Config, error) {
+func tlsConfig(t *Target, o *Options) (*tls.Config, error) {
 	if !t.Secure {
 		return nil, nil
 	}
@@ -24,26 +24,26 @@ func secure(t *Target, o *Options) (*tls.Config, error) {
 }
 
 // names remembers where the names of addresses led to.
-var names tcp.Dialer
+var sharedDialer tcp.Dialer
 
 // Connect opens a connection to one of the addresses of a Target, over TLS if that says so, for
 // programs that hold the conversation themselves. base is as Options.TLS; the files for TLS are
 // read each time.
 func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (net.Conn, error) {
-	cfg, err := secure(t, &Options{TLS: base})
+	cfg, err := tlsConfig(t, &Options{TLS: base})
 	if err != nil {
 		return nil, err
 	}
-	conn, err := names.DialContext(ctx, "tcp", address)
+	conn, err := sharedDialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	return encrypt(ctx, conn, cfg, address)
+	return startTLS(ctx, conn, cfg, address)
 }
 
 // encrypt begins to speak TLS on a connection, unless cfg is nil. It closes one on which that
 // does not work.
-func encrypt(ctx context.Context, conn net.Conn, cfg *tls.Config, address string) (net.Conn, error) {
+func startTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address string) (net.Conn, error) {
 	if cfg == nil {
 		return conn, nil
 	}
