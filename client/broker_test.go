@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A house is a broker with a door for each protocol.
+// A testBroker is a broker with a listener for each protocol.
 type testBroker struct {
 	*solo.Node
 	urls map[string]string // by scheme
@@ -35,7 +35,7 @@ func open(t testing.TB) *testBroker {
 	return h
 }
 
-// A user is a client whose calls have to succeed.
+// A user is a client whose helper methods fail the test on any error.
 type user struct {
 	t   *testing.T
 	ctx context.Context
@@ -46,7 +46,7 @@ func (h *testBroker) dial(t *testing.T, scheme string, o client.Options) *user {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	t.Cleanup(cancel)
-	o.DialTimeout, o.HeartBeat = time.Minute, [2]time.Duration{-1, -1} // a busy machine is silent now and then
+	o.DialTimeout, o.HeartBeat = time.Minute, [2]time.Duration{-1, -1} // no heart-beats, because a busy machine can pause
 	c, err := client.Dial(ctx, "failover:("+h.urls[scheme]+")?maxReconnectDelay=20", o)
 	if err != nil {
 		t.Fatal(err)
@@ -77,8 +77,8 @@ func (u *user) subscribe(spec client.Spec) *client.Subscription {
 	return s
 }
 
-// receive takes deliveries whose texts have to be these; "+" behind one is the redelivered
-// mark, "?" says that it may have one.
+// receive checks that the next deliveries have the given texts. The suffix "+" requires the
+// redelivered flag, and "?" allows it.
 func (u *user) receive(s *client.Subscription, texts ...string) (all []*client.Delivery) {
 	u.t.Helper()
 	for _, want := range texts {
@@ -98,7 +98,8 @@ func (u *user) receive(s *client.Subscription, texts ...string) (all []*client.D
 	return all
 }
 
-// each runs a test with clients of both protocols, which have to behave alike.
+// forEachProtocol runs a test with a STOMP client and with an OpenWire client, which must behave
+// alike.
 func forEachProtocol(t *testing.T, test func(t *testing.T, h *testBroker, u *user)) {
 	for _, scheme := range []string{"stomp", "tcp"} {
 		t.Run(scheme, func(t *testing.T) {
@@ -108,8 +109,8 @@ func forEachProtocol(t *testing.T, test func(t *testing.T, h *testBroker, u *use
 	}
 }
 
-// TestNothingIsLostOrDuplicated cuts the connections again and again while a client sends:
-// each message is confirmed, and is in the queue once and in its place.
+// TestNothingIsLostOrDuplicated repeatedly cuts the connection while a client sends. Each message
+// must be confirmed, and enqueued once and in order.
 func TestNothingIsLostOrDuplicated(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const n = 2000
@@ -140,8 +141,8 @@ func TestNothingIsLostOrDuplicated(t *testing.T) {
 	})
 }
 
-// TestTransactions commits more transactions on one connection than may be open, and rolls
-// back each tenth.
+// TestTransactions runs more transactions on one connection than may be open at once, and rolls
+// back every tenth.
 func TestTransactions(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const n = 1100
@@ -158,7 +159,7 @@ func TestTransactions(t *testing.T) {
 				continue
 			}
 			u.must(tx.Abort(u.ctx))
-			u.must(d.Ack(u.ctx)) // the client still has it
+			u.must(d.Ack(u.ctx)) // after the rollback the client still holds the message
 		}
 		out := u.subscribe(client.Spec{Destination: "/queue/out", Prefetch: n})
 		for i := range n {
@@ -169,8 +170,8 @@ func TestTransactions(t *testing.T) {
 	})
 }
 
-// TestTransactionEndsWithItsConnection loses the connection within a transaction: nothing of
-// it has happened, and the message comes again.
+// TestTransactionEndsWithItsConnection cuts the connection during a transaction. The transaction
+// must be rolled back and the message redelivered.
 func TestTransactionEndsWithItsConnection(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		s := u.subscribe(client.Spec{Destination: "/queue/in"})
@@ -190,8 +191,7 @@ func TestTransactionEndsWithItsConnection(t *testing.T) {
 	})
 }
 
-// TestAcknowledging acknowledges one message alone, several with the last of them, and
-// refuses one.
+// TestAcknowledging checks individual acknowledgement, cumulative acknowledgement, and Nack.
 func TestAcknowledging(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d", "e", "f")
@@ -203,14 +203,15 @@ func TestAcknowledging(t *testing.T) {
 		u.must(u.receive(s, "d?")[0].Nack(u.ctx))
 		dead := u.receive(u.subscribe(client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), "d?")[0]
 		if from := dead.Header("original-destination"); from != "/queue/q" {
-			t.Errorf("the dead letter comes from %q", from)
+			t.Errorf("the dead-lettered message has original-destination %q", from)
 		}
 		u.must(s.Unsubscribe(u.ctx))
 		u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "e?", "f?")
 	})
 }
 
-// TestUnreadMessagesGoBackUnmarked ends a subscription that was given more than was read.
+// TestUnreadMessagesGoBackUnmarked checks that prefetched but unread messages return to the queue
+// without the redelivered flag.
 func TestUnreadMessagesGoBackUnmarked(t *testing.T) {
 	u := open(t).dial(t, "tcp", client.Options{})
 	u.send("/queue/q", "a", "b", "c")
@@ -220,7 +221,7 @@ func TestUnreadMessagesGoBackUnmarked(t *testing.T) {
 	u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "a+", "b", "c")
 }
 
-// TestBrowser looks at more messages than its prefetch, and takes none.
+// TestBrowser browses more messages than its prefetch, and checks that none is removed.
 func TestBrowser(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d")
@@ -233,7 +234,8 @@ func TestBrowser(t *testing.T) {
 	})
 }
 
-// TestDurableSubscription has a topic's messages wait for their subscriber.
+// TestDurableSubscription checks that a durable subscription stores messages while it has no
+// consumer.
 func TestDurableSubscription(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		spec := client.Spec{Destination: "/topic/t", Durable: "sub", Selector: "n > 1"}
@@ -246,8 +248,8 @@ func TestDurableSubscription(t *testing.T) {
 	})
 }
 
-// TestTemporaryDestination has one client answer another, before and after the connection was
-// lost.
+// TestTemporaryDestination checks request and reply over a temporary queue, before and after a
+// reconnect.
 func TestTemporaryDestination(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		server := h.dial(t, "tcp", client.Options{})
@@ -261,7 +263,7 @@ func TestTemporaryDestination(t *testing.T) {
 			server.send(d.Header("reply-to"), "!")
 			d = u.receive(answers, "!")[0]
 			if to := d.Header("destination"); to != "/temp-queue/answers" {
-				t.Errorf("the answer came to %q", to)
+				t.Errorf("the reply has destination %q", to)
 			}
 			u.must(d.Ack(u.ctx))
 			h.Cut()
@@ -271,12 +273,12 @@ func TestTemporaryDestination(t *testing.T) {
 	})
 }
 
-// TestRefusals has the broker refuse what it cannot do. The client goes on.
+// TestRefusals checks that the client keeps working after the broker refuses a request.
 func TestRefusals(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		var refused *client.ServerError
 		if _, err := u.Subscribe(u.ctx, client.Spec{Destination: "/queue/q", Selector: "a ="}); !errors.As(err, &refused) {
-			t.Errorf("a selector that is none: %v", err)
+			t.Errorf("invalid selector: %v", err)
 		}
 		if err := u.Send(u.ctx, &client.Message{Destination: "/queue/"}); err == nil {
 			t.Error("a destination without a name was accepted")
@@ -286,7 +288,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// TestDeletedQueue deletes the queue of a drill with the subscription to it.
+// TestDeletedQueue checks that Delete removes a drill queue.
 func TestDeletedQueue(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		const queue = "/queue/" + frame.DrillQueues + "x"
@@ -296,7 +298,7 @@ func TestDeletedQueue(t *testing.T) {
 		u.must(s.Delete(u.ctx))
 		for _, d := range h.Broker.Destinations() {
 			if "/queue/"+d.Destination.Name == queue {
-				t.Errorf("%s is left", queue)
+				t.Errorf("%s still exists", queue)
 			}
 		}
 	})
@@ -326,7 +328,7 @@ func TestHeadersAreTheSameWithBothProtocols(t *testing.T) {
 				got = append(got, describe(d))
 			}
 			if got[0] != got[1] {
-				t.Errorf("sent with %s, text %v; with STOMP comes\n%s\nwith OpenWire\n%s", from, text, got[0], got[1])
+				t.Errorf("sent with %s, text %v; received with STOMP:\n%s\nreceived with OpenWire:\n%s", from, text, got[0], got[1])
 			}
 			if !strings.Contains(got[1], "colour: r\u00f6d: yes\n") || !strings.HasSuffix(got[1], string(m.Body)) {
 				t.Errorf("%q", got[1])
@@ -335,7 +337,7 @@ func TestHeadersAreTheSameWithBothProtocols(t *testing.T) {
 	}
 }
 
-// describe lists what a delivery has, but for what names it on its connection.
+// describe formats the headers and body of a delivery, without the connection-specific headers.
 func describe(d *client.Delivery) string {
 	var lines []string
 	for _, h := range d.Headers {

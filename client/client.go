@@ -1,27 +1,38 @@
-// Package client is a client for Quorate and ActiveMQ Classic that survives a change of
-// master: it connects again, subscribes again, and sends again what was not confirmed,
-// numbered so that the broker recognises what it has already.
+// Package client is a Go client for Quorate and ActiveMQ Classic with automatic failover. When the
+// master changes, the client reconnects, restores its subscriptions, and resends unconfirmed
+// messages. Each message has a sequence number, so the broker can discard duplicates.
 //
-// It speaks OpenWire, ActiveMQ's own protocol, or STOMP 1.2, as the URL says: see
-// [ParseURL]. Everything else is the same with both:
+// Create a client with [Dial]. The URL selects the brokers and the protocol, either OpenWire
+// (ActiveMQ's native protocol) or STOMP 1.2; see [ParseURL]. Only a failover: URL enables
+// reconnecting. The API is the same for both protocols.
 //
-//   - Destinations have names such as /queue/orders and /topic/prices, and several may stand
-//     in one name with commas between.
-//   - Headers are text. Those that STOMP and ActiveMQ know (priority, expires,
-//     correlation-id, reply-to, type, JMSXGroupID, AMQ_SCHEDULED_DELAY and so on) have
-//     their meaning, the others become properties, which selectors see.
-//   - [Client.Send] returns when the broker has confirmed the message: a majority of the
-//     nodes has it on disk.
-//   - A [Delivery] is acknowledged with its Ack, or within a [Tx]. After a change of master
-//     what was not acknowledged comes again, marked as redelivered.
+// # Destinations and messages
 //
-// Message bodies are text or bytes. Java's maps, streams and objects arrive without a body.
+// Destinations have names such as /queue/orders and /topic/prices. A comma-separated list of names
+// addresses several destinations at once.
 //
-// # Inside
+// Headers are strings. The standard STOMP and ActiveMQ headers (priority, expires, correlation-id,
+// reply-to, type, JMSXGroupID, AMQ_SCHEDULED_DELAY and so on) have their usual meaning. All other
+// headers become message properties, which selectors can test.
 //
-// A Client has one connection at a time, a link. Three goroutines serve it: one
-// keeps a link, and each link has a reader and a writer. Methods may be called
-// by any goroutine. What differs between the protocols is behind the interface protocol.
+// A message body is text or bytes. JMS map, stream and object messages arrive without a body.
+//
+// # Sending
+//
+// [Client.Send] returns when the broker has confirmed the message. Quorate confirms a persistent
+// message once a majority of the nodes has it on disk. [Client.SendAsync] keeps several messages in
+// flight.
+//
+// # Receiving
+//
+// [Client.Subscribe] creates a [Subscription], and [Subscription.Receive] returns its next
+// [Delivery]. Acknowledge each delivery with [Delivery.Ack], or in a transaction with [Tx.Ack].
+// After a failover, the broker redelivers unacknowledged messages with the redelivered flag set.
+//
+// # Concurrency
+//
+// A Client is safe for concurrent use. It has one connection at a time and runs three goroutines: a
+// reader, a writer, and a goroutine that reconnects.
 package client
 
 import (
@@ -35,26 +46,28 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// ErrClosed is returned after Close, or after the last attempt to connect.
+// ErrClosed is returned after Close, or after the last reconnect attempt has failed.
 var ErrClosed = errors.New("the client is closed")
 
-// ErrLost is returned for what ended with its connection: a delivery that will
-// come again, a transaction that was rolled back.
-var ErrLost = errors.New("the connection it belonged to is gone")
+// ErrLost is returned for an operation on a delivery or transaction whose connection was lost. The
+// broker redelivers the message or rolls the transaction back.
+var ErrLost = errors.New("the connection was lost")
 
-// ErrUnknown is returned for a COMMIT whose receipt did not come: the
-// transaction happened as a whole or not at all, and nobody knows which.
+// ErrUnknown is returned if the connection was lost before the broker confirmed a request. The
+// request may or may not have taken effect. A transaction was then either committed or rolled back
+// as a whole.
 var ErrUnknown = errors.New("the connection broke before the outcome was known")
 
-// ErrNoConnection is returned for a message that was not sent because there has been no
-// connection for as long as the option timeout of the URL says.
-var ErrNoConnection = errors.New("there has been no connection")
+// ErrNoConnection is returned for a send when the client has been disconnected for longer than the
+// URL's timeout option. If the message was already waiting for its confirmation, the error also
+// matches [ErrUnknown].
+var ErrNoConnection = errors.New("no connection to a broker")
 
-// A ServerError is why the broker refused something: an ERROR frame of STOMP, an
-// exception of OpenWire.
+// A ServerError reports that the broker refused a request. It holds the text of a STOMP ERROR frame
+// or an OpenWire exception.
 type ServerError struct{ Message, Detail string }
 
-// Error gives both parts in one line.
+// Error returns the message followed by the detail.
 func (e *ServerError) Error() string {
 	if e.Detail == "" || e.Detail == e.Message {
 		return e.Message
@@ -62,31 +75,35 @@ func (e *ServerError) Error() string {
 	return e.Message + " " + e.Detail
 }
 
-// Options say who the client is and how it behaves. The zero value is usable.
+// Options hold the client's credentials and settings. The zero value is usable.
 type Options struct {
 	Login, Passcode, ClientID string
-	// HeartBeat is what the client sends and wants to receive; after twice the
-	// latter in silence the connection is taken for dead. Zero is 5 s and
-	// 500 ms, negative is none. OpenWire has one number for both directions: three
-	// times the second one, if the URL has no wireFormat.maxInactivityDuration.
+	// HeartBeat holds the intervals at which the client sends and expects heart-beats. The defaults
+	// are 5 s and 500 ms. A negative value disables that direction.
+	//
+	// With STOMP, the client drops a connection that is silent for twice the second interval.
+	// OpenWire has one timeout for both directions: three times the second interval, unless the URL
+	// sets wireFormat.maxInactivityDuration.
 	HeartBeat [2]time.Duration
-	// Window is how many sends may be unconfirmed; 1,000 if zero, at most 2,000.
+	// Window is the maximum number of unconfirmed sends. The default is 1,000, and larger values
+	// than 2,000 are reduced to 2,000.
 	Window int
-	// DialTimeout bounds connecting to one address, and logging in there; 1 s if
-	// zero. The look-up of a host name has tcp.LookupTime.
+	// DialTimeout limits the time to connect to one address, and then the time to log in. The
+	// default is 1 s. Host name resolution has a separate limit, tcp.LookupTime.
 	DialTimeout time.Duration
-	// TLS is what connections of ssl:// and stomp+ssl:// begin with. The files that the URL
-	// names come on top. nil trusts the authorities of this machine.
+	// TLS is the base configuration for ssl:// and stomp+ssl:// connections. Key stores and trust
+	// stores in the URL are applied on top of it. If TLS is nil, the client trusts the system's
+	// CAs.
 	TLS *tls.Config
-	// Changed, if set, is told of each connection made and lost, on the
+	// Changed, if set, is called whenever a connection is established or lost. It runs on the
 	// goroutine that connects.
 	Changed func(Event)
-	// Failed, if set, is told after each round of addresses of which none let
-	// the client in, on the goroutine that connects.
+	// Failed, if set, is called after each round of attempts in which no address accepted the
+	// client. It runs on the goroutine that connects.
 	Failed func(error)
 }
 
-// An Event is a connection made, or lost for the reason Err.
+// An Event reports that a connection to Address was established or, if Err is not nil, lost.
 type Event struct {
 	Address string
 	Err     error
@@ -112,24 +129,24 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// A Client is a connection to a broker, wherever its master is.
+// A Client is a connection to a broker that follows the master across failovers.
 type Client struct {
 	target   Target
 	opt      Options
 	dialer   tcp.Dialer
-	tls      *tls.Config // nil: what is sent is not encrypted
+	tls      *tls.Config // nil without TLS
 	protocol protocol
 	cancel   context.CancelFunc
-	window   chan struct{} // a token for each unconfirmed send
-	ended    chan struct{} // closed when the client gave up or was closed
+	window   chan struct{} // holds one token for each unconfirmed send
+	ended    chan struct{} // closed when the client has shut down
 
 	mu struct {
 		sync.Mutex
-		conn         *connection       // nil while there is none
-		connected    chan struct{}     // closed when there is one again
-		err          error             // why the client ended
-		sends        map[receipt]*send // unconfirmed
-		first        *send             // and in their order
+		conn         *connection       // nil while disconnected
+		connected    chan struct{}     // closed when the client has reconnected or shut down
+		err          error             // why the client shut down
+		sends        map[receipt]*send // unconfirmed sends
+		first        *send             // head of the list of unconfirmed sends, in send order
 		last         *send
 		sequence     uint64
 		receipts     receipt
@@ -137,14 +154,15 @@ type Client struct {
 		subNo        int
 		probe        probe
 		stats        Stats
-		waitingSince time.Time   // since when a confirmation is overdue; zero if none is
-		timeoutTimer *time.Timer // while there is no link, if the target has a Timeout
-		timedOut     bool        // it has run out
+		waitingSince time.Time   // start of the current wait for a confirmation; zero if no send is pending
+		timeoutTimer *time.Timer // runs while disconnected, if the target has a Timeout
+		timedOut     bool        // timeoutTimer has fired
 	}
 }
 
-// Dial connects, trying again as the URL says, and returns once it is
-// connected. A login that the broker refuses ends it at once.
+// Dial connects to a broker and logs in. It retries as the URL specifies (see [ParseURL]) and
+// returns once it is connected. If the broker refuses the login, Dial returns a [*ServerError]
+// without retrying.
 func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	t, err := ParseURL(url)
 	if err != nil {
@@ -173,7 +191,7 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 	return c, nil
 }
 
-// run keeps a link until the client is closed.
+// run reconnects after each lost connection until the client shuts down.
 func (c *Client) run(ctx context.Context, l *connection) {
 	defer close(c.ended)
 	delay := c.target.InitialDelay
@@ -187,7 +205,7 @@ func (c *Client) run(ctx context.Context, l *connection) {
 		c.deactivate(l)
 		if l.progressed.Load() {
 			delay = c.target.InitialDelay
-		} else if pause(ctx, delay) == nil { // a broker that lets us in and throws us out is not asked without a pause
+		} else if pause(ctx, delay) == nil { // back off if the broker accepts the login and then closes the connection
 			delay = c.target.nextDelay(delay)
 		}
 		if ctx.Err() != nil {
@@ -209,8 +227,8 @@ func (c *Client) run(ctx context.Context, l *connection) {
 	}
 }
 
-// begin makes a link the current one: subscriptions first, then what was not
-// confirmed, in its order, before anybody else can send.
+// activate makes l the current connection. It restores the subscriptions and then resends the
+// unconfirmed messages in order, before any new message can be sent.
 func (c *Client) activate(l *connection) {
 	c.mu.Lock()
 	if c.mu.timedOut = false; c.mu.timeoutTimer != nil {
@@ -233,7 +251,7 @@ func (c *Client) activate(l *connection) {
 	c.opt.Changed(Event{Address: l.address})
 }
 
-// lose ends what belonged to the link.
+// deactivate cleans up after a lost connection and fails its pending requests.
 func (c *Client) deactivate(l *connection) {
 	c.mu.Lock()
 	c.mu.conn, c.mu.connected = nil, make(chan struct{})
@@ -255,8 +273,8 @@ func (c *Client) deactivate(l *connection) {
 	c.opt.Changed(Event{Address: l.address, Err: l.cause})
 }
 
-// timeout ends the sends that have waited for a connection for too long, and those that
-// come before there is one.
+// timeout fails the unconfirmed sends after Target.Timeout without a connection. New sends fail
+// until the client has reconnected.
 func (c *Client) timeout() {
 	c.mu.Lock()
 	var first *send
@@ -269,7 +287,7 @@ func (c *Client) timeout() {
 	c.endSends(first, fmt.Errorf("%w: %w for %v", ErrUnknown, ErrNoConnection, c.target.Timeout))
 }
 
-// takeSends takes all that is not confirmed. mu is held.
+// takeSends removes and returns the list of unconfirmed sends. mu is held.
 func (c *Client) takeSends() (first *send) {
 	first = c.mu.first
 	c.mu.first, c.mu.last = nil, nil
@@ -284,7 +302,7 @@ func (c *Client) endSends(first *send, err error) {
 	}
 }
 
-// giveUp ends every send and subscription with err.
+// shutDown fails every send and subscription with err.
 func (c *Client) shutDown(err error) {
 	c.mu.Lock()
 	c.mu.err = err
@@ -302,7 +320,7 @@ func (c *Client) shutDown(err error) {
 	}
 }
 
-// current waits for a link.
+// current returns the current connection, and waits while the client is disconnected.
 func (c *Client) current(ctx context.Context) (*connection, error) {
 	for {
 		c.mu.Lock()
@@ -319,8 +337,8 @@ func (c *Client) current(ctx context.Context) (*connection, error) {
 	}
 }
 
-// Close says goodbye if it can, and ends everything. Unconfirmed sends end
-// with ErrClosed.
+// Close disconnects from the broker and ends all subscriptions. It waits up to two seconds for the
+// broker to confirm the disconnect. Sends that are still unconfirmed fail with [ErrClosed].
 func (c *Client) Close() error {
 	c.mu.Lock()
 	l := c.mu.conn
@@ -333,10 +351,10 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// newReceipt returns a receipt that no other request has. mu is held.
+// newReceipt returns an unused receipt number. mu is held.
 func (c *Client) newReceipt() receipt {
 	if c.mu.receipts++; c.mu.receipts <= 0 {
-		c.mu.receipts = 1 // after two thousand millions the first ones have their outcome
+		c.mu.receipts = 1 // wrap around: after two billion requests the first ones have completed
 	}
 	return c.mu.receipts
 }

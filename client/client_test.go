@@ -29,7 +29,7 @@ func dial(t *testing.T, p *peer, o Options) (*Client, *socket) {
 	return r.c, w
 }
 
-// end answers the goodbye and waits for Close.
+// end closes the client and confirms its DISCONNECT.
 func end(t *testing.T, c *Client, w *socket) {
 	t.Helper()
 	if _, err := c.current(context.Background()); err != nil {
@@ -64,7 +64,7 @@ func TestUnconfirmedIsSentAgain(t *testing.T) {
 	for _, i := range []int{0, 2} {
 		f := w.expect(frame.Send)
 		if again := f.Value(frame.HeaderProducer) + f.Value(frame.HeaderSequence); again != numbers[i] {
-			t.Errorf("%q is numbered %s the second time, %s the first", f.Body, again, numbers[i])
+			t.Errorf("%q was resent with sequence %s, want %s", f.Body, again, numbers[i])
 		}
 		w.receipt(f)
 	}
@@ -121,7 +121,7 @@ func TestSubscribesAgain(t *testing.T) {
 		t.Errorf("subscribed again as %v", f.Headers)
 	}
 	if err := d.Ack(ctx); !errors.Is(err, ErrLost) {
-		t.Errorf("ACK of a delivery of before: %v", err)
+		t.Errorf("ACK of a delivery from the lost connection: %v", err)
 	}
 	w.reply("MESSAGE\nsubscription:1\nack:k3\nmessage-id:m1\nredelivered:true\n\none\x00")
 	if d, err = s.Receive(ctx); err != nil || string(d.Body) != "one" || !d.Redelivered() {
@@ -166,7 +166,7 @@ func TestCommitIsUnknownWhenTheConnectionBreaks(t *testing.T) {
 	}
 	w = p.accept()
 	if err := tx.Send(&Message{Destination: "/queue/q"}); !errors.Is(err, ErrLost) {
-		t.Errorf("send in it afterwards: %v", err)
+		t.Errorf("Send in the lost transaction: %v", err)
 	}
 	end(t, c, w)
 }

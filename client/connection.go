@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// A link is one connection that has logged in.
+// A connection is one logged-in network connection to a broker.
 type connection struct {
 	c       *Client
 	netConn net.Conn
 	address string
 	codec   codec
 
-	// What login agreed on.
-	readTimeout     time.Duration // after which the broker is taken for dead; 0 is never
-	beatInterval    time.Duration // between heart-beats of ours; 0 is none
+	// Negotiated during the login.
+	readTimeout     time.Duration // the connection fails after this long without input; 0 means never
+	beatInterval    time.Duration // interval of outgoing heart-beats; 0 means none
 	heartbeat       []byte
-	shutdownCommand []byte // what a broker wants to hear before the connection is closed
+	shutdownCommand []byte // written just before a clean close
 
 	mu struct {
 		sync.Mutex
@@ -33,17 +33,17 @@ type connection struct {
 	once       sync.Once
 	broken     chan struct{}
 	cause      error       // set before broken is closed
-	progressed atomic.Bool // the broker has answered or delivered something
-	// addressed reports that the error that ended the link named a request. The
-	// reader sets it; it is read after work is done.
+	progressed atomic.Bool // the broker has answered a request or delivered a message
+	// errorNamedRequest reports whether the error that ended the connection named a request. The
+	// reader sets it, and it is read after work is done.
 	errorNamedRequest bool
-	writeErr          atomic.Pointer[error] // why the writer gave up
-	lost              chan struct{}         // closed when the client knows
+	writeErr          atomic.Pointer[error] // the error that stopped the writer
+	lost              chan struct{}         // closed when the Client has handled the loss of the connection
 	work              sync.WaitGroup
 }
 
-// dial connects to one address and logs in. The look-up of a name has a limit of
-// its own, see tcp.Dialer.
+// dial connects to one address and logs in. Host name resolution has a separate time limit; see
+// tcp.Dialer.
 func (c *Client) dial(ctx context.Context, address string) (*connection, error) {
 	conn, err := c.dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *Client) dial(ctx context.Context, address string) (*connection, error) 
 	return l, nil
 }
 
-// source counts every byte as a sign of life.
+// deadlineReader renews the read deadline before each read, so any byte counts as a heart-beat.
 type deadlineReader struct{ l *connection }
 
 func (s deadlineReader) Read(p []byte) (int, error) {
@@ -79,23 +79,23 @@ func (s deadlineReader) Read(p []byte) (int, error) {
 	return s.l.netConn.Read(p)
 }
 
-// lastWords is how long the reader waits for an ERROR after a write failed.
+// errorGracePeriod is how long the reader waits for an ERROR frame after a write has failed.
 const errorGracePeriod = time.Second
 
-// stopWriting leaves the link to the reader: a broker that refuses a frame before it
-// has read all of it says so, and closes.
+// stopWriting records a write error, but lets the reader continue briefly. A broker that refuses a
+// frame before it has read all of it sends an error and then closes the connection.
 func (l *connection) stopWriting(err error) {
 	l.writeErr.Store(&err)
 	_ = l.netConn.SetReadDeadline(time.Now().Add(errorGracePeriod))
 }
 
-// start starts the reader and the writer; run waits for them.
+// start starts the reader and the writer. Client.run waits for them.
 func (l *connection) start() {
 	l.work.Go(l.read)
 	l.work.Go(l.writeLoop)
 }
 
-// fail breaks the link, once.
+// fail closes the connection with err. Only the first call has an effect.
 func (l *connection) fail(err error) {
 	l.once.Do(func() {
 		l.cause = err
@@ -104,8 +104,8 @@ func (l *connection) fail(err error) {
 	})
 }
 
-// write queues a packet. What is queued is bounded by the window of sends and the
-// prefetch of subscriptions. An error means that the broker cannot take the packet.
+// write queues a packet. The send window and the prefetch of the subscriptions limit the queue. An
+// error means that the packet cannot be encoded for this broker.
 func (l *connection) write(p packet) error {
 	l.mu.Lock()
 	var err error
@@ -118,7 +118,7 @@ func (l *connection) write(p packet) error {
 	return err
 }
 
-// request queues a packet whose receipt is waited for.
+// request queues a packet, and arranges for done to be called with its outcome.
 func (l *connection) request(r receipt, p packet, done func(error)) {
 	l.mu.Lock()
 	if l.mu.pending == nil {
@@ -129,7 +129,7 @@ func (l *connection) request(r receipt, p packet, done func(error)) {
 	outcome := l.write(p)
 	if outcome == nil {
 		select {
-		case <-l.broken: // nobody may be left to take it
+		case <-l.broken: // the pending callbacks may already have been collected
 			outcome = ErrUnknown
 		default:
 			return
@@ -140,7 +140,7 @@ func (l *connection) request(r receipt, p packet, done func(error)) {
 	}
 }
 
-// take returns the callback of a receipt, nil if there is none (any more).
+// take removes and returns the callback for a receipt, or nil if there is none.
 func (l *connection) take(r receipt) func(error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -226,7 +226,7 @@ func (l *connection) read() {
 	}
 }
 
-// settle passes an outcome to whoever waits for it, and reports whether somebody did.
+// settle passes an outcome to the request or send with receipt r. It reports whether r was pending.
 func (l *connection) settle(r receipt, err error) bool {
 	if done := l.take(r); done != nil {
 		done(err)
@@ -235,7 +235,8 @@ func (l *connection) settle(r receipt, err error) bool {
 	return l.c.settleSend(r, err)
 }
 
-// goodbye disconnects so that everything sent before was processed.
+// disconnect closes the connection cleanly, after the broker has processed all earlier requests. It
+// waits for at most two seconds.
 func (l *connection) disconnect() {
 	done := make(chan struct{})
 	l.c.mu.Lock()
@@ -244,9 +245,9 @@ func (l *connection) disconnect() {
 	r := l.c.nextReceipt()
 	l.request(r, l.c.protocol.disconnect(subs, r), func(err error) {
 		if err == nil {
-			_, _ = l.netConn.Write(l.shutdownCommand) // nothing depends on it any more
+			_, _ = l.netConn.Write(l.shutdownCommand) // best effort: the broker has confirmed the disconnect
 		}
-		l.fail(ErrClosed) // before the broker closes: nothing was lost
+		l.fail(ErrClosed) // before the broker closes, so that the close is not reported as a failure
 		close(done)
 	})
 	t := time.NewTimer(2 * time.Second)

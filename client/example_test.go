@@ -23,7 +23,7 @@ func Example() {
 	}
 	defer c.Close()
 
-	// Send returns when the message is safe.
+	// Send returns when a majority of the nodes has stored the message.
 	err = c.Send(ctx, &client.Message{
 		Destination: "/queue/orders", Persistent: true, Text: true, Body: []byte("three apples"),
 		Headers: []frame.Header{{Name: "customer", Value: "7"}},
@@ -42,7 +42,8 @@ func Example() {
 	}
 	fmt.Printf("%s for customer %s\n", order.Body, order.Header("customer"))
 
-	// The order is done when its invoice is sent: both happen, or neither.
+	// Acknowledge the order and send its invoice in one transaction, so that both happen or neither
+	// does.
 	tx, err := c.Begin(ctx)
 	if err != nil {
 		log.Fatal(err)
@@ -70,7 +71,7 @@ func startBroker() (url string, stop func()) {
 	return "failover:(" + h.urls["tcp"] + ")", t.stop
 }
 
-// endings is a test that only knows how to end.
+// fakeTB is the minimal testing.TB that the example needs to start and stop a broker.
 type fakeTB struct {
 	testing.TB
 	all []func()

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// stagger is how long one address is tried before the next one is, too.
+// stagger is how long a connection attempt runs before the next address is tried in parallel.
 const stagger = 200 * time.Millisecond
 
-// connect tries every address, round after round.
+// connect tries all addresses for the given number of rounds. A negative number means no limit.
 func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connection, error) {
 	delay := c.target.InitialDelay
 	var last error
@@ -38,7 +38,7 @@ func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connec
 		}
 	}
 	if last == nil {
-		last = errors.New("the connection is not made again: use failover:(…) for that")
+		last = errors.New("reconnecting is disabled: use a failover:(…) URL to enable it")
 	}
 	return nil, last
 }
@@ -54,8 +54,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// anyAddress connects to the first address that answers. One that refuses lets
-// the next begin at once, one that is silent after stagger.
+// anyAddress returns a connection to the first address that accepts the client. It tries the next
+// address as soon as an attempt fails, or after stagger.
 func (c *Client) anyAddress(ctx context.Context) (*connection, error) {
 	addrs := c.target.Order()
 	ctx, cancel := context.WithCancel(ctx)
@@ -102,5 +102,5 @@ func (c *Client) anyAddress(ctx context.Context) (*connection, error) {
 	if winner != nil {
 		return winner, nil
 	}
-	return nil, fmt.Errorf("no broker answers: %w", errors.Join(errs...))
+	return nil, fmt.Errorf("cannot connect to any broker: %w", errors.Join(errs...))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A recording is a connection whose broker says what it says, whatever it hears.
+// A recording is a connection that replays fixed input and discards all output.
 type recording struct {
 	net.Conn
 	input *bytes.Reader
@@ -21,7 +21,8 @@ func (r recording) Close() error                       { return nil }
 func (r recording) SetReadDeadline(t time.Time) error  { return nil }
 func (r recording) SetWriteDeadline(t time.Time) error { return nil }
 
-// FuzzBroker has a client log in with a broker that says anything, and acknowledge whatever comes.
+// FuzzBroker feeds arbitrary broker output to a client that logs in and acknowledges every
+// delivery.
 func FuzzBroker(f *testing.F) {
 	f.Add(true, openwireBroker(f))
 	f.Add(false, []byte("CONNECTED\nversion:1.2\nheart-beat:10,10\n\n\x00"+
@@ -62,7 +63,8 @@ func FuzzBroker(f *testing.F) {
 	})
 }
 
-// openwireBroker is a broker that lets a client in and delivers a message of each kind.
+// openwireBroker returns the output of a broker that accepts a login and delivers one message of
+// each kind.
 func openwireBroker(f *testing.F) []byte {
 	e := wire.NewEncoder()
 	o := wire.Options{Version: wire.Newest}

@@ -11,26 +11,27 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// openwire is ActiveMQ's own protocol. Its packets are commands, which each connection
-// encodes in its own way.
+// openwire implements protocol for OpenWire, ActiveMQ's native protocol. Its packets are commands,
+// which each connection encodes in its negotiated wire format.
 //
-// All connections of a client have one id, so that a broker that has not noticed the end of
-// the last one gives it up, and one session. The client's own messages and those of
-// transactions have a producer each, whose numbers rise for ever: by them the broker
-// recognises what comes twice.
+// All connections of a client use the same connection ID and one session. A broker that still holds
+// the previous connection therefore replaces it. The client has one producer for transacted
+// messages and one for all others. Their sequence numbers never restart, so the broker can detect
+// duplicates.
 type openwire struct {
 	opt       *Options
 	target    *Target
-	reconnect atomic.Bool // it was logged in before
+	reconnect atomic.Bool // an earlier connection has logged in
 
 	connection           *wire.ConnectionID
 	session              *wire.SessionID
-	producer, txProducer *wire.ProducerID // within transactions
-	txSequence           atomic.Int64     // of within
+	producer, txProducer *wire.ProducerID // for messages outside and inside transactions
+	txSequence           atomic.Int64     // last sequence number of txProducer
 	lastDestination      atomic.Pointer[cachedDestination]
 }
 
-// A place is a destination as it was written, for the next message to the same one.
+// A cachedDestination is the most recently parsed destination, which the next message usually
+// repeats.
 type cachedDestination struct {
 	name string
 	to   *wire.Destination
@@ -45,7 +46,7 @@ func newOpenwire(o *Options, t *Target) *openwire {
 		txProducer: &wire.ProducerID{ConnectionID: id, SessionID: sessionID, Value: 2}}
 }
 
-// offer is what this side of a connection would like.
+// offer returns the wire format options that the client proposes.
 func (p *openwire) offer() wire.Options {
 	idle := p.target.Inactivity
 	if idle == 0 {
@@ -59,14 +60,14 @@ func (p *openwire) info() *wire.ConnectionInfo {
 	info := &wire.ConnectionInfo{ConnectionID: p.connection, ClientID: o.ClientID, UserName: o.Login, Password: o.Passcode, Manageable: true,
 		FaultTolerant: p.target.MaxAttempts != 0, FailoverReconnect: p.reconnect.Load()}
 	if info.ClientID == "" {
-		info.ClientID = p.connection.Value // ActiveMQ demands one
+		info.ClientID = p.connection.Value // ActiveMQ requires a client ID
 	}
 	return info
 }
 
 func head(r receipt) wire.Head { return wire.Head{CommandID: int32(r), ResponseRequired: r != 0} }
 
-// send copies the message: the caller may change it afterwards.
+// send copies the message, so the caller may change it afterwards.
 func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
 	producer, sequence := p.producer, int64(number)
 	if tx != nil {
@@ -90,7 +91,8 @@ func (p *openwire) send(m *Message, number uint64, tx *Tx, r receipt) (packet, e
 	return w, p.setHeaders(w, m.Headers)
 }
 
-// destination reads a name of STOMP's form. Its options are for subscriptions.
+// destination parses a destination name in STOMP's form. It ignores the options, which apply only
+// to subscriptions.
 func (p *openwire) destination(name string) (*wire.Destination, error) {
 	if l := p.lastDestination.Load(); l != nil && l.name == name {
 		return l.to, nil
@@ -125,19 +127,19 @@ func (p *openwire) subscribe(s *Subscription) (packet, error) {
 	return info, nil
 }
 
-// unsubscribe tells how far the application has read: what is behind goes back to its
-// queue as if it had not been delivered.
+// unsubscribe reports the last message that the application has received. Later prefetched messages
+// return to their queue without the redelivered flag.
 func (p *openwire) unsubscribe(s *Subscription, deletes bool, r receipt) packet {
 	remove := &wire.RemoveInfo{Head: head(r), ObjectID: p.consumer(s), LastDeliveredSequenceID: s.lastSeen()}
 	if !deletes {
 		return remove
 	}
 	remove.Head = wire.Head{}
-	to, _ := p.destination(s.spec.Destination) // it was read before
+	to, _ := p.destination(s.spec.Destination) // subscribe has already validated the name
 	return []wire.Command{remove, &wire.DestinationInfo{Head: head(r), ConnectionID: p.connection, Destination: to, OperationType: wire.RemoveDestination}}
 }
 
-// lastSeen returns the broker's number of the last message that Receive returned.
+// lastSeen returns the broker's sequence ID of the last message that Receive returned.
 func (s *Subscription) lastSeen() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,11 +149,11 @@ func (s *Subscription) lastSeen() int64 {
 	return wire.NothingDelivered
 }
 
-// A handle is by what a delivery is acknowledged.
+// An ackHandle holds the data that is needed to acknowledge a delivery.
 type ackHandle struct {
 	id     *wire.MessageID
 	from   *wire.Destination
-	number int32 // of the delivery, on its connection
+	number int32 // ordinal of the delivery in its stream
 	stream *stream
 }
 
@@ -159,11 +161,11 @@ type ackHandle struct {
 type stream struct {
 	consumer  *wire.ConsumerID
 	delivered int32        // only the reader uses it
-	settled   atomic.Int32 // the last delivery that was acknowledged with all before it
+	settled   atomic.Int32 // number of the last cumulatively acknowledged delivery
 }
 
-// settle acknowledges one message, or all up to it if the subscription is cumulative. A
-// transaction has those that it had already.
+// settle acknowledges one message, or all messages up to it if the subscription is cumulative. The
+// message count excludes deliveries that an earlier acknowledgement covered, even in a transaction.
 func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	h := d.handle.(*ackHandle)
 	a := &wire.MessageAck{Head: head(r), Destination: h.from, ConsumerID: h.stream.consumer, AckType: wire.AckIndividual,
@@ -181,7 +183,8 @@ func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	return a
 }
 
-// bye tells how far the application has read: one number is for all subscriptions.
+// disconnect reports the last message that the application has received. One sequence ID covers all
+// subscriptions.
 func (p *openwire) disconnect(subs []*Subscription, r receipt) packet {
 	last := int64(wire.NothingDelivered)
 	for _, s := range subs {
@@ -190,11 +193,11 @@ func (p *openwire) disconnect(subs []*Subscription, r receipt) packet {
 	return &wire.RemoveInfo{Head: head(r), ObjectID: p.connection, LastDeliveredSequenceID: last}
 }
 
-// refusal turns an exception into an error.
+// refusal converts an OpenWire exception to a ServerError.
 func refusal(t *wire.Throwable) *ServerError {
 	switch {
 	case t == nil:
-		return &ServerError{Message: "refused without a reason"}
+		return &ServerError{Message: "the broker refused the request without a reason"}
 	case t.Message == "":
 		return &ServerError{Message: t.Class}
 	}

@@ -10,21 +10,22 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// An openwireConversation is a connection that speaks OpenWire.
+// An openwireCodec reads and writes OpenWire on one connection.
 type openwireCodec struct {
 	protocol *openwire
 	conn     *connection
 	reader   *wire.Reader
 	encoder  *wire.Encoder
-	streams  map[int64]*stream   // by the number of the subscription; the reader's
-	temps    map[string]struct{} // temporary destinations that the broker knows of
+	streams  map[int64]*stream   // by subscription number; used only by the reader
+	temps    map[string]struct{} // temporary destinations created on this connection
 }
 
-// login agrees on the encoding, says who the client is, and begins its session.
+// login negotiates the wire format, authenticates the client, and creates its session and
+// producers.
 func (p *openwire) login(l *connection) (codec, error) {
 	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(),
 		streams: map[int64]*stream{}, temps: map[string]struct{}{}}
-	l.codec = c // what is read during the login may want an answer
+	l.codec = c // a command that arrives during the login may need a response
 	if err := c.negotiate(); err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
 	}
@@ -37,7 +38,7 @@ func (p *openwire) login(l *connection) (codec, error) {
 	return c, c.writeNow(&wire.SessionInfo{SessionID: p.session}, &wire.ProducerInfo{ProducerID: p.producer}, &wire.ProducerInfo{ProducerID: p.txProducer})
 }
 
-// negotiate exchanges offers, from which both sides conclude the same.
+// negotiate exchanges WireFormatInfo commands, from which both sides derive the same wire format.
 func (c *openwireCodec) negotiate() error {
 	local := c.protocol.offer()
 	info, err := local.Info()
@@ -49,14 +50,14 @@ func (c *openwireCodec) negotiate() error {
 	}
 	d, err := c.reader.Read()
 	if refused, ok := errors.AsType[*net.OpError](err); ok && refused.Op == "remote error" {
-		return fmt.Errorf("the broker does not take this client's certificate, or its lack: %w", err) // TLS 1.3 says so late
+		return fmt.Errorf("the broker rejected the client certificate, or requires one: %w", err) // TLS 1.3 reports this only after the handshake
 	}
 	if err != nil {
 		return fmt.Errorf("is this a port for OpenWire? %w", err)
 	}
 	answer, ok := d.(*wire.WireFormatInfo)
 	if !ok {
-		return fmt.Errorf("%v instead of WireFormatInfo", d.Type())
+		return fmt.Errorf("received %v instead of WireFormatInfo", d.Type())
 	}
 	agreed, err := handshake.Complete(local, answer, c.encoder, c.reader)
 	if err != nil {
@@ -67,7 +68,7 @@ func (c *openwireCodec) negotiate() error {
 	return nil
 }
 
-// say writes commands before the link has a writer.
+// writeNow writes commands directly. It is used before the connection's writer has started.
 func (c *openwireCodec) writeNow(all ...wire.Data) error {
 	var b []byte
 	for _, d := range all {
@@ -80,7 +81,7 @@ func (c *openwireCodec) writeNow(all ...wire.Data) error {
 	return err
 }
 
-// ask writes a command and waits for its response.
+// call writes a command and waits for its response.
 func (c *openwireCodec) call(command wire.Command) error {
 	if err := c.writeNow(command); err != nil {
 		return err
@@ -122,8 +123,8 @@ func (c *openwireCodec) append(b []byte, p packet) (_ []byte, err error) {
 	return b, err
 }
 
-// introduce creates the client's own temporary destinations before their first use on a
-// connection: they ended with the last one.
+// createTemps creates the client's temporary destinations before their first use on a connection.
+// The broker deletes them whenever a connection ends.
 func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte, error) {
 	for _, d := range all {
 		if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !strings.HasPrefix(d.Name, c.protocol.connection.Value+":") {
@@ -154,27 +155,27 @@ func (c *openwireCodec) read() (incoming, error) {
 	case *wire.ExceptionResponse:
 		return incoming{receipt: receipt(d.CorrelationID), refused: refusal(d.Exception)}, nil
 	case *wire.ConnectionError:
-		// It belongs to no request, so nothing that is under way may count on its outcome.
+		// The error names no request, so the outcome of every pending request is unknown.
 		return incoming{}, fmt.Errorf("the broker reports: %v", refusal(d.Exception))
 	case *wire.ConsumerControl:
 		if d.Close {
-			return incoming{}, errors.New("the broker closes a consumer that it finds too slow")
+			return incoming{}, errors.New("the broker closed a slow consumer")
 		}
 	case *wire.KeepAliveInfo:
 		if d.ResponseRequired {
 			return incoming{}, c.conn.write(&wire.KeepAliveInfo{})
 		}
 	case *wire.ShutdownInfo:
-		return incoming{}, errors.New("the broker shuts down")
+		return incoming{}, errors.New("the broker is shutting down")
 	}
 	return incoming{}, nil
 }
 
-// dispatched turns a command into a delivery. Without a message it says that a browser has
-// seen everything.
+// dispatched converts a MessageDispatch command to a delivery. A command without a message marks
+// the end of a queue browse.
 func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	if d.ConsumerID == nil {
-		return incoming{}, errors.New("a message for no consumer")
+		return incoming{}, errors.New("received a message without a consumer ID")
 	}
 	h := incoming{number: int(d.ConsumerID.Value), delivery: &Delivery{conn: c.conn}}
 	if d.Message == nil {
@@ -183,7 +184,7 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 		return h, nil
 	}
 	if d.Message.MessageID == nil {
-		return incoming{}, errors.New("a message without an id")
+		return incoming{}, errors.New("received a message without a message ID")
 	}
 	s := c.streams[d.ConsumerID.Value]
 	if s == nil {

@@ -12,27 +12,27 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// Applications name destinations and headers as STOMP does, whichever protocol is spoken.
-// This file has what they are in OpenWire. It follows ActiveMQ's own translation, so that
-// a message looks the same through both.
+// Applications use STOMP's destination names and headers with both protocols. This file maps them
+// to OpenWire. The mapping follows ActiveMQ's, so a message looks the same over both protocols.
 
-// kinds are the ways to begin the name of a destination.
+// prefixes maps destination prefixes to OpenWire types.
 var prefixes = []struct {
 	prefix string
 	kind   wire.Type
-	own    bool // the client's, which it names itself
+	own    bool // a temporary destination of this client
 }{
 	{"/queue/", wire.TypeQueue, false}, {"/topic/", wire.TypeTopic, false},
 	{"/temp-queue/", wire.TypeTempQueue, true}, {"/temp-topic/", wire.TypeTempTopic, true},
 	{"/remote-temp-queue/", wire.TypeTempQueue, false}, {"/remote-temp-topic/", wire.TypeTempTopic, false},
 }
 
-// places are the kinds as package message has them, which joins and splits names.
+// messageKinds maps OpenWire types to the kinds of package message, which joins and splits
+// composite names.
 var messageKinds = map[wire.Type]message.Kind{wire.TypeQueue: message.Queue, wire.TypeTopic: message.Topic,
 	wire.TypeTempQueue: message.TempQueue, wire.TypeTempTopic: message.TempTopic}
 
-// parseDestination reads a name such as "/queue/a", or several with commas between. Names of
-// the client's own temporary destinations begin with its connection.
+// parseDestination parses a name such as "/queue/a", or a comma-separated list of names. It
+// prefixes the client's own temporary destinations with the connection ID.
 func parseDestination(name, connection string) (*wire.Destination, error) {
 	var all []message.Destination
 	for part := range strings.SplitSeq(name, ",") {
@@ -49,7 +49,7 @@ func parseDestination(name, connection string) (*wire.Destination, error) {
 			}
 		}
 		if one.Name == "" {
-			return nil, fmt.Errorf("destination %q: it should be like /queue/NAME or /topic/NAME", name)
+			return nil, fmt.Errorf("invalid destination %q: use /queue/NAME or /topic/NAME", name)
 		}
 		all = append(all, one)
 	}
@@ -59,10 +59,10 @@ func parseDestination(name, connection string) (*wire.Destination, error) {
 			return &wire.Destination{Kind: t, Name: joined.Name}, nil
 		}
 	}
-	return nil, fmt.Errorf("destination %q has no kind", name)
+	return nil, fmt.Errorf("destination %q is neither a queue nor a topic", name)
 }
 
-// name is the opposite of parseDestination; nil is "".
+// name is the inverse of parseDestination. It returns "" for nil.
 func (p *openwire) name(d *wire.Destination) string {
 	if d == nil {
 		return ""
@@ -98,8 +98,7 @@ func (p *openwire) nameOf(kind wire.Type, name string) string {
 	return name
 }
 
-// setHeaders sets what the headers of a message say. Those that have no meaning of their own
-// become properties.
+// setHeaders applies headers to an OpenWire message. Non-standard headers become properties.
 func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 	var properties []wire.Property
 	for _, h := range headers {
@@ -127,7 +126,7 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 			w.GroupSequence = int32(n)
 		case "destination", "content-length", "receipt", "transaction", "message-id", "redelivered", "subscription", "JMSXUserID",
 			"JMSXDeliveryCount", "JMSXGroupFirstForConsumer", "timestamp", "ack", "original-destination", "browser",
-			frame.HeaderProducer, frame.HeaderSequence: // not for the sender to say
+			frame.HeaderProducer, frame.HeaderSequence: // reserved, so ignored
 		default:
 			properties = append(properties, wire.Property{Name: h.Name, Value: h.Value})
 		}
@@ -146,7 +145,7 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 func number(h frame.Header, lo, hi int64) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(h.Value), 10, 64)
 	if err != nil || n < lo || n > hi {
-		return 0, fmt.Errorf("%.40q is no number from %d to %d", h.Value, lo, hi)
+		return 0, fmt.Errorf("%.40q is not an integer from %d to %d", h.Value, lo, hi)
 	}
 	return n, nil
 }
@@ -188,9 +187,9 @@ func (p *openwire) headers(d *wire.MessageDispatch) []frame.Header {
 	return properties(hs, m.Properties)
 }
 
-// properties appends those that are text or can be written as such.
+// properties appends a header for each property that has a text form.
 func properties(hs []frame.Header, encoded []byte) []frame.Header {
-	all, _ := wire.DecodeMap(encoded) // those of a sender that cannot count are left out
+	all, _ := wire.DecodeMap(encoded) // malformed properties are omitted
 	for _, p := range all {
 		switch v := p.Value.(type) {
 		case nil, []byte, []any, []wire.Property:
@@ -205,8 +204,8 @@ func properties(hs []frame.Header, encoded []byte) []frame.Header {
 	return hs
 }
 
-// body returns text as UTF-8 and bytes as they are. Maps, streams and objects, which are
-// Java's, have none, as with STOMP.
+// body returns the body of a message: text as UTF-8, and bytes unchanged. Map, stream and object
+// messages have no body, as with STOMP.
 func body(m *wire.Message) []byte {
 	content := m.Content
 	if m.Compressed && content != nil {
@@ -226,8 +225,9 @@ func body(m *wire.Message) []byte {
 	return nil
 }
 
-// consumerInfo returns what a subscription asks for. Options stand in its Spec, in headers
-// such as activemq.exclusive, and behind the destination as ?consumer.exclusive=true.
+// consumerInfo returns the ConsumerInfo command for a subscription. Options come from the fields of
+// spec, from headers such as activemq.exclusive, and from the destination's query, such as
+// ?consumer.exclusive=true.
 func (p *openwire) consumerInfo(spec *Spec) (*wire.ConsumerInfo, error) {
 	to, err := p.destination(spec.Destination)
 	if err != nil {
@@ -259,7 +259,8 @@ func (p *openwire) consumerInfo(spec *Spec) (*wire.ConsumerInfo, error) {
 	return info, o.err
 }
 
-// usualPrefetch is what ActiveMQ's client asks for [ActiveMQPrefetchPolicy].
+// defaultPrefetch returns the prefetch that ActiveMQ's Java client uses by default
+// [ActiveMQPrefetchPolicy].
 func defaultPrefetch(info *wire.ConsumerInfo) int32 {
 	topic := messageKinds[info.Destination.Kind].IsTopic()
 	switch {
@@ -273,7 +274,8 @@ func defaultPrefetch(info *wire.ConsumerInfo) int32 {
 	return 1000
 }
 
-// convertible has a selector compare text with numbers, since all headers are text.
+// withStringConversion makes a selector convert strings to numbers in comparisons, because all
+// headers are strings.
 func withStringConversion(selector string) string {
 	const convert, not = "convert_string_expressions:", "no_convert_string_expressions:"
 	if strings.TrimSpace(selector) == "" || strings.HasPrefix(selector, convert) || strings.HasPrefix(selector, not) {
@@ -282,7 +284,7 @@ func withStringConversion(selector string) string {
 	return convert + selector
 }
 
-// options are those of a subscription that no field of Spec has.
+// options reads the subscription options that have no field in Spec.
 type options struct {
 	headers []frame.Header
 	query   url.Values

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// TestWrongPort speaks OpenWire to a port for STOMP.
+// TestWrongPort connects with OpenWire to a STOMP port.
 func TestWrongPort(t *testing.T) {
 	url := strings.Replace(open(t).urls["stomp"], "stomp://", "tcp://", 1)
 	if _, err := client.Dial(t.Context(), url, client.Options{}); err == nil || !strings.Contains(err.Error(), "is this a port for OpenWire?") {
@@ -18,7 +18,8 @@ func TestWrongPort(t *testing.T) {
 	}
 }
 
-// TestCloseReturnsUnreadMessages closes a client that was given more than was read.
+// TestCloseReturnsUnreadMessages checks that Close returns prefetched but unread messages without
+// the redelivered flag.
 func TestCloseReturnsUnreadMessages(t *testing.T) {
 	h := open(t)
 	u := h.dial(t, "tcp", client.Options{})
@@ -29,8 +30,8 @@ func TestCloseReturnsUnreadMessages(t *testing.T) {
 	u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "a+", "b", "c")
 }
 
-// TestTimeout has no broker any more: what waits for one ends after the time that the URL
-// says, and what comes later at once.
+// TestTimeout makes the broker unreachable. A pending send must fail after the URL's timeout, and
+// later sends must fail immediately.
 func TestTimeout(t *testing.T) {
 	h := open(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -38,7 +39,7 @@ func TestTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	passed := make(chan net.Conn, 2)
-	go func() { // lets one connection through
+	go func() { // proxy a single connection
 		defer close(passed)
 		in, err := listener.Accept()
 		if err != nil {
@@ -69,7 +70,7 @@ func TestTimeout(t *testing.T) {
 		conn.Close()
 	}
 	if err := <-result; !errors.Is(err, client.ErrUnknown) || !errors.Is(err, client.ErrNoConnection) {
-		t.Errorf("what was under way ends with %v", err)
+		t.Errorf("the pending send ends with %v", err)
 	}
 	if err := c.Send(t.Context(), &client.Message{Destination: "/queue/q"}); !errors.Is(err, client.ErrNoConnection) {
 		t.Errorf("Send returns %v", err)

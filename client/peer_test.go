@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A peer is the broker's end of the wire, driven by a test frame by frame: it
-// says exactly when a connection breaks, which a real broker cannot.
+// A peer is a scripted STOMP server. Unlike a real broker, it lets a test choose exactly when a
+// connection breaks.
 type peer struct {
 	t *testing.T
 	l net.Listener
@@ -38,7 +38,7 @@ type socket struct {
 	r *frame.Reader
 }
 
-// accept takes a connection and logs it in.
+// accept accepts a connection and completes its login.
 func (p *peer) accept() *socket {
 	p.t.Helper()
 	c, err := p.l.Accept()
@@ -77,7 +77,7 @@ func (w *socket) receipt(f *frame.Frame) {
 	w.reply("RECEIPT\nreceipt-id:" + f.Value("receipt") + "\n\n\x00")
 }
 
-// A tally counts outcomes by name.
+// A tally records the outcomes of named sends in order.
 type tally struct {
 	sync.Mutex
 	seen []string
@@ -107,10 +107,11 @@ func (o *tally) wait(n int) string {
 	return strings.Join(o.seen, " ")
 }
 
-// A broker says nothing for the initial delay, which must not be taken for its end.
+// A broker sends no heart-beats during the initial delay, so the delay must be well below the
+// inactivity timeout.
 func TestInitialDelay(t *testing.T) {
 	o := Options{}.withDefaults()
 	if offer := newOpenwire(&o, &Target{}).offer(); offer.MaxInactivityDurationInitialDelay > offer.MaxInactivityDuration/3 {
-		t.Errorf("silent for %d ms at the beginning, and %d ms are the end", offer.MaxInactivityDurationInitialDelay, offer.MaxInactivityDuration)
+		t.Errorf("the initial delay is %d ms, want at most a third of the timeout of %d ms", offer.MaxInactivityDurationInitialDelay, offer.MaxInactivityDuration)
 	}
 }

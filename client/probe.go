@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// A probe finds the message that the broker cannot read. The broker answers one that is
-// too big, or has a header that is too long, with an ERROR that names no receipt, and
-// closes the connection. Which of the unconfirmed messages it meant is unknown, so the
-// next connection sends them one at a time. The message that stands alone when that
-// happens again is refused, and those behind it go on.
+// A probe identifies a message that the broker cannot parse. If a STOMP frame or one of its headers
+// is too large, the broker sends an ERROR frame without a receipt ID and closes the connection. The
+// client cannot tell which unconfirmed message caused the error, so the next connection sends them
+// one at a time. A message that causes the error twice while it is the only message in flight is
+// refused. The later messages are then sent normally.
 type probe struct {
-	needed  bool  // the last connection ended with an ERROR that names nobody
-	current *send // the only one on its way; nil if all are sent as they come
-	last    *send // after this one all are sent as they come again
-	suspect *send // was alone when a connection ended in this way
+	needed  bool  // the last connection ended with an ERROR frame without a receipt ID
+	current *send // the only message in flight; nil if no probe is running
+	last    *send // the probe ends after this message
+	suspect *send // the value of current at the previous such error
 }
 
-// sendAgain writes what is not confirmed to a new link, and returns what its broker cannot
-// take, removed. mu is held.
+// resend writes the unconfirmed messages to a new connection. It removes and returns the messages
+// that cannot be encoded for that broker. mu is held.
 func (c *Client) resend(l *connection) (refused []*send) {
 	p := &c.mu.probe
 	if p.needed && c.mu.first != nil {
 		p.current, p.last = c.mu.first, c.mu.last
-		_ = l.write(p.current.packet) // only STOMP probes, which takes all packets
+		_ = l.write(p.current.packet) // only STOMP probes, and its write cannot fail
 		return nil
 	}
 	p.current = nil
@@ -42,7 +42,7 @@ func (c *Client) resend(l *connection) (refused []*send) {
 	return refused
 }
 
-// probed goes on after s has got its outcome and was removed. mu is held.
+// advanceProbe continues the probe after s has completed and was removed. mu is held.
 func (c *Client) advanceProbe(s *send) {
 	p := &c.mu.probe
 	if p.current != s {
@@ -58,14 +58,15 @@ func (c *Client) advanceProbe(s *send) {
 		return
 	}
 	for ; next != nil; next = next.next {
-		_ = c.mu.conn.write(next.packet) // see sendAgain
+		_ = c.mu.conn.write(next.packet) // see resend
 		if p.current != nil {
 			return
 		}
 	}
 }
 
-// blame returns the send that ended l, removed, or nil if that is not known. mu is held.
+// identifyRefused removes and returns the send that made the broker close l. It returns nil if that
+// send is not known yet. mu is held.
 func (c *Client) identifyRefused(l *connection) *send {
 	p := &c.mu.probe
 	var refused *ServerError
@@ -75,7 +76,7 @@ func (c *Client) identifyRefused(l *connection) *send {
 	p.needed = true
 	s := p.current
 	if s == nil || s != p.suspect {
-		p.suspect = s // once can be anything, such as a broker that is stopping
+		p.suspect = s // a single error may have another cause, such as a broker shutdown
 		return nil
 	}
 	c.remove(s)

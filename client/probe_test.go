@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// TestMessageThatTheBrokerCannotRead sends one message that the broker answers with an
-// ERROR for nobody, among others: it alone is refused.
+// TestMessageThatTheBrokerCannotRead sends several messages, one of which causes an ERROR frame
+// without a receipt ID. Only that message may fail.
 func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})
@@ -20,10 +20,10 @@ func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 		}
 	}
 	const tooBig = "ERROR\nmessage:too big\n\n\x00"
-	// The first time the receipt of "a" is lost behind the ERROR.
+	// On the first connection, the ERROR frame replaces the receipt for "a".
 	w.expect(frame.Send)
 	w.reply(tooBig)
-	for range 2 { // alone, once to suspect it and once to be sure
+	for range 2 { // the probe needs two errors to identify the message
 		w = p.accept()
 		f := w.expect(frame.Send)
 		for f.Value("destination") == "/queue/a" {
@@ -31,7 +31,7 @@ func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 			f = w.expect(frame.Send)
 		}
 		if d := f.Value("destination"); d != "/queue/big" {
-			t.Fatalf("%s comes before the message in front of it has an outcome", d)
+			t.Fatalf("%s was sent before the preceding message completed", d)
 		}
 		w.reply(tooBig)
 	}
@@ -45,8 +45,8 @@ func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 	end(t, c, w)
 }
 
-// TestBrokerThatStopsRefusesNothing has the connection end once with an ERROR for nobody,
-// as of a broker that is stopping.
+// TestBrokerThatStopsRefusesNothing checks that no message fails because a stopping broker sends an
+// ERROR frame without a receipt ID.
 func TestBrokerThatStopsRefusesNothing(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})

@@ -1,31 +1,32 @@
 package client
 
-// A protocol is what a client speaks with its brokers. It turns what the client does
-// into packets, which hold for every connection: some are sent again on the next one.
-// Its methods may be called by any goroutine.
+// A protocol converts the client's operations to the packets of OpenWire or STOMP. Packets are
+// independent of the connection, so they can be resent after a reconnect. The methods are safe for
+// concurrent use.
 type protocol interface {
 	// login logs in on a new connection.
 	login(l *connection) (codec, error)
 
-	// send sends a message, as the client's number so many or in a transaction.
+	// send returns the packet for a message. The message has the given sequence number, or belongs
+	// to tx if tx is not nil.
 	send(m *Message, number uint64, tx *Tx, r receipt) (packet, error)
-	// subscribe begins a subscription, unsubscribe ends it and can delete its queue.
+	// subscribe starts a subscription. unsubscribe ends it, and can delete its queue.
 	subscribe(s *Subscription) (packet, error)
 	unsubscribe(s *Subscription, deletes bool, r receipt) packet
-	// settle acknowledges a delivery or refuses it. tx may be nil.
+	// settle acknowledges or rejects a delivery. tx may be nil.
 	settle(d *Delivery, refused bool, tx *Tx, r receipt) packet
 	transact(tx *Tx, s step, r receipt) packet
-	// bye is the last request of a connection, which has these subscriptions.
+	// disconnect returns the last request of a connection that has the given subscriptions.
 	disconnect(subs []*Subscription, r receipt) packet
 }
 
-// A packet is a request in the words of the protocol that made it.
+// A packet is a request in the representation of the protocol that created it.
 type packet any
 
-// A receipt names a request whose outcome is waited for. Zero is none.
+// A receipt identifies a request that expects a response. Zero means that no response is expected.
 type receipt int32
 
-// A step is what happens to a transaction.
+// A step is a transaction operation.
 type step uint8
 
 const (
@@ -34,23 +35,23 @@ const (
 	abort
 )
 
-// A conversation is a protocol on one connection. One goroutine reads, and one at a time
-// appends.
+// A codec reads and writes a protocol on one connection. One goroutine calls read, and calls of
+// append are serialized.
 type codec interface {
-	// read waits for what the broker says next.
+	// read waits for the next input from the broker.
 	read() (incoming, error)
-	// append appends the bytes of a packet. They have to reach the broker in the order in
-	// which they were appended. After an error b is as it was: the broker cannot take the
-	// packet.
+	// append appends the encoding of a packet. Packets must be written in the order in which they
+	// were appended. If the packet cannot be encoded for this broker, append returns b unchanged
+	// and an error.
 	append(b []byte, p packet) ([]byte, error)
 }
 
-// What a client hears is a delivery, or the outcome of a request, or nothing that
-// matters.
+// An incoming is one input from the broker: a delivery or the outcome of a request. The zero value
+// is input that the client ignores.
 type incoming struct {
 	delivery *Delivery
-	number   int          // of the delivery's subscription
-	receipt  receipt      // of the request, if the broker named one
-	refused  *ServerError // why it was refused; nil: it was confirmed
-	last     bool         // the connection ends with it
+	number   int          // number of the delivery's subscription
+	receipt  receipt      // identifies the request; 0 if the broker named none
+	refused  *ServerError // nil if the request was confirmed
+	last     bool         // the connection ends after this input
 }

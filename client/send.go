@@ -7,26 +7,26 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A Message is what is sent.
+// A Message is a message to send.
 type Message struct {
-	Destination string // "/queue/orders"
+	Destination string // for example "/queue/orders"
 	Persistent  bool
-	Headers     []frame.Header // anything else
+	Headers     []frame.Header // standard headers and message properties
 	Body        []byte
-	Text        bool // the body is UTF-8 text, else bytes
+	Text        bool // Body is UTF-8 text instead of bytes
 }
 
-// A send is a message that is not confirmed yet.
+// A send is an unconfirmed message.
 type send struct {
 	receipt    receipt
 	packet     packet
 	done       func(error)
-	refused    error // by the protocol: the broker of the present connection cannot take it
+	refused    error // set if the message cannot be encoded for the current broker
 	prev, next *send
 }
 
-// Send sends and waits for the confirmation, across any change of master. When
-// ctx ends first the message may be sent all the same.
+// Send sends a message and waits until the broker confirms it, across failovers if necessary. If
+// ctx is done first, the message may still be sent.
 func (c *Client) Send(ctx context.Context, m *Message) error {
 	result := make(chan error, 1)
 	if err := c.SendAsync(ctx, m, func(err error) { result <- err }); err != nil {
@@ -40,11 +40,13 @@ func (c *Client) Send(ctx context.Context, m *Message) error {
 	}
 }
 
-// SendAsync sends without waiting but for room in the window. done is called
-// once, by a goroutine of the client that must not be kept: nil when the
-// broker confirmed, a *ServerError when it refused, ErrClosed when the client
-// ended. Without an error a later call's message stands behind an earlier one's. With
-// one the message was not sent, and done is not called.
+// SendAsync sends a message without waiting for the confirmation. It blocks only while
+// Options.Window sends are unconfirmed. Messages are sent in the order of the calls.
+//
+// If SendAsync returns an error, the message was not sent and done is not called. Otherwise done is
+// called exactly once: with nil if the broker confirmed the message, a [*ServerError] if the broker
+// refused it, [ErrNoConnection] if the URL's timeout expired, or [ErrClosed] if the client shut
+// down. done runs on one of the client's goroutines and must not block.
 func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) error {
 	select {
 	case c.window <- struct{}{}:
@@ -81,7 +83,7 @@ func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) er
 	return nil
 }
 
-// append adds to the unconfirmed ones. mu is held.
+// append adds s to the unconfirmed sends. mu is held.
 func (c *Client) append(s *send) {
 	c.mu.sends[s.receipt] = s
 	if s.prev = c.mu.last; s.prev == nil {
@@ -92,7 +94,7 @@ func (c *Client) append(s *send) {
 	c.mu.last = s
 }
 
-// remove takes from the unconfirmed ones. mu is held.
+// remove removes s from the unconfirmed sends. mu is held.
 func (c *Client) remove(s *send) {
 	delete(c.mu.sends, s.receipt)
 	if s.prev == nil {
@@ -107,7 +109,7 @@ func (c *Client) remove(s *send) {
 	}
 }
 
-// settleSend gives a send its outcome, and reports whether there was one.
+// settleSend completes the send with receipt r. It reports whether such a send was pending.
 func (c *Client) settleSend(r receipt, err error) bool {
 	c.mu.Lock()
 	s := c.mu.sends[r]
@@ -128,7 +130,7 @@ func (c *Client) settleSend(r receipt, err error) bool {
 	return true
 }
 
-// reason is why the client ended.
+// closeError returns the error with which the client shut down.
 func (c *Client) closeError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

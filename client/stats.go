@@ -2,23 +2,23 @@ package client
 
 import "time"
 
-// Stats tell how a client fared.
+// Stats holds the counters and the connection state of a client.
 type Stats struct {
-	Sent      uint64 // handed to Send or SendAsync
-	Confirmed uint64 // with their receipt
-	Received  uint64 // deliveries
-	Connects  uint64 // connections made, the first included
-	Address   string // of the present connection, empty if there is none
-	Waiting   int    // sends unconfirmed now
-	// The longest time without a confirmation while one was waited for, and
-	// when it ended.
+	Sent      uint64 // messages accepted by Send or SendAsync
+	Confirmed uint64 // messages confirmed by the broker
+	Received  uint64 // messages delivered to subscriptions
+	Connects  uint64 // connections established, including the first
+	Address   string // address of the current connection; empty while disconnected
+	Waiting   int    // sends that are currently unconfirmed
+	// LongestGap is the longest time without any confirmation while a send was unconfirmed.
+	// LongestGapAt is when that gap ended.
 	LongestGap   time.Duration
 	LongestGapAt time.Time
-	// Gap is how long a confirmation has been waited for now.
+	// Gap is how long the client has currently been waiting for the next confirmation.
 	Gap time.Duration
 }
 
-// Stats returns the numbers of now.
+// Stats returns a snapshot of the client's statistics.
 func (c *Client) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -30,7 +30,7 @@ func (c *Client) Stats() Stats {
 	return s
 }
 
-// confirmed counts a confirmation and the gap before it. mu is held.
+// recordConfirm counts a confirmation and measures the gap before it. mu is held.
 func (c *Client) recordConfirm() {
 	now := time.Now()
 	c.mu.stats.Confirmed++

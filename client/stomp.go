@@ -12,10 +12,10 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// stomp is STOMP 1.2. Its packets are encoded frames.
+// stomp implements protocol for STOMP 1.2. Its packets are encoded frames.
 type stomp struct {
 	opt      *Options
-	producer string // unique, names this client for the duplicate check
+	producer string // unique producer name for duplicate detection
 }
 
 func newStomp(o *Options) *stomp { return &stomp{opt: o, producer: rand.Text()} }
@@ -46,16 +46,17 @@ func (p *stomp) login(l *connection) (codec, error) {
 	case frame.Error:
 		return nil, serverError(answer)
 	default:
-		return nil, fmt.Errorf("log in: %s instead of CONNECTED", answer.Command)
+		return nil, fmt.Errorf("log in: received %s instead of CONNECTED", answer.Command)
 	}
 	if v := answer.Value("version"); v != frame.V12.String() {
-		return nil, fmt.Errorf("log in: the broker speaks version %q, this client 1.2", v)
+		return nil, fmt.Errorf("log in: the broker chose STOMP version %q, but this client requires 1.2", v)
 	}
 	r.SetVersion(frame.V12)
 	return &stompCodec{conn: l, reader: r}, l.heartBeats(answer.Value("heart-beat"))
 }
 
-// heartBeats takes what both sides can do [STOMP 1.2 Heart-beating].
+// heartBeats negotiates the heart-beat intervals from the broker's heart-beat header [STOMP 1.2
+// Heart-beating].
 func (l *connection) heartBeats(v string) error {
 	l.heartbeat = []byte{'\n'}
 	if v == "" {
@@ -65,7 +66,7 @@ func (l *connection) heartBeats(v string) error {
 	sends, err1 := strconv.ParseUint(x, 10, 31)
 	wants, err2 := strconv.ParseUint(y, 10, 31)
 	if err1 != nil || err2 != nil {
-		return fmt.Errorf("log in: heart-beat %q", v)
+		return fmt.Errorf("log in: invalid heart-beat header %q", v)
 	}
 	if local := l.c.opt.HeartBeat[0]; local > 0 && wants > 0 {
 		l.beatInterval = max(local, time.Duration(wants)*time.Millisecond)
@@ -82,15 +83,15 @@ func serverError(f *frame.Frame) *ServerError {
 	return &ServerError{Message: f.Value("message"), Detail: strings.TrimSpace(string(f.Body))}
 }
 
-// String returns the receipt as it stands in a header.
+// String returns the value of the receipt header.
 func (r receipt) String() string { return "r" + strconv.Itoa(int(r)) }
 
 func parseReceipt(s string) receipt {
-	n, _ := strconv.ParseInt(strings.TrimPrefix(s, "r"), 10, 32) // 0, which is none, for those of others
+	n, _ := strconv.ParseInt(strings.TrimPrefix(s, "r"), 10, 32) // a missing or foreign receipt ID becomes 0
 	return receipt(n)
 }
 
-// request encodes a frame that may ask for a receipt and belong to a transaction.
+// request encodes a frame with optional receipt and transaction headers.
 func request(command string, r receipt, tx *Tx, headers ...frame.Header) packet {
 	if tx != nil {
 		headers = append(headers, tx.header())
@@ -106,8 +107,8 @@ func (tx *Tx) header() frame.Header {
 	return frame.Header{Name: "transaction", Value: "t" + strconv.Itoa(int(tx.number))}
 }
 
-// send encodes a SEND. A message outside of transactions is numbered, so that the broker
-// recognises it when it comes again.
+// send encodes a SEND frame. A message outside a transaction carries a sequence number, so that the
+// broker can detect a resend.
 func (p *stomp) send(m *Message, number uint64, tx *Tx, r receipt) (packet, error) {
 	f := frame.Frame{Command: frame.Send, Body: m.Body, Counted: !m.Text, Headers: make([]frame.Header, 0, 6+len(m.Headers))}
 	f.Headers = append(f.Headers, frame.Header{Name: "destination", Value: m.Destination})
@@ -175,7 +176,7 @@ func (p *stomp) disconnect(_ []*Subscription, r receipt) packet {
 	return request(frame.Disconnect, r, nil)
 }
 
-// A stompConversation is a connection that speaks STOMP.
+// A stompCodec reads and writes STOMP on one connection.
 type stompCodec struct {
 	conn   *connection
 	reader *frame.Reader
@@ -192,7 +193,7 @@ func (c *stompCodec) read() (incoming, error) {
 	}
 	switch f.Command {
 	case frame.Message:
-		number, _ := strconv.Atoi(f.Value("subscription")) // one that is not ours is nobody's
+		number, _ := strconv.Atoi(f.Value("subscription")) // a foreign ID becomes 0, which matches no subscription
 		return incoming{number: number, delivery: &Delivery{
 			Headers: slices.Clone(f.Headers), Body: f.Body, End: f.Value("browser") == "end", conn: c.conn, handle: f.Value("ack"),
 		}}, nil

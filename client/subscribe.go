@@ -10,27 +10,27 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// ErrUnsubscribed ends Receive after Unsubscribe.
+// ErrUnsubscribed is returned by Receive after Unsubscribe or Delete.
 var ErrUnsubscribed = errors.New("the subscription has ended")
 
-// A Spec says what to subscribe to.
+// A Spec describes a subscription.
 type Spec struct {
 	Destination string
-	// Cumulative makes Ack confirm everything before, too.
+	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription.
 	Cumulative bool
-	Prefetch   int            // 0 is the broker's default
-	Selector   string         //
-	Durable    string         // name of a durable subscription; needs Options.ClientID
-	Browse     bool           // look without taking
-	Headers    []frame.Header // anything else
+	Prefetch   int            // maximum number of unacknowledged deliveries; 0 selects the default
+	Selector   string         // JMS message selector; empty matches all messages
+	Durable    string         // name of a durable subscription; requires Options.ClientID
+	Browse     bool           // read a queue's messages without removing them
+	Headers    []frame.Header // other options, such as activemq.exclusive
 }
 
-// A Subscription receives messages, on each new connection again.
+// A Subscription receives messages from a destination. The client restores it after each reconnect.
 type Subscription struct {
 	c      *Client
 	number int
 	spec   Spec
-	// packet begins it on each connection, and asks for the receipt.
+	// packet starts the subscription on each connection, and requests receipt.
 	packet  packet
 	receipt receipt
 
@@ -43,19 +43,20 @@ type Subscription struct {
 	wake chan struct{} // holds a token when something changed
 }
 
-// A Delivery is a message received. Its strings and body belong to the caller.
+// A Delivery is a received message. Its headers and body belong to the caller.
 type Delivery struct {
 	Headers []frame.Header
 	Body    []byte
-	// End marks the end of what a browser sees; nothing is to be acknowledged.
+	// End marks the end of a queue browse. Such a delivery has no message and needs no
+	// acknowledgement.
 	End     bool
 	conn    *connection
 	sub     *Subscription
-	handle  any  // by which the protocol acknowledges it
-	browsed bool // by a browser: there is nothing to acknowledge
+	handle  any  // protocol data for the acknowledgement
+	browsed bool // already acknowledged by ackBrowsed
 }
 
-// Header returns the value of a header, "" if it is not there.
+// Header returns the value of the named header, or "" if the header is missing.
 func (d *Delivery) Header(name string) string {
 	for _, h := range d.Headers {
 		if h.Name == name {
@@ -68,7 +69,8 @@ func (d *Delivery) Header(name string) string {
 // Redelivered reports whether the message may have been delivered before.
 func (d *Delivery) Redelivered() bool { return d.Header("redelivered") == "true" }
 
-// Subscribe subscribes and returns once the broker has said so.
+// Subscribe creates a subscription and waits until the broker has confirmed it. If the connection
+// is lost meanwhile, Subscribe retries on the next connection.
 func (c *Client) Subscribe(ctx context.Context, spec Spec) (*Subscription, error) {
 	s := &Subscription{c: c, spec: spec, wake: make(chan struct{}, 1)}
 	c.mu.Lock()
@@ -97,8 +99,8 @@ func (c *Client) Subscribe(ctx context.Context, spec Spec) (*Subscription, error
 	}
 }
 
-// firstSubscribe subscribes on one link. The subscription is known before the
-// frame leaves, because messages may come before the receipt.
+// firstSubscribe starts a new subscription on l. It registers the subscription before it sends the
+// request, because messages may arrive before the receipt.
 func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *connection) error {
 	result := make(chan error, 1)
 	c.mu.Lock()
@@ -110,7 +112,7 @@ func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *connect
 	c.mu.Unlock()
 	l.request(s.receipt, s.packet, func(err error) {
 		if err != nil {
-			c.dropSubscription(s) // before the next connection would subscribe as well
+			c.dropSubscription(s) // so that the next connection does not restore it
 		}
 		result <- err
 	})
@@ -119,23 +121,23 @@ func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *connect
 		return err
 	case <-ctx.Done():
 	}
-	if c.dropSubscription(s) == l { // its messages would wait here for nobody
+	if c.dropSubscription(s) == l { // unsubscribe, because no caller will receive the prefetched messages
 		_ = l.callAsync(func(r receipt) packet { return c.protocol.unsubscribe(s, false, r) }, func(error) {})
 	}
 	return ctx.Err()
 }
 
-// subscribedAgain ends a subscription that a later connection refused.
+// handleResubscribe ends a subscription if the broker refused to restore it after a reconnect.
 func (c *Client) handleResubscribe(s *Subscription, err error) {
 	var refused *ServerError
 	if errors.As(err, &refused) {
 		c.dropSubscription(s)
-		s.end(fmt.Errorf("subscribe again: %w", err))
+		s.end(fmt.Errorf("restore the subscription: %w", err))
 	}
 }
 
-// dropSubscription forgets a subscription and returns the link that has it, nil if there
-// is none.
+// dropSubscription unregisters a subscription. It returns the connection on which the subscription
+// is active, or nil.
 func (c *Client) dropSubscription(s *Subscription) *connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,7 +163,7 @@ func (c *Client) deliver(number int, d *Delivery) {
 	}
 	c.mu.Unlock()
 	if to == nil {
-		return // it has just ended; the broker gives the message to others
+		return // the subscription has just ended, so the broker redelivers the message elsewhere
 	}
 	d.sub = to
 	to.mu.Lock()
@@ -187,8 +189,8 @@ func (s *Subscription) end(err error) {
 	s.signal()
 }
 
-// Receive waits for the next message. Those of a connection that is gone are
-// skipped, because they come again. For one goroutine at a time.
+// Receive waits for the next message. It skips prefetched messages from a lost connection, because
+// the broker redelivers them. Only one goroutine may call Receive at a time.
 func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 	for {
 		s.mu.Lock()
@@ -219,10 +221,10 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 	}
 }
 
-// see acknowledges what a browser has seen: without that it gets no more than its
-// prefetch. Nothing is taken from the queue.
+// ackBrowsed acknowledges a browsed message, so that the browser can read more messages than its
+// prefetch. The message stays in the queue.
 func (d *Delivery) ackBrowsed() {
-	_ = d.AckAsync(nil) // a connection that is gone takes the browser along
+	_ = d.AckAsync(nil) // if the connection is lost, the broker's browser has ended too
 	d.browsed = true
 }
 
@@ -235,18 +237,20 @@ func (l *connection) isBroken() bool {
 	}
 }
 
-// Unsubscribe ends the subscription; what was not acknowledged goes to others.
+// Unsubscribe ends the subscription. The broker redelivers its unacknowledged messages to other
+// consumers.
 func (s *Subscription) Unsubscribe(ctx context.Context) error {
 	err := s.unsubscribe(ctx, false)
 	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrLost) {
-		return nil // it went with the connection
+		return nil // the subscription ended with the connection
 	}
 	return err
 }
 
-// Delete ends the subscription and deletes its queue, whose name has to begin with
-// frame.DrillQueues. One that is not empty, or has other consumers, is refused with
-// a *ServerError, which costs the connection. After ErrUnknown the queue may be there or not.
+// Delete ends the subscription and deletes its queue. The queue name must begin with
+// [frame.DrillQueues]. If the queue is not empty or has other consumers, Delete returns a
+// [*ServerError], and the client may lose its connection. After [ErrUnknown] the queue may or may
+// not exist.
 func (s *Subscription) Delete(ctx context.Context) error { return s.unsubscribe(ctx, true) }
 
 func (s *Subscription) unsubscribe(ctx context.Context, deletes bool) error {
@@ -272,7 +276,7 @@ func (l *connection) call(ctx context.Context, p func(receipt) packet) error {
 	}
 }
 
-// callAsync is call without the waiting. Without done no receipt is asked for.
+// callAsync is like call but does not wait. If done is nil, it requests no receipt.
 func (l *connection) callAsync(p func(receipt) packet, done func(error)) error {
 	if l.isBroken() {
 		return ErrLost
@@ -285,11 +289,12 @@ func (l *connection) callAsync(p func(receipt) packet, done func(error)) error {
 	return nil
 }
 
-// Ack acknowledges and waits until the broker has confirmed. ErrLost and
-// ErrUnknown mean that the message may come again, marked as redelivered.
+// Ack acknowledges the message and waits for the broker's confirmation. After [ErrLost] or
+// [ErrUnknown] the message may be redelivered, with the redelivered flag set.
 func (d *Delivery) Ack(ctx context.Context) error { return d.settle(ctx, false) }
 
-// Nack refuses the message: the broker tries it again or buries it.
+// Nack rejects the message and waits for the broker's confirmation. The broker redelivers the
+// message or moves it to the dead letter queue.
 func (d *Delivery) Nack(ctx context.Context) error { return d.settle(ctx, true) }
 
 func (d *Delivery) settle(ctx context.Context, refused bool) error {
@@ -299,7 +304,8 @@ func (d *Delivery) settle(ctx context.Context, refused bool) error {
 	return d.conn.call(ctx, d.settlePacket(refused))
 }
 
-// AckAsync acknowledges without waiting. done may be nil.
+// AckAsync acknowledges the message without waiting. If done is not nil, it is called with the
+// outcome.
 func (d *Delivery) AckAsync(done func(error)) error {
 	if d.browsed || d.End {
 		if done != nil {
@@ -314,7 +320,7 @@ func (d *Delivery) settlePacket(refused bool) func(receipt) packet {
 	return func(r receipt) packet { return d.conn.c.protocol.settle(d, refused, nil, r) }
 }
 
-// String names the message, for logs.
+// String returns the message ID and the destination, for use in logs.
 func (d *Delivery) String() string {
 	return fmt.Sprintf("%s from %s", d.Header("message-id"), d.Header("destination"))
 }

@@ -23,12 +23,12 @@ func TestCanceledSubscribeUnsubscribes(t *testing.T) {
 		t.Errorf("Subscribe returns %v", err)
 	}
 	if u := w.expect(frame.Unsubscribe); u.Value("id") != f.Value("id") {
-		t.Errorf("UNSUBSCRIBE of %q, subscribed was %q", u.Value("id"), f.Value("id"))
+		t.Errorf("UNSUBSCRIBE has ID %q, want %q", u.Value("id"), f.Value("id"))
 	}
 	end(t, c, w)
 }
 
-// subscribe makes a subscription on w.
+// subscribe creates a subscription and confirms it on w.
 func subscribe(t *testing.T, c *Client, w *socket) *Subscription {
 	t.Helper()
 	got := make(chan *Subscription, 1)
@@ -43,14 +43,14 @@ func subscribe(t *testing.T, c *Client, w *socket) *Subscription {
 	return <-got
 }
 
-// TestUnsubscribeWithoutAConnection ends a subscription while there is no connection: the
-// next one must not hear of it, since a broker refuses an UNSUBSCRIBE that it cannot place.
+// TestUnsubscribeWithoutAConnection ends a subscription while the client is disconnected. The next
+// connection must not send UNSUBSCRIBE, because a broker refuses an unknown subscription ID.
 func TestUnsubscribeWithoutAConnection(t *testing.T) {
 	p := listen(t)
 	lost := make(chan struct{})
 	c, w := dial(t, p, Options{Changed: func(e Event) {
 		if e.Err != nil && !errors.Is(e.Err, ErrClosed) {
-			lost <- struct{}{} // and the client connects only when the test has read it twice
+			lost <- struct{}{} // the client reconnects only after the test has received both values
 			lost <- struct{}{}
 		}
 	}})
@@ -62,11 +62,11 @@ func TestUnsubscribeWithoutAConnection(t *testing.T) {
 	}
 	<-lost
 	w = p.accept()
-	end(t, c, w) // which expects nothing before DISCONNECT
+	end(t, c, w) // end fails on any frame before DISCONNECT
 }
 
-// TestRefusedOnTheNextConnection has a later connection refuse the subscription: it ends
-// with the broker's words, and the client goes on without it.
+// TestRefusedOnTheNextConnection checks a subscription that the broker refuses after a reconnect.
+// Receive must return the broker's error, and the client must continue without the subscription.
 func TestRefusedOnTheNextConnection(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// secure returns what a client encrypts with, nil if it does not.
+// tlsConfig returns the TLS configuration for a target, or nil if the target does not use TLS.
 func tlsConfig(t *Target, o *Options) (*tls.Config, error) {
 	if !t.Secure {
 		return nil, nil
@@ -23,12 +23,12 @@ func tlsConfig(t *Target, o *Options) (*tls.Config, error) {
 	return cfg, t.Stores.Apply(cfg)
 }
 
-// names remembers where the names of addresses led to.
+// sharedDialer caches resolved host names across calls of Connect.
 var sharedDialer tcp.Dialer
 
-// Connect opens a connection to one of the addresses of a Target, over TLS if that says so, for
-// programs that hold the conversation themselves. base is as Options.TLS; the files for TLS are
-// read each time.
+// Connect opens a raw connection to address, one of the addresses of t, with TLS if t.Secure is
+// set. It is for programs that implement the protocol themselves. base has the same meaning as
+// Options.TLS. The key store and trust store files are read on every call.
 func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (net.Conn, error) {
 	cfg, err := tlsConfig(t, &Options{TLS: base})
 	if err != nil {
@@ -41,8 +41,8 @@ func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (
 	return startTLS(ctx, conn, cfg, address)
 }
 
-// encrypt begins to speak TLS on a connection, unless cfg is nil. It closes one on which that
-// does not work.
+// startTLS runs the TLS handshake on conn, unless cfg is nil. It closes conn if the handshake
+// fails.
 func startTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address string) (net.Conn, error) {
 	if cfg == nil {
 		return conn, nil
@@ -58,7 +58,7 @@ func startTLS(ctx context.Context, conn net.Conn, cfg *tls.Config, address strin
 	}
 	conn.Close()
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
-		return nil, errors.New("the broker does not speak TLS at this port")
+		return nil, errors.New("the broker does not use TLS on this port")
 	}
 	return nil, fmt.Errorf("TLS: %w", err)
 }

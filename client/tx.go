@@ -2,15 +2,15 @@ package client
 
 import "context"
 
-// A Tx is a transaction. It lives on one connection: when that breaks it is
-// rolled back, and its calls return ErrLost.
+// A Tx is a transaction. It is bound to one connection. If that connection is lost, the broker
+// rolls the transaction back, and the methods of Tx return [ErrLost].
 type Tx struct {
 	c      *Client
 	conn   *connection
 	number receipt
 }
 
-// Begin begins a transaction.
+// Begin starts a transaction. It waits while the client is disconnected.
 func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	l, err := c.current(ctx)
 	if err != nil {
@@ -20,7 +20,7 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	return tx, tx.write(c.protocol.transact(tx, begin, 0))
 }
 
-// say sends a packet of the transaction without waiting.
+// write queues a packet of the transaction without waiting for a response.
 func (tx *Tx) write(p packet) error {
 	if tx.conn.isBroken() {
 		return ErrLost
@@ -28,8 +28,8 @@ func (tx *Tx) write(p packet) error {
 	return tx.conn.write(p)
 }
 
-// Send adds a message. It does not wait: what the broker has against it ends
-// the connection, and the commit fails.
+// Send adds a message to the transaction without waiting for the broker. If the broker refuses the
+// message, Commit fails and the connection may be closed.
 func (tx *Tx) Send(m *Message) error {
 	p, err := tx.c.protocol.send(m, 0, tx, 0)
 	if err != nil {
@@ -38,7 +38,8 @@ func (tx *Tx) Send(m *Message) error {
 	return tx.write(p)
 }
 
-// Ack adds an acknowledgement. The delivery must be of the same connection.
+// Ack adds an acknowledgement to the transaction. It returns [ErrLost] if d was received on a
+// different connection.
 func (tx *Tx) Ack(d *Delivery) error {
 	if d.conn != tx.conn {
 		return ErrLost
@@ -46,14 +47,14 @@ func (tx *Tx) Ack(d *Delivery) error {
 	return tx.write(tx.c.protocol.settle(d, false, tx, 0))
 }
 
-// Commit makes it happen, as a whole, and returns when the broker has
-// confirmed. ErrLost and a *ServerError mean that it did not happen; after
-// ErrUnknown nobody knows.
+// Commit commits the transaction atomically and waits for the broker's confirmation. After
+// [ErrLost] or a [*ServerError] the transaction was not committed. After [ErrUnknown] it may or may
+// not have been committed.
 func (tx *Tx) Commit(ctx context.Context) error {
 	return tx.end(ctx, commit)
 }
 
-// Abort rolls back.
+// Abort rolls the transaction back.
 func (tx *Tx) Abort(ctx context.Context) error {
 	return tx.end(ctx, abort)
 }

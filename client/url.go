@@ -15,28 +15,28 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// A Target is where a client connects, and how it tries again.
+// A Target is a parsed broker URL: the addresses, the protocol, and the reconnect settings.
 type Target struct {
 	Addresses []string // host:port
-	OpenWire  bool     // speak OpenWire, else STOMP
-	Secure    bool     // over TLS
-	Randomize bool     // begin with any of them
-	// After every address was tried in vain the client waits InitialDelay, and
-	// Multiplier times longer each time up to MaxDelay.
+	OpenWire  bool     // use OpenWire instead of STOMP
+	Secure    bool     // use TLS
+	Randomize bool     // try the addresses in random order
+	// After a round in which all addresses failed, the client waits for InitialDelay. Each further
+	// round multiplies the delay by Multiplier, up to MaxDelay.
 	InitialDelay, MaxDelay time.Duration
 	Multiplier             float64
-	MaxAttempts            int // rounds before a broken connection is given up; -1 is never
-	StartupAttempts        int // the same for the first connection, at least 1; -1 is never
-	// Timeout, if it is not 0, ends sends while there has been no connection for that long.
+	MaxAttempts            int // maximum rounds to reconnect after a lost connection; -1 means no limit
+	StartupAttempts        int // maximum rounds for the first connection, at least 1; -1 means no limit
+	// Timeout, if not 0, makes sends fail once the client has been disconnected for that long.
 	Timeout time.Duration
-	// Inactivity, of OpenWire, is the silence after which a peer is taken for dead:
-	// negative is never, 0 is what Options.HeartBeat says.
+	// Inactivity is how long an OpenWire connection may be silent before it is closed. A negative
+	// value means no limit. Zero derives the limit from Options.HeartBeat.
 	Inactivity time.Duration
-	// Stores are the files that the URL names for TLS.
+	// Stores holds the TLS key store and trust store that the URL names.
 	Stores sslcontext.Client
 }
 
-// Order returns the addresses in the order in which they are to be tried this time.
+// Order returns the addresses in the order for one round of connection attempts.
 func (t *Target) Order() []string {
 	all := slices.Clone(t.Addresses)
 	if t.Randomize {
@@ -45,12 +45,12 @@ func (t *Target) Order() []string {
 	return all
 }
 
-// longer returns the delay after one of d.
+// nextDelay returns the reconnect delay that follows d.
 func (t *Target) nextDelay(d time.Duration) time.Duration {
 	return min(time.Duration(float64(d)*t.Multiplier), t.MaxDelay)
 }
 
-// A scheme is how an address begins, which tells the protocol and its usual port.
+// A scheme describes a URL scheme: its protocol, its use of TLS, and its default port.
 type scheme struct {
 	openWire, secure bool
 	port             string
@@ -61,24 +61,35 @@ var schemes = map[string]scheme{
 	"stomp+ssl": {secure: true, port: "61614"}, "ssl": {openWire: true, secure: true, port: "61617"}, "nio+ssl": {openWire: true, secure: true, port: "61617"},
 }
 
-// ParseURL reads a URL as ActiveMQ's clients have it: stomp://host:61613 for STOMP,
-// tcp://host:61616 or nio://host:61616 for OpenWire. A tcp:// address without a port, or
-// with 61613, is STOMP's as well. ssl://host:61617 is OpenWire over TLS, and stomp+ssl://host:61614
-// STOMP. Such a connection is not made again once it breaks. With several addresses and failover it is:
+// ParseURL parses a broker URL in the syntax of ActiveMQ's clients. The scheme selects the
+// protocol:
+//
+//	tcp://host:61616        OpenWire (also nio://)
+//	ssl://host:61617        OpenWire over TLS (also nio+ssl://)
+//	stomp://host:61613      STOMP
+//	stomp+ssl://host:61614  STOMP over TLS
+//
+// A tcp:// address without a port, or with port 61613, selects STOMP.
+//
+// With a plain address, the client does not reconnect. To enable reconnecting, list one or more
+// addresses in a failover URL:
 //
 //	failover:(tcp://h1:61616,tcp://h2:61616)?option=value&option=value
 //
-// The options are randomize, initialReconnectDelay, maxReconnectDelay,
-// useExponentialBackOff, reconnectDelayExponent (or backOffMultiplier),
-// maxReconnectAttempts, startupMaxReconnectAttempts and timeout; delays are
-// milliseconds. Each address, or all with the prefix "nested.", may have
-// wireFormat.maxInactivityDuration, and with TLS:
+// The options are randomize, initialReconnectDelay, maxReconnectDelay, useExponentialBackOff,
+// reconnectDelayExponent (or backOffMultiplier), maxReconnectAttempts, startupMaxReconnectAttempts
+// and timeout. Times are in milliseconds.
 //
-//	socket.trustStore      file with the broker's certificate or its issuer's: PEM, PKCS #12 or JKS
-//	socket.keyStore        file with the client's own key and certificate
-//	socket.verifyHostName  false takes a certificate that is for another host
+// The following options go on an address, or on the failover URL with the prefix "nested.":
 //
-// Files other than PEM have a socket.trustStorePassword and a socket.keyStorePassword. Options that tune ActiveMQ's own client have no effect.
+//	wireFormat.maxInactivityDuration  OpenWire inactivity timeout
+//	socket.trustStore                 file with the broker's or its CA's certificate: PEM, PKCS #12 or JKS
+//	socket.trustStorePassword         password of a trust store that is not PEM
+//	socket.keyStore                   file with the client's key and certificate
+//	socket.keyStorePassword           password of a key store that is not PEM
+//	socket.verifyHostName             false accepts a certificate for another host
+//
+// Options that only tune ActiveMQ's Java client are accepted and ignored.
 func ParseURL(s string) (Target, error) {
 	t := Target{Randomize: true, InitialDelay: 10 * time.Millisecond, MaxDelay: 500 * time.Millisecond,
 		Multiplier: 2, MaxAttempts: -1, StartupAttempts: -1}
@@ -100,7 +111,7 @@ func ParseURL(s string) (Target, error) {
 	return t, t.setOptions(query)
 }
 
-// add takes one address. Of its options only the inactivity is ours.
+// add adds one address. It applies the address's inactivity and TLS options and ignores all others.
 func (t *Target) add(s string) error {
 	u, err := url.Parse(s)
 	s = redact(s)
@@ -115,10 +126,10 @@ func (t *Target) add(s string) error {
 		sch = schemes["stomp"]
 	}
 	if len(t.Addresses) > 0 && sch.openWire != t.OpenWire {
-		return fmt.Errorf("broker URL %q: a client speaks either OpenWire (tcp, nio, ssl) or STOMP (stomp, stomp+ssl) with all its brokers", s)
+		return fmt.Errorf("broker URL %q: all addresses must use the same protocol, either OpenWire (tcp, nio, ssl) or STOMP (stomp, stomp+ssl)", s)
 	}
 	if len(t.Addresses) > 0 && sch.secure != t.Secure {
-		return fmt.Errorf("broker URL %q: a client speaks with all its brokers over TLS (ssl, stomp+ssl), or with none", s)
+		return fmt.Errorf("broker URL %q: either all addresses must use TLS (ssl, stomp+ssl) or none", s)
 	}
 	t.OpenWire, t.Secure = sch.openWire, sch.secure
 	port := u.Port()
@@ -141,10 +152,10 @@ func (t *Target) add(s string) error {
 
 var password = regexp.MustCompile(`(?i)(password=)[^&),]*`)
 
-// shown returns what an error may repeat of a URL.
+// redact removes the passwords from a URL, for use in an error.
 func redact(s string) string { return password.ReplaceAllString(s, "$1…") }
 
-// stores are the options of an address for TLS.
+// tlsOptions are the TLS options of an address.
 var tlsOptions = map[string]func(*sslcontext.Client) *string{
 	"socket.trustStore":         func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
 	"socket.trustStorePassword": func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
@@ -166,8 +177,9 @@ func (t *Target) setStore(name, v string) error {
 	return nil
 }
 
-// meansSTOMP reports whether a tcp:// address means what it did before there was OpenWire:
-// the first of a list that names no port, or STOMP's, and those behind it.
+// meansSTOMP reports whether a tcp:// address selects STOMP, for compatibility with STOMP-only
+// versions of this client. The first address of a list decides: it selects STOMP if it has no port
+// or STOMP's default port.
 func (t *Target) meansSTOMP(port string) bool {
 	if len(t.Addresses) > 0 {
 		return !t.OpenWire
@@ -188,8 +200,8 @@ func (t *Target) setInactivity(v string) error {
 	return nil
 }
 
-// tuning are options of ActiveMQ's own client that change nothing of what is sent and
-// received. Those with a dot are groups.
+// ignoredOptions are options of ActiveMQ's Java client that do not affect the messages sent or
+// received. An entry that ends with a dot is a prefix.
 var ignoredOptions = []string{"backup", "backupPoolSize", "connectionTimeout", "jms.", "keepAlive", "maxCacheSize", "nested.", "priorityBackup",
 	"priorityURIs", "rebalanceUpdateURIs", "soTimeout", "socket.", "tcpNoDelay", "trackMessages", "trackTransactionProducers", "transport.",
 	"updateURIsSupported", "updateURIsURL", "useKeepAlive", "warnAfterReconnectAttempts", "wireFormat."}
@@ -246,7 +258,7 @@ func (t *Target) setOptions(query string) error {
 			return fmt.Errorf("broker URL: option %s: %w", name, err)
 		}
 	}
-	if !startup { // as ActiveMQ's client has it
+	if !startup { // the same default as in ActiveMQ's Java client
 		t.StartupAttempts = t.MaxAttempts
 	}
 	if t.StartupAttempts == 0 {

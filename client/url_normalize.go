@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// several finds a second address where one is wanted.
+// multipleAddresses matches the start of a second address in a string that should hold one.
 var multipleAddresses = regexp.MustCompile(`[,;]\s*([a-z+]+://|[\w.-]+:\d)`)
 
-// tidy returns a broker URL without the blanks and quotes around it, and its first
-// scheme in small letters.
+// normalizeURL removes spaces and quotes around a broker URL, and converts a failover scheme to
+// lower case.
 func normalizeURL(s string) string {
 	s = strings.TrimSpace(s)
 	if len(s) > 1 && (s[0] == '"' || s[0] == '\'') && s[len(s)-1] == s[0] {
@@ -24,9 +24,9 @@ func normalizeURL(s string) string {
 	return s
 }
 
-// explainAddress says what is wrong with an address that is none.
+// addressError returns an error that explains why s is not a valid broker address.
 func addressError(s string) error {
-	const want = "it should be like tcp://host:61616 or stomp://host:61613, with TLS ssl://host:61617 or stomp+ssl://host:61614"
+	const want = "use tcp://host:61616 or stomp://host:61613, or for TLS ssl://host:61617 or stomp+ssl://host:61614"
 	address, _, _ := strings.Cut(s, "?")
 	if multipleAddresses.MatchString(address) {
 		return errors.New("several addresses need failover:(…,…), with commas between them")

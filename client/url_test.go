@@ -49,13 +49,14 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// TestURLsAsTyped reads what people type, or says what to write.
+// TestURLsAsTyped checks that common variations of a URL are accepted, or rejected with a helpful
+// error.
 func TestURLsAsTyped(t *testing.T) {
 	for url, want := range map[string]string{
 		" stomp://h:1 ": "h:1", "'stomp://h:1'": "h:1", "STOMP://h:1": "h:1", "Failover:(stomp://h:1)": "h:1", "failover:(stomp://h:1,)": "h:1", "stomp://h:1/": "h:1",
-		"h:1": "write stomp://h:1 or tcp://h:1", "stomp:h:1": "it should be like", "localhost": "it should be like", "(stomp://h:1)": "it should be like",
+		"h:1": "write stomp://h:1 or tcp://h:1", "stomp:h:1": "use tcp://host:61616", "localhost": "use tcp://host:61616", "(stomp://h:1)": "use tcp://host:61616",
 		"stomp://a:1,stomp://b:1": "several addresses need failover", "stomp://a:1,b:1": "several addresses need failover", "a:1,b:1": "several addresses need failover",
-		"failover:(stomp://a:1;stomp://b:1)": "commas between them", "http://h:1": "it should be like",
+		"failover:(stomp://a:1;stomp://b:1)": "commas between them", "http://h:1": "use tcp://host:61616",
 	} {
 		got, err := ParseURL(url)
 		if want == "h:1" && (err != nil || !slices.Equal(got.Addresses, []string{want})) || want != "h:1" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -64,7 +65,8 @@ func TestURLsAsTyped(t *testing.T) {
 	}
 }
 
-// TestURLsWithTLS: the files hold for all addresses, and no error has their passwords.
+// TestURLsWithTLS checks that TLS options apply to all addresses, and that errors do not contain
+// passwords.
 func TestURLsWithTLS(t *testing.T) {
 	for url, want := range map[string]Target{
 		"ssl://h?socket.trustStore=ca.pem&socket.verifyHostName=false": {Addresses: []string{"h:61617"}, OpenWire: true, Secure: true,

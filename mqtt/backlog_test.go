@@ -44,7 +44,7 @@ func TestUndeliverableMessagesAreDeadLetters(t *testing.T) {
 	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
 	for _, body := range []string{large, "refused"} {
 		if got := <-dead; got != body {
-			t.Errorf("the dead letter is %.20q, want %.20q", got, body)
+			t.Errorf("dead-lettered message = %.20q, want %.20q", got, body)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// BenchmarkPublish has 16 clients send messages of 1 KiB with QoS 1, 100 unconfirmed each. The log is in memory. The clients' share
-// of the time is small.
+// BenchmarkPublish runs 16 clients that publish 1 KiB messages with QoS 1, each with up to 100
+// unconfirmed messages. The log is in memory. The clients use a small share of the time.
 func BenchmarkPublish(b *testing.B) {
 	const clients, window = 16, 100
 	_, address := serve(b, broker.Config{}, Options{})

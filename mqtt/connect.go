@@ -14,10 +14,11 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// mostAliases is how many topics a client of MQTT 5 may give a number.
+// maxAliases is the number of topic aliases that an MQTT 5 client may define.
 const maxAliases = 64
 
-// connect lets the client in, and answers CONNACK. After an error the client has its answer, if there is one.
+// connect authenticates the client and sends CONNACK. If it returns an error, it has already queued
+// any response that the error requires.
 func (c *connection) connect(p *wire.Connect) error {
 	c.version = p.Version
 	if !c.opt.Clients.join(c) {
@@ -31,17 +32,17 @@ func (c *connection) connect(p *wire.Connect) error {
 		c.applyConnectProperties(p.Properties)
 	}
 	if p.HasPass && !p.HasUser && c.version == wire.V311 {
-		return protocolErrorf(badPacket, "a password without a user name [MQTT-3.1.2-22]") // without a CONNACK, as with ActiveMQ
+		return protocolErrorf(badPacket, "CONNECT has a password but no user name [MQTT-3.1.2-22]") // close without a CONNACK, as ActiveMQ does
 	}
 	if p.Properties.Has(wire.AuthMethod) {
-		return c.refuse(protocolErrorf(badAuthMethod, "authentication method %.40q: a name and a password are asked for", p.Properties.AuthMethod))
+		return c.refuse(protocolErrorf(badAuthMethod, "authentication method %.40q is not supported: use a user name and password", p.Properties.AuthMethod))
 	}
 	if p.Properties.Has(wire.AuthData) {
-		return c.refuse(protocolErrorf(badSequence, "authentication data without a method [MQTT5 3.1.2.11.10]"))
+		return c.refuse(protocolErrorf(badSequence, "CONNECT has authentication data but no authentication method [MQTT5 3.1.2.11.10]"))
 	}
 	if c.clientID = p.ClientID; c.clientID == "" {
 		if !p.Clean && c.version < wire.V5 {
-			return c.refuse(protocolErrorf(badClientID, "a session that is to last needs a client identifier [MQTT-3.1.3-8]"))
+			return c.refuse(protocolErrorf(badClientID, "a persistent session requires a client identifier [MQTT-3.1.3-8]"))
 		}
 		c.clientID = c.id
 	}
@@ -52,7 +53,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		if err := checkPublish(p.Will); err != nil && c.version >= wire.V5 {
 			return c.refuse(err)
 		} else if err != nil {
-			return err // without a CONNACK [MQTT-3.1.4-1]
+			return err // close without a CONNACK [MQTT-3.1.4-1]
 		}
 	}
 	c.strategy.virtual, c.cleanStart = c.opt.VirtualTopics, p.Clean
@@ -66,7 +67,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		return c.refuse(err)
 	}
 	c.mu.Lock()
-	c.bc = bc // the next connection of the client may end this one already
+	c.bc = bc // locked because the client's next connection may already be closing this connection
 	c.mu.Unlock()
 	release, err := c.admitSession()
 	if err != nil {
@@ -91,7 +92,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	return c.resume(p)
 }
 
-// agree takes what a client of MQTT 5 says of itself.
+// applyConnectProperties applies the properties of an MQTT 5 CONNECT packet.
 func (c *connection) applyConnectProperties(p *wire.Properties) {
 	c.persistent, c.expiry = false, 0
 	if p == nil {
@@ -104,7 +105,7 @@ func (c *connection) applyConnectProperties(p *wire.Properties) {
 	c.maxPacketSize = int(p.MaximumPacketSize)
 }
 
-// refuse answers that the client is not let in.
+// refuse queues a CONNACK that rejects the connection, and returns err.
 func (c *connection) refuse(err error) error {
 	ack := &wire.Connack{Code: connackCodeV3(err)}
 	if c.version >= wire.V5 {
@@ -114,7 +115,8 @@ func (c *connection) refuse(err error) error {
 	return err
 }
 
-// keepAlive has the connection end after one and a half times what the client promised [MQTT-3.1.2-24].
+// keepAlive sets the read timeout to one and a half times the client's keep-alive interval
+// [MQTT-3.1.2-24].
 func (c *connection) keepAlive(interval time.Duration) {
 	if interval == 0 {
 		interval = c.opt.KeepAlive
@@ -125,14 +127,14 @@ func (c *connection) keepAlive(interval time.Duration) {
 	}
 }
 
-// resume answers CONNACK, and takes the client's session up where it was, or deletes it.
+// resume sends CONNACK, and then either resumes the client's stored session or deletes it.
 func (c *connection) resume(p *wire.Connect) error {
 	notes, err := c.bc.Notes(c.clientID)
 	if err != nil {
 		return err
 	}
 	owners, notes := splitOwners(notes)
-	old, known := append(c.sessionSubscriptions(), c.memberships(notes)...), len(notes) > 0 // its lifetime is noted also of a session that has nothing
+	old, known := append(c.sessionSubscriptions(), c.memberships(notes)...), len(notes) > 0 // even a session without subscriptions has a lifetime note
 	notes = c.checkExpiry(notes)
 	stored := c.persistent || !c.cleanStart && (known || len(old) > 0)
 	if stored {
@@ -161,7 +163,7 @@ func (c *connection) resume(p *wire.Connect) error {
 	c.mu.Unlock()
 	if !c.cleanStart {
 		c.mu.Lock()
-		c.mu.window.lastID = uint16(rand.IntN(maxSequentialID)) // the client may still have messages of before under the first ones
+		c.mu.window.lastID = uint16(rand.IntN(maxSequentialID)) // start at a random identifier: the client may still hold earlier messages under the lowest ones
 		c.mu.Unlock()
 		c.repeatReleases(notes)
 		c.restoreReceived(notes)
@@ -187,11 +189,11 @@ func (c *connection) resume(p *wire.Connect) error {
 			return err
 		}
 		if err != nil {
-			c.opt.Logger.Warn("An MQTT session has lost a subscription", "client", c.clientID, "filter", s.filter, "error", err)
+			c.opt.Logger.Warn("Cannot resume or delete a subscription of an MQTT session", "client", c.clientID, "filter", s.filter, "error", err)
 		}
 		refused = refused || broker.KindOf(err) == broker.KindSecurity
 	}
-	if c.cleanStart && len(notes) > 0 { // before the client's next message, which may else be taken for one of before
+	if c.cleanStart && len(notes) > 0 { // wait, or the client's next message could be mistaken for a duplicate from the old session
 		if err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, notes, done) }); err != nil {
 			return err
 		}
@@ -202,7 +204,8 @@ func (c *connection) resume(p *wire.Connect) error {
 	return nil
 }
 
-// welcome tells a client of MQTT 5 what holds here where it is not the standard.
+// connackProperties returns the CONNACK properties that inform an MQTT 5 client of the server's
+// limits and of assigned values.
 func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 	w := (&wire.Properties{TopicAliasMaximum: maxAliases, MaximumPacketSize: uint32(c.opt.MaxPacket)}).Set(wire.TopicAliasMaximum, wire.MaximumPacketSize)
 	if p.ClientID == "" {
@@ -216,8 +219,9 @@ func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 	return w
 }
 
-// lapse decides whether the session has expired, and returns its notes. If the session goes on, the
-// notes about its end are deleted. Otherwise they stay until the rest of the session is deleted.
+// checkExpiry forces a clean start if the session has expired, and returns the remaining session
+// notes. If the session continues, its disconnect notes are deleted. Otherwise they stay until the
+// rest of the session is deleted.
 func (c *connection) checkExpiry(notes []string) []string {
 	end, expiryNotes := expiryOf(notes)
 	if c.cleanStart = c.cleanStart || c.opt.Now().UnixMilli() >= end; c.cleanStart || len(expiryNotes) == 0 {
@@ -227,8 +231,9 @@ func (c *connection) checkExpiry(notes []string) []string {
 	return slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(expiryNotes, n) })
 }
 
-// leave ends the client's part of a session of MQTT 5, once: one that does not last is deleted, and one that lasts for some time
-// begins to expire [MQTT-3.1.2.11.2].
+// detachSession detaches the client from its MQTT 5 session. A session with an expiry interval of 0
+// is deleted; any other session starts to expire [MQTT-3.1.2.11.2]. Only the first call has an
+// effect.
 func (c *connection) detachSession() {
 	if c.version >= wire.V5 {
 		c.detachOnce.Do(c.deleteOrExpireSession)
@@ -246,8 +251,9 @@ func (c *connection) deleteOrExpireSession() {
 	}
 }
 
-// expire notes since when nobody has the session. That is kept also if there is nothing in it: a client whose session has gone
-// drops what it has sent and nobody has acknowledged [MQTT-3.2.2-5].
+// startExpiry stores the time at which the client disconnected. The note is stored even for an
+// empty session, because a client that finds no session discards its unacknowledged messages
+// [MQTT-3.2.2-5].
 func (c *connection) startExpiry(seconds uint32) {
 	c.wait(func(done func(error)) error {
 		note := c.disconnectNote(seconds)
@@ -256,17 +262,17 @@ func (c *connection) startExpiry(seconds uint32) {
 				done(err)
 				return
 			}
-			c.bc.Forget(c.clientID, []string{note}, done) // the client was back before, and may not have seen it
+			c.bc.Forget(c.clientID, []string{note}, done) // the client has already reconnected, and the new connection may have missed the note
 		})
 	})
 }
 
-// leftNote returns the note for a session that ends some seconds from now.
+// disconnectNote returns the note for a session that expires the given number of seconds from now.
 func (c *connection) disconnectNote(seconds uint32) string {
 	return fmt.Sprintf("%s%d %d", disconnectedNote, c.opt.Now().UnixMilli(), seconds)
 }
 
-// logNote adds a note to the session, and waits until the log has it.
+// logNote adds a note to the session and waits until the note is committed to the log.
 func (c *connection) logNote(note string) error {
 	if err := c.bc.Note(c.clientID, note, nil); err != nil {
 		return err
@@ -274,7 +280,8 @@ func (c *connection) logNote(note string) error {
 	return c.awaitResult(c.bc.After)
 }
 
-// deleteSession deletes all that would wait for the client. What is left belongs to nobody, and goes with the next clean start.
+// deleteSession deletes the subscriptions and notes of the session. If the deletion fails part of
+// the way, the next clean start removes the remainder.
 func (c *connection) deleteSession() {
 	notes, err := c.bc.Notes(c.clientID)
 	if err != nil {
@@ -292,7 +299,8 @@ func (c *connection) deleteSession() {
 	}
 	c.mu.Unlock()
 	if len(all) > 0 {
-		// The next connection may interrupt the deletion. It then finds an expired session, and not half of one.
+		// The next connection may interrupt the deletion. It must then find an expired session
+		// instead of a partial session.
 		if c.startExpiry(0); c.bc.Followed() {
 			return
 		}
@@ -302,7 +310,7 @@ func (c *connection) deleteSession() {
 	}
 	for _, s := range all {
 		if err := c.deleteSubscription(s); broker.KindOf(err) == broker.KindSecurity {
-			c.opt.Logger.Warn("A subscription of an ended MQTT session is kept: its user may not delete it", "client", c.clientID, "filter", s.filter, "error", err)
+			c.opt.Logger.Warn("Keeping a subscription of an ended MQTT session: the user lacks the permission to delete it", "client", c.clientID, "filter", s.filter, "error", err)
 			notes = slices.DeleteFunc(notes, broker.IsOwnerNote)
 		}
 	}
@@ -311,7 +319,7 @@ func (c *connection) deleteSession() {
 	}
 }
 
-// wait waits until the broker has done something, or the connection is over.
+// wait starts a broker operation and waits until the operation completes or the connection ends.
 func (c *connection) wait(do func(done func(error)) error) {
 	ended := make(chan struct{})
 	if do(func(error) { close(ended) }) != nil {
@@ -323,8 +331,9 @@ func (c *connection) wait(do func(done func(error)) error) {
 	}
 }
 
-// farewell takes what a DISCONNECT says of the will and the session, as soon as it is read: the client may be back before what
-// it had sent is handled. The will is void if the client says that all is well [MQTT-3.14.4-3].
+// applyDisconnect applies a DISCONNECT packet to the will and the session expiry. It runs as soon
+// as the packet is read, because the client may reconnect before its earlier packets are handled. A
+// normal disconnection discards the will [MQTT-3.14.4-3].
 func (c *connection) applyDisconnect(p *wire.Disconnect) {
 	c.disconnected = true
 	if p.Code == wire.Success {
@@ -332,23 +341,24 @@ func (c *connection) applyDisconnect(p *wire.Disconnect) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.Properties.Has(wire.SessionExpiry) && c.expiry > 0 { // else it is an error [MQTT-3.14.2.2.2]
+	if p.Properties.Has(wire.SessionExpiry) && c.expiry > 0 { // raising an interval of 0 is a protocol error [MQTT-3.14.2.2.2]
 		c.expiry = p.Properties.SessionExpiry
 	}
 }
 
-// topicOf returns the topic of a PUBLISH, which may have a number for it [MQTT-3.3.2.3.4].
+// topicOf returns the topic of a PUBLISH packet. It resolves or records the packet's topic alias
+// [MQTT-3.3.2.3.4].
 func (c *connection) topicOf(p *wire.Publish) (string, error) {
 	if !p.Properties.Has(wire.TopicAlias) {
 		return p.Topic, nil
 	}
 	n := p.Properties.TopicAlias
 	if n == 0 || n > maxAliases {
-		return "", protocolErrorf(badAlias, "topic alias %d, 1 to %d are allowed", n, maxAliases)
+		return "", protocolErrorf(badAlias, "topic alias %d is out of range: must be 1 to %d", n, maxAliases)
 	}
 	if p.Topic == "" {
 		if c.aliases[n] == "" {
-			return "", protocolErrorf(badSequence, "topic alias %d stands for nothing yet", n)
+			return "", protocolErrorf(badSequence, "topic alias %d is not defined", n)
 		}
 		return c.aliases[n], nil
 	}

@@ -15,58 +15,58 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-const maxConnectSize = 160 << 10 // bytes of a CONNECT: four strings of 64 kB are allowed, nobody has them all
+const maxConnectSize = 160 << 10 // in bytes; MQTT allows four strings of 64 kB, but no real client sends that much
 
-// A conversation is one connection. It is the broker's Outlet.
+// A connection is the server side of one MQTT connection. It implements broker.Outlet.
 //
-// What only the reading goroutine touches needs no lock, nor does what only requests touch: Turns sees to it that one
-// goroutine at a time handles them.
+// Fields that only the reader uses need no lock. Neither do fields that only request handlers use,
+// because Turns runs one handler at a time.
 type connection struct {
 	duplex.Conn[item]
-	ctx    context.Context // ends with the connection, or the server
+	ctx    context.Context // canceled when the connection or the server ends
 	opt    Options
 	conn   net.Conn
 	remote string
-	id     string // of the connection; message identifiers begin with it
+	id     string // connection ID, also the prefix of message IDs
 	broker Broker
 	reader *wire.Reader
 	reads  atomic.Uint64 // odd while the reader waits for the client, see Drain
 
 	confirms atomic.Bool // the client has published with QoS 1 or 2
 
-	// Set by the login, constant afterwards.
+	// Set during CONNECT and constant afterwards.
 	version       wire.Version
 	clientID      string
-	cleanStart    bool   // nothing of an earlier session goes on
+	cleanStart    bool   // any stored session is discarded
 	persistent    bool   // the session outlives the connection
-	expiry        uint32 // for how many seconds, the highest number is for ever; in MQTT 5 a DISCONNECT may change it
-	maxPacketSize int    // packet that the client takes; 0: any
+	expiry        uint32 // session expiry interval in seconds; MaxUint32 means never; an MQTT 5 DISCONNECT may change it
+	maxPacketSize int    // the client's Maximum Packet Size; 0 means no limit
 	strategy      strategy
 	bc            *broker.Conn // nil before the login
-	userID        string       // JMSXUserID of its messages
+	userID        string       // JMSXUserID of the client's messages
 
-	will            *will  // nil: the client has none
-	sequence        uint64 // of the last message sent
-	hasProducer     bool   // the broker knows of its producer
+	will            *will  // nil if the client has no will
+	sequence        uint64 // sequence number of the last published message
+	hasProducer     bool   // the producer is registered with the broker
 	lastDestination message.Destination
-	lastTopic       string            // in MQTT's form
-	received        map[uint16]string // notes of messages with QoS 2 that are not released, by identifier
-	aliases         map[uint16]string // topics by the client's numbers
-	requests        duplex.Line       // that may have to wait: for room, or for the log
-	disconnected    bool              // the client has said DISCONNECT; of the reading goroutine
-	detachOnce      sync.Once         // see leave
+	lastTopic       string            // lastDestination as an MQTT topic name
+	received        map[uint16]string // notes of unreleased inbound QoS 2 messages, by packet identifier
+	aliases         map[uint16]string // topic names by topic alias
+	requests        duplex.Line       // requests that may block on flow control or on the log
+	disconnected    bool              // DISCONNECT has been read; used only by the reader
+	detachOnce      sync.Once         // see detachSession
 	retainedMu      sync.Mutex        // held while retained messages are sent
 
 	mu struct {
 		sync.Mutex
 		subs             map[string]*subscription // by filter
-		ranged           []*subscription          // those with a range of packet identifiers; some may have ended
+		ranged           []*subscription          // subscriptions that own a range of packet identifiers; some may have ended
 		window           window
-		refused          map[uint16]bool // identifiers of QoS 2 whose latest message was refused
-		retainedBytes    int             // bytes of retained messages that are not written
-		connackQueued    bool            // the client has its CONNACK, or is about to
-		awaitingReferral bool            // see lose
-		referred         bool            // the client is to use another server; its session goes on there
+		refused          map[uint16]bool // QoS 2 identifiers whose latest message was refused
+		retainedBytes    int             // size of the retained messages that are queued but not yet written
+		connackQueued    bool            // CONNACK is queued or written
+		awaitingReferral bool            // see endOnFailover
+		referred         bool            // the client is redirected to another server, where its session continues
 	}
 	out writer
 }
@@ -80,7 +80,7 @@ func newConnection(ctx context.Context, conn net.Conn, b Broker, o Options) *con
 	return c
 }
 
-// read reads packets until the connection is over, or until another goroutine has taken the reading over.
+// read reads packets until the connection ends or another goroutine takes over as the reader.
 func (c *connection) read() {
 	reader := c.Turns.Reader()
 	for {
@@ -100,16 +100,17 @@ func (c *connection) read() {
 	}
 }
 
-// route handles a packet, or leaves it behind a request that is held back. It reports whether to go on. Acknowledgements and
-// pings wait for nobody: the former may be what makes room [S4].
+// route handles a packet, or queues it after a blocked request. It reports whether to continue
+// reading. Acknowledgements and pings are never queued, because an acknowledgement may free the
+// space that the blocked request needs [S4].
 func (c *connection) route(p wire.Packet) bool {
 	if c.disconnected {
-		return true // nothing follows a DISCONNECT
+		return true // ignore packets after DISCONNECT
 	}
 	if c.bc == nil {
 		connect, ok := p.(*wire.Connect)
 		if !ok {
-			c.Because(protocolErrorf(badSequence, "%s before CONNECT [MQTT-3.1.0-1]", p.Type()))
+			c.Because(protocolErrorf(badSequence, "received %s before CONNECT [MQTT-3.1.0-1]", p.Type()))
 			return false
 		}
 		if err := c.connect(connect); isFailover(err) {
@@ -130,13 +131,13 @@ func (c *connection) route(p wire.Packet) bool {
 		c.handleAck(p)
 	case *wire.Ping:
 		if p.Kind != wire.TypePingreq {
-			c.fail(protocolErrorf(badSequence, "%s from a client", p.Type()))
+			c.fail(protocolErrorf(badSequence, "a client must not send %s", p.Type()))
 			return false
 		}
 		c.push(item{packet: &wire.Ping{Kind: wire.TypePingresp}})
 	case *wire.Disconnect:
-		if p.Kind == wire.TypeAuth { // the client has named no method when it connected
-			c.fail(protocolErrorf(badSequence, "AUTH from a client without an authentication method [MQTT5 4.12]"))
+		if p.Kind == wire.TypeAuth { // CONNECT named no authentication method
+			c.fail(protocolErrorf(badSequence, "received AUTH, but CONNECT named no authentication method [MQTT5 4.12]"))
 			return false
 		}
 		c.applyDisconnect(p)
@@ -144,13 +145,14 @@ func (c *connection) route(p wire.Packet) bool {
 	case *wire.Publish, *wire.Subscribe, *wire.Unsubscribe:
 		c.request(p)
 	default:
-		c.fail(protocolErrorf(badSequence, "%s from a client that has logged in", p.Type()))
+		c.fail(protocolErrorf(badSequence, "unexpected %s after CONNECT", p.Type()))
 		return false
 	}
 	return c.WaitForRoom(maxAnswers) || !c.ended() // after a failed write, a DISCONNECT may still be unread
 }
 
-// readFailed ends the conversation: after what the client had sent is handled, if it has gone.
+// readFailed ends the connection after a read error. If the client has closed the connection, the
+// packets that it sent are handled first.
 func (c *connection) readFailed(err error) {
 	ending := c.IsEnding()
 	var ne net.Error
@@ -166,13 +168,13 @@ func (c *connection) readFailed(err error) {
 		c.closeAfterLastPacket()
 	case errors.As(err, &ne) && ne.Timeout():
 		c.detachSession()
-		c.fail(protocolErrorf(keepAliveTimeout, "the client was silent for %s, one and a half times its keep-alive", c.Silence))
-		if c.version >= wire.V5 { // which has a word for it
+		c.fail(protocolErrorf(keepAliveTimeout, "keep-alive timeout: no packet from the client for %s (1.5 times its keep-alive)", c.Silence))
+		if c.version >= wire.V5 { // only MQTT 5 has a DISCONNECT for the timeout
 			c.closeAfterLastPacket()
 		}
 		c.end(err)
 	default:
-		c.detachSession() // before somebody else may have the client's identifier
+		c.detachSession() // before another connection can take the client identifier
 		if err == io.EOF {
 			c.answerHalfClosed()
 		} else {
@@ -194,16 +196,16 @@ func (c *connection) answerHalfClosed() {
 	c.Answer(c.notifyClosed)
 }
 
-// gone tells the broker that the client has gone. The exception is a persistent session: its next
-// connection ends this one, and repeats the rest itself.
+// notifyClosed reports to the broker that the client has closed the connection. A persistent
+// session is exempt: the client's next connection takes over and resends the unconfirmed messages.
 func (c *connection) notifyClosed() {
 	if !c.persistent || c.opt.Refuse {
 		c.bc.Leave()
 	}
 }
 
-// drain ends the connection. If there is a last packet, it reads on for a moment, so that the client gets to see that instead
-// of a reset.
+// closeAfterLastPacket ends the connection. If a final packet is pending, it first discards input
+// for a short time, so that the client receives the packet instead of a TCP reset.
 func (c *connection) closeAfterLastPacket() {
 	c.mu.Lock()
 	ending := c.Ending || c.mu.awaitingReferral
@@ -214,8 +216,8 @@ func (c *connection) closeAfterLastPacket() {
 	c.end(nil)
 }
 
-// Close ends the connection on the broker's behalf. It does not block. When the outcome of what is in flight is
-// unknown nothing is said.
+// Close ends the connection at the broker's request. It does not block. If the outcome of requests
+// in flight is unknown, the client gets no response.
 func (c *connection) Close(err error) {
 	if err == nil {
 		c.end(nil)
@@ -225,11 +227,12 @@ func (c *connection) Close(err error) {
 		c.endOnFailover(err)
 		return
 	}
-	c.Turns.Close() // the client may be back, and use its packet identifiers anew
+	c.Turns.Close() // the client may already have reconnected and reused its packet identifiers
 	c.fail(err)
 }
 
-// fail ends the connection with a reason, which a client of MQTT 5 is told [MQTT-4.13].
+// fail ends the connection because of err. An MQTT 5 client receives the reason in a DISCONNECT
+// packet [MQTT-4.13].
 func (c *connection) fail(err error) {
 	c.Because(err)
 	var it item
@@ -239,12 +242,12 @@ func (c *connection) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.connackQueued {
-		it.packet = nil // no DISCONNECT comes before the CONNACK [MQTT-3.14.0-1]
+		it.packet = nil // DISCONNECT must not precede CONNACK [MQTT-3.14.0-1]
 	}
 	c.AddLast(it)
 }
 
-// reason returns the properties with the text of an error.
+// reasonProperties returns properties that carry the text of err as the Reason String.
 func reasonProperties(err error) *wire.Properties {
 	const maxLength = 1000
 	text := err.Error()
@@ -252,7 +255,7 @@ func reasonProperties(err error) *wire.Properties {
 	return (&wire.Properties{Reason: text}).Set(wire.ReasonString)
 }
 
-// end closes the connection. That the client has gone is no fault.
+// end closes the connection. io.EOF does not count as an error.
 func (c *connection) end(cause error) {
 	if errors.Is(cause, io.EOF) {
 		cause = nil
@@ -260,7 +263,8 @@ func (c *connection) end(cause error) {
 	c.End(cause)
 }
 
-// cleanUp runs after end: it tells the broker, waits for every goroutine, and sees to the will.
+// cleanUp runs after end. It closes the broker connection, waits for all goroutines, and publishes
+// or schedules the will.
 func (c *connection) cleanUp() {
 	c.opt.Clients.remove(c)
 	c.CleanUp()

@@ -2,8 +2,9 @@ package mqtt
 
 import "bytes"
 
-// Begins reports whether a client that sends these bytes first speaks MQTT: a CONNECT, whose length is at most four
-// bytes, and the protocol's name. sure is false while they are too few to tell.
+// Begins reports whether first, the first bytes of a connection, start an MQTT CONNECT packet: the
+// packet type, a length of at most four bytes, and the protocol name. certain is false if more
+// bytes are needed to decide.
 func Begins(first []byte) (match, certain bool) {
 	if len(first) == 0 {
 		return false, false

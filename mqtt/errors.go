@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A fault is something a client did wrong that the protocol forbids.
+// A fault is a kind of protocol violation by a client.
 type fault int
 
 const (
@@ -22,15 +22,16 @@ const (
 	keepAliveTimeout
 	badAuthMethod
 	badClientID
-	badTopicText // a subscriber may reject the topic
-	badText      // or a property
+	badTopicText // the topic has characters that a subscriber may reject
+	badText      // a property has characters that a subscriber may reject
 	reservedTopic
 )
 
-// hasControl ends the text of an error with badTopicText or badText.
+// hasControl is the end of the error text for badTopicText and badText.
 const hasControl = "has a control character or a Unicode noncharacter, which subscribers may reject as malformed"
 
-// A protocolError ends the connection. The detail says what was wrong and what is allowed.
+// A protocolError is a protocol violation, which usually ends the connection. The detail says what
+// is wrong and what is allowed.
 type protocolError struct {
 	fault  fault
 	detail string
@@ -42,7 +43,7 @@ func protocolErrorf(f fault, format string, args ...any) error {
 	return &protocolError{f, fmt.Sprintf(format, args...)}
 }
 
-// codes is the one table of reason codes: what the protocol forbids, then what the broker refuses.
+// codes maps protocol violations and broker error kinds to MQTT 5 reason codes.
 var codes = struct {
 	fault map[fault]wire.Code
 	kind  map[broker.Kind]wire.Code
@@ -69,7 +70,7 @@ var codes = struct {
 	},
 }
 
-// codeOf returns the reason code of MQTT 5 for an error.
+// codeOf returns the MQTT 5 reason code for an error.
 func codeOf(err error) wire.Code {
 	var p *protocolError
 	switch {
@@ -85,7 +86,8 @@ func codeOf(err error) wire.Code {
 	return codes.kind[broker.KindOf(err)]
 }
 
-// failureCodes has, for each packet, the codes of codeOf that the packet may carry [MQTT5 2.4].
+// failureCodes lists, for each packet type, the results of codeOf that the packet may carry [MQTT5
+// 2.4].
 var failureCodes = map[wire.Type][]wire.Code{
 	wire.TypeConnack: {wire.Malformed, wire.ProtocolError, wire.ImplementationSpecific, wire.InvalidClientID, wire.NotAuthorized, wire.ServerUnavailable,
 		wire.BadAuthMethod, wire.InvalidTopic, wire.PacketTooLarge, wire.QuotaExceeded},
@@ -97,7 +99,7 @@ var failureCodes = map[wire.Type][]wire.Code{
 		wire.InvalidFilter, wire.InvalidTopic, wire.ReceiveMaximumExceeded, wire.InvalidAlias, wire.PacketTooLarge, wire.QuotaExceeded},
 }
 
-// codeIn returns the reason code for an error in a packet of MQTT 5.
+// codeIn returns the MQTT 5 reason code for err in a packet of type t.
 func codeIn(t wire.Type, err error) wire.Code {
 	code := codeOf(err)
 	switch {
@@ -111,13 +113,15 @@ func codeIn(t wire.Type, err error) wire.Code {
 	return wire.Unspecified
 }
 
-// refusesMessage reports whether an error of checkPublish concerns only the message, and is no protocol error.
+// refusesMessage reports whether an error from checkPublish rejects only the message and is not a
+// protocol error.
 func refusesMessage(err error) bool {
 	var p *protocolError
 	return errors.As(err, &p) && (p.fault == badTopicText || p.fault == badText)
 }
 
-// refusal returns the code of a CONNACK of 3.1 and 3.1.1 for an error, as ActiveMQ chooses it.
+// connackCodeV3 returns the MQTT 3.1 and 3.1.1 CONNACK return code for an error. The mapping
+// follows ActiveMQ.
 func connackCodeV3(err error) wire.Code {
 	var p *protocolError
 	if errors.As(err, &p) && p.fault == badClientID {
@@ -135,8 +139,9 @@ func connackCodeV3(err error) wire.Code {
 	return wire.RefusedServer
 }
 
-// silent reports whether nothing may be answered: the outcome is unknown, or this node does not serve any more, and
-// the client will ask the next one.
+// isFailover reports whether err means that the outcome of a request is unknown or that this node
+// is no longer the master. Such a request must not be answered. The client retries it on the next
+// master.
 func isFailover(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster

@@ -10,24 +10,26 @@ import (
 // messages. It must not block other subscriptions meanwhile. So the delivery is suspended: it counts
 // for its own subscription instead of the connection.
 
-// yieldAfter is how long a message of a shared subscription waits before it returns to the other members.
+// yieldAfter is how long a message of a shared subscription waits for this client before it is
+// returned for other members.
 const yieldAfter = 500 * time.Millisecond
 
-// A flow is the state of a subscription's flow control. It is guarded by conversation.mu.
+// A flow is the flow control state of a subscription. It is guarded by connection.mu.
 type flow struct {
-	source  *broker.Subscription // nil before the subscription has begun
-	yielded bool                 // a shared subscription has returned messages, and waits for an acknowledgement
-	stalled []*outbound          // in order; the identifier of the first is still in use
+	source  *broker.Subscription // nil until the subscription has started
+	yielded bool                 // a shared subscription has returned messages and is paused until the next acknowledgement
+	stalled []*outbound          // in order; the packet identifier of the first message is still in use
 }
 
-// suspend takes a waiting message out of the budget of the connection. conversation.mu is held.
+// suspend removes a waiting message from the connection's budget. connection.mu is held.
 func (p *outbound) suspend() {
 	if p.delivery != nil {
 		p.delivery.Suspend()
 	}
 }
 
-// setPrefetch limits the deliveries of a subscription to what the client can take. mu is held.
+// setPrefetch limits the deliveries of a subscription to the number that the client can accept. mu
+// is held.
 func (c *connection) setPrefetch(s *subscription) {
 	if s.source == nil {
 		return
@@ -67,7 +69,7 @@ func (c *connection) yield() {
 	}
 }
 
-// advance continues after an exchange has left the window. mu is held.
+// advance resumes delivery after an exchange has left the window. mu is held.
 func (c *connection) advance() {
 	w := &c.mu.window
 	for _, s := range w.yielded {

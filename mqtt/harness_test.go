@@ -13,19 +13,19 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// patience is for what has to come, on a machine that has much else to do.
+// testTimeout limits the wait for an expected event. It is long enough for an overloaded machine.
 const testTimeout = 2 * time.Minute
 
-// serve starts a node that speaks MQTT, and returns its address.
+// serve starts a node with an MQTT listener, and returns the node and its address.
 func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, o) // a test sees what the client sees
+		_ = Serve(ctx, conn, n.Broker, o) // tests check only the client's view
 	})
 }
 
-// A peer is a client that says what a test tells it to.
+// A peer is a test client that sends and reads raw packets.
 type peer struct {
 	t testing.TB
 	net.Conn
@@ -45,7 +45,7 @@ func dial(t testing.TB, address string, v wire.Version) *peer {
 	return p
 }
 
-// login connects. change may ask for more than a clean session.
+// login connects with MQTT 3.1.1 and a clean session, unless change modifies the CONNECT packet.
 func login(t testing.TB, address, client string, change ...func(*wire.Connect)) (*peer, *wire.Connack) {
 	t.Helper()
 	c := &wire.Connect{Version: wire.V311, ClientID: client, Clean: true}
@@ -61,7 +61,7 @@ func login(t testing.TB, address, client string, change ...func(*wire.Connect)) 
 	return p, ack
 }
 
-// lasting asks for a session that outlives the connection.
+// keepSession requests a persistent session.
 func keepSession(c *wire.Connect) { c.Clean = false }
 
 func (p *peer) send(packets ...wire.Packet) {
@@ -72,11 +72,11 @@ func (p *peer) send(packets ...wire.Packet) {
 	}
 	_ = p.SetWriteDeadline(time.Now().Add(testTimeout))
 	if _, err := p.Write(b); err != nil {
-		p.t.Fatalf("say %s: %v", packets[0].Type(), err)
+		p.t.Fatalf("send %s: %v", packets[0].Type(), err)
 	}
 }
 
-// want reads a packet of one kind.
+// want reads a packet, which must have type P.
 func want[P wire.Packet](p *peer) P {
 	p.t.Helper()
 	_ = p.SetReadDeadline(time.Now().Add(testTimeout))
@@ -91,7 +91,7 @@ func want[P wire.Packet](p *peer) P {
 	return right
 }
 
-// wantAck reads an acknowledgement of one kind, and returns its identifier.
+// wantAck reads an acknowledgement of the given kind and returns its packet identifier.
 func (p *peer) wantAck(kind wire.Type) uint16 {
 	p.t.Helper()
 	a := want[*wire.Ack](p)
@@ -111,7 +111,7 @@ func (p *peer) wantEnd() {
 		p.t.Fatalf("the connection is open: %+v, %v", got, err)
 	}
 	if !errors.Is(err, io.EOF) {
-		p.t.Logf("the end of the connection: %v", err)
+		p.t.Logf("the connection ended with: %v", err)
 	}
 }
 
@@ -148,13 +148,13 @@ func (p *peer) receive(topic, payload string) *wire.Publish {
 	return m
 }
 
-// settled waits until the server has handled what was said before, and the log has it.
+// sync waits until the server has handled all earlier packets and committed their effects.
 func (p *peer) sync() {
 	p.t.Helper()
 	p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"nobody/has/this"}})
 	if a := want[*wire.Suback](p); a.Kind != wire.TypeUnsuback {
 		p.t.Fatalf("%s instead of UNSUBACK", a.Kind)
 	}
-	p.send(&wire.Ack{Kind: wire.TypePubrel, ID: 9}) // whose answer comes when the log has all that was said before
+	p.send(&wire.Ack{Kind: wire.TypePubrel, ID: 9}) // PUBCOMP is sent only after all earlier requests are committed
 	p.wantAck(wire.TypePubcomp)
 }

@@ -1,16 +1,22 @@
-// Package mqtt holds the conversation with a client of MQTT 3.1, 3.1.1 or 5: it turns packets into calls of the
-// broker and what the broker delivers into PUBLISH packets. mqtt/wire reads and writes the bytes.
+// Package mqtt implements the server side of MQTT 3.1, 3.1.1 and 5. It translates packets into
+// broker calls and deliveries into PUBLISH packets. Package mqtt/wire encodes and decodes the
+// packets.
 //
-// # What an answer means
+// # Confirmations
 //
-// A PUBACK or PUBREC is written after the broker has said that the majority holds the message. When the broker does
-// not know what became of it, nothing is answered: the connection ends, and the client sends the message again to the
-// next master.
+// A PUBACK or PUBREC is written only after a majority of the nodes has stored the message. If the
+// outcome is unknown, the server closes the connection without a response, and the client resends
+// the message to the next master.
+//
+// # Session notes
+//
+// Session state other than durable subscriptions is stored in notes: short strings that the broker
+// keeps in the replicated log under the client ID (see broker.Conn.Note).
 //
 // # Goroutines
 //
-// An idle connection has one goroutine, which waits for the client's bytes. A second one exists while there is
-// something to write, and a third while a request is held back (package duplex).
+// An idle connection has one goroutine, which reads from the client. A second goroutine runs while
+// there is output to write, and a third while a request is blocked (see package duplex).
 package mqtt
 
 import (
@@ -25,47 +31,55 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Broker is what a conversation needs of the broker.
+// Broker is the part of the broker that a connection uses.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
 	// Post is not called. A will is published with the permissions of its user, by broker.Conn.SendDeferred.
 	Post(context.Context, *message.Message) (string, error)
 }
 
-// Options say how to talk. The zero value is usable.
+// Options configure a connection. The zero value is usable.
 type Options struct {
-	// IDPrefix begins every message and connection identifier; made up for the process if empty.
+	// IDPrefix is the prefix of all message and connection IDs. If it is empty, a prefix is
+	// generated for the process.
 	IDPrefix string
-	// UserIDs has consumers told who sent a message, in JMSXUserID.
+	// UserIDs sets JMSXUserID on each message to the user who published it.
 	UserIDs bool
-	// Refuse has a client refused whose client id is in use. Else the other connection ends, as with ActiveMQ.
+	// Refuse rejects a client whose client ID is in use. By default the existing connection is
+	// closed instead, as in ActiveMQ.
 	Refuse bool
-	// MaxConsumers bounds the subscriptions of a connection; 0 is unlimited.
+	// MaxConsumers limits the subscriptions of a connection. Zero means no limit.
 	MaxConsumers int
-	// Clients are told where to go when this node ends being the master; nil: nobody is.
+	// Clients, if not nil, tracks the connections so that they can be redirected when this node
+	// stops being the master.
 	Clients *Clients
-	// Leased reports whether this node may deliver and confirm just now [M8]; nil is always.
+	// Leased reports whether this node currently holds the lease to deliver and confirm messages
+	// [M8]. Nil means always.
 	Leased func() bool
-	// KeepAlive holds for clients that want none; 0 is none.
+	// KeepAlive is the keep-alive interval for clients that request none. Zero means no timeout.
 	KeepAlive time.Duration
-	// Abandoned ends sessions whose clients are away for so long; 0 is never.
+	// Abandoned is how long a client may be offline before its session is deleted. Zero means no
+	// limit.
 	Abandoned time.Duration
 	// SweepPeriod is how often ExpireSessions looks for expired sessions; one minute if zero.
 	SweepPeriod time.Duration
-	// MaxPacket bounds a packet, in bytes; 256 MiB if zero, which is the longest that MQTT can tell.
+	// MaxPacket is the maximum packet size in bytes. The default is 256 MiB, the largest size that
+	// MQTT can encode.
 	MaxPacket int
-	// WriteTimeout ends a connection whose client takes nothing for so long; zero is never.
+	// WriteTimeout closes a connection whose client reads nothing for this long. Zero means no
+	// timeout.
 	WriteTimeout time.Duration
-	// Prefetch is how many messages of a subscription a client may have without an acknowledgement; 0 is the policy's.
+	// Prefetch is the maximum number of unacknowledged messages per subscription. Zero selects the
+	// value of the destination policy.
 	Prefetch int
-	// VirtualTopics maps topics to virtual topics, and lasting subscriptions to queues: ActiveMQ's
-	// mqtt-virtual-topic-subscriptions.
+	// VirtualTopics maps topics to virtual topics and persistent subscriptions to queues, like
+	// ActiveMQ's mqtt-virtual-topic-subscriptions.
 	VirtualTopics bool
 	// DollarTopics lets clients publish to topics that begin with $.
 	DollarTopics bool
-	// Now is the clock that stamps messages; [time.Now] if nil.
+	// Now is the clock for message timestamps and expiry. The default is [time.Now].
 	Now func() time.Time
-	// Logger gets what is for operators and developers.
+	// Logger receives warnings and debug messages.
 	Logger *slog.Logger
 }
 
@@ -88,12 +102,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// connections numbers the connections of the process.
+// connectionCount numbers the connections of the process.
 var connectionCount atomic.Uint64
 
-// Serve holds the conversation of one connection until it is over, then closes the connection. It returns nil when
-// the client or the broker ended it orderly, else what was wrong. If conn has a method Established(), it is called
-// once the client has logged in.
+// Serve handles one MQTT connection until it ends, and then closes conn. It returns nil if the
+// client or the broker ended the connection normally, and the cause otherwise. If conn has a method
+// Established(), Serve calls it once the client has logged in.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	c := newConnection(ctx, conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { c.end(nil) })

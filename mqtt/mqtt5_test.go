@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// five asks for MQTT 5, with a session that lasts for some seconds.
+// mqtt5 selects MQTT 5 with a session expiry interval in seconds.
 func mqtt5(expiry uint32) func(*wire.Connect) {
 	return func(c *wire.Connect) {
 		c.Version, c.Clean = wire.V5, false
@@ -26,7 +26,7 @@ func mqtt5(expiry uint32) func(*wire.Connect) {
 	}
 }
 
-// TestRequestAndResponse: what MQTT 5 says of a message arrives with it.
+// TestRequestAndResponse checks that MQTT 5 properties are delivered with their message.
 func TestRequestAndResponse(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	server, _ := login(t, address, "server", mqtt5(0))
@@ -47,7 +47,8 @@ func TestRequestAndResponse(t *testing.T) {
 	server.receive("ask/time", "!")
 }
 
-// TestEnhancedAuthentication: it is refused, with the code that says so.
+// TestEnhancedAuthentication checks that enhanced authentication is refused with the right reason
+// code.
 func TestEnhancedAuthentication(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	for wantCode, props := range map[wire.Code]*wire.Properties{
@@ -68,7 +69,7 @@ func TestEnhancedAuthentication(t *testing.T) {
 	}
 }
 
-// TestSessionExpiry: a session of MQTT 5 lasts as long as its client wants.
+// TestSessionExpiry checks that an MQTT 5 session lasts for its expiry interval.
 func TestSessionExpiry(t *testing.T) {
 	var clockOffset atomic.Int64
 	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
@@ -91,7 +92,8 @@ func TestSessionExpiry(t *testing.T) {
 	}
 }
 
-// TestResumedSessionDoesNotExpire: a session does not expire because of an earlier connection, whose client had gone long before.
+// TestResumedSessionDoesNotExpire checks that an old disconnection does not expire a session that
+// was resumed since.
 func TestResumedSessionDoesNotExpire(t *testing.T) {
 	var clockOffset atomic.Int64
 	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
@@ -100,25 +102,25 @@ func TestResumedSessionDoesNotExpire(t *testing.T) {
 		first, _ := login(t, address, name, mqtt5(60))
 		first.subscribe(1, "t")
 		first.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
-		first.Close() // at once, as most clients do
+		first.Close() // without waiting for the server, as most clients do
 		second, _ := login(t, address, name, mqtt5(60))
 		clockOffset.Add(int64(time.Hour))
 		second.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		second.wantEnd()
 		if _, ack := login(t, address, name, mqtt5(60)); !ack.Present {
-			t.Fatalf("%s was away for a moment, and has lost its session", name)
+			t.Fatalf("%s lost its session after a short disconnection", name)
 		}
 	}
 }
 
-// TestSilentSessionExpires: a session expires also if its client has gone without a word.
+// TestSilentSessionExpires checks that a session also expires after a keep-alive timeout.
 func TestSilentSessionExpires(t *testing.T) {
 	var clockOffset atomic.Int64
 	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }})
 	device, _ := login(t, address, "device", mqtt5(60), func(c *wire.Connect) { c.KeepAlive = 1 })
 	device.subscribe(1, "t")
 	if d := want[*wire.Disconnect](device); d.Code != wire.KeepAliveTimeout {
-		t.Errorf("farewell with code %s", d.Code)
+		t.Errorf("DISCONNECT with code %s, want a keep-alive timeout", d.Code)
 	}
 	device.wantEnd()
 	clockOffset.Add(int64(time.Hour))
@@ -127,7 +129,7 @@ func TestSilentSessionExpires(t *testing.T) {
 	}
 }
 
-// durables returns how many durable subscriptions of a client there are.
+// durables returns the number of durable subscriptions of a client.
 func durables(n *solo.Node, client string) (all int) {
 	for _, d := range n.Broker.Destinations() {
 		if d.Durable != nil && d.Durable.Client == client {
@@ -137,7 +139,8 @@ func durables(n *solo.Node, client string) (all int) {
 	return all
 }
 
-// TestAbandonedSession: a session that has expired is deleted though its client does not come back.
+// TestAbandonedSession checks that an expired session is deleted even if its client never
+// reconnects.
 func TestAbandonedSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for _, name := range []string{"gone", "back"} {
@@ -151,15 +154,16 @@ func TestAbandonedSession(t *testing.T) {
 	login(t, address, "back", mqtt5(60))
 	newSweeper(n.Broker, Options{}).sweep(t.Context())
 	if durables(n, "gone") != 1 {
-		t.Error("a session is deleted before its time")
+		t.Error("the session was deleted before it expired")
 	}
 	newSweeper(n.Broker, later).sweep(t.Context())
 	if offlineCount, onlineCount := durables(n, "gone"), durables(n, "back"); offlineCount != 0 || onlineCount != 1 {
-		t.Errorf("%d subscriptions of the client that has gone, %d of the other", offlineCount, onlineCount)
+		t.Errorf("the offline client has %d subscriptions and the connected client %d, want 0 and 1", offlineCount, onlineCount)
 	}
 }
 
-// TestWillDelay: a will that waits is void when the client takes its session up in time, and published when that ends.
+// TestWillDelay checks that a delayed will is discarded if the client resumes its session in time,
+// and published when the session ends.
 func TestWillDelay(t *testing.T) {
 	_, address := serve(t, broker.Config{NoAdvisories: true}, Options{})
 	sub, _ := login(t, address, "s")
@@ -175,12 +179,12 @@ func TestWillDelay(t *testing.T) {
 	second.Close()
 	login(t, address, "device", mqtt5(0), func(c *wire.Connect) { c.Clean = true })
 	sub.receive("will", "gone")
-	third, _ := login(t, address, "another", mqtt5(0), delayed) // whose session ends with the connection
+	third, _ := login(t, address, "another", mqtt5(0), delayed) // this session ends with the connection
 	third.Close()
 	sub.receive("will", "gone")
 }
 
-// TestSubscriptionOptionsPersist: what the client has said of a subscription holds as long as its session.
+// TestSubscriptionOptionsPersist checks that subscription options last as long as the session.
 func TestSubscriptionOptionsPersist(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", mqtt5(3600))
@@ -201,7 +205,8 @@ func TestSubscriptionOptionsPersist(t *testing.T) {
 	}
 }
 
-// TestShared: each message goes to one member of the group, also when a member is away, or the master changes.
+// TestShared checks that each message goes to one member of the group, even if a member is offline
+// or the master changes.
 func TestShared(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	const filter = "$share/workers/jobs/#"
@@ -220,7 +225,7 @@ func TestShared(t *testing.T) {
 	pub.publish("jobs/a", "2")
 	all := []string{string(want[*wire.Publish](one).Payload), string(want[*wire.Publish](two).Payload)}
 	if slices.Sort(all); !slices.Equal(all, []string{"1", "2"}) {
-		t.Errorf("the members have got %q", all)
+		t.Errorf("the members received %q", all)
 	}
 	n.Failover() // nothing was acknowledged
 	one = worker("one", 3600)
@@ -229,7 +234,7 @@ func TestShared(t *testing.T) {
 	one.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
 	want[*wire.Suback](one)
 	pub, _ = login(t, address, "pub")
-	pub.publish("jobs/b", "3") // there is still another member
+	pub.publish("jobs/b", "3") // the offline member keeps the subscription alive
 	two = worker("two", 3600)
 	two.receive("jobs/b", "3")
 	two.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}})
@@ -244,7 +249,8 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// TestLastMembersLeaveTogether: a shared subscription ends with its last members, also if they leave it at the same time.
+// TestLastMembersLeaveTogether checks that a shared subscription is deleted if its last members
+// leave concurrently.
 func TestLastMembersLeaveTogether(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	const filter = "$share/workers/jobs"
@@ -273,18 +279,18 @@ func TestLastMembersLeaveTogether(t *testing.T) {
 	n.Hold(true, false)
 	for _, p := range members {
 		p.send(&wire.Unsubscribe{ID: 2, Filters: []string{filter}}, &wire.Ping{Kind: wire.TypePingreq})
-		until(answer{p, wire.TypePingresp}) // it has begun to part
+		until(answer{p, wire.TypePingresp}) // the server has started to handle the UNSUBSCRIBE
 	}
 	n.Hold(false, false)
 	for _, p := range members {
 		until(answer{p, wire.TypeUnsuback})
 	}
 	if durables(n, "$share/workers") != 0 {
-		t.Error("the subscription goes on without a member")
+		t.Error("the subscription still exists without a member")
 	}
 }
 
-// TestSharedRefused has filters of shared subscriptions that are none.
+// TestSharedRefused checks that invalid shared subscription filters are refused.
 func TestSharedRefused(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	c, _ := login(t, address, "c", mqtt5(0))
@@ -293,7 +299,8 @@ func TestSharedRefused(t *testing.T) {
 	}
 }
 
-// TestUnsubscribeFreesWindow: messages that nobody wants any more take no place from others.
+// TestUnsubscribeFreesWindow checks that the messages of an ended subscription do not occupy the
+// window.
 func TestUnsubscribeFreesWindow(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
@@ -312,7 +319,8 @@ func TestUnsubscribeFreesWindow(t *testing.T) {
 	sub.receive("b", "last")
 }
 
-// TestReconnectBeforeDisconnectIsLogged: a client that is back before the log has that it had gone keeps its session, however long it stays then.
+// TestReconnectBeforeDisconnectIsLogged checks that a client keeps its session if it reconnects
+// before its disconnection is committed, however long it then stays connected.
 func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 	var clockOffset atomic.Int64
 	leaves := make(chan struct{}, 1)
@@ -333,7 +341,7 @@ func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 		select {
 		case <-ch:
 		case <-time.After(testTimeout):
-			t.Fatal("nothing came")
+			t.Fatal("timed out")
 		}
 	}
 	first, _ := login(t, address, "device", mqtt5(60))
@@ -346,17 +354,18 @@ func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 	next.send(connect)
 	n.Hold(false, false)
 	if ack := want[*wire.Connack](next); !ack.Present {
-		t.Error("the session is not there when the client comes back")
+		t.Error("Session Present is false after the reconnect")
 	}
 	wait(over)
 	clockOffset.Store(int64(time.Hour))
 	n.Failover()
 	if _, ack := login(t, address, "device", mqtt5(60)); !ack.Present {
-		t.Error("the session has expired while its client was there")
+		t.Error("the session expired while its client was connected")
 	}
 }
 
-// TestReceiveMaximum: a client gets no more than it can hold, and a farewell when another takes its place.
+// TestReceiveMaximum checks that the server obeys the client's Receive Maximum, and sends
+// DISCONNECT when the session is taken over.
 func TestReceiveMaximum(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {
@@ -367,45 +376,46 @@ func TestReceiveMaximum(t *testing.T) {
 	pub.publish("t", "1")
 	pub.publish("t", "2")
 	m := want[*wire.Publish](sub)
-	sub.sync() // the second one has not come
+	sub.sync() // the second message has not been sent
 	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: m.ID})
 	sub.receive("t", "2")
 	login(t, address, "sub", mqtt5(0))
 	if d := want[*wire.Disconnect](sub); d.Code != wire.SessionTakenOver {
-		t.Errorf("farewell with code %s", d.Code)
+		t.Errorf("DISCONNECT with code %s, want Session taken over", d.Code)
 	}
 }
 
-// TestEmptySession: a session goes on that has no subscription: its client drops else what it has sent and nobody has acknowledged.
+// TestEmptySession checks that a session without subscriptions persists. Otherwise its client would
+// discard its unacknowledged messages.
 func TestEmptySession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for client, change := range map[string]func(*wire.Connect){"a minute": mqtt5(60), "for ever": mqtt5(1<<32 - 1), "MQTT 3.1.1": keepSession} {
 		device, ack := login(t, address, client, change)
 		if ack.Present {
-			t.Error("a new session is said to be an old one")
+			t.Error("Session Present is true for a new session")
 		}
 		device.sync()
 		for _, end := range []struct {
 			name string
 			do   func()
 		}{
-			{"the end of the master", n.Failover},
-			{"the end of the connection", func() { device.Close() }},
-			{"a farewell", func() {
+			{"a failover", n.Failover},
+			{"a closed connection", func() { device.Close() }},
+			{"a DISCONNECT", func() {
 				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 				device.wantEnd()
 			}},
 		} {
 			end.do()
 			if device, ack = login(t, address, client, change); !ack.Present {
-				t.Errorf("%s: the session has not outlived %s", client, end.name)
+				t.Errorf("%s: the session did not survive %s", client, end.name)
 			}
 		}
 	}
 }
 
-// TestDeletedSubscription: a session that is said to go on has the subscriptions that its client has made, also if somebody has deleted the durable
-// one meanwhile.
+// TestDeletedSubscription checks that a resumed session has all its subscriptions, even if a
+// durable subscription was deleted while the client was offline.
 func TestDeletedSubscription(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	device, _ := login(t, address, "device", mqtt5(60))
@@ -419,7 +429,7 @@ func TestDeletedSubscription(t *testing.T) {
 	})
 	device, ack := login(t, address, "device", mqtt5(60))
 	if !ack.Present {
-		t.Error("the session is not said to go on")
+		t.Error("Session Present is false, want true")
 	}
 	device.sync()
 	pub, _ := login(t, address, "pub")
@@ -427,7 +437,8 @@ func TestDeletedSubscription(t *testing.T) {
 	device.receive("t", "x")
 }
 
-// TestWillAfterErrorDisconnect: the will of a client that leaves because something is wrong is published.
+// TestWillAfterErrorDisconnect checks that the will is published after a DISCONNECT with any reason
+// code other than success.
 func TestWillAfterErrorDisconnect(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
@@ -444,8 +455,8 @@ func TestWillAfterErrorDisconnect(t *testing.T) {
 	sub.sync()
 }
 
-// TestNewSessionSameMessage: a client that begins a new session gives its first message the identifier that it had in the one before. It is not taken
-// for the message that was not released there.
+// TestNewSessionSameMessage checks that the first message of a new session is not mistaken for an
+// unreleased message of the old session with the same packet identifier.
 func TestNewSessionSameMessage(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub")
@@ -468,7 +479,8 @@ func TestNewSessionSameMessage(t *testing.T) {
 	sub.receive("t", "online")
 }
 
-// TestRefusedMessage: a client that refuses a message with QoS 2 does not get it again, nor is it to release it.
+// TestRefusedMessage checks that a client that refuses a QoS 2 message receives neither a
+// redelivery nor a PUBREL.
 func TestRefusedMessage(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", mqtt5(60))
@@ -477,7 +489,7 @@ func TestRefusedMessage(t *testing.T) {
 	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
 	pub.wantAck(wire.TypePubrec)
 	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
-	for { // no answer of the server waits for the move to the dead letter queue
+	for { // poll, because no response waits for the move to the dead letter queue
 		if dead, _ := n.Broker.Destination(message.Destination{Kind: message.Queue, Name: "ActiveMQ.DLQ"}); dead.Pending == 1 {
 			break
 		}

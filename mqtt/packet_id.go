@@ -6,27 +6,31 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// Packet identifiers up to mostIDs are given in turn. Those above it are for messages with QoS 2 in lasting subscriptions: the
-// next master has to give them the same, since by that the client knows what it has. Each such subscription has a range
-// of its own, which is noted with the session, and in it the identifier follows from the message's number. So two
-// messages with one identifier are of one subscription, whose order is the same with each master.
+// Packet identifiers up to maxSequentialID are assigned sequentially. Higher identifiers are for
+// QoS 2 messages of stored subscriptions. The client detects duplicates by identifier, so the next
+// master must assign the same identifier to such a message. Each of these subscriptions owns a
+// range, which is stored with the session, and the message's sequence number selects the identifier
+// within the range. Two messages with the same identifier therefore belong to one subscription, and
+// every master sends them in the same order.
 const (
 	maxSequentialID = 1<<15 - 1
 	rangeSize       = 1 << 8
-	rangeCount      = 1 << 7 // messages of further subscriptions have identifiers that are given in turn
+	rangeCount      = 1 << 7 // further subscriptions use sequential identifiers
 )
 
-// A number is where a message waits, its queue and its number there, and the identifier that follows from it.
+// A position is the queue and sequence number of a stored message, and the packet identifier
+// derived from them.
 type position struct {
 	queue, seq uint64
 	id         uint16
 }
 
-// preferredID returns the identifier for a message with QoS 1 in a stored subscription, or 0 for
-// another message. It follows from the message's number, so that a redelivery has the same identifier
-// [MQTT-4.4.0-1]. A client does not detect duplicates by it, so the message does not wait if it is in use.
+// preferredID returns the packet identifier for a QoS 1 message of a stored subscription, or 0 for
+// any other message. The identifier is derived from the sequence number, so that a redelivery has
+// the same identifier [MQTT-4.4.0-1]. Clients do not detect QoS 1 duplicates, so the message takes
+// another identifier if the preferred identifier is in use.
 func preferredID(d *broker.Delivery) uint16 {
-	const spread = 20252 // mostIDs divided by the golden ratio: the queues of a session start far apart
+	const spread = 20252 // maxSequentialID divided by the golden ratio, so that the queues of a session start far apart
 	queue, seq := d.Number()
 	if queue == 0 {
 		if queue, seq = d.VolatileNumber(); queue == 0 {
@@ -37,7 +41,8 @@ func preferredID(d *broker.Delivery) uint16 {
 	return uint16((queue*spread+seq)%maxSequentialID) + 1
 }
 
-// numbered returns the number of a message, the zero value if it has no identifier of its own.
+// positionOf returns the position of a message, or the zero value if the message has no fixed
+// packet identifier.
 func (s *subscription) positionOf(queue, seq uint64) position {
 	if s.firstID == 0 || queue == 0 {
 		return position{}
@@ -45,7 +50,7 @@ func (s *subscription) positionOf(queue, seq uint64) position {
 	return position{queue, seq, s.firstID + uint16(seq%rangeSize)}
 }
 
-// reserve gives a subscription a range, if it needs one.
+// reserveRange assigns a range of packet identifiers to a subscription that needs one.
 func (c *connection) reserveRange(s *subscription) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,18 +10,18 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// done waits for what a client of Paho was told to do.
+// waitToken waits for a Paho operation to succeed.
 func waitToken(t *testing.T, token paho.Token) {
 	t.Helper()
 	if !token.WaitTimeout(testTimeout) {
-		t.Fatal("no answer")
+		t.Fatal("timed out")
 	}
 	if err := token.Error(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestPaho has the client that most Go programs use publish and subscribe, with each QoS.
+// TestPaho publishes and subscribes at each QoS with the Eclipse Paho client.
 func TestPaho(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	client := func(id string, clean bool) paho.Client {
@@ -49,7 +49,7 @@ func TestPaho(t *testing.T) {
 					t.Fatalf("%s, want %s", m, want)
 				}
 			case <-time.After(testTimeout):
-				t.Fatalf("message %d of QoS %d did not come", i, qos)
+				t.Fatalf("message %d with QoS %d did not arrive", i, qos)
 			}
 		}
 	}

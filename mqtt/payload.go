@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// payload returns what a client of MQTT gets of a portable message: text as UTF-8, a map as {name=value, …}, and the bytes of all
-// other bodies [ActiveMQ MQTTProtocolConverter].
+// payload returns the MQTT payload of a portable message: text as UTF-8, a map as {name=value,
+// …}, and any other body as raw bytes [ActiveMQ MQTTProtocolConverter].
 func payload(m *message.Message) []byte {
 	if m.Format != message.Map || m.Encoding != message.OpenWire {
 		return m.Body
@@ -24,7 +24,8 @@ func payload(m *message.Message) []byte {
 	return []byte(s.String())
 }
 
-// write writes a value as toString does in Java, but for bytes, which are the list of them.
+// writeValue formats a value like Java's toString, except that a byte slice becomes a list of
+// numbers.
 func writeValue(s *strings.Builder, v any) {
 	switch v := v.(type) {
 	case nil:

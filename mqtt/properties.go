@@ -9,17 +9,17 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// The properties of a message that carry what only MQTT 5 has a field for. AMQP has one for the first of them.
+// Message properties that carry MQTT 5 fields. The content type uses the same property as AMQP.
 const (
 	contentType     = "JMS_AMQP_ContentType"
 	payloadFormat   = "ActiveMQ.MQTT.PayloadFormat"
-	correlationData = "ActiveMQ.MQTT.CorrelationData" // if it is no text
+	correlationData = "ActiveMQ.MQTT.CorrelationData" // used if the data is not valid UTF-8
 )
 
 // userPrefix is put before the name of a user property that would have a special meaning in the broker.
 const userPrefix = "ActiveMQ.MQTT.User."
 
-// internal reports whether a property of a message is not a user property.
+// isInternalProperty reports whether a message property is reserved, and so is not a user property.
 func isInternalProperty(name string) bool {
 	switch name {
 	case qosProperty, retainProperty, message.BrokerPath, message.DiscardOnExpiry, contentType, payloadFormat, correlationData:
@@ -51,8 +51,8 @@ func checkProperties(p *wire.Properties) error {
 	return nil
 }
 
-// takeProperties takes over what MQTT 5 says of a message. User properties become properties that selectors and other
-// protocols see.
+// importProperties copies the MQTT 5 properties of a PUBLISH to a message. User properties become
+// message properties, which selectors and other protocols can read.
 func (c *connection) importProperties(m *message.Message, p *wire.Properties) {
 	if p == nil {
 		return
@@ -88,7 +88,7 @@ func (c *connection) importProperties(m *message.Message, p *wire.Properties) {
 	}
 }
 
-// properties returns what a client of MQTT 5 is told beside a message.
+// exportProperties returns the MQTT 5 properties of an outbound message.
 func (c *connection) exportProperties(p *outbound, m *message.Message) *wire.Properties {
 	out := new(wire.Properties)
 	if m.Expiration != 0 {
@@ -147,7 +147,7 @@ func addProperty(out *wire.Properties, p message.Property) {
 	}
 }
 
-// textOf returns the value of a property as a string of MQTT. ok is false if it has no such form.
+// textOf converts a property value to an MQTT string. ok is false if the value cannot be converted.
 func textOf(value any) (text string, ok bool) {
 	switch v := value.(type) {
 	case string:

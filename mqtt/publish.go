@@ -12,17 +12,18 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// quality is the property that tells clients of all protocols with which QoS a message was published, as in ActiveMQ.
+// qosProperty carries the QoS of the original PUBLISH to consumers of all protocols, as in
+// ActiveMQ.
 const qosProperty = "ActiveMQ.MQTT.QoS"
 
-// retain is the property that has the broker keep a message for those who subscribe later.
+// retainProperty makes the broker retain a message for later subscribers.
 const retainProperty = "ActiveMQ.Retain"
 
-// retainer stands in the identifiers of messages that were published to be retained. The broker takes the property away, which is
-// for itself, and a subscription of MQTT 5 may want to know.
+// retainedIDMarker is part of the ID of a message that was published with RETAIN. The broker
+// removes retainProperty, but the Retain As Published option of MQTT 5 still needs the flag.
 const retainedIDMarker = ":-1:2:"
 
-// publish hands a message to the broker, which may hold the sender back.
+// publish passes a message to the broker. Flow control may block the call.
 func (c *connection) publish(p *wire.Publish) (err error) {
 	if p.Topic, err = c.topicOf(p); err == nil {
 		err = checkPublish(p)
@@ -34,16 +35,16 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 	if err != nil {
 		return c.refuseMessage(p, done, err)
 	}
-	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics { // they are the server's [MQTT-4.7.2]
+	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics { // reserved for the server [MQTT-4.7.2]
 		if c.version >= wire.V5 {
 			err = protocolErrorf(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
 		}
 		if err == nil || done == nil {
-			c.bc.CountRefused(c.message(p)) // the client is not told, as with ActiveMQ
+			c.bc.CountRefused(c.message(p)) // dropped silently, as in ActiveMQ
 		}
 		return c.answerInOrder(done, err)
 	}
-	if !c.hasProducer { // one for all topics, as with ActiveMQ, so who reads "#" is not told of one for each topic
+	if !c.hasProducer { // one producer for all topics, as in ActiveMQ, so that subscribers to "#" do not get an advisory per topic
 		c.hasProducer = true
 		c.bc.AddProducer(c.id+":-1:1", message.Destination{})
 	}
@@ -54,7 +55,7 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 	return c.refuseMessage(p, done, err)
 }
 
-// checkPublish returns an error for a message or a will that the server does not take.
+// checkPublish returns an error if a message or a will is invalid.
 func checkPublish(p *wire.Publish) error {
 	if err := checkTopic(p.Topic); err != nil {
 		return err
@@ -62,9 +63,10 @@ func checkPublish(p *wire.Publish) error {
 	return checkProperties(p.Properties)
 }
 
-// refuseMessage tells a client of MQTT 5 why its message is refused. Earlier versions of MQTT have no
-// negative acknowledgement, so the connection ends: refuseMessage returns the error. The exception is a
-// missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2] and ActiveMQ sends one.
+// refuseMessage sends an MQTT 5 client the reason why its message is refused. Earlier MQTT versions
+// have no negative acknowledgement, so refuseMessage returns the error, which ends the connection.
+// The exception is a missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2]
+// and ActiveMQ sends one.
 func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error) error {
 	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic[:min(len(p.Topic), 200)], "error", err)
 	if p.QoS == 2 {
@@ -86,7 +88,8 @@ func (c *connection) published(m *message.Message) bool {
 	return ok && strings.HasPrefix(rest, ":")
 }
 
-// send hands a message to the broker once, however often the client sends it with QoS 2 until it is released [MQTT-4.3.3-2].
+// send passes a message to the broker. Until a QoS 2 message is released, its duplicates are
+// confirmed and dropped [MQTT-4.3.3-2].
 func (c *connection) send(p *wire.Publish, done func(error)) error {
 	m := c.message(p)
 	if p.QoS < 2 {
@@ -115,8 +118,9 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 
 const receivedNote = "in "
 
-// received is the note of a message that came with QoS 2 and is not released. A client that was restarted meanwhile, and remembers nothing,
-// may give the identifier to another message: that is a new one.
+// receivedNoteFor returns the note of an unreleased inbound QoS 2 message. The note includes a
+// checksum, because a client that restarted and lost its state may reuse the packet identifier for
+// a different message.
 func receivedNoteFor(p *wire.Publish) string {
 	sum := crc32.Update(crc32.Checksum([]byte(p.Topic), castagnoli), castagnoli, p.Payload)
 	return fmt.Sprintf(receivedNote+"%d %08x", p.ID, sum)
@@ -124,7 +128,8 @@ func receivedNoteFor(p *wire.Publish) string {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// expectAgain takes up what earlier connections of the session have begun and not released.
+// restoreReceived restores the unreleased inbound QoS 2 exchanges of the session's earlier
+// connections.
 func (c *connection) restoreReceived(notes []string) {
 	for _, n := range notes {
 		var id uint16
@@ -138,7 +143,8 @@ func (c *connection) restoreReceived(notes []string) {
 	}
 }
 
-// answered gives a PUBLISH its answer in the order of the requests, without a message for the broker.
+// answerInOrder answers a PUBLISH that is not passed to the broker. The answer follows those of
+// earlier requests.
 func (c *connection) answerInOrder(done func(error), err error) error {
 	if done != nil {
 		c.bc.After(func(lost error) { done(cmp.Or(lost, err)) })
@@ -146,7 +152,7 @@ func (c *connection) answerInOrder(done func(error), err error) error {
 	return nil
 }
 
-// message turns a PUBLISH into a message.
+// message converts a PUBLISH packet to a broker message.
 func (c *connection) message(p *wire.Publish) *message.Message {
 	c.sequence++
 	var digits [20]byte
@@ -164,7 +170,8 @@ func (c *connection) message(p *wire.Publish) *message.Message {
 	return m
 }
 
-// acceptance returns what is called when the majority has the message: it writes the client's answer. QoS 0 has none.
+// confirmFunc returns the callback that answers a PUBLISH once a majority has stored the message or
+// the broker has refused it. It returns nil for QoS 0.
 func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	if p.QoS == 0 {
 		return nil
@@ -190,7 +197,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	}
 }
 
-// noteRefusal records that the message with an identifier got a PUBREC with an error.
+// recordRefusal records that the message with a packet identifier got a PUBREC with an error.
 func (c *connection) recordRefusal(id uint16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,7 +216,7 @@ func (c *connection) takeRefusal(id uint16) bool {
 	return refused
 }
 
-// release ends an exchange of QoS 2 [MQTT-4.3.3].
+// release handles a PUBREL, which completes an inbound QoS 2 exchange [MQTT-4.3.3].
 func (c *connection) release(id uint16) {
 	done := func(err error) {
 		if err == nil {

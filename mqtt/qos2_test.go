@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestQoS2FromClientAcrossFailover: the master changes between the steps of an exchange of QoS 2, and the client goes on where it was.
+// TestQoS2FromClientAcrossFailover checks that an inbound QoS 2 exchange continues if the master
+// changes between its steps.
 func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -21,7 +22,7 @@ func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	n.Failover()
 	pub, ack := login(t, address, "pub", keepSession)
 	if !ack.Present {
-		t.Error("the session of the exchange is not said to go on")
+		t.Error("Session Present is false, want true")
 	}
 	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: true, Payload: []byte("one")}) // the PUBREC was lost
 	pub.wantAck(wire.TypePubrec)
@@ -31,15 +32,15 @@ func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	pub, _ = login(t, address, "pub", keepSession)
 	pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5}) // the PUBCOMP was lost
 	pub.wantAck(wire.TypePubcomp)
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // another message
+	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // a new message with the same identifier
 	pub.wantAck(wire.TypePubrec)
 	sub, _ = login(t, address, "sub", keepSession)
 	sub.receive("t", "one")
 	sub.receive("t", "two")
 }
 
-// TestRestartedClient: a client that was restarted in the middle of an exchange, and remembers nothing of it, gives the identifier to its next
-// message, which is not taken for the one before.
+// TestRestartedClient checks a client that loses its state during a QoS 2 exchange and reuses the
+// packet identifier. Its next message must not be dropped as a duplicate.
 func TestRestartedClient(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub")
@@ -55,11 +56,12 @@ func TestRestartedClient(t *testing.T) {
 		}
 	}
 	if left := n.Broker.Noted(receivedNote); len(left) > 0 {
-		t.Errorf("%v are left of the exchanges", left)
+		t.Errorf("notes %v remain after the exchanges", left)
 	}
 }
 
-// TestQoS2ToClientAcrossFailover is the same for a message on its way to the client.
+// TestQoS2ToClientAcrossFailover checks that an outbound QoS 2 exchange continues if the master
+// changes between its steps.
 func TestQoS2ToClientAcrossFailover(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -80,12 +82,12 @@ func TestQoS2ToClientAcrossFailover(t *testing.T) {
 	n.Failover()
 	sub, _ = login(t, address, "sub", keepSession)
 	if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
-		t.Errorf("PUBREL for %d, want %d, which the client may wait for", id, ids[0])
+		t.Errorf("repeated PUBREL for %d, want %d", id, ids[0])
 	}
 	for i, want := range ids[1:] {
 		m := sub.receive("t", fmt.Sprint(i+1))
 		if m.ID != want || !m.Dup {
-			t.Errorf("message %d came again as %d, want %d; DUP %v", i+1, m.ID, want, m.Dup)
+			t.Errorf("message %d was redelivered with identifier %d, want %d; DUP %v", i+1, m.ID, want, m.Dup)
 		}
 	}
 	for _, id := range ids {
@@ -96,10 +98,11 @@ func TestQoS2ToClientAcrossFailover(t *testing.T) {
 	sub.sync()
 	n.Failover()
 	sub, _ = login(t, address, "sub", keepSession)
-	sub.sync() // nothing comes again
+	sub.sync() // nothing is redelivered
 }
 
-// TestUnhandledPacketsAreDropped: what a client had sent and nobody has handled is not handled beside what it sends again.
+// TestUnhandledPacketsAreDropped checks that the unhandled packets of a replaced connection do not
+// duplicate the packets that the client resends.
 func TestUnhandledPacketsAreDropped(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub")
@@ -129,8 +132,9 @@ func TestUnhandledPacketsAreDropped(t *testing.T) {
 	sub.sync()
 }
 
-// TestReleasedMessageStillQueued: only one of two things came into the log before a connection ended: that the client has a message, and not that this has left
-// its queue. The client does not get it again, however late its turn comes, also if that is with a later connection.
+// TestReleasedMessageStillQueued covers a connection that ended after the PUBREC note was committed
+// but before the message left its queue. The message must not be redelivered, even if only a later
+// connection reaches it in the queue.
 func TestReleasedMessageStillQueued(t *testing.T) {
 	for _, connections := range []int{1, 2} {
 		n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
@@ -163,24 +167,25 @@ func TestReleasedMessageStillQueued(t *testing.T) {
 				}
 				switch p := p.(type) {
 				case *wire.Publish:
-					if i+1 == connections { // else the next one has to wait
+					if i+1 == connections { // on earlier connections, withhold the acknowledgement to block the next message
 						got = append(got, string(p.Payload))
 						sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
 					}
 				case *wire.Ack:
 					sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID}, &wire.Ping{Kind: wire.TypePingreq})
 				case *wire.Ping:
-					pubcompSent = i+1 < connections // the PUBCOMP
+					pubcompSent = i+1 < connections // the server has read the PUBCOMP
 				}
 			}
 		}
 		if !slices.Equal(got, []string{"0", "2"}) {
-			t.Errorf("%v have come in %d connections, and the client had 1 already", got, connections)
+			t.Errorf("received %v over %d connections, want [0 2]", got, connections)
 		}
 	}
 }
 
-// TestReconnectBeforeReleaseIsLogged: a client is told that its message is released also if the log did not have that yet when it came back.
+// TestReconnectBeforeReleaseIsLogged checks that a client gets its PUBREL even if it reconnects
+// before the release is committed.
 func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -201,7 +206,8 @@ func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
 	}
 }
 
-// TestQoS2IdentifierRanges: messages of several subscriptions have identifiers of their own, which they keep when the master changes.
+// TestQoS2IdentifierRanges checks that each subscription has its own range of packet identifiers
+// and keeps it across a failover.
 func TestQoS2IdentifierRanges(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -217,7 +223,7 @@ func TestQoS2IdentifierRanges(t *testing.T) {
 	receive := func() {
 		m := want[*wire.Publish](sub)
 		if id, again := given[m.Topic]; again && id != m.ID {
-			t.Errorf("the message on %s came as %d, and again as %d", m.Topic, id, m.ID)
+			t.Errorf("the message on %s had identifier %d, but was redelivered with %d", m.Topic, id, m.ID)
 		}
 		if o := owners[m.ID/rangeSize]; o != "" && o != m.Topic {
 			t.Errorf("%s and %s share identifiers", o, m.Topic)
@@ -230,7 +236,7 @@ func TestQoS2IdentifierRanges(t *testing.T) {
 	}
 	sub.send(&wire.Unsubscribe{ID: 3, Filters: []string{"a"}})
 	want[*wire.Suback](sub)
-	delete(owners, given["a"]/rangeSize) // it may be given to another one
+	delete(owners, given["a"]/rangeSize) // the range may be reassigned
 	n.Failover()
 	sub, _ = login(t, address, "sub", keepSession)
 	receive()
@@ -280,7 +286,7 @@ func TestRetained(t *testing.T) {
 	live.receive("home/d", "d1")
 	retain("home/d", "d2", 1)
 	if live.receive("home/d", "d2").Retain {
-		t.Error("a message that came while the client listened is marked as retained")
+		t.Error("a message published after the subscription has RETAIN set")
 	}
 }
 
@@ -295,7 +301,8 @@ func TestDroppedPublishIsCounted(t *testing.T) {
 	}
 }
 
-// TestDollarTopics: topics whose names begin with $ are for those who ask for them [MQTT-4.7.2-1].
+// TestDollarTopics checks that only filters that begin with $ match topics that begin with $
+// [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
 	_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})
 	pub, _ := login(t, address, "pub")

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestIdentifierWaitsForTheLog: an identifier of QoS 2 is used again only after the log has forgotten
-// its exchange. Other subscriptions continue meanwhile.
+// TestIdentifierWaitsForTheLog checks that a QoS 2 identifier is reused only after the note of its
+// exchange is deleted. Other subscriptions continue meanwhile.
 func TestIdentifierWaitsForTheLog(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V311, Options{Prefetch: 2 * rangeSize})
@@ -23,7 +23,7 @@ func TestIdentifierWaitsForTheLog(t *testing.T) {
 
 	s.Hold(true, false)
 	sub.ack(wire.TypePubrec, first)
-	sub.ack(wire.TypePubrec, first) // a repetition gets no PUBREL before the log has the first
+	sub.ack(wire.TypePubrec, first) // a duplicate PUBREC gets no PUBREL until the first is committed
 	sub.ping()
 	s.Hold(false, false)
 	sub.wantAck(wire.TypePubrel)
@@ -62,7 +62,7 @@ func TestRedeliveryKeepsItsQoS(t *testing.T) {
 func TestRefusedReplacement(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V311, Options{})
-	const advisory = "ActiveMQ/Advisory/x" // which has no durable subscriptions
+	const advisory = "ActiveMQ/Advisory/x" // advisory topics allow no durable subscriptions
 	sub := s.subscriber("sub", 0, advisory, persistent)
 	s.equal("SUBACK", sub.subscribe(1, advisory), []wire.Code{wire.SubscribeFailed})
 	s.send(wire.Publish{Topic: advisory}, "x")

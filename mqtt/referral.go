@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	referralTimeout = 5 * time.Second // of a connection that is lost, until its client is told where to go
-	referTimeout    = time.Second     // for all clients to be told
+	referralTimeout = 5 * time.Second // how long a connection waits for its redirection after a failover error
+	referTimeout    = time.Second     // how long Refer waits for all clients to disconnect
 )
 
-// A Referral is what clients of MQTT 5 are told when their server ends [MQTT-4.11].
+// A Referral is the server redirection that MQTT 5 clients receive when this node stops serving
+// [MQTT-4.11].
 type Referral struct {
-	Alone bool   // no other server has their sessions
-	To    string // host:port of the next master; empty: it is not known
+	Alone bool   // no other server has the clients' sessions
+	To    string // host:port of the next master; empty if unknown
 }
 
-// packet returns the last packet of a connection.
+// packet returns the CONNACK or DISCONNECT that redirects a client.
 func (r Referral) packet(connackQueued bool) wire.Packet {
 	p, code := new(wire.Properties), wire.UseAnotherServer
 	if r.Alone {
@@ -30,7 +31,7 @@ func (r Referral) packet(connackQueued bool) wire.Packet {
 		p.Set(wire.ServerReference)
 	}
 	if !connackQueued && r.Alone {
-		code = wire.ServerUnavailable // a CONNACK has no word for the end of a server
+		code = wire.ServerUnavailable // CONNACK has no reason code for a shutdown
 	}
 	if !connackQueued {
 		return &wire.Connack{Code: code, Properties: p}
@@ -38,17 +39,18 @@ func (r Referral) packet(connackQueued bool) wire.Packet {
 	return &wire.Disconnect{Kind: wire.TypeDisconnect, Code: code, Properties: p}
 }
 
-// Clients are those of one connector. When this node ends being the master, Leave and Refer see them off. The zero value is
-// ready for use, once.
+// Clients is the set of connections of one connector. When this node stops being the master, Leave
+// and Refer disconnect them. The zero value is ready for use. A Clients cannot be reused after
+// Leave or Refer.
 type Clients struct {
 	mu       sync.Mutex
 	all      map[*connection]struct{}
 	leaving  bool
 	referral *Referral
-	empty    chan struct{} // closed when the last one has gone; nil: nobody waits
+	empty    chan struct{} // closed when the last connection is removed; nil unless Refer is waiting
 }
 
-// join takes a client in that is about to log in. It reports false if it is sent away.
+// join adds a connection before its login. It reports false if the node has stopped serving.
 func (s *Clients) join(c *connection) bool {
 	if s == nil {
 		return true
@@ -77,7 +79,8 @@ func (s *Clients) remove(c *connection) {
 	}
 }
 
-// Leave ends the connections of clients that cannot be told where to go. It reports whether there are others, which wait for Refer.
+// Leave closes the connections that cannot be redirected, which are those of MQTT 3.1 and 3.1.1. It
+// reports whether MQTT 5 connections remain. Those wait for Refer.
 func (s *Clients) Leave() (others bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +98,8 @@ func (s *Clients) Leave() (others bool) {
 	return others
 }
 
-// Refer tells the others, and those who still come, where to go. It returns when they have gone, or after a second.
+// Refer redirects the remaining clients and any that connect later. It returns when all have
+// disconnected, or after one second.
 func (s *Clients) Refer(r Referral) {
 	s.mu.Lock()
 	s.leaving, s.referral = true, &r
@@ -117,20 +121,21 @@ func (s *Clients) Refer(r Referral) {
 	}
 }
 
-// refer tells a client where to go, and ends its connection. Those up to 3.1.1 have no word for it.
+// refer redirects a client and ends its connection. MQTT 3.1 and 3.1.1 have no redirection.
 func (c *connection) refer(r Referral) {
 	c.Turns.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.referred = true
 	if c.version < wire.V5 {
-		return // its connection is about to be closed
+		return // the connection is about to be closed
 	}
 	c.Dismiss(item{packet: r.packet(c.mu.connackQueued)})
 }
 
-// lose ends a connection because this node does not serve any more, or because the outcome of a request is unknown, which has the
-// same reason. Nothing is answered. A client of MQTT 5 is about to be told where to go.
+// endOnFailover ends a connection because this node is no longer the master, or because a loss of
+// leadership left the outcome of a request unknown. No request is answered. An MQTT 5 connection
+// stays open for up to referralTimeout, so that it can be redirected.
 func (c *connection) endOnFailover(err error) {
 	if c.version < wire.V5 || c.opt.Clients == nil {
 		c.end(err)

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestReferral: when a master ends, clients of MQTT 5 are told of the next one, also if it has no lease any more and owes them something.
+// TestReferral checks that MQTT 5 clients are redirected to the next master, even if the old master
+// has lost its lease and has responses pending.
 func TestReferral(t *testing.T) {
 	clients, unleased := new(Clients), atomic.Bool{}
 	_, address := serve(t, broker.Config{}, Options{Clients: clients, Leased: func() bool { return !unleased.Load() }})
@@ -18,7 +19,7 @@ func TestReferral(t *testing.T) {
 	unleased.Store(true)
 	pending.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1})
 	if !clients.Leave() {
-		t.Error("there is nobody to tell")
+		t.Error("Leave reports no MQTT 5 clients")
 	}
 	old.wantEnd()
 	late := dial(t, address, wire.V5)

@@ -2,8 +2,8 @@ package mqtt
 
 import "github.com/quorate/quorate/mqtt/wire"
 
-// request handles a packet that may have to wait, behind those before it: the broker holds a PUBLISH back while it has no
-// room, and a new subscription waits for the log.
+// request handles a packet that may block, in order with earlier requests. Flow control can block a
+// PUBLISH, and a new subscription waits for the log.
 func (c *connection) request(p wire.Packet) {
 	c.Turns.Do(&c.requests, weight(p), func() { c.handle(p) })
 }
@@ -18,7 +18,7 @@ func weight(p wire.Packet) int {
 	return 0
 }
 
-// handle does what a packet asks for.
+// handle executes a request.
 func (c *connection) handle(p wire.Packet) {
 	var err error
 	switch p := p.(type) {
@@ -32,7 +32,7 @@ func (c *connection) handle(p wire.Packet) {
 		err = c.unsubscribe(p)
 	case *wire.Disconnect:
 		c.detachSession()
-		c.Turns.Close() // what is settled from now on may be back in its queue: see hand
+		c.Turns.Close() // a message that is settled after this point may already be back in its queue; see dispatch
 		c.bc.Close()
 		c.end(nil)
 	}

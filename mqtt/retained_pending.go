@@ -1,19 +1,21 @@
 package mqtt
 
-// Retained messages stand in no queue of a client's. So it is noted with a lasting session that a subscription has some to come. If the client
-// breaks off before it has acknowledged them, its next connection gets them again.
+// Retained messages are not stored in any queue of the client. A persistent session therefore has a
+// note while a subscription's retained messages are pending. If the client disconnects before it
+// has acknowledged them, its next connection receives them again.
 
-// owed begins such a note: "owed FILTER".
+// pendingRetainedNote is the prefix of that note: "owed FILTER".
 const pendingRetainedNote = "owed "
 
-// An owing is what a subscription knows of its retained messages. It is guarded by conversation.mu.
+// pendingRetained tracks the retained messages of a subscription. It is guarded by connection.mu.
 type pendingRetained struct {
 	stored  bool
-	sending bool // there may be more of them
-	unacked int  // of those that are on their way, acknowledgements to come
+	sending bool // more retained messages may follow
+	unacked int  // number of retained messages that await an acknowledgement
 }
 
-// owe notes that there are retained messages to come. It returns when the log has that.
+// storePendingRetained stores the note that retained messages are pending, and waits until it is
+// committed to the log.
 func (c *connection) storePendingRetained(s *subscription) {
 	if !c.persistent || s.qos == 0 {
 		return
@@ -27,7 +29,7 @@ func (c *connection) storePendingRetained(s *subscription) {
 	}
 }
 
-// presented tells that there are no more.
+// finishRetained records that no more retained messages follow.
 func (c *connection) finishRetained(s *subscription) {
 	c.mu.Lock()
 	s.pendingRetained.sending = false
@@ -35,7 +37,7 @@ func (c *connection) finishRetained(s *subscription) {
 	c.clearPendingRetained(s)
 }
 
-// has notes that the client has a retained message, or never will. mu is held.
+// retainedDone records that a retained message was acknowledged or dropped. mu is held.
 func (p *outbound) retainedDone() {
 	if p.pendingRetained {
 		p.pendingRetained = false
@@ -43,7 +45,8 @@ func (p *outbound) retainedDone() {
 	}
 }
 
-// paid forgets that a subscription has retained messages to come, if the client has all of them. s may be nil.
+// clearPendingRetained deletes the note once no retained message of the subscription is pending. s
+// may be nil.
 func (c *connection) clearPendingRetained(s *subscription) {
 	if s == nil {
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A stage is a broker with a clock that the test can advance, and clients of one version.
+// A fixture is a broker with a clock that the test can advance. Its clients use one MQTT version.
 type fixture struct {
 	*testing.T
 	*solo.Node
@@ -33,7 +33,7 @@ func newFixture(t *testing.T, v wire.Version, o Options) *fixture {
 
 func (s *fixture) advanceClock(d time.Duration) { s.ahead.Add(int64(d)) }
 
-// client connects with a clean session, unless change asks for more.
+// client connects with a clean session, unless change modifies the CONNECT packet.
 func (s *fixture) client(id string, change ...func(*wire.Connect)) *peer {
 	s.Helper()
 	p, _ := s.connect(id, change...)
@@ -696,7 +696,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// eventually waits for a state of the broker that has no signal.
+// eventually polls until reached returns true.
 func eventually(t *testing.T, description string, reached func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)

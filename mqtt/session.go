@@ -9,13 +9,16 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// Many clients subscribe again only if they hear that their session has ended. So one that goes on has all that they have subscribed to. What the
-// broker's durable subscriptions do not tell stands in notes: all of them, since those with QoS 0 have no durable one, and somebody may delete that of the others.
+// Many clients subscribe again only if CONNACK reports that no session is present. A resumed
+// session must therefore have all its subscriptions. Every subscription is stored in a note,
+// because a QoS 0 subscription has no durable subscription in the broker, and an operator may
+// delete the durable subscription of any other.
 
-// about begins such a note: "about QOS FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
+// subscriptionNote is the prefix of that note: "about QOS FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
 const subscriptionNote = broker.SubscriptionNote
 
-// note returns what is to be noted of a subscription; "" if that is nothing. Of a shared one its membership is noted.
+// note returns the session note of a subscription, or "" if it needs none. For a shared
+// subscription with default options, the member note is enough.
 func (c *connection) note(s *subscription) string {
 	plain := s.firstID == 0 && s.id == 0 && !s.asPublished && s.currentQoS == s.qos
 	if !c.persistent || plain && s.group != "" {
@@ -24,8 +27,8 @@ func (c *connection) note(s *subscription) string {
 	return fmt.Sprintf("%s%d %d %d %t %t %s", subscriptionNote, s.currentQoS, s.firstID, s.id, s.noLocal, s.asPublished, s.filter)
 }
 
-// remember notes what the next connection of the client has to know of a subscription. The log has it before any message of
-// the subscription.
+// storeSubscription stores the note from which the client's next connection resumes a subscription.
+// The note precedes all messages of the subscription in the log.
 func (c *connection) storeSubscription(s *subscription) error {
 	old := s.storedNote
 	if s.storedNote = c.note(s); s.storedNote == old {
@@ -40,7 +43,8 @@ func (c *connection) storeSubscription(s *subscription) error {
 	return c.bc.Note(c.clientID, s.storedNote, nil)
 }
 
-// logged waits until the next master would know what a lasting session has.
+// awaitLog waits until all changes to a persistent session are committed, so that they survive a
+// failover.
 func (c *connection) awaitLog() error {
 	if !c.persistent {
 		return nil
@@ -48,7 +52,8 @@ func (c *connection) awaitLog() error {
 	return c.awaitResult(c.bc.After)
 }
 
-// disclaim forgets what is noted of a subscription that was refused. The client's next connection would begin it.
+// deleteRefusedNotes deletes the notes of a refused subscription. Otherwise the client's next
+// connection would start the subscription.
 func (c *connection) deleteRefusedNotes(s *subscription) {
 	if c.awaitLog() != nil {
 		return
@@ -61,11 +66,12 @@ func (c *connection) deleteRefusedNotes(s *subscription) {
 	}
 }
 
-// recall gives subscriptions what is noted of them, adds those of which nothing else is left, and has those first that have a range of
-// identifiers.
+// applyNotes applies the session notes to the stored subscriptions, and adds the subscriptions that
+// exist only as a note. In the result, subscriptions that own a range of packet identifiers come
+// first.
 func (c *connection) applyNotes(all []*subscription, notes []string) []*subscription {
 	byFilter := make(map[string]*subscription, len(all))
-	for _, s := range slices.Backward(all) { // of two with the same filter, the first counts
+	for _, s := range slices.Backward(all) { // if two have the same filter, the first wins
 		s.currentQoS, byFilter[s.filter] = s.qos, s
 	}
 	for _, n := range notes {
@@ -76,7 +82,7 @@ func (c *connection) applyNotes(all []*subscription, notes []string) []*subscrip
 		var noted subscription
 		fields := strings.SplitN(rest, " ", 6)
 		if _, err := fmt.Sscan(rest, &noted.qos, &noted.firstID, &noted.id, &noted.noLocal, &noted.asPublished); err != nil || len(fields) < 6 {
-			c.opt.Logger.Warn("A note of an MQTT session cannot be read", "client", c.clientID, "note", n, "error", err)
+			c.opt.Logger.Warn("Cannot parse the stored state of an MQTT session", "client", c.clientID, "note", n, "error", err)
 			continue
 		}
 		filter := fields[5]
@@ -86,7 +92,7 @@ func (c *connection) applyNotes(all []*subscription, notes []string) []*subscrip
 			s.noLocal = noted.noLocal
 			all, byFilter[filter] = append(all, s), s
 		}
-		if s.storedNote != "" || s.group == "" && !storesOffline(s.qos) && storesOffline(noted.qos) { // of one that was replaced
+		if s.storedNote != "" || s.group == "" && !storesOffline(s.qos) && storesOffline(noted.qos) { // the note of a replaced subscription
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
 		}

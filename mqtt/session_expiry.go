@@ -14,33 +14,37 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// Sessions of MQTT 5 last as long as their clients say, and others for ever. That is noted when a client comes, and with MQTT 5 when it leaves. So also the
-// next master knows which sessions there are, and when one has expired, whoever noticed that its client has gone. A client whose session has gone drops what
-// it has sent and nobody has acknowledged [MQTT-3.2.2-5].
+// An MQTT 5 session lasts for its Session Expiry Interval. Persistent sessions of earlier MQTT
+// versions never expire. The interval is stored when a client connects, and with MQTT 5 also when
+// it disconnects. The next master therefore finds every session and its expiry time, whichever node
+// saw the disconnection. Sessions must not end early, because a client that finds no session
+// discards its unacknowledged messages [MQTT-3.2.2-5].
 
-// Notes about the end of a session.
+// Prefixes of the session notes that determine expiry.
 const (
-	disconnectedNote = "left " // when its client has gone, and for how many seconds the session lasts
-	lifetimeNote     = "for "  // for how many seconds it lasts
+	disconnectedNote = "left " // followed by the disconnection time and the expiry interval in seconds
+	lifetimeNote     = "for "  // followed by the expiry interval in seconds
 )
 
 const (
-	defaultSweepPeriod = time.Minute // between two looks for sessions that have expired
-	maxOfflineNotes    = 100_000     // exchanges of QoS 2 that are remembered for clients that are away, and sessions without a subscription
+	defaultSweepPeriod = time.Minute // time between two scans for expired sessions
+	maxOfflineNotes    = 100_000     // limit on the notes of offline clients; applies separately to QoS 2 exchanges and to empty sessions
 )
 
-// A Keeper is a broker that remembers sessions.
+// A Keeper is a broker that stores sessions.
 type Keeper interface {
 	Broker
-	// Noted returns, for each client, its notes that begin with prefix.
+	// Noted returns the session notes that begin with prefix, by client ID.
 	Noted(prefix string) map[string][]string
 	// HasClient reports whether a client is connected.
 	HasClient(id string) bool
-	// Came returns the clients that have come since the last call, also if they have gone again.
+	// Came returns the clients that have connected since the last call, including those that have
+	// disconnected again.
 	Came() map[string]bool
 }
 
-// ExpireSessions deletes sessions that have expired and whose clients do not come back, until ctx ends.
+// ExpireSessions periodically deletes the expired sessions of offline clients. It returns when ctx
+// is done.
 func ExpireSessions(ctx context.Context, b Keeper, o Options) {
 	t := time.NewTicker(cmp.Or(o.SweepPeriod, defaultSweepPeriod))
 	defer t.Stop()
@@ -55,19 +59,19 @@ func ExpireSessions(ctx context.Context, b Keeper, o Options) {
 	}
 }
 
-// A sweeper looks for what clients have left behind.
+// A sweeper deletes expired sessions and limits the state kept for offline clients.
 type sweeper struct {
 	b            Keeper
 	o            Options
 	limit        int
-	offlineSince map[string]int64 // since when clients and groups are seen to be away, in milliseconds since 1970
+	offlineSince map[string]int64 // when each client or shared subscription was first seen offline, in Unix milliseconds
 }
 
 func newSweeper(b Keeper, o Options) *sweeper {
 	return &sweeper{b: b, o: o.withDefaults(), limit: maxOfflineNotes, offlineSince: map[string]int64{}}
 }
 
-// look ends sessions that have expired, and bounds what the others have begun.
+// sweep deletes expired sessions, and limits the notes of the remaining offline sessions.
 func (s *sweeper) sweep(ctx context.Context) {
 	now, all, offline, reconnected := s.o.Now().UnixMilli(), s.b.Noted(""), map[string]int64{}, s.b.Came()
 	for owner, notes := range all {
@@ -96,14 +100,14 @@ func (s *sweeper) sweep(ctx context.Context) {
 		offline[owner] = offlineSince
 	}
 	s.offlineSince = offline
-	s.evict(ctx, all, exchangeNotes, "Exchanges of QoS 2 were forgotten that MQTT clients have begun and not finished: if they come back, messages may come twice")
-	s.evict(ctx, all, emptySessionNotes, "MQTT sessions without a subscription were forgotten: if their clients come back, they may not send again what was not acknowledged")
+	s.evict(ctx, all, exchangeNotes, "Discarded unfinished QoS 2 exchanges of offline MQTT clients: messages may be duplicated if these clients reconnect")
+	s.evict(ctx, all, emptySessionNotes, "Discarded offline MQTT sessions without subscriptions: these clients may not resend unacknowledged messages when they reconnect")
 }
 
-// end returns when a session expires whose client is away.
+// expiryTime returns when the session of an offline client expires, in Unix milliseconds.
 func (s *sweeper) expiryTime(since int64, notes []string) int64 {
 	end, from := expiryOf(notes)
-	if len(from) == 0 { // the master has gone before its client
+	if len(from) == 0 { // the master failed while the client was connected
 		if n := findLifetimeNote(notes); n != "" {
 			var seconds int64
 			if _, err := fmt.Sscanf(n, lifetimeNote+"%d", &seconds); err == nil {
@@ -114,7 +118,7 @@ func (s *sweeper) expiryTime(since int64, notes []string) int64 {
 	return end
 }
 
-// lifetime returns the note that says how long a session lasts, "" if there is none.
+// findLifetimeNote returns the note with the session's expiry interval, or "" if there is none.
 func findLifetimeNote(notes []string) string {
 	i := slices.IndexFunc(notes, func(n string) bool { return strings.HasPrefix(n, lifetimeNote) })
 	if i < 0 {
@@ -123,7 +127,7 @@ func findLifetimeNote(notes []string) string {
 	return notes[i]
 }
 
-// unfinished returns the notes of exchanges of QoS 2.
+// exchangeNotes returns the notes of unfinished QoS 2 exchanges.
 func exchangeNotes(notes []string) (all []string) {
 	for _, n := range notes {
 		if strings.HasPrefix(n, receivedNote) || strings.HasPrefix(n, sentNote) {
@@ -133,7 +137,8 @@ func exchangeNotes(notes []string) (all []string) {
 	return all
 }
 
-// idle returns the notes of a session that has nothing.
+// emptySessionNotes returns notes if the session has only expiry and owner notes, and nil
+// otherwise.
 func emptySessionNotes(notes []string) []string {
 	if slices.ContainsFunc(notes, func(n string) bool {
 		return !strings.HasPrefix(n, lifetimeNote) && !strings.HasPrefix(n, disconnectedNote) && !broker.IsOwnerNote(n)
@@ -143,11 +148,12 @@ func emptySessionNotes(notes []string) []string {
 	return notes
 }
 
-// noteWeight returns what notes count toward maxLeft. Long client ids count more, so that abandoned sessions
-// cannot use up limits.SessionBytes.
+// noteWeight returns how much notes count toward maxOfflineNotes. Long client IDs count more, so
+// that abandoned sessions cannot use up limits.SessionBytes.
 func noteWeight(client string, notes []string) int { return len(notes) * (1 + len(client)/256) }
 
-// bound forgets notes of one kind of the clients that are away for longest, if there are too many.
+// evict enforces the limit on the notes that kind selects. It deletes notes of the clients that
+// have been offline longest.
 func (s *sweeper) evict(ctx context.Context, all map[string][]string, kind func(notes []string) []string, warning string) {
 	n, clients := 0, []string(nil)
 	for client := range s.offlineSince {
@@ -189,7 +195,8 @@ const (
 	asBroker authority = true  // the configuration requires the work, or the subscription belongs to no session
 )
 
-// asClient does something in the name of a client that is away. One that is there again is left alone.
+// asClient calls do with an internal connection that acts for an offline client. It does nothing if
+// the client has reconnected.
 func asClient(ctx context.Context, b Broker, o Options, client string, as authority, do func(*connection)) {
 	conn, other := net.Pipe()
 	defer other.Close()
@@ -206,8 +213,9 @@ func asClient(ctx context.Context, b Broker, o Options, client string, as author
 	c.cleanUp()
 }
 
-// expiryOf returns when a session expires, in milliseconds since 1970, and which of its notes say so. There are several if
-// connections of the client have ended at the same time; the latest holds.
+// expiryOf returns when a session expires, in Unix milliseconds, and the session's disconnect
+// notes. A session has several such notes if connections of the client ended concurrently. The
+// latest note applies.
 func expiryOf(notes []string) (end int64, from []string) {
 	var last int64
 	end = math.MaxInt64
@@ -224,7 +232,8 @@ func expiryOf(notes []string) (end int64, from []string) {
 	return end, from
 }
 
-// noteLifetime notes how long the session lasts if the master goes before its client does, and returns the other notes.
+// storeLifetime stores the session's expiry interval, which applies if the master fails while the
+// client is connected. It returns the other notes.
 func (c *connection) storeLifetime(notes []string) []string {
 	old, now := findLifetimeNote(notes), ""
 	if c.persistent || old != "" && !c.cleanStart {
@@ -235,7 +244,7 @@ func (c *connection) storeLifetime(notes []string) []string {
 	}
 	if old != now && now != "" {
 		if err := c.bc.Note(c.clientID, now, nil); err != nil {
-			c.opt.Logger.Debug("The end of an MQTT session is not noted", "client", c.clientID, "error", err)
+			c.opt.Logger.Debug("Cannot store the expiry interval of an MQTT session", "client", c.clientID, "error", err)
 		}
 	}
 	return slices.DeleteFunc(notes, func(n string) bool { return n == old })

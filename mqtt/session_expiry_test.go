@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// after has the sweeper look now, and again when so much time has passed.
+// sweepAfter runs one sweep now and another after advancing the clock by d.
 func sweepAfter(t *testing.T, b Keeper, o Options, d time.Duration) {
 	t.Helper()
 	now := time.Now()
@@ -20,7 +20,7 @@ func sweepAfter(t *testing.T, b Keeper, o Options, d time.Duration) {
 	s.sweep(t.Context())
 }
 
-// begun has a client leave an exchange of QoS 2 unfinished.
+// startExchange leaves an inbound QoS 2 exchange unfinished.
 func startExchange(t *testing.T, address, client string, change func(*wire.Connect)) {
 	t.Helper()
 	p, _ := login(t, address, client, change)
@@ -35,7 +35,8 @@ func startExchange(t *testing.T, address, client string, change func(*wire.Conne
 	}
 }
 
-// TestSessionsOfTheLastMaster: sessions whose clients went with the master expire, and those of MQTT 3 if they are to.
+// TestSessionsOfTheLastMaster checks the expiry of sessions whose clients were connected when the
+// master failed. MQTT 3 sessions expire only if Options.Abandoned is set.
 func TestSessionsOfTheLastMaster(t *testing.T) {
 	for _, c := range []struct {
 		client    string
@@ -54,15 +55,16 @@ func TestSessionsOfTheLastMaster(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})
 		startExchange(t, address, c.client, c.change)
 		n.Failover()
-		login(t, address, "other", keepSession) // is let in when the notes are known
+		login(t, address, "other", keepSession) // the login waits until the notes are loaded
 		sweepAfter(t, n.Broker, Options{Abandoned: c.abandoned}, c.after)
 		if left := len(n.Broker.Noted("")[c.client]) > 0 && durables(n, c.client) > 0; left != c.present {
-			t.Errorf("%+v: the session is there: %v", c, left)
+			t.Errorf("%+v: session exists = %v", c, left)
 		}
 	}
 }
 
-// TestUnfinishedExchanges: those of the clients that are away for longest are forgotten when there are too many, and nothing else is.
+// TestUnfinishedExchanges checks that the limit evicts the exchanges of the clients that have been
+// offline longest, and nothing else.
 func TestUnfinishedExchanges(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for i := range 10 {
@@ -74,14 +76,15 @@ func TestUnfinishedExchanges(t *testing.T) {
 	s.limit = 5
 	s.sweep(t.Context())
 	if got := len(n.Broker.Noted(receivedNote)); got != 5 {
-		t.Errorf("exchanges of %d clients are remembered, want 4 and that of the client that is there", got)
+		t.Errorf("%d clients have stored exchanges, want 4 offline clients and the connected client", got)
 	}
 	if durables(n, "client9") != 1 {
-		t.Error("a subscription has gone, too")
+		t.Error("a subscription was deleted too")
 	}
 }
 
-// TestAbandonedSharedSubscription: a shared subscription whose members went with the master, and do not come back, ends.
+// TestAbandonedSharedSubscription checks that a shared subscription is deleted if its members do
+// not reconnect after a failover.
 func TestAbandonedSharedSubscription(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for _, group := range []string{"gone", "back"} {
@@ -93,14 +96,15 @@ func TestAbandonedSharedSubscription(t *testing.T) {
 	p.subscribe(1, "$share/back/t")
 	sweepAfter(t, n.Broker, Options{}, sharedGracePeriod)
 	if offlineCount, onlineCount := durables(n, "$share/gone"), durables(n, "$share/back"); offlineCount != 0 || onlineCount != 1 {
-		t.Errorf("%d subscriptions of the group that has gone, %d of the other", offlineCount, onlineCount)
+		t.Errorf("the offline group has %d subscriptions and the connected group %d, want 0 and 1", offlineCount, onlineCount)
 	}
 	pub, _ := login(t, address, "pub")
 	pub.publish("t", "one")
 	p.receive("t", "one")
 }
 
-// TestShortConnectionsKeepSession: a client that comes now and then keeps its session, though it is never there when the sweeper looks.
+// TestShortConnectionsKeepSession checks that a client that connects regularly keeps its session,
+// even if it is offline during every sweep.
 func TestShortConnectionsKeepSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	now := time.Now()
@@ -110,7 +114,7 @@ func TestShortConnectionsKeepSession(t *testing.T) {
 		if visit == 0 {
 			device.subscribe(2, "t")
 		} else if !ack.Present {
-			t.Fatalf("the session has ended before visit %d, 40 minutes after the one before; want an hour", visit)
+			t.Fatalf("the session ended before connection %d, after 40 minutes offline; the limit is one hour", visit)
 		}
 		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		device.wantEnd()
@@ -120,11 +124,12 @@ func TestShortConnectionsKeepSession(t *testing.T) {
 	now = now.Add(40 * time.Minute)
 	s.sweep(t.Context())
 	if durables(n, "device") != 0 {
-		t.Error("the session has outlived its time")
+		t.Error("the session did not expire")
 	}
 }
 
-// TestShortenedSession: a session that goes on only until the end of the connection ends also if that comes with the end of the master.
+// TestShortenedSession checks that a session resumed with an expiry interval of 0 is deleted even
+// if a failover ends the connection.
 func TestShortenedSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	device, _ := login(t, address, "device", mqtt5(60))
@@ -132,17 +137,17 @@ func TestShortenedSession(t *testing.T) {
 	device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	device.wantEnd()
 	if _, ack := login(t, address, "device", mqtt5(0)); !ack.Present {
-		t.Fatal("the session has ended before")
+		t.Fatal("the session ended too early")
 	}
 	n.Failover()
-	login(t, address, "other", keepSession) // is let in when the notes are known
+	login(t, address, "other", keepSession) // the login waits until the notes are loaded
 	sweepAfter(t, n.Broker, Options{}, time.Hour)
 	if durables(n, "device") != 0 {
-		t.Error("the session goes on without its client")
+		t.Error("the session outlived its connection")
 	}
 }
 
-// TestEmptySessions: there is a limit to the sessions that have nothing and nobody takes up.
+// TestEmptySessions checks the limit on offline sessions without subscriptions.
 func TestEmptySessions(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for i := range 10 {
@@ -156,6 +161,6 @@ func TestEmptySessions(t *testing.T) {
 	s.sweep(t.Context())
 	p.sync()
 	if got := len(n.Broker.Noted(lifetimeNote)); got != 5 {
-		t.Errorf("%d sessions are remembered, want 4 and that of the client that is there", got)
+		t.Errorf("%d sessions are stored, want 4 offline sessions and the connected session", got)
 	}
 }

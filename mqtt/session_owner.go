@@ -50,8 +50,8 @@ func (c *connection) sessionSources(notes []string) (all []target) {
 	return all
 }
 
-// noteOwner stores the user as the owner of the session, and removes the notes of earlier owners.
-// If the session is not stored, it only removes them.
+// storeOwner stores the user as the owner of the session, and removes the notes of earlier owners.
+// If the session is not stored, it only removes those notes.
 func (c *connection) storeOwner(earlier []string, stored bool) error {
 	own := ""
 	if stored {

@@ -186,7 +186,7 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 		})
 		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // with the will
 		device.wantEnd()
-		g.refuses("eve") // who would cancel the will, or publish it early
+		g.refuses("eve") // eve's connection would cancel the will or publish it early
 		g.setGroupsOfAnn(groups)
 		next, _ := login(t, g.address, "till", asUser("bob")) // a clean start publishes the will first
 		next.publish("sales/x", "next")

@@ -28,7 +28,7 @@ func TestPublishAndSubscribe(t *testing.T) {
 	sub.receive("b", "2")
 	pub.send(&wire.Publish{Topic: "b/c/d", Payload: []byte("3")})
 	if m := sub.receive("b/c/d", "3"); m.QoS != 0 {
-		t.Errorf("a message of QoS 0 came with %d", m.QoS)
+		t.Errorf("a QoS 0 message was delivered with QoS %d", m.QoS)
 	}
 	sub.send(&wire.Ping{Kind: wire.TypePingreq})
 	if want[*wire.Ping](sub).Kind != wire.TypePingresp {
@@ -36,12 +36,13 @@ func TestPublishAndSubscribe(t *testing.T) {
 	}
 }
 
-// TestPersistentSession: what comes while the client is away waits for it, also while the master changes.
+// TestPersistentSession checks that messages for an offline client are stored and survive a
+// failover.
 func TestPersistentSession(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, ack := login(t, address, "device", keepSession)
 	if ack.Present {
-		t.Error("a new session is said to be an old one")
+		t.Error("Session Present is true for a new session")
 	}
 	sub.subscribe(1, "a/#")
 	sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
@@ -53,19 +54,20 @@ func TestPersistentSession(t *testing.T) {
 	pub.publish("a/2", "two")
 	sub, ack = login(t, address, "device", keepSession)
 	if !ack.Present {
-		t.Error("the session is not said to go on")
+		t.Error("Session Present is false, want true")
 	}
 	sub.receive("a/1", "one")
 	sub.receive("a/2", "two")
 	sub.sync()
-	sub, _ = login(t, address, "device") // a clean session ends it
+	sub, _ = login(t, address, "device") // a clean session deletes the stored session
 	sub.sync()
 	if _, ack = login(t, address, "device", keepSession); ack.Present {
-		t.Error("a clean session has left the old one")
+		t.Error("the old session survived a clean session")
 	}
 }
 
-// TestQoS0SubscriptionPersists: subscriptions with QoS 0 of a lasting session go on, since the client hears that the session does.
+// TestQoS0SubscriptionPersists checks that a persistent session keeps its QoS 0 subscriptions, as
+// Session Present promises.
 func TestQoS0SubscriptionPersists(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for _, change := range []func(*wire.Connect){keepSession, mqtt5(60)} {
@@ -77,7 +79,7 @@ func TestQoS0SubscriptionPersists(t *testing.T) {
 		n.Failover()
 		sub, ack := login(t, address, "device", change)
 		if !ack.Present {
-			t.Error("the session is not said to go on")
+			t.Error("Session Present is false, want true")
 		}
 		sub.sync()
 		pub, _ := login(t, address, "pub")
@@ -87,7 +89,7 @@ func TestQoS0SubscriptionPersists(t *testing.T) {
 	}
 }
 
-// TestWill: it is published unless the client says goodbye.
+// TestWill checks that the will is published unless the client sends DISCONNECT.
 func TestWill(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
@@ -106,7 +108,8 @@ func TestWill(t *testing.T) {
 	silent.wantEnd()
 }
 
-// TestWillPrecedesReconnect: what a client says when it is back comes after the will of its earlier connection.
+// TestWillPrecedesReconnect checks that the will of a connection is published before the messages
+// of the client's next connection.
 func TestWillPrecedesReconnect(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
@@ -115,7 +118,7 @@ func TestWillPrecedesReconnect(t *testing.T) {
 		c.Will = &wire.Publish{Topic: "status", Retain: true, QoS: 1, Payload: []byte("offline")}
 	}
 	first, _ := login(t, address, "device", offline)
-	second, _ := login(t, address, "device", offline) // nobody has noticed that the first is dead
+	second, _ := login(t, address, "device", offline) // the server still considers the first connection alive
 	second.publish("status", "online")
 	sub.receive("status", "offline")
 	sub.receive("status", "online")
@@ -128,7 +131,8 @@ func TestWillPrecedesReconnect(t *testing.T) {
 	sub.sync()
 }
 
-// TestNoWillOnServerShutdown: no will is published when it is the server that goes: the client connects to the next master.
+// TestNoWillOnServerShutdown checks that no will is published when the server shuts down, because
+// the client connects to the next master.
 func TestNoWillOnServerShutdown(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "s")
@@ -145,7 +149,8 @@ func TestNoWillOnServerShutdown(t *testing.T) {
 	sub.sync()
 }
 
-// TestSameClient: the newer connection wins, as ActiveMQ has it for MQTT [MQTT-3.1.4-2].
+// TestSameClient checks that a new connection replaces an older connection with the same client ID,
+// as in ActiveMQ [MQTT-3.1.4-2].
 func TestSameClient(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	first, _ := login(t, address, "twin")
@@ -154,17 +159,17 @@ func TestSameClient(t *testing.T) {
 	second.sync()
 }
 
-// TestRefused has what ends a connection.
+// TestRefused checks packets that must close the connection.
 func TestRefused(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	for name, packets := range map[string][]wire.Packet{
-		"no login":             {&wire.Ping{Kind: wire.TypePingreq}},
-		"two logins":           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Connect{Version: wire.V311, Clean: true}},
-		"a wildcard":           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Publish{Topic: "a/#"}},
-		"a filter":             {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a#"}}}},
-		"a nameless password":  {&wire.Connect{Version: wire.V311, Clean: true, HasPass: true}},
-		"a nameless session":   {&wire.Connect{Version: wire.V311}},
-		"a packet of a server": {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Ping{Kind: wire.TypePingresp}},
+		"no login":                             {&wire.Ping{Kind: wire.TypePingreq}},
+		"two logins":                           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Connect{Version: wire.V311, Clean: true}},
+		"a wildcard":                           {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Publish{Topic: "a/#"}},
+		"a filter":                             {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a#"}}}},
+		"password without user":                {&wire.Connect{Version: wire.V311, Clean: true, HasPass: true}},
+		"persistent session without client ID": {&wire.Connect{Version: wire.V311}},
+		"server packet":                        {&wire.Connect{Version: wire.V311, Clean: true}, &wire.Ping{Kind: wire.TypePingresp}},
 	} {
 		p := dial(t, address, wire.V311)
 		p.send(packets...)
@@ -179,17 +184,17 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// introduced waits until the server has sent the retained messages of earlier subscriptions, and the log has what came of them. There is
-// one on "last".
+// awaitRetained waits until the server has sent the retained messages of earlier subscriptions and
+// committed the result. It requires a retained message on the topic "last".
 func (p *peer) awaitRetained() {
 	p.t.Helper()
-	p.subscribe(0, "last") // whose turn comes then
+	p.subscribe(0, "last") // retained messages are sent in subscription order
 	p.receive("last", "x")
 	p.sync()
 }
 
-// TestUnacknowledgedRetained: a lasting client gets a retained message again that it has not acknowledged, from the next master too, and
-// then no more.
+// TestUnacknowledgedRetained checks that a persistent session receives a retained message again,
+// even after a failover, until the client acknowledges the message.
 func TestUnacknowledgedRetained(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		n, address := serve(t, broker.Config{}, Options{})
@@ -200,7 +205,7 @@ func TestUnacknowledgedRetained(t *testing.T) {
 		pub.wantAck(wire.TypePuback)
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(qos, "state/#")
-		want[*wire.Publish](sub) // and no answer
+		want[*wire.Publish](sub) // not acknowledged
 		n.Failover()
 		sub, _ = login(t, address, "sub", keepSession)
 		m := want[*wire.Publish](sub)
@@ -221,8 +226,8 @@ func TestUnacknowledgedRetained(t *testing.T) {
 	}
 }
 
-// TestRetainedReleaseIsRepeated: a client that has a retained message, and may not have heard that we know, hears it from the next master. It takes no
-// other message with that identifier before.
+// TestRetainedReleaseIsRepeated checks that the next master repeats the PUBREL of a retained
+// message. Until then the client accepts no other message with that identifier.
 func TestRetainedReleaseIsRepeated(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
@@ -248,7 +253,8 @@ func TestRetainedReleaseIsRepeated(t *testing.T) {
 	sub.sync()
 }
 
-// TestNoProducerAdvisoryPerTopic: a client that reads all topics is not told of a producer for each topic that devices publish to.
+// TestNoProducerAdvisoryPerTopic checks that a subscriber to "#" does not get a producer advisory
+// for each topic that a client publishes to.
 func TestNoProducerAdvisoryPerTopic(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
@@ -264,8 +270,8 @@ func TestNoProducerAdvisoryPerTopic(t *testing.T) {
 	}
 }
 
-// TestSubackWaitsForTheLog: a subscription with QoS 0 of a lasting session is confirmed when the next master knows it, and one that is ended at once does not
-// come back.
+// TestSubackWaitsForTheLog checks that a QoS 0 subscription of a persistent session is confirmed
+// only after it is committed, and that an immediate UNSUBSCRIBE removes it permanently.
 func TestSubackWaitsForTheLog(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -281,7 +287,8 @@ func TestSubackWaitsForTheLog(t *testing.T) {
 	}
 }
 
-// TestRefusedSubscription: what a client is refused does not begin with its next connection.
+// TestRefusedSubscription checks that the client's next connection does not start a refused
+// subscription.
 func TestRefusedSubscription(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{MaxConsumers: 1})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -297,8 +304,9 @@ func TestRefusedSubscription(t *testing.T) {
 	sub.receive("wanted", "x")
 }
 
-// TestResentRetainedGetsNewIdentifier: a retained message that comes again does not have the identifier under which the client may still have it: it would be an error
-// for a client, or a repetition of another message.
+// TestResentRetainedGetsNewIdentifier checks that a resent retained message gets a new packet
+// identifier. A client that still holds the old identifier would report an error or drop the
+// message as a duplicate.
 func TestResentRetainedGetsNewIdentifier(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")
@@ -307,16 +315,17 @@ func TestResentRetainedGetsNewIdentifier(t *testing.T) {
 	sub, _ := login(t, address, "sub", keepSession)
 	sub.subscribe(2, "state")
 	seen := map[uint16]bool{}
-	for range 4 { // it is drawn by lot
+	for range 4 { // the identifier is random
 		seen[want[*wire.Publish](sub).ID] = true
 		sub, _ = login(t, address, "sub", keepSession)
 	}
 	if len(seen) == 1 {
-		t.Error("the message has always the same identifier")
+		t.Error("the message always has the same identifier")
 	}
 }
 
-// TestChangedQoS: a client that wants its messages with another QoS than before gets all that wait for it, and keeps that QoS.
+// TestChangedQoS checks that a client that changes the QoS of a subscription receives all pending
+// messages, and that the new QoS persists.
 func TestChangedQoS(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
 	sub, _ := login(t, address, "sub", keepSession)
@@ -337,7 +346,7 @@ func TestChangedQoS(t *testing.T) {
 	for _, payload := range []string{"2", "3"} {
 		m := sub.receive("t", payload)
 		if m.QoS != 2 {
-			t.Errorf("message %s came with QoS %d", payload, m.QoS)
+			t.Errorf("message %s was delivered with QoS %d", payload, m.QoS)
 		}
 		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: m.ID})
 		sub.wantAck(wire.TypePubrel)

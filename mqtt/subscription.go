@@ -13,46 +13,47 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A subscription is to one topic filter.
+// A subscription is a client's subscription to one topic filter.
 type subscription struct {
 	filter string
-	qos    byte // with which it began: its place has that in its name
+	qos    byte // the initial QoS, which is part of the target's name
 	target
-	noLocal         bool        // not what the client publishes
+	noLocal         bool        // the No Local option: omit the client's own messages
 	noLocalInverted bool        // noLocal is the opposite of what the durable subscription was created with
-	firstID         uint16      // of its range of packet identifiers, see identifiers.go; 0: it has none
-	storedNote      string      // see session.go
-	member          bool        // that the client takes part in a shared subscription is noted
-	resumed         bool        // it comes from the stored session
-	closed          atomic.Bool // nothing of it is written any more
+	firstID         uint16      // start of the range of packet identifiers, or 0 if there is none; see packet_id.go
+	storedNote      string      // the note in the session; see session.go
+	member          bool        // the membership of a shared subscription is stored
+	resumed         bool        // the subscription comes from the stored session
+	closed          atomic.Bool // no more messages are written
 
-	// Guarded by conversation.mu.
-	currentQoS  byte   // QoS by now
-	id          uint32 // that the client has given it; 0: none
-	asPublished bool   // messages are marked as retained if they were published so
+	// Guarded by connection.mu.
+	currentQoS  byte   // the QoS of the latest SUBSCRIBE
+	id          uint32 // Subscription Identifier; 0 if there is none
+	asPublished bool   // the Retain As Published option
 
-	omitsOwn   bool        // No Local of a subscription that is not stored; the broker applies that of the others
-	highestSeq uint64      // number of a stored message that was delivered
-	former     []formerQoS // see qos.go
+	omitsOwn   bool        // apply No Local here; for stored subscriptions the broker applies it
+	highestSeq uint64      // highest sequence number of a delivered stored message
+	former     []formerQoS // see subscription_qos.go
 	flow
 
-	// See replace.go. Guarded by conversation.mu.
+	// See subscription_replace.go. Guarded by connection.mu.
 	overlap  *overlap
 	replaced bool
 
-	acknowledges atomic.Bool // the client may have a message of it with QoS 1 or 2
+	acknowledges atomic.Bool // the client may hold a QoS 1 or 2 message of the subscription
 
-	// While the subscription begins, messages wait for the retained ones, which are older. Guarded by conversation.mu.
+	// While the subscription starts, new messages are deferred until the older retained messages
+	// are sent. Guarded by connection.mu.
 	starting        bool
 	deferred        []*outbound
 	pendingRetained pendingRetained
 
-	// calls is held during Settle and Close, of which the broker takes one at a time.
+	// calls serializes Settle and Close, which the broker does not allow concurrently.
 	calls sync.Mutex
-	sub   *broker.Subscription // nil before it has begun
+	sub   *broker.Subscription // nil until the subscription has started
 }
 
-// newSubscription returns one that has not begun.
+// newSubscription returns a subscription that has not started.
 func (c *connection) newSubscription(filter string, qos byte) *subscription {
 	if c.version >= wire.V5 && strings.HasPrefix(filter, sharePrefix) {
 		return c.newShared(filter, qos)
@@ -60,7 +61,7 @@ func (c *connection) newSubscription(filter string, qos byte) *subscription {
 	return &subscription{filter: filter, qos: qos, target: c.strategy.target(c.clientID, filter, qos, c.persistent)}
 }
 
-// remembered returns the subscriptions that the client's session has in the broker.
+// sessionSubscriptions returns the subscriptions that the broker stores for the client's session.
 func (c *connection) sessionSubscriptions() []*subscription {
 	return c.storedSubscriptions(c.strategy.virtual)
 }
@@ -83,7 +84,7 @@ func (c *connection) storedSubscriptions(queues bool) (all []*subscription) {
 	return all
 }
 
-// subscribe answers a SUBSCRIBE, filter by filter.
+// subscribe handles a SUBSCRIBE packet, one filter at a time.
 func (c *connection) subscribe(p *wire.Subscribe) error {
 	ack := &wire.Suback{Kind: wire.TypeSuback, ID: p.ID}
 	known, refused := make([]bool, len(p.Filters)), make([]bool, len(p.Filters))
@@ -95,13 +96,13 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 		known[i] = c.mu.subs[f.Topic] != nil
 		c.mu.Unlock()
 		if err := checkFilter(f.Topic); err != nil {
-			return err // as with ActiveMQ
+			return err // close the connection, as ActiveMQ does
 		}
 		if c.version >= wire.V5 && strings.HasPrefix(f.Topic, sharePrefix) {
 			if f.NoLocal {
 				return protocolErrorf(badSequence, "topic filter %.100q: a shared subscription cannot have No Local [MQTT-3.8.3-4]", f.Topic)
 			}
-			f.QoS = min(f.QoS, 1) // what one member does not finish goes to another one
+			f.QoS = min(f.QoS, 1) // at most QoS 1, because an unacknowledged message may go to another member
 		}
 		code := wire.Code(f.QoS)
 		if err := c.subscribeFilter(f, p.Properties); err != nil {
@@ -113,7 +114,7 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 			switch {
 			case c.version >= wire.V5:
 				code = codeIn(wire.TypeSuback, err)
-			case c.version > wire.V31: // which has no word for it
+			case c.version > wire.V31: // MQTT 3.1 has no failure code
 				code = wire.SubscribeFailed
 			}
 		}
@@ -151,7 +152,7 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 		c.startDelivery(in)
 	}
 	if len(later) > 0 {
-		c.Work.Go(func() { // the client may have to acknowledge some of them before there is room for more
+		c.Work.Go(func() { // asynchronous, because the client may have to acknowledge retained messages before more can be sent
 			c.retainedMu.Lock()
 			defer c.retainedMu.Unlock()
 			for _, in := range later {
@@ -162,24 +163,26 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 	return nil
 }
 
-// maxIntroduced is how many bytes of retained messages may wait for a client. The others stay in the store.
+// maxRetainedBytes limits the retained messages that are queued in memory for a client. The rest
+// stay in the store.
 const maxRetainedBytes = 1 << 20
 
-// An introduction is what a subscription begins with.
+// A subscriptionStart is a subscription and the retained messages that it receives first.
 type subscriptionStart struct {
 	sub      *subscription
-	retained iter.Seq2[broker.Retained, error] // nil: none
+	retained iter.Seq2[broker.Retained, error] // nil if there are none
 }
 
-// retained returns the retained messages for a subscription, nil if there are none.
+// retained returns the retained messages for a subscription, or nil if there are none.
 func (c *connection) retained(s *subscription) iter.Seq2[broker.Retained, error] {
-	if s.group != "" { // [MQTT-4.8.2]
+	if s.group != "" { // shared subscriptions get no retained messages [MQTT-4.8.2]
 		return nil
 	}
 	return c.bc.Retained(c.strategy.target(c.clientID, s.filter, 0, false).from)
 }
 
-// introduce sends the retained messages of a subscription, and then what came since it began [MQTT-3.3.1-6].
+// startDelivery sends the retained messages of a subscription, and then the messages that arrived
+// since it started [MQTT-3.3.1-6].
 func (c *connection) startDelivery(in subscriptionStart) {
 	s := in.sub
 	if in.retained != nil {
@@ -187,7 +190,7 @@ func (c *connection) startDelivery(in subscriptionStart) {
 			c.endOnFailover(err)
 			return
 		} else if err != nil {
-			c.opt.Logger.Warn("An MQTT client has not got its retained messages", "client", c.clientID, "filter", s.filter, "error", err)
+			c.opt.Logger.Warn("Cannot send retained messages to an MQTT client", "client", c.clientID, "filter", s.filter, "error", err)
 		}
 	} else {
 		c.finishRetained(s)
@@ -197,7 +200,7 @@ func (c *connection) startDelivery(in subscriptionStart) {
 	c.dispatchDeferred(s)
 }
 
-// handEarly passes on the messages that have waited for the retained messages. mu is held.
+// dispatchDeferred dispatches the messages that waited for the retained messages. mu is held.
 func (c *connection) dispatchDeferred(s *subscription) {
 	for _, p := range s.deferred {
 		c.dispatch(p)
@@ -205,7 +208,8 @@ func (c *connection) dispatchDeferred(s *subscription) {
 	s.starting, s.deferred = false, nil
 }
 
-// presentAll sends the retained messages of a subscription, unless the connection or the subscription ends meanwhile.
+// sendAllRetained sends the retained messages of a subscription. It stops if the connection or the
+// subscription ends.
 func (c *connection) sendAllRetained(in subscriptionStart) error {
 	s, first := in.sub, true
 	for m, err := range in.retained {
@@ -227,10 +231,12 @@ func (c *connection) sendAllRetained(in subscriptionStart) error {
 	return nil
 }
 
-// live reports whether a subscription gets what is published while it is there, and no message that was on its way before.
+// live reports whether s is a non-durable topic subscription. Such a subscription receives exactly
+// the messages that are published while it exists.
 func (s *subscription) live() bool { return s.durable == "" && s.from.Kind == message.Topic }
 
-// present sends a retained message, when there is room for it. It reports whether to go on.
+// sendRetained sends a retained message, and waits first if maxRetainedBytes are already queued. It
+// reports whether to continue.
 func (c *connection) sendRetained(s *subscription, m *message.Message) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -252,11 +258,12 @@ func (c *connection) sendRetained(s *subscription, m *message.Message) bool {
 	return true
 }
 
-// waits reports whether messages of a subscription with a QoS wait for a client that is away.
+// storesOffline reports whether a subscription with this QoS stores messages for an offline client.
 func storesOffline(qos byte) bool { return qos > 0 }
 
-// take begins the subscription to a filter. One to the same filter goes on, with all that waits for the client [MQTT-3.8.4-3]. A subscription
-// is replaced only if it is not stored and has to be stored now.
+// subscribeFilter subscribes to one filter. An existing subscription to the same filter continues
+// and keeps its pending messages [MQTT-3.8.4-3]. It is replaced only if it is not stored and the
+// new QoS requires storing it.
 func (c *connection) subscribeFilter(f wire.Filter, p *wire.Properties) error {
 	if c.version >= wire.V5 && strings.HasPrefix(f.Topic, sharePrefix) {
 		if err := checkShared(f); err != nil {
@@ -305,7 +312,7 @@ func (s *subscription) setNoLocal(on bool) {
 	}
 }
 
-// identify gives a subscription what may change with each SUBSCRIBE.
+// setOptions sets the options that each SUBSCRIBE may change.
 func (c *connection) setOptions(s *subscription, f wire.Filter, p *wire.Properties) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -325,7 +332,7 @@ func (c *connection) applyOptions(s *subscription) {
 	c.setPrefetch(s)
 }
 
-// begin lets messages come.
+// begin starts a subscription.
 func (c *connection) begin(s *subscription) error {
 	c.reserveRange(s)
 	if err := c.storeSubscription(s); err != nil {
@@ -354,7 +361,7 @@ func (c *connection) open(s *subscription) error {
 	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, Resumed: s.resumed, NoLocal: s.durable != "" && s.noLocal != s.noLocalInverted, Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
-		select { // an earlier connection of the client is about to let go, or the last member of a shared one has left
+		select { // the client's previous connection is still closing, or the last member of a shared subscription has just left
 		case <-time.After(10 * time.Millisecond):
 			sub, err = c.bc.Subscribe(spec)
 		case <-c.Over:
@@ -383,11 +390,11 @@ func (c *connection) remove(s *subscription) {
 	if c.mu.subs[s.filter] == s {
 		delete(c.mu.subs, s.filter)
 	}
-	c.dispatchDeferred(s) // the writer drops them
+	c.dispatchDeferred(s) // the writer drops the deferred messages
 	c.Room.Broadcast()
 }
 
-// forget ends a subscription, with all that waits for it.
+// deleteSubscription ends a subscription and deletes its notes and pending messages.
 func (c *connection) deleteSubscription(s *subscription) error {
 	c.remove(s)
 	s.calls.Lock()
@@ -395,7 +402,7 @@ func (c *connection) deleteSubscription(s *subscription) error {
 		s.sub.Close(nil)
 	}
 	s.calls.Unlock()
-	if s.storedNote != "" && c.awaitLog() == nil { // it may be on its way
+	if s.storedNote != "" && c.awaitLog() == nil { // the note may not be committed yet
 		c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 	}
 	c.forgetFormer(s, func(formerQoS) bool { return true })
@@ -414,7 +421,8 @@ func (c *connection) deleteSubscription(s *subscription) error {
 	return nil
 }
 
-// outcome waits until the broker has done something, or the connection is over.
+// awaitResult starts a broker operation and returns its result. It returns broker.ErrNotMaster if
+// the connection ends first.
 func (c *connection) awaitResult(do func(done func(error))) error {
 	ended := make(chan error, 1)
 	do(func(err error) { ended <- err })
@@ -426,7 +434,7 @@ func (c *connection) awaitResult(do func(done func(error))) error {
 	}
 }
 
-// unsubscribe answers an UNSUBSCRIBE. That there was no such subscription is no fault [MQTT-3.10.4-5].
+// unsubscribe handles an UNSUBSCRIBE packet. An unknown filter is not an error [MQTT-3.10.4-5].
 func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 	ack := &wire.Suback{Kind: wire.TypeUnsuback, ID: p.ID}
 	for _, filter := range p.Filters {
@@ -446,7 +454,7 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 				return err
 			}
 			if code = codeIn(wire.TypeUnsuback, err); err != nil {
-				c.opt.Logger.Warn("An MQTT subscription has left something behind", "client", c.clientID, "filter", filter, "error", err)
+				c.opt.Logger.Warn("Cannot delete the stored state of an MQTT subscription", "client", c.clientID, "filter", filter, "error", err)
 			}
 		}
 		ack.Codes = append(ack.Codes, code)

@@ -10,10 +10,11 @@ import (
 // has subscribed with another QoS since [MQTT-4.4.0-1]. The broker does not record which messages were
 // sent, so all messages that were in the prefetch at the time of the change keep the former QoS.
 
-// formerNote begins the note of a formerQoS: "former QUEUE LAST QOS FILTER".
+// formerNote is the prefix of the note of a formerQoS: "former QUEUE LAST QOS FILTER".
 const formerNote = "former "
 
-// A formerQoS applies to the messages of a stored subscription up to the number last.
+// A formerQoS is an earlier QoS of a stored subscription. It applies to messages with sequence
+// numbers up to last.
 type formerQoS struct {
 	queue, last uint64
 	qos         byte
@@ -35,7 +36,7 @@ func parseFormerQoS(note string) (f formerQoS, filter string, ok bool) {
 	return f, fields[4], true
 }
 
-// maxQoS returns the highest QoS for the message with a number. conversation.mu is held.
+// maxQoS returns the highest QoS allowed for the message at queue and seq. connection.mu is held.
 func (s *subscription) maxQoS(queue, seq uint64) byte {
 	qos, last := s.currentQoS, uint64(0)
 	for _, f := range s.former {
@@ -70,7 +71,7 @@ func (c *connection) changeQoS(s *subscription, qos byte) error {
 	return c.bc.Note(c.clientID, f.note(s.filter), nil)
 }
 
-// forgetFormer deletes the former values of a subscription's QoS that obsolete selects.
+// forgetFormer deletes the former QoS values of a subscription for which obsolete returns true.
 func (c *connection) forgetFormer(s *subscription, obsolete func(formerQoS) bool) {
 	var notes []string
 	c.mu.Lock()
@@ -82,7 +83,7 @@ func (c *connection) forgetFormer(s *subscription, obsolete func(formerQoS) bool
 		return remove
 	})
 	c.mu.Unlock()
-	if len(notes) > 0 && c.awaitLog() == nil { // a note may be on its way into the log
+	if len(notes) > 0 && c.awaitLog() == nil { // a note may not be committed yet
 		c.bc.Forget(c.clientID, notes, nil)
 	}
 }

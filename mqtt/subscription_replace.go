@@ -11,7 +11,8 @@ import (
 // subscription replaces it. The new subscription begins before the old one ends, so that the flow of
 // messages is not interrupted [MQTT-3.8.4-4].
 
-// An overlap has the messages that the old subscription delivered while the new one began.
+// An overlap holds the IDs of the messages that the old subscription delivered while the new
+// subscription started.
 type overlap struct {
 	old *subscription
 	ids map[string]bool
@@ -59,7 +60,8 @@ func (c *connection) replace(old, s *subscription) error {
 	return nil
 }
 
-// backlogPatience is how long a client may take to read the backlog of a subscription that is replaced.
+// backlogTimeout is how long a client may take to read the backlog of a subscription that is
+// replaced.
 const backlogTimeout = 2 * time.Second
 
 // deliverBacklog waits until the broker has delivered the pending messages of a subscription.
@@ -95,7 +97,7 @@ func (c *connection) overlaps(p *outbound) bool {
 	return true
 }
 
-// restore begins a subscription again whose replacement a limit has refused.
+// restore restarts a subscription after a limit has refused its replacement.
 func (c *connection) restore(old *subscription) error {
 	s := c.newSubscription(old.filter, old.qos)
 	s.noLocal, s.resumed = old.noLocal, true

@@ -11,28 +11,34 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A shared subscription of MQTT 5, "$share/GROUP/FILTER", is a durable subscription whose client is "$share/GROUP". Its members
-// are consumers of it, so that each message goes to one of them. Sessions that last are noted as members: with the client, so
-// that it takes part again when it is back, and with the subscription, which ends when its last member leaves.
+// An MQTT 5 shared subscription, "$share/GROUP/FILTER", is a durable subscription with the client
+// ID "$share/GROUP". Its members are its consumers, so each message goes to one member. The
+// membership of a persistent session is stored in two notes. The note of the client lets it rejoin
+// when it reconnects. The note of the subscription keeps the subscription until its last member
+// leaves.
 
 const (
 	sharePrefix      = "$share/"
-	sharedNamePrefix = "SHARED:" // begins the names of their durable subscriptions
-	memberNote       = "share "  // begins the note of a client
+	sharedNamePrefix = "SHARED:" // prefix of the durable subscription's name
+	memberNote       = "share "  // prefix of the client's note
 )
 
-// visitors is noted of a shared subscription that has members whose sessions do not last. No client is called so.
+// transientMembersNote marks a shared subscription that has members without a persistent session.
+// It is not a valid client ID.
 const transientMembersNote = "\x00"
 
-// desertion is how long members have to come back after a failover that were cut off by it.
+// sharedGracePeriod is how long a shared subscription without persistent members is kept, so that
+// its members can reconnect after a failover.
 const sharedGracePeriod = 5 * time.Minute
 
-// deserted reports whether no lasting session takes part in a shared subscription, by its notes.
+// noPersistentMembers reports whether the notes of a shared subscription name no persistent
+// session.
 func noPersistentMembers(notes []string) bool {
 	return !slices.ContainsFunc(notes, func(n string) bool { return n != transientMembersNote })
 }
 
-// disband ends a shared subscription, unless members are there. It reports whether it is gone.
+// deleteShared deletes a shared subscription unless members are connected. It reports whether the
+// subscription is deleted.
 func (s *sweeper) deleteShared(ctx context.Context, filter string) (deleted bool) {
 	asClient(ctx, s.b, s.o, "", asBroker, func(c *connection) { deleted = c.deleteShared(c.newShared(filter, 0)) == nil })
 	return deleted
@@ -47,23 +53,24 @@ func (c *connection) deleteShared(s *subscription) error {
 	return nil
 }
 
-// shared takes the filter of a shared subscription apart [MQTT-4.8.2]. ok is false if it is another one's.
+// parseShared splits the filter of a shared subscription [MQTT-4.8.2]. ok is false for any other
+// filter.
 func parseShared(filter string) (group, topics string, ok bool) {
 	rest, ok := strings.CutPrefix(filter, sharePrefix)
 	group, topics, _ = strings.Cut(rest, "/")
 	return group, topics, ok
 }
 
-// checkShared tells what keeps a shared subscription from being one.
+// checkShared returns an error if the filter of a shared subscription is invalid.
 func checkShared(f wire.Filter) error {
 	group, topics, _ := parseShared(f.Topic)
 	if group == "" || topics == "" || strings.ContainsAny(group, "+#") {
-		return protocolErrorf(badFilter, "topic filter %.100q: want $share/, the name of a group, / and a filter", f.Topic)
+		return protocolErrorf(badFilter, "invalid shared subscription %.100q: the format is $share/GROUP/FILTER, with no wildcard in GROUP", f.Topic)
 	}
 	return nil
 }
 
-// topics returns the filter that topics match, without the group.
+// topics returns the topic filter without the "$share/GROUP/" prefix.
 func (s *subscription) topics() string {
 	if s.group == "" {
 		return s.filter
@@ -72,13 +79,13 @@ func (s *subscription) topics() string {
 	return topics
 }
 
-// newShared returns a shared subscription that has not begun.
+// newShared returns a shared subscription that has not started.
 func (c *connection) newShared(filter string, qos byte) *subscription {
 	group, topics, _ := parseShared(filter)
 	return &subscription{filter: filter, qos: qos, target: target{from: c.strategy.topic(topics), durable: sharedNamePrefix + topics, group: sharePrefix + group}}
 }
 
-// memberships returns the shared subscriptions that notes say the client's session has.
+// memberships returns the shared subscriptions that are listed in the client's session notes.
 func (c *connection) memberships(notes []string) (all []*subscription) {
 	for _, n := range notes {
 		rest, ok := strings.CutPrefix(n, memberNote)
@@ -91,12 +98,13 @@ func (c *connection) memberships(notes []string) (all []*subscription) {
 	return all
 }
 
-// memberNotes returns what is noted of the client's part in a shared subscription, by owner.
+// memberNotes returns the two notes that record the client's membership of a shared subscription,
+// by owner.
 func (c *connection) memberNotes(s *subscription) map[string]string {
 	return map[string]string{c.clientID: fmt.Sprint(memberNote, s.qos, " ", s.filter), s.filter: c.clientID}
 }
 
-// join begins a shared subscription, or the client's part in it.
+// joinShared adds the client to a shared subscription, and creates the subscription if necessary.
 func (c *connection) joinShared(s *subscription) error {
 	if err := c.bc.MayRead(s.from, true); err != nil { // the notes decide when the subscription is deleted
 		return err
@@ -116,11 +124,12 @@ func (c *connection) joinShared(s *subscription) error {
 	return c.open(s)
 }
 
-// part ends the client's part in a shared subscription, and that itself if nobody else has one. Who has is asked when the client's
-// own notes are gone: of several that part at the same time, the last one finds nobody.
+// leaveShared removes the client from a shared subscription, and deletes the subscription if no
+// member remains. It reads the members after the client's own notes are deleted, so if several
+// members leave concurrently, the last finds none.
 func (c *connection) leaveShared(s *subscription) error {
 	for owner, note := range c.memberNotes(s) {
-		if _, err := c.bc.Notes(owner); err != nil { // which waits for one that is on its way
+		if _, err := c.bc.Notes(owner); err != nil { // Notes waits for uncommitted notes
 			return err
 		}
 		c.wait(func(done func(error)) error {
@@ -138,5 +147,5 @@ func (c *connection) leaveShared(s *subscription) error {
 	if err := c.deleteShared(s); broker.KindOf(err) != broker.KindInUse {
 		return err
 	}
-	return nil // others take part
+	return nil // other members are connected
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A strategy is how topics and lasting subscriptions of MQTT stand in the broker. ActiveMQ has two, and the names of
-// both are its own, so that a store which was moved from there serves the same clients.
+// A strategy maps MQTT topics and persistent subscriptions to broker destinations. Both strategies
+// use ActiveMQ's names, so a store that was migrated from ActiveMQ serves the same clients.
 type strategy struct {
 	virtual bool // mqtt-virtual-topic-subscriptions
 }
@@ -17,10 +17,10 @@ const (
 	consumerPrefix     = "Consumer."
 )
 
-// qualities are the names of the QoS in those of lasting subscriptions.
+// qosNames are the QoS levels as they appear in the names of stored subscriptions.
 var qosNames = [...]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE"}
 
-// topic returns where a message for a topic is sent.
+// topic returns the broker destination for an MQTT topic name.
 func (s strategy) topic(name string) message.Destination {
 	d := message.Destination{Kind: message.Topic, Name: brokerName(name)}
 	if s.virtual && !strings.HasPrefix(d.Name, virtualTopicPrefix) {
@@ -29,7 +29,7 @@ func (s strategy) topic(name string) message.Destination {
 	return d
 }
 
-// name returns what a client of MQTT calls a destination.
+// name returns the MQTT topic name for a broker destination.
 func (s strategy) name(d message.Destination) string {
 	n := d.Name
 	if s.virtual {
@@ -40,14 +40,16 @@ func (s strategy) name(d message.Destination) string {
 	return topicName(n)
 }
 
-// A place is what a subscription reads from: a topic, with a name of its own if it is a durable subscription, or a queue.
+// A target is the source of a subscription's messages: a topic, a durable subscription to a topic,
+// or a queue.
 type target struct {
 	from    message.Destination
 	durable string
-	group   string // whose durable subscription it is, if that is shared; else the client's
+	group   string // client ID that owns a shared durable subscription; empty if the client owns it
 }
 
-// place returns where the subscription of a client to a filter reads. One that is to last has QoS 1 or 2.
+// target returns the source of a client's subscription to filter. Only a persistent session with
+// QoS 1 or 2 gets a durable subscription or a queue.
 func (s strategy) target(client, filter string, qos byte, persistent bool) target {
 	persistent = persistent && qos > 0
 	own := qosNames[qos] + ":" + escapeCommas(filter)
@@ -67,8 +69,9 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
 }
 
-// queuesOf returns how the queues begin that a client's subscriptions to virtual topics read from.
-// The client identifier must stay one element of the name, so the one dot leader U+2024 replaces a dot.
+// queuePrefix returns the name prefix of the queues that back a client's subscriptions to virtual
+// topics. The client identifier must stay one element of the name, so the one dot leader U+2024
+// replaces each dot.
 func queuePrefix(client string) string {
 	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
 }
@@ -78,7 +81,8 @@ func queuePrefix(client string) string {
 // beside the correct subscription, and ends with it. No filter of a client has this character.
 const splitSuffix = "\x00"
 
-// ofDurable returns what a durable subscription stands for; ok is false if it is no client's of MQTT.
+// parseDurableName returns the filter and QoS in the name of a durable subscription. ok is false if
+// no MQTT client created the subscription.
 func parseDurableName(name string) (filter string, qos byte, ok bool) {
 	qosName, filter, _ := strings.Cut(name, ":")
 	qos, ok = parseQoSName(qosName)
@@ -89,7 +93,7 @@ func parseDurableName(name string) (filter string, qos byte, ok bool) {
 	return unescapeCommas(filter), qos, ok
 }
 
-// ofQueue is ofDurable for a queue of a client.
+// parseQueueName is like parseDurableName for a virtual topic queue of a client.
 func parseQueueName(client, queue string) (filter string, qos byte, ok bool) {
 	rest, ok := strings.CutPrefix(queue, queuePrefix(client))
 	if !ok {

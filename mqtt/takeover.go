@@ -7,8 +7,8 @@ import "time"
 // waits for the previous one.
 const (
 	drainTick  = 10 * time.Millisecond
-	quietTicks = 10  // without input, after which the previous connection has nothing more
-	drainTicks = 200 // after which the previous connection is replaced although it is busy
+	quietTicks = 10  // ticks without input after which the previous connection counts as drained
+	drainTicks = 200 // ticks after which the previous connection is replaced even if it is busy
 )
 
 // input is the source of the packet reader. It shows other goroutines whether the reader waits for the client.
@@ -43,7 +43,7 @@ func (c *connection) Drain(stop <-chan struct{}) (ended bool) {
 	return false
 }
 
-// over reports whether the connection has ended.
+// ended reports whether the connection has ended.
 func (c *connection) ended() bool {
 	select {
 	case <-c.Over:

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestReconnectAtOnce: the packets of a connection are handled although its client is back before
-// they are read, and although the server's answers can no longer be written.
+// TestReconnectAtOnce checks that the packets of a connection are handled even if the client
+// reconnects before they are read and the responses can no longer be written.
 func TestReconnectAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, o := range []Options{{}, {Refuse: true}} {

@@ -4,8 +4,8 @@ import (
 	"strings"
 )
 
-// names swaps the characters that mean the same in names of MQTT and of ActiveMQ, so a
-// dot of one is a slash of the other. It is its own opposite.
+// separatorSwapper swaps the separators and wildcards of MQTT with those of ActiveMQ, for example
+// "/" with ".". It is its own inverse.
 var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
 
 // A comma separates destinations in the broker, and is an ordinary character in MQTT. So the broker
@@ -37,8 +37,8 @@ func unescapeCommas(name string) string {
 	return commaUnescaper.Replace(name)
 }
 
-// wildcardsAsInBroker keeps the wildcards of MQTT out of a topic name [MQTT-3.3.2-2]. The name of an
-// advisory topic has them, and other protocols allow * and > within a name.
+// wildcardReplacer keeps MQTT wildcards out of a topic name [MQTT-3.3.2-2]. Names of advisory
+// topics contain wildcards, and other protocols allow * and > within a name.
 var wildcardReplacer = strings.NewReplacer("+", "*", "#", ">")
 
 // topicName converts a name of the broker to a topic name that every client accepts.
@@ -47,40 +47,41 @@ func topicName(name string) string {
 	return text
 }
 
-// dollar begins the names of topics that wildcards at the beginning of a filter do not match [MQTT-4.7.2-1].
+// dollar is the prefix of topic names that a leading wildcard does not match [MQTT-4.7.2-1].
 const dollar = "$"
 
-// hidden reports whether a filter that begins with a wildcard would match a topic that begins with $.
+// hidden reports whether a topic must be withheld from a filter because only the topic begins with
+// $.
 func hidden(filter, topic string) bool {
 	return strings.HasPrefix(topic, dollar) && !strings.HasPrefix(filter, dollar)
 }
 
-// checkTopic tells what keeps a name from being that of a topic to publish to [MQTT-4.7].
+// checkTopic returns an error if name is not a valid topic name for a PUBLISH [MQTT-4.7].
 func checkTopic(name string) error {
 	switch {
 	case name == "":
-		return protocolErrorf(badTopic, "a PUBLISH without a topic name")
+		return protocolErrorf(badTopic, "PUBLISH has no topic name")
 	case strings.ContainsAny(name, "+#"):
-		return protocolErrorf(badTopic, "topic %.100q: a message goes to one topic, wildcards are for subscriptions", name)
+		return protocolErrorf(badTopic, "invalid topic %.100q: wildcards are allowed only in subscriptions", name)
 	case !acceptable(name):
 		return protocolErrorf(badTopicText, "topic %.100q %s", name, hasControl)
 	}
 	return nil
 }
 
-// checkFilter tells what is wrong with a topic filter [MQTT-4.7.1].
+// checkFilter returns an error if a topic filter is invalid [MQTT-4.7.1].
 func checkFilter(filter string) error {
 	if filter == "" {
-		return protocolErrorf(badFilter, "an empty topic filter")
+		return protocolErrorf(badFilter, "the topic filter is empty")
 	}
 	levels := strings.Split(filter, "/")
 	for i, l := range levels {
 		switch {
 		case l == "#" && i == len(levels)-1, l == "+":
 		case strings.Contains(l, "#"):
-			return protocolErrorf(badFilter, "topic filter %.100q: # stands alone, at the end", filter)
+			return protocolErrorf(badFilter, "invalid topic filter %.100q: # must be a whole level, and the last level", filter)
 		case strings.Contains(l, "+"):
-			return protocolErrorf(badFilter, "topic filter %.100q: + stands alone between slashes", filter)
+			return protocolErrorf(badFilter, "invalid topic filter %.100q: + must be a whole level", filter)
 		}
 	}
 	return nil

@@ -13,37 +13,38 @@ import (
 )
 
 const (
-	willTimeout     = 5 * time.Second // of a client's next connection, for the will of the one before
-	maxDelayedWills = 10_000          // wills that wait; beyond that they are published at once
+	willTimeout     = 5 * time.Second // how long a new connection waits for the previous connection's will to be published
+	maxDelayedWills = 10_000          // limit on delayed wills; further wills are published immediately
 )
 
-// A will is published when its client goes without a farewell. That happens once, and before the client's next connection has
-// its answer: many clients tell by retained messages whether they are there, and the latest message has to be the right one.
+// A will is a message that is published when its client disconnects abnormally. It is published at
+// most once, and before the client's next connection gets its CONNACK. Many clients report their
+// online status in a retained message, so the order matters.
 type will struct {
-	delay time.Duration // in MQTT 5: the client may be back by then
-	from  *broker.Conn  // whose user's current permissions apply
-	done  chan struct{} // closed when it is published, or void
+	delay time.Duration // the Will Delay Interval of MQTT 5
+	from  *broker.Conn  // the current permissions of this connection's user apply
+	done  chan struct{} // closed when the will is published or discarded
 
 	// Guarded by wills.
-	message *message.Message // nil: it was published, or is void
-	timer   *time.Timer      // for the delay; nil: it does not wait
+	message *message.Message // nil once the will is published or discarded
+	timer   *time.Timer      // runs during the delay; otherwise nil
 }
 
-// A client is one of a broker's.
+// A clientKey identifies a client of one broker.
 type clientKey struct {
 	broker Broker
 	id     string
 }
 
-// wills has those of the process that are not done.
+// wills holds the pending wills of the process.
 var wills struct {
 	sync.Mutex
 	byClient map[clientKey]*will
 	delayed  int
-	bytes    int // of the delayed ones
+	bytes    int // total size of the delayed wills
 }
 
-// take returns the message, once.
+// take removes and returns the will's message. Later calls return nil.
 func (w *will) take() *message.Message {
 	wills.Lock()
 	defer wills.Unlock()
@@ -58,14 +59,14 @@ func (w *will) take() *message.Message {
 	return m
 }
 
-// revoke makes a will void. w may be nil.
+// revoke discards a will. w may be nil.
 func (w *will) revoke() {
 	if w != nil && w.take() != nil {
 		close(w.done)
 	}
 }
 
-// takeWill keeps what is to be published if the client goes without a farewell.
+// setWill records the will of a CONNECT packet, if the user may publish it.
 func (c *connection) setWill(p *wire.Publish) {
 	if p == nil || strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
 		return
@@ -76,7 +77,7 @@ func (c *connection) setWill(p *wire.Publish) {
 		return
 	}
 	c.will = &will{message: m, from: c.bc, done: make(chan struct{})}
-	if p.Properties.Has(wire.WillDelay) { // it does not outlive the session [MQTT-3.1.2-8]
+	if p.Properties.Has(wire.WillDelay) { // the delay cannot exceed the session's lifetime [MQTT-3.1.2-8]
 		c.will.delay = time.Duration(min(p.Properties.WillDelay, c.expiry)) * time.Second
 	}
 }
@@ -91,7 +92,8 @@ func (c *connection) delayedWillTopic() (topic message.Destination, ok bool) {
 	return topic, false
 }
 
-// inherit sees to the will of the client's connection before this one, which may not have come to it yet.
+// resolvePreviousWill registers this connection's will. It then publishes or discards the will of
+// the client's previous connection, if that will is still pending.
 func (c *connection) resolvePreviousWill() {
 	key := clientKey{c.broker, c.clientID}
 	wills.Lock()
@@ -120,7 +122,7 @@ func (c *connection) resolvePreviousWill() {
 	}
 }
 
-// bequeath has the will of a client that has gone published, or wait for its time.
+// scheduleWill publishes the will of a closed connection, or starts the will's delay.
 func (c *connection) scheduleWill() {
 	w := c.will
 	if w == nil {
@@ -138,7 +140,7 @@ func (c *connection) scheduleWill() {
 	if delayed {
 		wills.delayed++
 		wills.bytes += w.message.Size()
-		w.timer = time.AfterFunc(min(w.delay, time.Duration(c.expiry)*time.Second), func() { // a DISCONNECT may have changed the latter
+		w.timer = time.AfterFunc(min(w.delay, time.Duration(c.expiry)*time.Second), func() { // a DISCONNECT may have changed the session expiry
 			c.publishWill(context.WithoutCancel(c.ctx), w)
 			c.unregisterWill()
 		})
@@ -159,8 +161,8 @@ func (c *connection) unregisterWill() {
 	}
 }
 
-// publishWill publishes a will, unless that was done. When the server ends nothing is published: the client is about to connect
-// to the next master.
+// publishWill publishes a will unless it is already published or discarded. It publishes nothing
+// when the server shuts down, because the client will connect to the next master.
 func (c *connection) publishWill(ctx context.Context, w *will) {
 	m := w.take()
 	if m == nil {
@@ -171,12 +173,12 @@ func (c *connection) publishWill(ctx context.Context, w *will) {
 		return
 	}
 	now := c.opt.Now().UnixMilli()
-	if m.Expiration != 0 { // it lives from now on [MQTT-3.1.3.2.4]
+	if m.Expiration != 0 { // the expiry interval starts now [MQTT-3.1.3.2.4]
 		m.Expiration += now - m.Timestamp
 	}
 	m.Timestamp = now
 	if err := w.from.SendDeferred(ctx, m); err != nil && !isFailover(err) {
 		w.from.CountRefused(m)
-		c.opt.Logger.Warn("An MQTT will was not published", "client", c.clientID, "topic", m.Destination.Name, "error", err)
+		c.opt.Logger.Warn("Cannot publish an MQTT will", "client", c.clientID, "topic", m.Destination.Name, "error", err)
 	}
 }

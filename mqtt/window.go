@@ -11,34 +11,35 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A parcel is a message on its way to the client.
+// An outbound is a message that is being delivered to the client.
 type outbound struct {
 	sub             *subscription
-	delivery        *broker.Delivery // nil for a retained one
-	message         *message.Message // nil once it is written
+	delivery        *broker.Delivery // nil for a retained message
+	message         *message.Message // nil once the message is written
 	retained        bool
 	qos             byte
 	id              uint16
-	pos             position   // in a stored subscription that has a range of identifiers
-	preferredID     uint16     // identifier for QoS 1, see preferredID; 0: none
-	local           bool       // the client has published it, and the subscription has No Local
+	pos             position   // set if the subscription is stored and owns a range of identifiers
+	preferredID     uint16     // preferred identifier for QoS 1, or 0; see preferredID
+	local           bool       // the client published the message, and the subscription has No Local
 	pinning         chan error // receives the outcome of broker.Delivery.Pin; nil: the message is not being pinned
-	logged          bool       // the log has its release, so a PUBREL may be sent
-	pendingRetained bool       // see owed.go
-	released        bool       // the client has it, and is to hear that we know [MQTT-4.3.3-5]
-	maybeQueued     bool       // it was released by an earlier connection, and may not have left its queue
-	completed       bool       // … and the client has heard
+	logged          bool       // the release is committed to the log, so a PUBREL may be sent
+	pendingRetained bool       // see retained_pending.go
+	released        bool       // PUBREC has arrived, so a PUBREL is due [MQTT-4.3.3-5]
+	maybeQueued     bool       // an earlier connection released the message, but it may still be in its queue
+	completed       bool       // PUBCOMP has arrived
 }
 
-// sentNote begins the note of a message that the client has with QoS 2.
+// sentNote is the prefix of the note of an outbound QoS 2 message that the client has received.
 const sentNote = "out "
 
-// note is what is noted of a parcel while the client is not known to have heard that it is released.
+// note returns the session note that is kept from PUBREC until the exchange is complete.
 func (p *outbound) note() string {
 	return fmt.Sprintf(sentNote+"%d %d %d", p.pos.queue, p.pos.seq, p.pos.id)
 }
 
-// releasedBefore returns the parcel that a note stands for, nil if it is another one.
+// parseSentNote returns the released message that a note describes, or nil for any other kind of
+// note.
 func parseSentNote(note string) *outbound {
 	p := &outbound{qos: 2, released: true, logged: true}
 	if _, err := fmt.Sscanf(note, sentNote+"%d %d %d", &p.pos.queue, &p.pos.seq, &p.pos.id); err != nil {
@@ -48,17 +49,18 @@ func parseSentNote(note string) *outbound {
 	return p
 }
 
-// A window has the messages with QoS 1 or 2 that the client has not acknowledged. Its fields are guarded by conversation.mu.
+// A window holds the QoS 1 and 2 messages that the client has not acknowledged. Its fields are
+// guarded by connection.mu.
 type window struct {
-	limit       int                    // of parcels in flight: the client's Receive Maximum
-	lastID      uint16                 // identifier that was given in turn
-	inFlight    map[uint16]*outbound   // by identifier
-	completed   int                    // parcels of flying that only reserve their identifier until the log has forgotten them
-	waiting     []*outbound            // for a place, in order
-	shared      []*outbound            // likewise, of shared subscriptions; they go first
-	stalled     []*subscription        // whose next message waits for its identifier
-	released    map[position]*outbound // the client has these since an earlier connection, though they may not have left their queues
-	maybeQueued int                    // parcels of had with stays
+	limit       int                    // maximum number of messages in flight: the client's Receive Maximum
+	lastID      uint16                 // last sequential identifier assigned
+	inFlight    map[uint16]*outbound   // by packet identifier
+	completed   int                    // entries of inFlight that only reserve their identifier until their note is deleted
+	waiting     []*outbound            // messages that wait for space in the window, in order
+	shared      []*outbound            // like waiting, for shared subscriptions; sent first
+	stalled     []*subscription        // subscriptions whose next message waits for its identifier
+	released    map[position]*outbound // messages that earlier connections released, which may still be in their queues
+	maybeQueued int                    // number of entries of released with maybeQueued set
 
 	// See flow.go.
 	yielded []*subscription
@@ -96,7 +98,7 @@ func (c *connection) admit() {
 	}
 }
 
-// pop removes and returns the first parcel of a list.
+// pop removes and returns the first message of a list.
 func pop(list *[]*outbound) *outbound {
 	p := (*list)[0]
 	(*list)[0] = nil
@@ -124,7 +126,8 @@ func (c *connection) expired(p *outbound) bool {
 	return end != 0 && p.pinning == nil && (p.delivery == nil || !p.delivery.Pinned()) && c.opt.Now().UnixMilli() >= end
 }
 
-// name gives a parcel its identifier. It reports false if another one has that still.
+// assignID assigns a packet identifier to a message. It reports false if the message needs an
+// identifier that is still in use.
 func (w *window) assignID(p *outbound) bool {
 	switch {
 	case p.qos == 2 && p.pos != (position{}):
@@ -167,7 +170,7 @@ func (c *connection) Deliver(d *broker.Delivery) {
 	}
 	switch {
 	case c.Broken || s.closed.Load() || s.replaced:
-		d.Written() // it never will be
+		d.Written() // the message is never written; this frees its budget
 	case s.starting:
 		p.suspend()
 		s.deferred = append(s.deferred, p)
@@ -176,12 +179,12 @@ func (c *connection) Deliver(d *broker.Delivery) {
 	}
 }
 
-// hand has the writer send a parcel when there is room for it. mu is held.
+// dispatch passes a message to the writer, or queues it until the window has space. mu is held.
 func (c *connection) dispatch(p *outbound) {
 	w, s := &c.mu.window, p.sub
 	if old := w.released[p.pos]; old != nil {
 		c.Work.Go(func() {
-			if c.skip(p, broker.Outcome{}); !c.Turns.Closed() { // else it may be back in its queue
+			if c.skip(p, broker.Outcome{}); !c.Turns.Closed() { // after the connection has closed, the message may be back in its queue
 				c.markDequeued(old)
 			}
 		})
@@ -207,8 +210,8 @@ func (c *connection) dispatch(p *outbound) {
 	}
 }
 
-// qualityFor returns the QoS that a message was published with. Those of other protocols come at least once, and
-// persistent ones exactly once, if the client wants that.
+// publishedQoS returns the QoS with which a message was published. A message from another protocol
+// has QoS 2 if it is persistent, and QoS 1 otherwise.
 func publishedQoS(m *message.Message) byte {
 	if v, ok := m.Property(qosProperty); ok {
 		if n, ok := v.(int32); ok && n >= 0 && n <= 2 {
@@ -221,24 +224,24 @@ func publishedQoS(m *message.Message) byte {
 	return 1
 }
 
-// acknowledged handles a PUBACK, PUBREC or PUBCOMP.
+// handleAck handles a PUBACK, PUBREC or PUBCOMP.
 func (c *connection) handleAck(a *wire.Ack) {
 	c.mu.Lock()
 	p := c.mu.window.inFlight[a.ID]
 	switch {
 	case a.Kind == wire.TypePubrec && (p == nil || p.released):
-		if !a.Code.Failed() && (p == nil || p.logged) { // else the first PUBREL is still to come
+		if !a.Code.Failed() && (p == nil || p.logged) { // otherwise the first PUBREL is still pending
 			c.add(item{ack: wire.TypePubrel, id: a.ID})
 		}
 		c.mu.Unlock()
 		return
 	case p == nil || p.completed || (a.Kind == wire.TypePuback) != (p.qos == 1) || a.Kind == wire.TypePubcomp && !p.logged:
-		c.mu.Unlock() // of an earlier connection
+		c.mu.Unlock() // the acknowledgement belongs to an earlier connection
 		return
-	case a.Kind == wire.TypePubrec && !a.Code.Failed(): // else that is all [MQTT-4.3.3-4]
+	case a.Kind == wire.TypePubrec && !a.Code.Failed(): // a failure code ends the exchange [MQTT-4.3.3-4]
 		p.released = true
 		if c.persistent && p.pos == (position{}) {
-			p.pos.id = p.id // the client waits for this PUBREL, whoever sends it, and takes no other message with its identifier before
+			p.pos.id = p.id // store the identifier: the client blocks it until some master sends the PUBREL
 		}
 		c.mu.Unlock()
 		c.sendRelease(p)
@@ -268,7 +271,7 @@ func (c *connection) handleAck(a *wire.Ack) {
 	}
 }
 
-// forgetExchange deletes the note of a completed exchange, and then frees its identifier. While the
+// finishExchange deletes the note of a completed exchange, and then frees its identifier. While the
 // note is in the log, the next master would repeat the PUBREL, and the client would apply it to a
 // later message with the same identifier.
 func (c *connection) finishExchange(p *outbound) {
@@ -285,8 +288,9 @@ func (c *connection) finishExchange(p *outbound) {
 	})
 }
 
-// passed notes which messages have left their queue: a later message has come, or a message of
-// another queue that uses the range of identifiers now. mu is held.
+// markOvertaken finds the released messages that p proves to have left their queue. Either p is a
+// later message of the same queue, or p belongs to another queue that now uses the range of
+// identifiers. mu is held.
 func (c *connection) markOvertaken(p *outbound) {
 	if c.mu.window.maybeQueued == 0 || p.pos.queue == 0 {
 		return
@@ -298,7 +302,8 @@ func (c *connection) markOvertaken(p *outbound) {
 	}
 }
 
-// clearDeparted finds the released messages of earlier connections that have left a subscription.
+// markRemoved finds the messages that earlier connections released and that are no longer in the
+// subscription's queue.
 func (c *connection) markRemoved(s *subscription) error {
 	var released []*outbound
 	c.mu.Lock()
@@ -320,8 +325,9 @@ func (c *connection) markRemoved(s *subscription) error {
 	return err
 }
 
-// cleared forgets that the client has a message which has left its queue, if it knows that this was released. As long as it may be there, the next
-// connection has to know.
+// markDequeued records that a released message has left its queue, and deletes its note if PUBCOMP
+// has arrived. The note must stay while the message may be queued, or the next connection would
+// send the message again.
 func (c *connection) markDequeued(p *outbound) {
 	c.mu.Lock()
 	forget := p.maybeQueued && p.completed
@@ -368,8 +374,8 @@ func (c *connection) repeatReleases(notes []string) {
 	}
 }
 
-// releaseTo tells the client that its message will not come again, when that is sure. The next master may have to
-// repeat it.
+// sendRelease sends PUBREL once the log guarantees that the message will not be redelivered. It
+// stores a note, because the next master may have to repeat the PUBREL.
 func (c *connection) sendRelease(p *outbound) {
 	release := func(err error) {
 		if err == nil {
@@ -385,7 +391,7 @@ func (c *connection) sendRelease(p *outbound) {
 	}
 	noted := release
 	if p.delivery != nil {
-		noted = nil // it has to leave its queue, too
+		noted = nil // PUBREL must also wait until the message has left its queue
 	}
 	if err := c.bc.Note(c.clientID, p.note(), noted); err != nil {
 		c.endOnFailover(err)
@@ -394,7 +400,7 @@ func (c *connection) sendRelease(p *outbound) {
 	}
 }
 
-// settle tells the broker that the client has the message.
+// settle acknowledges the message to the broker.
 func (p *outbound) settle(done func(error)) { p.settleAs(broker.Outcome{}, done) }
 
 // settleAs reports the outcome of a message to the broker.
@@ -410,7 +416,7 @@ func (p *outbound) settleAs(outcome broker.Outcome, done func(error)) {
 	p.delivery.Sub.Settle(p.delivery.ID, p.delivery.ID, outcome, nil, done)
 }
 
-// drop takes a message out of the window that is not written.
+// drop removes a message that will not be written from the window.
 func (c *connection) drop(p *outbound) {
 	c.mu.Lock()
 	if c.mu.window.inFlight[p.id] == p {
@@ -428,13 +434,14 @@ func (c *connection) drop(p *outbound) {
 	}
 }
 
-// skip passes over a message that the client does not get.
+// skip drops a message and reports the outcome to the broker.
 func (c *connection) skip(p *outbound, outcome broker.Outcome) {
 	c.drop(p)
 	p.settleAs(outcome, nil)
 }
 
-// introduced makes room for more retained messages. mu is held.
+// releaseRetainedBytes frees the share of maxRetainedBytes that a retained message used. mu is
+// held.
 func (c *connection) releaseRetainedBytes(p *outbound) {
 	c.mu.retainedBytes -= p.message.Size()
 	c.Room.Broadcast()

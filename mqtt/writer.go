@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	bigPayload = 32 << 10  // written without copying it
+	bigPayload = 32 << 10  // payloads of this size or more are written without copying
 	maxPacket  = 1<<28 + 4 // the longest packet that MQTT can encode
-	maxAnswers = 8192      // written slower than the client sends, before no more is read
+	maxAnswers = 8192      // reading pauses while this many responses are unwritten
 )
 
-// An item is one packet in the queue of the writer: a message, an acknowledgement, or any other.
+// An item is one packet in the writer's queue: a message, an acknowledgement, or any other packet.
 type item struct {
 	outbound *outbound
 	ack      wire.Type
-	id       uint16 // of ack
+	id       uint16 // packet identifier of ack
 	code     wire.Code
-	packet   wire.Packet // nil for the last one: there is nothing to say
-	answer   bool        // it may only leave under the lease
+	packet   wire.Packet // nil in a last item that closes the connection without a packet
+	answer   bool        // may be written only while this node holds the lease
 }
 
-// A writer encodes what the client is told.
+// A writer encodes the packets for the client.
 type writer struct {
 	c    *connection
-	sent []*outbound // in the buffer
+	sent []*outbound // messages in the buffer
 }
 
 // push queues an item.
@@ -41,7 +41,8 @@ func (c *connection) push(it item) {
 	c.add(it)
 }
 
-// add is push for a caller that holds conversation.mu. Messages are bounded by the broker, all else by maxAnswers.
+// add is like push, but the caller holds connection.mu. The broker limits the queued messages, and
+// maxAnswers limits all other packets.
 func (c *connection) add(it item) {
 	if it.outbound == nil {
 		c.Owed++
@@ -121,7 +122,7 @@ func (w *writer) awaitPin(p *outbound) (pinned bool, err error) {
 	}
 }
 
-// deliver writes a message, a large one from where it lies.
+// deliver writes a message. A large payload bypasses the buffer.
 func (w *writer) deliver(p *outbound) error {
 	c := w.c
 	if p.sub.closed.Load() {
@@ -156,8 +157,8 @@ func (w *writer) deliver(p *outbound) error {
 	return nil
 }
 
-// tooLarge passes over a message that exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]. A
-// message of a shared subscription stays pending for the other members.
+// tooLarge skips a message that exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]. A message
+// of a shared subscription stays pending for the other members.
 func (c *connection) tooLarge(p *outbound) {
 	const cause = "the message is larger than the Maximum Packet Size of its MQTT client"
 	if p.sub.group == "" {
@@ -170,7 +171,7 @@ func (c *connection) tooLarge(p *outbound) {
 	p.delivery.Sub.Decline(p.delivery, cause)
 }
 
-// outgoing turns a message into a PUBLISH.
+// outgoing converts a message to a PUBLISH packet.
 func (c *connection) outgoing(p *outbound) wire.Publish {
 	from := p.message.Destination
 	if d := p.delivery; d != nil {
@@ -189,7 +190,8 @@ func (c *connection) outgoing(p *outbound) wire.Publish {
 	return pub
 }
 
-// asPublished reports whether a message is marked as retained because it was published so [MQTT-3.3.1-13].
+// asPublished reports whether the Retain As Published option sets the RETAIN flag of a message
+// [MQTT-3.3.1-13].
 func (c *connection) asPublished(p *outbound) bool {
 	if c.version < wire.V5 || !strings.Contains(p.message.ID, retainedIDMarker) {
 		return false
@@ -199,7 +201,7 @@ func (c *connection) asPublished(p *outbound) bool {
 	return p.sub.asPublished
 }
 
-// Sent lets go of what was written. What went with QoS 0 was all that there is to it.
+// Sent releases the written messages, and acknowledges those with QoS 0 to the broker.
 func (w *writer) Sent() {
 	for i, p := range w.sent {
 		d := p.delivery
@@ -219,7 +221,7 @@ func (w *writer) Sent() {
 		}
 		first := d.ID
 		if cumulative {
-			first = 0 // and all before it
+			first = 0 // acknowledge all earlier messages too
 		}
 		p.sub.calls.Lock()
 		d.Sub.Settle(first, d.ID, broker.Outcome{}, nil, nil)
@@ -229,7 +231,7 @@ func (w *writer) Sent() {
 	w.sent = w.sent[:0]
 }
 
-// HangUp ends the client's connection at the broker.
+// HangUp closes the broker connection.
 func (w *writer) HangUp() {
 	w.c.mu.Lock()
 	bc := w.c.bc

@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestClientThatDoesNotRead: a client that asks and does not read what it is answered is not read any more.
+// TestClientThatDoesNotRead checks that the server stops reading from a client that sends requests
+// but reads no responses.
 func TestClientThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own, other := net.Pipe()
 		defer other.Close()
 		c := newConnection(t.Context(), own, nil, Options{}.withDefaults())
-		c.bc = new(broker.Conn) // it has logged in
+		c.bc = new(broker.Conn) // pretend that the client has logged in
 		var requests atomic.Int64
 		c.Work.Go(func() {
 			for c.route(&wire.Ping{Kind: wire.TypePingreq}) {
@@ -27,7 +28,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		})
 		synctest.Wait()
 		if n := requests.Load(); n > 2*maxAnswers {
-			t.Errorf("%d answers wait for a client that reads none", n)
+			t.Errorf("%d responses are queued for a client that does not read", n)
 		}
 		c.bc = nil
 		c.end(nil)

@@ -13,16 +13,15 @@ import (
 
 const frameV12 = frame.V12
 
-// An unacked delivery waits for the client's ACK or NACK.
+// An unacked is a delivery that waits for the client's ACK or NACK.
 type unacked struct {
 	d         *broker.Delivery
-	messageID string       // before 1.2, where the client names it
-	tx        *transaction // that has acknowledged it and has not ended
+	messageID string       // set before STOMP 1.2, where an ACK names the message ID
+	tx        *transaction // the open transaction that has acknowledged the delivery, if any
 }
 
-// An ack identifier of 1.2 is "<connection>:<subscription>:<delivery>". One
-// that a client kept from a connection before matches nothing here, so that it
-// can never acknowledge another message.
+// appendAckID appends the ack header of STOMP 1.2, "<connection>:<subscription>:<delivery>". An ID
+// from an earlier connection matches nothing, so it can never acknowledge the wrong message.
 func (s *session) appendAckID(b []byte, sub *subscription, d *broker.Delivery) []byte {
 	b = append(b, "ack:"...)
 	id := make([]byte, 0, 96)
@@ -32,9 +31,8 @@ func (s *session) appendAckID(b []byte, sub *subscription, d *broker.Delivery) [
 	return append(s.version.AppendValue(b, string(id)), '\n')
 }
 
-// acknowledge handles ACK and NACK. A NACK is for one message, which goes to
-// the dead letters at once, as ActiveMQ takes it, or with the COMMIT of its transaction,
-// where ActiveMQ refuses it.
+// acknowledge handles ACK and NACK. A NACK applies to one message and dead-letters it immediately,
+// as in ActiveMQ. In a transaction a NACK takes effect at COMMIT, whereas ActiveMQ refuses it.
 func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	t, err := s.transaction(f)
 	if err != nil {
@@ -60,8 +58,8 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	return nil
 }
 
-// find looks up what a frame acknowledges: by the ack identifier in 1.2, by
-// the message's before [STOMP 1.2 ACK], [STOMP 1.1 ACK]. mu is held.
+// find returns the delivery that a frame acknowledges. STOMP 1.2 uses the ack ID, and earlier
+// versions use the message ID [STOMP 1.2 ACK], [STOMP 1.1 ACK]. mu is held.
 func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) {
 	if s.version >= frame.V12 {
 		id, err := requiredHeader(f, "id")
@@ -86,9 +84,9 @@ func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) 
 	return nil, nil, unexpectedAck(f, id, err, onlyAuto(all))
 }
 
-// unexpected returns the error for an acknowledgement of what the client does not hold.
-// done says that it was acknowledged before, so that nobody else can get it. missing is the
-// error if the frame names nothing.
+// unexpectedAck returns the error for an ACK or NACK that matches no delivery. done means that the
+// message is already acknowledged, so no other consumer can receive it. missing is the error to
+// return if the frame has no ID header.
 func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	switch {
 	case done:
@@ -99,13 +97,13 @@ func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	return protocolErrorf(unknownMessage, "Unexpected %s received for message-id [%.200s]: there is no such message on this connection, or it was acknowledged.", f.Command, id)
 }
 
-// onlyAuto reports whether there are subscriptions, and none of them waits for ACK frames.
+// onlyAuto reports whether subs is not empty and all its subscriptions use the auto mode.
 func onlyAuto(subs []*subscription) bool {
 	return len(subs) > 0 && !slices.ContainsFunc(subs, func(sub *subscription) bool { return sub.mode != ackAuto })
 }
 
-// byAckID looks up an identifier of 1.2. The subscription alone is returned for what was
-// acknowledged before. mu is held.
+// byAckID looks up a STOMP 1.2 ack ID. If the delivery is already acknowledged, it returns only the
+// subscription. mu is held.
 func (s *session) byAckID(id string) (*subscription, *broker.Delivery) {
 	rest, ok := strings.CutPrefix(id, s.id)
 	if !ok || rest == "" || rest[0] != ':' {
@@ -127,7 +125,7 @@ func (s *session) byAckID(id string) (*subscription, *broker.Delivery) {
 	return sub, nil
 }
 
-// at returns where a delivery stands in what is to be acknowledged.
+// indexOf returns the index of a delivery in sub.unacked.
 func (sub *subscription) indexOf(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(sub.unacked, id, func(u unacked, id uint64) int { return cmp.Compare(u.d.ID, id) })
 }
@@ -151,9 +149,8 @@ func (sub *subscription) byMessageID(id string) *broker.Delivery {
 	return nil
 }
 
-// settle takes d, and with cumulative what was delivered before it, from what
-// is to be acknowledged. A transaction, if it is not nil, takes them when it is
-// committed. session.mu is held.
+// settle removes d from the unacknowledged deliveries. If cumulative is set, it also removes all
+// earlier deliveries. If t is not nil, the removal is deferred until t commits. session.mu is held.
 func (sub *subscription) settle(d *broker.Delivery, cumulative bool, t *transaction) {
 	i, ok := sub.indexOf(d.ID)
 	switch {
@@ -161,7 +158,7 @@ func (sub *subscription) settle(d *broker.Delivery, cumulative bool, t *transact
 	case t != nil:
 		sub.stage(i, cumulative, t)
 	case cumulative:
-		// What a transaction has stays until it ends.
+		// Deliveries that a transaction has acknowledged stay until the transaction ends.
 		kept := slices.DeleteFunc(sub.unacked[:i+1], func(u unacked) bool { return u.tx == nil })
 		sub.drop(len(kept), i+1)
 	default:
@@ -169,7 +166,7 @@ func (sub *subscription) settle(d *broker.Delivery, cumulative bool, t *transact
 	}
 }
 
-// drop takes unacked[from:to] out of the list.
+// drop removes unacked[from:to].
 func (sub *subscription) drop(from, to int) {
 	sub.staged = min(sub.staged, from)
 	if from > 0 {
@@ -182,8 +179,8 @@ func (sub *subscription) drop(from, to int) {
 	}
 }
 
-// stage notes what a transaction acknowledges. What is before something that it has
-// acknowledged cumulatively it has as well.
+// stage marks delivery i as acknowledged by t. If cumulative is set, it also marks the earlier
+// deliveries, back to the previous delivery that t has marked.
 func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
 	if t.subs == nil {
 		t.subs = make(map[*subscription]struct{})
@@ -199,7 +196,8 @@ func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
 	}
 }
 
-// release lets go of what a transaction has acknowledged. session.mu is held.
+// release removes the deliveries that t has acknowledged if t committed, and unmarks them
+// otherwise. session.mu is held.
 func (sub *subscription) release(t *transaction, committed bool) {
 	sub.staged = 0
 	if committed {
@@ -216,5 +214,5 @@ func (sub *subscription) release(t *transaction, committed bool) {
 	}
 }
 
-// needsLength reports whether a body can only be read with its length.
+// needsLength reports whether a body contains NUL and therefore needs a content-length header.
 func needsLength(b []byte) bool { return bytes.IndexByte(b, 0) >= 0 }

@@ -9,23 +9,23 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// An object is one of JSON.
+// An object is a JSON object.
 type object = map[string]any
 
-// advisoryClasses are ActiveMQ's names of the kinds of a destination.
+// advisoryClasses are ActiveMQ's class names for the destination kinds.
 var advisoryClasses = [...]string{
 	message.Queue: "ActiveMQQueue", message.Topic: "ActiveMQTopic",
 	message.TempQueue: "ActiveMQTempQueue", message.TempTopic: "ActiveMQTempTopic",
 }
 
-// isAdvisory reports whether a message is an advisory that tells what it has to tell in its
-// properties. ActiveMQ gives STOMP clients a body of JSON, which monitoring tools read.
+// isAdvisory reports whether m is an advisory message with all its data in properties. ActiveMQ
+// sends such a message to STOMP clients with a JSON body, which monitoring tools read.
 func isAdvisory(m *message.Message) bool {
 	return m.Type == "Advisory" && len(m.Body) == 0 && strings.HasPrefix(m.Destination.Name, "ActiveMQ.Advisory.")
 }
 
-// advisoryBody returns the body of an advisory: the command of ActiveMQ that it is about, with
-// the fields that are known here. It is nil for what happens to messages.
+// advisoryBody returns the JSON body of an advisory: the ActiveMQ command for the event, with the
+// fields that this broker has. It returns nil for advisories about messages.
 func advisoryBody(m *message.Message) []byte {
 	adv := advisory{m}
 	var o object
@@ -60,12 +60,12 @@ func advisoryBody(m *message.Message) []byte {
 	}
 	b, err := json.Marshal(o)
 	if err != nil {
-		return nil // there is nothing in it that could not be written
+		return nil // unreachable: all values can be marshalled
 	}
 	return b
 }
 
-// advised is what an advisory is about.
+// An advisory reads the event data of an advisory message.
 type advisory struct{ m *message.Message }
 
 func (a advisory) text(name string) string {
@@ -82,7 +82,7 @@ func (a advisory) destination() object {
 	return object{"@class": advisoryClasses[d.Kind], "string": d.Name}
 }
 
-// id returns the identifier of a consumer or producer, whose last part is its number.
+// id returns the JSON form of a consumer or producer ID. The last part of the ID is its number.
 func (a advisory) id(property, class string) object {
 	id := a.text(property)
 	n, _ := strconv.Atoi(id[strings.LastIndexByte(id, ':')+1:])
@@ -93,8 +93,8 @@ func (a advisory) id(property, class string) object {
 	return o
 }
 
-// consumer tells of a subscription, also what its properties do not say while the event is
-// still at hand.
+// consumer returns the JSON form of a subscription. If the event is still attached to the message,
+// the result includes fields that the properties lack.
 func (a advisory) consumer() object {
 	o := object{"consumerId": a.id("consumerId", ""), "destination": a.destination()}
 	for _, name := range []string{"selector", "subscriptionName"} {

@@ -10,13 +10,13 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// minBeat is the shortest interval at which a client gets heart-beats.
+// minHeartBeat is the shortest interval at which the server sends heart-beats.
 const minHeartBeat = 100 * time.Millisecond
 
-// connect negotiates the version, lets the client in and answers CONNECTED.
+// connect negotiates the version, authenticates the client, and sends CONNECTED.
 func (s *session) connect(f *frame.Frame) error {
 	if s.connected {
-		return protocolErrorf(connectedTwice, "A connection logs in once; it did, as %q.", s.user)
+		return protocolErrorf(connectedTwice, "This connection is already logged in as %q.", s.user)
 	}
 	version, err := negotiate(f)
 	if err != nil {
@@ -31,8 +31,8 @@ func (s *session) connect(f *frame.Frame) error {
 		s.opt.Logger.Warn("STOMP login refused", "remote", s.remote, "user", login, "error", err)
 		return protocolErrorf(badLogin, "User name [%s] or password is invalid.", login)
 	}
-	// Without a client-id there can be no durable subscription, and the broker
-	// is not told one.
+	// Without a client-id header the broker gets no client ID, and the connection cannot have
+	// durable subscriptions.
 	s.clientID = f.Value("client-id")
 	info := broker.ConnInfo{ID: s.id, Protocol: "stomp+" + version.String(), ClientID: s.clientID, User: s.user, Password: f.Value("passcode"), TLS: sslcontext.StateOf(s.conn),
 		Remote: s.remote, Steal: s.opt.Steal, Gone: s.Over, MaxConsumers: s.opt.MaxConsumers}
@@ -63,8 +63,8 @@ func (s *session) login(login, passcode string) (user string, err error) {
 	return s.opt.Login(login, passcode, s.remote)
 }
 
-// negotiate picks the highest version that both sides speak [STOMP 1.2
-// Protocol Negotiation]. Who says nothing speaks 1.0.
+// negotiate returns the highest version that both sides support [STOMP 1.2 Protocol Negotiation]. A
+// client without an accept-version header uses 1.0.
 func negotiate(f *frame.Frame) (frame.Version, error) {
 	accept, ok := f.Get("accept-version")
 	if !ok {
@@ -84,8 +84,8 @@ func negotiate(f *frame.Frame) (frame.Version, error) {
 	return best, nil
 }
 
-// beats are the two numbers of a heart-beat header: how often its sender can
-// send, and wants to receive. Zero is never.
+// heartBeatIntervals are the two values of a heart-beat header: how often the header's sender can
+// send heart-beats, and how often it expects them. Zero means never.
 type heartBeatIntervals struct{ send, receive time.Duration }
 
 func (s *session) parseHeartBeat(f *frame.Frame) (heartBeatIntervals, error) {
@@ -99,14 +99,13 @@ func (s *session) parseHeartBeat(f *frame.Frame) (heartBeatIntervals, error) {
 	const longest = 1 << 31 // about 25 days
 	send, receive = max(0, min(send, longest)), max(0, min(receive, longest))
 	if !ok || err1 != nil || err2 != nil {
-		return heartBeatIntervals{}, protocolErrorf(badHeader, "The header heart-beat must be two numbers of milliseconds like \"5000,5000\", it was %.40q.", v)
+		return heartBeatIntervals{}, protocolErrorf(badHeader, "The header heart-beat must be two numbers of milliseconds such as \"5000,5000\", but was %.40q.", v)
 	}
 	return heartBeatIntervals{time.Duration(send) * time.Millisecond, time.Duration(receive) * time.Millisecond}, nil
 }
 
-// answer writes CONNECTED and starts the heart-beats: we take what the client
-// offers and give what it wants, but for absurdly short intervals
-// [STOMP 1.2 Heart-beating].
+// sendConnected sends CONNECTED and starts the heart-beats. It accepts the client's intervals, but
+// enforces minHeartBeat [STOMP 1.2 Heart-beating].
 func (s *session) sendConnected(f *frame.Frame, requested heartBeatIntervals) {
 	agreed := heartBeatIntervals{send: requested.receive, receive: requested.send}
 	if agreed.send > 0 {
@@ -139,7 +138,7 @@ func (s *session) sendConnected(f *frame.Frame, requested heartBeatIntervals) {
 		s.Silence = time.Duration(float64(max(agreed.receive, minHeartBeat)) * s.opt.Grace)
 	}
 	if agreed.send > 0 {
-		s.Beat(agreed.send*3/4, []byte{'\n'}) // on the wire in time
+		s.Beat(agreed.send*3/4, []byte{'\n'}) // send early, so that the heart-beat arrives in time
 	}
 }
 

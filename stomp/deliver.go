@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// Deliver queues a message for the writer, and notes what the client will have to
-// acknowledge. It does not block.
+// Deliver queues a message for the writer, and records the delivery if the client must acknowledge
+// it. It does not block.
 func (s *session) Deliver(d *broker.Delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -18,7 +18,7 @@ func (s *session) Deliver(d *broker.Delivery) {
 	}
 	sub := d.Sub.Value().(*subscription)
 	if sub.closed.Load() {
-		d.Written() // it never will be
+		d.Written() // the message is never written; this frees its budget
 		return
 	}
 	if sub.mode != ackAuto && !d.End {
@@ -31,9 +31,8 @@ func (s *session) Deliver(d *broker.Delivery) {
 	s.Add(item{delivery: d, sub: sub})
 }
 
-// deliveredBody is what stands in the body of a MESSAGE: text as UTF-8 and
-// bytes as they are. What another protocol laid out in its own way and nobody
-// can turn into text is left out, as ActiveMQ does.
+// deliveredBody returns the body of a MESSAGE frame: text as UTF-8, and bytes unchanged. A body in
+// another protocol's encoding that cannot be converted is omitted, as in ActiveMQ.
 func deliveredBody(d *broker.Delivery) []byte {
 	switch {
 	case d.End || d.Message.Encoding != message.Canonical:
@@ -82,7 +81,7 @@ func (s *session) appendMessage(b []byte, sub *subscription, d *broker.Delivery)
 	return s.appendOptional(b, d)
 }
 
-// appendOptional appends what a message need not have.
+// appendOptional appends the optional headers and the properties of a message.
 func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 	v, m := s.version, d.Message
 	for _, h := range [...]struct{ name, value string }{
@@ -115,15 +114,15 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 	return b
 }
 
-// appendEnd appends what tells a browser that it has seen everything.
+// appendBrowserEnd appends the headers of the frame that marks the end of a queue browse.
 func (s *session) appendBrowserEnd(b []byte, sub *subscription) []byte {
 	b = s.appendDestination(b, "destination", sub.destination)
 	b = s.version.AppendHeader(b, "message-id", s.id+":-1:0:"+strconv.FormatUint(sub.number, 10))
 	return append(b, "browser:end\n"...)
 }
 
-// propertyText writes a property as Java's toString does. Maps and lists have
-// no place in a header.
+// propertyText formats a property value like Java's toString. It reports false for values that do
+// not fit a header, such as maps and lists.
 func propertyText(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// The prefixes of destinations. Temporary ones are named by the client and are
-// its own; as others see them they are remote.
+// Destination prefixes. A client names its own temporary destinations with the temp prefixes. Other
+// clients see those destinations with the remote-temp prefixes.
 const (
 	queuePrefix           = "/queue/"
 	topicPrefix           = "/topic/"
@@ -20,17 +20,16 @@ const (
 	remoteTempTopicPrefix = "/remote-temp-topic/"
 )
 
-// destination reads the name of a destination, or of several with commas
-// between ("/queue/A,/topic/B"). A temporary one is created on first use; a name
-// without a prefix is a queue, or of the first one's kind. Options after "?" are
-// cut off and returned.
+// destination parses a destination name, or a comma-separated list of names ("/queue/A,/topic/B").
+// A temporary destination is created on first use. A name without a prefix has the kind of the
+// first name in the list, or is a queue. Options after "?" are returned separately.
 func (s *session) destination(name string) (message.Destination, url.Values, error) {
 	base, query, hasQuery := strings.Cut(name, "?")
 	var options url.Values
 	if hasQuery {
 		var err error
 		if options, err = url.ParseQuery(query); err != nil {
-			return message.Destination{}, nil, protocolErrorf(badHeader, "The options of destination %.200q cannot be read: they are like ?consumer.prefetchSize=10.", name)
+			return message.Destination{}, nil, protocolErrorf(badHeader, "The options of destination %.200q are invalid. Use the form ?consumer.prefetchSize=10.", name)
 		}
 	}
 	if !strings.Contains(base, ",") {
@@ -55,14 +54,14 @@ type prefix struct {
 	kind message.Kind
 }
 
-// prefixes are those that a client may write.
+// prefixes are the destination prefixes that a client may use.
 var prefixes = []prefix{
 	{queuePrefix, message.Queue}, {topicPrefix, message.Topic},
 	{remoteTempQueuePrefix, message.TempQueue}, {remoteTempTopicPrefix, message.TempTopic},
 	{tempQueuePrefix, message.TempQueue}, {tempTopicPrefix, message.TempTopic},
 }
 
-// isDestination reports whether a value names one destination, or several, in STOMP's way.
+// isDestination reports whether every comma-separated part of value has a STOMP destination prefix.
 func isDestination(value string) bool {
 	for part := range strings.SplitSeq(value, ",") {
 		if !slices.ContainsFunc(prefixes, func(p prefix) bool { return strings.HasPrefix(strings.TrimSpace(part), p.text) }) {
@@ -72,10 +71,9 @@ func isDestination(value string) bool {
 	return true
 }
 
-// plainDestination reads the name of one destination; kind is that of a name
-// without a prefix.
+// singleDestination parses one destination name. kind applies if the name has no prefix.
 func (s *session) singleDestination(name string, kind message.Kind) (message.Destination, error) {
-	name = strings.TrimSpace(name) // "destination: /queue/x", which ActiveMQ understands, too
+	name = strings.TrimSpace(name) // accept "destination: /queue/x", as ActiveMQ does
 	for _, p := range prefixes {
 		rest, ok := strings.CutPrefix(name, p.text)
 		if !ok {
@@ -95,12 +93,12 @@ func (s *session) singleDestination(name string, kind message.Kind) (message.Des
 	return message.Destination{Kind: kind, Name: name}, nil
 }
 
-// temporary gives the destination that the client calls by this name.
+// temporary returns the client's temporary destination with this name, and creates it on first use.
 func (s *session) temporary(kind message.Kind, name string) (message.Destination, error) {
 	if d, ok := s.temps[name]; ok {
 		return d, nil
 	}
-	// Others may have chosen the same name for theirs.
+	// Generate a unique name, because other clients may choose the same name.
 	d, err := s.bc.TempDestination(kind, s.id+":"+strconv.Itoa(len(s.temps)+1))
 	if err != nil {
 		return message.Destination{}, err
@@ -118,7 +116,7 @@ func (s *session) temporary(kind message.Kind, name string) (message.Destination
 	return d, nil
 }
 
-// appendDestination appends a header with a destination as this client names it.
+// appendDestination appends a header with this client's name for a destination.
 func (s *session) appendDestination(b []byte, header string, d message.Destination) []byte {
 	b = append(append(b, header...), ':')
 	if !d.Composite() {

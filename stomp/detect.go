@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// Begins reports whether a client that sends these bytes first speaks STOMP. sure is
-// false while they are too few to tell. The first frame is CONNECT or STOMP [STOMP 1.2
-// Connecting], and line ends may stand before it.
+// Begins reports whether first, the first bytes of a connection, start a STOMP session. certain is
+// false if more bytes are needed to decide. The first frame is CONNECT or STOMP [STOMP 1.2
+// Connecting], and line ends may precede it.
 func Begins(first []byte) (match, certain bool) {
 	b := string(bytes.TrimLeft(first, "\r\n"))
 	certain = true

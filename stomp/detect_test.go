@@ -9,7 +9,7 @@ func TestBegins(t *testing.T) {
 		"SEND\n": {false, true}, "connect": {false, true}, "\x00\x00\x00\xf0\x01ActiveMQ": {false, true},
 	} {
 		if match, certain := Begins([]byte(first)); match != want[0] || certain != want[1] {
-			t.Errorf("%q: %v, sure %v", first, match, certain)
+			t.Errorf("%q: match %v, certain %v", first, match, certain)
 		}
 	}
 }

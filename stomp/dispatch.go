@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// handle does what a frame says. f is not used after a call that may block,
-// because somebody else may be reading the next frame into it by then.
+// handle executes a frame. f must not be used after a call that may block, because another
+// goroutine may then be reading the next frame into it.
 func (s *session) handle(f *frame.Frame, expedited bool) {
 	if s.IsEnding() || s.loggedOut.Load() {
 		return
@@ -19,12 +19,13 @@ func (s *session) handle(f *frame.Frame, expedited bool) {
 	}
 }
 
-// failTransaction has a transaction fail that would miss a refused frame, unless that
-// acknowledged what is acknowledged already.
+// failTransaction marks the transaction of a rejected frame as failed. A duplicate acknowledgement
+// does not fail the transaction.
 func (s *session) failTransaction(f *frame.Frame, err error) {
 	switch f.Command {
 	case frame.Send, frame.Ack, frame.Nack:
-		// One that names no transaction may have overtaken frames that are about to change txs.
+		// A frame without a transaction must not read txs: it may have overtaken frames that are
+		// about to change the map.
 		name, inTx := f.Get("transaction")
 		var pe *protocolError
 		if inTx && (!errors.As(err, &pe) || pe.fault != alreadyAcknowledged) {
@@ -33,15 +34,15 @@ func (s *session) failTransaction(f *frame.Frame, err error) {
 	}
 }
 
-// dispatch returns an error for a frame whose reply is not owed yet, and which nothing
-// has blocked: f is still its own.
+// dispatch calls the handler for the frame's command. It returns an error only if the handler has
+// neither registered a reply nor blocked, so f is still valid.
 func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 	switch f.Command {
 	case frame.Connect, frame.Stomp:
 		return s.connect(f)
 	}
 	if !s.connected {
-		return protocolErrorf(notConnected, "The first frame must be CONNECT or STOMP, it was %.20q.", f.Command)
+		return protocolErrorf(notConnected, "The first frame must be CONNECT or STOMP, but was %.20q.", f.Command)
 	}
 	switch f.Command {
 	case frame.Send:
@@ -64,9 +65,9 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 	return protocolErrorf(badCommand, "Unknown STOMP action: %.40s", f.Command)
 }
 
-// disconnect ends the subscriptions, so that nobody is served any more who has
-// said goodbye, and owes the last receipt. It follows everything before: a
-// rollback of nothing completes in the order of the connection's requests.
+// disconnect handles DISCONNECT. It ends the subscriptions, so that the client gets no more
+// messages, and queues the final receipt. The receipt must follow all earlier requests, so
+// disconnect rolls back an empty transaction, which completes in request order.
 func (s *session) disconnect(f *frame.Frame) error {
 	s.loggedOut.Store(true)
 	for _, sub := range s.subscriptions() {
@@ -83,8 +84,8 @@ func (s *session) disconnect(f *frame.Frame) error {
 	return nil
 }
 
-// need returns a header that must be there, without the spaces around it: clients write
-// "transaction: t" in every version.
+// requiredHeader returns the value of a mandatory header without surrounding spaces. Clients of
+// every version send headers such as "transaction: t".
 func requiredHeader(f *frame.Frame, name string) (string, error) {
 	v := strings.TrimSpace(f.Value(name))
 	if v == "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A fault is something a client did wrong that the protocol itself forbids.
+// A fault is a kind of protocol violation by a client.
 type fault int
 
 const (
@@ -27,8 +27,8 @@ const (
 	duplicateTransaction
 )
 
-// A protocolError is answered with an ERROR frame. The detail says what was
-// wrong and what is allowed.
+// A protocolError is a protocol violation, which is answered with an ERROR frame. The detail says
+// what is wrong and what is allowed.
 type protocolError struct {
 	fault  fault
 	detail string
@@ -40,9 +40,9 @@ func protocolErrorf(f fault, format string, args ...any) error {
 	return &protocolError{f, fmt.Sprintf(format, args...)}
 }
 
-// messages is the one table of the message header of ERROR frames: what the
-// protocol forbids, then what the broker refuses. An empty entry takes the
-// error's own text, where ActiveMQ's clients know it.
+// errorMessages maps protocol violations and broker error kinds to the message header of an ERROR
+// frame. An empty entry selects the error's own text, which ActiveMQ's clients expect in the
+// header.
 var errorMessages = struct {
 	fault map[fault]string
 	kind  map[broker.Kind]string
@@ -76,14 +76,15 @@ var errorMessages = struct {
 	},
 }
 
-// silent reports whether nothing may be answered: the outcome is unknown, or
-// this node does not serve any more, and the client will ask the next one.
+// isFailover reports whether err means that the outcome of a request is unknown or that this node
+// is no longer the master. Such a request must not be answered. The client retries it on the next
+// master.
 func isFailover(err error) bool {
 	k := broker.KindOf(err)
 	return k == broker.KindUnknown || k == broker.KindNotMaster
 }
 
-// describe gives the message header and the body of an ERROR frame.
+// describe returns the message header and the body of the ERROR frame for err.
 func describe(err error) (message, body string) {
 	body = err.Error()
 	var pe *protocolError
@@ -98,12 +99,13 @@ func describe(err error) (message, body string) {
 	return message, body
 }
 
-// survives reports whether the conversation goes on after an ERROR frame. STOMP has
-// the connection end with it [STOMP 1.2 ERROR], ActiveMQ's connections go on, and its
-// clients count on that: they acknowledge twice, or answer a requester that has left.
-// Where going on could lose something the connection ends all the same: what follows
-// cannot be read, the client was not let in, or a limit refused a message and the next
-// one would overtake it.
+// isRecoverable reports whether the connection stays open after the ERROR frame for err. STOMP
+// requires closing it [STOMP 1.2 ERROR], but ActiveMQ keeps it open, and clients rely on that: they
+// acknowledge twice, or reply to a requester that has disconnected.
+//
+// The connection is still closed if continuing could lose data: the rest of the stream is
+// unreadable, the client is not logged in, or a limit refused a message that the next message would
+// overtake.
 func (s *session) isRecoverable(err error) bool {
 	if !s.connected {
 		return false
@@ -119,8 +121,8 @@ func (s *session) isRecoverable(err error) bool {
 	return false
 }
 
-// refuse answers a frame that was not accepted, in the order of the frames. r is the
-// reply that is owed for it, nil if none is.
+// refuse answers a rejected frame with an ERROR frame, in frame order. r is the frame's pending
+// reply, or nil.
 func (s *session) refuse(r *reply, err error) {
 	switch {
 	case isFailover(err):
@@ -136,8 +138,8 @@ func (s *session) refuse(r *reply, err error) {
 	}
 }
 
-// fail answers with an ERROR frame, after which the connection is closed: whatever a
-// client sent behind the refused frame is not processed.
+// fail sends an ERROR frame and then closes the connection. Frames after the rejected frame are not
+// processed.
 func (s *session) fail(receipt string, err error) {
 	s.PushLast(item{frame: s.errorFrame(receipt, err)})
 }

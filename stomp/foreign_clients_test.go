@@ -14,15 +14,15 @@ import (
 	"github.com/quorate/quorate/internal/testkit/foreign"
 )
 
-// An event is one line of a program in test/clients.
+// An event is one line of output from a program in test/clients.
 type event struct {
 	Event, Key, Reason string
 	Redelivered        bool
 	Keys               []string
 }
 
-// drive runs a program to its end and gives what it said; each is told of
-// every event as it comes.
+// drive runs a program to completion and returns its events. If each is not nil, it is called for
+// every event as the event arrives.
 func drive(t *testing.T, program []string, each func(event), args ...string) []event {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
@@ -72,9 +72,8 @@ func names(prefix string, n int) string {
 	return strings.Join(keys, " ")
 }
 
-// TestForeignClients drives clients that this project did not write: each
-// sends with its connection cut in the middle, receives and acknowledges what
-// the one before sent, and runs a transaction and an aborted one.
+// TestForeignClients runs third-party client libraries. Each client sends messages across a cut
+// connection, receives and acknowledges them, commits one transaction, and aborts another.
 func TestForeignClients(t *testing.T) {
 	for name, program := range foreign.Clients(t) {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +99,7 @@ func TestForeignClients(t *testing.T) {
 			}
 			drive(t, program, nil, "tx", at, "/queue/tx", "3", "k")
 			if got := keysOf(drive(t, program, nil, "receive", at, "/queue/tx", "3", "k"), "received"); got != names("k-c", 3) {
-				t.Errorf("of two transactions came %s", got)
+				t.Errorf("received %s after one committed and one aborted transaction", got)
 			}
 		})
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A soloLog is the log of one node: what is proposed is applied in order by a
-// goroutine of its own, unless a test holds it back or loses it.
+// A soloLog is a single-node log. Its goroutine applies proposals in order, unless the test pauses
+// it or makes the proposals fail.
 type soloLog struct {
 	st *store.Store
 	mu struct {
@@ -89,7 +89,7 @@ func (l *soloLog) apply() {
 	}
 }
 
-// set changes what becomes of proposals.
+// set pauses proposals if held is true, and fails them with an unknown outcome if lost is true.
 func (l *soloLog) set(held, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +105,7 @@ func (l *soloLog) close() {
 	<-l.done
 }
 
-// A house is a broker over a store in memory, and a port to it.
+// A testServer is a broker with an in-memory store and a STOMP listener.
 type testServer struct {
 	t       testing.TB
 	log     *soloLog
@@ -113,7 +113,7 @@ type testServer struct {
 	opt     Options
 	port    net.Listener
 	serving sync.WaitGroup
-	ended   chan error // of each conversation
+	ended   chan error // receives the result of each Serve call
 	mu      sync.Mutex
 	open    []net.Conn
 }
@@ -146,7 +146,8 @@ func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *t
 	return h
 }
 
-// newShut is newHouse without the port, for clients that call serve.
+// newUnlistenedServer is like newTestServer without the listener. Clients connect with the serve
+// method.
 func newUnlistenedServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
 	t.Helper()
 	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
@@ -181,7 +182,7 @@ func newUnlistenedServer(t testing.TB, limits broker.Limits, change func(*Option
 	return h
 }
 
-// cut breaks every connection.
+// cut closes every connection.
 func (h *testServer) cut() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -191,7 +192,7 @@ func (h *testServer) cut() {
 	h.open = nil
 }
 
-// A peer is a raw connection that remembers what identifiers it was told.
+// A peer is a raw client connection that records the identifiers in received messages.
 type peer struct {
 	t testing.TB
 	net.Conn
@@ -220,8 +221,8 @@ func (h *testServer) login(headers ...string) *peer {
 	return c
 }
 
-// say sends bytes; "^@" stands for NUL, "${ack1}", "${id1}" and "${to1}" for the
-// ack, message-id and reply-to of the first MESSAGE.
+// send writes s. "^@" stands for NUL. "${ack1}", "${id1}" and "${to1}" stand for the ack,
+// message-id and reply-to headers of the first MESSAGE.
 func (c *peer) send(s string) {
 	c.t.Helper()
 	s = strings.ReplaceAll(s, "^@", "\x00")
@@ -232,7 +233,7 @@ func (c *peer) send(s string) {
 	}
 	c.SetWriteDeadline(time.Now().Add(2 * time.Minute))
 	if _, err := c.Write([]byte(s)); err != nil {
-		c.t.Fatalf("say %.60q: %v", s, err)
+		c.t.Fatalf("send %.60q: %v", s, err)
 	}
 }
 
@@ -253,7 +254,7 @@ func (c *peer) read() (*frame.Frame, error) {
 			c.r.SetVersion(frame.V12)
 		}
 	case frame.Message:
-		esc := strings.NewReplacer(`\`, `\\`, ":", `\c`) // for the next frame of 1.2
+		esc := strings.NewReplacer(`\`, `\\`, ":", `\c`) // escaped for use in a STOMP 1.2 frame
 		c.acks = append(c.acks, esc.Replace(f.Value("ack")))
 		c.ids = append(c.ids, f.Value("message-id"))
 		c.replyTos = append(c.replyTos, esc.Replace(f.Value("reply-to")))
@@ -279,7 +280,7 @@ var (
 	clock     = regexp.MustCompile(`timestamp="\d+"`)
 )
 
-// print shows a frame on one line, without what differs from run to run.
+// print formats a frame on one line, and masks the values that differ between runs.
 func print(f *frame.Frame) string {
 	var b strings.Builder
 	b.WriteString(f.Command)

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// TestOwnClientLosesAndDuplicatesNothing cuts the connections again and again
-// while our client sends and another receives: every message is confirmed, and
-// is in the queue once, because what was sent twice is recognised [M16].
+// TestOwnClientLosesAndDuplicatesNothing repeatedly cuts the connection while package client sends.
+// Every message must be confirmed and enqueued once, because the broker detects the duplicates
+// [M16].
 func TestOwnClientLosesAndDuplicatesNothing(t *testing.T) {
 	const n = 2000
 	h := newTestServer(t, broker.Limits{}, nil)
@@ -55,7 +55,7 @@ func TestOwnClientLosesAndDuplicatesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := string(d.Body); got != fmt.Sprint(i) {
-			t.Fatalf("message %s at place %d", got, i)
+			t.Fatalf("got message %s at position %d", got, i)
 		}
 		if err := d.AckAsync(nil); err != nil {
 			t.Fatal(err)
@@ -73,7 +73,7 @@ func TestOwnClientLosesAndDuplicatesNothing(t *testing.T) {
 	}
 	d, err := sub.Receive(ctx)
 	if err != nil || string(d.Body) != "last" {
-		t.Fatalf("%v, %v: more than was sent", d, err)
+		t.Fatalf("got %v, %v, want the last message", d, err)
 	}
 	if err := d.Ack(ctx); err != nil {
 		t.Error(err)

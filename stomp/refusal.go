@@ -2,9 +2,8 @@ package stomp
 
 import "github.com/quorate/quorate/stomp/frame"
 
-// Refusal returns the ERROR frame for a client that is not let in, because of
-// the limit that why names. Nothing was agreed on with it yet, so the frame reads
-// the same in every version [STOMP 1.2 ERROR].
+// Refusal returns the ERROR frame that rejects a connection because of the limit described by why.
+// No version has been negotiated yet, so the frame is valid in every version [STOMP 1.2 ERROR].
 func Refusal(why string) []byte {
 	text := "Could not accept connection, " + why + "."
 	f := frame.Frame{Command: frame.Error, Body: []byte(text + "\n"), Headers: []frame.Header{

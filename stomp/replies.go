@@ -5,18 +5,18 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A reply is a receipt that is owed. Replies leave in the order of their
-// frames, each once it is ready and those before it have left.
+// A reply is a pending RECEIPT or ERROR frame. Replies are sent in the order of their frames, each
+// when it and all earlier replies are ready.
 type reply struct {
 	receipt   string
-	requested bool   // for a receipt, whose name may be empty
-	refusal   []byte // the ERROR frame that is written instead
+	requested bool   // the client requested a receipt, whose ID may be empty
+	refusal   []byte // the ERROR frame that replaces the receipt
 	ready     bool
-	unordered bool // not in the order
-	last      bool // the reply to DISCONNECT: nothing follows
+	unordered bool // sent as soon as it is ready, regardless of frame order
+	last      bool // the reply to DISCONNECT, which is the last frame
 }
 
-// id returns the receipt that the client asked for; r may be nil.
+// id returns the receipt ID that the client requested. r may be nil.
 func (r *reply) id() string {
 	if r == nil {
 		return ""
@@ -24,9 +24,9 @@ func (r *reply) id() string {
 	return r.receipt
 }
 
-// expect owes a receipt for f, if the client wants one; else it returns nil.
-// An expedited one leaves as soon as it is ready: a receipt does not say that
-// the frames before were processed [STOMP 1.2 RECEIPT].
+// receiptFor registers a pending receipt for f. It returns nil if the client requested none. An
+// expedited receipt is sent as soon as it is ready, because a receipt does not imply that earlier
+// frames were processed [STOMP 1.2 RECEIPT].
 func (s *session) receiptFor(f *frame.Frame, expedited bool) *reply {
 	receipt, ok := f.Get("receipt")
 	if !ok {
@@ -39,8 +39,7 @@ func (s *session) receiptFor(f *frame.Frame, expedited bool) *reply {
 	return r
 }
 
-// owed returns the reply for a frame that is refused, whether or not the client wants a
-// receipt for it.
+// replyFor registers the reply for a rejected frame, whether or not the client requested a receipt.
 func (s *session) replyFor(f *frame.Frame, expedited bool) *reply {
 	r := s.receiptFor(f, expedited)
 	if r == nil {
@@ -58,7 +57,7 @@ func (s *session) addPending(r *reply) {
 	s.mu.Unlock()
 }
 
-// ready lets a reply leave. A nil one is nothing.
+// ready marks r as ready and sends all replies that are now due. r may be nil.
 func (s *session) ready(r *reply) {
 	if r == nil {
 		return
@@ -101,7 +100,7 @@ func (s *session) sendReply(r *reply) {
 	}
 }
 
-// settle returns what the broker calls with the outcome of a frame.
+// doneFunc returns the callback that the broker calls with the outcome of a frame.
 func (s *session) doneFunc(r *reply) func(error) {
 	if r == nil {
 		return s.done
@@ -115,22 +114,22 @@ func (s *session) doneFunc(r *reply) func(error) {
 	}
 }
 
-// outcome is settle for a frame without a receipt.
+// handleResult is the callback for a frame without a receipt.
 func (s *session) handleResult(err error) {
 	if err != nil {
 		s.refuse(nil, err)
 	}
 }
 
-// acked is outcome for acknowledgements. One of a message that is gone, expired
-// or purged meanwhile, has nothing left to do.
+// handleAckResult is like handleResult for acknowledgements. It ignores a message that no longer
+// exists because it has expired or was purged.
 func (s *session) handleAckResult(err error) {
 	if err != nil && broker.KindOf(err) != broker.KindNotFound {
 		s.refuse(nil, err)
 	}
 }
 
-// settleAck is settle for acknowledgements.
+// ackDoneFunc is like doneFunc for acknowledgements.
 func (s *session) ackDoneFunc(r *reply) func(error) {
 	if r == nil {
 		return s.ackDone

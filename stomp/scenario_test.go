@@ -13,15 +13,14 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// TestScenarios plays the conversations of testdata/scenarios against a broker. The
-// commands are
+// TestScenarios runs the scripts in testdata/scenarios against a broker. The commands are:
 //
-//	say CLIENT            bytes of the client; connects it first if need be
-//	read CLIENT [n=1] [sorted]   frames that it gets
-//	closed CLIENT         the connection is closed by the broker
-//	hang-up CLIENT        the client closes it
-//	log hold|go|lose      what becomes of proposals from here on
-//	login USER=PASSCODE   from here on that is asked for
+//	say CLIENT                  send the input; connect first if necessary
+//	read CLIENT [n=1] [sorted]  print the next frames
+//	closed CLIENT               expect the broker to close the connection
+//	hang-up CLIENT              close the connection from the client side
+//	log hold|go|lose            pause, resume or fail later proposals
+//	login USER=PASSCODE         require these credentials from now on
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		users := map[string]string{}

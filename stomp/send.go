@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// send hands a message to the broker, which may hold the sender back.
+// send passes a message to the broker. Flow control may block the call.
 func (s *session) send(f *frame.Frame) error {
 	t, err := s.transaction(f)
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *session) send(f *frame.Frame) error {
 	r := s.receiptFor(f, false)
 	s.Turns.Blocking(&s.requests, func() { err = s.bc.SendFrom(p, m, t.brokerTx(), s.doneFunc(r)) })
 	if err != nil {
-		if !m.Destination.Kind.IsTemp() { // else nobody waits for the message any more
+		if !m.Destination.Kind.IsTemp() { // a failed send to a temporary destination is harmless, because its consumer has left
 			t.fail(err)
 		}
 		s.refuse(r, err)
@@ -34,8 +34,8 @@ func (s *session) send(f *frame.Frame) error {
 	return nil
 }
 
-// standard reports whether a header of SEND has a meaning of its own or is one
-// that only the broker may set. All others become properties.
+// isStandardHeader reports whether a SEND header has a defined meaning or may be set only by the
+// broker. All other headers become message properties.
 func isStandardHeader(name string) bool {
 	switch name {
 	case "destination", "content-length", "receipt", "transaction", "persistent", "priority", "expires",
@@ -49,7 +49,7 @@ func isStandardHeader(name string) bool {
 	return false
 }
 
-// message turns a SEND frame into a message.
+// message converts a SEND frame to a broker message.
 func (s *session) message(f *frame.Frame) (*message.Message, error) {
 	m := &message.Message{Timestamp: s.opt.Now().UnixMilli(), Priority: 4, Body: f.Body, Format: message.Text}
 	if s.opt.UserIDs {
@@ -88,8 +88,8 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 	return m, nil
 }
 
-// property reports whether a header of SEND becomes a property: those without a meaning,
-// and a reply-to that is no destination. It is the client's own then, and returns as it was.
+// isProperty reports whether a SEND header becomes a message property. Non-standard headers do. So
+// does a reply-to that is not a destination name, which consumers then receive unchanged.
 func isProperty(h frame.Header) bool {
 	return !isStandardHeader(h.Name) || h.Name == "reply-to" && !isDestination(h.Value)
 }
@@ -111,7 +111,7 @@ func addProperties(m *message.Message, f *frame.Frame) {
 	}
 }
 
-// setHeader sets what a standard header says.
+// setHeader applies a standard header to m.
 func (s *session) setHeader(m *message.Message, h frame.Header) (err error) {
 	switch h.Name {
 	case "persistent":
@@ -144,8 +144,8 @@ func (s *session) setHeader(m *message.Message, h frame.Header) (err error) {
 	return err
 }
 
-// setJMSHeaders takes the names that JMS has for some headers. They win over those of
-// STOMP, as with ActiveMQ.
+// setJMSHeaders applies the headers that use JMS names. They override the equivalent STOMP headers,
+// as in ActiveMQ.
 func (s *session) setJMSHeaders(m *message.Message, f *frame.Frame) (err error) {
 	for _, h := range f.Headers {
 		if !strings.HasPrefix(h.Name, "JMS") {
@@ -169,7 +169,7 @@ func (s *session) setJMSHeaders(m *message.Message, f *frame.Frame) (err error) 
 			if isDestination(h.Value) {
 				err = as("reply-to")
 			} else if m.ReplyTo, err = message.ParseDestination(strings.TrimSpace(h.Value)); err != nil {
-				err = protocolErrorf(badHeader, "The header JMSReplyTo: %v.", err)
+				err = protocolErrorf(badHeader, "The header JMSReplyTo is invalid: %v.", err)
 			}
 		}
 		if err != nil {
@@ -179,7 +179,7 @@ func (s *session) setJMSHeaders(m *message.Message, f *frame.Frame) (err error) 
 	return nil
 }
 
-// deliveryMode reads JMSDeliveryMode, by name or number [JMS 1.1 §3.4.2].
+// parseDeliveryMode parses JMSDeliveryMode, given as a name or a number [JMS 1.1 §3.4.2].
 func parseDeliveryMode(h frame.Header) (persistent bool, err error) {
 	switch strings.ToUpper(strings.TrimSpace(h.Value)) {
 	case "PERSISTENT", "2":
@@ -187,11 +187,11 @@ func parseDeliveryMode(h frame.Header) (persistent bool, err error) {
 	case "NON_PERSISTENT", "1":
 		return false, nil
 	}
-	return false, protocolErrorf(badHeader, "The header JMSDeliveryMode must be PERSISTENT (2) or NON_PERSISTENT (1), it was %.40q.", h.Value)
+	return false, protocolErrorf(badHeader, "The header JMSDeliveryMode must be PERSISTENT (2) or NON_PERSISTENT (1), but was %.40q.", h.Value)
 }
 
-// producer reads how a client numbered its message or what id it gave it, if it
-// did [M16].
+// parseProducer parses the optional headers for duplicate detection: a producer name with a
+// sequence number, and a duplicate ID [M16].
 func parseProducer(f *frame.Frame) (broker.Producer, error) {
 	p := broker.Producer{ID: f.Value(frame.HeaderDuplicate)}
 	if len(p.ID) > broker.MaxDuplicateID {
@@ -204,15 +204,15 @@ func parseProducer(f *frame.Frame) (broker.Producer, error) {
 	v := f.Value(frame.HeaderSequence)
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil || n == 0 || name == "" || len(name) > 256 {
-		return broker.Producer{}, protocolErrorf(badHeader, "The headers %s (a name of at most 256 bytes) and %s (a number from 1) go together, they were %.40q and %.40q.",
+		return broker.Producer{}, protocolErrorf(badHeader, "The headers %s (a name of at most 256 bytes) and %s (a positive number) must be set together, but were %.40q and %.40q.",
 			frame.HeaderProducer, frame.HeaderSequence, name, v)
 	}
 	p.Name, p.Sequence = name, n
 	return p, nil
 }
 
-// yes reads whether something is to be, as clients of many languages write it. What
-// says neither is refused: a message that is not persistent by mistake would be lost.
+// parseBool parses a boolean header in the spellings of common client languages. Any other value is
+// an error, because a message that is non-persistent by mistake could be lost.
 func parseBool(h frame.Header) (bool, error) {
 	switch strings.ToLower(strings.TrimSpace(h.Value)) {
 	case "true", "yes", "1":
@@ -220,19 +220,19 @@ func parseBool(h frame.Header) (bool, error) {
 	case "false", "no", "0", "":
 		return false, nil
 	}
-	return false, protocolErrorf(badHeader, "The header %q must be true or false, it was %.40q.", h.Name, h.Value)
+	return false, protocolErrorf(badHeader, "The header %q must be true or false, but was %.40q.", h.Name, h.Value)
 }
 
-// number reads a whole number. What is out of range its caller takes for the nearest.
+// parseInt parses an integer header. The caller clamps the result to its range.
 func parseInt(h frame.Header) (int64, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(h.Value), 10, 64)
 	if err != nil {
-		return 0, protocolErrorf(badHeader, "The header %q must be a whole number, it was %.40q.", h.Name, h.Value)
+		return 0, protocolErrorf(badHeader, "The header %q must be an integer, but was %.40q.", h.Name, h.Value)
 	}
 	return n, nil
 }
 
-// transaction gives the transaction that a frame belongs to, nil if none.
+// transaction returns the transaction that a frame belongs to, or nil if it has none.
 func (s *session) transaction(f *frame.Frame) (*transaction, error) {
 	name, ok := f.Get("transaction")
 	if !ok {

@@ -15,18 +15,18 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-const maxPendingReplies = 8192 // receipts, before no more frames are read
+const maxPendingReplies = 8192 // reading pauses while this many replies are pending
 
-// A session is one connection's conversation. It is the broker's Outlet.
+// A session is the server side of one STOMP connection. It implements broker.Outlet.
 //
-// What only the reading goroutine touches needs no lock: Turns sees to it
-// that one goroutine at a time handles frames, but for ACK and NACK.
+// Fields that only frame handlers use need no lock, because Turns runs one handler at a time. ACK
+// and NACK are the exception: they can run while another handler is blocked.
 type session struct {
 	duplex.Conn[item]
 	opt    Options
 	conn   net.Conn
 	remote string
-	id     string // of the connection; message and ack identifiers begin with it
+	id     string // connection ID, also the prefix of message and ack IDs
 	broker Broker
 	reader *frame.Reader
 
@@ -35,25 +35,25 @@ type session struct {
 	clientID  string
 	user      string
 	bc        *broker.Conn
-	done      func(error) // outcome, made once
-	ackDone   func(error) // acked, made once
+	done      func(error) // handleResult, bound once to avoid allocations
+	ackDone   func(error) // handleAckResult, bound once to avoid allocations
 	connected bool
 
-	sequence uint64                         // of the last message sent
+	sequence uint64                         // sequence number of the last message from the client
 	nextSub  uint64                         // number of the last subscription
-	temps    map[string]message.Destination // by the client's name of a temporary destination
+	temps    map[string]message.Destination // temporary destinations, by the client's name for them
 	txs      map[string]*transaction
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
-	requests duplex.Line // all frames but those that overtake
+	requests duplex.Line // orders all frames except acknowledgements that overtake
 
 	mu struct {
 		sync.Mutex
-		subs      map[string][]*subscription // by the client's id, or destination in 1.0
+		subs      map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
 		numbers   map[uint64]*subscription
-		tempNames map[message.Destination]string // what the client calls its own
-		replies   []*reply                       // in the order of the frames
+		tempNames map[message.Destination]string // the inverse of temps
+		replies   []*reply                       // pending replies, in frame order
 	}
 	out writer
 }
@@ -69,8 +69,8 @@ func newSession(conn net.Conn, b Broker, o Options) *session {
 	return s
 }
 
-// read reads and handles frames until the connection is over, or until
-// another goroutine has taken the reading over.
+// read reads and handles frames until the connection ends or another goroutine takes over as the
+// reader.
 func (s *session) read() {
 	reader := s.Turns.Reader()
 	for {
@@ -90,8 +90,8 @@ func (s *session) read() {
 	}
 }
 
-// route handles a frame, or leaves it behind a SEND or COMMIT that is held back. Acknowledgements
-// may be what makes room for that [S4].
+// route handles a frame, or queues it after a blocked SEND or COMMIT. Acknowledgements overtake,
+// because they may free the space that the blocked frame needs [S4].
 func (s *session) route(f *frame.Frame) {
 	if s.Turns.Closed() {
 		return
@@ -112,8 +112,8 @@ func (s *session) route(f *frame.Frame) {
 	s.handle(f, busy)
 }
 
-// overtakes reports whether a frame may be handled before a blocked SEND. One
-// within a transaction keeps its place between BEGIN and COMMIT.
+// overtakes reports whether a frame may be handled before a blocked SEND. An acknowledgement in a
+// transaction keeps its position between BEGIN and COMMIT.
 func overtakes(f *frame.Frame) bool {
 	if f.Command != frame.Ack && f.Command != frame.Nack {
 		return false
@@ -122,8 +122,8 @@ func overtakes(f *frame.Frame) bool {
 	return !tx
 }
 
-// readFailed ends the conversation: orderly when the client closed it, with an
-// ERROR frame when what it sent was no frame.
+// readFailed ends the session after a read error. A close by the client is a normal end. Invalid
+// input is answered with an ERROR frame.
 func (s *session) readFailed(err error) {
 	halfClosed := err == io.EOF // the client may still read its receipts
 	switch {
@@ -150,22 +150,22 @@ func (s *session) readFailed(err error) {
 	s.End(err)
 }
 
-// gone tells the broker that the client has gone, if it was let in.
+// notifyClosed reports to the broker that a logged-in client has closed the connection.
 func (s *session) notifyClosed() {
 	if s.bc != nil {
 		s.bc.Leave()
 	}
 }
 
-var errHeartBeatTimeout = errors.New("the client was silent for longer than its heart-beat allows")
+var errHeartBeatTimeout = errors.New("heart-beat timeout: the client sent nothing within the negotiated interval")
 
 func isTimeout(err error) bool {
 	var ne net.Error
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// Close ends the connection on the broker's behalf. It does not block. When
-// the outcome of what is in flight is unknown nothing is said.
+// Close ends the connection at the broker's request. It does not block. If the outcome of requests
+// in flight is unknown, the client gets no response.
 func (s *session) Close(err error) {
 	if err == nil || isFailover(err) {
 		s.End(err)

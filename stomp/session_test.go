@@ -17,8 +17,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// [M8] Without the lease nothing is delivered and nothing confirmed, whatever
-// the broker says; heart-beats go on.
+// [M8] Without the lease, the server sends heart-beats but no messages and no receipts.
 func TestNothingLeavesWithoutTheLease(t *testing.T) {
 	var leased atomic.Bool
 	leased.Store(true)
@@ -54,14 +53,14 @@ func TestNothingLeavesWithoutTheLease(t *testing.T) {
 	}
 }
 
-// A client that keeps none of the heart-beats it promised is taken for dead,
-// and any byte is a sign of life [STOMP 1.2 Heart-beating].
+// A client that misses its heart-beats is disconnected. Any byte counts as a heart-beat [STOMP 1.2
+// Heart-beating].
 func TestHeartBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := newUnlistenedServer(t, broker.Limits{}, nil).serve()
 		c.send("CONNECT\naccept-version:1.2\nheart-beat:100,0\n\n^@")
 		c.want(frame.Connected)
-		for range 5 { // each in time, and all together longer than the limit
+		for range 5 { // each heart-beat is in time, but the total exceeds the timeout
 			time.Sleep(80 * time.Millisecond)
 			c.send("\n")
 		}
@@ -70,7 +69,7 @@ func TestHeartBeats(t *testing.T) {
 			t.Fatal("the connection is open")
 		}
 		if d := time.Since(last); d != 200*time.Millisecond || s.Cause() != errHeartBeatTimeout {
-			t.Errorf("ended %v after the last sign of life, with %v", d, s.Cause())
+			t.Errorf("ended %v after the last heart-beat, with %v", d, s.Cause())
 		}
 	})
 }
@@ -85,13 +84,13 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 		c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
 	}
 	c.want(frame.Message)
-	h.log.set(true, false) // what is persistent stays in flight
+	h.log.set(true, false) // persistent messages stay in flight
 	body := strings.Repeat("x", 3000)
 	c.send("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
 		"SEND\ndestination:/queue/b\npersistent:true\nreceipt:2\n\n" + body + "^@" +
 		"BEGIN\ntransaction:t\nreceipt:3\n\n^@ACK\nid:${ack1}\n\n^@")
 	if f := c.want(frame.Message); string(f.Body) != "1" {
-		t.Fatalf("%s", print(f)) // the ACK made room for it
+		t.Fatalf("%s", print(f)) // the ACK freed the prefetch for this message
 	}
 	c.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
 	h.log.set(false, false)
@@ -106,15 +105,16 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 	}
 }
 
-// Refused ACKs overtake a blocked SEND, and so they may be handled while transactions behind it begin and end.
+// Refused ACKs overtake a blocked SEND, so they may run concurrently with the BEGIN and ABORT
+// frames that are queued after the SEND.
 func TestRefusedAcksBesideTransactions(t *testing.T) {
 	const many = 1000
 	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
-	h.log.set(true, false) // what is persistent stays in flight
+	h.log.set(true, false) // persistent messages stay in flight
 	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
 		strings.Repeat("BEGIN\ntransaction:t\n\n^@ABORT\ntransaction:t\n\n^@", many) + "ACK\nid:none\n\n^@")
-	c.want(frame.Error) // all before it has been read
+	c.want(frame.Error) // all earlier frames have been read
 	h.log.set(false, false)
 	c.send(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
 	for range many {
@@ -123,14 +123,15 @@ func TestRefusedAcksBesideTransactions(t *testing.T) {
 	c.want(frame.Receipt)
 }
 
-// [S4] A client that goes while its SEND is blocked gives back at once what it was
-// given. Others may need that to make room. What it had sent enters then.
+// [S4] If a client disconnects while its SEND is blocked, its unacknowledged messages are
+// redelivered immediately, because other consumers may need them to free space. The blocked
+// messages are enqueued afterwards.
 func TestDisconnectDuringBlockedSend(t *testing.T) {
 	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
 	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
 	c.want(frame.Message)
-	h.log.set(true, false) // what is persistent stays in flight
+	h.log.set(true, false) // persistent messages stay in flight
 	body := strings.Repeat("x", 3000)
 	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
 	c.Close()
@@ -148,7 +149,7 @@ func TestDisconnectDuringBlockedSend(t *testing.T) {
 	}
 }
 
-// A client that never reads costs the others nothing, and its end is clean.
+// A client that never reads does not delay other clients, and its connection ends cleanly.
 func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 	h := newTestServer(t, broker.Limits{}, nil)
 	slow, good := h.login(), h.login()
@@ -165,12 +166,12 @@ func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 	}
 	slow.Close()
 	if err := <-h.ended; err == nil {
-		t.Log("the slow one ended orderly")
+		t.Log("the slow client's connection ended without an error")
 	}
 }
 
-// What cannot be read, or must not be overtaken, ends the connection, and the client gets to
-// know why. Testdata has the refusals that do not end it.
+// An unreadable frame, or a refused frame that must not be overtaken, closes the connection after
+// an ERROR frame. The scenario files cover the errors that keep the connection open.
 func TestRefusedFrames(t *testing.T) {
 	h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
 	for in, want := range map[string]string{
@@ -195,7 +196,7 @@ func TestRefusedFrames(t *testing.T) {
 	}
 }
 
-// A message sent again with its number is confirmed and not kept twice [M16].
+// A message that is resent with the same sequence number is confirmed but not stored again [M16].
 func TestSentTwiceIsKeptOnce(t *testing.T) {
 	h := newTestServer(t, broker.Limits{}, nil)
 	c := h.login()
@@ -211,7 +212,7 @@ func TestSentTwiceIsKeptOnce(t *testing.T) {
 	}
 }
 
-// A client that does not number its messages gives them ids.
+// A client without sequence numbers can use the duplicate-id header instead.
 func TestSentTwiceUnderOneID(t *testing.T) {
 	h := newTestServer(t, broker.Limits{}, nil)
 	c := h.login()
@@ -236,7 +237,7 @@ func TestSentTwiceUnderOneID(t *testing.T) {
 	c.want(frame.Error)
 }
 
-// Ten thousand idle connections are affordable: here are some of them.
+// An idle connection must use so little memory that ten thousand of them are affordable.
 func TestIdleConnectionsAreSmall(t *testing.T) {
 	const n = 500
 	h := newTestServer(t, broker.Limits{}, nil)
@@ -289,8 +290,8 @@ func BenchmarkSendAndReceive(b *testing.B) {
 	}
 }
 
-// FuzzConversation says whatever comes to a broker after a login: it may
-// refuse it, but goes on serving others.
+// FuzzConversation sends arbitrary input after a login. The broker may refuse the input, but it
+// must end the session and keep serving.
 func FuzzConversation(f *testing.F) {
 	for _, s := range []string{
 		"SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n\x00SEND\ndestination:/queue/q\nreceipt:r\n\nx\x00ACK\nid:1\n\n\x00",
@@ -314,7 +315,7 @@ func FuzzConversation(f *testing.F) {
 		case <-done:
 		case <-time.After(time.Minute):
 			stacks := make([]byte, 1<<20)
-			t.Fatalf("the conversation does not end:\n%s", stacks[:runtime.Stack(stacks, true)])
+			t.Fatalf("the session does not end:\n%s", stacks[:runtime.Stack(stacks, true)])
 		}
 	})
 }

@@ -1,22 +1,19 @@
-// Package stomp holds the conversation with a STOMP client: it turns frames
-// into calls of the broker, what the broker delivers into frames, and errors
-// into ERROR frames. Versions 1.0, 1.1 and 1.2 are spoken, with the headers
-// that ActiveMQ's users know; stomp/frame reads and writes the bytes.
+// Package stomp implements the server side of STOMP 1.0, 1.1 and 1.2, including ActiveMQ's
+// extension headers. It translates frames into broker calls, deliveries into MESSAGE frames, and
+// errors into ERROR frames. Package stomp/frame encodes and decodes the frames.
 //
-// # What a receipt means
+// # Receipts
 //
-// A RECEIPT for a persistent SEND, a COMMIT or an ACK is written after the
-// broker has said that the majority holds it. Receipts keep the order of the
-// frames, but for an ACK or NACK that overtook a blocked SEND. When the broker
-// does not know what became of a frame, nothing is answered: the connection
-// ends, and the client resolves it by connecting again.
+// A RECEIPT for a persistent SEND, a COMMIT or an ACK is written only after a majority of the nodes
+// has stored the operation. Receipts keep the order of their frames, except for an ACK or NACK that
+// overtook a blocked SEND. If the outcome of a frame is unknown, the server closes the connection
+// without a response, and the client has to reconnect.
 //
 // # Goroutines
 //
-// An idle connection has one goroutine, which waits for the client's bytes. A
-// second one exists while there is something to write: it encodes what is
-// queued into one buffer from a pool and writes it at once. A third takes the
-// reading over while a SEND is blocked by flow control (package duplex).
+// An idle connection has one goroutine, which reads from the client. A second goroutine runs while
+// there is output: it encodes the queued frames into one pooled buffer and writes the buffer. A
+// third goroutine takes over reading while a SEND is blocked by flow control (see package duplex).
 package stomp
 
 import (
@@ -30,50 +27,50 @@ import (
 	"github.com/quorate/quorate/internal/processid"
 )
 
-// Broker is what a conversation needs of the broker: to be let in.
+// Broker is the part of the broker that a session uses.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
 }
 
-// Options say how to talk. The zero value is usable.
+// Options configure a connection. The zero value is usable.
 type Options struct {
-	// Server is the product, version and comment of the server header,
-	// "ActiveMQ/5.15.3 (Quorate/1.0)" for example; "Quorate" if empty.
+	// Server is the value of the server header, for example "ActiveMQ/5.15.3 (Quorate/1.0)". The
+	// default is "Quorate".
 	Server string
-	// Host and port of "ID:<host>-<port>-<start>", with which every message
-	// and connection identifier begins; made up for the process if empty.
+	// IDPrefix is the prefix of all message and connection IDs, in the form
+	// "ID:<host>-<port>-<start>". If it is empty, a prefix is generated for the process.
 	IDPrefix string
-	// Login checks a user; nil lets everybody in under the name they give.
-	// Its error is not shown to the client.
+	// Login authenticates a user. If it is nil, every login name is accepted. Its error is not sent
+	// to the client.
 	Login func(login, passcode, remote string) (user string, err error)
-	// UserIDs has consumers told who sent a message, in JMSXUserID.
+	// UserIDs sets JMSXUserID on each message to the user who sent it.
 	UserIDs bool
-	// Steal lets a client take its client id from another connection, which is ended,
-	// instead of being refused.
+	// Steal accepts a client whose client ID is in use, and closes the existing connection. By
+	// default the new client is refused.
 	Steal bool
-	// MaxConsumers bounds the subscriptions of a connection; 0 is unlimited.
+	// MaxConsumers limits the subscriptions of a connection. Zero means no limit.
 	MaxConsumers int
-	// Leased reports whether this node may deliver and confirm just now [M8];
-	// nil is always. It is asked right before MESSAGE and RECEIPT frames are
-	// written; while it says no, they wait.
+	// Leased reports whether this node currently holds the lease to deliver and confirm messages
+	// [M8]. Nil means always. It is called just before MESSAGE and RECEIPT frames are written, and
+	// the frames wait while it returns false.
 	Leased func() bool
-	// Grace is by how much a client may exceed the heart-beat it promised
-	// before it is taken for dead; 2 if zero.
+	// Grace is the factor by which a client may exceed its heart-beat interval before it is
+	// disconnected. The default is 2.
 	Grace float64
-	// HeartBeat is assumed for clients that say nothing about it: what they
-	// send, and what they want. Zero is none.
+	// HeartBeat holds the send and receive intervals that are assumed for a client without a
+	// heart-beat header. Zero means no heart-beats.
 	HeartBeat [2]time.Duration
-	// MaxBody bounds the body of a frame, in bytes; 100 MiB if zero.
+	// MaxBody is the maximum size of a frame body in bytes. The default is 100 MiB.
 	MaxBody int
-	// WriteTimeout ends a connection whose client takes nothing for so long;
-	// zero is never, because a slow reader costs only itself.
+	// WriteTimeout closes a connection whose client reads nothing for this long. Zero means no
+	// timeout, which is safe because a slow reader delays only itself.
 	WriteTimeout time.Duration
-	// FrameByFrame has each frame written by a call of its own, for a transport that makes a
-	// message of each.
+	// FrameByFrame writes each frame with a separate call, for transports that turn each write into
+	// one message.
 	FrameByFrame bool
-	// Now is the clock that stamps messages; [time.Now] if nil.
+	// Now is the clock for message timestamps. The default is [time.Now].
 	Now func() time.Time
-	// Logger gets one line for each connection that ended by a fault.
+	// Logger receives one line for each connection that ended with an error.
 	Logger *slog.Logger
 }
 
@@ -102,14 +99,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// connections numbers the connections of the process, so that identifiers are
-// unique for its lifetime.
+// connectionCount numbers the connections, so that IDs are unique for the lifetime of the process.
 var connectionCount atomic.Uint64
 
-// Serve holds the conversation of one connection until it is over, then closes
-// the connection. It returns nil when the client or the broker ended it
-// orderly, else what was wrong. If conn has a method Established(), it is
-// called once the client has logged in.
+// Serve handles one STOMP connection until it ends, and then closes conn. It returns nil if the
+// client or the broker ended the connection normally, and the cause otherwise. If conn has a method
+// Established(), Serve calls it once the client has logged in.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	s := newSession(conn, b, o.withDefaults())
 	stop := context.AfterFunc(ctx, func() { s.End(nil) })

@@ -13,35 +13,34 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// An ackMode says what the client does with what it receives
-// [STOMP 1.2 SUBSCRIBE ack Header].
+// An ackMode is the acknowledgement mode of a subscription [STOMP 1.2 SUBSCRIBE ack Header].
 type ackMode uint8
 
 const (
-	ackAuto       ackMode = iota // nothing: written is acknowledged
-	ackClient                    // an ACK is for all before it, too
-	ackIndividual                // an ACK is for one message
+	ackAuto       ackMode = iota // a message is acknowledged when it is written
+	ackClient                    // an ACK also covers all earlier messages
+	ackIndividual                // an ACK covers one message
 )
 
-// A subscription is the client's side of a broker's subscription.
+// A subscription is the STOMP state of a broker subscription.
 type subscription struct {
-	id             string // as the client calls it
-	hasID          bool   // it has an id: in 1.0 it need not
-	key            string // in session.subs
+	id             string // the id header of SUBSCRIBE
+	hasID          bool   // the id header is optional in STOMP 1.0
+	key            string // key in session.mu.subs
 	number         uint64
 	mode           ackMode
 	destination    message.Destination
-	durable        string // its name, if it is durable
+	durable        string // name of the durable subscription, if any
 	transformation string // the header of that name, which selects the text form of map messages
 	source         *broker.Subscription
-	calls          sync.Mutex  // the broker takes one of Ack, Reject and Close at a time
+	calls          sync.Mutex  // serializes Ack, Settle and Close, which the broker does not allow concurrently
 	unacked        []unacked   // in the order of delivery; guarded by session.mu
-	staged         int         // so many at the start of unacked are known to be in transactions; likewise
-	closed         atomic.Bool // nothing of it is written any more
+	staged         int         // length of a prefix of unacked that is known to be in transactions; guarded by session.mu
+	closed         atomic.Bool // no more messages are written
 }
 
-// subscribe begins a subscription. One whose id is in use comes beside the other, as with
-// ActiveMQ: clients that subscribe again to what they have go on working.
+// subscribe handles SUBSCRIBE. If the ID is in use, both subscriptions exist side by side, as in
+// ActiveMQ, so clients that subscribe twice keep working.
 func (s *session) subscribe(f *frame.Frame) error {
 	sub, spec, err := s.parseSubscribe(f)
 	if err != nil {
@@ -49,7 +48,7 @@ func (s *session) subscribe(f *frame.Frame) error {
 	}
 	r := s.receiptFor(f, false)
 	spec.Value, spec.Redelivers = sub, true
-	s.register(sub) // its first messages may come, and be acknowledged, before Subscribe returns
+	s.register(sub) // messages may be delivered and acknowledged before Subscribe returns
 	if sub.source, err = s.bc.Subscribe(spec); err != nil {
 		s.unregister(sub)
 		s.refuse(r, err)
@@ -59,7 +58,7 @@ func (s *session) subscribe(f *frame.Frame) error {
 	return nil
 }
 
-// register makes a subscription known.
+// register adds a subscription to the session.
 func (s *session) register(sub *subscription) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +70,7 @@ func (s *session) register(sub *subscription) {
 	s.mu.numbers[sub.number] = sub
 }
 
-// unregister makes a subscription unknown. What comes for it is not written.
+// unregister removes a subscription from the session. Its later deliveries are not written.
 func (s *session) unregister(sub *subscription) {
 	sub.closed.Store(true)
 	s.mu.Lock()
@@ -83,7 +82,7 @@ func (s *session) unregister(sub *subscription) {
 	delete(s.mu.numbers, sub.number)
 }
 
-// specify reads a SUBSCRIBE frame.
+// parseSubscribe parses and validates a SUBSCRIBE frame.
 func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, error) {
 	var spec broker.Spec
 	name, err := requiredHeader(f, "destination")
@@ -107,19 +106,19 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	spec.Destination, spec.Selector = d, withStringConversion(f.Value("selector"))
 	s.readOptions(&subscribeOptions{f: f, query: options}, &spec)
 	if s.clientID == "" && d.Kind.IsTopic() {
-		// ActiveMQ makes a subscription that nobody can come back to. Its client gets the
-		// same from one that is not durable.
+		// Without a client ID, ActiveMQ creates a durable subscription that can never be resumed. A
+		// non-durable subscription looks the same to the client.
 		spec.DurableName = ""
 	}
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
 }
 
-// readOptions reads activemq.* headers and consumer.* options. Those that the
-// broker has no use for (dispatchAsync) are known and change nothing.
+// readOptions reads the activemq.* headers and consumer.* options. Options that the broker does not
+// need, such as dispatchAsync, are ignored.
 func (s *session) readOptions(o *subscribeOptions, spec *broker.Spec) {
 	spec.Browser = o.flag("browser")
-	spec.Prefetch = o.number("prefetchSize", 1, 1<<20) // not 0: nobody can pull over STOMP
+	spec.Prefetch = o.number("prefetchSize", 1, 1<<20) // at least 1, because STOMP cannot pull messages
 	spec.DurableName = o.text("subscriptionName", "subcriptionName", "durable-subscription-name")
 	spec.NoLocal = o.flag("noLocal")
 	spec.Exclusive = o.flag("exclusive")
@@ -132,8 +131,9 @@ func (s *session) readOptions(o *subscribeOptions, spec *broker.Spec) {
 	}
 }
 
-// convertible has a selector compare text with numbers: all properties of STOMP
-// are text. ActiveMQ does the same, and understands the opposite, too.
+// withStringConversion makes a selector convert strings to numbers in comparisons, because all
+// STOMP properties are strings. ActiveMQ does the same. A selector that already has one of the two
+// conversion prefixes is unchanged.
 func withStringConversion(selector string) string {
 	const convert, not = "convert_string_expressions:", "no_convert_string_expressions:"
 	if strings.TrimSpace(selector) == "" || strings.HasPrefix(selector, convert) || strings.HasPrefix(selector, not) {
@@ -142,20 +142,20 @@ func withStringConversion(selector string) string {
 	return convert + selector
 }
 
-// allowed refuses what does not go together.
+// checkSubscription returns an error for an invalid combination of subscription options.
 func (s *session) checkSubscription(sub *subscription, spec *broker.Spec) error {
 	switch {
 	case spec.Browser && !sub.hasID:
-		return protocolErrorf(missingHeader, "A browser needs the header \"id\", which tells its messages apart.")
+		return protocolErrorf(missingHeader, "A queue browser needs the header \"id\" to identify its messages.")
 	case spec.Browser && spec.Destination.Kind.IsTopic():
-		return protocolErrorf(badHeader, "Only queues can be browsed, %v is a topic.", spec.Destination)
+		return protocolErrorf(badHeader, "Only queues can be browsed, but %v is a topic.", spec.Destination)
 	case spec.DurableName != "" && spec.Destination.Kind != message.Topic:
-		return protocolErrorf(badHeader, "Only a subscription to a topic can be durable, %v is none.", spec.Destination)
+		return protocolErrorf(badHeader, "A durable subscription requires a topic, but %v is not a topic.", spec.Destination)
 	}
 	return nil
 }
 
-// mode reads the header ack. What is neither of the two others is auto, as with ActiveMQ.
+// parseAckMode parses the ack header. An unknown value means auto, as in ActiveMQ.
 func parseAckMode(f *frame.Frame) ackMode {
 	switch strings.TrimSpace(f.Value("ack")) {
 	case "client":
@@ -188,7 +188,7 @@ func (o *subscribeOptions) get(name string) (string, bool) {
 	return "", false
 }
 
-// text gives the first of the names that is there.
+// text returns the value of the first of the named options that is present.
 func (o *subscribeOptions) text(names ...string) string {
 	for _, name := range names {
 		if v, ok := o.get(name); ok {
@@ -200,8 +200,8 @@ func (o *subscribeOptions) text(names ...string) string {
 
 func (o *subscribeOptions) flag(name string) bool { return strings.TrimSpace(o.text(name)) == "true" }
 
-// number returns the nearest number in the range. An option that is no number is not there,
-// as with ActiveMQ; 0 is returned then.
+// number returns an integer option, clamped to the range from lo to hi. It returns 0 if the option
+// is missing or not a number, which ActiveMQ also ignores.
 func (o *subscribeOptions) number(name string, lo, hi int) int {
 	v, _ := o.get(name)
 	n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)

@@ -7,18 +7,18 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// maxTransactions bounds what a connection may have open at the same time.
+// maxTransactions limits the open transactions of a connection.
 const maxTransactions = 1000
 
-// A transaction is the client's side of a broker's transaction. What it acknowledges
-// stays with the client until COMMIT: after ABORT the client still has it, and may
-// acknowledge it again, as with ActiveMQ.
+// A transaction is the STOMP state of a broker transaction. Messages that it acknowledges stay with
+// the client until COMMIT. After ABORT they are not redelivered, and the client may acknowledge
+// them again, as in ActiveMQ.
 type transaction struct {
 	tx   *broker.Tx
-	subs map[*subscription]struct{} // whose messages it has acknowledged; guarded by session.mu
+	subs map[*subscription]struct{} // subscriptions with acknowledgements in the transaction; guarded by session.mu
 }
 
-// of returns the broker's transaction, nil if there is none.
+// brokerTx returns the broker's transaction, or nil if t is nil.
 func (t *transaction) brokerTx() *broker.Tx {
 	if t == nil {
 		return nil
@@ -26,15 +26,14 @@ func (t *transaction) brokerTx() *broker.Tx {
 	return t.tx
 }
 
-// fail has the transaction fail at its COMMIT, because something in it was refused. t may
-// be nil.
+// fail makes the transaction's COMMIT fail, because one of its frames was refused. t may be nil.
 func (t *transaction) fail(err error) {
 	if t != nil {
 		t.tx.Fail(err)
 	}
 }
 
-// release lets go of what the transaction has acknowledged.
+// release applies or discards the acknowledgements of a finished transaction.
 func (s *session) release(t *transaction, committed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,7 +51,7 @@ func (s *session) begin(f *frame.Frame) error {
 		return protocolErrorf(duplicateTransaction, "The transaction was already started: %.100s", name)
 	}
 	if len(s.txs) >= maxTransactions {
-		return protocolErrorf(duplicateTransaction, "A connection may have %d transactions open.", maxTransactions)
+		return protocolErrorf(duplicateTransaction, "A connection may have at most %d open transactions.", maxTransactions)
 	}
 	tx, err := s.bc.Begin()
 	if err != nil {
@@ -66,8 +65,9 @@ func (s *session) begin(f *frame.Frame) error {
 	return nil
 }
 
-// commit ends a transaction; its receipt says that the majority holds all of it. If it
-// fails the connection ends, and with it the client's hold on what it acknowledged.
+// commit handles COMMIT. The receipt confirms that a majority has stored the whole transaction. If
+// the commit fails, the connection is closed, and the messages that the transaction acknowledged
+// are redelivered.
 func (s *session) commit(f *frame.Frame) error {
 	t, err := s.endTransaction(f)
 	if err != nil {

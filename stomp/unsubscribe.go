@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// unsubscribe ends a subscription, by its id or, in 1.0, by its destination.
-// With activemq.subscriptionName it removes a durable one for good, with
-// quorate-delete the queue of a drill.
+// unsubscribe ends a subscription, identified by its ID or, in STOMP 1.0, by its destination. With
+// activemq.subscriptionName it deletes a durable subscription. With quorate-delete it also deletes
+// the queue of a failover drill.
 func (s *session) unsubscribe(f *frame.Frame) error {
 	o := &subscribeOptions{f: f}
 	if name := o.text("subscriptionName", "subcriptionName", "durable-subscription-name"); name != "" && s.clientID != "" {
@@ -24,7 +24,7 @@ func (s *session) unsubscribe(f *frame.Frame) error {
 	last := len(subs) - 1
 	deletes := f.Value(frame.HeaderDelete) == "true"
 	if d := subs[last].destination; deletes && (d.Kind != message.Queue || !strings.HasPrefix(d.Name, frame.DrillQueues)) {
-		return protocolErrorf(badHeader, "Only queues whose name begins with %s can be deleted by %s, %v is none.", frame.DrillQueues, frame.HeaderDelete, d)
+		return protocolErrorf(badHeader, "Only a queue whose name begins with %s can be deleted with %s, and %v is not such a queue.", frame.DrillQueues, frame.HeaderDelete, d)
 	}
 	r := s.receiptFor(f, false)
 	for _, sub := range subs[:last] {
@@ -38,8 +38,8 @@ func (s *session) unsubscribe(f *frame.Frame) error {
 	return nil
 }
 
-// named returns the subscriptions that an UNSUBSCRIBE frame is for: those with its id, or
-// in 1.0 those to its destination. There is at least one.
+// findSubscriptions returns the subscriptions that an UNSUBSCRIBE frame names by ID or, in STOMP
+// 1.0, by destination. It returns an error if there are none.
 func (s *session) findSubscriptions(f *frame.Frame) (subs []*subscription, err error) {
 	id, ok := f.Get("id")
 	if ok {
@@ -68,8 +68,8 @@ func (s *session) findSubscriptions(f *frame.Frame) (subs []*subscription, err e
 	return subs, nil
 }
 
-// forgotten ends a subscription and waits until the broker has done so. It reports false
-// if the connection ended first, or if the broker refused it, which is answered with r.
+// endSubscriptionAndWait ends a subscription and waits for the broker. It reports false if the
+// connection ended first or the broker returned an error. The error is sent as reply r.
 func (s *session) endSubscriptionAndWait(sub *subscription, r *reply) bool {
 	closed := make(chan error, 1)
 	s.endSubscription(sub, func(err error) { closed <- err })
@@ -84,9 +84,9 @@ func (s *session) endSubscriptionAndWait(sub *subscription, r *reply) bool {
 	}
 }
 
-// forget ends a subscription. What is queued of it is not written any more;
-// what the client did not acknowledge goes to others. In auto mode the client may have
-// read messages that the writer has not acknowledged yet: it does so first.
+// endSubscription ends a subscription. Its queued messages are not written, and its unacknowledged
+// messages go to other consumers. In auto mode the client may have read messages that the writer
+// has not acknowledged yet, so the writer acknowledges them first.
 func (s *session) endSubscription(sub *subscription, done func(error)) {
 	s.unregister(sub)
 	if sub.mode == ackAuto && s.closeAfterWrites(sub, done) {
@@ -95,7 +95,8 @@ func (s *session) endSubscription(sub *subscription, done func(error)) {
 	sub.close(done)
 }
 
-// closeBehind ends a subscription behind what is being written. It reports false if nothing is.
+// closeAfterWrites makes the writer close a subscription after the current write. It reports false
+// if the writer is idle.
 func (s *session) closeAfterWrites(sub *subscription, done func(error)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +132,7 @@ func (s *session) subscriptions() []*subscription {
 	return s.allSubscriptions()
 }
 
-// allSubscriptions returns them in any order. mu is held.
+// allSubscriptions returns the subscriptions in no particular order. mu is held.
 func (s *session) allSubscriptions() []*subscription {
 	return slices.Collect(maps.Values(s.mu.numbers))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// serve holds a conversation whose session the test can look into.
+// serve connects a client through a pipe, and also returns the session for inspection.
 func (h *testServer) serve() (*peer, *session) {
 	clientEnd, serverEnd := net.Pipe()
 	return h.serveOn(clientEnd, serverEnd)
@@ -28,8 +28,8 @@ func (h *testServer) serveOn(clientEnd, serverEnd net.Conn) (*peer, *session) {
 	return &peer{t: h.t, Conn: clientEnd, r: frame.NewReader(clientEnd)}, s
 }
 
-// What is delivered to a subscription while it ends takes no room from those that
-// follow: more than a connection has room for is dropped here.
+// Deliveries that are dropped while a subscription ends must not use up the connection's budget.
+// The test drops more than that budget.
 func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 	h := newTestServer(t, broker.Limits{}, nil)
 	c, s := h.serve()
@@ -40,7 +40,7 @@ func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 	s.mu.Lock()
 	sub := s.mu.subs["old"][0]
 	s.mu.Unlock()
-	sub.calls.Lock() // the broker does not hear of the end yet
+	sub.calls.Lock() // delay the Close call to the broker
 	c.send("UNSUBSCRIBE\nid:old\nreceipt:u\n\n^@")
 	for !sub.closed.Load() {
 		runtime.Gosched()
@@ -61,7 +61,7 @@ func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 	}
 }
 
-// A held connection has written messages before its Write returns.
+// A blockingConn writes a MESSAGE frame, and then blocks in Write until the channel is closed.
 type blockingConn struct {
 	net.Conn
 	until chan struct{}
@@ -75,7 +75,8 @@ func (c blockingConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// What a client has read in auto mode does not come again, however fast it ends its subscription or leaves.
+// A message that a client has read in auto mode is not redelivered, however quickly the client
+// unsubscribes or disconnects.
 func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 	for _, closing := range []string{"UNSUBSCRIBE\nid:1\nreceipt:u\n\n^@", "DISCONNECT\nreceipt:u\n\n^@"} {
 		h := newTestServer(t, broker.Limits{}, nil)
@@ -95,7 +96,7 @@ func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 		for !sub.closed.Load() {
 			runtime.Gosched()
 		}
-		for range 1000 { // time for a subscription that does not wait to end
+		for range 1000 { // give the subscription time to end too early
 			runtime.Gosched()
 		}
 		close(written)
@@ -103,7 +104,7 @@ func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 		p.send("SUBSCRIBE\nid:2\ndestination:/queue/q\n\n^@")
 		p.send("SEND\ndestination:/queue/q\n\nnew^@")
 		if f := p.want(frame.Message); string(f.Body) != "new" {
-			t.Errorf("after %q the message %q comes again", closing, f.Body)
+			t.Errorf("after %q the message %q was redelivered", closing, f.Body)
 		}
 	}
 }

@@ -6,20 +6,21 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-const bigBody = 32 << 10 // written without copying it
+const bigBody = 32 << 10 // bodies of this size or more are written without copying
 
-// An item is one frame in the queue of the writer, or what is to be done behind the frames before it.
+// An item is an entry in the writer's queue: a frame, or a subscription to close after the
+// preceding frames.
 type item struct {
-	closes   *subscription // ends when all that was written of it is acknowledged
-	closed   func(error)   // outcome of that
+	closes   *subscription // closed once its written messages are acknowledged
+	closed   func(error)   // receives the result of closing
 	delivery *broker.Delivery
-	sub      *subscription // of the delivery
+	sub      *subscription // the subscription of delivery
 	receipt  string
-	frame    []byte // encoded: CONNECTED, ERROR
-	answer   bool   // a RECEIPT, or the ERROR frame that stands for it
+	frame    []byte // an encoded CONNECTED or ERROR frame
+	answer   bool   // a RECEIPT, or the ERROR frame that replaces it
 }
 
-// A writer encodes what the client is told.
+// A writer encodes the frames for the client.
 type writer struct {
 	s    *session
 	sent []item // deliveries in the buffer
@@ -56,7 +57,7 @@ func (w *writer) Encode(it *item) error {
 	return nil
 }
 
-// deliver writes a message, a large one from where it lies.
+// deliver writes a message. A large body bypasses the buffer.
 func (w *writer) deliver(it *item) error {
 	s := w.s
 	if it.sub.closed.Load() {
@@ -81,9 +82,9 @@ func (w *writer) deliver(it *item) error {
 	return nil
 }
 
-// Sent lets go of what was written, so that a backlog which the client
-// has and did not acknowledge holds no bodies. In auto mode that was all: the
-// last delivery of a subscription is acknowledged for all before it.
+// Sent releases the written messages, so that unacknowledged deliveries do not keep their bodies in
+// memory. In auto mode it also acknowledges them, with one cumulative acknowledgement for each run
+// of deliveries of a subscription.
 func (w *writer) Sent() {
 	for i := range w.sent {
 		it := &w.sent[i]
@@ -102,7 +103,7 @@ func (w *writer) Sent() {
 	w.sent = w.sent[:0]
 }
 
-// HangUp ends the client's connection at the broker.
+// HangUp closes the broker connection.
 func (w *writer) HangUp() {
 	w.s.mu.Lock()
 	bc := w.s.bc

@@ -2,11 +2,11 @@ package wire
 
 import "fmt"
 
-// A Code says how a request ended. MQTT 5 has one table of them for all packets; those below 0x80 are
-// successes. A CONNACK of 3.1 and 3.1.1 has numbers of its own.
+// A Code is the result of a request. MQTT 5 has one table of reason codes for all packets, in which
+// codes below 0x80 mean success. The CONNACK of MQTT 3.1 and 3.1.1 has its own return codes.
 type Code byte
 
-// The codes of a CONNACK of MQTT 3.1 and 3.1.1.
+// CONNACK return codes of MQTT 3.1 and 3.1.1.
 const (
 	Accepted          Code = 0
 	RefusedVersion    Code = 1
@@ -16,10 +16,10 @@ const (
 	RefusedAuthorized Code = 5
 )
 
-// SubscribeFailed stands for the QoS in the SUBACK of 3.1.1.
+// SubscribeFailed replaces the granted QoS in an MQTT 3.1.1 SUBACK if the subscription is refused.
 const SubscribeFailed Code = 0x80
 
-// The codes of MQTT 5 that this broker has a use for [MQTT-2.4].
+// The MQTT 5 reason codes that this broker uses [MQTT-2.4].
 const (
 	Success                  Code = 0x00
 	DisconnectWithWill       Code = 0x04
@@ -54,8 +54,8 @@ const (
 	SubscriptionIDsForbidden Code = 0xa1
 )
 
-// Failed reports whether a code of MQTT 5 is that of a failure.
+// Failed reports whether an MQTT 5 reason code indicates a failure.
 func (c Code) Failed() bool { return c >= 0x80 }
 
-// String returns the code as the specification writes it.
+// String returns the code in the specification's hexadecimal notation.
 func (c Code) String() string { return fmt.Sprintf("0x%02X", byte(c)) }

@@ -2,24 +2,24 @@ package wire
 
 import "fmt"
 
-// Connect begins a session [MQTT-3.1].
+// Connect is a CONNECT packet, the first packet of a connection [MQTT-3.1].
 type Connect struct {
 	Version    Version
 	ClientID   string
 	Clean      bool   // clean session; in MQTT 5 clean start
-	KeepAlive  uint16 // seconds; 0 is none
+	KeepAlive  uint16 // in seconds; 0 disables the keep-alive
 	User       string
 	Password   []byte
 	HasUser    bool
 	HasPass    bool
-	Will       *Publish // published when the client goes without a farewell; nil for none
+	Will       *Publish // published if the client disconnects abnormally; nil if there is no will
 	Properties *Properties
 }
 
 // Type returns [TypeConnect].
 func (*Connect) Type() Type { return TypeConnect }
 
-// Bits of the flags of a CONNECT.
+// CONNECT flags.
 const (
 	flagClean      = 1 << 1
 	flagWill       = 1 << 2
@@ -34,21 +34,21 @@ func (p *Connect) decode(d *decoder, flags byte) {
 	p.Version = Version(d.byte())
 	if d.err == nil && (name != "MQTT" || p.Version < V311) && (name != "MQIsdp" || p.Version != V31) {
 		if name != "MQTT" && name != "MQIsdp" {
-			d.fail("protocol %.20q, want MQTT [MQTT-3.1.2-1]", name)
+			d.fail("protocol name is %.20q, want MQTT [MQTT-3.1.2-1]", name)
 		} else {
 			d.err = fmt.Errorf("%w: %s with level %d", ErrVersion, name, p.Version)
 		}
 		return
 	}
 	if p.Version > V5 {
-		d.err = fmt.Errorf("%w: %d, 3 to 5 are served", ErrVersion, p.Version)
+		d.err = fmt.Errorf("%w: level %d; levels 3 to 5 are supported", ErrVersion, p.Version)
 		return
 	}
 	d.version = p.Version
 	bits := d.byte()
 	p.Clean, p.HasUser, p.HasPass = bits&flagClean != 0, bits&flagUser != 0, bits&flagPassword != 0
 	if bits&1 != 0 && d.version > V31 {
-		d.fail("CONNECT with a reserved flag [MQTT-3.1.2-3]")
+		d.fail("the reserved CONNECT flag is set [MQTT-3.1.2-3]")
 	}
 	p.KeepAlive = d.uint16()
 	p.Properties = d.properties(TypeConnect)
@@ -66,18 +66,18 @@ func (p *Connect) decodeWill(d *decoder, bits byte) {
 	qos := bits >> 3 & 3
 	if bits&flagWill == 0 {
 		if d.version > V31 && (qos != 0 || bits&flagWillRetain != 0) {
-			d.fail("CONNECT without a will has flags of one [MQTT-3.1.2-13]")
+			d.fail("Will QoS or Will Retain is set without the Will Flag [MQTT-3.1.2-13]")
 		}
 		return
 	}
 	if qos > 2 {
-		d.fail("a will of QoS 3 [MQTT-3.1.2-14]")
+		d.fail("the will has QoS 3 [MQTT-3.1.2-14]")
 		return
 	}
 	p.Will = &Publish{QoS: qos, Retain: bits&flagWillRetain != 0, Properties: d.properties(typeWill), Topic: d.text(), Payload: d.binary()}
 }
 
-// Append appends the packet in its own version.
+// Append appends the packet, encoded for p.Version.
 func (p *Connect) Append(b []byte, _ Version) []byte {
 	b, from := beginPacket(b, TypeConnect, 0)
 	name := "MQTT"
@@ -111,9 +111,9 @@ func (p *Connect) Append(b []byte, _ Version) []byte {
 	return endPacket(b, from)
 }
 
-// Connack answers a CONNECT [MQTT-3.2].
+// Connack is a CONNACK packet, the response to CONNECT [MQTT-3.2].
 type Connack struct {
-	Present    bool // the session of before goes on
+	Present    bool // Session Present: a stored session is resumed
 	Code       Code
 	Properties *Properties
 }
@@ -128,7 +128,7 @@ func (p *Connack) decode(d *decoder, flags byte) {
 	p.Properties = d.properties(TypeConnack)
 }
 
-// Append appends the packet. MQTT 3.1 does not tell whether a session is present.
+// Append appends the packet. MQTT 3.1 has no Session Present flag.
 func (p *Connack) Append(b []byte, v Version) []byte {
 	b, from := beginPacket(b, TypeConnack, 0)
 	present := byte(0)

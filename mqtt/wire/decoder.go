@@ -11,8 +11,8 @@ import (
 type decoder struct {
 	b         []byte
 	version   Version
-	lastTopic *string // the topic of the last PUBLISH: most clients have the same again
-	shared    bool    // b is used again: what stays has to be copied
+	lastTopic *string // topic of the previous PUBLISH, which most clients repeat
+	shared    bool    // b will be reused, so bytes that outlive the packet must be copied
 	err       error
 }
 
@@ -33,7 +33,7 @@ func (d *decoder) more(n, limit int, elements string) bool {
 
 func (d *decoder) take(n int) []byte {
 	if n > len(d.b) {
-		d.fail("%d bytes wanted, %d left", n, len(d.b))
+		d.fail("a field needs %d bytes, but only %d remain", n, len(d.b))
 	}
 	if d.err != nil {
 		return nil
@@ -61,7 +61,7 @@ func (d *decoder) uint32() uint32 {
 	return uint32(d.uint16())<<16 | uint32(d.uint16())
 }
 
-// length reads a number of up to four bytes.
+// length reads a variable byte integer.
 func (d *decoder) length() int {
 	n := 0
 	for shift := 0; shift < 28; shift += 7 {
@@ -71,13 +71,13 @@ func (d *decoder) length() int {
 			return n
 		}
 	}
-	d.fail("a number of more than four bytes")
+	d.fail("a variable byte integer is longer than four bytes")
 	return 0
 }
 
 func (d *decoder) binary() []byte { return d.own(d.take(int(d.uint16()))) }
 
-// keep returns bytes that stay what they are.
+// own returns b, or a copy of b if the buffer will be reused.
 func (d *decoder) own(b []byte) []byte {
 	if d.shared && b != nil {
 		return append(make([]byte, 0, len(b)), b...)
@@ -85,26 +85,26 @@ func (d *decoder) own(b []byte) []byte {
 	return b
 }
 
-// text reads a string. MQTT 5 refuses what is no UTF-8; before that ActiveMQ takes it, with the mark for
-// unknown characters in the place of each wrong one. There is never a zero [MQTT-1.5.3-2].
+// text reads a string. Invalid UTF-8 is an error in MQTT 5. In earlier versions it is replaced with
+// U+FFFD, as in ActiveMQ. A null character is always an error [MQTT-1.5.3-2].
 func (d *decoder) text() string { return d.string(d.take(int(d.uint16()))) }
 
 func (d *decoder) string(b []byte) string {
 	if bytes.IndexByte(b, 0) >= 0 {
-		d.fail("a string with a zero in it [MQTT-1.5.3-2]")
+		d.fail("a string contains a null character [MQTT-1.5.3-2]")
 		return ""
 	}
 	if utf8.Valid(b) {
 		return string(b)
 	}
 	if d.version >= V5 {
-		d.fail("a string is no UTF-8 [MQTT-1.5.4-1]")
+		d.fail("a string is not valid UTF-8 [MQTT-1.5.4-1]")
 		return ""
 	}
 	return strings.ToValidUTF8(string(b), "\uFFFD")
 }
 
-// topic reads a string that is likely to be the same as the last one.
+// topic reads a topic name. It does not allocate if the name equals the previous topic.
 func (d *decoder) topic() string {
 	b := d.take(int(d.uint16()))
 	if d.lastTopic == nil {
@@ -120,14 +120,14 @@ func (d *decoder) topic() string {
 func (d *decoder) id() uint16 {
 	n := d.uint16()
 	if n == 0 {
-		d.fail("packet identifier 0")
+		d.fail("the packet identifier is 0")
 	}
 	return n
 }
 
-// reserved checks flags that have one value.
+// reserved checks that the reserved flags of the fixed header have their required value.
 func (d *decoder) reserved(t Type, flags, want byte) {
 	if flags != want {
-		d.fail("%s with the flags %#x, they are %#x [MQTT-2.1.3-1]", t, flags, want)
+		d.fail("%s has flags %#x, want %#x [MQTT-2.1.3-1]", t, flags, want)
 	}
 }

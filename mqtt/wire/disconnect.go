@@ -3,7 +3,7 @@ package wire
 // A Ping is a PINGREQ or a PINGRESP [MQTT-3.12, 3.13].
 type Ping struct{ Kind Type }
 
-// Type returns the kind.
+// Type returns p.Kind.
 func (p *Ping) Type() Type { return p.Kind }
 
 func (p *Ping) decode(d *decoder, flags byte) { d.reserved(p.Kind, flags, 0) }
@@ -11,21 +11,21 @@ func (p *Ping) decode(d *decoder, flags byte) { d.reserved(p.Kind, flags, 0) }
 // Append appends the packet.
 func (p *Ping) Append(b []byte, _ Version) []byte { return append(b, byte(p.Kind)<<4, 0) }
 
-// Disconnect is a farewell, and as AUTH a step of a login [MQTT-3.14, 3.15]. Up to 3.1.1 only clients say it, without a
-// code.
+// Disconnect is a DISCONNECT or AUTH packet [MQTT-3.14, 3.15]. Before MQTT 5, only clients send
+// DISCONNECT, and it has no reason code.
 type Disconnect struct {
 	Kind       Type
 	Code       Code
 	Properties *Properties
 }
 
-// Type returns the kind.
+// Type returns p.Kind.
 func (p *Disconnect) Type() Type { return p.Kind }
 
 func (p *Disconnect) decode(d *decoder, flags byte) {
 	d.reserved(p.Kind, flags, 0)
 	if p.Kind == TypeAuth && d.version < V5 {
-		d.fail("AUTH in MQTT %s", d.version)
+		d.fail("MQTT %s has no AUTH packet", d.version)
 	}
 	if d.version >= V5 && len(d.b) > 0 {
 		if p.Code = Code(d.byte()); len(d.b) > 0 {

@@ -2,10 +2,10 @@ package wire
 
 import "github.com/quorate/quorate/internal/limits"
 
-// Properties are those of a packet of MQTT 5 [MQTT-2.2.2]. Each field has the zero value where it is missing, but
-// for those whose presence matters: Has tells.
+// Properties holds the properties of an MQTT 5 packet [MQTT-2.2.2]. The field of an absent property
+// has the zero value. Use Has to distinguish an absent property from a zero value.
 type Properties struct {
-	has uint64 // a bit for each identifier
+	has uint64 // one bit for each property that is present
 
 	PayloadFormat   byte // 1: the payload is UTF-8
 	MessageExpiry   uint32
@@ -39,13 +39,13 @@ type Properties struct {
 	SharedAvailable         byte
 }
 
-// A UserProperty is a pair of strings. The same name may come several times.
+// A UserProperty is a name and a value. A packet may repeat a name.
 type UserProperty struct{ Name, Value string }
 
-// A Property is the identifier of one.
+// A Property is a property identifier.
 type Property byte
 
-// The identifiers.
+// Property identifiers.
 const (
 	PayloadFormat           Property = 0x01
 	MessageExpiry           Property = 0x02
@@ -76,10 +76,10 @@ const (
 	SharedAvailable         Property = 0x2a
 )
 
-// will stands for the properties of a will, which are in a CONNECT.
+// typeWill is a pseudo packet type for the will properties in a CONNECT packet.
 const typeWill Type = 0
 
-// homes says in which packets a property may be.
+// allowedPackets lists the packet types in which each property may appear.
 var allowedPackets = map[Property][]Type{
 	PayloadFormat: {TypePublish, typeWill}, MessageExpiry: {TypePublish, typeWill}, ContentType: {TypePublish, typeWill}, ResponseTopic: {TypePublish, typeWill},
 	CorrelationData: {TypePublish, typeWill}, SubscriptionID: {TypePublish, TypeSubscribe}, SessionExpiry: {TypeConnect, TypeConnack, TypeDisconnect},
@@ -91,7 +91,7 @@ var allowedPackets = map[Property][]Type{
 	SubscriptionIDAvailable: {TypeConnack}, SharedAvailable: {TypeConnack},
 }
 
-// at has a bit for each packet that a property may be in.
+// allowedPacketMask is allowedPackets with one bit per packet type.
 var allowedPacketMask = func() (all [0x2b]uint32) {
 	for p, types := range allowedPackets {
 		for _, t := range types {
@@ -102,10 +102,10 @@ var allowedPacketMask = func() (all [0x2b]uint32) {
 	return all
 }()
 
-// Has reports whether a property is there. p may be nil.
+// Has reports whether a property is present. p may be nil.
 func (p *Properties) Has(id Property) bool { return p != nil && p.has&(1<<id) != 0 }
 
-// Set says that a property is there, whose field has its value.
+// Set marks properties as present and returns p. The caller sets their fields.
 func (p *Properties) Set(ids ...Property) *Properties {
 	for _, id := range ids {
 		p.has |= 1 << id
@@ -113,7 +113,7 @@ func (p *Properties) Set(ids ...Property) *Properties {
 	return p
 }
 
-// properties reads those of a packet; nil if there are none.
+// properties reads the properties of a packet. It returns nil if there are none.
 func (d *decoder) properties(t Type) *Properties {
 	if d.version < V5 {
 		return nil
@@ -145,11 +145,11 @@ func (d *decoder) property(t Type, p *Properties) {
 		name = "a will"
 	}
 	if allowedPacketMask[id]&(1<<t) == 0 {
-		d.fail("property %#x in %s", byte(id), name)
+		d.fail("property %#x is not allowed in %s", byte(id), name)
 		return
 	}
 	if p.Has(id) && id != User && id != SubscriptionID {
-		d.fail("property %#x twice in %s", byte(id), name)
+		d.fail("property %#x appears twice in %s", byte(id), name)
 		return
 	}
 	p.Set(id)
@@ -167,7 +167,7 @@ func (d *decoder) property(t Type, p *Properties) {
 	d.number(id, p)
 }
 
-// flag returns the field of a property that is 0 or 1; nil if it is of another kind.
+// flagField returns the field of a property that is 0 or 1, or nil for any other property.
 func (p *Properties) flagField(id Property) *byte {
 	switch id {
 	case PayloadFormat:
@@ -190,7 +190,7 @@ func (p *Properties) flagField(id Property) *byte {
 	return nil
 }
 
-// text returns the field of a property that is a string; nil if it is of another kind.
+// stringField returns the field of a string property, or nil for any other property.
 func (p *Properties) stringField(id Property) *string {
 	switch id {
 	case ContentType:
@@ -211,7 +211,7 @@ func (p *Properties) stringField(id Property) *string {
 	return nil
 }
 
-// long and short return the field of a property that is a number of four or two bytes; nil if it is of another kind.
+// uint32Field returns the field of a four-byte integer property, or nil for any other property.
 func (p *Properties) uint32Field(id Property) *uint32 {
 	switch id {
 	case MessageExpiry:
@@ -243,13 +243,13 @@ func (p *Properties) uint16Field(id Property) *uint16 {
 func (d *decoder) number(id Property, p *Properties) {
 	if n := p.uint32Field(id); n != nil {
 		if *n = d.uint32(); *n == 0 && id == MaximumPacketSize {
-			d.fail("a maximum packet size of 0 [MQTT-3.1.2-24]")
+			d.fail("Maximum Packet Size must not be 0 [MQTT-3.1.2-24]")
 		}
 		return
 	}
 	if n := p.uint16Field(id); n != nil {
 		if *n = d.uint16(); *n == 0 && id == ReceiveMaximum {
-			d.fail("a receive maximum of 0")
+			d.fail("Receive Maximum must not be 0")
 		}
 		return
 	}
@@ -263,13 +263,13 @@ func (d *decoder) number(id Property, p *Properties) {
 	case SubscriptionID:
 		n := d.length()
 		if n == 0 {
-			d.fail("subscription identifier 0")
+			d.fail("Subscription Identifier must not be 0")
 		}
 		p.SubscriptionIDs = append(p.SubscriptionIDs, uint32(n))
 	}
 }
 
-// appendProperties appends those that are there, and their length.
+// appendProperties appends the property length and the properties that are present.
 func appendProperties(b []byte, p *Properties, v Version) []byte {
 	if v < V5 {
 		return b

@@ -1,6 +1,6 @@
 package wire
 
-// Publish brings a message [MQTT-3.3].
+// Publish is a PUBLISH packet, which carries a message [MQTT-3.3].
 type Publish struct {
 	Dup        bool
 	QoS        byte
@@ -17,7 +17,7 @@ func (*Publish) Type() Type { return TypePublish }
 func (p *Publish) decode(d *decoder, flags byte) {
 	p.Retain, p.QoS, p.Dup = flags&1 != 0, flags>>1&3, flags&8 != 0
 	if p.QoS > 2 {
-		d.fail("PUBLISH of QoS 3 [MQTT-3.3.1-4]")
+		d.fail("QoS 3 is invalid [MQTT-3.3.1-4]")
 		return
 	}
 	p.Topic = d.topic()
@@ -28,7 +28,7 @@ func (p *Publish) decode(d *decoder, flags byte) {
 	p.Payload = d.own(d.take(len(d.b)))
 }
 
-// AppendHead appends the packet up to its payload, which has to follow.
+// AppendHead appends the packet without its payload. The caller must write the payload next.
 func (p *Publish) AppendHead(b []byte, v Version) []byte {
 	flags := p.QoS << 1
 	if p.Dup {
@@ -57,11 +57,11 @@ func (p *Publish) Append(b []byte, v Version) []byte { return append(p.AppendHea
 type Ack struct {
 	Kind       Type
 	ID         uint16
-	Code       Code // of MQTT 5
+	Code       Code // MQTT 5 only
 	Properties *Properties
 }
 
-// Type returns the kind.
+// Type returns p.Kind.
 func (p *Ack) Type() Type { return p.Kind }
 
 func (p *Ack) decode(d *decoder, flags byte) {
@@ -69,7 +69,7 @@ func (p *Ack) decode(d *decoder, flags byte) {
 	if p.Kind == TypePubrel {
 		want = 2
 	}
-	if d.version > V31 { // where PUBREL has a DUP flag, too
+	if d.version > V31 { // in MQTT 3.1, PUBREL may also have the DUP flag
 		d.reserved(p.Kind, flags, want)
 	}
 	p.ID = d.id()
@@ -80,7 +80,7 @@ func (p *Ack) decode(d *decoder, flags byte) {
 	}
 }
 
-// Append appends the packet, in its short form if it says no more than that all is well.
+// Append appends the packet. A success without properties uses the short form.
 func (p *Ack) Append(b []byte, v Version) []byte {
 	flags := byte(0)
 	if p.Kind == TypePubrel {

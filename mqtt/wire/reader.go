@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	smallBuffer = 512      // of a connection on which little comes
-	largeBuffer = 16 << 10 // lent while much does
-	chunk       = 64 << 10 // a large packet gets memory as it arrives, beginning with this
+	smallBuffer = 512      // buffer size of a quiet connection
+	largeBuffer = 16 << 10 // size of the pooled buffer of a busy connection
+	chunk       = 64 << 10 // initial allocation for a large packet, which grows as bytes arrive
 )
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, largeBuffer); return &b }}
 
-// A Reader reads packets. What it returns is the caller's.
+// A Reader reads packets. The caller owns the returned packets.
 type Reader struct {
 	src     io.Reader
 	version Version
@@ -22,32 +22,33 @@ type Reader struct {
 	topic   string
 
 	small               []byte
-	large               *[]byte // nil: small is in use
+	large               *[]byte // nil while small is in use
 	buf                 []byte
 	from, to            int
-	lastRead, fullReads int // bytes that the last read brought; reads in a row that filled the buffer
+	lastRead, fullReads int // size of the last read; consecutive reads that filled the buffer
 }
 
-// NewReader returns a reader for packets of at most limit bytes behind the fixed header. A CONNECT sets the version of what follows it.
+// NewReader returns a reader for packets of at most limit bytes, excluding the fixed header. A
+// CONNECT packet sets the protocol version for the packets that follow.
 func NewReader(src io.Reader, limit int) *Reader {
 	b := make([]byte, smallBuffer)
 	return &Reader{src: src, limit: limit, version: V311, small: b, buf: b}
 }
 
-// SetLimit bounds the packets that follow.
+// SetLimit sets the maximum size of subsequent packets.
 func (r *Reader) SetLimit(n int) { r.limit = min(n, maxRemainingLength) }
 
-// SetVersion says what the packets that follow are in.
+// SetVersion sets the protocol version of subsequent packets.
 func (r *Reader) SetVersion(v Version) { r.version = v }
 
-// Version returns what packets are read in.
+// Version returns the current protocol version.
 func (r *Reader) Version() Version { return r.version }
 
-// Buffered returns how many bytes were read from the source and are not handed out.
+// Buffered returns the number of bytes that were read from the source but not yet decoded.
 func (r *Reader) Buffered() int { return r.to - r.from }
 
-// Read returns the next packet. An error that is [ErrMalformed], [ErrTooLarge] or [ErrVersion] is about what was sent,
-// others are those of the source; [io.EOF] comes between two packets.
+// Read returns the next packet. [ErrMalformed], [ErrTooLarge] and [ErrVersion] indicate invalid
+// input. Any other error comes from the source. Read returns [io.EOF] only between packets.
 func (r *Reader) Read() (Packet, error) {
 	first, n, err := r.header()
 	if err != nil {
@@ -55,7 +56,7 @@ func (r *Reader) Read() (Packet, error) {
 	}
 	p := newPacket(Type(first >> 4))
 	if p == nil {
-		return nil, fmt.Errorf("%w: type %d", ErrMalformed, first>>4)
+		return nil, fmt.Errorf("%w: unknown packet type %d", ErrMalformed, first>>4)
 	}
 	if n > r.limit {
 		return nil, fmt.Errorf("%w: %s of %d bytes, at most %d are allowed", ErrTooLarge, p.Type(), n, r.limit)
@@ -66,7 +67,7 @@ func (r *Reader) Read() (Packet, error) {
 	}
 	p.decode(&d, first&0xf)
 	if d.err == nil && len(d.b) > 0 {
-		d.fail("%d bytes left over", len(d.b))
+		d.fail("%d bytes after the last field", len(d.b))
 	}
 	if d.err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Type(), d.err)
@@ -75,7 +76,7 @@ func (r *Reader) Read() (Packet, error) {
 	return p, nil
 }
 
-// header reads the first byte and the length of the rest.
+// header reads the fixed header: the first byte and the Remaining Length.
 func (r *Reader) header() (first byte, n int, err error) {
 	if first, err = r.byte(); err != nil {
 		return 0, 0, err
@@ -90,10 +91,10 @@ func (r *Reader) header() (first byte, n int, err error) {
 			return first, n, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("%w: a length of more than four bytes [MQTT-2.2.3]", ErrMalformed)
+	return 0, 0, fmt.Errorf("%w: the Remaining Length is longer than four bytes [MQTT-2.2.3]", ErrMalformed)
 }
 
-// inside is the error of a source that ends within a packet.
+// unexpectedEOF converts io.EOF within a packet to io.ErrUnexpectedEOF.
 func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
@@ -111,7 +112,8 @@ func (r *Reader) byte() (byte, error) {
 	return r.buf[r.from-1], nil
 }
 
-// fill reads into the empty buffer. A connection that brings much has a larger one meanwhile.
+// fill reads into the empty buffer. It switches to a large pooled buffer while the connection is
+// busy.
 func (r *Reader) fill() error {
 	switch {
 	case r.large == nil && r.fullReads > 1:
@@ -139,7 +141,8 @@ func (r *Reader) fill() error {
 	return io.ErrNoProgress
 }
 
-// rest returns the n bytes of a packet behind its header: shared ones, if they are in the buffer.
+// body returns the n bytes after the fixed header. shared reports whether they point into the read
+// buffer.
 func (r *Reader) body(n int) (b []byte, shared bool, err error) {
 	if n <= r.to-r.from {
 		b = r.buf[r.from : r.from+n]
@@ -164,7 +167,7 @@ func (r *Reader) body(n int) (b []byte, shared bool, err error) {
 	return b, false, nil
 }
 
-// Close gives back what is lent.
+// Close returns the large buffer to the pool.
 func (r *Reader) Close() {
 	if r.large != nil {
 		buffers.Put(r.large)

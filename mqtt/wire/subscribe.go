@@ -2,16 +2,16 @@ package wire
 
 import "github.com/quorate/quorate/internal/limits"
 
-// A Filter is a part of a SUBSCRIBE.
+// A Filter is a topic filter and its options in a SUBSCRIBE packet.
 type Filter struct {
 	Topic          string
 	QoS            byte
-	NoLocal        bool // MQTT 5: not what this client publishes
-	AsPublished    bool // MQTT 5: the retain flag stays as it was sent
-	RetainHandling byte // MQTT 5: 0 retained messages come, 1 if the subscription is new, 2 never
+	NoLocal        bool // MQTT 5: omit the client's own messages
+	AsPublished    bool // MQTT 5: keep the RETAIN flag as it was published
+	RetainHandling byte // MQTT 5: send retained messages always (0), for a new subscription (1), or never (2)
 }
 
-// Subscribe asks for the messages that match filters [MQTT-3.8].
+// Subscribe is a SUBSCRIBE packet [MQTT-3.8].
 type Subscribe struct {
 	ID         uint16
 	Filters    []Filter
@@ -41,7 +41,7 @@ func (p *Subscribe) decode(d *decoder, flags byte) {
 			o &^= 3
 		}
 		if d.err == nil && (f.QoS > 2 || f.RetainHandling > 2 || o != 0 && d.version > V31) {
-			d.fail("the options of the subscription to %.100q [MQTT-3.8.3-4]", f.Topic)
+			d.fail("invalid subscription options for %.100q [MQTT-3.8.3-4]", f.Topic)
 		}
 		p.Filters = append(p.Filters, f)
 	}
@@ -64,15 +64,15 @@ func (p *Subscribe) Append(b []byte, v Version) []byte {
 	return endPacket(b, from)
 }
 
-// Suback answers a SUBSCRIBE, and as UNSUBACK an UNSUBSCRIBE [MQTT-3.9, 3.11]. An UNSUBACK has codes in MQTT 5 only.
+// Suback is a SUBACK or UNSUBACK packet [MQTT-3.9, 3.11]. An UNSUBACK has codes only in MQTT 5.
 type Suback struct {
 	Kind       Type
 	ID         uint16
-	Codes      []Code // the QoS, or why it failed, for each filter
+	Codes      []Code // for each filter, the granted QoS or a reason code
 	Properties *Properties
 }
 
-// Type returns the kind.
+// Type returns p.Kind.
 func (p *Suback) Type() Type { return p.Kind }
 
 func (p *Suback) decode(d *decoder, flags byte) {
@@ -96,7 +96,7 @@ func (p *Suback) Append(b []byte, v Version) []byte {
 	return endPacket(b, from)
 }
 
-// Unsubscribe ends subscriptions [MQTT-3.10].
+// Unsubscribe is an UNSUBSCRIBE packet [MQTT-3.10].
 type Unsubscribe struct {
 	ID         uint16
 	Filters    []string

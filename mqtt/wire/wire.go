@@ -1,13 +1,13 @@
-// Package wire reads and writes the packets of MQTT 3.1, 3.1.1 and 5. It knows bytes and structs and
-// nothing else.
+// Package wire encodes and decodes the packets of MQTT 3.1, 3.1.1 and 5. It has no broker logic. A
+// packet has this layout:
 //
 //	byte    type<<4 | flags
-//	varint  length of what follows: at most four bytes, seven bits in each, the lowest first
-//	…       the fields of the type; in MQTT 5 most have properties among them
+//	varint  remaining length: at most four bytes of seven bits each, least significant first
+//	…       the fields of the type; in MQTT 5 most types include properties
 //	…       payload
 //
-// A string is its length in two bytes, the high one first, and UTF-8. Lengths are checked against the limit and against
-// the bytes that are there before anything is allocated for them.
+// A string is a big-endian two-byte length followed by UTF-8. Every length is checked against the
+// limit and against the available bytes before memory is allocated.
 package wire
 
 import (
@@ -18,7 +18,7 @@ import (
 // A Version is the protocol level that a client names in its CONNECT.
 type Version byte
 
-// The versions.
+// Protocol versions.
 const (
 	V31  Version = 3
 	V311 Version = 4
@@ -41,7 +41,7 @@ func (v Version) String() string {
 // A Type is the kind of a packet.
 type Type byte
 
-// The types [MQTT-2.1.2].
+// Packet types [MQTT-2.1.2].
 const (
 	TypeConnect Type = iota + 1
 	TypeConnack
@@ -63,28 +63,28 @@ const (
 var typeNames = [...]string{"packet of type 0", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP", "SUBSCRIBE", "SUBACK",
 	"UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH"}
 
-// String returns the name that the specification has.
+// String returns the name of the packet type in the specification.
 func (t Type) String() string { return typeNames[t&0xf] }
 
-// A Packet is one of the structs of this package, by pointer.
+// A Packet is a pointer to one of this package's packet structs.
 type Packet interface {
 	Type() Type
-	// Append appends the packet as a version has it.
+	// Append appends the packet, encoded for version v.
 	Append(b []byte, v Version) []byte
 
 	decode(d *decoder, flags byte)
 }
 
 var (
-	// ErrMalformed is returned for bytes that are no packet. Nothing behind them can be read.
+	// ErrMalformed is returned for an invalid packet. The rest of the stream cannot be read.
 	ErrMalformed = errors.New("malformed packet")
-	// ErrTooLarge is returned for a packet beyond the limit.
+	// ErrTooLarge is returned for a packet that exceeds a limit.
 	ErrTooLarge = errors.New("packet too large")
-	// ErrVersion is returned for a CONNECT of a version that is not known.
+	// ErrVersion is returned for a CONNECT with an unsupported protocol version.
 	ErrVersion = errors.New("unacceptable protocol version")
 )
 
-// newPacket returns an empty packet of a type, nil if there is no such type.
+// newPacket returns an empty packet of type t, or nil if the type is unknown.
 func newPacket(t Type) Packet {
 	switch t {
 	case TypeConnect:
@@ -109,13 +109,14 @@ func newPacket(t Type) Packet {
 	return nil
 }
 
-// open begins a packet, and closing ends it.
+// beginPacket appends a fixed header and returns the offset of the packet's fields. endPacket
+// completes the packet.
 func beginPacket(b []byte, t Type, flags byte) ([]byte, int) {
 	b = append(b, byte(t)<<4|flags, 0)
 	return b, len(b)
 }
 
-// closing sets the length of the packet whose fields begin at from.
+// endPacket fills in the length of the packet whose fields begin at from.
 func endPacket(b []byte, from int) []byte {
 	n := len(b) - from
 	if n < 0x80 {
@@ -130,7 +131,7 @@ func endPacket(b []byte, from int) []byte {
 	return b
 }
 
-// mostLength is the longest rest of a packet that four bytes can tell, in bytes.
+// maxRemainingLength is the largest Remaining Length that four bytes can encode.
 const maxRemainingLength = 1<<28 - 1
 
 func appendLength(b []byte, n int) []byte {
@@ -147,7 +148,7 @@ func appendUint32(b []byte, n uint32) []byte {
 	return append(b, byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
 }
 
-// appendString appends what is at most 65,535 bytes long, and cuts what is longer.
+// appendString appends a length-prefixed string. It truncates s to 65,535 bytes.
 func appendString[T string | []byte](b []byte, s T) []byte {
 	s = s[:min(len(s), 1<<16-1)]
 	return append(appendUint16(b, uint16(len(s))), s...)

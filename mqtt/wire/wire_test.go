@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// packets has one of each kind, with all fields that the version knows.
+// packets returns one packet of each type, with all the fields that the version supports.
 func packets(v Version) []Packet {
 	var props, will, ack *Properties
 	user := []UserProperty{{"a", "1"}, {"a", "2"}}
@@ -55,12 +55,13 @@ func TestRoundTrip(t *testing.T) {
 			}
 		}
 		if _, err := r.Read(); err != io.EOF {
-			t.Errorf("behind the last packet: %v", err)
+			t.Errorf("after the last packet: %v", err)
 		}
 	}
 }
 
-// TestRefused has what no client may send. None of it makes the reader wait or take memory.
+// TestRefused checks invalid packets. None of them may block the reader or make it allocate the
+// announced size.
 func TestRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		bytes string
@@ -73,17 +74,17 @@ func TestRefused(t *testing.T) {
 		"QoS 3":                         {"\x36\x05\x00\x01a\x00\x01", V311, ErrMalformed},
 		"identifier 0":                  {"\x32\x05\x00\x01a\x00\x00", V311, ErrMalformed},
 		"a topic longer than its frame": {"\x30\x03\x00\x09a", V311, ErrMalformed},
-		"a zero in a topic":             {"\x30\x03\x00\x01\x00", V311, ErrMalformed},
-		"a topic that is no UTF-8":      {"\x30\x04\x00\x01\xff\x00", V5, ErrMalformed},
+		"a null character in a topic":   {"\x30\x03\x00\x01\x00", V311, ErrMalformed},
+		"invalid UTF-8 in a topic":      {"\x30\x04\x00\x01\xff\x00", V5, ErrMalformed},
 		"no filter":                     {"\x82\x02\x00\x01", V311, ErrMalformed},
 		"flags of SUBSCRIBE":            {"\x80\x06\x00\x01\x00\x01a\x00", V311, ErrMalformed},
 		"bytes left over":               {"\xc0\x01\x00", V311, ErrMalformed},
 		"a property twice":              {"\x30\x0a\x00\x01a\x06\x23\x00\x01\x23\x00\x01", V5, ErrMalformed},
 		"a property of another packet":  {"\x30\x07\x00\x01a\x03\x21\x00\x01", V5, ErrMalformed},
-		"a version that nobody knows":   {"\x10\x0c\x00\x04MQTT\x06\x02\x00\x00\x00\x00", V311, ErrVersion},
+		"an unknown version":            {"\x10\x0c\x00\x04MQTT\x06\x02\x00\x00\x00\x00", V311, ErrVersion},
 		"another protocol":              {"\x10\x0c\x00\x04HTTP\x04\x02\x00\x00\x00\x00", V311, ErrMalformed},
 		"AUTH before MQTT 5":            {"\xf0\x00", V311, ErrMalformed},
-		"the end within a packet":       {"\x30\x05\x00", V311, io.ErrUnexpectedEOF},
+		"a truncated packet":            {"\x30\x05\x00", V311, io.ErrUnexpectedEOF},
 	} {
 		r := NewReader(bytes.NewReader([]byte(c.bytes)), 1<<20)
 		r.SetVersion(c.v)
@@ -93,7 +94,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestTopicOfOldClients: what ActiveMQ shows of bytes that are no UTF-8.
+// TestTopicOfOldClients checks that invalid UTF-8 is replaced before MQTT 5, as in ActiveMQ.
 func TestTopicOfOldClients(t *testing.T) {
 	p, err := NewReader(bytes.NewReader([]byte("\x30\x05\x00\x03a\xffb")), 100).Read()
 	if err != nil || p.(*Publish).Topic != "a\uFFFDb" {
@@ -101,7 +102,8 @@ func TestTopicOfOldClients(t *testing.T) {
 	}
 }
 
-// TestManyPackets reads more than any buffer holds, in pieces of any size, and keeps what it was given.
+// TestManyPackets reads packets of many sizes in chunks, and checks that later reads do not
+// overwrite earlier packets.
 func TestManyPackets(t *testing.T) {
 	var b []byte
 	sizes := []int{0, 1, 100, 511, 512, 513, 5000, 20000, 70000, 200000}
@@ -119,17 +121,17 @@ func TestManyPackets(t *testing.T) {
 	}
 	for i, p := range all {
 		if !bytes.Equal(p.Payload, bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])) {
-			t.Fatalf("packet %d of %d bytes is not what was sent", i, len(p.Payload))
+			t.Fatalf("packet %d (%d bytes) differs from the packet that was sent", i, len(p.Payload))
 		}
 	}
 }
 
-// pieces returns at most 3,000 bytes at a time.
+// chunkedReader returns at most 3,000 bytes at a time.
 type chunkedReader struct{ io.Reader }
 
 func (r chunkedReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 3000)]) }
 
-// FuzzRead: what is read can be written, and is then read as the same.
+// FuzzRead checks that every decoded packet survives a round trip.
 func FuzzRead(f *testing.F) {
 	for _, v := range []Version{V31, V311, V5} {
 		for _, p := range packets(v) {

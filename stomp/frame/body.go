@@ -21,8 +21,7 @@ func (r *Reader) readBody(f *Frame, size int) (err error) {
 	return nil
 }
 
-// readCounted reads n bytes. Beyond a small size memory grows by doubling, as
-// the bytes arrive.
+// readCounted reads n bytes. Above bodyChunk, the allocation doubles as the bytes arrive.
 func (r *Reader) readCounted(n int) ([]byte, error) {
 	if n == 0 {
 		return nil, nil
@@ -35,7 +34,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 			body = grown
 		}
 		if r.pos == r.end && cap(body)-len(body) >= len(r.buf) && len(r.buf) > 0 {
-			// Nothing is buffered: a big body need not pass through the buffer.
+			// The buffer is empty, so read a large body directly.
 			k, err := r.src.Read(body[len(body):cap(body)])
 			body = body[:len(body)+k]
 			if k == 0 && err != nil {
@@ -53,7 +52,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 	return body, nil
 }
 
-// readToNUL reads a body whose length was not announced.
+// readToNUL reads a body that has no content-length header.
 func (r *Reader) readToNUL(limit int) ([]byte, error) {
 	var body []byte
 	for {
@@ -66,7 +65,7 @@ func (r *Reader) readToNUL(limit int) ([]byte, error) {
 			part = part[:i]
 		}
 		if len(body)+len(part) > limit {
-			return nil, tooBig("bytes of body", limit)
+			return nil, tooBig("the body size in bytes", limit)
 		}
 		body = append(body, part...)
 		r.pos += len(part)
@@ -77,8 +76,8 @@ func (r *Reader) readToNUL(limit int) ([]byte, error) {
 	}
 }
 
-// readLine reads up to the next LF, which is taken and not returned. The line
-// is valid until the next read. NUL is nowhere allowed in a command or header.
+// readLine reads a line and returns it without the LF. The line is valid until the next read. NUL
+// is not allowed in a command or header.
 func (r *Reader) readLine(limit int, subject string) ([]byte, error) {
 	r.line = r.line[:0]
 	for {
@@ -87,12 +86,12 @@ func (r *Reader) readLine(limit int, subject string) ([]byte, error) {
 		if i >= 0 {
 			part = part[:i]
 		}
-		// What comes first in the stream decides, however it was cut into reads.
+		// Report the first error in the stream, regardless of how the stream is split into reads.
 		if nul := bytes.IndexByte(part, 0); nul >= 0 && len(r.line)+nul <= limit {
 			return nil, malformed("NUL in a %s", subject)
 		}
 		if len(r.line)+len(part) > limit {
-			return nil, tooBig("bytes of a "+subject, limit)
+			return nil, tooBig("the size in bytes of a "+subject, limit)
 		}
 		r.pos += len(part)
 		if i >= 0 {
@@ -110,7 +109,7 @@ func (r *Reader) readLine(limit int, subject string) ([]byte, error) {
 	}
 }
 
-// need makes sure that at least one byte is buffered.
+// ensureBuffered makes sure that at least one byte is buffered.
 func (r *Reader) ensureBuffered() error {
 	if r.pos < r.end {
 		return nil
@@ -118,8 +117,8 @@ func (r *Reader) ensureBuffered() error {
 	return r.fill()
 }
 
-// fill reads once from the source into the empty buffer. The buffer follows
-// the traffic: it doubles when a read fills it and halves after calm reads.
+// fill reads once from the source into the empty buffer. The buffer doubles when a read fills it,
+// and halves after a series of small reads.
 func (r *Reader) fill() error {
 	r.pos, r.end = 0, 0
 	if len(r.buf) == 0 {
@@ -136,7 +135,7 @@ func (r *Reader) fill() error {
 			return err
 		}
 	}
-	return malformed("the source gives neither bytes nor an error")
+	return malformed("the source returns neither data nor an error")
 }
 
 func (r *Reader) adapt(n int) {
@@ -154,7 +153,7 @@ func (r *Reader) adapt(n int) {
 	}
 }
 
-// shrink gives back what an unusually big head needed.
+// shrink frees the scratch space that unusually large headers needed.
 func (r *Reader) shrink() {
 	if cap(r.line) > keptScratch {
 		r.line = nil

@@ -2,9 +2,9 @@ package frame
 
 import "bytes"
 
-// appendPlain appends a name or value, its escapes resolved. A backslash that begins none of
-// the version's escapes stands for itself. By the letter it would be an error [STOMP 1.2 Value
-// Encoding], but many clients do not escape what they write, and ActiveMQ understands them.
+// appendUnescaped appends a header name or value with its escapes resolved. A backslash that starts
+// no valid escape is kept. The specification makes it an error [STOMP 1.2 Value Encoding], but many
+// clients do not escape their headers, and ActiveMQ accepts them.
 func appendUnescaped(b, s []byte, escaped bool, v Version) []byte {
 	if !escaped {
 		return append(b, s...)
@@ -33,10 +33,9 @@ func appendUnescaped(b, s []byte, escaped bool, v Version) []byte {
 	}
 }
 
-// appendEscaped appends a name or value as the version writes it. What it
-// cannot express becomes a space, so that no value can end its line and pose
-// as another header: LF and the colon of a name in 1.0, CR before 1.2, NUL
-// everywhere.
+// appendEscaped appends a header name or value, escaped for version v. A character that the version
+// cannot encode becomes a space, so that a value cannot inject another header. These characters are
+// NUL in all versions, CR before 1.2, and in 1.0 also LF and a colon in a name.
 func appendEscaped(b []byte, s string, v Version, name bool) []byte {
 	start := 0
 	for i := 0; i < len(s); i++ {

@@ -1,19 +1,19 @@
-// Package frame reads and writes the frames of STOMP 1.0, 1.1 and 1.2. It
-// knows bytes and structs and nothing else.
+// Package frame encodes and decodes the frames of STOMP 1.0, 1.1 and 1.2. It has no broker logic.
 //
-// A frame on the wire, EOL being LF, or CR LF where the version allows it:
+// A frame has this layout, where EOL is LF, or CR LF if the version allows it:
 //
-//	*EOL                     between frames: heart-beats, or decoration
+//	*EOL                     between frames: heart-beats or padding
 //	command EOL              SEND, MESSAGE, ...
-//	*( name ":" value EOL )  escaped from 1.1 on, except in CONNECT and CONNECTED
+//	*( name ":" value EOL )  escaped since 1.1, except in CONNECT and CONNECTED
 //	EOL
-//	body                     content-length bytes, else everything up to the NUL
+//	body                     content-length bytes, or everything up to the NUL
 //	NUL
 //
-// A Reader takes bytes from a peer that may be hostile: every part of a frame
-// has a limit, and memory follows the bytes that arrived, never a length that
-// was announced. Writing is appending to a slice; it ends every frame with NUL
-// and a newline, as ActiveMQ does.
+// A Reader is safe for untrusted input. Every part of a frame has a limit, and memory grows with
+// the bytes received, never with an announced length.
+//
+// Frames are written by appending to a slice. Each frame ends with NUL and a newline, as in
+// ActiveMQ.
 package frame
 
 // The commands of a client [STOMP 1.2 Client Frames] and of a server
@@ -37,11 +37,10 @@ const (
 	Error     = "ERROR"
 )
 
-// Version is a version of the protocol. The zero value is a connection that
-// has not agreed on one yet.
+// Version is a STOMP version. The zero value means that no version has been negotiated yet.
 type Version uint8
 
-// The versions, in their order.
+// Protocol versions, in ascending order.
 const (
 	Unknown Version = iota
 	V10
@@ -49,7 +48,7 @@ const (
 	V12
 )
 
-// String gives the version as it stands in accept-version.
+// String returns the version as it appears in the accept-version header.
 func (v Version) String() string {
 	switch v {
 	case V10:
@@ -65,18 +64,18 @@ func (v Version) String() string {
 // A Header is one header of a frame, unescaped.
 type Header struct{ Name, Value string }
 
-// A Frame is a command with headers and a body. Of a repeated header only the
-// first is kept [STOMP 1.2 Repeated Header Entries].
+// A Frame is a command with headers and a body. If a header is repeated, only its first value is
+// kept [STOMP 1.2 Repeated Header Entries].
 type Frame struct {
 	Command string
 	Headers []Header
 	Body    []byte
-	// Counted says that the frame announced the length of its body. ActiveMQ
-	// takes such a body for bytes and any other for text.
+	// Counted reports whether the frame has a content-length header. ActiveMQ treats the body of
+	// such a frame as bytes, and any other body as text.
 	Counted bool
 }
 
-// Get returns the value of the named header and whether it is there.
+// Get returns the value of the named header and whether the header is present.
 func (f *Frame) Get(name string) (string, bool) {
 	for i := range f.Headers {
 		if f.Headers[i].Name == name {
@@ -86,14 +85,14 @@ func (f *Frame) Get(name string) (string, bool) {
 	return "", false
 }
 
-// Value returns the value of the named header, "" if it is not there.
+// Value returns the value of the named header, or "" if the header is missing.
 func (f *Frame) Value(name string) string {
 	v, _ := f.Get(name)
 	return v
 }
 
-// command returns the constant for a known command, so that reading one
-// allocates nothing. SUB and UNSUB are understood as ActiveMQ does.
+// command returns the constant for a known command, which avoids an allocation. SUB and UNSUB are
+// accepted as abbreviations, as in ActiveMQ.
 func command(b []byte) string {
 	switch string(b) {
 	case Connect:
@@ -130,24 +129,23 @@ func command(b []byte) string {
 	return string(b)
 }
 
-// Headers of SEND by which a client that sends again after a failover lets the
-// broker recognise what it has already: the producer's name, unique for ever,
-// and the number of the message, from 1 and rising. At most 2,000 may be
-// unconfirmed at a time. The broker takes them off.
+// SEND headers that let the broker detect messages that a client resends after a failover.
+// HeaderProducer is a producer name that is never reused. HeaderSequence is the message's sequence
+// number, which starts at 1 and increases. A producer may have at most 2,000 unconfirmed messages.
+// The broker removes both headers.
 const (
 	HeaderProducer = "quorate-producer"
 	HeaderSequence = "quorate-sequence"
 )
 
-// HeaderDuplicate is for any client: a SEND whose id was seen before, for the same
-// destination and among the last of the whole cluster, is confirmed and otherwise
-// ignored. Consumers get it as any header.
+// HeaderDuplicate is a SEND header for duplicate detection that any client can use. The cluster
+// keeps the most recent IDs. A SEND that repeats such an ID for the same destination is confirmed
+// and dropped. Consumers receive the header like any other.
 const HeaderDuplicate = "duplicate-id"
 
-// HeaderDelete of UNSUBSCRIBE, when true, deletes the queue as well, if nothing is
-// in it and nobody else consumes from it; else the answer is an ERROR frame. It is
-// for queues that nobody else knows, so their names have to begin with
-// DrillQueues.
+// If the UNSUBSCRIBE header HeaderDelete is true, the broker also deletes the queue. The queue must
+// be empty and have no other consumers, or the response is an ERROR frame. The header is meant for
+// the private queues of failover drills, so the queue name must begin with DrillQueues.
 const (
 	HeaderDelete = "quorate-delete"
 	DrillQueues  = "quorate.drill."

@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 )
 
-// show prints a frame on one line.
+// show formats a frame on one line.
 func show(f *Frame) string {
 	var b strings.Builder
 	b.WriteString(f.Command)
@@ -125,7 +125,7 @@ func TestLoginLimits(t *testing.T) {
 	}
 }
 
-// endless gives a head and then nothing, as somebody who announces much.
+// A large content-length without the body must not cause a large allocation.
 func TestMemoryFollowsTheBytes(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -152,7 +152,7 @@ func TestBufferFollowsTheTraffic(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.buf) != minBuffer {
-		t.Errorf("the buffer of a calm connection has %d bytes", len(r.buf))
+		t.Errorf("the buffer of an idle connection has %d bytes", len(r.buf))
 	}
 }
 
@@ -177,8 +177,8 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// FuzzRead reads whatever comes, writes what was read and reads it again: the
-// two must agree, however the bytes arrive and whichever version holds.
+// FuzzRead checks that every decoded frame survives a round trip, for every version and however the
+// input is split into reads.
 func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		"CONNECT\naccept-version:1.0,1.1,1.2\nhost:h\n\n\x00", "SEND\r\na:b\\c\\n\r\n\r\nx\x00\n\n",
@@ -220,8 +220,8 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// same compares what was read with what was read of its rewriting. Older
-// versions have no way to write some characters, which become spaces.
+// same compares a frame with the result of its round trip. It compares headers only in STOMP 1.2,
+// because earlier versions replace some characters with spaces.
 func same(t *testing.T, a, b *Frame, v Version) {
 	t.Helper()
 	if a.Command != b.Command || !bytes.Equal(a.Body, b.Body) {

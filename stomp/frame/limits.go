@@ -5,20 +5,20 @@ import (
 	"fmt"
 )
 
-// ErrMalformed is returned for bytes that are not a frame.
+// ErrMalformed is returned for input that is not a valid frame.
 var ErrMalformed = errors.New("malformed frame")
 
 // ErrTooBig is returned for a frame that exceeds one of the limits.
 var ErrTooBig = errors.New("frame too big")
 
-// Limits bound what a Reader accepts, in bytes unless noted.
+// Limits are the maximum sizes that a Reader accepts, in bytes unless noted.
 type Limits struct {
 	Command int // the command line
-	Line    int // one header line, as it came
+	Line    int // one header line, before unescaping
 	Headers int // the number of headers
 	Head    int // all header lines together
 	Body    int // the body
-	Frame   int // head and body together; 0 is no limit of its own
+	Frame   int // headers and body together; 0 means no separate limit
 }
 
 // Default returns the limits of ActiveMQ, plus one for the sum of the headers.
@@ -36,5 +36,5 @@ func malformed(format string, args ...any) error {
 }
 
 func tooBig(subject string, limit int) error {
-	return fmt.Errorf("%w: %s, allowed are %d", ErrTooBig, subject, limit)
+	return fmt.Errorf("%w: %s exceeds the limit of %d", ErrTooBig, subject, limit)
 }

@@ -7,54 +7,54 @@ import (
 )
 
 const (
-	minBuffer        = 512      // what an idle connection pays
-	maxBuffer        = 64 << 10 // what a busy one reads at once
-	bodyChunk        = 16 << 10 // a body this small is allocated whole
-	keptScratch      = 4 << 10  // scratch that survives a frame
-	keptHeaders      = 128      // headers whose slice survives a frame
-	fewHeaders       = 32       // up to here, a search for repeated headers is faster than a map
-	shrinkAfterReads = 64       // reads of a quarter of the buffer before it is halved
+	minBuffer        = 512      // buffer size of an idle connection
+	maxBuffer        = 64 << 10 // buffer size of a busy connection
+	bodyChunk        = 16 << 10 // a body up to this size is allocated at once
+	keptScratch      = 4 << 10  // largest scratch buffer that is kept between frames
+	keptHeaders      = 128      // largest header slice that is kept between frames
+	fewHeaders       = 32       // up to this count, a linear search for repeated headers is faster than a map
+	shrinkAfterReads = 64       // the buffer is halved after this many reads that fill at most a quarter of it
 )
 
-// A Reader reads frames. It is not for use by several goroutines at once.
+// A Reader reads frames. It is not safe for concurrent use.
 type Reader struct {
 	src     io.Reader
 	version Version
 	limits  Limits
 
-	buf        []byte // buf[pos:end] was read and not yet looked at
+	buf        []byte // buf[pos:end] is read but not yet parsed
 	pos, end   int
-	smallReads int  // reads in a row that left most of buf unused
+	smallReads int  // consecutive reads that left most of buf unused
 	crlf       bool // the frame's command ended with CR LF
 
-	line  []byte // a line that did not lie in buf in one piece
+	line  []byte // a line that spans several reads
 	head  []byte // names and values of the frame's headers, unescaped
-	spans []span // where they lie in head
+	spans []span // offsets of the headers in head
 	frame Frame
 }
 
 type span struct{ name, value, end int }
 
-// NewReader returns a reader with the Default limits for a connection that has
-// not agreed on a version. It allocates buffers when bytes are there to be read.
+// NewReader returns a reader with the Default limits and no negotiated version. It allocates its
+// buffers on the first read.
 func NewReader(src io.Reader) *Reader { return &Reader{src: src, limits: Default()} }
 
-// SetVersion says which version's escapes and line ends hold from here on.
+// SetVersion selects the escapes and line ends of subsequent frames.
 func (r *Reader) SetVersion(v Version) { r.version = v }
 
 // SetLimits replaces the limits, from the next frame on.
 func (r *Reader) SetLimits(l Limits) { r.limits = l }
 
-// Buffered is how many bytes were received and not yet read as frames: while
-// it is not 0 another frame may follow without waiting.
+// Buffered returns the number of bytes that are received but not yet parsed. If it is not 0,
+// another frame may be available without blocking.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
-// Read returns the next frame. The frame and its slice of headers are valid
-// until the next Read; the strings and the body belong to the caller.
+// Read returns the next frame. The frame and its slice of headers are valid until the next Read.
+// The strings and the body belong to the caller.
 //
-// The error is io.EOF where a stream ended between frames and
-// io.ErrUnexpectedEOF within one, ErrMalformed or ErrTooBig for a frame after
-// which nothing can be read any more, else the error of the source.
+// Read returns io.EOF if the stream ends between frames, and io.ErrUnexpectedEOF if it ends within
+// a frame. After ErrMalformed or ErrTooBig the rest of the stream cannot be read. Any other error
+// comes from the source.
 func (r *Reader) Read() (*Frame, error) {
 	if err := r.skipEOL(); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (r *Reader) Read() (*Frame, error) {
 	return f, nil
 }
 
-// within turns the end of the stream in the middle of a frame into an error.
+// unexpectedEOF converts io.EOF within a frame to io.ErrUnexpectedEOF.
 func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
@@ -92,8 +92,8 @@ func unexpectedEOF(err error) error {
 	return err
 }
 
-// skipEOL passes over heart-beats and the line ends that follow a frame, and over further
-// NULs, with which some clients end their frames.
+// skipEOL skips heart-beats, line ends after a frame, and the extra NULs with which some clients
+// end their frames.
 func (r *Reader) skipEOL() error {
 	for {
 		for r.pos < r.end {
@@ -110,8 +110,7 @@ func (r *Reader) skipEOL() error {
 	}
 }
 
-// readHead reads the headers and returns the announced length of the body, -1
-// if there is none.
+// readHead reads the headers and returns the content-length, or -1 if there is none.
 func (r *Reader) readHead(f *Frame) (size int, err error) {
 	r.head, r.spans = r.head[:0], r.spans[:0]
 	escaped := r.version >= V11 && f.Command != Connect && f.Command != Connected
@@ -126,10 +125,10 @@ func (r *Reader) readHead(f *Frame) (size int, err error) {
 			break
 		}
 		if sum > r.limits.Head {
-			return 0, tooBig("bytes of headers", r.limits.Head)
+			return 0, tooBig("the total header size in bytes", r.limits.Head)
 		}
 		if len(r.spans) == r.limits.Headers {
-			return 0, tooBig("headers", r.limits.Headers)
+			return 0, tooBig("the number of headers", r.limits.Headers)
 		}
 		r.addHeader(line, escaped)
 	}
@@ -137,9 +136,9 @@ func (r *Reader) readHead(f *Frame) (size int, err error) {
 	return r.bodySize(f, sum)
 }
 
-// trimEOL takes the CR before the LF away where it is no part of the value: in
-// 1.2, in the frame that negotiates [STOMP 1.2 Augmented BNF], and where the command
-// ended with one, too.
+// trimEOL removes a trailing CR unless it is part of the value. CR LF ends a line in STOMP 1.2, in
+// the frames that negotiate the version [STOMP 1.2 Augmented BNF], and in a frame whose command
+// line ended with CR LF.
 func (r *Reader) trimEOL(line []byte, command string) []byte {
 	n := len(line)
 	if n == 0 || line[n-1] != '\r' {
@@ -151,8 +150,8 @@ func (r *Reader) trimEOL(line []byte, command string) []byte {
 	return line
 }
 
-// addHeader keeps a header line. One without a colon is a name with an empty value, and one
-// without a name says nothing, as with ActiveMQ.
+// addHeader parses a header line. A line without a colon is a name with an empty value, and a line
+// without a name is ignored, as in ActiveMQ.
 func (r *Reader) addHeader(line []byte, escaped bool) {
 	name, value, _ := bytes.Cut(line, []byte{':'})
 	if r.version <= V10 {
@@ -174,7 +173,7 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 // frame, such as the name of a new queue, keeps that whole string in memory.
 const sharedHead = 512
 
-// giveHeaders adds the headers to f, without the repeated ones.
+// setHeaders adds the parsed headers to f, and omits repeated headers.
 func (r *Reader) setHeaders(f *Frame) {
 	var head string
 	if len(r.head) <= sharedHead {
@@ -206,7 +205,7 @@ func (r *Reader) setHeaders(f *Frame) {
 }
 
 // bodiless reports whether frames with this command have no body [STOMP 1.2 Body]. Their
-// content-length says nothing: clients copy the headers of a message into its ACK.
+// content-length is ignored, because clients copy the headers of a message into its ACK.
 func bodiless(command string) bool {
 	switch command {
 	case Subscribe, Unsubscribe, Ack, Nack, Begin, Commit, Abort, Disconnect:
@@ -215,7 +214,7 @@ func bodiless(command string) bool {
 	return false
 }
 
-// bodySize reads content-length: digits only, and within the limits.
+// bodySize parses the content-length header, which must consist of digits and be within the limits.
 func (r *Reader) bodySize(f *Frame, head int) (int, error) {
 	v, ok := f.Get("content-length")
 	if !ok || bodiless(f.Command) {
@@ -233,13 +232,13 @@ func (r *Reader) bodySize(f *Frame, head int) (int, error) {
 			return 0, malformed("content-length %.20q is not a number", v)
 		}
 		if n = n*10 + int(c-'0'); n > limit {
-			return 0, tooBig("bytes of body announced", limit)
+			return 0, tooBig("content-length", limit)
 		}
 	}
 	return n, nil
 }
 
-// bodyLimit is how long a body may be after head bytes of headers.
+// bodyLimit returns the maximum body size of a frame with head bytes of headers.
 func (r *Reader) bodyLimit(head int) int {
 	limit := r.limits.Body
 	if r.limits.Frame > 0 {

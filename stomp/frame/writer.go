@@ -2,12 +2,11 @@ package frame
 
 import "strconv"
 
-// Open appends the command line of a frame. AppendHeader calls follow, then
-// Close.
+// Open appends the command line of a frame. The caller then appends the headers and calls Close.
 func Open(b []byte, command string) []byte { return append(append(b, command...), '\n') }
 
-// AppendHeader appends one header line, escaped as the version demands. For
-// CONNECT and CONNECTED v is V10, whatever will be agreed: they know no escapes.
+// AppendHeader appends one header line, escaped for version v. CONNECT and CONNECTED frames have no
+// escapes, so use V10 for them regardless of the negotiated version.
 func (v Version) AppendHeader(b []byte, name, value string) []byte {
 	b = appendEscaped(b, name, v, true)
 	b = append(b, ':')
@@ -29,16 +28,16 @@ func (v Version) AppendInt(b []byte, name string, n int64) []byte {
 	return append(b, '\n')
 }
 
-// Close appends the blank line, the body, NUL and a newline. A body that
-// contains NUL needs a content-length header before.
+// Close appends the blank line, the body, NUL and a newline. If the body contains NUL, the caller
+// must have appended a content-length header.
 func Close(b, body []byte) []byte {
 	b = append(b, '\n')
 	b = append(b, body...)
 	return append(b, 0, '\n')
 }
 
-// Append appends the whole frame. A content-length header is added if the
-// frame is Counted, or if its body could not be read otherwise.
+// Append appends the whole frame. It adds a content-length header if the frame is Counted or its
+// body contains NUL.
 func (f *Frame) Append(b []byte, v Version) []byte {
 	if f.Command == Connect || f.Command == Connected {
 		v = V10
