@@ -193,7 +193,7 @@ func TestOpenCopy(t *testing.T) {
 }
 
 // Make rejects a lagging node whose backup would be older than the previous backup.
-func TestCopyOfLaggard(t *testing.T) {
+func TestBackupOfLaggingNode(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)
 	h.Stop()
@@ -308,7 +308,7 @@ func TestBrokenOff(t *testing.T) {
 
 // A failed backup on the node's own disk is removed immediately, so that it takes no space from
 // clients.
-func TestBrokenOffBesideStore(t *testing.T) {
+func TestInterruptedBackupOnStoreDisk(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(300)
 	if _, err := open(t, h.FS).Make(t.Context(), &flakySource{h, 2}, Options{Shared: true}); !errors.Is(err, errLinkDown) {
@@ -342,7 +342,7 @@ func bytesIn(fs vfs.FS, dir string) (n int64) {
 }
 
 // Leftover files that cannot be reused are removed before the free space is checked.
-func TestRoomOfRest(t *testing.T) {
+func TestLeftoversFreeSpace(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(300)
 	disk := vfs.NewMem()
@@ -398,7 +398,7 @@ func TestDamage(t *testing.T) {
 }
 
 // A damaged backup does not prevent the next backup, which does not reuse the damaged files.
-func TestCopyBesideDamage(t *testing.T) {
+func TestBackupAfterDamagedBackup(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)

@@ -30,7 +30,7 @@ func (l *hookedSource) Read(ctx context.Context, checkpointID, file string) (io.
 
 // While a new backup is in progress, a restore would use the previous one, so its log keeps being
 // archived.
-func TestLogBesideCopy(t *testing.T) {
+func TestArchiveLogDuringBackup(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)

@@ -65,7 +65,7 @@ func gapError(all []*Copy, c *Copy, target string) error {
 	end := c.End()
 	text := fmt.Sprintf("the backup does not cover %s: it ends at entry %d (%s)", target, end.Position, end.Time.Format(time.RFC3339))
 	if i := slices.Index(all, c); i+1 < len(all) {
-		text += fmt.Sprintf(", and goes on with entry %d, %s", all[i+1].Position, all[i+1].Time.Format(time.RFC3339))
+		text += fmt.Sprintf(" and resumes at entry %d (%s)", all[i+1].Position, all[i+1].Time.Format(time.RFC3339))
 	}
 	return errors.New(text)
 }

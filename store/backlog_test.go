@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestDrainGivesDiskBack checks that most of a backlog's disk space is freed after the backlog has
+// TestDrainFreesDiskSpace checks that most of a backlog's disk space is freed after the backlog has
 // been consumed.
-func TestDrainGivesDiskBack(t *testing.T) {
+func TestDrainFreesDiskSpace(t *testing.T) {
 	t.Parallel()
 	deleted := make(chan struct{}, 1)
 	o := Options{tableDeleted: func() {

@@ -114,7 +114,7 @@ func (b *Batch) invalid(format string, args ...any) {
 
 func (b *Batch) checkLane(l Lane) bool {
 	if l >= Lanes {
-		b.invalid("lane %d", l)
+		b.invalid("lane %d is out of range", l)
 	}
 	return l < Lanes
 }

@@ -53,8 +53,8 @@ func TestBodiesOfOneEntry(t *testing.T) {
 	}
 }
 
-// TestHeldLogIsBounded checks that the log cache respects its limits on bytes and entries.
-func TestHeldLogIsBounded(t *testing.T) {
+// TestLogCacheIsBounded checks that the log cache respects its limits on bytes and entries.
+func TestLogCacheIsBounded(t *testing.T) {
 	var h logCache
 	for i := range 1000 {
 		h.put(wal.Index(i), make([]byte, 1<<20>>(i%12)))

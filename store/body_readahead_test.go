@@ -51,9 +51,9 @@ func TestBodyRuns(t *testing.T) {
 	}
 }
 
-// TestNearby removes distant and adjacent messages of a backlog, each of them twice, while
+// TestEntryCache removes distant and adjacent messages of a backlog, each of them twice, while
 // generations are flushed to the index.
-func TestNearby(t *testing.T) {
+func TestEntryCache(t *testing.T) {
 	t.Parallel()
 	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationEntries: 700})
 	const n = (maxBlocks + 6) * blockEntries / 100 * 100 // more blocks than the cache holds
@@ -125,9 +125,9 @@ func TestBodyRunsRestored(t *testing.T) {
 	read(3, 'b')
 }
 
-// TestNearbyLongHeaders checks that looking up one message does not read megabytes of neighboring
+// TestEntryCacheLongHeaders checks that looking up one message does not read megabytes of neighboring
 // headers, and that entries beyond the truncated block are still found.
-func TestNearbyLongHeaders(t *testing.T) {
+func TestEntryCacheLongHeaders(t *testing.T) {
 	s, _, q := newRig(t, vfs.NewMem(), Options{})
 	const n = 150
 	for range n {

@@ -68,7 +68,7 @@ func (r *reader) uvarint() uint64 {
 	}
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.fail("bad number")
+		r.fail("invalid varint")
 		return 0
 	}
 	r.b = r.b[n:]
@@ -97,7 +97,7 @@ func (r *reader) opaqueID() opaqueID { return opaqueID{r.uvarint(), r.uvarint()}
 func (r *reader) lane() Lane {
 	l := r.byte()
 	if l >= Lanes {
-		r.fail("lane %d", l)
+		r.fail("invalid lane %d", l)
 	}
 	return Lane(l)
 }
@@ -105,14 +105,14 @@ func (r *reader) lane() Lane {
 func (r *reader) bool() bool {
 	b := r.byte()
 	if b > 1 {
-		r.fail("flag %d", b)
+		r.fail("invalid flag %d", b)
 	}
 	return b == 1
 }
 
 func (r *reader) end() error {
 	if r.err == nil && len(r.b) != 0 {
-		r.fail("%d bytes left over", len(r.b))
+		r.fail("%d unexpected trailing bytes", len(r.b))
 	}
 	return r.err
 }

@@ -21,10 +21,10 @@ func (f removeFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// TestCrashBehindTables simulates a power failure after the tables of a generation have been
+// TestCrashAfterTables simulates a power failure after the tables of a generation have been
 // ingested and before the rest is written. Open must delete these bodies. On replay, some of the
 // messages are enqueued and removed within one generation, so their bodies would otherwise leak.
-func TestCrashBehindTables(t *testing.T) {
+func TestCrashAfterTables(t *testing.T) {
 	for _, kept := range []int{0, 100} {
 		t.Run(fmt.Sprintf("unsynced=%d", kept), func(t *testing.T) { crashAfterTables(t, kept) })
 	}

@@ -144,9 +144,9 @@ func heapPeak() func() uint64 {
 	return func() uint64 { close(stop); return <-result }
 }
 
-// TestManyQueuesGo deletes, purges and drains queues with adjacent IDs. This must write at most a
+// TestEmptyManyQueues deletes, purges and drains queues with adjacent IDs. This must write at most a
 // small record for each queue, not a range deletion for each.
-func TestManyQueuesGo(t *testing.T) {
+func TestEmptyManyQueues(t *testing.T) {
 	const n = 1000
 	for name, do := range map[string]func(*Batch, QueueID){
 		"deleted":  func(b *Batch, q QueueID) { b.DeleteQueue(q) },

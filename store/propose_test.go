@@ -85,9 +85,9 @@ func TestBigTransaction(t *testing.T) {
 	}
 }
 
-// TestReignDropsStages checks that a transaction staged by an earlier master never becomes visible
+// TestTermRecordDropsStages checks that a transaction staged by an earlier master never becomes visible
 // and that its commit fails with NoStage [M10].
-func TestReignDropsStages(t *testing.T) {
+func TestTermRecordDropsStages(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	p := proposal{s: s}
 	b := &Batch{}
@@ -185,9 +185,9 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// TestFoldedGeneration checks that messages enqueued and removed within one generation leave
+// TestShortLivedMessagesSkipIndex checks that messages enqueued and removed within one generation leave
 // nothing in the index.
-func TestFoldedGeneration(t *testing.T) {
+func TestShortLivedMessagesSkipIndex(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	for i := range 100 {
 		b := &Batch{}

@@ -254,7 +254,7 @@ func spillFiles(t *testing.T, fs vfs.FS) (bytes int64) {
 }
 
 // reclaim tolerates an index that was discarded before it ran.
-func TestTidyNothing(t *testing.T) {
+func TestReclaimWithoutIndex(t *testing.T) {
 	s := openTestSpill(t, SpillOptions{})
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {
 		t.Fatal(err)

@@ -135,7 +135,7 @@ func (s *Store) openCurrent() error {
 	}
 	ix, err := openIndex(s.fs, s.fs.PathJoin(s.dir, name), s.o, s.fail)
 	if err != nil {
-		return errors.Join(err, s.Failed()) // Failed has the root cause
+		return errors.Join(err, s.Failed()) // s.Failed() holds the root cause
 	}
 	ix.name = name
 	st, err := ix.recover()

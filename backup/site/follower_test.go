@@ -253,7 +253,7 @@ func TestFollowRestored(t *testing.T) {
 
 // If the primary site loses its disks and is bootstrapped again, the standby site keeps its data
 // and can be promoted.
-func TestFollowFoundedAnew(t *testing.T) {
+func TestFollowRebootstrapped(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	h.Send(100)
 	fs := vfs.NewMem()
@@ -365,7 +365,7 @@ func TestKilledBetweenStores(t *testing.T) {
 }
 
 // A partial checkpoint is removed when another node's log makes it unnecessary.
-func TestRestOfCheckpoint(t *testing.T) {
+func TestPartialCheckpointRemoved(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
 	h.Send(10)

@@ -1,28 +1,28 @@
 package queue
 
-// A Seizure takes messages out of a queue for an operator, by what they are and not by whose
-// turn it is: a paused queue, groups and exclusive consumers do not matter. What consumers have
-// stays with them.
+// A Seizure takes matching messages out of a queue for an operator. It bypasses the dispatch rules,
+// so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
+// with their consumers.
 type Seizure struct {
-	Match  func(*Entry) bool // needs Value without its body; other goroutines call it, too
-	Text   []byte            // as Query has it
+	Match  func(*Entry) bool // needs Value but not the body; also called from other goroutines
+	Text   []byte            // as in Query
 	Header bool              // the bodies are not needed
-	Memory bool              // what is stored is not wanted
-	After  Place             // nothing up to here is wanted …
-	UpTo   Place             // … nor behind this; zero: all is
+	Memory bool              // take only volatile messages
+	After  Place             // exclusive lower bound
+	UpTo   Place             // inclusive upper bound; zero means no bound
 
-	// Taken gets what was taken by one step. Each Entry is Held: the caller moves or drops it,
-	// then calls Settle. busy counts those that match and are not to be had. With next it is
-	// called again after Machine.Seize; without it that was all.
+	// Taken receives the entries that one step has taken. Each Entry is Held: the caller moves or
+	// drops it and then calls Settle. busy is the number of matching messages that consumers hold.
+	// If next is set, the caller continues with Machine.Seize. Otherwise the seizure is complete.
 	Taken func(list []*Entry, busy int, next bool)
 
-	begun  bool  // what is in memory only was looked at
-	passed Place // the last one taken of that: it may have been put back
+	begun  bool  // the volatile messages in memory have been examined
+	passed Place // last of those that was taken; it may have been released since
 	source Source
 	at     Place
 }
 
-// Seize takes the next step of a seizure: at most n messages.
+// Seize performs the next step of a seizure, which takes at most n messages.
 func (m *Machine) Seize(s *Seizure, n int) {
 	if !s.begun {
 		if s.begun, s.at = true, s.After; s.Memory {
@@ -30,7 +30,7 @@ func (m *Machine) Seize(s *Seizure, n int) {
 		}
 		list, busy := m.seizeVolatile(s, n)
 		if s.begun = len(list) < n; !s.begun {
-			busy = 0 // they are counted with the last step
+			busy = 0 // busy messages are counted in the last step
 		}
 		if len(list) > 0 || busy > 0 {
 			s.Taken(list, busy, true)
@@ -45,10 +45,10 @@ func (s *Seizure) covers(p Place) bool { return s.After.Less(p) && !s.beyond(p) 
 
 func (s *Seizure) beyond(p Place) bool { return s.UpTo != (Place{}) && s.UpTo.Less(p) }
 
-// pageBytes is how much one step reads, about.
+// pageBytes is the approximate number of bytes that one step reads.
 const pageBytes = 1 << 20
 
-// seizeVolatile takes what only memory has.
+// seizeVolatile takes up to n matching volatile messages from memory.
 func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
 	for _, e := range m.window.live() {
 		if !e.Volatile || !s.covers(e.Place) || e.Value == nil || !s.Match(e) {
@@ -70,7 +70,7 @@ func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
 	return list, busy
 }
 
-// seized takes what a step has found in the store or in the spill.
+// seized takes the messages that one step has found in the store or in the spill.
 func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 	s := q.seizure
 	var list []*Entry
@@ -79,7 +79,7 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 		e.Volatile = q.Source == Spilled
 		i, known := m.window.find(e.Place)
 		if q.Source == Offloaded && (!known || m.window.list[i].Value != nil) {
-			continue // it is gone, or seizeVolatile has seen it
+			continue // the entry has left the queue, or seizeVolatile has handled it
 		}
 		if !known {
 			e.state = Held
@@ -104,7 +104,7 @@ func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
 	s.Taken(list, busy, s.source <= Spilled || s.source == Offloaded && m.offloaded > 0)
 }
 
-// hold takes e, which waits, out of the way of all consumers.
+// hold marks e as Held, so that no consumer receives it.
 func (m *Machine) hold(e *Entry) {
 	group := e.state == Delayed && e.Group != ""
 	e.deferred = e.heapIndex > 0 // Release continues the delay
@@ -115,7 +115,7 @@ func (m *Machine) hold(e *Entry) {
 	}
 }
 
-// Release puts back what a seizure has taken and nobody has moved.
+// Release returns an entry to the queue that a seizure took and the caller did not move.
 func (m *Machine) Release(e *Entry) {
 	if e.state != Held || e.consumer != nil {
 		return
@@ -130,7 +130,7 @@ func (m *Machine) Release(e *Entry) {
 	m.set(e, Ready)
 }
 
-// Find returns the message at a place, nil if the window does not have it.
+// Find returns the entry at p, or nil if it is not in the window.
 func (m *Machine) Find(p Place) *Entry {
 	if i, known := m.window.find(p); known && m.window.list[i].state != Gone {
 		return m.window.list[i]
@@ -138,7 +138,7 @@ func (m *Machine) Find(p Place) *Entry {
 	return nil
 }
 
-// With returns who has the message, nil if nobody does.
+// With returns the consumer to which e is delivered, or nil.
 func (e *Entry) With() *Consumer {
 	if e.state != Delivered {
 		return nil

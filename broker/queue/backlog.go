@@ -1,36 +1,37 @@
 package queue
 
-// A Source says where the messages behind the window are.
+// A Source identifies where messages outside the window are kept.
 type Source uint8
 
-// The sources.
+// Values of Source.
 const (
-	Stored    Source = iota // in the replicated store
-	Spilled                 // in the spill of volatile messages
-	Offloaded               // copies of volatile messages whose entries are in the window; see Machine.Offload
+	Stored    Source = iota // the replicated store
+	Spilled                 // the spill, which holds volatile messages on disk
+	Offloaded               // disk copies of volatile messages whose entries are still in the window; see Machine.Offload
 )
 
-// String gives the source in lower case.
+// String returns the name of the source in lower case.
 func (s Source) String() string { return [...]string{"stored", "spilled", "offloaded"}[s] }
 
-// A backlog is what is known about one source, by the machine about all of it or
-// by a view about what it selects. Invariant: every such message that is pending
-// in the source at or before frontier is in the window; if complete, so is every
-// other.
+// A backlog tracks how much of one source has been loaded. The machine's backlog covers all
+// messages, and a view's backlog covers the messages that the view selects.
+//
+// Invariant: every such message that is pending in the source at or before frontier is in the
+// window. If complete is set, all such messages are in the window.
 type backlog struct {
 	frontier Place
 	complete bool
 	loading  bool
-	missed   Place // while loading, the first message that was left to the source; zero if none was
+	missed   Place // first message left in the source during the current load, or zero
 }
 
 func (b *backlog) covers(p Place) bool { return b.complete || !b.frontier.Less(p) }
 
-// begin notes that what is behind the frontier is being read.
+// begin records the start of a read after the frontier.
 func (b *backlog) begin() { b.loading, b.missed = true, Place{} }
 
-// leave notes that p is left to the source: everything from it on is not known
-// to be in the window.
+// exclude records that the message at p stays in the source. Messages from p onward may be missing
+// from the window.
 func (b *backlog) exclude(p Place) {
 	if b.complete || p.Compare(b.frontier) <= 0 {
 		b.frontier = p.Before()
@@ -41,7 +42,7 @@ func (b *backlog) exclude(p Place) {
 	}
 }
 
-// absorb adds what is known otherwise.
+// absorb extends b by the range that o covers.
 func (b *backlog) absorb(o *backlog) {
 	b.complete = b.complete || o.complete
 	if b.frontier.Less(o.frontier) {
@@ -49,10 +50,10 @@ func (b *backlog) absorb(o *backlog) {
 	}
 }
 
-// loaded notes that what is behind after, up to last, was read; end: there was
-// no more. What was left to the source meanwhile may not have been among it. A
-// page that does not join the frontier, because the window was cut while it was
-// read, moves nothing: it is asked for again.
+// loaded records that the range (after, last] was read. end indicates that the source had no more
+// messages. Messages that were excluded during the read may be missing from the page. If the window
+// was shrunk during the read, the page does not join the frontier. The frontier then stays, and the
+// page is requested again.
 func (b *backlog) loaded(after, last Place, end bool) {
 	b.loading = false
 	if b.complete || b.frontier.Less(after) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkPath is the way of a message through a machine that keeps up:
-// arrived, delivered, acknowledged, settled.
+// BenchmarkPath measures arrival, delivery, acknowledgement and settlement of a message when the
+// consumers keep up.
 func BenchmarkPath(b *testing.B) {
 	for _, n := range []int{1, 10} {
 		b.Run(fmt.Sprintf("consumers=%d", n), func(b *testing.B) {

@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// A Room bounds, in bytes, what is handed to one receiver and has not left for
-// it. Consumers share it, of whichever machine: while it is full they get
-// nothing, whatever their credit, and what is for them alone waits where it is.
-// A machine puts in the Size of each Entry that it delivers, the caller takes it
-// out. It may be overfull by one message of each machine. Its methods may be
-// called by any goroutine.
+// A Room is a byte budget for the messages that have been handed to one receiver and not yet sent
+// to it. Consumers of any machine may share a Room. While it is full, they receive nothing
+// regardless of their credit, and their messages stay in the queue.
+//
+// A machine adds the Size of each Entry that it delivers, and the caller subtracts it. Each machine
+// may exceed the limit by one message. A Room is safe for concurrent use.
 type Room struct {
 	used   atomic.Int64
 	full   atomic.Bool
@@ -18,13 +18,13 @@ type Room struct {
 	limit  int64
 	wake   func()
 
-	shared    *Room        // the room that this one is a part of; nil: none
-	suspended atomic.Int64 // bytes that the parts of this room have suspended
+	shared    *Room        // the budget that this one is a part of, or nil
+	suspended atomic.Int64 // bytes that the parts of this budget have suspended
 }
 
-// NewRoom gives a room of limit bytes. wake, which may be nil, is called when a
-// room that was full is half empty again, by whoever empties it: Wake is to be
-// called for its consumers then. It must not block.
+// NewRoom returns a budget of limit bytes. wake, which may be nil, is called when a full budget has
+// drained to half of the limit, on the goroutine that drained it. wake must arrange calls to
+// Machine.Wake for the consumers and must not block.
 func NewRoom(limit int64, wake func()) *Room { return &Room{limit: limit, wake: wake} }
 
 // Part returns the byte budget of one receiver among those that share the budget r. Fill and Empty of the part
@@ -33,8 +33,9 @@ func (r *Room) Part(limit int64, wake func()) *Room {
 	return &Room{limit: limit, wake: wake, shared: r}
 }
 
-// Suspend moves n bytes from the shared room to the part r, where they stop no other receiver. It
-// reports false and moves nothing if the parts have suspended most bytes together.
+// Suspend moves n bytes from the shared budget to the part r, where they do not block other
+// receivers. If all parts together have already suspended most bytes, it moves nothing and returns
+// false.
 func (r *Room) Suspend(n, limit int64) bool {
 	if r.shared.suspended.Load() >= limit {
 		return false
@@ -52,20 +53,20 @@ func (r *Room) Release(n int64) {
 	r.reopen()
 }
 
-// Used gives the bytes in it.
+// Used returns the number of bytes in use.
 func (r *Room) Used() int64 { return r.used.Load() }
 
-// Fill puts n bytes into it.
+// Fill adds n bytes to the usage.
 func (r *Room) Fill(n int64) { cmp.Or(r.shared, r).fill(n) }
 
 func (r *Room) fill(n int64) {
 	if r.used.Add(n) >= r.limit {
 		r.full.Store(true)
-		r.reopen() // it may have been emptied meanwhile
+		r.reopen() // the budget may have been drained concurrently
 	}
 }
 
-// Empty takes n bytes out of it.
+// Empty subtracts n bytes from the usage.
 func (r *Room) Empty(n int64) {
 	r = cmp.Or(r.shared, r)
 	r.used.Add(-n)
@@ -78,18 +79,19 @@ func (r *Room) reopen() {
 	}
 }
 
-// Pause makes r count as full whatever it holds, or ends that. The caller wakes the consumers afterwards.
+// Pause sets whether r counts as full regardless of its usage. After resuming, the caller must wake
+// the consumers.
 func (r *Room) Pause(on bool) { r.paused.Store(on) }
 
 // Paused reports whether Pause is in effect. r may be nil.
 func (r *Room) Paused() bool { return r != nil && r.paused.Load() }
 
-// Full reports whether nothing may be delivered; a nil one never is.
+// Full reports whether deliveries must wait. A nil Room is never full.
 func (r *Room) Full() bool {
 	return r != nil && (r.full.Load() || r.paused.Load() || r.shared != nil && r.shared.full.Load())
 }
 
-// Wake lets c have what it could not get while its room was full.
+// Wake resumes deliveries to c after its byte budget was full.
 func (m *Machine) Wake(c *Consumer) {
 	if c.view != nil && !c.removed {
 		m.activate(c.view)

@@ -2,8 +2,8 @@ package queue
 
 import "testing"
 
-// What a consumer's room has no place for waits; others go on; a room that is
-// half empty is filled again.
+// A full byte budget blocks only its own consumer. Deliveries resume when the budget has drained to
+// half.
 func TestRoom(t *testing.T) {
 	woken := 0
 	room := NewRoom(100, func() { woken++ })
@@ -26,7 +26,7 @@ func TestRoom(t *testing.T) {
 		t.Fatalf("%v were delivered, want 1 and 2", got)
 	}
 	if got := deliver(); len(got) != 0 {
-		t.Fatalf("%v were delivered to a room that is full", got)
+		t.Fatalf("%v were delivered although the budget is full", got)
 	}
 	m.Add(other)
 	if got := deliver(); len(got) != 2 || got[0] != 3 {
@@ -34,7 +34,7 @@ func TestRoom(t *testing.T) {
 	}
 	room.Empty(60)
 	if woken != 0 {
-		t.Fatal("a room that is more than half full woke its consumers")
+		t.Fatal("a budget that is more than half full woke its consumers")
 	}
 	room.Empty(10)
 	if woken != 1 || room.Used() != 50 {

@@ -6,40 +6,40 @@ import (
 	"sync/atomic"
 )
 
-// A Consumer takes messages from one machine. The caller fills it in before Add.
+// A Consumer receives messages from one Machine. The caller sets the exported fields before Add.
 type Consumer struct {
-	Value     any   // the caller's
-	Credit    int   // deliveries it may get now, its prefetch at first; then the machine's, and below 0 if it has more than it should
-	Pool      *Pool // instead of Credit, shared with consumers of other machines; may be nil
-	Room      *Room // it gets nothing while that is full; may be nil
-	Priority  int   // a consumer of a higher one is served first
-	Exclusive bool  // while there is one, only the first of them is served
-	// Selector names what the consumer selects: consumers with the same text
-	// share what is known of it. Match decides on an Entry, whose Value may
-	// lack its body; other goroutines call it too. Without a Selector a consumer
-	// takes everything.
+	Value     any   // for the caller's use
+	Credit    int   // deliveries allowed now; initially the prefetch, then maintained by the machine; negative if overdrawn
+	Pool      *Pool // credit shared with consumers of other machines, used instead of Credit; may be nil
+	Room      *Room // byte budget; the consumer receives nothing while it is full; may be nil
+	Priority  int   // consumers with a higher priority are served first
+	Exclusive bool  // if there are exclusive consumers, only the first of them is served
+	// Selector is the text of the consumer's selector. Consumers with the same text share a view.
+	// Match evaluates the selector on an Entry, whose Value may lack the body. Match is also called
+	// from other goroutines. A consumer without a selector receives all messages.
 	Selector string
 	Match    func(*Entry) bool
 
 	machine    *Machine
 	view       *view
-	served     uint64 // when it was served last, as the machine counts
-	owns       int    // groups
+	served     uint64 // value of consumers.clock at the last delivery
+	owns       int    // number of message groups owned
 	parked     groupHeap
-	flowCredit int // of Credit, what does not come back when a delivery is settled
+	flowCredit int // the part of Credit that is not returned when a delivery is settled
 	removed    bool
 
 	arrival    uint64 // orders the consumers of the machine
 	membership uint64 // orders the members of its view
 
-	lent     atomic.Int64  // credit of the pool that is for it alone
-	waitElem *list.Element // in the pool's line, nil: in none; the pool's
+	lent     atomic.Int64  // pool credit reserved for this consumer
+	waitElem *list.Element // element of Pool.waiters, or nil; guarded by the pool
 }
 
-// Gone reports whether c has left its machine. Called by who calls the machine.
+// Gone reports whether c has left its machine. It must be called by the goroutine that drives the
+// machine.
 func (c *Consumer) Gone() bool { return c.removed }
 
-// able reports whether c may get a message.
+// canReceive reports whether c has credit and its byte budget is not full.
 func (c *Consumer) canReceive() bool {
 	if c.Room.Full() {
 		return false
@@ -50,12 +50,12 @@ func (c *Consumer) canReceive() bool {
 	return c.Credit > 0
 }
 
-// consumers are all those of a machine.
+// consumers is the set of a machine's consumers.
 type consumers struct {
-	all        []*Consumer // in order of coming
+	all        []*Consumer // in order of arrival
 	exclusive  int
-	exclusives []*Consumer // the exclusive ones, by precedence
-	pooled     int         // those with a pool
+	exclusives []*Consumer // the exclusive consumers, by precedence
+	pooled     int         // number of consumers with a pool
 	clock      uint64      // counts deliveries
 }
 
@@ -89,7 +89,7 @@ func (cs *consumers) remove(c *Consumer) bool {
 	return true
 }
 
-// owner is the first exclusive consumer of the highest priority, nil if none is.
+// owner returns the first exclusive consumer of the highest priority, or nil.
 func (cs *consumers) owner() *Consumer {
 	if cs.exclusive == 0 {
 		return nil
@@ -97,7 +97,7 @@ func (cs *consumers) owner() *Consumer {
 	return cs.exclusives[0]
 }
 
-// Add lets c take messages.
+// Add adds the consumer c to the queue.
 func (m *Machine) Add(c *Consumer) {
 	c.machine = m
 	m.cs.add(c)
@@ -108,7 +108,7 @@ func (m *Machine) Add(c *Consumer) {
 	m.activate(c.view)
 }
 
-// Reselect changes what c selects. It keeps what it has.
+// Reselect changes the selector of c. Messages already delivered to c stay with it.
 func (m *Machine) Reselect(c *Consumer, selector string, match func(*Entry) bool) {
 	if c.removed {
 		return
@@ -124,11 +124,11 @@ func (m *Machine) Reselect(c *Consumer, selector string, match func(*Entry) bool
 	m.activate(c.view)
 }
 
-// Remove is Leave for Failed, or else for Seen.
+// Remove calls Leave with the reason Failed if failed is set, and with Seen otherwise.
 func (m *Machine) Remove(c *Consumer, failed bool) { m.Leave(c, reason(failed)) }
 
-// Leave ends c. What it holds unacknowledged goes back to its place for the reason
-// given.
+// Leave removes c. Its unacknowledged messages return to their positions in the queue, with the
+// given reason.
 func (m *Machine) Leave(c *Consumer, reason Reason) {
 	if !m.cs.remove(c) {
 		return
@@ -160,8 +160,8 @@ func (m *Machine) Leave(c *Consumer, reason Reason) {
 	}
 }
 
-// Close gives back what the consumers' pools have lent to this machine. It is
-// not used afterwards.
+// Close returns all credit that the machine holds to the consumers' pools. The machine must not be
+// used afterward.
 func (m *Machine) Close() {
 	for _, c := range m.cs.all {
 		if c.Pool != nil {
@@ -175,8 +175,7 @@ func (m *Machine) Close() {
 	}
 }
 
-// Dry reports whether it is known, since the last Dispatch, that there is
-// nothing for c now.
+// Dry reports whether the last Dispatch established that no message is available for c.
 func (m *Machine) Dry(c *Consumer) bool {
 	v := c.view
 	if o := m.cs.owner(); c.removed || m.paused || m.halted || o != nil && o != c {
@@ -186,7 +185,7 @@ func (m *Machine) Dry(c *Consumer) bool {
 		return false
 	}
 	if m.stalled && !v.wantsMore && !v.noCredit && !m.loading(v) {
-		return true // nobody looks further while so much is put aside
+		return true // the search does not continue while the limit on parked messages is reached
 	}
 	for s := range m.source {
 		if !m.source[s].complete && !v.seen[s].complete {
@@ -196,7 +195,7 @@ func (m *Machine) Dry(c *Consumer) bool {
 	return v.cursor == endOfQueue
 }
 
-// loading reports whether something is being read that v may have.
+// loading reports whether a read is in progress that may return messages for v.
 func (m *Machine) loading(v *view) bool {
 	for s := range m.source {
 		if m.source[s].loading || v.seen[s].loading {

@@ -1,8 +1,7 @@
 package queue
 
-// Grant gives c n more credits, or takes as many if n is below 0: what it has more
-// than it should then has to be settled first. They come back when what was delivered
-// for them is settled.
+// Grant adds n credits to c. A negative n removes credits, and if c is then overdrawn it must
+// settle deliveries before it receives more. A credit is returned when its delivery is settled.
 func (m *Machine) Grant(c *Consumer, n int) {
 	if c.Pool != nil {
 		c.Pool.Give(n)
@@ -18,16 +17,15 @@ func (m *Machine) Grant(c *Consumer, n int) {
 	}
 }
 
-// Extend gives the credit for e, which is with c, back before e is settled: c has
-// room for another one.
+// Extend returns the credit for e, which is delivered to c, before e is settled. c can then receive
+// another message.
 func (m *Machine) Extend(e *Entry, c *Consumer) {
 	if e.state == Delivered && e.consumer == c {
 		m.returnCredit(e)
 	}
 }
 
-// back returns the credit of a delivery that is over, and reports whether it was
-// still out.
+// returnCredit returns the credit that the delivery of e holds, and reports whether it held one.
 func (m *Machine) returnCredit(e *Entry) bool {
 	if !e.holdsCredit {
 		return false
@@ -37,8 +35,8 @@ func (m *Machine) returnCredit(e *Entry) bool {
 	return true
 }
 
-// take takes one credit of c. It reports whether there was one, and whether that
-// comes back when the delivery is settled.
+// take consumes one credit of c. ok reports whether c had a credit, and owed whether the credit is
+// returned when the delivery is settled.
 func (m *Machine) take(c *Consumer) (ok, owed bool) {
 	if c.Pool != nil {
 		return c.Pool.take(c)
@@ -56,8 +54,8 @@ func (m *Machine) take(c *Consumer) (ok, owed bool) {
 	return true, true
 }
 
-// Flow lets c have n deliveries beside those of its prefetch, whose credit does not
-// come back. What is left of an earlier Flow is void.
+// Flow allows c to receive n deliveries in addition to its prefetch. This credit is not returned on
+// settlement. It replaces any credit left from an earlier Flow.
 func (m *Machine) Flow(c *Consumer, n int) {
 	switch {
 	case c.removed:
@@ -70,7 +68,7 @@ func (m *Machine) Flow(c *Consumer, n int) {
 	}
 }
 
-// Flowing returns how many deliveries are left of Flow.
+// Flowing returns the number of deliveries that remain from Flow.
 func (m *Machine) Flowing(c *Consumer) int {
 	switch {
 	case c.removed:
@@ -81,8 +79,8 @@ func (m *Machine) Flowing(c *Consumer) int {
 	return c.flowCredit
 }
 
-// Pull lets c, whose credit is 0, have one message. It reports false if it waits
-// for one already.
+// Pull allows c, whose prefetch is 0, to receive one message. It returns false if c has been
+// removed or a pull is already pending.
 func (m *Machine) Pull(c *Consumer) bool {
 	if c.removed || m.Flowing(c) > 0 {
 		return false
@@ -91,7 +89,7 @@ func (m *Machine) Pull(c *Consumer) bool {
 	return true
 }
 
-// Unpull takes back what Pull gave. It reports false if the message was delivered.
+// Unpull cancels a Pull. It returns false if the message has already been delivered.
 func (m *Machine) Unpull(c *Consumer) bool {
 	if m.Flowing(c) == 0 {
 		return false

@@ -6,32 +6,32 @@ import (
 	"sync/atomic"
 )
 
-// A Pool is credit that consumers of several machines share: a subscription
-// with a wildcard has one prefetch, whichever queue its messages come from. Who
-// has something and finds no credit waits in a line. What comes back is lent to
-// the first in it, one credit each, so that no queue starves another one and a
-// credit wakes one machine, however many take part. Its methods may be called by
-// any goroutine.
+// A Pool is credit shared by consumers of several machines. A wildcard subscription uses a Pool to
+// have one prefetch for all of its queues.
+//
+// A consumer that has messages available but finds no credit joins a FIFO list of waiters. Returned
+// credit is lent to the first waiters, one credit each. No queue can therefore starve another, and
+// one credit wakes only one machine. A Pool is safe for concurrent use.
 type Pool struct {
 	room *Room
 	wake func(*Consumer)
-	free atomic.Int64 // changed under mu; below 0 if the consumers have more than they should
+	free atomic.Int64 // modified under mu; negative if the consumers are overdrawn
 
 	mu         sync.Mutex
-	flowCredit int       // of the credit, what does not come back when a delivery is settled
-	waiters    list.List // consumers that wait; while there are any, free is 0 or the room full
+	flowCredit int       // the part of the credit that is not returned when a delivery is settled
+	waiters    list.List // of *Consumer; non-empty only if there is no free credit or the byte budget is full
 }
 
-// NewPool gives a pool of n credits for consumers that all have this room, which
-// may be nil. wake is called when credit was lent to a consumer that waited, by
-// whoever brings it: its machine is to Dispatch then. It must not block.
+// NewPool returns a pool of n credits for consumers that share the byte budget room, which may be
+// nil. wake is called when credit is lent to a waiting consumer, on the goroutine that returned the
+// credit. wake must arrange a Dispatch of the consumer's machine and must not block.
 func NewPool(n int, room *Room, wake func(*Consumer)) *Pool {
 	p := &Pool{room: room, wake: wake}
 	p.free.Store(int64(n))
 	return p
 }
 
-// Free gives the credit that is left for whoever comes first.
+// Free returns the credit that is not lent to any consumer.
 func (p *Pool) Free() int { return int(p.free.Load()) }
 
 // Flow is Machine.Flow for all consumers of the pool together.
@@ -42,24 +42,24 @@ func (p *Pool) Flow(n int) {
 	p.lend()
 }
 
-// Flowing returns how many deliveries are left of Flow.
+// Flowing returns the number of deliveries that remain from Flow.
 func (p *Pool) Flowing() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.flowCredit
 }
 
-// Give puts n credits back, or takes as many if n is below 0.
+// Give adds n credits to the pool. A negative n removes credits.
 func (p *Pool) Give(n int) {
 	p.mu.Lock()
 	p.free.Add(int64(n))
 	p.lend()
 }
 
-// Reopened tells that there is space in the room again.
+// Reopened notifies the pool that its byte budget is available again.
 func (p *Pool) Reopened() { p.Give(0) }
 
-// lend lends what is free to those who wait, and unlocks the pool.
+// lend lends the free credit to the waiters. It is called with p.mu held and unlocks it.
 func (p *Pool) lend() {
 	var one [1]*Consumer
 	woken := one[:0]
@@ -81,7 +81,7 @@ func (p *Pool) lend() {
 func (p *Pool) take(c *Consumer) (ok, owed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if debt := min(-p.free.Load(), c.lent.Load()); debt > 0 { // taken back after it was lent
+	if debt := min(-p.free.Load(), c.lent.Load()); debt > 0 { // the credit was revoked after it had been lent
 		c.lent.Add(-debt)
 		p.free.Add(debt)
 	}
@@ -100,8 +100,8 @@ func (p *Pool) take(c *Consumer) (ok, owed bool) {
 	return true, true
 }
 
-// wait puts c at the end of the line, unless it stands there. It reports false
-// if there is credit for it now.
+// wait appends c to the waiters unless it is already waiting. It returns false if credit is
+// available for c now.
 func (p *Pool) wait(c *Consumer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,7 +114,7 @@ func (p *Pool) wait(c *Consumer) bool {
 	return true
 }
 
-// back returns what was lent to c and not used.
+// returnLoan returns c's unused loaned credit to the pool.
 func (p *Pool) returnLoan(c *Consumer) {
 	if c.lent.Load() == 0 {
 		return
@@ -124,7 +124,7 @@ func (p *Pool) returnLoan(c *Consumer) {
 	p.lend()
 }
 
-// leave takes c, which is done, out of the line. Nothing is lent to it any more.
+// leave removes c from the waiters and takes back its loans.
 func (p *Pool) leave(c *Consumer) {
 	p.mu.Lock()
 	if c.waitElem != nil {

@@ -7,13 +7,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// A sharing is several machines whose consumers share pools. A machine looks at
-// what it has only when something happens to it, or a pool has lent it credit.
+// A poolRig is a set of machines whose consumers share pools. A machine dispatches only after an
+// event, or after a pool has lent it credit.
 type poolRig struct {
 	t          *testing.T
 	machines   []*Machine
 	dirty      map[*Machine]bool
-	queue      []*Machine // the dirty ones in order
+	queue      []*Machine // the dirty machines, in order
 	dispatches int
 	out        []*Effect
 	seqs       map[*Machine]uint64
@@ -51,11 +51,11 @@ func (w *poolRig) arrive(m *Machine, group string) {
 	w.mark(m)
 }
 
-// settle lets all machines act that have something to do.
+// settle dispatches dirty machines until none is left.
 func (w *poolRig) settle() {
 	for n := 0; len(w.queue) > 0; n++ {
 		if n > 100000 {
-			w.t.Fatal("the machines wake each other for ever")
+			w.t.Fatal("the machines wake each other endlessly")
 		}
 		m := w.queue[0]
 		w.queue = w.queue[1:]
@@ -70,7 +70,7 @@ func (w *poolRig) settle() {
 	}
 }
 
-// take takes one of the deliveries.
+// take removes and returns delivery i.
 func (w *poolRig) take(i int) *Effect {
 	f := w.out[i]
 	w.out = append(w.out[:i:i], w.out[i+1:]...)
@@ -88,7 +88,7 @@ func (w *poolRig) ack(i int) {
 	w.mark(m)
 }
 
-// A credit that comes back to a consumer of very many queues wakes one of them.
+// A credit that is returned to a consumer of many queues wakes only one of them.
 func TestCreditWakesOneMachine(t *testing.T) {
 	const n = 1000
 	w := newPoolRig(t, n)
@@ -112,7 +112,7 @@ func TestCreditWakesOneMachine(t *testing.T) {
 }
 
 // A queue with a large backlog does not starve the others.
-func TestCreditGoesAround(t *testing.T) {
+func TestPoolIsFair(t *testing.T) {
 	w := newPoolRig(t, 3)
 	p := w.pool(1, nil)
 	busy := w.machines[0]
@@ -137,13 +137,13 @@ func TestCreditGoesAround(t *testing.T) {
 	}
 }
 
-// Credit that another machine brings while this one is at it is not overlooked.
+// Credit that another machine returns during a Dispatch is not missed.
 func TestCreditComesMeanwhile(t *testing.T) {
 	w := newPoolRig(t, 1)
 	m, p := w.machines[0], w.pool(0, nil)
 	w.join(m, p, false)
 	bring := false
-	m.Add(&Consumer{Value: m, Credit: 1, Selector: "nothing", Match: func(*Entry) bool { // is asked behind the other
+	m.Add(&Consumer{Value: m, Credit: 1, Selector: "nothing", Match: func(*Entry) bool { // evaluated after the pooled consumer
 		if bring {
 			bring = false
 			p.Give(1)
@@ -158,8 +158,7 @@ func TestCreditComesMeanwhile(t *testing.T) {
 	}
 }
 
-// Whatever happens, nobody who has credit lacks what a machine has for it, and no
-// credit is lost.
+// Under random events, no consumer with credit misses an available message, and no credit is lost.
 func TestPoolsAtRandom(t *testing.T) {
 	seed.Each(t, *runs, func(t *testing.T, n uint64) { poolsAtRandom(t, rand.New(rand.NewPCG(n, 2))) })
 }

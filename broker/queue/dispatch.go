@@ -1,7 +1,7 @@
 package queue
 
-// Dispatch gives what is ready to those who have credit, in order, and asks
-// for more where the window drains. now is in milliseconds since 1970.
+// Dispatch delivers ready messages in order to the consumers that have credit, and requests more
+// messages if the window is running low. now is in milliseconds since 1970.
 func (m *Machine) Dispatch(now int64) {
 	m.releaseDue(now)
 	if m.overLimit {
@@ -25,11 +25,11 @@ func (m *Machine) Dispatch(now int64) {
 	m.countIdleViews()
 }
 
-// hand gives out what it can.
+// deliverReady delivers as many messages as possible.
 func (m *Machine) deliverReady(now int64) {
 	for _, v := range m.pooledViews() {
 		if v.pooled > 0 {
-			m.activate(v) // others may have brought credit
+			m.activate(v) // another machine may have returned credit to the pool
 		}
 	}
 	for {
@@ -43,11 +43,12 @@ func (m *Machine) deliverReady(now int64) {
 	}
 }
 
-// queueUp has the consumers wait for which there may be something and whose pool
-// is empty, and reports whether credit has come meanwhile. If not, what was lent
-// and not used goes on to the next who waits. Such a consumer waits again after
-// the next Dispatch, which comes when something happens here: those who find
-// nothing do not wake each other in turn.
+// waitForCredit registers consumers as waiters of their empty pools if messages may be available
+// for them. It reports whether credit has arrived in the meantime. If not, it passes unused loans
+// on to the next waiters.
+//
+// A consumer that returns a loan waits again only after the next Dispatch, which follows an event
+// on this machine. Consumers that find no message therefore do not wake each other in a loop.
 func (m *Machine) waitForCredit() (more bool) {
 	for _, v := range m.pooledViews() {
 		if v.pooled == 0 {
@@ -58,9 +59,9 @@ func (m *Machine) waitForCredit() (more bool) {
 			switch {
 			case c.Pool == nil || m.Dry(c):
 			case c.canReceive():
-				more = more || v.active || v.noCredit // it has become so since it was passed by
+				more = more || v.active || v.noCredit // c gained credit after deliverReady had skipped it
 			default:
-				c.Pool.returnLoan(c) // the room is full
+				c.Pool.returnLoan(c) // the byte budget is full
 				more = !c.Pool.wait(c) || more
 			}
 		}
@@ -71,7 +72,7 @@ func (m *Machine) waitForCredit() (more bool) {
 	return more
 }
 
-// lendOn gives back what was lent and not used.
+// returnLoans returns unused loaned credit to the pools.
 func (m *Machine) returnLoans() {
 	if !m.borrowed.Load() {
 		return
@@ -89,7 +90,7 @@ func (m *Machine) returnLoans() {
 	}
 }
 
-// skip moves the cursor of v over what is ready for nobody.
+// skip advances the cursor of v past entries that are not Ready.
 func (m *Machine) skip(v *view) {
 	i := m.seek(v)
 	for i < len(m.window.list) && m.window.list[i].state != Ready {
@@ -98,15 +99,15 @@ func (m *Machine) skip(v *view) {
 	m.setCursor(v, i)
 }
 
-// blocked reports whether nothing may go out now.
+// blocked reports whether all deliveries are currently suspended.
 func (m *Machine) blocked(now int64) bool {
 	strict := m.limits.StrictOrder || m.cs.exclusive > 0
-	closed := m.gate.closed(m, now) // its time passes in a paused queue, too
+	closed := m.gate.closed(m, now) // the gate's timer also runs while the queue is paused
 	return m.paused || closed || m.delayed > 0 && (strict || m.delayed >= m.limits.aside())
 }
 
-// candidate gives the consumer that is to be served next, of the views where
-// something may be: the one with the highest priority that waits longest.
+// candidate returns the consumer to serve next and its view. Among the active views, this is the
+// consumer with the highest priority that has waited longest.
 func (m *Machine) candidate() (*view, *Consumer) {
 	if o := m.cs.owner(); o != nil {
 		if o.view.active && o.canReceive() {
@@ -137,8 +138,8 @@ func (m *Machine) removeActive(i int) {
 	m.active = append(m.active[:i], m.active[i+1:]...)
 }
 
-// rest lets go of v, which has credit and finds nothing, until something
-// happens to it, and asks for what it lacks.
+// deactivate removes v, which has credit but found no message, from the active views until the next
+// event that affects it. If v has a selector, deactivate starts a scan.
 func (m *Machine) deactivate(v *view) {
 	for i, o := range m.active {
 		if o == v {
@@ -152,9 +153,9 @@ func (m *Machine) deactivate(v *view) {
 	}
 }
 
-// serve delivers one message of what v sees, to c if it is not for another one,
-// and goes on with whose turn is next if no other view waits for its own. It
-// reports false if there is none.
+// serve delivers the next message of view v to c, or to the owner of the message's group. If v is
+// the only active view, serve continues with the next consumers in turn. It returns false if there
+// is no message.
 func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 	if g := c.parked.first(); g != nil && g.parked[0].Place.Less(v.cursor) && m.catchUpWith(c, g, now) {
 		return true
@@ -177,9 +178,9 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 		}
 		if e.Value == nil {
 			if stuck.groups[e.Group] {
-				continue // it cannot be delivered now, so it is not read
+				continue // e cannot be delivered now, so do not reload it
 			}
-			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view starts again further ahead, and needs them
+			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view restarts at an earlier entry and needs those messages
 				m.dropPassed(i)
 			}
 			m.setCursor(v, i)
@@ -214,8 +215,8 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 	return m.parked > 0 && m.catchUp(v, searched, now)
 }
 
-// deliver gives e to c. It reports false if another machine had the last credit
-// of its pool.
+// deliver delivers e to c. It returns false if another machine has taken the last credit of c's
+// pool.
 func (m *Machine) deliver(e *Entry, c *Consumer) bool {
 	ok, owed := m.take(c)
 	if !ok {

@@ -1,10 +1,10 @@
 package queue
 
-// A gate holds a queue back until enough consumers are there, or have had the
-// time to come. It closes again when the last one has gone.
+// A gate suspends dispatch until enough consumers are present or a timeout has passed. It closes
+// again when the last consumer leaves.
 type gate struct {
 	open  bool
-	since int64 // when the first consumer was seen, 0: not yet
+	since int64 // when the first consumer was seen, or 0
 }
 
 func (g *gate) closed(m *Machine, now int64) bool {
@@ -22,7 +22,7 @@ func (g *gate) closed(m *Machine, now int64) bool {
 	return !g.open
 }
 
-// due gives when the gate opens by itself, 0 if it is open or does not.
+// due returns the time at which the gate opens, or 0 if it is open or has no running timeout.
 func (g *gate) due(m *Machine) int64 {
 	if g.open || g.since == 0 || m.limits.TimeBeforeDispatch <= 0 {
 		return 0
@@ -30,8 +30,8 @@ func (g *gate) due(m *Machine) int64 {
 	return g.since + m.limits.TimeBeforeDispatch
 }
 
-// Pause stops all deliveries until Pause(false). What is delivered may be
-// acknowledged, and messages arrive.
+// Pause suspends or resumes deliveries. A paused queue still accepts new messages and
+// acknowledgements.
 func (m *Machine) Pause(paused bool) { m.paused = paused }
 
 // Paused reports whether the queue is paused.

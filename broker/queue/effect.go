@@ -1,32 +1,33 @@
 package queue
 
-// Limits bound a machine's window and say when a message is dead, when it may
-// go out and what may wait.
+// Limits configures a machine: the size of its window, the redelivery policy, the conditions for
+// dispatch and the number of messages that may wait.
 type Limits struct {
-	Messages int  // ready messages held in memory, and as many again that only some consumers select
-	Bytes    int  // bytes of those that are in the store too
-	Pending  int  // bytes of volatile messages held in memory; more of them spill
+	Messages int  // maximum ready messages in memory; islands have a separate limit of the same size
+	Bytes    int  // maximum bytes of stored messages in memory
+	Pending  int  // maximum bytes of volatile messages in memory; further messages are spilled
 	OnDemand bool // an arriving message is kept in memory only if the queue has a consumer
-	Aside    int  // messages that wait in memory for the consumer of their group or for their time; 0: 20,000
-	Groups   int  // groups whose consumer is remembered while nothing of them is under way; 0: 1,024
+	Aside    int  // maximum messages that are parked or delayed; 0 means 20,000
+	Groups   int  // number of groups above which idle groups lose their owner; 0 means 1,024
 
-	MaxRedeliveries     int     // failed deliveries after which a message is dead is one more; negative: never
-	RedeliveryDelay     int64   // milliseconds before what failed is delivered again, the first time
-	NextRedeliveryDelay int64   // the other times, without back-off; 0: RedeliveryDelay
-	RedeliveryBackOff   float64 // of the delay, from one failed delivery to the next; at most 1: none
-	MaxRedeliveryDelay  int64   // milliseconds; 0: no bound
-	StrictOrder         bool    // what waits for its time holds up all others; consumers are filled one after the other
+	MaxRedeliveries     int     // a message is dead-lettered when its failed deliveries exceed this number; negative means never
+	RedeliveryDelay     int64   // milliseconds before the first redelivery of a failed message
+	NextRedeliveryDelay int64   // delay of later redeliveries if there is no backoff; 0 means RedeliveryDelay
+	RedeliveryBackOff   float64 // multiplier of the delay for each failed delivery; 1 or less means no backoff
+	MaxRedeliveryDelay  int64   // milliseconds; 0 means no limit
+	StrictOrder         bool    // a delayed message blocks all others, and each consumer's prefetch is filled before the next is served
 
-	ConsumersBeforeDispatch int   // nothing goes out before so many are there …
-	TimeBeforeDispatch      int64 // … or so many milliseconds after the first; 0: the number alone
+	ConsumersBeforeDispatch int   // dispatch starts when this many consumers are present
+	TimeBeforeDispatch      int64 // or this many milliseconds after the first consumer arrived; 0 means no timeout
 
-	// Of a queue of volatile messages with one consumer, a subscription to a topic.
-	MaxWaiting int                 // messages that may wait for credit; negative: no bound
-	Evict      Eviction            // which of them goes
-	Rank       func(value any) int // of EvictLowest: what has the least goes first
-	Key        func(value any) any // of EvictUnique, comparable; nil: none
+	// The following fields apply to a topic subscription, which is a queue of volatile messages
+	// with one consumer.
+	MaxWaiting int                 // maximum messages waiting for credit; negative means no limit
+	Evict      Eviction            // selects the messages to discard above MaxWaiting
+	Rank       func(value any) int // for EvictLowest: the lowest rank is discarded first
+	Key        func(value any) any // for EvictUnique: returns a comparable key, or nil for none
 
-	ExpirePage int // messages behind the window that one step of the search for expired ones looks at; 0: none
+	ExpirePage int // messages outside the window that one step of the expiry sweep examines; 0 disables the sweep
 }
 
 const (
@@ -48,50 +49,50 @@ func (l *Limits) groups() int {
 	return defaultGroups
 }
 
-// An Eviction chooses what a subscription with too many waiting messages loses.
+// An Eviction selects the messages that a subscription discards when too many are pending.
 type Eviction uint8
 
-// The strategies.
+// Eviction strategies.
 const (
 	EvictOldest Eviction = iota
-	EvictLowest          // the oldest of the lowest Rank
-	EvictUnique          // of each Key all but the newest; if that is nothing, the oldest
+	EvictLowest          // the oldest message of the lowest Rank
+	EvictUnique          // all but the newest message of each Key; if there are none, the oldest message
 )
 
-// An Action is what an Effect asks for.
+// An Action is the kind of an Effect.
 type Action uint8
 
-// The actions.
+// Values of Action.
 const (
-	Deliver    Action = iota // give Entry to Consumer
-	Load                     // read what Query says, answer with Loaded or LoadFailed
+	Deliver    Action = iota // send Entry to Consumer
+	Load                     // execute Query, then call Loaded or LoadFailed
 	Spill                    // write the volatile Entry to the spill; the machine forgets it
-	DeadLetter               // Entry is Held: move or drop it for Cause, then Settle
+	DeadLetter               // move or drop the Held Entry because of Cause, then call Settle
 	Count                    // record the Count of the stored Entry
-	Purged                   // the volatile Entry came back after a purge, and is gone
-	Discard                  // the volatile Entry is lost, the N-th that this machine discards; its Value is the caller's to drop
+	Purged                   // the volatile Entry was returned after a purge and has been dropped
+	Discard                  // the volatile Entry is the N-th that this machine has discarded; the caller drops its Value
 	Delay                    // record the Attempts of the stored Entry, and that it is delayed by N milliseconds
-	Erase                    // the offloaded Entry is gone: remove its copy from the disk
-	Unreadable               // the offloaded Entry could not be read again, and is gone
+	Erase                    // the offloaded Entry has left the queue; delete its copy on disk
+	Unreadable               // the offloaded Entry could not be read back and has been dropped
 )
 
-// A Cause says why a message is dead.
+// A Cause is the reason why a message is dead-lettered.
 type Cause uint8
 
-// The causes.
+// Values of Cause.
 const (
 	Expired   Cause = iota + 1
-	Exhausted       // failed once too often
-	Rejected        // by its consumer
+	Exhausted       // exceeded MaxRedeliveries
+	Rejected        // rejected by its consumer
 	Overflow        // the queue was full
 )
 
-// String gives the cause in lower case.
+// String returns the name of the cause in lower case.
 func (c Cause) String() string {
 	return [...]string{"", "expired", "exhausted", "rejected", "overflow"}[c]
 }
 
-// An Effect is one thing to be done, in the order given.
+// An Effect is an action that the caller must perform. Effects must be performed in order.
 type Effect struct {
 	Action   Action
 	Cause    Cause

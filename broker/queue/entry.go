@@ -1,22 +1,23 @@
-// Package queue holds the hard rules of a queue as a machine without a clock,
-// goroutine, lock or I/O: it is told what happened and what time it is, and
-// says what is to be done.
+// Package queue implements the dispatch rules of a queue as a state machine without a clock,
+// goroutines or I/O. The caller passes in events and the current time, and the machine returns
+// effects for the caller to perform.
 //
 //	arrivals, consumers, credit, acks, returns, loaded pages, time
 //	     │
 //	     ▼
 //	  Machine ── Effects: Deliver, Load, Spill, DeadLetter, Count, Discard
 //
-// The machine knows a window of the queue, in order of Place. What lies behind
-// the window is in the store (persistent messages) or in the spill (the others),
-// and the machine asks for it with Load when the window drains. Consumers with a
-// selector see the queue through a view of their own, which looks behind the
-// window by itself. One subscription to a topic is a queue of volatile messages
-// with a single consumer.
+// The machine keeps a window of the queue in memory, ordered by Place. Messages outside the window
+// are in the store if they are persistent ("stored"), or in the spill if they are non-persistent
+// ("volatile"). The machine requests them with Load when the window runs low.
 //
-// The caller performs all effects and reports back: an Entry that is Held
-// (acknowledged, dead, expired) stays known until Settle, so that a page that
-// was read meanwhile cannot bring it back.
+// Consumers with the same selector share a view, which scans beyond the window independently. A
+// message that is in the window only because a view selected it is called an island. A non-durable
+// topic subscription is a queue of volatile messages with a single consumer.
+//
+// The caller performs all effects and reports the results. An Entry that is Held (acknowledged,
+// dead-lettered or expired) stays in the window until Settle, so that a page read in the meantime
+// cannot reintroduce the message.
 package queue
 
 import (
@@ -25,17 +26,17 @@ import (
 	"math"
 )
 
-// A Place orders the messages of a queue: by lane (0 is served first), then by
-// Seq, then by Sub. A stored message has the Seq that the store gave it and
-// Sub 0; a volatile one has the last Seq that had arrived before it and a
-// counter, so that it follows what its producer sent before.
+// A Place is the position of a message in a queue. Messages are ordered by Lane (0 is served
+// first), then Seq, then Sub. A stored message has the Seq assigned by the store and Sub 0. A
+// volatile message has the Seq of the last stored message that arrived before it and a counter in
+// Sub, so it follows the earlier messages of its producer.
 type Place struct {
 	Lane uint8
 	Seq  uint64
 	Sub  uint64
 }
 
-// Compare gives -1, 0 or 1.
+// Compare returns -1, 0 or 1 if p is before, equal to or after o.
 func (p Place) Compare(o Place) int {
 	if p.Lane != o.Lane {
 		return cmp.Compare(p.Lane, o.Lane)
@@ -62,7 +63,7 @@ func (p Place) Before() Place {
 	return p
 }
 
-// String gives "seq", "seq.sub", with "lane/" before it if it is not lane 0.
+// String formats p as "seq" or "seq.sub", prefixed with "lane/" if the lane is not 0.
 func (p Place) String() string {
 	s := fmt.Sprint(p.Seq)
 	switch p.Sub {
@@ -78,72 +79,71 @@ func (p Place) String() string {
 	return s
 }
 
-// A State says where a message in the window is in its life.
+// A State is the life cycle state of a message in the window.
 type State uint8
 
-// The states. Ready → Delivered → Held → Gone is the way of a message that is
-// consumed; Return leads from Delivered and Held back to Ready, by way of
-// Delayed if it is to wait.
+// Values of State. A consumed message passes through Ready, Delivered, Held and Gone. Return moves
+// a Delivered or Held message back to Ready, through Delayed if there is a redelivery delay.
 const (
-	Ready     State = iota // waits for a consumer
-	Parked                 // passed by: waits for the consumer of its group
-	Delayed                // waits for its time, Due
-	Delivered              // with a consumer, not acknowledged
-	Held                   // acknowledged, dead or expired, and not yet settled
+	Ready     State = iota // waiting for a consumer
+	Parked                 // skipped; waiting for the owner of its message group
+	Delayed                // waiting for its redelivery time; see Entry.Due
+	Delivered              // delivered to a consumer and not acknowledged
+	Held                   // acknowledged, dead-lettered or expired, and not yet settled
 	Gone                   // settled
 )
 
-// String gives the state in lower case.
+// String returns the name of the state in lower case.
 func (s State) String() string {
 	return [...]string{"ready", "parked", "delayed", "delivered", "held", "gone"}[s]
 }
 
-// waiting reports whether nobody has what is in that state.
+// waiting reports whether a message in state s is waiting to be delivered.
 func (s State) waiting() bool { return s == Ready || s == Parked || s == Delayed }
 
-// An Entry is one message in the window. The caller fills it in before it
-// hands it over; afterwards only Value is the caller's.
+// An Entry is a message in the window. The caller initializes it before passing it to the machine.
+// After that, the caller may modify only Value and the fields marked as the caller's.
 type Entry struct {
 	Place
-	Volatile    bool // not in the store: this entry is all there is
+	Volatile    bool // non-persistent, so the message is not in the store
 	Redelivered bool // may have been delivered before
-	Inherited   bool // by an earlier master, if at all; nobody has failed at it, or had it since
-	Bare        bool // Value is without its body: see Query.Header
-	Pinned      bool // Expires was cleared; the caller's
-	// FirstInGroup tells the consumer of a delivery that the group is new to
-	// it: JMSXGroupFirstForConsumer. Set by the machine.
+	Inherited   bool // only an earlier master can have delivered it; no delivery has been returned or has failed since
+	Bare        bool // Value lacks the body; see Query.Header
+	Pinned      bool // Expires was cleared; for the caller's use
+	// FirstInGroup reports that this delivery is the first of its group to this consumer
+	// (JMSXGroupFirstForConsumer). The machine sets it.
 	FirstInGroup bool
 
 	state          State
-	counted        bool // Size is in the machine's sums
-	trimmed        bool // dead because the queue was full
+	counted        bool // Size is included in the machine's totals
+	trimmed        bool // dead-lettered because the queue was full
 	joined         bool // counted as outstanding in its group
-	purged         bool // the queue was purged while it was with a consumer
-	tried          bool // Delivered: its consumer has failed at it and was not counted
-	holdsCredit    bool // Delivered: its consumer has a credit less until it is settled
-	creditReturned bool // Held: that credit came back with the acknowledgement
+	purged         bool // the queue was purged while a consumer held the message
+	tried          bool // Delivered: the consumer has failed once, and that failure is not counted yet
+	holdsCredit    bool // Delivered: the delivery holds one credit until it is settled
+	creditReturned bool // Held: the acknowledgement returned that credit
 
 	offloaded bool // volatile, and has a copy in the source Offloaded
 
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
-	Attempts uint32 // delayed redeliveries by the queue; the retries of clients are not among them
+	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
-	deferred bool   // not Delayed now, but it must not be delivered before when
+	deferred bool   // not Delayed now, but must not be delivered before e.when
 	Size     int    // bytes in memory while Value is set
-	Missing  int    // bytes of the body that Value is without, if it is Bare
-	Expires  int64  // milliseconds since 1970, 0 never
-	Group    string // JMSXGroupID: one consumer gets what has the same, in order; "" none
-	// Value is the message. The caller may clear it for a delivered entry that
-	// is not volatile: it is loaded again if it has to be delivered again.
+	Missing  int    // size of the missing body in bytes, if Bare
+	Expires  int64  // milliseconds since 1970; 0 means never
+	Group    string // JMSXGroupID, or ""; one consumer receives all messages of a group, in order
+	// Value is the message. The caller may clear it for a delivered entry that is not volatile. The
+	// machine reloads it for a redelivery.
 	Value any
-	Trace uint64 // identifies an offloaded message; the caller's
-	Note  string // why its consumer rejected it; the caller's
+	Trace uint64 // identifies an offloaded message; for the caller's use
+	Note  string // the consumer's reason for rejecting the message; for the caller's use
 
 	consumer  *Consumer
-	view      *view // of an island: whom it came for
-	when      int64 // Delayed: not before, milliseconds since 1970; Gone: how many reads had begun by then
-	heapIndex int   // its place among those that wait for their time, from 1; 0: none
+	view      *view // for an island, the view that selected it
+	when      int64 // Delayed: due time in milliseconds since 1970; Gone: reads.started when the entry left
+	heapIndex int   // 1-based position in the delay heap, or 0
 }
 
-// State of the entry, as the machine sees it.
+// State returns the state of the entry.
 func (e *Entry) State() State { return e.state }

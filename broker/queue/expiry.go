@@ -2,26 +2,26 @@ package queue
 
 import "math"
 
-// sweepSteps is how many queries one search for what has expired may take
-// before it rests until the next Expire.
+// sweepSteps is the maximum number of queries that a sweep issues for one call to Expire.
 const sweepSteps = 50
 
-// never is a time that does not come.
+// never is a time later than any real time.
 const never = math.MaxInt64
 
-// A sweep is the search for expired messages behind the window of one source.
-// It goes through all of it and then rests until the first of those that it saw,
-// or that were left to the source since, can expire.
+// A sweep searches one source for expired messages outside the window. After a complete pass it is
+// idle until the earliest expiration among the messages that it saw or that were left in the source
+// since.
 type sweep struct {
-	next    int64 // nothing behind the window expires before
-	at      Place // where it goes on
-	first   int64 // what next will be
-	steps   int   // left until the next Expire
-	found   int   // since the last one
+	next    int64 // no message outside the window expires before this time
+	at      Place // position at which the pass continues
+	first   int64 // value of next after the current pass
+	steps   int   // queries remaining until the next Expire
+	found   int   // expired messages found since the last Expire
 	running bool
 }
 
-// init says whether there may be messages that nothing is known of.
+// init resets the sweep. unknown indicates that the source may contain messages whose expirations
+// are unknown.
 func (w *sweep) init(unknown bool) {
 	*w = sweep{next: never, first: never}
 	if unknown {
@@ -29,7 +29,7 @@ func (w *sweep) init(unknown bool) {
 	}
 }
 
-// left notes that a message is behind the window.
+// track records the expiration of a message that is left outside the window.
 func (w *sweep) track(e *Entry) {
 	if e.Expires != 0 {
 		w.next = min(w.next, e.Expires)
@@ -37,11 +37,12 @@ func (w *sweep) track(e *Entry) {
 	}
 }
 
-// purge notes that the source was emptied; what is left to it is not known.
+// purge restarts the pass after the source was emptied. It keeps the times, because messages may
+// have been added since.
 func (w *sweep) purge() { w.at, w.running = Place{}, false }
 
-// Expire takes what has passed its time to live out of the window, and begins
-// to look for more behind it, in bounded steps.
+// Expire dead-letters the expired messages in the window and starts a sweep for expired messages
+// outside it. The sweep runs in bounded steps.
 func (m *Machine) Expire(now int64) {
 	var dead []*Entry
 	for _, e := range m.window.live() {
@@ -61,8 +62,9 @@ func (m *Machine) Expire(now int64) {
 	}
 }
 
-// Overdue reports whether the last search ended early, and most of what it saw had expired. The next Expire should
-// come soon then: more may expire than one search in each period finds.
+// Overdue reports whether the last sweep reached its step limit and most of the messages that it
+// examined had expired. The caller should then call Expire again soon, because messages may be
+// expiring faster than one sweep per period removes them.
 func (m *Machine) Overdue() bool {
 	for s := range m.sweeps {
 		if w := &m.sweeps[s]; !w.running && w.steps <= 0 && 2*w.found > sweepSteps*m.limits.ExpirePage {
@@ -72,7 +74,7 @@ func (m *Machine) Overdue() bool {
 	return false
 }
 
-// sweep asks for the next step.
+// sweep issues the query for the next step, if one is needed.
 func (m *Machine) sweep(s Source, now int64) {
 	w := &m.sweeps[s]
 	b := &m.source[s]
@@ -98,7 +100,7 @@ func (m *Machine) sweep(s Source, now int64) {
 	m.request(q)
 }
 
-// swept takes what a step has found, and goes on.
+// swept dead-letters the messages that one step found and continues the sweep.
 func (m *Machine) swept(q *Query, page []*Entry, last Place, end bool) {
 	w := q.sweep
 	w.running = false

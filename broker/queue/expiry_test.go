@@ -2,9 +2,10 @@ package queue
 
 import "testing"
 
-// TestOverdue: a search that ends early is soon followed by another one if most of what it saw had expired.
+// TestOverdue checks that Overdue is true only if a sweep hit its step limit and most of the
+// examined messages had expired.
 func TestOverdue(t *testing.T) {
-	for _, every := range []uint64{1, 3} { // so many messages has one expired
+	for _, every := range []uint64{1, 3} { // one in this many messages has expired
 		m := New(Limits{Messages: 8, Bytes: 1000, Pending: 1000, ExpirePage: 1}, 1000, true)
 		m.Expire(1)
 		for i := range uint64(sweepSteps) {
@@ -22,7 +23,7 @@ func TestOverdue(t *testing.T) {
 			t.Errorf("one of %d has expired: overdue is %v, want %v", every, got, want)
 		}
 		if m.Expire(1); m.Overdue() {
-			t.Error("overdue while it looks")
+			t.Error("overdue while a sweep is running")
 		}
 	}
 }

@@ -5,31 +5,31 @@ import (
 	"slices"
 )
 
-// A group is the messages with the same JMSXGroupID. One consumer owns it: it
-// alone gets them, in order. What cannot go out when its turn comes is parked,
-// so that it holds up nobody else. A new owner is chosen only when nothing of
-// the group is under way to the old one, so order holds across owners, too. An
-// owner that does not select what is next loses the group.
+// A group is the state of the messages with the same JMSXGroupID. One consumer owns the group and
+// receives its messages in order. A message that cannot be delivered in its turn is parked, so that
+// it does not block other messages. A new owner is chosen only when the old owner has no
+// outstanding messages of the group, which preserves the order across owners. An owner whose
+// selector does not match the next message loses the group.
 type group struct {
 	name    string
 	owner   *Consumer
-	first   *Entry   // the first that the owner got
-	out     int      // delivered, or acknowledged and not settled
-	delayed int      // waiting for their time; while there are any nothing goes out
-	parked  []*Entry // for the owner, in order; some of them have died meanwhile
-	others  []*Entry // parked until there is another owner
-	at      int      // index in the owner's heap, -1 if it is not there
+	first   *Entry   // first entry delivered to the current owner
+	out     int      // entries that are delivered, or acknowledged and not settled
+	delayed int      // Delayed entries; the group is blocked while there are any
+	parked  []*Entry // waiting for the owner, in order; may include entries that have left the Parked state
+	others  []*Entry // waiting for a different owner
+	at      int      // index in the owner's heap, or -1
 	idle    *list.Element
 }
 
-// groups are those that a machine remembers. Of those with nothing under way
-// only so many are kept, the last ones used.
+// groups holds the message groups of a machine. Idle groups above the limit are evicted, least
+// recently used first.
 type groups struct {
 	byName map[string]*group
-	idle   list.List // of *group, the one unused for longest in front
+	idle   list.List // of *group, least recently used first
 }
 
-// groupOf gives the group of e, new if it is not known.
+// groupOf returns the group of e, creating it if necessary.
 func (m *Machine) groupOf(e *Entry) *group {
 	g := m.groups.byName[e.Group]
 	if g == nil {
@@ -42,10 +42,10 @@ func (m *Machine) groupOf(e *Entry) *group {
 	return g
 }
 
-// stuck is what one search could not park: it stays ready, the search goes on
-// behind it, and the next one begins with it.
+// stuck records the entries that one search could not park. They stay Ready, the search continues
+// after them, and the next search starts with the first of them.
 type stuck struct {
-	at     int // index of the first, -1 if there is none
+	at     int // window index of the first such entry, or -1
 	groups map[string]bool
 }
 
@@ -56,7 +56,8 @@ func (s *stuck) add(e *Entry, i int) {
 	s.groups[e.Group] = true
 }
 
-// or gives where the next search begins, i if nothing is stuck.
+// or returns the index at which the next search starts: the first stuck entry, or i if there is
+// none.
 func (s *stuck) or(i int) int {
 	if s.at >= 0 {
 		return s.at
@@ -64,9 +65,9 @@ func (s *stuck) or(i int) int {
 	return i
 }
 
-// member gives the consumer that e, which is list[i] and whose turn has come in v
-// with c, is for. It gives nil if e was parked, or put to what is stuck because
-// too many are parked.
+// groupConsumer returns the consumer that must receive the grouped entry e, which is at window
+// index i. c is the member of v whose turn it is. groupConsumer returns nil if it parked e, or if
+// it added e to s because too many entries are parked.
 func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int) *Consumer {
 	if s.at >= 0 && s.groups[e.Group] {
 		return nil
@@ -95,8 +96,8 @@ func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int)
 	return nil
 }
 
-// lightest gives the consumer of v that owns the fewest groups, of those with
-// credit and the priority of c; c is the one whose turn it is.
+// leastLoaded returns the member of v that owns the fewest groups, among those that can receive and
+// have the priority of c. c is the member whose turn it is.
 func (m *Machine) leastLoaded(v *view, c *Consumer) *Consumer {
 	if m.cs.exclusive > 0 {
 		return c
@@ -120,7 +121,7 @@ func (m *Machine) own(g *group, c *Consumer, first *Entry) {
 	c.owns++
 }
 
-// disown takes the group from its owner. What is parked waits for the next one.
+// disown takes the group from its owner. Parked entries wait for the next owner.
 func (m *Machine) disown(g *group) {
 	if g.owner != nil {
 		m.release(g)
@@ -139,13 +140,13 @@ func (m *Machine) release(g *group) {
 
 func compareEntries(a, b *Entry) int { return a.Place.Compare(b.Place) }
 
-// parkIn puts e into one of the lists of g.
+// parkIn inserts e into a sorted list of parked entries.
 func parkIn(list []*Entry, e *Entry) []*Entry {
 	i, _ := slices.BinarySearchFunc(list, e, compareEntries)
 	return slices.Insert(list, i, e)
 }
 
-// disownAll takes from c what it owns.
+// disownAll takes all groups from c.
 func (m *Machine) disownAll(c *Consumer) {
 	if c.owns == 0 {
 		return
@@ -171,16 +172,16 @@ func (m *Machine) sortedGroups() []*group {
 	return all
 }
 
-// settleGroup looks at a group of which something has ended: what waits for a
-// new owner goes back to the queue when it may have one; a group with nothing
-// under way is forgotten, at once if nobody owns it.
+// settleGroup updates a group after one of its deliveries or delays has ended. Once none is
+// outstanding, entries that need a new owner become Ready again. A group without an owner is then
+// forgotten immediately, and a group with nothing parked becomes idle and may be evicted.
 func (m *Machine) settleGroup(g *group) {
 	if g.out > 0 || g.delayed > 0 {
 		return
 	}
-	m.resume() // something of it may be stuck
+	m.resume() // an entry of the group may be stuck
 	if o := m.cs.owner(); g.owner != nil && o != nil && g.owner != o {
-		m.disown(g) // an exclusive consumer gets everything
+		m.disown(g) // an exclusive consumer receives all groups
 		return
 	}
 	if g.owner == nil {
@@ -193,7 +194,7 @@ func (m *Machine) settleGroup(g *group) {
 	g.prune()
 	switch {
 	case len(g.others) > 0 && isAhead(g.others[0], g.parked):
-		m.disown(g) // its owner does not select what is next
+		m.disown(g) // the owner's selector does not match the next entry
 		return
 	case len(g.parked) > 0 || g.idle != nil:
 		return
@@ -206,7 +207,7 @@ func (m *Machine) settleGroup(g *group) {
 	}
 }
 
-// forget drops a group of which nothing is under way.
+// forget removes a group that has no outstanding entries.
 func (gs *groups) forget(g *group) {
 	gs.busy(g)
 	if gs.byName[g.name] == g {
@@ -214,7 +215,7 @@ func (gs *groups) forget(g *group) {
 	}
 }
 
-// busy notes that something of g is under way.
+// busy removes g from the idle list.
 func (gs *groups) busy(g *group) {
 	if g.idle != nil {
 		gs.idle.Remove(g.idle)
@@ -222,9 +223,9 @@ func (gs *groups) busy(g *group) {
 	}
 }
 
-// park puts e, which is ready, aside until its group can go on: it keeps its
-// place, but not its message if there are many. It reports false if too many
-// wait already.
+// park sets the Ready entry e aside until its group can continue. The entry keeps its position, but
+// a stored message is dropped from memory if the window is over half of its byte limit. park
+// returns false if too many entries are already set aside.
 func (m *Machine) park(g *group, e *Entry, forOwner bool) bool {
 	if m.parked+m.delayed >= m.limits.aside() || e.Volatile && m.pending > m.limits.Pending && m.parked > 0 {
 		m.stalled = true
@@ -245,8 +246,8 @@ func (m *Machine) park(g *group, e *Entry, forOwner bool) bool {
 	return true
 }
 
-// unpark makes ready what was parked, those of them that have not died. What is
-// too many for the window leaves it with the next Dispatch.
+// unpark makes the entries in list that are still Parked Ready. The next Dispatch evicts any
+// entries above the window's limits.
 func (m *Machine) unpark(list []*Entry) {
 	for _, e := range list {
 		if e.state == Parked {
@@ -256,8 +257,8 @@ func (m *Machine) unpark(list []*Entry) {
 	}
 }
 
-// prune drops what has died, or is parked no more, from the front of the lists,
-// and lets the owner know whether the first of them could go out to it.
+// prune drops entries that have left the Parked state from the front of both lists. It then adds g
+// to the owner's heap or removes it, depending on whether the first entry can be delivered.
 func (g *group) prune() {
 	for len(g.others) > 0 && g.others[0].state != Parked {
 		g.others = g.others[1:]
@@ -274,7 +275,7 @@ func (g *group) prune() {
 	}
 }
 
-// joined notes that c got e.
+// groupDelivered records that the grouped entry e was delivered to c.
 func (m *Machine) groupDelivered(e *Entry, c *Consumer) {
 	g := m.groupOf(e)
 	m.groups.busy(g)
@@ -286,7 +287,7 @@ func (m *Machine) groupDelivered(e *Entry, c *Consumer) {
 	}
 }
 
-// left notes that e, which was with a consumer, is not any more.
+// groupReturned records that e is not outstanding in its group anymore.
 func (m *Machine) groupReturned(e *Entry) {
 	if !e.joined {
 		return
@@ -297,7 +298,7 @@ func (m *Machine) groupReturned(e *Entry) {
 	m.settleGroup(g)
 }
 
-// groupWaits notes that e waits for its time.
+// groupDelayed records that a redelivery delay of the grouped entry e has started.
 func (m *Machine) groupDelayed(e *Entry) {
 	g := m.groupOf(e)
 	m.groups.busy(g)
@@ -305,7 +306,8 @@ func (m *Machine) groupDelayed(e *Entry) {
 	g.prune()
 }
 
-// groupGoesOn notes that the time of e has come, or that it has died.
+// groupResumed records that the delay of the grouped entry e has ended or that e has left the
+// queue.
 func (m *Machine) groupResumed(e *Entry) {
 	g := m.groupOf(e)
 	if g.delayed--; g.delayed > 0 {
@@ -318,15 +320,16 @@ func (m *Machine) groupResumed(e *Entry) {
 	m.settleGroup(g)
 }
 
-// regroup looks at all groups after an exclusive consumer came or went.
+// regroup reevaluates all groups after an exclusive consumer has joined or left.
 func (m *Machine) regroup() {
 	for _, g := range m.sortedGroups() {
 		m.settleGroup(g)
 	}
 }
 
-// catchUp delivers the first of what was parked for a member of v that has
-// credit now; v was searched up to a place. It reports false if there is none.
+// catchUp delivers the earliest entry that is parked for a member of v that can receive now. The
+// entry must precede searched, the position up to which v has been searched. catchUp returns false
+// if there is no such entry.
 func (m *Machine) catchUp(v *view, searched Place, now int64) bool {
 	var to *Consumer
 	var best *group
@@ -342,8 +345,8 @@ func (m *Machine) catchUp(v *view, searched Place, now int64) bool {
 	return best != nil && best.parked[0].Place.Less(searched) && m.catchUpWith(to, best, now)
 }
 
-// catchUpWith delivers the first of what is parked in g to its owner c, if c
-// knows all that it could have before.
+// catchUpWith delivers the first parked entry of g to its owner c, provided that c's view has
+// loaded all earlier messages.
 func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 	e := g.parked[0]
 	switch {
@@ -361,8 +364,8 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 	return true
 }
 
-// behind reports whether something is parked for a member of v that lies behind
-// what v knows.
+// parkedBeyondReach reports whether a member of v can receive and has a parked entry beyond the
+// range that v has loaded.
 func (m *Machine) parkedBeyondReach(v *view) bool {
 	for _, c := range v.members {
 		if g := c.parked.first(); g != nil && c.canReceive() && !m.reaches(v, g.parked[0].Place) {
@@ -372,7 +375,7 @@ func (m *Machine) parkedBeyondReach(v *view) bool {
 	return false
 }
 
-// reloadParked asks for the messages of what is parked for c.
+// reloadParked requests the dropped messages of the entries that are parked for c.
 func (m *Machine) reloadParked(c *Consumer) {
 	if m.reloading {
 		return

@@ -2,8 +2,8 @@ package queue
 
 import "container/heap"
 
-// A groupHeap are the groups of a consumer that have something parked which
-// could go out, the one with the first place in front.
+// A groupHeap holds a consumer's groups that have a deliverable parked entry, ordered by the
+// position of that entry.
 type groupHeap []*group
 
 func (h groupHeap) Len() int           { return len(h) }
@@ -26,7 +26,7 @@ func (h *groupHeap) Pop() any {
 	return g
 }
 
-// put notes that g has something parked, or that what is first has changed.
+// put adds g to the heap, or restores the order after g's first parked entry has changed.
 func (h *groupHeap) put(g *group) {
 	if g.at >= 0 {
 		heap.Fix(h, g.at)
@@ -41,7 +41,7 @@ func (h *groupHeap) drop(g *group) {
 	}
 }
 
-// first gives the group whose parked entry comes first; nil if there is none.
+// first returns the group with the earliest parked entry, or nil.
 func (h *groupHeap) first() *group {
 	for len(*h) > 0 {
 		g := (*h)[0]

@@ -2,15 +2,15 @@ package queue
 
 import "testing"
 
-// check holds the machine to its own sums, and its views to what they claim.
+// check verifies the invariants of a machine: its totals, delays, views and groups.
 func check(t testing.TB, m *Machine) {
 	t.Helper()
-	var n Machine // the sums, counted anew
+	var n Machine // holds the recomputed totals
 	gone := 0
 	var before *Entry
 	for _, e := range m.window.live() {
 		if before != nil && !before.Place.Less(e.Place) {
-			t.Fatalf("%v stands before %v", before.Place, e.Place)
+			t.Fatalf("window out of order: %v precedes %v", before.Place, e.Place)
 		}
 		before = e
 		switch e.state {
@@ -29,11 +29,11 @@ func check(t testing.TB, m *Machine) {
 		}
 	}
 	if n.ready != m.ready || n.islands != m.islands || n.parked != m.parked || n.delayed != m.delayed || gone != m.window.gone {
-		t.Fatalf("sums: ready %d is %d, isles %d is %d, parked %d is %d, delayed %d is %d, gone %d is %d",
+		t.Fatalf("totals: ready %d, want %d; islands %d, want %d; parked %d, want %d; delayed %d, want %d; gone %d, want %d",
 			m.ready, n.ready, m.islands, n.islands, m.parked, n.parked, m.delayed, n.delayed, m.window.gone, gone)
 	}
 	if n.bytes != m.bytes || n.islandBytes != m.islandBytes || n.pending != m.pending {
-		t.Fatalf("bytes %d are %d, of isles %d are %d, pending %d are %d", m.bytes, n.bytes, m.islandBytes, n.islandBytes, m.pending, n.pending)
+		t.Fatalf("bytes %d, want %d; island bytes %d, want %d; pending %d, want %d", m.bytes, n.bytes, m.islandBytes, n.islandBytes, m.pending, n.pending)
 	}
 	checkDelays(t, m)
 	checkViews(t, m)
@@ -45,7 +45,7 @@ func checkDelays(t testing.TB, m *Machine) {
 	h := m.delays.heap
 	for i, e := range h {
 		if e.state != Delayed || e.heapIndex != i+1 || h.Less(i, max(0, (i-1)/2)) {
-			t.Fatalf("%v, which is %v and due at %d, is at %d of those that wait, and says %d", e.Place, e.state, e.when, i, e.heapIndex-1)
+			t.Fatalf("%v (%v, due at %d) is at heap index %d and records index %d", e.Place, e.state, e.when, i, e.heapIndex-1)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func checkCursors(t testing.TB, m *Machine, e *Entry) {
 	t.Helper()
 	for _, v := range m.views {
 		if e.Place.Less(v.cursor) && e.Value != nil && (v.match == nil || v.match(e)) {
-			t.Fatalf("%v is ready before %v, where %q begins to look", e.Place, v.cursor, v.selector)
+			t.Fatalf("%v is ready before the cursor %v of view %q", e.Place, v.cursor, v.selector)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func checkGroups(t testing.TB, m *Machine) {
 			owned[g.owner]++
 		}
 		if g.owner == nil && g.out == 0 && g.delayed == 0 {
-			t.Fatalf("group %s is kept for nothing", name)
+			t.Fatalf("group %s is kept although it has no owner and no outstanding messages", name)
 		}
 		for i, e := range g.parked {
 			if i > 0 && !g.parked[i-1].Place.Less(e.Place) {

@@ -2,36 +2,36 @@ package queue
 
 import "sync/atomic"
 
-// A Machine is one queue. Its methods are called by one goroutine at a time.
+// A Machine holds the dispatch state of one queue. It is not safe for concurrent use.
 type Machine struct {
 	limits    Limits
 	window    window
 	source    [2]backlog
 	reads     reads
 	cs        consumers
-	selective map[string]*view // those of views that have a selector
+	selective map[string]*view // the views that have a selector, keyed by its text
 
-	views     []*view // in order of coming
-	plain     *view   // the one without a selector; nil: there is none
+	views     []*view // in order of creation
+	plain     *view   // the view without a selector, or nil
 	active    []*view
 	groups    groups
 	delays    delays
 	gate      gate
 	sweeps    [2]sweep
-	tail      uint64 // last Seq that arrived; a page may be ahead of it
-	sub       uint64 // last counter given to a volatile message
-	epoch     uint64 // raised by Purge: pages asked for before are void
+	tail      uint64 // last Seq that arrived; a loaded page may contain later messages
+	sub       uint64 // last Sub assigned to a volatile message
+	epoch     uint64 // incremented by Purge to invalidate outstanding queries
 	out       []Effect
 	paused    bool
-	halted    bool // nothing could go out at the last Dispatch, to nobody
-	stalled   bool // something could not be parked
+	halted    bool // all deliveries were blocked at the last Dispatch
+	stalled   bool // an entry could not be parked
 	overLimit bool // the window may hold more than its limits allow
 
-	idleViews int         // so many views at the front of views have nothing to deliver; see pooledViews
-	borrowed  atomic.Bool // a pool has lent credit to a consumer since the last lendOn
+	idleViews int         // number of leading elements of views that have nothing to deliver; see pooledViews
+	borrowed  atomic.Bool // a pool has lent credit to a consumer since the last returnLoans
 
-	ready       int // entries that are Ready, islands not counted
-	bytes       int // of counted stored ones, islands not counted
+	ready       int // Ready entries, excluding islands
+	bytes       int // bytes of counted stored entries, excluding islands
 	islands     int // islands that are Ready
 	islandBytes int
 	pending     int // bytes of volatile entries
@@ -40,19 +40,19 @@ type Machine struct {
 	spilled     int // messages in the spill
 	offloaded   int // entries that have a copy in the source Offloaded
 
-	scanning  int     // scans under way
-	scans     []*view // that wait for their turn to scan
+	scanning  int     // scans in progress
+	scans     []*view // views waiting for a scan slot
 	reloading bool
 
-	excess       int // messages and bytes that the queue has too many, see Trim
+	excess       int // messages above the queue's limit; see Trim
 	excessBytes  int
-	trimmedCount int // of those, dead and not settled
+	trimmedCount int // trimmed messages that are not settled yet
 	trimmedBytes int
 	discarded    int
 }
 
-// New gives the machine of a queue. tail is the last Seq that arrived in it
-// before; stored says that there may be messages in the store.
+// New returns the machine of a queue. tail is the last Seq that the queue has assigned. stored
+// indicates that the store may contain messages of the queue.
 func New(l Limits, tail uint64, stored bool) *Machine {
 	m := &Machine{limits: l, tail: tail}
 	m.source[Stored].complete = !stored
@@ -63,20 +63,20 @@ func New(l Limits, tail uint64, stored bool) *Machine {
 	return m
 }
 
-// Take gives the effects since the last call, in order. They are valid until
-// the next call of any method: buf is reused for the next ones.
+// Take returns the effects produced since the last call, in order. The machine collects the next
+// effects in buf. If buf is the previous result, the effects are valid only until the next method
+// call.
 func (m *Machine) Take(buf []Effect) []Effect {
 	out := m.out
 	m.out = buf[:0]
 	return out
 }
 
-// Arrive tells of a message that was committed to the store at e.Place.
-// Reports whether the machine keeps e. It asks for one that is Bare when somebody
-// is to get it.
+// Arrive adds a message that was committed to the store at e.Place. It reports whether the machine
+// keeps e in the window. If e is Bare, the machine loads the full message before delivering it.
 func (m *Machine) Arrive(e *Entry) bool {
 	kept := m.arrive(e)
-	if kept && e.Bare { // selectors have seen what they need
+	if kept && e.Bare { // the selectors have already been evaluated
 		m.uncount(e)
 		e.Value, e.Bare = nil, false
 	}
@@ -86,13 +86,13 @@ func (m *Machine) Arrive(e *Entry) bool {
 func (m *Machine) arrive(e *Entry) bool {
 	b := &m.source[Stored]
 	if e.Seq == 1 && m.tail == 0 && !b.loading {
-		b.complete = true // nothing can be before it
+		b.complete = true // no earlier message can exist
 	}
 	m.tail = max(m.tail, e.Seq)
 	i, known := m.window.find(e.Place)
 	switch {
 	case known:
-		return false // a page was quicker
+		return false // a page has already loaded it
 	case b.covers(e.Place):
 		if m.fits(e) {
 			m.insertAt(i, e)
@@ -106,7 +106,7 @@ func (m *Machine) arrive(e *Entry) bool {
 		m.evict()
 		return e.state != Gone
 	case b.loading && b.missed == (Place{}) && m.fits(e):
-		m.insertAt(i, e) // waits behind the frontier for the page
+		m.insertAt(i, e) // waits beyond the frontier until the page arrives
 		return true
 	case b.loading:
 		b.exclude(e.Place)
@@ -118,8 +118,8 @@ func (m *Machine) arrive(e *Entry) bool {
 	return false
 }
 
-// ArriveVolatile tells of a message that is not in the store. The machine
-// gives it its place, behind everything in its lane that arrived before it.
+// ArriveVolatile adds a non-persistent message. The machine assigns its Place, after all earlier
+// messages of its lane.
 func (m *Machine) ArriveVolatile(e *Entry) {
 	m.sub++
 	e.Seq, e.Sub, e.Volatile = m.tail, m.sub, true
@@ -139,13 +139,13 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 	m.emit(Effect{Action: Spill, Entry: e})
 }
 
-// Restore tells that the store has a message at p which the machine was not told of, or
-// which it may have passed by: it was locked, or came with the transaction of an earlier
-// master. The machine reads again from there.
+// Restore reports a stored message at p that never arrived or that the machine may have skipped.
+// This happens if the message was locked, or was committed by a transaction of an earlier master.
+// The machine reads the store again from p.
 func (m *Machine) Restore(p Place) {
 	m.tail = max(m.tail, p.Seq)
 	if _, known := m.window.find(p); known {
-		return // a page was quicker
+		return // a page has already loaded it
 	}
 	m.leaveInSource(Stored, p)
 	for _, v := range m.views {
@@ -153,11 +153,11 @@ func (m *Machine) Restore(p Place) {
 			b.exclude(p)
 		}
 	}
-	m.sweeps[Stored].next, m.sweeps[Stored].first = 0, 0 // it may have expired
+	m.sweeps[Stored].next, m.sweeps[Stored].first = 0, 0 // the message may have expired
 	m.activateAll()
 }
 
-// room reports whether one more stored message fits into the window.
+// fits reports whether the stored message e fits into the window.
 func (m *Machine) fits(e *Entry) bool {
 	return m.caches() && (m.ready == 0 || m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
 }
@@ -171,7 +171,7 @@ func (m *Machine) insert(e *Entry) {
 	m.insertAt(i, e)
 }
 
-// insertAt puts e, whose place is before that of list[i], into the window.
+// insertAt inserts e into the window at index i.
 func (m *Machine) insertAt(i int, e *Entry) {
 	e.state = Ready
 	m.countReady(e, 1)
@@ -192,7 +192,7 @@ func (m *Machine) countReady(e *Entry, n int) {
 	}
 }
 
-// count puts the size of e into the sums; uncount takes it out.
+// count adds the size of e to the totals, and uncount subtracts it.
 func (m *Machine) count(e *Entry) {
 	if !e.counted && e.Value != nil {
 		e.counted = true
@@ -218,7 +218,7 @@ func (m *Machine) add(e *Entry, n int) {
 	}
 }
 
-// set changes the state of e and what is counted.
+// set changes the state of e and updates the totals.
 func (m *Machine) set(e *Entry, s State) {
 	switch e.state {
 	case Ready:
@@ -258,7 +258,7 @@ func (m *Machine) set(e *Entry, s State) {
 	}
 }
 
-// resume lets those go on who had no room to park what they passed.
+// resume reactivates the views that stalled because they could not park an entry.
 func (m *Machine) resume() {
 	if m.stalled {
 		m.stalled = false
@@ -266,9 +266,9 @@ func (m *Machine) resume() {
 	}
 }
 
-// evict drops ready stored messages from the end of the window until it is
-// within its limits again. Of one that was delivered in vain, or is parked, only
-// the message goes: that it was delivered the store does not know [M9].
+// evict drops Ready stored entries from the end of the window until the window is within its
+// limits. A redelivered or parked entry stays and loses only its Value, because the store does not
+// record that a message was delivered [M9].
 func (m *Machine) evict() {
 	m.overLimit = false
 	for i := len(m.window.list) - 1; i >= m.window.head; i-- {
@@ -297,7 +297,7 @@ func (m *Machine) evict() {
 	}
 }
 
-// forget takes list[i], which is ready, out of the window at once.
+// forget removes the Ready entry at index i from the window immediately.
 func (m *Machine) forget(i int) {
 	e := m.window.list[i]
 	m.set(e, Gone)
@@ -306,14 +306,14 @@ func (m *Machine) forget(i int) {
 	m.window.remove(i)
 }
 
-// SetLimits changes the limits; what does not fit any more leaves the window.
+// SetLimits changes the limits and evicts the entries that exceed them.
 func (m *Machine) SetLimits(l Limits) {
 	m.limits = l
 	m.evict()
 }
 
-// Ack tells that c is done with e: it has a credit back, and e is Held until
-// Settle, GiveBack or Resume. Nothing happens if e is not with c any more.
+// Ack records that c has acknowledged e. c regains a credit, and e is Held until Settle, GiveBack
+// or Resume. Ack does nothing if e is not currently delivered to c.
 func (m *Machine) Ack(e *Entry, c *Consumer) {
 	if e.state != Delivered || e.consumer != c {
 		return
@@ -322,7 +322,7 @@ func (m *Machine) Ack(e *Entry, c *Consumer) {
 	e.creditReturned = m.returnCredit(e)
 }
 
-// Settle tells that e has left the queue for good.
+// Settle records that e has left the queue permanently.
 func (m *Machine) Settle(e *Entry) {
 	switch e.state {
 	case Gone:
@@ -344,9 +344,9 @@ func (m *Machine) Settle(e *Entry) {
 
 func (m *Machine) compactWindow() { m.window.compact(m.reads.oldest()) }
 
-// Purge drops all that waits. What is delivered stays with its consumers, and is gone
-// if they give it back; what was acknowledged or died stays until it is settled. Of
-// all these it returns how many are volatile. The caller has emptied the store up to Seq, and the spill.
+// Purge drops all waiting messages. Delivered messages stay with their consumers and are dropped if
+// they are returned. Held messages stay until they are settled. Purge returns the number of
+// volatile messages that stay. The caller must already have emptied the store and the spill.
 func (m *Machine) Purge() (volatile int) {
 	m.epoch++
 	m.reads.open = m.reads.open[:0]
@@ -383,7 +383,8 @@ func (m *Machine) Purge() (volatile int) {
 	return volatile
 }
 
-// purge notes that the source was emptied; what has come since is not known.
+// purge resets the backlog after the source was emptied. The source may contain messages that were
+// added since.
 func (b *backlog) purge() {
 	if !b.complete {
 		b.frontier = Place{}
@@ -393,12 +394,12 @@ func (b *backlog) purge() {
 
 func (m *Machine) emit(e Effect) { m.out = append(m.out, e) }
 
-// Tail gives the last Seq that arrived.
+// Tail returns the last Seq that arrived.
 func (m *Machine) Tail() uint64 { return m.tail }
 
-// Mark notes what has arrived so far, whatever its lane; see Place.Since.
+// Mark returns a marker for the messages that have arrived so far, in any lane. See Place.Since.
 func (m *Machine) Mark() Place { return Place{Seq: m.tail, Sub: m.sub} }
 
-// Since reports whether the message at p arrived after a Mark: a volatile one may have the
-// Seq of the last stored one before it.
+// Since reports whether the message at p arrived after mark was taken. It also compares Sub,
+// because a volatile message shares its Seq with the preceding stored message.
 func (p Place) Since(mark Place) bool { return p.Seq > mark.Seq || p.Sub > mark.Sub }

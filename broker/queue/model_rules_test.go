@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// deliver holds one delivery to the rules.
+// deliver checks one delivery against the rules.
 func (w *model) deliver(e *Entry, c *Consumer) {
 	n := e.Value.(*modelMessage)
 	var d *modelConsumer
@@ -16,7 +16,7 @@ func (w *model) deliver(e *Entry, c *Consumer) {
 	}
 	switch {
 	case d == nil:
-		w.t.Fatalf("%v goes to a consumer that is gone", e.Place)
+		w.t.Fatalf("%v is delivered to a consumer that has left", e.Place)
 	case w.ended[e.Place] != "":
 		w.t.Fatalf("%v is delivered after it was %s", e.Place, w.ended[e.Place])
 	case w.out[e.Place].n != nil:
@@ -26,12 +26,12 @@ func (w *model) deliver(e *Entry, c *Consumer) {
 	case c.Match != nil && !c.Match(&Entry{Value: n}):
 		w.t.Fatalf("%v is %s, the consumer selects %s", e.Place, n.kind, c.Selector)
 	case n.due > w.now:
-		w.t.Fatalf("%v is delivered at %d, it is due at %d", e.Place, w.now, n.due)
+		w.t.Fatalf("%v is delivered at %d but is due at %d", e.Place, w.now, n.due)
 	case n.expires != 0 && w.now >= n.expires:
-		w.t.Fatalf("%v is delivered at %d, it has expired at %d", e.Place, w.now, n.expires)
+		w.t.Fatalf("%v is delivered at %d but expired at %d", e.Place, w.now, n.expires)
 	}
 	if o := w.m.cs.owner(); o != nil && o != c {
-		w.t.Fatalf("%v goes past the exclusive consumer", e.Place)
+		w.t.Fatalf("%v bypasses the exclusive consumer", e.Place)
 	}
 	w.visible = cut(w.visible, n)
 	w.inOrder(n, d)
@@ -43,7 +43,8 @@ func (w *model) deliver(e *Entry, c *Consumer) {
 	}
 }
 
-// credit holds that d may have one more, and reports whether it counts for the prefetch.
+// credit checks that d may receive another message, and reports whether the delivery counts against
+// the prefetch.
 func (w *model) credit(e *Entry, d *modelConsumer) (owed bool) {
 	asked, out, limit := &d.pulls, &d.owed, d.prefetch
 	if d.c.Pool != nil {
@@ -54,13 +55,13 @@ func (w *model) credit(e *Entry, d *modelConsumer) (owed bool) {
 		return false
 	}
 	if *out++; *out > limit {
-		w.t.Fatalf("%v goes to %v, who has %d and may have %d", e.Place, d.c.Value, *out, limit)
+		w.t.Fatalf("%v is delivered to %v, which then has %d messages with a limit of %d", e.Place, d.c.Value, *out, limit)
 	}
 	return true
 }
 
-// inOrder holds that d could have nothing before n, and that the group of n is
-// with nobody else and in order.
+// inOrder checks that d could not have received an earlier message than n, and that n's group is in
+// order and not with another consumer.
 func (w *model) inOrder(n *modelMessage, d *modelConsumer) {
 	for _, u := range w.visible {
 		if !u.at.Less(n.at) {
@@ -81,19 +82,19 @@ func (w *model) inOrder(n *modelMessage, d *modelConsumer) {
 	}
 	for p, h := range w.out {
 		if h.n.group == n.group && h.d != d {
-			w.t.Fatalf("%v goes to another consumer than %v, which is of the same group %s", n.at, p, n.group)
+			w.t.Fatalf("%v and %v are in group %s but went to different consumers", n.at, p, n.group)
 		}
 	}
 }
 
-// delayed reports whether u waits for its time.
+// delayed reports whether u is waiting for its redelivery time.
 func (w *model) delayed(u *modelMessage) bool {
 	i, known := w.m.window.find(u.at)
 	return known && w.m.window.list[i].state == Delayed
 }
 
-// couldHave reports whether the group of u, if it has one, lets d have it: it
-// does not while an earlier message is for another consumer.
+// couldHave reports whether the rules of message groups allow d to receive u. They do not while an
+// earlier message of the group is waiting for another consumer.
 func (w *model) couldHave(d *modelConsumer, u *modelMessage) bool {
 	if u.group == "" {
 		return true
@@ -102,8 +103,8 @@ func (w *model) couldHave(d *modelConsumer, u *modelMessage) bool {
 	return g != nil && g.owner == d.c && g.delayed == 0 && isAhead(&Entry{Place: u.at}, g.others)
 }
 
-// quiet lets all that is under way happen, and holds that nobody with credit
-// lacks a message that it could have.
+// quiesce processes all pending events, and then checks that no consumer with credit lacks a
+// message that it could receive.
 func (w *model) quiesce() {
 	for {
 		for len(w.log)+len(w.posted)+len(w.inbox)+len(w.loader) > 0 {
@@ -129,28 +130,28 @@ func (w *model) quiesce() {
 			if w.m.stalled || d.c.Match != nil && !d.c.Match(&Entry{Value: u}) || w.delayed(u) || !w.free(u) && !w.couldHave(d, u) {
 				continue
 			}
-			w.t.Fatalf("%v (%+v) is delivered to nobody, %v has credit\n%s", u.at, *u, d.c.Value, w.dump())
+			w.t.Fatalf("%v (%+v) is not delivered although %v has credit\n%s", u.at, *u, d.c.Value, w.dump())
 		}
 		if d.prefetch == 0 && d.c.Pool == nil && !w.m.Dry(d.c) && len(d.c.parked) == 0 {
-			w.t.Fatalf("nothing is there for %v, and that is not known", d.c.Value)
+			w.t.Fatalf("no message is available for %v, but Dry is false", d.c.Value)
 		}
 	}
 }
 
-// free reports whether nobody owns the group of u, if it has one.
+// free reports whether u belongs to a group that has no owner and no outstanding messages.
 func (w *model) free(u *modelMessage) bool {
 	g := w.m.groups.byName[u.group]
 	return u.group != "" && (g == nil || g.owner == nil && g.out == 0 && g.delayed == 0)
 }
 
-// drain consumes all that is left.
+// drain consumes all remaining messages.
 func (w *model) drain() {
 	w.finish(true)
 	w.m.Pause(false)
 	for len(w.consumers) > 0 {
 		w.leave(w.consumers[0])
 	}
-	w.trims = 1 << 30 // what was asked for may still happen
+	w.trims = 1 << 30 // earlier calls to Trim may still drop messages
 	for range 2 {
 		d := &modelConsumer{c: &Consumer{Credit: 3, Value: "last"}, prefetch: 3}
 		if len(w.consumers) == 0 && w.rnd.IntN(2) == 0 {
@@ -184,7 +185,7 @@ func (w *model) drain() {
 		w.t.Fatalf("left over: %+v", st)
 	}
 	if n := len(w.m.reads.open); n > 0 || w.m.scanning > 0 || w.m.spilled != 0 {
-		w.t.Fatalf("%d reads and %d scans under way, %d in the spill", n, w.m.scanning, w.m.spilled)
+		w.t.Fatalf("%d reads and %d scans in progress, %d in the spill", n, w.m.scanning, w.m.spilled)
 	}
 	w.pool.Flow(0)
 	if w.pool.Free() != -w.lent {
@@ -192,7 +193,7 @@ func (w *model) drain() {
 	}
 }
 
-// look shows the machine, for a run that has failed.
+// dump formats the machine's state for a failure message.
 func (w *model) dump() string {
 	var b strings.Builder
 	for _, e := range w.m.window.live() {

@@ -10,67 +10,70 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-var runs = flag.Uint64("runs", 150, "how many random runs")
+var runs = flag.Uint64("runs", 150, "number of random runs")
 
-// TestModel drives a machine at random beside a store, a spill, a loader and a
-// log that answer late, and holds it to the rules. What is delivered matches its
-// consumer's selector, is due, and is the first message that this consumer could
-// have; nobody has more than its prefetch; a group is with one consumer and in
-// order. Whenever all is quiet nobody with credit lacks a message that it could
-// have. In the end every message was consumed, discarded or dead exactly once.
+// TestModel drives a machine with random events and with a store, spill, loader and log that
+// respond late. It checks these rules:
+//
+//   - A delivered message matches the consumer's selector, is due, and is the first message that
+//     the consumer could receive.
+//   - No consumer exceeds its prefetch.
+//   - A group is delivered in order, to one consumer at a time.
+//   - When no event is pending, no consumer with credit lacks a message that it could receive.
+//   - In the end, every message was consumed, discarded or dead-lettered exactly once.
 func TestModel(t *testing.T) {
 	seed.Each(t, *runs, func(t *testing.T, n uint64) { newModel(t, n).run(1500) })
 }
 
-// A note is a message of the model; it is its own Value.
+// A modelMessage is a message in the model. It is also the Value of its Entry.
 type modelMessage struct {
 	at       Place
 	volatile bool
 	kind     string
 	group    string
-	last     bool // of its group
+	last     bool // ends its group
 	expires  int64
 	failed   uint32
-	due      int64 // not before, once it has failed
+	due      int64 // earliest redelivery time after a failure
 }
 
-// A model is the world of one machine.
+// A model simulates the environment of one machine.
 type model struct {
 	t   *testing.T
 	rnd *rand.Rand
 	m   *Machine
 	now int64
 
-	features struct { // what this run has
+	features struct { // enabled in this run
 		lanes, groups, kinds, expiry, exclusive, priorities, pull, trim, topic bool
 	}
-	log       []func()        // proposed, not applied: changes to the store, each posting events
-	posted    []func()        // applied, its event not yet in the inbox
+	log       []func()        // store changes that are proposed but not applied; each posts events
+	posted    []func()        // events of applied changes that are not in the inbox yet
 	inbox     []func()        // events that the machine has not seen
-	loader    []func()        // what the loader is to do
+	loader    []func()        // pending reads and spill writes
 	store     []*modelMessage // pending in the store, in order
 	spill     []*modelMessage // in the spill, in order
-	locked    []*modelMessage // have a place, and are for nobody yet
+	locked    []*modelMessage // have a place but must not be delivered yet
 	seq       uint64
-	visible   []*modelMessage // that the machine was told of and that nobody has
+	visible   []*modelMessage // known to the machine and not held by a consumer
 	consumers []*modelConsumer
 	pool      *Pool
-	lent      int  // of the pool
-	flow      int  // deliveries asked for through the pool
-	woken     bool // the pool has lent a credit, and the machine has not looked since
+	lent      int  // pool credit in use minus the pool's size
+	flow      int  // deliveries requested through the pool
+	woken     bool // the pool has lent a credit since the last Dispatch
 	held      []delivery
-	out       map[Place]delivery // with a consumer, or acknowledged and not settled
+	out       map[Place]delivery // delivered, or acknowledged and not settled
 	ended     map[Place]string
 	sent      int
 	trims     int
 }
 
-// A drinker is a consumer.
+// A modelConsumer is a consumer in the model.
 type modelConsumer struct {
 	c        *Consumer
 	prefetch int
-	owed     int // deliveries that count for it
-	pulls    int // deliveries asked for
+	owed     int // deliveries that count against the prefetch
+	pulls    int // deliveries requested
 	list     []delivery
 }
 
@@ -78,7 +81,7 @@ type delivery struct {
 	n    *modelMessage
 	e    *Entry
 	d    *modelConsumer
-	owed bool // it counts for the prefetch
+	owed bool // counts against the prefetch
 
 	tried bool // its acknowledgement was undone
 }
@@ -123,7 +126,7 @@ func newModel(t *testing.T, seed uint64) *model {
 	return w
 }
 
-// limits gives what may change while the machine runs.
+// limits returns the current limits with new random values for those that may change at run time.
 func (w *model) limits() Limits {
 	var l Limits
 	if w.m != nil {
@@ -291,7 +294,7 @@ func (w *model) enqueue() {
 	})
 }
 
-// lock has a message enter the store that nobody may have, or unlocks one.
+// lock adds a locked message to the store, or unlocks one.
 func (w *model) lock() {
 	if w.features.topic {
 		return
@@ -337,7 +340,7 @@ func (w *model) volatile(n *modelMessage) func() {
 	}
 }
 
-// perform does what the machine asks for.
+// perform performs the machine's effects.
 func (w *model) perform() {
 	for _, f := range w.m.Take(nil) {
 		switch f.Action {
@@ -366,14 +369,14 @@ func (w *model) noteAt(p Place) *modelMessage {
 	if h, ok := w.out[p]; ok {
 		return h.n
 	}
-	w.t.Fatalf("nothing is at %v", p)
+	w.t.Fatalf("no message at %v", p)
 	return nil
 }
 
-// end notes that a message has left the queue for good.
+// end records that a message has left the queue permanently.
 func (w *model) end(n *modelMessage, how string) {
 	if earlier := w.ended[n.at]; earlier != "" {
-		w.t.Fatalf("%v is %s, and was %s before", n.at, how, earlier)
+		w.t.Fatalf("%v is %s, but was already %s", n.at, how, earlier)
 	}
 	w.ended[n.at] = how
 	w.visible = cut(w.visible, n)
@@ -384,20 +387,20 @@ func (w *model) deadLetter(e *Entry, cause Cause) {
 	switch cause {
 	case Expired:
 		if n.expires == 0 || w.now < n.expires {
-			w.t.Fatalf("%v has expired at %d, its time is %d", e.Place, w.now, n.expires)
+			w.t.Fatalf("%v expired at %d, but its expiration is %d", e.Place, w.now, n.expires)
 		}
 	case Overflow:
 		if w.trims--; w.trims < 0 {
-			w.t.Fatalf("%v was dropped, nobody asked for that", e.Place)
+			w.t.Fatalf("%v was dropped without a Trim", e.Place)
 		}
 		if len(w.visible) > 0 && w.visible[0] != n {
-			w.t.Fatalf("%v was dropped, the first is %v", e.Place, w.visible[0].at)
+			w.t.Fatalf("%v was dropped, but the first message is %v", e.Place, w.visible[0].at)
 		}
 	}
 	w.consume(delivery{n: n, e: e}, cause.String())
 }
 
-// consume logs the removal of a message; the machine hears of it later.
+// consume logs the removal of a message. The machine is notified later.
 func (w *model) consume(h delivery, how string) {
 	w.end(h.n, how)
 	settle := func() {
@@ -419,7 +422,7 @@ func (w *model) consume(h delivery, how string) {
 	})
 }
 
-// read answers a query, some of it, or not.
+// read answers a query completely or partly, or fails it.
 func (w *model) read(q *Query) {
 	if w.rnd.IntN(10) == 0 {
 		w.inbox = append(w.inbox, func() { w.m.LoadFailed(q) })
@@ -434,7 +437,7 @@ func (w *model) read(q *Query) {
 		}
 		w.m.Loaded(q, page, at, end)
 	}
-	// Between the look at the store and the answer others may tell something.
+	// Other events may arrive between the read and its answer.
 	post := func() { w.inbox = append(w.inbox, answer) }
 	w.loader = append([]func(){post}, w.loader...)
 }
@@ -510,7 +513,7 @@ func (d *modelConsumer) selects(kinds string) {
 	}
 }
 
-// reselect has a consumer want something else.
+// reselect gives a consumer a random new selector.
 func (w *model) reselect(d *modelConsumer) {
 	if d == nil || !w.features.kinds {
 		return
@@ -519,7 +522,7 @@ func (w *model) reselect(d *modelConsumer) {
 	w.m.Reselect(d.c, d.c.Selector, d.c.Match)
 }
 
-// anyone gives a consumer at random, always the same for the same seed.
+// randomConsumer returns a random consumer, deterministically for a given seed.
 func (w *model) randomConsumer() *modelConsumer {
 	if len(w.consumers) == 0 {
 		return nil
@@ -544,7 +547,7 @@ func (w *model) leave(d *modelConsumer) {
 
 func (w *model) reason() Reason { return Reason(w.rnd.IntN(int(Failed) + 1)) }
 
-// returned notes that nobody has the message of h any more.
+// returned records that the message of h has returned to the queue.
 func (w *model) returned(h delivery, reason Reason) {
 	delete(w.out, h.n.at)
 	if h.tried {
@@ -567,7 +570,7 @@ func (w *model) returned(h delivery, reason Reason) {
 	w.see(h.n)
 }
 
-// paid notes that a delivery does not count for the prefetch any more.
+// releaseCredit records that a delivery has stopped counting against the prefetch.
 func (w *model) releaseCredit(h delivery) {
 	switch {
 	case !h.owed:
@@ -598,7 +601,7 @@ func (w *model) pull() {
 	}
 }
 
-// credits has a consumer give a credit back before its time, or changes its prefetch.
+// credits returns one of a consumer's credits early, or changes its prefetch.
 func (w *model) credits(n int) {
 	d := w.randomConsumer()
 	switch {
@@ -619,7 +622,7 @@ func (w *model) credits(n int) {
 	}
 }
 
-// retry has a consumer fail to handle what it has, and keep it.
+// retry makes a consumer fail to process a message and keep it.
 func (w *model) retry() {
 	if d := w.randomConsumer(); d != nil && len(d.list) > 0 {
 		h := &d.list[w.rnd.IntN(len(d.list))]
@@ -632,7 +635,7 @@ func (w *model) retry() {
 	}
 }
 
-// some takes one delivery of a consumer.
+// takeDelivery removes and returns a random delivery of a random consumer.
 func (w *model) takeDelivery() (h delivery, ok bool) {
 	d := w.randomConsumer()
 	if d == nil || len(d.list) == 0 {
@@ -667,7 +670,7 @@ func (w *model) giveBack() {
 	}
 }
 
-// finish commits or rolls back what is held.
+// finish commits or rolls back the pending acknowledgements.
 func (w *model) finish(commit bool) {
 	for _, h := range w.held {
 		if commit {

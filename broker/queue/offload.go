@@ -24,7 +24,7 @@ func (m *Machine) Offload(e *Entry) (write bool) {
 	return true
 }
 
-// erase releases the copy on disk of an entry that is gone.
+// erase releases the disk copy of an entry that has left the queue.
 func (m *Machine) erase(e *Entry) {
 	e.offloaded = false
 	m.offloaded--
@@ -44,7 +44,7 @@ func (m *Machine) dropPassed(i int) {
 			continue
 		}
 		if e.Value == nil {
-			return // an earlier call has been here
+			return // an earlier call has handled the entries before this one
 		}
 		if e.Volatile && volatile || !e.Volatile && stored {
 			m.uncount(e)

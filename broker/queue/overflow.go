@@ -2,16 +2,16 @@ package queue
 
 import "slices"
 
-// Trim tells that the queue has n messages or that many bytes too many: those
-// that are first in order of delivery are dropped, whatever their lane. What was
-// dropped before and is not settled counts as gone already.
+// Trim reports to the machine that the queue exceeds its limit by n messages or by the given number
+// of bytes. The machine drops messages in delivery order, from any lane. Messages that were dropped
+// earlier and are not settled yet count toward the excess.
 func (m *Machine) Trim(n, bytes int) {
 	m.excess, m.excessBytes = n-m.trimmedCount, bytes-m.trimmedBytes
 }
 
 func (m *Machine) trimming() bool { return m.excess > 0 || m.excessBytes > 0 }
 
-// trim drops as much as is in excess and in the window.
+// trim drops excess messages, as far as they are in the window.
 func (m *Machine) trim() {
 	if !m.trimming() {
 		return
@@ -34,11 +34,11 @@ func (m *Machine) trim() {
 		m.deadLetter(e, Overflow)
 	}
 	if m.source[Stored].complete && m.source[Spilled].complete {
-		m.excess, m.excessBytes = 0, 0 // the rest is with consumers
+		m.excess, m.excessBytes = 0, 0 // consumers hold the remaining messages
 	}
 }
 
-// trimmed notes that e, which was dropped, is gone.
+// settleTrimmed updates the totals when a trimmed entry is settled.
 func (m *Machine) settleTrimmed(e *Entry) {
 	if e.trimmed {
 		e.trimmed = false
@@ -47,7 +47,7 @@ func (m *Machine) settleTrimmed(e *Entry) {
 	}
 }
 
-// shed discards what a subscription to a topic has too many waiting.
+// shed discards the pending messages of a topic subscription that exceed MaxWaiting.
 func (m *Machine) shed() {
 	max := m.limits.MaxWaiting
 	if max < 0 || m.ready+m.spilled <= max {
@@ -55,7 +55,7 @@ func (m *Machine) shed() {
 	}
 	var waiting []*Entry
 	for _, e := range m.window.live() {
-		if e.Volatile && e.state == Ready && e.Value != nil { // an offloaded one waits for its redelivery
+		if e.Volatile && e.state == Ready && e.Value != nil { // an offloaded entry is waiting for its redelivery and is kept
 			waiting = append(waiting, e)
 		}
 	}
@@ -76,7 +76,7 @@ func (m *Machine) shed() {
 	m.compactWindow()
 }
 
-// outdated gives those that are followed by another one with the same key.
+// outdated returns the entries that are followed by a later entry with the same key.
 func (m *Machine) outdated(list []*Entry) []*Entry {
 	var old []*Entry
 	newest := map[any]bool{}

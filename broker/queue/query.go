@@ -3,45 +3,45 @@ package queue
 import "slices"
 
 const (
-	maxPage   = 500  // of one Query, at most
-	minPage   = 64   // even if the window has no room: it is what is needed next
-	scanLimit = 2000 // messages that one scan for a selector looks at
-	maxScans  = 4    // of one machine; the others wait for their turn
+	maxPage   = 500  // maximum messages in one Query
+	minPage   = 64   // requested even if the window is full, because a consumer needs them next
+	scanLimit = 2000 // messages that one scan for a selector examines
+	maxScans  = 4    // concurrent scans per machine; further scans wait
 )
 
-// A Query is something to be read. It is answered once, with Loaded or
-// LoadFailed, and does not change, except that Match is called.
+// A Query is a request to read messages. The caller answers it exactly once, with Loaded or
+// LoadFailed. A Query does not change, except through calls to Match.
 //
-// A page wants the messages of Source behind After, in order: at most N, about
-// Bytes, at least one. With Match it wants those that match; the answer may end
-// anywhere when Look messages were looked at. With Entries it wants the messages
-// at their places and nothing else.
+// A query requests the messages of Source that follow After, in order: at least one, at most N, and
+// about Bytes in total. If Match is set, only matching messages are returned, and the read may stop
+// after Look messages have been examined. If Entries is set, the query requests exactly the
+// messages at their places.
 //
-// What is read from the spill leaves it.
+// Messages that are returned from the spill are removed from it.
 type Query struct {
 	Source  Source
 	After   Place
 	N       int
 	Bytes   int
 	Look    int
-	Match   func(*Entry) bool // needs Value without its body; may be called by another goroutine
-	Text    []byte            // with Match: it is in the header of each that matches, as stored, so that others need not be decoded; nil: any
+	Match   func(*Entry) bool // needs Value but not the body; may be called from another goroutine
+	Text    []byte            // optional prefilter for Match: bytes that the stored header of every match contains, so other headers need no decoding
 	Header  bool              // the bodies are not needed
-	Entries []*Entry          // in order; only Place may be read
+	Entries []*Entry          // in order; the caller may read only their Place
 
 	view       *view
 	sweep      *sweep
 	seizure    *Seizure
-	now        int64 // of a sweep
-	nextExpiry int64 // of a sweep: the first expiration seen that is still to come
+	now        int64 // for a sweep, the current time
+	nextExpiry int64 // for a sweep, the earliest future expiration seen
 	id         int64
 	epoch      uint64
 }
 
-// reads are the queries under way that may bring back what is Gone.
+// reads tracks the outstanding queries, whose pages may contain messages that are Gone by now.
 type reads struct {
-	started int64   // how many were begun
-	open    []int64 // the numbers of those that are not answered, rising
+	started int64   // number of queries started
+	open    []int64 // IDs of the unanswered queries, ascending
 }
 
 func (r *reads) begin() int64 {
@@ -56,8 +56,8 @@ func (r *reads) end(id int64) {
 	}
 }
 
-// oldest gives the number of the first query that is not answered: what was Gone
-// before it was begun cannot come back.
+// oldest returns the ID of the oldest unanswered query. An entry that was Gone before that query
+// started cannot reappear in a page.
 func (r *reads) oldest() int64 {
 	if len(r.open) > 0 {
 		return r.open[0]
@@ -73,7 +73,7 @@ func (m *Machine) request(q *Query) {
 	m.emit(Effect{Action: Load, Query: q})
 }
 
-// load asks the sources for what the window lacks.
+// load requests pages from the sources to refill the window.
 func (m *Machine) load() {
 	v := m.plain
 	if v == nil && !m.trimming() {
@@ -87,7 +87,7 @@ func (m *Machine) load() {
 	}
 }
 
-// low reports whether the window has room for a page worth reading.
+// low reports whether the window has enough free capacity to justify reading a page.
 func (m *Machine) low(s Source) bool {
 	if s == Spilled {
 		return m.pending <= m.limits.Pending/2
@@ -108,7 +108,7 @@ func (m *Machine) requestPage(s Source, waits bool) {
 	m.request(&Query{Source: s, After: b.frontier, N: min(max(n, 1), maxPage), Bytes: max(bytes, 1)})
 }
 
-// scan asks for what view v lacks behind its part of the window.
+// scan requests messages that match v's selector from beyond the range that v has loaded.
 func (m *Machine) scan(v *view) {
 	for _, s := range [...]Source{Stored, Spilled} {
 		b := &v.seen[s]
@@ -140,7 +140,7 @@ func (m *Machine) scan(v *view) {
 	}
 }
 
-// scanned ends a scan and lets the next view begin its own.
+// scanned ends a scan of v and activates the next view that is waiting for a scan slot.
 func (m *Machine) scanned(v *view) {
 	m.scanning--
 	if len(m.scans) > 0 {
@@ -154,9 +154,8 @@ func (m *Machine) scanned(v *view) {
 	}
 }
 
-// scanOn lets those who wait for their turn to scan have the places that are free: the
-// one whose turn it was may have had no use for its own. It reports whether there are
-// any.
+// startQueuedScans activates waiting views for the free scan slots. A slot can be free because the
+// view that was offered it did not need it. startQueuedScans reports whether it activated any view.
 func (m *Machine) startQueuedScans() (more bool) {
 	for free := maxScans - m.scanning; free > 0 && len(m.scans) > 0; {
 		v := m.scans[0]
@@ -170,8 +169,8 @@ func (m *Machine) startQueuedScans() (more bool) {
 	return more
 }
 
-// Loaded answers a query: the messages found, in order. last is the place up to
-// which everything was looked at; end says that there is nothing behind it.
+// Loaded answers a query with the messages found, in order. last is the position up to which the
+// source was examined. end indicates that the source has no messages after last.
 func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 	if q.epoch != m.epoch {
 		if q.seizure != nil { // the queue was purged
@@ -202,7 +201,7 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 		}
 		m.source[q.Source].loaded(q.After, last, end)
 		if m.source[Spilled].complete {
-			m.spilled = 0 // also of what was lost there
+			m.spilled = 0 // also forgets messages that the spill has lost
 		}
 		m.activateAll()
 	}
@@ -210,8 +209,7 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 	m.window.compact(m.reads.oldest())
 }
 
-// LoadFailed tells that a query could not be answered: the next Dispatch asks
-// again.
+// LoadFailed reports that a query could not be answered. The machine requests the messages again.
 func (m *Machine) LoadFailed(q *Query) {
 	if q.epoch != m.epoch {
 		if q.seizure != nil {
@@ -240,7 +238,7 @@ func (m *Machine) LoadFailed(q *Query) {
 	m.window.compact(m.reads.oldest())
 }
 
-// merge takes one message of a page into the window.
+// merge adds one message of a page to the window.
 func (m *Machine) merge(q *Query, e *Entry) {
 	i, known := m.window.find(e.Place)
 	if known {
@@ -254,7 +252,7 @@ func (m *Machine) merge(q *Query, e *Entry) {
 	e.Volatile = q.Source == Spilled
 	if v := q.view; v != nil {
 		if v.dropped && !e.Volatile {
-			return // nobody waits for it
+			return // the view that requested it has been dropped
 		}
 		if !v.dropped {
 			e.view = v
@@ -263,8 +261,8 @@ func (m *Machine) merge(q *Query, e *Entry) {
 	m.insertAt(i, e)
 }
 
-// reload asks for messages that were dropped from memory since they had been
-// delivered, of the ready entries from list[i] on.
+// reload requests the messages of Ready entries, from window index i onward, whose Value was
+// dropped from memory.
 func (m *Machine) reload(i int) {
 	if m.reloading {
 		return
@@ -285,8 +283,8 @@ func (m *Machine) requestEntries(want []*Entry) {
 	m.request(&Query{Source: Stored, Entries: want, N: len(want)})
 }
 
-// reloaded gives entries their messages back; those that are not in the store
-// any more are gone.
+// reloaded restores the Value of the requested entries. Entries whose messages were not found
+// become Gone.
 func (m *Machine) reloaded(q *Query, page []*Entry) {
 	m.reloading = false
 	for _, e := range q.Entries {

@@ -1,22 +1,22 @@
 package queue
 
-// A Reason says why a delivered message comes back to its queue. It decides
-// about the redelivered mark and the count of failed deliveries.
+// A Reason is the reason why a delivered message returns to its queue. It determines the
+// redelivered flag and the count of failed deliveries.
 type Reason uint8
 
-// The reasons.
+// Values of Reason.
 const (
-	Unread Reason = iota // the client never looked at it: neither mark nor count
-	Seen                 // the client may have looked at it: marked
-	Lost                 // the connection or the commit was lost: marked, the count is at least 1
-	Tried                // the client failed at it, and decides itself how often it tries: marked, the count is one more
-	Failed               // likewise, but the queue decides: the message waits if there is a delay, and dies if that was once too often
+	Unread Reason = iota // the application never saw the message; flag and count are unchanged
+	Seen                 // the application may have seen the message; sets the flag
+	Lost                 // the connection or the commit was lost; sets the flag and raises the count to at least 1
+	Tried                // processing failed, and the client applies its own redelivery policy; sets the flag and increments the count
+	Failed               // like Tried, but the queue's policy applies: the message may be delayed or dead-lettered
 )
 
 // String returns the reason in lower case.
 func (r Reason) String() string { return [...]string{"unread", "seen", "lost", "tried", "failed"}[r] }
 
-// reason is the one of those who know only whether the delivery failed.
+// reason returns the Reason for callers that only distinguish failed deliveries from others.
 func reason(failed bool) Reason {
 	if failed {
 		return Failed
@@ -24,14 +24,13 @@ func reason(failed bool) Reason {
 	return Seen
 }
 
-// Return is GiveBack for Failed, or else for Seen.
+// Return calls GiveBack with the reason Failed if failed is set, and with Seen otherwise.
 func (m *Machine) Return(e *Entry, c *Consumer, failed bool) { m.GiveBack(e, c, reason(failed)) }
 
-// GiveBack returns e to its place: c did not want it, rolled back its
-// acknowledgement or went away. Only a failed delivery makes the message wait for
-// its time if there is a delay, and a dead letter if it was one too many: a lost
-// connection says nothing about the messages that it had. Nothing happens if e is
-// not with c any more.
+// GiveBack returns e to its position in the queue because c released it, rolled back its
+// acknowledgement or disconnected. Only the reason Failed causes a redelivery delay or, above
+// MaxRedeliveries, dead-lettering. A lost connection is no evidence against the messages that it
+// held. GiveBack does nothing if c does not hold e.
 func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if !e.heldBy(c) {
 		return
@@ -86,9 +85,9 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	m.set(e, Ready)
 }
 
-// Resume undoes Ack: c, which still has e, is to acknowledge it again. If e comes back
-// later without that, it has failed once. Of a consumer
-// that has gone meanwhile e goes back to its place as Tried.
+// Resume undoes Ack: e stays with c, which must acknowledge it again. If e is returned instead, one
+// failed delivery is counted. If c has left in the meantime, e returns to the queue with the reason
+// Tried.
 func (m *Machine) Resume(e *Entry, c *Consumer) {
 	switch {
 	case e.state != Held || e.consumer != c:
@@ -104,7 +103,7 @@ func (m *Machine) Resume(e *Entry, c *Consumer) {
 	}
 }
 
-// Retry notes that c failed to handle e, which it has, and tries again by itself.
+// Retry records that c failed to process e and will retry it locally.
 func (m *Machine) Retry(e *Entry, c *Consumer) {
 	if !e.heldBy(c) {
 		return
@@ -116,7 +115,7 @@ func (m *Machine) Retry(e *Entry, c *Consumer) {
 	}
 }
 
-// Reject makes e, which is with c, or which c has acknowledged, a dead letter at once.
+// Reject dead-letters e immediately. e must be delivered to c or acknowledged by c.
 func (m *Machine) Reject(e *Entry, c *Consumer) {
 	if !e.heldBy(c) {
 		return
@@ -127,8 +126,8 @@ func (m *Machine) Reject(e *Entry, c *Consumer) {
 	m.deadLetter(e, Rejected)
 }
 
-// Lapse tells that e, which is with c, had expired when c looked at it. Its clock may
-// be ahead, but it has dropped the message. One that does not expire goes back.
+// Lapse records that c found e expired. The machine expires e even if the client's clock is fast,
+// because the client has dropped the message. A message without an expiration returns to the queue.
 func (m *Machine) Lapse(e *Entry, c *Consumer) {
 	switch {
 	case !e.heldBy(c):
@@ -142,7 +141,7 @@ func (m *Machine) Lapse(e *Entry, c *Consumer) {
 	}
 }
 
-// with reports whether c has e, acknowledged or not.
+// heldBy reports whether c holds e, acknowledged or not.
 func (e *Entry) heldBy(c *Consumer) bool {
 	return e.consumer == c && (e.state == Delivered || e.state == Held)
 }

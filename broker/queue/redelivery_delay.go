@@ -2,14 +2,14 @@ package queue
 
 import "container/heap"
 
-// delays are the entries that wait for their time.
+// delays holds the entries that are waiting for a redelivery delay to end.
 type delays struct {
-	fresh []*Entry // their time counts from the next Dispatch
+	fresh []*Entry // their delays start at the next Dispatch
 	heap  dueHeap
 }
 
-// drop takes e, which does not wait any more, out of the heap, where its time would
-// hold up those behind it. In fresh it is passed over.
+// drop removes e, whose delay has ended, from the heap. If e stayed there, its time would block the
+// entries below it. An entry in fresh is skipped by releaseDue instead.
 func (d *delays) drop(e *Entry) {
 	if e.heapIndex > 0 {
 		heap.Remove(&d.heap, e.heapIndex-1)
@@ -43,7 +43,7 @@ func (h *dueHeap) Pop() any {
 	return e
 }
 
-// delay returns how long e, which has just failed, has to wait.
+// delay returns the redelivery delay in milliseconds for e, whose delivery has just failed.
 func (l *Limits) delay(e *Entry) int64 { return l.Delay(e.Count) }
 
 // Delay returns the delay before a redelivery in milliseconds. Attempts are numbered from 1.
@@ -63,8 +63,7 @@ func (l *Limits) Delay(attempt uint32) int64 {
 	return int64(d)
 }
 
-// wait puts e, which has come back, aside for d milliseconds. Its group waits
-// with it.
+// startDelay delays the returned entry e by d milliseconds. Its message group is delayed too.
 func (m *Machine) startDelay(e *Entry, d int64) {
 	m.setDelayed(e)
 	e.when = d
@@ -95,7 +94,7 @@ func (m *Machine) setDelayed(e *Entry) {
 	}
 }
 
-// revive makes ready what has waited long enough.
+// releaseDue makes the entries whose delays have ended Ready.
 func (m *Machine) releaseDue(now int64) {
 	for _, e := range m.delays.fresh {
 		if e.state == Delayed {
@@ -107,15 +106,15 @@ func (m *Machine) releaseDue(now int64) {
 	m.delays.fresh = m.delays.fresh[:0]
 	for len(m.delays.heap) > 0 && m.delays.heap[0].when <= now {
 		e := m.delays.heap[0]
-		m.set(e, Ready) // takes it out of the heap
+		m.set(e, Ready) // also removes e from the heap
 		if e.Group != "" {
 			m.groupResumed(e)
 		}
 	}
 }
 
-// SetBack tells that the clock was set back by ms milliseconds: what waits for its
-// time does not wait longer.
+// SetBack adjusts for a clock that was set back by ms milliseconds, so that delays do not become
+// longer.
 func (m *Machine) SetBack(ms int64) {
 	for _, e := range m.delays.heap {
 		e.when -= ms
@@ -125,8 +124,8 @@ func (m *Machine) SetBack(ms int64) {
 	}
 }
 
-// Due gives when Dispatch is to be called again although nothing happens, in
-// milliseconds since 1970; 0: not at all.
+// Due returns the time at which Dispatch must be called even if no event occurs, in milliseconds
+// since 1970. It returns 0 if there is no such time.
 func (m *Machine) Due() int64 {
 	due := m.gate.due(m)
 	if len(m.delays.heap) > 0 {

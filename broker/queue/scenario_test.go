@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios runs the files of testdata: each line of a command is an event,
-// what follows the dashes are the effects and, for "window", what the machine
-// holds. Run with -rewrite to write them anew, and read the difference.
+// TestScenarios runs the files in testdata. Each line of a command is an event. The text after the
+// dashes is the expected effects or, for "window", the contents of the window. Run with -rewrite to
+// regenerate the files, and review the diff.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &scenario{}
@@ -39,7 +39,8 @@ func argsLine(d *datadriven.TestData) string {
 	return strings.Join(words, " ")
 }
 
-// A scenario names consumers; messages are named by their places.
+// A scenario is the state of one scenario file. Consumers are identified by name and messages by
+// place.
 type scenario struct {
 	m         *Machine
 	consumers map[string]*Consumer
@@ -50,7 +51,7 @@ type scenario struct {
 	now       int64
 }
 
-// args are the words of a line: key=value, or words alone.
+// args holds the arguments of a line, each either key=value or a single word.
 type args map[string]string
 
 func (a args) num(key string, def int) int {
@@ -67,7 +68,7 @@ func (a args) num(key string, def int) int {
 
 func (a args) has(key string) bool { _, ok := a[key]; return ok }
 
-// reason is the one whose name stands among the words, else Seen.
+// reason returns the Reason named in the arguments, or Seen.
 func (a args) reason() Reason {
 	for _, r := range []Reason{Unread, Lost, Tried, Failed} {
 		if a.has(r.String()) {
@@ -195,7 +196,7 @@ func (s *scenario) setLimits(a args) {
 	}
 }
 
-// A message is worth what its kind says; a selector names kinds, "a|b".
+// consumer adds a consumer. A message's Value is its kind, and a selector lists kinds, as in "a|b".
 func (s *scenario) consumer(name string, a args) {
 	c := &Consumer{Value: name, Credit: a.num("credit", 1), Priority: a.num("priority", 0), Exclusive: a.has("exclusive"), Pool: s.pools[a["pool"]]}
 	if sel := a["selects"]; sel != "" {
@@ -256,12 +257,12 @@ func (s *scenario) consumed(t *testing.T, cmd, place string, a args) {
 	}
 }
 
-// page answers the first query that asked for it; words that begin with a digit
-// are the places of the messages found.
+// page answers the first outstanding query of the given kind. Words that start with a digit are the
+// places of the messages found.
 func (s *scenario) page(t *testing.T, cmd string, words []string, a args) {
 	q := s.query(cmd, a)
 	if q == nil {
-		t.Fatalf("nobody asked for %s %v", cmd, words)
+		t.Fatalf("no outstanding query for %s %v", cmd, words)
 	}
 	if cmd == "failed" {
 		s.m.LoadFailed(q)
@@ -289,8 +290,8 @@ func (s *scenario) page(t *testing.T, cmd string, words []string, a args) {
 	s.m.Loaded(q, list, end, a.has("short"))
 }
 
-// query takes the first query under way of that kind, with the source, place
-// and selector given.
+// query removes and returns the first outstanding query with the given kind, source, place and
+// selector.
 func (s *scenario) query(cmd string, a args) *Query {
 	for i, q := range s.queries {
 		kind := "page"

@@ -1,15 +1,15 @@
 package queue
 
-// Status is a look at the machine, for people.
+// Status is a summary of a machine's state for monitoring.
 type Status struct {
 	Ready, Parked, Delayed, Delivered, Held int
 	Consumers                               int
-	Bytes                                   int // in memory, volatile ones included
+	Bytes                                   int // bytes in memory, including volatile messages
 	Complete                                bool
 	Paused                                  bool
 }
 
-// Status gives the counts of the window.
+// Status returns the counts of the entries in the window.
 func (m *Machine) Status() Status {
 	s := Status{
 		Consumers: len(m.cs.all), Bytes: m.Bytes(), Paused: m.paused,
@@ -32,26 +32,26 @@ func (m *Machine) Status() Status {
 	return s
 }
 
-// Bytes gives the bytes in memory.
+// Bytes returns the size of the messages in memory.
 func (m *Machine) Bytes() int { return m.bytes + m.islandBytes + m.pending }
 
-// Consumers gives the number of consumers.
+// Consumers returns the number of consumers.
 func (m *Machine) Consumers() int { return len(m.cs.all) }
 
-// Idle reports whether nothing is in memory and nobody consumes, and nothing
-// behind the window is known to expire: the machine may be thrown away and made
-// anew from the store.
+// Idle reports whether the machine can be discarded and later recreated from the store. That
+// requires an empty window, no consumers, no work in progress and no known expiration outside the
+// window.
 func (m *Machine) Idle() bool {
 	return len(m.cs.all) == 0 && len(m.window.live()) == 0 && m.source[Spilled].complete &&
 		len(m.reads.open) == 0 && !m.reloading && !m.expiring() && !m.trimming()
 }
 
-// expiring reports whether there may be something to expire behind the window.
+// expiring reports whether a message outside the window may expire.
 func (m *Machine) expiring() bool {
 	return m.limits.ExpirePage > 0 && !m.source[Stored].complete && m.sweeps[Stored].next < never
 }
 
-// Outstanding gives the stored messages that consumers have.
+// Outstanding returns the stored messages that are delivered and not acknowledged.
 func (m *Machine) Outstanding() (list []*Entry) {
 	for _, e := range m.window.live() {
 		if e.state == Delivered && !e.Volatile {
@@ -61,8 +61,8 @@ func (m *Machine) Outstanding() (list []*Entry) {
 	return list
 }
 
-// Volatile gives the volatile messages in memory, in order, that are not
-// acknowledged and have a place in (after, upTo].
+// Volatile returns, in order, the unacknowledged volatile messages in memory whose places are in
+// (after, upTo].
 func (m *Machine) Volatile(after, upTo Place) []*Entry {
 	var out []*Entry
 	i, _ := m.window.find(after)
@@ -78,15 +78,15 @@ func (m *Machine) Volatile(after, upTo Place) []*Entry {
 	return out
 }
 
-// A GroupStatus is a look at one message group.
+// A GroupStatus describes one message group.
 type GroupStatus struct {
 	Name        string
-	Owner       any // Value of its consumer, nil if it has none
-	Outstanding int // with the consumer, or acknowledged and not settled
-	Waiting     int // in memory, for the consumer to take more or for another one
+	Owner       any // Value of the owning consumer, or nil
+	Outstanding int // messages that are delivered, or acknowledged and not settled
+	Waiting     int // messages in the window that are parked or delayed
 }
 
-// Groups gives the message groups that are known, in order of name.
+// Groups returns the known message groups, sorted by name.
 func (m *Machine) Groups() []GroupStatus {
 	var out []GroupStatus
 	for _, g := range m.sortedGroups() {
@@ -104,9 +104,8 @@ func (m *Machine) Groups() []GroupStatus {
 	return out
 }
 
-// DropGroup takes a group from its consumer: what comes next of it may go to
-// another one, once what is outstanding is settled. It reports false if nobody
-// has it.
+// DropGroup takes a group from its consumer. The group's next messages may go to another consumer
+// once the outstanding ones are settled. DropGroup returns false if the group has no owner.
 func (m *Machine) DropGroup(name string) bool {
 	g := m.groups.byName[name]
 	if g == nil || g.owner == nil {
@@ -116,7 +115,7 @@ func (m *Machine) DropGroup(name string) bool {
 	return true
 }
 
-// DropGroups takes all groups from their consumers, and says how many.
+// DropGroups takes all groups from their consumers and returns their number.
 func (m *Machine) DropGroups() int {
 	n := 0
 	for _, g := range m.sortedGroups() {

@@ -5,39 +5,40 @@ import (
 	"slices"
 )
 
-// last is behind every message.
+// endOfQueue is a place after every message.
 var endOfQueue = Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
 
-// A view is what consumers with the same selector share: what of the queue they
-// have seen. Within the window it has a cursor, behind the window it has places
-// of its own in the sources. What it selects there is taken into the window as
-// an island, which only those who know the sources up to it may have.
+// A view is the progress through the queue that consumers with the same selector share. It has a
+// cursor in the window, and its own backlog for each source beyond the window. A message that the
+// view selects there enters the window as an island. An island is delivered only to views that have
+// examined the sources up to its place.
 //
-// The view without a selector has no part in that: the machine's own backlogs
-// are its, and it alone has them loaded further.
+// The view without a selector has no islands. It uses the machine's backlogs, and it is the only
+// view that advances them.
 type view struct {
 	number   uint64 // orders the views of the machine
 	selector string
-	match    func(*Entry) bool // nil: everything
-	seen     [2]backlog        // beside what the machine's backlog covers
+	match    func(*Entry) bool // nil matches all messages
+	seen     [2]backlog        // coverage in addition to the machine's backlogs
 
-	cursor    Place  // no Ready entry before it is for this view
-	index     int    // of the cursor, valid if gen is the window's
-	gen       uint64 //
-	active    bool   // something may be there for a member
-	noCredit  bool   // likewise, but no member could take it
-	wantsMore bool   // a member could have more than is in the window
-	queued    bool   // waits for its turn to scan
-	dropped   bool   // nobody is left
+	cursor    Place // no Ready entry before this place matches the view
+	index     int   // window index of the cursor, valid if gen equals window.gen
+	gen       uint64
+	active    bool // a message may be available for a member
+	noCredit  bool // a message may be available, but no member can receive it
+	wantsMore bool // a member could receive more than the window contains
+	queued    bool // waiting for a scan slot
+	dropped   bool // the last member has left
 
-	members []*Consumer // in order of coming
-	turn    int         // where the search for the next one begins
-	free    int         // those with a credit of their own
-	pooled  int         // those with a pool
-	mixed   bool        // not all of one priority
+	members []*Consumer // in order of arrival
+	turn    int         // index at which the round-robin search starts
+	free    int         // number of members that have credit of their own
+	pooled  int         // number of members with a pool
+	mixed   bool        // the members have different priorities
 }
 
-// viewOf gives the view of a consumer, new if it is the first of its kind.
+// viewOf assigns c to the view for its selector, creating the view if necessary, and returns the
+// view.
 func (m *Machine) viewOf(c *Consumer) *view {
 	v := m.plain
 	if c.Match != nil {
@@ -64,8 +65,8 @@ func (m *Machine) viewOf(c *Consumer) *view {
 	return v
 }
 
-// dropView forgets a view that nobody has any more. The islands that came for
-// it leave the window again, unless another one counts on them.
+// dropView removes a view that has no members. Its islands leave the window unless another view
+// relies on them.
 func (m *Machine) dropView(v *view) {
 	v.dropped = true
 	drop := func(o *view) bool { return o == v }
@@ -99,7 +100,7 @@ func (m *Machine) dropView(v *view) {
 	}
 }
 
-// wanted reports whether a view counts on e being in the window.
+// wanted reports whether any view relies on e being in the window.
 func (m *Machine) wanted(e *Entry) bool {
 	for _, v := range m.views {
 		if v.match != nil && v.seen[Stored].covers(e.Place) && (e.Value == nil || v.match(e)) {
@@ -109,7 +110,7 @@ func (m *Machine) wanted(e *Entry) bool {
 	return false
 }
 
-// adopt makes an island an entry like all others.
+// adopt turns an island into an ordinary entry.
 func (m *Machine) adopt(e *Entry) {
 	if e.state == Ready {
 		m.islands--
@@ -152,7 +153,7 @@ func (v *view) remove(c *Consumer) {
 	}
 }
 
-// lend notes that a member has its first credit, or has lost its last.
+// countCredit records that a member has gained its first credit or used its last.
 func (v *view) countCredit(has bool) {
 	if has {
 		v.free++
@@ -161,7 +162,8 @@ func (v *view) countCredit(has bool) {
 	}
 }
 
-// able reports whether a member may get a message, if it has room.
+// canReceive reports whether any member has credit. It ignores the byte budgets of members without
+// a pool.
 func (v *view) canReceive() bool {
 	if v.free > 0 {
 		return true
@@ -176,8 +178,7 @@ func (v *view) canReceive() bool {
 	return false
 }
 
-// credit gives how many messages the members may get, or enough of it to fill a
-// page.
+// credit returns the total credit of the members, capped at maxPage.
 func (v *view) credit() int {
 	n := 0
 	for _, c := range v.members {
@@ -193,9 +194,9 @@ func (v *view) credit() int {
 	return n
 }
 
-// pick gives the member whose turn it is: of those with credit and the highest
-// priority the one that waits longest, in strict order the first; nil if none
-// has credit and room. It does not move the turn on.
+// pick returns the member to serve next, or nil if no member can receive. Among the members with
+// the highest priority it chooses round-robin, or the first one if strict is set. pick does not
+// advance the turn.
 func (v *view) pick(strict bool) *Consumer {
 	if v.free == 0 && v.pooled == 0 {
 		return nil
@@ -225,7 +226,7 @@ func (v *view) pick(strict bool) *Consumer {
 	return best
 }
 
-// next moves the turn behind c.
+// next advances the turn to the member after c.
 func (v *view) next(c *Consumer) {
 	n := len(v.members)
 	if v.turn >= n {
@@ -239,7 +240,7 @@ func (v *view) next(c *Consumer) {
 	}
 }
 
-// activate makes the next Dispatch look at v.
+// activate makes the next Dispatch examine v.
 func (m *Machine) activate(v *view) {
 	switch {
 	case v.active || v.dropped:
@@ -257,7 +258,7 @@ func (m *Machine) activateAll() {
 	}
 }
 
-// at puts the cursor of v on list[i].
+// setCursor moves the cursor of v to window index i.
 func (m *Machine) setCursor(v *view, i int) {
 	v.index, v.gen = i, m.window.gen
 	if i < len(m.window.list) {
@@ -267,7 +268,7 @@ func (m *Machine) setCursor(v *view, i int) {
 	}
 }
 
-// seek gives the index of the cursor of v.
+// seek returns the window index of v's cursor.
 func (m *Machine) seek(v *view) int {
 	if v.cursor == endOfQueue {
 		return len(m.window.list)
@@ -279,8 +280,8 @@ func (m *Machine) seek(v *view) int {
 	return max(v.index, m.window.head)
 }
 
-// note lets the views know of list[i], which is e and has become ready. Those
-// that would come to it anyway need not be asked.
+// notifyViews moves cursors back to e, which is at window index i and has become Ready. Views whose
+// cursors have not passed e are skipped, because they will reach it anyway.
 func (m *Machine) notifyViews(e *Entry, i int) {
 	for _, v := range m.views {
 		if !e.Place.Less(v.cursor) {
@@ -297,7 +298,7 @@ func (m *Machine) notifyViews(e *Entry, i int) {
 	}
 }
 
-// reach gives the place up to which v knows source s.
+// reach returns the place up to which v has examined source s.
 func (m *Machine) reach(v *view, s Source) Place {
 	if m.source[s].complete || v.seen[s].complete {
 		return endOfQueue
@@ -308,15 +309,15 @@ func (m *Machine) reach(v *view, s Source) Place {
 	return m.source[s].frontier
 }
 
-// reaches reports whether v knows all that it could take before p.
+// reaches reports whether all messages up to p that match v are in the window.
 func (m *Machine) reaches(v *view, p Place) bool {
 	return (m.source[Stored].covers(p) || v.seen[Stored].covers(p)) &&
 		(m.source[Spilled].covers(p) || v.seen[Spilled].covers(p))
 }
 
-// offer asks the views whether one needs e, a message of s that the rest of the
-// machine has no room for. It reports whether e has become an island; the views
-// that would have needed it otherwise know that it was left to the source.
+// offer offers e, a message of source s that does not fit into the window, to the views with
+// selectors. It reports whether e has become an island. If not, the views that match e record that
+// it stays in the source.
 func (m *Machine) offer(s Source, e *Entry) bool {
 	taken := false
 	for _, v := range m.views {
@@ -345,8 +346,8 @@ func (m *Machine) islandFits(e *Entry) bool {
 	return m.islands < m.limits.Messages && m.islandBytes+e.Size <= m.limits.Bytes
 }
 
-// leave notes that p is left to source s. What the views knew by the machine's
-// backlog they keep.
+// leaveInSource records that the message at p stays in source s. The views first copy the coverage
+// of the machine's backlog, so that they do not lose it.
 func (m *Machine) leaveInSource(s Source, p Place) {
 	b := &m.source[s]
 	if b.covers(p) {

@@ -1,10 +1,10 @@
 package queue
 
-// A pool gets credit without telling the machine, so Dispatch checks the views of pooled consumers each time.
-// That check is skipped for views that are known to have nothing to deliver. Otherwise adding or removing
-// n consumers with wildcards would take n² steps.
+// A pool gains credit without notifying the machine, so every Dispatch checks the views of pooled
+// consumers. The check skips views that are known to have nothing to deliver. Otherwise adding or
+// removing n consumers with wildcards would take n² steps.
 
-// pooledViews returns the views among which a member with a pool may have something to receive.
+// pooledViews returns the views that may have a message for a pooled consumer.
 func (m *Machine) pooledViews() []*view {
 	if m.cs.pooled == 0 {
 		return nil

@@ -2,18 +2,18 @@ package queue
 
 import "slices"
 
-// A window is the part of a queue in memory, in order of place. Entries that
-// are gone are removed later, in bulk, and only when no page that was asked for
-// before they were gone is still being read, so that it cannot bring them back.
+// A window is the part of a queue that is in memory, ordered by place. Gone entries are removed
+// lazily, in bulk. An entry stays until all queries that started before it was Gone have been
+// answered, so that their pages cannot reintroduce it.
 type window struct {
 	list []*Entry // list[head:] is the window
 	head int
 	gone int    // entries in the window that are Gone
-	kept int    // of those, how many the last rebuild had to keep
-	gen  uint64 // raised when entries change their index
+	kept int    // number of Gone entries that the last rebuild had to keep
+	gen  uint64 // incremented when the indexes of entries change
 }
 
-// find gives the index of the first entry at or after p, and whether it is p.
+// find returns the index of the first entry at or after p, and whether that entry is at p.
 func (w *window) find(p Place) (int, bool) {
 	lo, hi := w.head, len(w.list)
 	if hi > lo && w.list[hi-1].Place.Less(p) {
@@ -30,7 +30,7 @@ func (w *window) find(p Place) (int, bool) {
 	return lo, lo < len(w.list) && w.list[lo].Place == p
 }
 
-// insert makes e, whose place find gave, list[i].
+// insert inserts e at index i, as returned by find.
 func (w *window) insert(i int, e *Entry) {
 	if i == len(w.list) {
 		w.list = append(w.list, e)
@@ -40,14 +40,14 @@ func (w *window) insert(i int, e *Entry) {
 	w.gen++
 }
 
-// remove takes list[i] out at once.
+// remove removes the entry at index i immediately.
 func (w *window) remove(i int) {
 	w.list = slices.Delete(w.list, i, i+1)
 	w.gen++
 }
 
-// compact drops what was gone before read number oldest was begun: always at the
-// front, in the middle when that is more than half of the window.
+// compact removes entries that were Gone before the query with ID oldest started. It always removes
+// them from the front, and from the middle if they make up more than half of the window.
 func (w *window) compact(oldest int64) {
 	for w.head < len(w.list) && w.list[w.head].state == Gone && w.list[w.head].when < oldest {
 		w.list[w.head] = nil
@@ -90,5 +90,5 @@ func (w *window) rebuild(oldest int64) {
 	w.gen++
 }
 
-// live gives the entries of the window, some of them Gone.
+// live returns the entries of the window, including some that are Gone.
 func (w *window) live() []*Entry { return w.list[w.head:] }

@@ -9,36 +9,36 @@ import (
 	"time"
 )
 
-// ErrCron is returned for a cron entry that cannot be read or never comes.
+// ErrCron is returned for a cron entry that is malformed or never matches.
 var ErrCron = errors.New("invalid cron entry")
 
 // MaxCron is the longest cron entry in bytes.
 const MaxCron = 256
 
-// A Cron is an entry of five fields as ActiveMQ reads them: minute, hour, day of
-// the month, month, day of the week (0 to 7, both are Sunday), with "*", numbers,
-// ranges "1-5", lists "1,3" and steps. A step keeps the values that it divides:
-// "*/15", and "5-30/10" is 10, 20 and 30. If both days are restricted, either
-// must match. "?" means "*", minute 60 is minute 0, and hour 24 is hour 0.
+// A Cron is a five-field cron entry, interpreted as in ActiveMQ: minute, hour, day of the month,
+// month and day of the week (0 and 7 are both Sunday). A field may contain "*", numbers, ranges
+// ("1-5"), lists ("1,3") and a step. A step keeps the values that are divisible by it, so "5-30/10"
+// means 10, 20 and 30. If both day fields are restricted, a day matches if either field does. "?"
+// means "*", minute 60 is minute 0, and hour 24 is hour 0.
 type Cron struct {
-	minute, hour, day, month, weekday uint64 // a bit for each value
+	minute, hour, day, month, weekday uint64 // bit sets of the matching values
 	anyDay                            bool   // the day of the month or of the week is "*"
 }
 
-// fields are the bounds of the fields, in their order.
+// fields lists the names and ranges of the fields, in order.
 var fields = [...]struct {
 	name   string
 	lo, hi int
 }{{"minute", 0, 60}, {"hour", 0, 24}, {"day of the month", 1, 31}, {"month", 1, 12}, {"day of the week", 0, 7}}
 
-// ParseCron reads an entry.
+// ParseCron parses a cron entry. Its errors wrap ErrCron.
 func ParseCron(entry string) (*Cron, error) {
 	if len(entry) > MaxCron {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrCron, len(entry), MaxCron)
+		return nil, fmt.Errorf("%w: the entry is %d bytes, the limit is %d", ErrCron, len(entry), MaxCron)
 	}
 	f := strings.Fields(strings.ReplaceAll(entry, "?", "*"))
 	if len(f) != len(fields) {
-		return nil, fmt.Errorf("%w %q: %d fields, there must be five: minute, hour, day of the month, month, day of the week", ErrCron, entry, len(f))
+		return nil, fmt.Errorf("%w %q: found %d fields, expected five: minute, hour, day of the month, month, day of the week", ErrCron, entry, len(f))
 	}
 	var sets [len(fields)]uint64
 	for i, text := range f {
@@ -53,7 +53,7 @@ func ParseCron(entry string) (*Cron, error) {
 		c.weekday |= 1
 	}
 	if _, ok := c.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)); !ok {
-		return nil, fmt.Errorf("%w %q: that day never comes", ErrCron, entry)
+		return nil, fmt.Errorf("%w %q: no date matches", ErrCron, entry)
 	}
 	return c, nil
 }
@@ -64,7 +64,7 @@ const maxStep = 100000
 // wrap replaces the value end by 0.
 func wrap(set uint64, end int) uint64 { return set&^(1<<end) | set>>end&1 }
 
-// values reads one field.
+// parseField parses one field into a bit set.
 func parseField(text string, lo, hi int) (set uint64, err error) {
 	list, step, stepped := strings.Cut(text, "/")
 	parts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
@@ -95,12 +95,12 @@ func parseField(text string, lo, hi int) (set uint64, err error) {
 		}
 	}
 	if set == 0 {
-		return 0, fmt.Errorf("no value of %q can be divided by %d", list, n)
+		return 0, fmt.Errorf("no value of %q is divisible by the step %d", list, n)
 	}
 	return set, nil
 }
 
-// span reads a number or a range.
+// parseRange parses a number or a range.
 func parseRange(text string, lo, hi int) (from, to int, err error) {
 	first, last, isRange := strings.Cut(text, "-")
 	if from, err = parseNumber(first, lo, hi); err != nil || !isRange {
@@ -120,14 +120,15 @@ func parseNumber(text string, lo, hi int) (int, error) {
 	return n, nil
 }
 
-// horizon is how many years Next looks ahead: a 29th of February is at most
-// eight years away.
+// horizonYears is how far Next searches. February 29 can be up to eight years away.
 const horizonYears = 9
 
-// Next returns the first minute after t that the entry names, in t's time zone, and
-// reports false if there is none. Where the zone puts its clocks forward, the minutes that
-// it skips are skipped. Where it puts them back, an entry for certain hours is done in the first
-// of two equal minutes only, as a daily job has to be done once; an entry for every hour is done in both.
+// Next returns the first matching minute after t, in t's time zone. It returns false if there is
+// none.
+//
+// Minutes that are skipped when the clocks go forward never match. When the clocks go back, an
+// entry with restricted hours matches only the first occurrence of a repeated minute, so that a
+// daily job runs once. An entry for every hour matches both occurrences.
 func (c *Cron) Next(t time.Time) (time.Time, bool) {
 	loc := t.Location()
 	t = t.Add(time.Minute - time.Duration(t.Second())*time.Second - time.Duration(t.Nanosecond()))
@@ -156,7 +157,8 @@ func (c *Cron) Next(t time.Time) (time.Time, bool) {
 
 const everyHour = 1<<24 - 1
 
-// again reports whether the clocks of t's zone were put back a while ago, and showed t's time before that, too.
+// isRepeatedTime reports whether t is the second occurrence of its local time after the clocks were
+// set back.
 func isRepeatedTime(t time.Time) bool {
 	transition, _ := t.ZoneBounds()
 	if transition.IsZero() {
@@ -167,7 +169,8 @@ func isRepeatedTime(t time.Time) bool {
 	return t.Sub(transition) < time.Duration(before-now)*time.Second
 }
 
-// toMinute gives how far the next minute is, at most to the end of the hour.
+// toMinute returns the number of minutes from m to the next matching minute, or to the end of the
+// hour.
 func (c *Cron) toMinute(m int) int {
 	rest := c.minute >> (m + 1)
 	if rest == 0 {

@@ -1,5 +1,5 @@
-// Package schedule says when a scheduled message is due: a machine without a
-// clock. Times are milliseconds since 1970.
+// Package schedule computes when a scheduled message is due. It is a state machine that never reads
+// the clock. Times are milliseconds since 1970.
 //
 //	Request ─ New ─▶ Plan ─ First(now) ─▶ due … Step(due, now) ─▶ deliver? next due …
 package schedule
@@ -9,30 +9,30 @@ import (
 	"time"
 )
 
-// A Request is what the properties AMQ_SCHEDULED_* ask for.
+// A Request holds the AMQ_SCHEDULED_* properties of a message.
 type Request struct {
-	Delay  int64 // AMQ_SCHEDULED_DELAY: before the first delivery, milliseconds
-	Period int64 // AMQ_SCHEDULED_PERIOD: between two deliveries, and before the first if there is no delay
-	Repeat int   // AMQ_SCHEDULED_REPEAT: deliveries behind the first; -1 without end
+	Delay  int64 // AMQ_SCHEDULED_DELAY: milliseconds before the first delivery
+	Period int64 // AMQ_SCHEDULED_PERIOD: milliseconds between deliveries, and before the first if there is no delay
+	Repeat int   // AMQ_SCHEDULED_REPEAT: deliveries after the first; -1 repeats forever
 	Cron   string
 }
 
-// maxBursts is how many series of deliveries that a cron entry began run at a
-// time; while there are so many none begins.
+// maxBursts is the maximum number of concurrent series of deliveries that a cron entry can start.
+// At the limit, no new series starts.
 const maxBursts = 64
 
-// A Plan is a Request on its way: which deliveries are still to come. It says
-// what happens and is changed by nobody but its methods.
+// A Plan tracks the remaining deliveries of a Request. It must be modified only through its
+// methods.
 //
-// Without a cron entry the message is delivered once, and Repeat times more at
-// intervals of Period. With one it is delivered each time that the entry names;
-// if there is a Repeat, too, each such time begins a series of its own: delay,
-// first delivery, Repeat times more [ActiveMQ, Delay and Schedule Message Delivery].
+// Without a cron entry, the message is delivered once and then Repeat more times at intervals of
+// Period. With a cron entry, it is delivered at each matching time. If Repeat is also set, each
+// matching time starts a separate series: the delay, the first delivery, and Repeat more deliveries
+// [ActiveMQ, Delay and Schedule Message Delivery].
 type Plan struct {
 	Request
-	left     int     // without cron: repeats that are left
-	cronNext int64   // with cron: the next time that the entry names
-	bursts   []burst // with cron and repeat: series that have begun, in no order
+	left     int     // without cron: remaining repeats
+	cronNext int64   // with cron: the next matching time
+	bursts   []burst // with cron and repeat: the running series, unordered
 	cron     *Cron
 }
 
@@ -41,18 +41,18 @@ type burst struct {
 	left int
 }
 
-// New checks a request.
+// New validates a request and returns its plan.
 func New(r Request) (*Plan, error) {
 	p := &Plan{Request: r, left: r.Repeat}
 	switch {
 	case r.Delay < 0 || r.Delay > maxSpan:
-		return nil, fmt.Errorf("a delay of %d ms, it must be 0 to %d", r.Delay, int64(maxSpan))
+		return nil, fmt.Errorf("the delay is %d ms, but must be between 0 and %d", r.Delay, int64(maxSpan))
 	case r.Period < 0 || r.Period > maxSpan:
-		return nil, fmt.Errorf("a period of %d ms, it must be 0 to %d", r.Period, int64(maxSpan))
+		return nil, fmt.Errorf("the period is %d ms, but must be between 0 and %d", r.Period, int64(maxSpan))
 	case r.Repeat < -1:
-		return nil, fmt.Errorf("a repeat of %d, it must be -1 (without end) or more", r.Repeat)
+		return nil, fmt.Errorf("the repeat count is %d, but must be -1 (forever) or greater", r.Repeat)
 	case r.Repeat == -1 && r.Period == 0:
-		return nil, fmt.Errorf("a repeat without end needs a period")
+		return nil, fmt.Errorf("a repeat count of -1 (forever) requires a period")
 	}
 	if r.Cron == "" {
 		return p, nil
@@ -62,10 +62,10 @@ func New(r Request) (*Plan, error) {
 	return p, err
 }
 
-// maxSpan keeps sums of times from overflowing: a thousand years.
+// maxSpan is about a thousand years. The limit keeps sums of times from overflowing.
 const maxSpan = 1000 * 366 * 24 * 3600 * 1000
 
-// First gives when the message is due first; loc is the zone of the cron entry.
+// First returns the first due time. loc is the time zone of the cron entry.
 func (p *Plan) First(now int64, loc *time.Location) int64 {
 	if p.cron == nil {
 		return now + p.offset()
@@ -74,7 +74,7 @@ func (p *Plan) First(now int64, loc *time.Location) int64 {
 	return p.cronNext
 }
 
-// offset is how long after its beginning a series has its first delivery.
+// offset returns the time from the start of a series to its first delivery.
 func (p *Plan) offset() int64 {
 	if p.Delay > 0 {
 		return p.Delay
@@ -84,15 +84,15 @@ func (p *Plan) offset() int64 {
 
 func (p *Plan) nextCron(now int64, loc *time.Location) int64 {
 	t, ok := p.cron.Next(time.UnixMilli(now).In(loc))
-	if !ok { // ParseCron saw one within the horizon
+	if !ok { // not expected, because ParseCron found a match within horizonYears
 		return now + maxSpan
 	}
 	return t.UnixMilli()
 }
 
-// Step is the moment due, which has come: whether the message is delivered, and
-// when the plan goes on, above due; 0 if it has ended. What was missed while
-// nobody looked is not made up: the plan goes on from now, as in ActiveMQ.
+// Step advances the plan when its due time has been reached. It returns whether to deliver the
+// message, and the next due time, which is later than due, or 0 if the plan has ended. As in
+// ActiveMQ, missed deliveries are not made up: the plan continues from now.
 func (p *Plan) Step(due, now int64, loc *time.Location) (deliver bool, next int64) {
 	now = max(now, due)
 	switch {
@@ -112,8 +112,8 @@ func (p *Plan) Step(due, now int64, loc *time.Location) (deliver bool, next int6
 	return deliver, max(next, due+1)
 }
 
-// repeat gives the time of the next delivery of a series, and how many are left
-// behind it. A series that is on time keeps its rhythm.
+// repeat returns the time of a series' next delivery and the number of deliveries that remain after
+// it. A series that is less than one period late keeps its original times.
 func (p *Plan) repeat(due, now int64, left int) (next int64, rest int) {
 	if next = due + p.Period; next <= now {
 		next = now + p.Period
@@ -124,8 +124,8 @@ func (p *Plan) repeat(due, now int64, left int) (next int64, rest int) {
 	return next, left
 }
 
-// series begins a series where the cron entry says so, and delivers the first
-// that is due of those that run.
+// series starts a new series if the cron time has been reached, and then advances the earliest
+// running series if it is due.
 func (p *Plan) series(now int64, loc *time.Location) (deliver bool, next int64) {
 	if p.cronNext <= now {
 		if len(p.bursts) < maxBursts {
@@ -158,7 +158,7 @@ func (p *Plan) earliest() int {
 	return first
 }
 
-// Move says that the next delivery, or the next series, is at due instead.
+// Move reschedules the next delivery or the next series to due.
 func (p *Plan) Move(due int64) {
 	if p.cron != nil {
 		p.cronNext = due
@@ -166,7 +166,8 @@ func (p *Plan) Move(due int64) {
 	}
 }
 
-// Left gives how many deliveries are left behind the next one, -1 without end.
+// Left returns the number of deliveries that remain after the next one, or -1 if the plan never
+// ends.
 func (p *Plan) Left() int {
 	if p.cron != nil {
 		return -1

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestPlans runs the scenarios. Times are seconds since a Monday's midnight, in
-// UTC, as HH:MM:SS with days before; "step at=" looks at a later time than due.
+// TestPlans runs the scenarios in testdata. Input times are durations since midnight UTC of a fixed
+// Monday. "steps late=" runs each step that much after its due time.
 func TestPlans(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var p *Plan
@@ -98,8 +98,8 @@ func crons(t *testing.T, d *datadriven.TestData) string {
 	return out.String()
 }
 
-// steps goes through n moments, each late by so much, the plan encoded and
-// decoded between them.
+// steps runs n steps, each late by the given duration. It encodes and decodes the plan before every
+// step.
 func steps(t *testing.T, d *datadriven.TestData, p **Plan, due *int64) string {
 	n, late := 1, ""
 	d.MaybeScanArgs(t, "n", &n)
@@ -133,7 +133,7 @@ func FuzzCron(f *testing.F) {
 		at := time.UnixMilli(now).UTC()
 		next, ok := c.Next(at)
 		if !ok || !next.After(at) || next.Second() != 0 {
-			t.Fatalf("%q behind %s: %s, %v", entry, at, next, ok)
+			t.Fatalf("%q after %s: %s, %v", entry, at, next, ok)
 		}
 	})
 }
@@ -159,7 +159,7 @@ func FuzzSpec(f *testing.F) {
 			t.Fatalf("a plan of %d bytes", len(enc))
 		}
 		if _, next := p.Step(monday, monday+5, time.UTC); next != 0 && next <= monday {
-			t.Fatalf("goes on at %d", next)
+			t.Fatalf("next due time %d is not after the current one", next)
 		}
 		if _, err := Decode(p.Append(nil)); err != nil {
 			t.Fatal(err)

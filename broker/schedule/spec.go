@@ -11,15 +11,15 @@ import (
 // specVersion is the first byte of an encoded plan.
 const specVersion = 1
 
-// ErrSpec is returned for an encoded plan that cannot be read.
-var ErrSpec = errors.New("unreadable plan of a scheduled message")
+// ErrSpec is returned for an encoded plan that cannot be decoded.
+var ErrSpec = errors.New("cannot decode the schedule of a scheduled message")
 
-// Append encodes the plan:
+// Append appends the encoded plan to b:
 //
-//	version:1, varints: delay, period, repeat, length of cron, cron, left, next
-//	time of cron, number of series, and of each its next time and what is left
+//	version:1, then varints: delay, period, repeat, length of cron, cron, remaining repeats,
+//	next cron time, number of series, and for each series its next time and remaining repeats
 //
-// Numbers are zigzag varints. It has at most 2 KiB.
+// Numbers are zigzag varints. The encoding is at most 2 KiB.
 func (p *Plan) Append(b []byte) []byte {
 	b = append(b, specVersion)
 	for _, v := range []int64{p.Delay, p.Period, int64(p.Repeat), int64(len(p.Cron))} {
@@ -35,11 +35,11 @@ func (p *Plan) Append(b []byte) []byte {
 	return b
 }
 
-// Decode reads what Append gives.
+// Decode decodes a plan that was encoded by Append.
 func Decode(b []byte) (*Plan, error) {
 	d := &varint.Reader{B: b}
 	if v := d.Byte(); v != specVersion {
-		return nil, fmt.Errorf("%w: version %d, this one knows %d", ErrSpec, v, specVersion)
+		return nil, fmt.Errorf("%w: version %d, this release supports %d", ErrSpec, v, specVersion)
 	}
 	r := Request{Delay: d.Varint(), Period: d.Varint(), Repeat: readCount(d)}
 	r.Cron = readCron(d)
@@ -61,7 +61,7 @@ func Decode(b []byte) (*Plan, error) {
 	return p, nil
 }
 
-// count reads a number that is small.
+// readCount reads a number that must fit in an int32.
 func readCount(d *varint.Reader) int {
 	v := d.Varint()
 	if int64(int32(v)) != v {
@@ -72,7 +72,7 @@ func readCount(d *varint.Reader) int {
 
 func readCron(d *varint.Reader) string {
 	n := d.Varint()
-	if n > MaxCron { // a length below 0 is more than there is
+	if n > MaxCron { // Take rejects a negative length, which converts to a huge one
 		d.Bad = true
 	}
 	return string(d.Take(uint64(n)))
