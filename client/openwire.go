@@ -160,7 +160,7 @@ type ackHandle struct {
 // A stream is a subscription on one connection.
 type stream struct {
 	consumer  *wire.ConsumerID
-	delivered int32        // only the reader uses it
+	delivered int32        // number of deliveries so far; used only by the reader
 	settled   atomic.Int32 // number of the last cumulatively acknowledged delivery
 }
 

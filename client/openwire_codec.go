@@ -53,7 +53,7 @@ func (c *openwireCodec) negotiate() error {
 		return fmt.Errorf("the broker rejected the client certificate, or requires one: %w", err) // TLS 1.3 reports this only after the handshake
 	}
 	if err != nil {
-		return fmt.Errorf("is this a port for OpenWire? %w", err)
+		return fmt.Errorf("OpenWire handshake failed (check that this is an OpenWire port): %w", err)
 	}
 	answer, ok := d.(*wire.WireFormatInfo)
 	if !ok {

@@ -19,7 +19,7 @@ type subscription struct {
 	qos    byte // the initial QoS, which is part of the target's name
 	target
 	noLocal         bool        // the No Local option: omit the client's own messages
-	noLocalInverted bool        // noLocal is the opposite of what the durable subscription was created with
+	noLocalInverted bool        // noLocal differs from the value with which the durable subscription was created
 	firstID         uint16      // start of the range of packet identifiers, or 0 if there is none; see packet_id.go
 	storedNote      string      // the note in the session; see session.go
 	member          bool        // the membership of a shared subscription is stored

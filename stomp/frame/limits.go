@@ -21,7 +21,7 @@ type Limits struct {
 	Frame   int // headers and body together; 0 means no separate limit
 }
 
-// Default returns the limits of ActiveMQ, plus one for the sum of the headers.
+// Default returns ActiveMQ's limits, and an additional limit on the total size of the headers.
 func Default() Limits {
 	return Limits{Command: 1 << 10, Line: 10 << 10, Headers: 1000, Head: 64 << 10, Body: 100 << 20}
 }
