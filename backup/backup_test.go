@@ -277,7 +277,7 @@ func (m *flakySource) Read(ctx context.Context, checkpointID, file string) (io.R
 
 // Interrupted attempts never leave an incomplete backup in the list, and their files are not
 // transferred again.
-func TestBrokenOff(t *testing.T) {
+func TestInterruptedBackup(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)
@@ -490,7 +490,7 @@ func TestStream(t *testing.T) {
 
 // Checkpoints are removed when the node's disk becomes nearly full. A checkpoint requested
 // afterward is kept.
-func TestShort(t *testing.T) {
+func TestCheckpointsOnFullDisk(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(10)
 	short := false

@@ -245,7 +245,7 @@ func TestFind(t *testing.T) {
 }
 
 // An idle period is not a gap: every point in time between two backups can be restored.
-func TestQuiet(t *testing.T) {
+func TestIdlePeriod(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
 	r := open(t, fs)

@@ -34,7 +34,7 @@ func (o Options) progress(files []File) (p *rateLimiter, skip func(File)) {
 	return p, func(f File) { add(f.Size) }
 }
 
-// slack is how late a timer may be without a loss of speed.
+// slack is the timer delay that the limiter makes up for, so that late timers do not lower the rate.
 const slack = 20 * time.Millisecond
 
 func (p *rateLimiter) reader(ctx context.Context, r io.Reader) io.Reader {

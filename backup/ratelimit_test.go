@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestPace checks that reads keep to the rate, without a burst after an idle period.
-func TestPace(t *testing.T) {
+// TestRateLimiter checks that reads keep to the rate, without a burst after an idle period.
+func TestRateLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := rateLimiter{rate: 1000}
 		read := func() time.Duration {

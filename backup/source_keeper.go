@@ -38,7 +38,7 @@ type Log interface {
 	KeepLog(above wal.Index)
 }
 
-// KeeperConfig is what a Keeper needs.
+// KeeperConfig configures a Keeper.
 type KeeperConfig struct {
 	FS     vfs.FS
 	Dir    string // the Keeper's own directory for checkpoints, on the same disk as the store

@@ -133,7 +133,7 @@ func (s *Store) InBin() []QueueInfo {
 	return all
 }
 
-// Discarded describes one queue that is in the bin.
+// Discarded describes the queue in the bin with the given ID, and reports whether it exists.
 func (s *Store) Discarded(id QueueID) (QueueInfo, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

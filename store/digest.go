@@ -182,7 +182,7 @@ func (d *digester) stages(all map[opaqueID]*stage) error {
 		for i := range st.ops {
 			so := &st.ops[i]
 			d.bytes(so.append(nil))
-			if so.hasBody() && !so.noBody {
+			if so.hasBody() && !so.bodyMissing {
 				if err := d.shared(so.src, so.size); err != nil {
 					return err
 				}

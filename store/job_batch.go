@@ -62,7 +62,7 @@ func (b *Batch) Fire(f Fire) {
 	b.end()
 }
 
-// Unschedule removes a job, whatever its due time.
+// Unschedule removes a job, regardless of its due time.
 func (b *Batch) Unschedule(id JobID) {
 	b.begin(opUnschedule, uvarintLen(uint64(id)))
 	b.uvarint(uint64(id))

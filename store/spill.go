@@ -75,7 +75,7 @@ type SpillPlace struct {
 	Seq, Sub uint64
 }
 
-// Spilled is a message that was spilled.
+// Spilled is a message read from a Spill.
 type Spilled struct {
 	Place        SpillPlace
 	Header, Body []byte

@@ -19,11 +19,11 @@ type stage struct {
 }
 
 // A stagedOp is an operation without its body. For an enqueue or a schedule, src locates the body,
-// and noBody is set if the upload was incomplete.
+// and bodyMissing is set if the upload was incomplete.
 type stagedOp struct {
 	op
-	src    bodyID
-	noBody bool
+	src         bodyID
+	bodyMissing bool
 }
 
 const stagedOverhead = 320
@@ -131,7 +131,7 @@ func (s *Store) stageOp(st *stage, at wal.Index, offset int, o *op) stagedOp {
 	r := stageRef(st.id, len(st.ops))
 	if o.upload {
 		id, ok := s.upload(o)
-		if so.noBody = !ok; ok {
+		if so.bodyMissing = !ok; ok {
 			so.src = id
 			s.mu.active.refer(id, r, uint32(o.size))
 			s.endUpload(o.id)
@@ -164,7 +164,7 @@ func (s *Store) commitStage(at wal.Index, o *op, outs []Outcome) []Outcome {
 func (s *Store) applyStaged(at wal.Index, so *stagedOp) Outcome {
 	src := bodySource{id: so.src, shared: so.size > 0}
 	switch {
-	case so.noBody:
+	case so.bodyMissing:
 		return Outcome{Code: NoUpload, Index: at}
 	case so.typ == opEnqueue:
 		return s.enqueue(at, &so.op, src)
@@ -179,7 +179,7 @@ func (s *Store) dropStage(st *stage) {
 	d := s.stageDelta(st.id, st)
 	d.wipe = d.existed
 	for i := range st.ops {
-		if so := &st.ops[i]; so.hasBody() && !so.noBody {
+		if so := &st.ops[i]; so.hasBody() && !so.bodyMissing {
 			s.mu.active.release(so.src, stageRef(st.id, i), uint32(so.size))
 		}
 	}
@@ -221,7 +221,7 @@ func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 // fields of all operation types. Version 2 adds the fields for jobs and pauses, and the message ID
 // for duplicate detection.
 func (so *stagedOp) append(b []byte) []byte {
-	b = append(b, so.version(), byte(so.typ), byte(so.kind), bit(so.noBody), bit(so.sub != nil))
+	b = append(b, so.version(), byte(so.typ), byte(so.kind), bit(so.bodyMissing), bit(so.sub != nil))
 	b = binary.AppendUvarint(b, uint64(so.queue))
 	b = append(b, byte(so.pos.Lane))
 	b = binary.AppendUvarint(b, uint64(so.pos.Seq))
@@ -258,7 +258,7 @@ func decodeStaged(b []byte) (stagedOp, error) {
 	version := r.versionUpTo(2)
 	var so stagedOp
 	so.typ, so.kind = opType(r.byte()), Kind(r.byte())
-	so.noBody = r.bool()
+	so.bodyMissing = r.bool()
 	hasSub := r.bool()
 	so.queue, so.pos = QueueID(r.uvarint()), Pos{r.lane(), Seq(r.uvarint())}
 	so.to = Target{QueueID(r.uvarint()), r.lane()}

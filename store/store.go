@@ -251,7 +251,7 @@ func (s *Store) ReignIndex() wal.Index {
 	return s.mu.leaderTerm.index
 }
 
-// Queues lists all queues that are not in the bin, in no order.
+// Queues lists all queues that are not in the bin, in unspecified order.
 func (s *Store) Queues() []QueueInfo {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -265,7 +265,7 @@ func (s *Store) Queues() []QueueInfo {
 	return all
 }
 
-// Queue describes one queue.
+// Queue describes the queue with the given ID, and reports whether it exists outside the bin.
 func (s *Store) Queue(id QueueID) (QueueInfo, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

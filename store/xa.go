@@ -169,7 +169,7 @@ func (st *state) mayPrepare(x Xid, t *stage) (Code, BranchState) {
 	}
 	for i := range t.ops {
 		so := &t.ops[i]
-		if so.noBody {
+		if so.bodyMissing {
 			return NoUpload, 0
 		}
 		for _, id := range so.sendsTo() {

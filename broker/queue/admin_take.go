@@ -70,8 +70,8 @@ func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
 	return list, busy
 }
 
-// seized takes the messages that one step has found in the store or in the spill.
-func (m *Machine) seized(q *Query, page []*Entry, last Place, end bool) {
+// takePage takes the messages that one step has found in the store or in the spill.
+func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 	s := q.seizure
 	var list []*Entry
 	busy := 0

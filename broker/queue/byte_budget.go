@@ -34,10 +34,10 @@ func (r *Room) Part(limit int64, wake func()) *Room {
 }
 
 // Suspend moves n bytes from the shared budget to the part r, where they do not block other
-// receivers. If all parts together have already suspended most bytes, it moves nothing and returns
-// false.
-func (r *Room) Suspend(n, limit int64) bool {
-	if r.shared.suspended.Load() >= limit {
+// receivers. If all parts together have already suspended maxSuspended bytes, it moves nothing
+// and returns false.
+func (r *Room) Suspend(n, maxSuspended int64) bool {
+	if r.shared.suspended.Load() >= maxSuspended {
 		return false
 	}
 	r.shared.suspended.Add(n)

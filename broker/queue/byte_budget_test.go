@@ -6,8 +6,8 @@ import "testing"
 // half.
 func TestRoom(t *testing.T) {
 	woken := 0
-	room := NewRoom(100, func() { woken++ })
-	slow, other := &Consumer{Credit: 100, Room: room}, &Consumer{Credit: 2}
+	budget := NewRoom(100, func() { woken++ })
+	slow, other := &Consumer{Credit: 100, Room: budget}, &Consumer{Credit: 2}
 	m := New(Limits{Messages: 100, Bytes: 1 << 20, MaxRedeliveries: 6}, 0, false)
 	m.Add(slow)
 	for i := range 6 {
@@ -32,13 +32,13 @@ func TestRoom(t *testing.T) {
 	if got := deliver(); len(got) != 2 || got[0] != 3 {
 		t.Fatalf("%v were delivered, want 3 and 4 to the other", got)
 	}
-	room.Empty(60)
+	budget.Empty(60)
 	if woken != 0 {
 		t.Fatal("a budget that is more than half full woke its consumers")
 	}
-	room.Empty(10)
-	if woken != 1 || room.Used() != 50 {
-		t.Fatalf("woken %d times, %d bytes are used", woken, room.Used())
+	budget.Empty(10)
+	if woken != 1 || budget.Used() != 50 {
+		t.Fatalf("woken %d times, %d bytes are used", woken, budget.Used())
 	}
 	m.Wake(slow)
 	if got := deliver(); len(got) != 1 || got[0] != 5 {

@@ -13,20 +13,20 @@ import (
 // credit is lent to the first waiters, one credit each. No queue can therefore starve another, and
 // one credit wakes only one machine. A Pool is safe for concurrent use.
 type Pool struct {
-	room *Room
-	wake func(*Consumer)
-	free atomic.Int64 // modified under mu; negative if the consumers are overdrawn
+	budget *Room
+	wake   func(*Consumer)
+	free   atomic.Int64 // modified under mu; negative if the consumers are overdrawn
 
 	mu         sync.Mutex
 	flowCredit int       // the part of the credit that is not returned when a delivery is settled
 	waiters    list.List // of *Consumer; non-empty only if there is no free credit or the byte budget is full
 }
 
-// NewPool returns a pool of n credits for consumers that share the byte budget room, which may be
+// NewPool returns a pool of n credits for consumers that share a byte budget, which may be
 // nil. wake is called when credit is lent to a waiting consumer, on the goroutine that returned the
 // credit. wake must arrange a Dispatch of the consumer's machine and must not block.
-func NewPool(n int, room *Room, wake func(*Consumer)) *Pool {
-	p := &Pool{room: room, wake: wake}
+func NewPool(n int, budget *Room, wake func(*Consumer)) *Pool {
+	p := &Pool{budget: budget, wake: wake}
 	p.free.Store(int64(n))
 	return p
 }
@@ -63,7 +63,7 @@ func (p *Pool) Reopened() { p.Give(0) }
 func (p *Pool) lend() {
 	var one [1]*Consumer
 	woken := one[:0]
-	for p.free.Load() > 0 && p.waiters.Len() > 0 && !p.room.Full() {
+	for p.free.Load() > 0 && p.waiters.Len() > 0 && !p.budget.Full() {
 		c := p.waiters.Remove(p.waiters.Front()).(*Consumer)
 		c.waitElem = nil
 		c.lent.Add(1)
@@ -105,7 +105,7 @@ func (p *Pool) take(c *Consumer) (ok, owed bool) {
 func (p *Pool) wait(c *Consumer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.lent.Load() > 0 || p.free.Load() > 0 && !p.room.Full() {
+	if c.lent.Load() > 0 || p.free.Load() > 0 && !p.budget.Full() {
 		return false
 	}
 	if c.waitElem == nil {

@@ -27,8 +27,8 @@ func newPoolRig(t *testing.T, machines int) *poolRig {
 	return w
 }
 
-func (w *poolRig) pool(n int, room *Room) *Pool {
-	return NewPool(n, room, func(c *Consumer) { w.mark(c.Value.(*Machine)) })
+func (w *poolRig) pool(n int, budget *Room) *Pool {
+	return NewPool(n, budget, func(c *Consumer) { w.mark(c.Value.(*Machine)) })
 }
 
 func (w *poolRig) mark(m *Machine) {
@@ -39,7 +39,7 @@ func (w *poolRig) mark(m *Machine) {
 }
 
 func (w *poolRig) join(m *Machine, p *Pool, exclusive bool) *Consumer {
-	c := &Consumer{Value: m, Pool: p, Room: p.room, Exclusive: exclusive}
+	c := &Consumer{Value: m, Pool: p, Room: p.budget, Exclusive: exclusive}
 	m.Add(c)
 	w.mark(m)
 	return c
@@ -169,12 +169,12 @@ func poolsAtRandom(t *testing.T, rnd *rand.Rand) {
 	var pools []*Pool
 	for range 1 + rnd.IntN(3) {
 		var p *Pool
-		var room *Room
+		var budget *Room
 		if rnd.IntN(2) == 0 {
-			room = NewRoom(int64(1+rnd.IntN(4)), func() { p.Reopened() })
+			budget = NewRoom(int64(1+rnd.IntN(4)), func() { p.Reopened() })
 		}
 		n := 1 + rnd.IntN(4)
-		p = w.pool(n, room)
+		p = w.pool(n, budget)
 		pools, sizes[p] = append(pools, p), n
 	}
 	var members []*Consumer

@@ -188,7 +188,7 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 	case q.sweep != nil:
 		m.swept(q, page, last, end)
 	case q.seizure != nil:
-		m.seized(q, page, last, end)
+		m.takePage(q, page, last, end)
 	case q.view != nil:
 		for _, e := range page {
 			m.merge(q, e)

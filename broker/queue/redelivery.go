@@ -64,7 +64,7 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if reason == Tried || reason == Failed {
 		e.Count++
 		if reason == Failed && m.limits.RedeliveryDelay > 0 {
-			// The queue has its own budget. As in ActiveMQ, the client's count starts again from it.
+			// The queue counts its own attempts. As in ActiveMQ, the client's count restarts from that number.
 			e.Attempts++
 			e.Count = e.Attempts
 		}
