@@ -43,7 +43,7 @@ func TestLoginsByCertificate(t *testing.T) {
 	}
 	ca.File(t, dir, "broker.pem", root.Issue(t, "broker").PEM(t))
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
-	n := alone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, certifiedFile, dir)))
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, certifiedFile, dir)))
 	urls := map[string]string{}
 	for _, c := range n.Status().Connectors {
 		urls[c.Name] = c.Address
@@ -99,12 +99,12 @@ func TestLoginsByCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		for told := ""; told != c.user; { // bob himself came as well
+		for user := ""; user != c.user; { // bob himself came as well
 			d, err := connections.Receive(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			told = d.Header("userName")
+			user = d.Header("userName")
 		}
 		if err := in.Send(t.Context(), &client.Message{Destination: "/queue/a", Persistent: true}); err != nil {
 			t.Fatal(err)

@@ -21,13 +21,13 @@ const directoryFile = `<broker><plugins>
 
 // TestPermissionsOfDirectory: nobody may do anything before they are known. While the directory is away
 // what was known holds, also after a change of the logins.
-func TestPermissionsOfDirectory(t *testing.T) {
+func TestLDAPPermissions(t *testing.T) {
 	s := slapd.New(t, slapd.Permissions("cn=read,cn=a,ou=queue: cn=staff\ncn=read,cn=b,ou=topic: cn=staff"))
 	file := func(password, base string) string { return fmt.Sprintf(directoryFile, password, s.Address, base) }
 	w := watch(t, map[string]string{"activemq.xml": file("a", "queue")})
 	var log bytes.Buffer
-	w.n.log, w.n.asked = slog.New(slog.NewTextHandler(&log, nil)), make(chan struct{})
-	w.asking.n, w.asking.ctx = w.n, t.Context()
+	w.n.log, w.n.ldapQueried = slog.New(slog.NewTextHandler(&log, nil)), make(chan struct{})
+	w.ldap.n, w.ldap.ctx = w.n, t.Context()
 	now := time.Unix(0, 0)
 	reads := func(password string) bool {
 		g := w.n.guard.Load()
@@ -35,32 +35,32 @@ func TestPermissionsOfDirectory(t *testing.T) {
 		return err == nil && g.Check(id, access.Read, access.Destination{Kind: access.Queue, Name: "a"}) == nil
 	}
 	s.Stop()
-	if look(w, now); reads("a") {
+	if pollLDAP(w, now); reads("a") {
 		t.Error("somebody may read before the permissions are known")
 	}
 	s.Start(t)
-	if look(w, now.Add(time.Second)); reads("a") {
+	if pollLDAP(w, now.Add(time.Second)); reads("a") {
 		t.Error("the directory is asked at each look")
 	}
-	if look(w, now.Add(askAgain)); !reads("a") {
+	if pollLDAP(w, now.Add(ldapRetryInterval)); !reads("a") {
 		t.Fatalf("ann may not read what the directory says: %s", &log)
 	}
 	s.Stop()
-	if look(w, now.Add(time.Hour)); !reads("a") {
+	if pollLDAP(w, now.Add(time.Hour)); !reads("a") {
 		t.Error("an outage takes the permissions away")
 	}
 	w.write("activemq.xml", file("new", "queue"))
-	w.look()
-	if w.look(); reads("a") || !reads("new") {
+	w.poll()
+	if w.poll(); reads("a") || !reads("new") {
 		t.Error("an outage holds a new password up, or takes the permissions away")
 	}
 	w.write("activemq.xml", file("newer", "topic"))
-	w.look()
-	if w.look(); !reads("new") {
+	w.poll()
+	if w.poll(); !reads("new") {
 		t.Error("permissions of another place are taken up unread")
 	}
 	s.Start(t)
-	if w.look(); reads("newer") || reads("new") {
+	if w.poll(); reads("newer") || reads("new") {
 		t.Error("permissions of another place are not taken up")
 	}
 	if strings.Contains(log.String(), "secret") {
@@ -70,7 +70,7 @@ func TestPermissionsOfDirectory(t *testing.T) {
 
 // TestPermissionsOfFilesEnd: what the file allowed for a while does not hold when a directory has the
 // permissions again, not even while that is away.
-func TestPermissionsOfFilesEnd(t *testing.T) {
+func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
 	away, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -87,25 +87,25 @@ func TestPermissionsOfFilesEnd(t *testing.T) {
 	}()
 	ofDirectory := fmt.Sprintf(directoryFile, "a", away.Addr(), "queue")
 	w := watch(t, map[string]string{"activemq.xml": ofDirectory})
-	w.asking = asking{n: w.n, ctx: t.Context(), from: w.n.guard.Load().Directory} // which has answered before
+	w.ldap = ldapPoller{n: w.n, ctx: t.Context(), source: w.n.guard.Load().Directory} // which has answered before
 	w.write("activemq.xml", `<broker><plugins>
 		<simpleAuthenticationPlugin><users><authenticationUser username="ann" password="a" groups="staff"/></users></simpleAuthenticationPlugin>
 		<authorizationPlugin><map><authorizationMap><authorizationEntries><authorizationEntry queue=">" read="staff"/></authorizationEntries></authorizationMap></map></authorizationPlugin>
 	</plugins></broker>`)
-	w.look()
-	if w.look(); w.n.guard.Load().Directory != nil {
+	w.poll()
+	if w.poll(); w.n.guard.Load().Directory != nil {
 		t.Fatal("the permissions of the file are not taken up")
 	}
 	w.write("activemq.xml", ofDirectory)
-	w.look()
-	if w.look(); w.n.guard.Load().Directory != nil {
+	w.poll()
+	if w.poll(); w.n.guard.Load().Directory != nil {
 		t.Error("the permissions of the file count as those of the directory")
 	}
 }
 
 // look asks the directory if it is time, and waits for the answer.
-func look(w *watched, now time.Time) {
-	if g := w.asking.due(now); g != nil {
-		w.asking.take(now, w.asking.ask(g))
+func pollLDAP(w *watchedNode, now time.Time) {
+	if g := w.ldap.due(now); g != nil {
+		w.ldap.apply(now, w.ldap.query(g))
 	}
 }

@@ -21,15 +21,15 @@ var loginFiles = map[string]string{
 }
 
 // A watched node has its files looked at when the test says so.
-type watched struct {
+type watchedNode struct {
 	accessWatch
 	t   *testing.T
 	dir string
 }
 
-func watch(t *testing.T, files map[string]string) *watched {
+func watch(t *testing.T, files map[string]string) *watchedNode {
 	t.Helper()
-	w := &watched{t: t, dir: t.TempDir()}
+	w := &watchedNode{t: t, dir: t.TempDir()}
 	for name, text := range files {
 		w.write(name, text)
 	}
@@ -41,7 +41,7 @@ func watch(t *testing.T, files map[string]string) *watched {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.n = &Node{log: slog.New(slog.DiscardHandler), world: World{Reload: load}}
+	w.n = &Node{log: slog.New(slog.DiscardHandler), env: World{Reload: load}}
 	w.n.guard.Store(cfg.Access)
 	w.paths = accessFiles(cfg)
 	w.files.Changed(w.paths)
@@ -49,74 +49,74 @@ func watch(t *testing.T, files map[string]string) *watched {
 	return w
 }
 
-func (w *watched) write(name, text string) {
+func (w *watchedNode) write(name, text string) {
 	w.t.Helper()
 	if err := os.WriteFile(filepath.Join(w.dir, name), []byte(text), 0o600); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *watched) enters(user, password string) bool {
+func (w *watchedNode) canLogIn(user, password string) bool {
 	_, err := w.n.guard.Load().Enter(access.Attempt{User: user, Password: password})
 	return err == nil
 }
 
 // TestFilesOfLoginsChange: they count as a whole or not at all, and not while they are written.
-func TestFilesOfLoginsChange(t *testing.T) {
+func TestLoginFilesReload(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.write("users.properties", "ann=new\nbob=b\n")
-	if w.look(); !w.enters("ann", "a") || w.enters("bob", "b") {
+	if w.poll(); !w.canLogIn("ann", "a") || w.canLogIn("bob", "b") {
 		t.Error("a file is taken while it may still be written")
 	}
-	if w.look(); w.enters("ann", "a") || !w.enters("ann", "new") || !w.enters("bob", "b") {
+	if w.poll(); w.canLogIn("ann", "a") || !w.canLogIn("ann", "new") || !w.canLogIn("bob", "b") {
 		t.Error("a change is not taken up")
 	}
-	read := w.n.world.Reload
-	w.n.world.Reload = func() (*config.Config, error) {
+	read := w.n.env.Reload
+	w.n.env.Reload = func() (*config.Config, error) {
 		t.Error("it is read again without a change")
 		return read()
 	}
-	w.look()
-	w.n.world.Reload = func() (*config.Config, error) {
+	w.poll()
+	w.n.env.Reload = func() (*config.Config, error) {
 		cfg, err := read()
 		w.write("users.properties", "ann=by and by\n")
 		return cfg, err
 	}
 	w.write("groups.properties", "admins=ann,bob\n")
-	w.look()
-	if w.look(); !w.enters("ann", "new") {
+	w.poll()
+	if w.poll(); !w.canLogIn("ann", "new") {
 		t.Error("files are taken that changed while they were read")
 	}
-	w.n.world.Reload = read
+	w.n.env.Reload = read
 	w.write("users.properties", "ann=newer\n")
 	w.write("login.config", "activemq {")
-	w.look()
-	if w.look(); !w.enters("ann", "new") || !w.enters("bob", "b") {
+	w.poll()
+	if w.poll(); !w.canLogIn("ann", "new") || !w.canLogIn("bob", "b") {
 		t.Error("a half of a change is taken up")
 	}
 	w.write("activemq.xml", "<broker/>")
-	w.look()
-	if w.look(); w.enters("ghost", "") || !w.enters("bob", "b") {
+	w.poll()
+	if w.poll(); w.canLogIn("ghost", "") || !w.canLogIn("bob", "b") {
 		t.Error("the logins are gone with their plugin, without a restart")
 	}
 }
 
 // TestFileOfLoginsComesLater: a change may name a file that is written, or made readable, after it.
-func TestFileOfLoginsComesLater(t *testing.T) {
+func TestLoginFileCreatedLater(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.write("login.config", strings.Replace(loginFiles["login.config"], "users.properties", "people.properties", 1))
-	w.look()
-	if w.look(); !w.enters("ann", "a") {
+	w.poll()
+	if w.poll(); !w.canLogIn("ann", "a") {
 		t.Error("a half of a change is taken up")
 	}
 	w.write("people.properties", "ann=new\n")
-	if w.look(); w.enters("ann", "a") || !w.enters("ann", "new") {
+	if w.poll(); w.canLogIn("ann", "a") || !w.canLogIn("ann", "new") {
 		t.Error("the other half is not taken up")
 	}
 }
 
 // TestPropertyFileIsAway: the defaults of its properties are no passwords meanwhile.
-func TestPropertyFileIsAway(t *testing.T) {
+func TestPropertyFileMissing(t *testing.T) {
 	w := watch(t, map[string]string{
 		"secrets.properties": "ann=s3cret\n",
 		"activemq.xml": `<beans>
@@ -127,13 +127,13 @@ func TestPropertyFileIsAway(t *testing.T) {
 	if err := os.Remove(filepath.Join(w.dir, "secrets.properties")); err != nil {
 		t.Fatal(err)
 	}
-	w.look()
-	if w.look(); w.enters("ann", "changeme") || !w.enters("ann", "s3cret") {
+	w.poll()
+	if w.poll(); w.canLogIn("ann", "changeme") || !w.canLogIn("ann", "s3cret") {
 		t.Error("the default holds")
 	}
 	w.write("secrets.properties", "ann=new\n")
-	w.look()
-	if w.look(); !w.enters("ann", "new") {
+	w.poll()
+	if w.poll(); !w.canLogIn("ann", "new") {
 		t.Error("the file is not read when it is back")
 	}
 }

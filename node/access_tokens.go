@@ -9,7 +9,7 @@ import (
 
 // keepTokenKeys keeps the keys of token issuers current until stop is called. It runs in every role:
 // a slave must have the keys if it becomes master while an issuer is down.
-func (n *Node) keepTokenKeys(ctx context.Context) (stop func()) {
+func (n *Node) refreshTokenKeys(ctx context.Context) (stop func()) {
 	n.useTokenIssuers(n.cfg)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -49,7 +49,7 @@ const tokenLogins = `activemq {
 };`
 
 // loginPatience allows for a busy machine.
-const loginPatience = 2 * time.Minute
+const loginTimeout = 2 * time.Minute
 
 // A tokenNode is a node whose users log in with tokens, and bob with a password.
 type tokenNode struct {
@@ -57,13 +57,13 @@ type tokenNode struct {
 	t      *testing.T
 	dir    string
 	issuer *issuer.Issuer
-	at     map[string]string // addresses by connector, and "console"
+	addrs  map[string]string // addresses by connector, and "console"
 	tls    *tls.Config
 }
 
 // startTokenNode starts a node. The query is appended to the URI of each connector.
 func startTokenNode(t *testing.T, query string, environ ...string) *tokenNode {
-	n := &tokenNode{t: t, dir: t.TempDir(), issuer: issuer.New(t), at: map[string]string{}, tls: &tls.Config{InsecureSkipVerify: true}}
+	n := &tokenNode{t: t, dir: t.TempDir(), issuer: issuer.New(t), addrs: map[string]string{}, tls: &tls.Config{InsecureSkipVerify: true}}
 	for name, text := range map[string]string{"login.config": fmt.Sprintf(tokenLogins, n.issuer.URL), "users.properties": "bob=b", "groups.properties": "staff=bob"} {
 		ca.File(t, n.dir, name, []byte(text))
 	}
@@ -74,22 +74,22 @@ func startTokenNode(t *testing.T, query string, environ ...string) *tokenNode {
 	}
 	t.Cleanup(func() { log.Close() })
 	file := ca.File(t, n.dir, "activemq.xml", fmt.Appendf(nil, tokenFile, n.dir, query))
-	n.Node = aloneFrom(t, config.Sources{File: file, Environ: append(environ, "QUORATE_CONSOLE=127.0.0.1:0")}, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	n.Node = runStandaloneFrom(t, config.Sources{File: file, Environ: append(environ, "QUORATE_CONSOLE=127.0.0.1:0")}, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	n.await("the console", func() bool { return n.Status().Console != "" })
-	n.at["console"] = strings.TrimPrefix(n.Status().Console, "http://")
+	n.addrs["console"] = strings.TrimPrefix(n.Status().Console, "http://")
 	for _, c := range n.Status().Connectors {
-		n.at[c.Name] = c.Address
+		n.addrs[c.Name] = c.Address
 	}
 	return n
 }
 
-func (n *tokenNode) await(what string, done func() bool) {
+func (n *tokenNode) await(description string, done func() bool) {
 	n.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(loginPatience); !done(); <-tick.C {
+	for end := time.Now().Add(loginTimeout); !done(); <-tick.C {
 		if time.Now().After(end) {
-			n.t.Fatalf("still waiting for %s\n%s", what, n.file("node.log"))
+			n.t.Fatalf("still waiting for %s\n%s", description, n.file("node.log"))
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (n *tokenNode) token(expires time.Time, padding int, roles ...string) strin
 }
 
 func (n *tokenNode) dial(url, user, password string) (*client.Client, error) {
-	c, err := client.Dial(n.t.Context(), url, client.Options{Login: user, Passcode: password, TLS: n.tls, DialTimeout: loginPatience, HeartBeat: [2]time.Duration{-1, -1}})
+	c, err := client.Dial(n.t.Context(), url, client.Options{Login: user, Passcode: password, TLS: n.tls, DialTimeout: loginTimeout, HeartBeat: [2]time.Duration{-1, -1}})
 	if err == nil {
 		n.t.Cleanup(func() { c.Close() })
 	}
@@ -115,7 +115,7 @@ func (n *tokenNode) dial(url, user, password string) (*client.Client, error) {
 // dialMQTT connects a client whose will goes to the topic "will".
 func (n *tokenNode) dialMQTT(url, user, password string) error {
 	c := paho.NewClient(paho.NewClientOptions().AddBroker(url).SetUsername(user).SetPassword(password).SetWill("will", "gone", 1, false).SetProtocolVersion(4).
-		SetTLSConfig(n.tls).SetAutoReconnect(false).SetKeepAlive(0).SetConnectTimeout(loginPatience).SetWebsocketOptions(&paho.WebsocketOptions{}))
+		SetTLSConfig(n.tls).SetAutoReconnect(false).SetKeepAlive(0).SetConnectTimeout(loginTimeout).SetWebsocketOptions(&paho.WebsocketOptions{}))
 	connected := c.Connect()
 	if connected.Wait(); connected.Error() == nil {
 		n.t.Cleanup(func() { c.Disconnect(0) })
@@ -130,10 +130,10 @@ func (n *tokenNode) logins(user, password string) map[string]func() error {
 	}
 	mqtt := func(url string) func() error { return func() error { return n.dialMQTT(url, user, password) } }
 	return map[string]func() error{
-		"OpenWire": own("tcp://" + n.at["tcp"]), "OpenWire with TLS": own("ssl://" + n.at["ssl"]), "STOMP": own("stomp://" + n.at["auto"]),
-		"MQTT": mqtt("tcp://" + n.at["auto"]), "WebSocket": mqtt("ws://" + n.at["ws"]), "WebSocket with TLS": mqtt("wss://" + n.at["wss"]),
+		"OpenWire": own("tcp://" + n.addrs["tcp"]), "OpenWire with TLS": own("ssl://" + n.addrs["ssl"]), "STOMP": own("stomp://" + n.addrs["auto"]),
+		"MQTT": mqtt("tcp://" + n.addrs["auto"]), "WebSocket": mqtt("ws://" + n.addrs["ws"]), "WebSocket with TLS": mqtt("wss://" + n.addrs["wss"]),
 		"AMQP": func() error {
-			c, err := amqp.Dial(n.t.Context(), "amqp://"+n.at["auto"], &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, password)})
+			c, err := amqp.Dial(n.t.Context(), "amqp://"+n.addrs["auto"], &amqp.ConnOptions{SASLType: amqp.SASLTypePlain(user, password)})
 			if err == nil {
 				n.t.Cleanup(func() { c.Close() })
 			}
@@ -145,7 +145,7 @@ func (n *tokenNode) logins(user, password string) map[string]func() error {
 // request sends a request with a bearer token, and returns the status and the body.
 func (n *tokenNode) request(method, path, token string) (int, string) {
 	n.t.Helper()
-	req, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.at["console"]+path, nil)
+	req, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.addrs["console"]+path, nil)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func (n *tokenNode) request(method, path, token string) (int, string) {
 }
 
 func (n *tokenNode) connections() []broker.ConnStats {
-	b, err := n.master()
+	b, err := n.masterBroker()
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func (n *tokenNode) connections() []broker.ConnStats {
 
 // receive subscribes as bob, and returns a function that waits for a message of ann.
 func (n *tokenNode) receive(destination string) func() {
-	bob, err := n.dial("stomp://"+n.at["auto"], "bob", "b")
+	bob, err := n.dial("stomp://"+n.addrs["auto"], "bob", "b")
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -207,7 +207,7 @@ func TestTokensOnEveryProtocol(t *testing.T) {
 	}
 	shown := ""
 	for _, login := range [][2]string{{"ann", expired}, {valid, "swapped"}} {
-		_, err := n.dial("stomp://"+n.at["auto"], login[0], login[1])
+		_, err := n.dial("stomp://"+n.addrs["auto"], login[0], login[1])
 		if shown += fmt.Sprint(err); err == nil {
 			t.Errorf("the login %.20q is accepted", login)
 		}
@@ -246,7 +246,7 @@ func TestTokenExpiry(t *testing.T) {
 		token = n.token(expires, 0, "staff", "monitors")
 		events := make(chan error, 10)
 		lost = events
-		watched, err := client.Dial(t.Context(), "tcp://"+n.at["tcp"], client.Options{Passcode: token, DialTimeout: loginPatience,
+		watched, err := client.Dial(t.Context(), "tcp://"+n.addrs["tcp"], client.Options{Passcode: token, DialTimeout: loginTimeout,
 			HeartBeat: [2]time.Duration{-1, -1}, Changed: func(e client.Event) { events <- e.Err }})
 		if err != nil {
 			return err
@@ -260,7 +260,7 @@ func TestTokenExpiry(t *testing.T) {
 		if status, body := n.request("GET", "/api/v1/queues", token); status != http.StatusOK {
 			return fmt.Errorf("status %d: %s", status, body)
 		}
-		c, err := n.dial("stomp://"+n.at["auto"], "", token)
+		c, err := n.dial("stomp://"+n.addrs["auto"], "", token)
 		if err != nil {
 			return err
 		}
@@ -295,10 +295,10 @@ func TestTokenExpiry(t *testing.T) {
 // TestTokenOfABridge: a network connector logs in at the other broker with a token of 16 KiB.
 func TestTokenOfABridge(t *testing.T) {
 	far := startTokenNode(t, "")
-	near := running(t, fmt.Sprintf(`<broker brokerName="near" dataDirectory="%s">
+	near := runXML(t, fmt.Sprintf(`<broker brokerName="near" dataDirectory="%s">
 		<networkConnectors><networkConnector password="%s" uri="static:(tcp://%s)"/></networkConnectors>
 		<transportConnectors><transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker>`,
-		t.TempDir(), far.token(time.Now().Add(time.Hour), 12<<10, "staff"), far.at["tcp"]))
+		t.TempDir(), far.token(time.Now().Add(time.Hour), 12<<10, "staff"), far.addrs["tcp"]))
 	forwarded := far.receive("/queue/bridged")
 	c, err := far.dial("tcp://"+near.Status().Connectors[0].Address, "", "")
 	if err == nil {

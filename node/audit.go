@@ -10,20 +10,20 @@ import (
 
 // loggedIn notes a login.
 func (n *Node) loggedIn(info broker.ConnInfo, refused error) {
-	r := audit.Record{Time: n.world.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: "login", Protocol: info.Protocol}
+	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: "login", Protocol: info.Protocol}
 	if refused != nil {
 		r.What = "login refused"
 	}
 	n.audit.Write(r)
-	n.figures.login(info.Protocol, refused != nil)
+	n.metrics.recordLogin(info.Protocol, refused != nil)
 }
 
 // Changed implements console.Witness.
 func (n *Node) Changed(c console.Change) {
 	if c.On == "console" && (c.Do == "login" || c.Do == "login refused") {
-		n.figures.login(c.On, c.Do != "login")
+		n.metrics.recordLogin(c.On, c.Do != "login")
 	}
-	r := audit.Record{Time: n.world.Now().UTC().Truncate(time.Millisecond), User: c.User, Source: c.Source, What: c.Do, On: c.On}
+	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: c.User, Source: c.Source, What: c.Do, On: c.On}
 	if c.Err != nil {
 		r.Error = c.Err.Error()
 	}

@@ -25,26 +25,26 @@ import (
 type connector struct {
 	cfg    config.Connector
 	server *transport.Server
-	reign  *reign
+	master *master
 	wg     sync.WaitGroup
 }
 
 // listen takes the port; clients wait in the kernel until serve.
-func (n *Node) listen(cfg config.Connector, r *reign) (*connector, error) {
-	speak, err := n.protocol(cfg, r)
+func (n *Node) listen(cfg config.Connector, r *master) (*connector, error) {
+	proto, err := n.protocol(cfg, r)
 	if err != nil {
 		return nil, err
 	}
-	c := &connector{cfg: cfg, reign: r, server: transport.New(transport.Config{
-		Name: cfg.Name, Bind: cfg.Bind, Handler: speak.handler, Refusal: speak.refusal, MaxConnections: cfg.MaxConnections,
-		Room: r.room, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
+	c := &connector{cfg: cfg, master: r, server: transport.New(transport.Config{
+		Name: cfg.Name, Bind: cfg.Bind, Handler: proto.handler, Refusal: proto.refusal, MaxConnections: cfg.MaxConnections,
+		Room: r.connLimit, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
 		Proxies: cfg.Proxies,
 	})}
 	addr, err := c.server.Listen()
 	if err != nil {
 		return nil, err
 	}
-	n.say(logline.ConnectorListening, cfg.URLScheme()+"://"+addr.String())
+	n.logLine(logline.ConnectorListening, cfg.URLScheme()+"://"+addr.String())
 	return c, nil
 }
 
@@ -60,33 +60,33 @@ func (n *Node) tls(cfg config.Connector) *tls.Config {
 // what a client is told that finds no place.
 type protocol struct {
 	handler transport.Handler
-	begins  func(first []byte) (speaks, sure bool)
+	detect  func(first []byte) (speaks, sure bool)
 	refusal func(why string) []byte
 }
 
 // protocol returns what is spoken on a connector.
-func (n *Node) protocol(cfg config.Connector, r *reign) (protocol, error) {
+func (n *Node) protocol(cfg config.Connector, r *master) (protocol, error) {
 	var all []transport.Dialect
 	for _, name := range cfg.Speaks {
-		p, err := n.speak(name, cfg, r)
+		p, err := n.newProtocol(name, cfg, r)
 		if err != nil || cfg.Scheme != "auto" {
 			return p, err
 		}
 		handler := p.handler
 		if name != "mqtt" {
 			handler = func(ctx context.Context, conn net.Conn) {
-				ctx, stop := r.hurry(ctx)
+				ctx, stop := r.untilDemotion(ctx)
 				defer stop()
 				p.handler(ctx, conn)
 			}
 		}
-		all = append(all, transport.Dialect{Begins: p.begins, Handler: handler})
+		all = append(all, transport.Dialect{Begins: p.detect, Handler: handler})
 	}
 	return protocol{handler: transport.Detect(cfg.DetectTimeout, all...)}, nil
 }
 
 // speak returns one protocol. A new one has its line here.
-func (n *Node) speak(name string, cfg config.Connector, r *reign) (protocol, error) {
+func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protocol, error) {
 	switch name {
 	case "stomp":
 		opts := n.stompOptions(cfg)
@@ -94,9 +94,9 @@ func (n *Node) speak(name string, cfg config.Connector, r *reign) (protocol, err
 	case "ws":
 		opts := n.stompOptions(cfg)
 		opts.FrameByFrame = true
-		devices := n.mqttOptions(cfg, r)
+		mqttClients := n.mqttOptions(cfg, r)
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error {
-			c, err := websocket.Accept(conn, n.browsers(cfg))
+			c, err := websocket.Accept(conn, n.websocketOptions(cfg))
 			if client, ok := conn.(interface{ Refused(error) }); ok && errors.Is(err, websocket.ErrRefused) {
 				client.Refused(err)
 			}
@@ -105,9 +105,9 @@ func (n *Node) speak(name string, cfg config.Connector, r *reign) (protocol, err
 			}
 			if strings.HasPrefix(c.Protocol(), "mqtt") {
 				c.Binary() // [MQTT-6.0.0-1]
-				return mqtt.Serve(ctx, c, r.broker, devices)
+				return mqtt.Serve(ctx, c, r.broker, mqttClients)
 			}
-			ctx, stop := r.hurry(ctx)
+			ctx, stop := r.untilDemotion(ctx)
 			defer stop()
 			if c.Protocol() == "amqp" {
 				c.Binary()
@@ -120,7 +120,7 @@ func (n *Node) speak(name string, cfg config.Connector, r *reign) (protocol, err
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return mqtt.Serve(ctx, conn, r.broker, opts) }), mqtt.Begins, nil}, nil
 	case "tcp":
 		opts := openwire.Options{
-			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: n.replica.Leased, Now: n.world.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
+			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
 			Inactivity: cfg.Inactivity, InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
 			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 		}
@@ -128,7 +128,7 @@ func (n *Node) speak(name string, cfg config.Connector, r *reign) (protocol, err
 			opts.Inactivity = -1 // never
 		}
 		opts.URL, opts.Cluster = n.ownURL(cfg), new(openwire.Cluster)
-		r.told = append(r.told, told{cfg, opts.Cluster})
+		r.clusterClients = append(r.clusterClients, clusterClients{cfg, opts.Cluster})
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return openwire.Serve(ctx, conn, r.broker, opts) }), openwire.Begins, nil}, nil
 	case "amqp":
 		opts := n.amqpOptions(cfg)
@@ -152,17 +152,17 @@ func (n *Node) amqpOptions(cfg config.Connector) amqp.Options {
 func (n *Node) stompOptions(cfg config.Connector) stomp.Options {
 	return stomp.Options{
 		// Libraries look for ActiveMQ here before they use what only it has, such as durable subscriptions.
-		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: n.replica.Leased, Now: n.world.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
+		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: n.replica.Leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
 		UserIDs:   n.cfg.Messaging.UserIDs,
 		HeartBeat: [2]time.Duration{time.Duration(cfg.HeartBeat[0]) * time.Millisecond, time.Duration(cfg.HeartBeat[1]) * time.Millisecond},
 		Steal:     cfg.Steal, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout,
 	}
 }
 
-func (n *Node) mqttOptions(cfg config.Connector, r *reign) mqtt.Options {
+func (n *Node) mqttOptions(cfg config.Connector, r *master) mqtt.Options {
 	return mqtt.Options{
-		Clients: r.devicesOf(cfg),
-		Leased:  n.replica.Leased, Now: n.world.Now, MaxPacket: int(cfg.MaxFrameSize), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
+		Clients: r.mqttClientsOf(cfg),
+		Leased:  n.replica.Leased, Now: n.env.Now, MaxPacket: int(cfg.MaxFrameSize), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
 		Refuse: cfg.KeepIDs, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout, KeepAlive: cfg.KeepAlive,
 		Prefetch: max(cfg.Prefetch, 0), VirtualTopics: cfg.VirtualTopics, DollarTopics: cfg.DollarTopics,
 	}
@@ -171,20 +171,20 @@ func (n *Node) mqttOptions(cfg config.Connector, r *reign) mqtt.Options {
 // expireSessions has sessions of MQTT deleted whose clients stay away, until the function that it returns is called.
 func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	looking.Go(func() {
-		mqtt.ExpireSessions(ctx, b, mqtt.Options{Now: n.world.Now, Logger: n.log, Abandoned: n.cfg.Messaging.IdleDurables})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		mqtt.ExpireSessions(ctx, b, mqtt.Options{Now: n.env.Now, Logger: n.log, Abandoned: n.cfg.Messaging.IdleDurables})
 	})
 	return func() {
 		cancel()
-		looking.Wait()
+		wg.Wait()
 	}
 }
 
 // browsers says what is spoken over WebSocket, and whose pages may connect. Pages of all sites
 // may connect only if a login needs a secret that the page must know. Otherwise any page could use the
 // broker in the name of its visitor, because a browser presents its client certificate by itself.
-func (n *Node) browsers(cfg config.Connector) websocket.Options {
+func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
 	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"}, Origins: cfg.Origins}
 	if guard := n.guard.Load(); len(o.Origins) == 0 && guard != nil && guard.NeedsPassword(cfg.TLS != nil) {
 		o.Origins = []string{"*"}
@@ -202,11 +202,11 @@ func (n *Node) handler(cfg config.Connector, serve func(context.Context, net.Con
 }
 
 func (c *connector) serve(ctx context.Context) {
-	c.reign.n.say(logline.ConnectorStarted, c.cfg.Name)
+	c.master.n.logLine(logline.ConnectorStarted, c.cfg.Name)
 	c.wg.Go(func() {
 		if err := c.server.Serve(ctx); err != nil {
 			select {
-			case c.reign.broken <- err:
+			case c.master.connectorErr <- err:
 			default:
 			}
 		}

@@ -28,7 +28,7 @@ func TestDefaultOrigins(t *testing.T) {
 	} {
 		n := &Node{}
 		n.guard.Store(&access.Guard{Login: c.login})
-		if all := slices.Contains(n.browsers(c.connector).Origins, "*"); all != c.all {
+		if all := slices.Contains(n.websocketOptions(c.connector).Origins, "*"); all != c.all {
 			t.Errorf("%s: all origins are allowed: %v, want %v", name, all, c.all)
 		}
 	}

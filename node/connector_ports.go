@@ -17,55 +17,55 @@ import (
 
 const (
 	// portsEvery is how often a node that does not serve looks whether it could.
-	portsEvery = 2 * time.Second
+	portCheckInterval = 2 * time.Second
 	// portsPatience is how long a port is closed to it before it stays out of elections:
 	// who took it may only have started before an earlier process was gone.
-	portsPatience = 10 * time.Second
+	portGracePeriod = 10 * time.Second
 )
 
 // ports follows whether a node that does not serve could open its connectors. A slave has
 // none open, and would otherwise look healthy until the day when it is elected.
-type ports struct {
-	n     *Node
-	seen  string    // at the last look
-	since time.Time // when it was seen first
-	unfit bool      // this node stays out of elections for it
+type portWatch struct {
+	n           *Node
+	lastProblem string    // at the last look
+	since       time.Time // when it was seen first
+	unfit       bool      // this node stays out of elections for it
 }
 
 // watchPorts runs until ctx ends. The first look was made before.
 func (n *Node) watchPorts(ctx context.Context) error {
-	p := ports{n: n, seen: n.portTrouble(), since: time.Now()}
-	tick := time.NewTicker(portsEvery)
+	p := portWatch{n: n, lastProblem: n.portProblem(), since: time.Now()}
+	tick := time.NewTicker(portCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			p.look()
+			p.check()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (p *ports) look() {
+func (p *portWatch) check() {
 	n := p.n
 	why := ""
 	if !n.serves() {
-		why = n.closedPort()
+		why = n.checkPorts()
 	}
-	if why != p.seen {
-		p.seen, p.since = why, time.Now()
+	if why != p.lastProblem {
+		p.lastProblem, p.since = why, time.Now()
 		if why != "" {
 			return // perhaps this very node is opening it
 		}
 	}
-	if n.notePorts(why) && why != "" {
+	if n.setPortProblem(why) && why != "" {
 		n.log.Warn("This node could not serve if it were elected: " + why)
 	}
 	switch {
-	case why != "" && time.Since(p.since) >= portsPatience:
+	case why != "" && time.Since(p.since) >= portGracePeriod:
 		p.unfit = true
-		n.replica.SetUnfit(why, 5*portsEvery)
+		n.replica.SetUnfit(why, 5*portCheckInterval)
 	case why == "" && p.unfit:
 		p.unfit = false
 		n.replica.SetUnfit("", 0)
@@ -73,11 +73,11 @@ func (p *ports) look() {
 }
 
 // closedPort returns why a connector could not be opened, "" if all could.
-func (n *Node) closedPort() string {
+func (n *Node) checkPorts() string {
 	for _, t := range n.cfg.Transports {
 		err := transport.Try(t.Name, t.Bind)
 		taken, ok := errors.AsType[*transport.TakenError](err)
-		if err == nil || t.Optional || ok && n.isMasters(taken.By) {
+		if err == nil || t.Optional || ok && n.isLocalMaster(taken.By) {
 			continue
 		}
 		return err.Error()
@@ -87,7 +87,7 @@ func (n *Node) closedPort() string {
 
 // isMasters reports whether the process that has a port is the master, which runs on this
 // machine, too, and has the same ports. They are free as soon as it is gone.
-func (n *Node) isMasters(p transport.Process) bool {
+func (n *Node) isLocalMaster(p transport.Process) bool {
 	if n.replica == nil || !slices.Contains([]string{"quorate", "activemq"}, p.Name) {
 		return false
 	}
@@ -117,7 +117,7 @@ func (n *Node) serves() bool {
 }
 
 // notePorts keeps what the status tells of the ports, and reports whether that is new.
-func (n *Node) notePorts(why string) bool {
+func (n *Node) setPortProblem(why string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	changed := n.mu.ports != why
@@ -125,14 +125,14 @@ func (n *Node) notePorts(why string) bool {
 	return changed
 }
 
-func (n *Node) portTrouble() string {
+func (n *Node) portProblem() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mu.ports
 }
 
 // takenBy names who has the port of the links, if err says that it is taken.
-func takenBy(bind string, err error) string {
+func portOwnerSuffix(bind string, err error) string {
 	if _, port, _ := net.SplitHostPort(bind); platform.Is(err, syscall.EADDRINUSE) {
 		if by := transport.Holder(port); by.ID > 0 {
 			return fmt.Sprintf(" by %s, process %d", by.Name, by.ID)

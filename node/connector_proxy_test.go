@@ -44,8 +44,8 @@ func behindHAProxy(n *tokenNode, send string) {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, socket)
 		return l.Addr().String()
 	}
-	for name, server := range maps.Clone(n.at) {
-		n.at[name] = listen(name)
+	for name, server := range maps.Clone(n.addrs) {
+		n.addrs[name] = listen(name)
 		conf += fmt.Sprintf(" option httpchk GET /leaderz\n server node %s %s", server, send)
 		if name == "console" {
 			conf += " check inter 100ms fall 1000"
@@ -64,7 +64,7 @@ func behindHAProxy(n *tokenNode, send string) {
 		_ = cmd.Wait()
 	})
 	n.await("the health check", func() bool {
-		resp, err := (&http.Client{Timeout: loginPatience}).Get("http://" + stats + "/;csv")
+		resp, err := (&http.Client{Timeout: loginTimeout}).Get("http://" + stats + "/;csv")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestHAProxy(t *testing.T) {
 	for _, send := range []string{"send-proxy", "send-proxy-v2 proxy-v2-options crc32c"} {
 		t.Run(send, func(t *testing.T) {
 			n := startTokenNode(t, "?proxyProtocolFrom="+haproxyAddress, "QUORATE_CONSOLE_PROXY_PROTOCOL_FROM="+haproxyAddress+"/32")
-			if _, err := n.dial("stomp://"+n.at["auto"], "bob", "b"); err != nil {
+			if _, err := n.dial("stomp://"+n.addrs["auto"], "bob", "b"); err != nil {
 				t.Errorf("a direct connection: %v", err)
 			}
 			behindHAProxy(n, send)
@@ -91,7 +91,7 @@ func TestHAProxy(t *testing.T) {
 					t.Errorf("%s: %v", name, err)
 				}
 			}
-			if _, err := n.dial("tcp://"+n.at["tcp"], "bob", "wrong"); err == nil {
+			if _, err := n.dial("tcp://"+n.addrs["tcp"], "bob", "wrong"); err == nil {
 				t.Error("a wrong password is accepted")
 			}
 			status, connections := n.request("GET", "/api/v1/connections", n.token(time.Now().Add(time.Hour), 0, "monitors"))

@@ -22,28 +22,28 @@ import (
 )
 
 // TestDevicesAreToldOfTheNextMaster: a client of MQTT 5 is told where the node serves that takes over.
-func TestDevicesAreToldOfTheNextMaster(t *testing.T) {
+func TestMQTTReferral(t *testing.T) {
 	ports, err := proc.Ports(6)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var seats, devices []string
+	var seats, mqttClients []string
 	for i, p := range ports {
 		if address := fmt.Sprintf("127.0.0.1:%d", p); i < 3 {
 			seats = append(seats, address)
 		} else {
-			devices = append(devices, address)
+			mqttClients = append(mqttClients, address)
 		}
 	}
 	nodes, clients := map[string]*Node{}, map[string]*console.Client{}
 	for i, seat := range seats {
-		nodes[seat], clients[seat] = runFlags(t, World{}, map[string]string{"data": t.TempDir(), "mqtt": devices[i], "stomp": "off", "bind": seat, "peers": strings.Join(seats, ","), "replicas": "3"})
+		nodes[seat], clients[seat] = runFlags(t, World{}, map[string]string{"data": t.TempDir(), "mqtt": mqttClients[i], "stomp": "off", "bind": seat, "peers": strings.Join(seats, ","), "replicas": "3"})
 	}
-	for told, limit := 0, time.Now().Add(3*time.Minute); told < 2; {
+	for referred, limit := 0, time.Now().Add(3*time.Minute); referred < 2; {
 		late := time.Now().After(limit)
 		master := awaitRole(t, clients, console.Master)
-		address := devices[slices.Index(seats, master)]
-		conn, r := device(t, address)
+		address := mqttClients[slices.Index(seats, master)]
+		conn, r := dialMQTT5(t, address)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		err := nodes[master].replica.HandOver(ctx)
 		cancel()
@@ -62,16 +62,16 @@ func TestDevicesAreToldOfTheNextMaster(t *testing.T) {
 		conn.Close()
 		switch {
 		case d.Properties == nil && !late: // a busy machine: the next master took more than a second
-		case d.Properties == nil || d.Properties.ServerReference == address || !slices.Contains(devices, d.Properties.ServerReference):
-			t.Fatalf("a client of %s is sent away with %+v, the nodes are at %v", address, d.Properties, devices)
+		case d.Properties == nil || d.Properties.ServerReference == address || !slices.Contains(mqttClients, d.Properties.ServerReference):
+			t.Fatalf("a client of %s is sent away with %+v, the nodes are at %v", address, d.Properties, mqttClients)
 		default:
-			told++
+			referred++
 		}
 	}
 }
 
 // device logs a client of MQTT 5 in.
-func device(t *testing.T, address string) (net.Conn, *wire.Reader) {
+func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -91,7 +91,7 @@ func device(t *testing.T, address string) (net.Conn, *wire.Reader) {
 }
 
 // TestWhereClientsReach: a node names an address only where clients elsewhere mean the same by it.
-func TestWhereClientsReach(t *testing.T) {
+func TestClientAddress(t *testing.T) {
 	for _, c := range []struct {
 		bound, link string
 		update      bool
@@ -103,7 +103,7 @@ func TestWhereClientsReach(t *testing.T) {
 		{"[::]:1883", "10.0.0.1:61619", false, ""},
 		{"[::]:1883", "10.0.0.1:61619", true, "node1:1883"},
 	} {
-		if got := clientsReach(config.Connector{UpdateClients: c.update}, c.bound, c.link, "node1"); got != c.want {
+		if got := clientAddress(config.Connector{UpdateClients: c.update}, c.bound, c.link, "node1"); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -129,22 +129,22 @@ func TestNextMaster(t *testing.T) {
 		"this node, elected again":   {replica.Status{Role: replica.Leader, Term: term + 1}, "", true},
 		"nobody, without the quorum": {replica.Status{Table: &seat.Table{Replicas: 3}}, "", true},
 	} {
-		if where, known := next(c.st, term); where != c.where || known != c.known {
+		if where, known := successorURLs(c.st, term); where != c.where || known != c.known {
 			t.Errorf("%s: %q, %v", name, where, known)
 		}
 	}
 }
 
 // TestOnlyDevicesWait: clients of other protocols on a port of MQTT are let go as soon as the reign ends.
-func TestOnlyDevicesWait(t *testing.T) {
+func TestOnlyMQTTClientsWaitForReferral(t *testing.T) {
 	n := &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}
-	r := &reign{n: n}
-	r.ending, r.hasten = context.WithCancel(t.Context())
+	r := &master{n: n}
+	r.demotion, r.startDemotion = context.WithCancel(t.Context())
 	p, err := n.protocol(config.Connector{Scheme: "auto", Speaks: []string{"stomp", "mqtt"}}, r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &connector{reign: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: p.handler})}
+	c := &connector{master: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: p.handler})}
 	address, err := c.server.Listen()
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func TestOnlyDevicesWait(t *testing.T) {
 	if _, err := client.Write([]byte("CONNECT\n")); err != nil {
 		t.Fatal(err)
 	}
-	r.hasten()
+	r.startDemotion()
 	_ = client.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the client stays: %v", err)

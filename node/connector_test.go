@@ -39,7 +39,7 @@ func TestOptionalPortIsTaken(t *testing.T) {
 }
 
 // TestPagesThatMayConnect: all may where a password is asked for, else those of the node's host.
-func TestPagesThatMayConnect(t *testing.T) {
+func TestWebSocketOrigins(t *testing.T) {
 	users, guests := access.NewUsers(), access.NewUsers()
 	guests.AllowAnonymous("anonymous", "guests")
 	for name, c := range map[string]struct {
@@ -56,7 +56,7 @@ func TestPagesThatMayConnect(t *testing.T) {
 			n.cfg.Access = &access.Guard{Login: c.login}
 		}
 		n.guard.Store(n.cfg.Access)
-		if got := slices.Contains(n.browsers(config.Connector{}).Origins, "*"); got != c.all {
+		if got := slices.Contains(n.websocketOptions(config.Connector{}).Origins, "*"); got != c.all {
 			t.Errorf("%s: every page may connect: %v", name, got)
 		}
 	}
@@ -64,7 +64,7 @@ func TestPagesThatMayConnect(t *testing.T) {
 
 // TestServerOfSTOMP: stomp-php, for one, has no durable subscriptions unless the name begins so.
 // The version ends at the first blank [STOMP 1.2 CONNECTED].
-func TestServerOfSTOMP(t *testing.T) {
+func TestSTOMPServerHeader(t *testing.T) {
 	n := &Node{cfg: new(config.Config), version: "1.2"}
 	if got := n.stompOptions(config.Connector{}).Server; got != "ActiveMQ/5.15.3 (Quorate/1.2)" {
 		t.Errorf("server:%s", got)

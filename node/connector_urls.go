@@ -15,14 +15,14 @@ import (
 // name only one of them.
 
 // told are the clients of a connector that learn where the nodes are.
-type told struct {
+type clusterClients struct {
 	cfg     config.Connector
 	clients *openwire.Cluster
 }
 
 // tell brings what clients know in line with the seats.
-func (r *reign) tell(t *seat.Table) {
-	for _, to := range r.told {
+func (r *master) updateClusterClients(t *seat.Table) {
+	for _, to := range r.clusterClients {
 		urls := r.n.clientURLs(to.cfg, t)
 		to.clients.Set(urls)
 	}
@@ -33,7 +33,7 @@ func (r *reign) tell(t *seat.Table) {
 // where nobody asked for it, or where that is not enough to tell the nodes apart.
 func (n *Node) clientURLs(cfg config.Connector, t *seat.Table) []string {
 	var urls []string
-	for _, a := range n.configured(cfg) {
+	for _, a := range n.configuredAddresses(cfg) {
 		urls = append(urls, clientURL(cfg, a))
 	}
 	if urls != nil || !cfg.UpdateClients || t == nil {
@@ -63,8 +63,8 @@ func clientURL(cfg config.Connector, address string) string {
 }
 
 // configured returns the addresses of all nodes that the configuration has for a connector.
-func (n *Node) configured(cfg config.Connector) []string {
-	if o := &n.cfg.OpenWire; n.main(cfg) && o.SecureAddresses == nil || cfg.TLS == nil {
+func (n *Node) configuredAddresses(cfg config.Connector) []string {
+	if o := &n.cfg.OpenWire; n.isPrimaryConnector(cfg) && o.SecureAddresses == nil || cfg.TLS == nil {
 		return o.Addresses
 	}
 	return n.cfg.OpenWire.SecureAddresses
@@ -72,21 +72,21 @@ func (n *Node) configured(cfg config.Connector) []string {
 
 // main reports whether a connector is what addresses mean that do not say which: one
 // without TLS, if there is any.
-func (n *Node) main(cfg config.Connector) bool {
+func (n *Node) isPrimaryConnector(cfg config.Connector) bool {
 	return cfg.TLS == nil || !slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return t.TLS == nil && slices.Contains(t.Speaks, "tcp") })
 }
 
 // ownURL returns where clients of a connector reach this node, "" if they know better: behind
 // address translation only the configuration can tell.
 func (n *Node) ownURL(cfg config.Connector) string {
-	if o := &n.cfg.OpenWire; o.ConnectURL != "" && n.main(cfg) {
+	if o := &n.cfg.OpenWire; o.ConnectURL != "" && n.isPrimaryConnector(cfg) {
 		return clientURL(cfg, o.ConnectURL)
 	}
 	self, err := os.Hostname()
 	if err != nil {
 		self = n.cfg.Store.Hostname
 	}
-	for _, a := range n.configured(cfg) {
+	for _, a := range n.configuredAddresses(cfg) {
 		host, _, err := net.SplitHostPort(a)
 		if err == nil && (strings.EqualFold(host, n.cfg.Store.Hostname) || strings.EqualFold(host, self)) {
 			return clientURL(cfg, a)
@@ -97,7 +97,7 @@ func (n *Node) ownURL(cfg config.Connector) string {
 
 // brokerURL returns where clients reach this node, as well as it can be told here.
 func (n *Node) brokerURL() string {
-	i := slices.IndexFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") && n.main(t) })
+	i := slices.IndexFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") && n.isPrimaryConnector(t) })
 	if i < 0 {
 		return ""
 	}

@@ -22,7 +22,7 @@ const consoleRetry = 5 * time.Second
 
 // serveConsole answers for shown on the console's ports until ctx ends, whatever the role of this node is. A port that
 // cannot be opened keeps nobody from his messages: it is tried again.
-func (n *Node) serveConsole(ctx context.Context, shown *model.Model) error {
+func (n *Node) serveConsole(ctx context.Context, m *model.Model) error {
 	var ports sync.WaitGroup
 	defer ports.Wait()
 	if len(n.cfg.Console.Ports) > 0 {
@@ -31,17 +31,17 @@ func (n *Node) serveConsole(ctx context.Context, shown *model.Model) error {
 		}
 	}
 	for _, p := range n.cfg.Console.Ports {
-		ports.Go(func() { n.consolePort(ctx, p, shown) })
+		ports.Go(func() { n.serveConsolePort(ctx, p, m) })
 	}
 	return nil
 }
 
-func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *model.Model) {
+func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *model.Model) {
 	scheme := "http"
 	if p.TLS != nil {
 		scheme = "https"
 	}
-	s := web.New(web.Config{Model: shown, Realm: n.realm.Load, Guard: n.guard.Load, Scheme: scheme, Logger: n.log,
+	s := web.New(web.Config{Model: m, Realm: n.realm.Load, Guard: n.guard.Load, Scheme: scheme, Logger: n.log,
 		Policy: n.cfg.Console.Policy, MaxConnections: n.files.console})
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -49,7 +49,7 @@ func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *mod
 	if p.TLS != nil {
 		running.Go(func() { p.TLS.Watch(ctx, n.log) })
 	}
-	told := false
+	logged := false
 	for ctx.Err() == nil {
 		cfg := transport.Config{Name: "console", Bind: p.Bind, Handler: s.Serve, Refusal: web.Refusal, Logger: n.log,
 			MaxConnections: n.files.console + web.HealthReserve, MaxHalfOpen: max(n.files.console/2, web.HealthReserve)}
@@ -60,26 +60,26 @@ func (n *Node) consolePort(ctx context.Context, p config.ConsolePort, shown *mod
 		port := transport.New(cfg)
 		at, err := port.Listen()
 		if err == nil {
-			n.consoleAt(scheme + "://" + at.String())
-			n.say(logline.JolokiaAvailable, scheme+"://"+at.String())
-			told = false
+			n.setConsoleURL(scheme + "://" + at.String())
+			n.logLine(logline.JolokiaAvailable, scheme+"://"+at.String())
+			logged = false
 			err = port.Serve(ctx)
-			n.consoleAt("")
+			n.setConsoleURL("")
 		}
 		_ = port.Close()
 		if ctx.Err() != nil {
 			return
 		}
-		if !told && err != nil {
-			told = true
-			n.tellConsole(err)
+		if !logged && err != nil {
+			logged = true
+			n.logConsoleError(err)
 		}
 		wait(ctx, consoleRetry)
 	}
 }
 
 // tellConsole logs why a port of the console is closed: a warning if somebody has asked for it.
-func (n *Node) tellConsole(err error) {
+func (n *Node) logConsoleError(err error) {
 	text := "The console is closed, and is tried again: " + err.Error()
 	if n.cfg.Console.Asked {
 		n.log.Warn(text)
@@ -89,14 +89,14 @@ func (n *Node) tellConsole(err error) {
 }
 
 // consoleAt notes where the console answers, for the status.
-func (n *Node) consoleAt(url string) {
+func (n *Node) setConsoleURL(url string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.console = url
 }
 
 // Serving implements model.Node.
-func (n *Node) Serving() (*broker.Broker, error) { return n.master() }
+func (n *Node) Serving() (*broker.Broker, error) { return n.masterBroker() }
 
 // Facts implements model.Node.
 func (n *Node) Facts() model.Facts {
@@ -118,13 +118,13 @@ func (n *Node) Facts() model.Facts {
 				at = c.server.Addr().String()
 			}
 		}
-		f.Connectors = append(f.Connectors, model.Connector{Name: t.Name, URL: t.URLScheme() + "://" + reachable(at, s.Hostname), Protocols: t.Speaks})
+		f.Connectors = append(f.Connectors, model.Connector{Name: t.Name, URL: t.URLScheme() + "://" + withHostname(at, s.Hostname), Protocols: t.Speaks})
 	}
 	return f
 }
 
 // reachable puts the name of the machine where a port is open on all of its addresses.
-func reachable(at, hostname string) string {
+func withHostname(at, hostname string) string {
 	host, port, err := net.SplitHostPort(at)
 	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsUnspecified() {
 		return at

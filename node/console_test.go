@@ -18,7 +18,7 @@ import (
 func consoleAddress(t *testing.T, dir, beans string) (*Node, string) {
 	t.Helper()
 	ca.File(t, dir, "jetty.xml", []byte("<beans>"+beans+"</beans>"))
-	n := alone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<beans><broker dataDirectory=%q><transportConnectors>
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<beans><broker dataDirectory=%q><transportConnectors>
 		<transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker><import resource="jetty.xml"/></beans>`, dir)))
 	for tick := time.Tick(5 * time.Millisecond); n.Status().Console == ""; {
 		<-tick

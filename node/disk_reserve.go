@@ -19,14 +19,14 @@ import (
 // drained.
 
 // ballastFile is its name in the store's directory. It has no content, only room.
-const ballastFile = "BALLAST"
+const reserveFile = "BALLAST"
 
 // ballastPause is after how many looks at the disk it is tried again to hold room that was
 // not to be had.
-const ballastPause = 600
+const reserveRetryPolls = 600
 
 // ballastSize returns how long it is: what a start may write of the log, and a generation.
-func ballastSize(s *config.Store, total int64) int64 {
+func reserveFileSize(s *config.Store, total int64) int64 {
 	return min(2*s.SegmentSize+s.GenerationSize, total/16)
 }
 
@@ -38,7 +38,7 @@ func MakeRoom(world World, s *config.Store) error {
 	if err != nil || usage.AvailBytes >= uint64(s.SegmentSize+s.GenerationSize) {
 		return nil // it is not known, or there is no directory yet
 	}
-	errs := []error{remove(disk, filepath.Join(s.Dir, ballastFile))}
+	errs := []error{remove(disk, filepath.Join(s.Dir, reserveFile))}
 	for _, name := range []string{storedir.Spill, storedir.Snapshot} {
 		errs = append(errs, disk.RemoveAll(filepath.Join(s.Dir, name)))
 	}
@@ -65,29 +65,29 @@ func remove(disk vfs.FS, path string) error {
 }
 
 // balance makes or removes the file, as the disk has room, and returns what it holds.
-func (n *Node) balance(free, total int64) int64 {
-	size, path := ballastSize(&n.cfg.Store, total), filepath.Join(n.cfg.Store.Dir, ballastFile)
-	_, err := n.world.FS.Stat(path)
+func (n *Node) updateReserveFile(free, total int64) int64 {
+	size, path := reserveFileSize(&n.cfg.Store, total), filepath.Join(n.cfg.Store.Dir, reserveFile)
+	_, err := n.env.FS.Stat(path)
 	switch held := err == nil; {
 	case held && free >= size/2:
 		return size
 	case held:
-		if err := n.world.FS.Remove(path); err != nil {
+		if err := n.env.FS.Remove(path); err != nil {
 			n.log.Warn("The room that was held for a full disk cannot be given back", "error", err)
 			return size
 		}
 		n.log.Warn("The disk is nearly full: the room that was held for that is used now", "free", free, "held", size)
 		return 0
-	case free < 2*size+n.reserve(total), n.room.looks < n.room.again:
+	case free < 2*size+n.reservedSpace(total), n.space.polls < n.space.reserveRetryAt:
 		return 0
 	}
-	f, err := n.world.FS.Create(path, vfs.DiskWriteCategory("node"))
+	f, err := n.env.FS.Create(path, vfs.DiskWriteCategory("node"))
 	if err == nil {
 		err = errors.Join(f.Preallocate(0, size), f.Close())
 	}
 	if err != nil { // some file systems hold no room for a file
-		n.log.Debug("No room is held for a full disk", "error", errors.Join(err, remove(n.world.FS, path)))
-		n.room.again = n.room.looks + ballastPause
+		n.log.Debug("No room is held for a full disk", "error", errors.Join(err, remove(n.env.FS, path)))
+		n.space.reserveRetryAt = n.space.polls + reserveRetryPolls
 		return 0
 	}
 	return size

@@ -21,14 +21,14 @@ import (
 var ErrAgain = errors.New("the disk works again")
 
 // mendEvery is how often a node whose disk failed tries it.
-const mendEvery = 2 * time.Second
+const diskRetryInterval = 2 * time.Second
 
 // mend returns ErrAgain when the node has failed because of a disk that was full
 // or stood still, and that disk works again; nil when ctx ends or the node is
 // told to stop. A node that failed otherwise waits for a person: what its disk
 // holds may be damaged.
-func (n *Node) mend(ctx context.Context) error {
-	tick := time.NewTicker(mendEvery)
+func (n *Node) retryDisk(ctx context.Context) error {
+	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
 	tried := make(chan error, 1)
 	trying := false
@@ -38,7 +38,7 @@ func (n *Node) mend(ctx context.Context) error {
 			return nil
 		case <-n.stop:
 			return nil
-		case <-n.renew:
+		case <-n.restart:
 			return ErrAgain
 		case err := <-tried:
 			if err == nil {
@@ -48,9 +48,9 @@ func (n *Node) mend(ctx context.Context) error {
 			n.log.Debug("The disk does not work yet", "error", err)
 			trying = false
 		case <-tick.C:
-			if !trying && n.mendable() {
+			if !trying && n.failedTransiently() {
 				trying = true
-				go func() { tried <- n.tryDisk() }() // nobody waits for it while the disk hangs
+				go func() { tried <- n.probeDisk() }() // nobody waits for it while the disk hangs
 			}
 		}
 	}
@@ -58,26 +58,26 @@ func (n *Node) mend(ctx context.Context) error {
 
 // mendable reports whether the node has failed, and only in ways that end by
 // themselves.
-func (n *Node) mendable() bool {
+func (n *Node) failedTransiently() bool {
 	log, store := n.replica.Status().Failed, n.failure()
-	return (log != nil || store != nil) && passes(log) && passes(store)
+	return (log != nil || store != nil) && isTransient(log) && isTransient(store)
 }
 
-func passes(err error) bool {
+func isTransient(err error) bool {
 	return err == nil || platform.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
 		errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, replica.ErrStalled)
 }
 
 // tryDisk flushes a file, and looks whether there is room for what a node that
 // starts will write soon.
-func (n *Node) tryDisk() error {
-	s, fs := n.cfg.Store, n.world.FS
+func (n *Node) probeDisk() error {
+	s, fs := n.cfg.Store, n.env.FS
 	usage, known := durable.Room(fs, s.Dir)
 	if need := uint64(s.SegmentSize + s.GenerationSize); known && usage.AvailBytes < need {
 		return fmt.Errorf("%d bytes are free, %d are needed", usage.AvailBytes, need)
 	}
-	if n.replica != nil && !n.fits(int64(min(usage.AvailBytes, math.MaxInt64))) {
-		return fmt.Errorf("%d bytes are free: %w", usage.AvailBytes, errShort)
+	if n.replica != nil && !n.canRejoin(int64(min(usage.AvailBytes, math.MaxInt64))) {
+		return fmt.Errorf("%d bytes are free: %w", usage.AvailBytes, errDiskShortage)
 	}
 	name := filepath.Join(s.Dir, "TRY")
 	f, err := fs.Create(name, vfs.DiskWriteCategory("node"))

@@ -26,7 +26,7 @@ func TestAgain(t *testing.T) {
 			}
 			var n *Node
 			serves := make(chan struct{})
-			log := slog.New(hearer(func(text string) {
+			log := slog.New(logFunc(func(text string) {
 				switch {
 				case strings.HasPrefix(text, "Clients are accepted"):
 					close(serves)
@@ -58,22 +58,22 @@ func TestAgain(t *testing.T) {
 }
 
 // A hearer is told each line of a log.
-type hearer func(text string)
+type logFunc func(text string)
 
-func (h hearer) Enabled(context.Context, slog.Level) bool      { return true }
-func (h hearer) Handle(_ context.Context, r slog.Record) error { h(r.Message); return nil }
-func (h hearer) WithAttrs([]slog.Attr) slog.Handler            { return h }
-func (h hearer) WithGroup(string) slog.Handler                 { return h }
+func (h logFunc) Enabled(context.Context, slog.Level) bool      { return true }
+func (h logFunc) Handle(_ context.Context, r slog.Record) error { h(r.Message); return nil }
+func (h logFunc) WithAttrs([]slog.Attr) slog.Handler            { return h }
+func (h logFunc) WithGroup(string) slog.Handler                 { return h }
 
 // secretive is a file system that does not tell how much room it has.
-type secretive struct{ vfs.FS }
+type noUsageFS struct{ vfs.FS }
 
-func (secretive) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
+func (noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
 
 // A disk is good when it can be written, also where nobody tells how full it is.
-func TestDiskOfUnknownRoom(t *testing.T) {
-	n := &Node{cfg: &config.Config{Store: config.Store{Dir: t.TempDir()}}, world: World{FS: secretive{vfs.Default}}}
-	if err := n.tryDisk(); err != nil {
+func TestProbeDiskWithUnknownUsage(t *testing.T) {
+	n := &Node{cfg: &config.Config{Store: config.Store{Dir: t.TempDir()}}, env: World{FS: noUsageFS{vfs.Default}}}
+	if err := n.probeDisk(); err != nil {
 		t.Error(err)
 	}
 }

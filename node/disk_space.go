@@ -24,62 +24,62 @@ import (
 // roomEvery is how often a node looks at its disk: a fast sender brings some ten
 // megabytes meanwhile.
 const (
-	roomEvery = 100 * time.Millisecond
-	usedEvery = 10
+	diskPollInterval = 100 * time.Millisecond
+	usagePolls       = 10
 )
 
 // room is what a node knows of its own disk.
-type room struct {
-	left  atomic.Int64 // bytes that clients may add; math.MaxInt64 where that is not known
-	total atomic.Int64 // bytes that the disk has
-	log   atomic.Int64 // bytes that the log takes of it
-	used  atomic.Int64 // bytes that pending messages and the bin take, as asked once in usedEvery looks
-	looks int
-	store bool // its identity was there at the last look
-	again int  // the look at which it is tried again to hold room, see balance
+type diskSpace struct {
+	available      atomic.Int64 // bytes that clients may add; math.MaxInt64 where that is not known
+	total          atomic.Int64 // bytes that the disk has
+	log            atomic.Int64 // bytes that the log takes of it
+	used           atomic.Int64 // bytes that pending messages and the bin take, as asked once in usedEvery looks
+	polls          int
+	storeSeen      bool // its identity was there at the last look
+	reserveRetryAt int  // the look at which it is tried again to hold room, see balance
 }
 
 // watchRoom looks at the disk until ctx ends. A disk that hangs keeps one look waiting,
 // for which nobody waits.
-func (n *Node) watchRoom(ctx context.Context) error {
-	tick := time.NewTicker(roomEvery)
+func (n *Node) watchDiskSpace(ctx context.Context) error {
+	tick := time.NewTicker(diskPollInterval)
 	defer tick.Stop()
-	looked := make(chan struct{}, 1)
-	looking := false
+	polled := make(chan struct{}, 1)
+	polling := false
 	short := shortage{n: n}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-looked:
-			looking = false
-			short.look()
+		case <-polled:
+			polling = false
+			short.check()
 		case <-tick.C:
-			if !looking {
-				looking = true
-				go func() { n.lookAtRoom(); looked <- struct{}{} }()
+			if !polling {
+				polling = true
+				go func() { n.pollDiskSpace(); polled <- struct{}{} }()
 			}
 		}
 	}
 }
 
 // lookAtRoom finds out how much clients may add to this node's disk.
-func (n *Node) lookAtRoom() {
+func (n *Node) pollDiskSpace() {
 	left := int64(math.MaxInt64)
-	n.room.log.Store(n.replica.LogSize())
-	if n.room.looks++; n.room.looks%usedEvery == 1 {
+	n.space.log.Store(n.replica.LogSize())
+	if n.space.polls++; n.space.polls%usagePolls == 1 {
 		u := n.store.Usage()
-		n.room.used.Store(u.Used + u.Bin)
-		n.lookForStore()
+		n.space.used.Store(u.Used + u.Bin)
+		n.checkStoreExists()
 	}
-	if usage, err := n.world.FS.GetDiskUsage(n.cfg.Store.Dir); err == nil && usage.TotalBytes > 0 {
+	if usage, err := n.env.FS.GetDiskUsage(n.cfg.Store.Dir); err == nil && usage.TotalBytes > 0 {
 		total := int64(min(usage.TotalBytes, math.MaxInt64))
-		n.room.total.Store(total)
+		n.space.total.Store(total)
 		free := int64(min(usage.AvailBytes, math.MaxInt64))
-		left = free + n.balance(free, total) - n.reserve(total)
+		left = free + n.updateReserveFile(free, total) - n.reservedSpace(total)
 	}
-	n.room.left.Store(left)
-	n.replica.SetDisk(replica.Disk{Room: left, Used: n.room.used.Load()})
+	n.space.available.Store(left)
+	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})
 }
 
 // errDeleted is why a node ends its part whose store was deleted or moved away: what it goes on writing is
@@ -87,13 +87,13 @@ func (n *Node) lookAtRoom() {
 var errDeleted = errors.New("the store was deleted while the node ran")
 
 // lookForStore has the node fail if its store is gone. A master hands over first.
-func (n *Node) lookForStore() {
-	_, err := seat.LoadIdentity(n.world.FS, n.cfg.Store.Dir)
-	gone := n.room.store && errors.Is(err, fs.ErrNotExist)
+func (n *Node) checkStoreExists() {
+	_, err := seat.LoadIdentity(n.env.FS, n.cfg.Store.Dir)
+	deleted := n.space.storeSeen && errors.Is(err, fs.ErrNotExist)
 	switch st := n.replica.Status(); {
 	case err == nil:
-		n.room.store = true
-	case !gone || st.Failed != nil:
+		n.space.storeSeen = true
+	case !deleted || st.Failed != nil:
 	case st.Role == replica.Leader && n.failure() == nil:
 		n.fail(errDeleted)
 	case st.Role != replica.Leader:
@@ -103,10 +103,10 @@ func (n *Node) lookForStore() {
 
 // spared returns how many free bytes are for the log and the index alone: what the log
 // may still grow by, and two generations that are not written yet.
-func (n *Node) spared() int64 {
+func (n *Node) logHeadroom() int64 {
 	s := &n.cfg.Store
-	spared := max(s.LogLimit-n.room.log.Load(), 0) + s.SegmentSize + 2*s.GenerationSize
-	if total := n.room.total.Load(); total > 0 {
+	spared := max(s.LogLimit-n.space.log.Load(), 0) + s.SegmentSize + 2*s.GenerationSize
+	if total := n.space.total.Load(); total > 0 {
 		spared = min(spared, total/4)
 	}
 	return spared
@@ -114,36 +114,36 @@ func (n *Node) spared() int64 {
 
 // reserve returns how many free bytes clients may not take, of a disk that has total:
 // what is spared, and as much as compactions write before they give anything back.
-func (n *Node) reserve(total int64) int64 {
-	return min(n.spared()+min(total/16, 64<<20), total/3)
+func (n *Node) reservedSpace(total int64) int64 {
+	return min(n.logHeadroom()+min(total/16, 64<<20), total/3)
 }
 
 // roomForClients returns how much senders may add to the disks of the cluster.
-func (n *Node) roomForClients() broker.Room {
-	own, total := disk{"this node", n.room.left.Load()}, n.room.total.Load()
+func (n *Node) spaceForClients() broker.Room {
+	own, total := nodeDisk{"this node", n.space.available.Load()}, n.space.total.Load()
 	least := own
 	if st := n.replica.Status(); st.Table != nil {
-		least = bounding(own, others(st), st.Table.Replicas/2+1, total/8)
+		least = limitingDisk(own, peerDisks(st), st.Table.Replicas/2+1, total/8)
 	}
-	r := broker.Room{Store: least.left, Where: least.of, Temp: own.left}
-	if own.left != math.MaxInt64 {
+	r := broker.Room{Store: least.available, Where: least.node, Temp: own.available}
+	if own.available != math.MaxInt64 {
 		r.Temp -= total / 16 // a backlog that is not persistent leaves some for one that is
 	}
 	return r
 }
 
 // A disk is what is left for clients of a node's disk.
-type disk struct {
-	of   string
-	left int64
+type nodeDisk struct {
+	node      string
+	available int64
 }
 
 // others returns the disks of the other voters that take part.
-func others(st replica.Status) (all []disk) {
+func peerDisks(st replica.Status) (all []nodeDisk) {
 	for _, p := range st.Peers {
 		i := slices.IndexFunc(st.Table.Seats, func(s seat.Seat) bool { return s.ID == uint64(p.ID) })
 		if i >= 0 && p.Up && p.Disk.Room >= 0 {
-			all = append(all, disk{st.Table.Seats[i].Name, p.Disk.Room})
+			all = append(all, nodeDisk{st.Table.Seats[i].Name, p.Disk.Room})
 		}
 	}
 	return all
@@ -153,15 +153,15 @@ func others(st replica.Status) (all []disk) {
 // so that all nodes stay. But where this node and others that make a quorum have ample
 // bytes left, the rest does not stop them: their disks are smaller, or filled by
 // somebody else.
-func bounding(own disk, others []disk, quorum int, ample int64) disk {
-	byRoom := func(a, b disk) int { return cmp.Compare(b.left, a.left) }
-	slices.SortFunc(others, byRoom)
+func limitingDisk(own nodeDisk, others []nodeDisk, quorum int, ample int64) nodeDisk {
+	bySpace := func(a, b nodeDisk) int { return cmp.Compare(b.available, a.available) }
+	slices.SortFunc(others, bySpace)
 	least := own
 	for i, d := range others {
-		if i == quorum-1 && least.left > ample {
+		if i == quorum-1 && least.available > ample {
 			break
 		}
-		if d.left < least.left {
+		if d.available < least.available {
 			least = d
 		}
 	}
@@ -169,9 +169,9 @@ func bounding(own disk, others []disk, quorum int, ample int64) disk {
 }
 
 // tellRoom says so, as ActiveMQ does, when there is less room than was configured.
-func (n *Node) tellRoom() {
-	n.lookAtRoom()
-	left := n.room.left.Load()
+func (n *Node) warnLimitsExceedDisk() {
+	n.pollDiskSpace()
+	left := n.space.available.Load()
 	if left == math.MaxInt64 {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 
 // A cluster of three or five is full when its smallest disk is, unless the others have
 // ample room, 100 bytes here, and are enough.
-func TestBounding(t *testing.T) {
+func TestLimitingDisk(t *testing.T) {
 	const unknown = math.MaxInt64
 	for _, c := range []struct {
 		own    int64
@@ -37,11 +37,11 @@ func TestBounding(t *testing.T) {
 		{own: 500, others: []int64{0, 0, 0, 400}, quorum: 3, of: "a", left: 0},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			var others []disk
+			var others []nodeDisk
 			for i, left := range c.others {
-				others = append(others, disk{string(rune('a' + i)), left})
+				others = append(others, nodeDisk{string(rune('a' + i)), left})
 			}
-			if d := bounding(disk{"own", c.own}, others, c.quorum, 100); d.left != c.left || d.of != c.of {
+			if d := limitingDisk(nodeDisk{"own", c.own}, others, c.quorum, 100); d.available != c.left || d.node != c.of {
 				t.Errorf("%+v", d)
 			}
 		})
@@ -61,7 +61,7 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // A node that starts on a full disk removes what it can do without, and nothing else.
 func TestMakeRoom(t *testing.T) {
 	kept := []string{"IDENTITY", "store/CURRENT", "log/1.wal"}
-	spare := []string{ballastFile, "spill/0/1.sst", "snapshot/7/1.sst", "log/spare.tmp", "log/9.tmp"}
+	spare := []string{reserveFile, "spill/0/1.sst", "snapshot/7/1.sst", "log/spare.tmp", "log/9.tmp"}
 	for _, free := range []uint64{0, 1 << 30} {
 		t.Run(fmt.Sprint(free), func(t *testing.T) {
 			fs := &smallDisk{FS: vfs.NewMem(), free: free, total: 1 << 30}
@@ -79,18 +79,18 @@ func TestMakeRoom(t *testing.T) {
 			if err := MakeRoom(World{FS: fs}, &config.Store{Dir: "data", SegmentSize: 4 << 20, GenerationSize: 4 << 20}); err != nil {
 				t.Fatal(err)
 			}
-			there := func(name string) bool {
+			exists := func(name string) bool {
 				_, err := fs.Stat(fs.PathJoin("data", name))
 				return err == nil
 			}
 			for _, name := range kept {
-				if !there(name) {
+				if !exists(name) {
 					t.Errorf("%s is gone", name)
 				}
 			}
 			for _, name := range spare {
-				if there(name) != (free > 0) {
-					t.Errorf("%s is there: %v", name, there(name))
+				if exists(name) != (free > 0) {
+					t.Errorf("%s is there: %v", name, exists(name))
 				}
 			}
 		})
@@ -98,32 +98,32 @@ func TestMakeRoom(t *testing.T) {
 }
 
 // A looseDisk holds no room for files that are not written.
-type looseDisk struct{ vfs.FS }
+type noPreallocFS struct{ vfs.FS }
 
-type looseFile struct{ vfs.File }
+type noPreallocFile struct{ vfs.File }
 
-func (looseFile) Preallocate(int64, int64) error { return syscall.EOPNOTSUPP }
+func (noPreallocFile) Preallocate(int64, int64) error { return syscall.EOPNOTSUPP }
 
-func (d looseDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (d noPreallocFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := d.FS.Create(name, c)
-	return looseFile{f}, err
+	return noPreallocFile{f}, err
 }
 
 // Room that the file system does not hold is not counted on.
-func TestBallastWithoutRoom(t *testing.T) {
+func TestReserveFileWithoutPreallocation(t *testing.T) {
 	const gb = 1 << 30
-	for _, fs := range []vfs.FS{vfs.NewMem(), looseDisk{vfs.NewMem()}} {
+	for _, fs := range []vfs.FS{vfs.NewMem(), noPreallocFS{vfs.NewMem()}} {
 		if err := fs.MkdirAll("data", 0o755); err != nil {
 			t.Fatal(err)
 		}
-		n := &Node{world: World{FS: fs}, log: slog.New(slog.DiscardHandler),
+		n := &Node{env: World{FS: fs}, log: slog.New(slog.DiscardHandler),
 			cfg: &config.Config{Store: config.Store{Dir: "data", SegmentSize: 4 << 20, GenerationSize: 4 << 20}}}
-		want := ballastSize(&n.cfg.Store, gb)
-		if _, ok := fs.(looseDisk); ok {
+		want := reserveFileSize(&n.cfg.Store, gb)
+		if _, ok := fs.(noPreallocFS); ok {
 			want = 0
 		}
 		for range 3 {
-			if held := n.balance(gb, gb); held != want {
+			if held := n.updateReserveFile(gb, gb); held != want {
 				t.Errorf("%d bytes are held, want %d", held, want)
 			}
 		}

@@ -12,9 +12,9 @@ import (
 
 // An unopened node found no room on its disk, or its disk stood still, when it started.
 // It tells so to whoever asks for its status, and can do nothing else.
-type unopened struct {
+type unopenedNode struct {
 	*Node
-	why error
+	cause error
 }
 
 // awaitDisk waits until the disk works, and returns ErrAgain then; nil when ctx ends or
@@ -24,8 +24,8 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	served := make(chan error, 1)
-	go func() { served <- console.New(&unopened{n, why}, n.log).Run(ctx, endpoint) }()
-	tick := time.NewTicker(mendEvery)
+	go func() { served <- console.New(&unopenedNode{n, why}, n.log).Run(ctx, endpoint) }()
+	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -37,9 +37,9 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 			return err
 		case <-tick.C:
 		}
-		err := MakeRoom(n.world, &n.cfg.Store)
+		err := MakeRoom(n.env, &n.cfg.Store)
 		if err == nil {
-			err = n.tryDisk()
+			err = n.probeDisk()
 		}
 		if err == nil {
 			return ErrAgain
@@ -49,16 +49,16 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 }
 
 // Status implements console.Node.
-func (u *unopened) Status() console.Status {
+func (u *unopenedNode) Status() console.Status {
 	s := u.cfg.Store
 	return console.Status{
 		Broker: u.cfg.BrokerName, Version: u.version, PID: os.Getpid(), Started: u.started, Node: s.Seat(),
 		Election: string(s.Election), Replicas: s.Replicas, Quorum: s.Quorum(), Guarantee: s.Guarantee(),
-		Role: console.Failed, Reason: u.why.Error(),
+		Role: console.Failed, Reason: u.cause.Error(),
 	}
 }
 
-func (u *unopened) refusal() error { return fmt.Errorf("the node has not started: %w", u.why) }
+func (u *unopenedNode) refusal() error { return fmt.Errorf("the node has not started: %w", u.cause) }
 
 // Transfer implements console.Node.
-func (u *unopened) Transfer(context.Context, string) error { return u.refusal() }
+func (u *unopenedNode) Transfer(context.Context, string) error { return u.refusal() }

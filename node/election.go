@@ -38,7 +38,7 @@ func (n *Node) newDriver() (driver, error) {
 			Replica: n.replica, Addresses: s.ZK.Addresses, Password: s.ZK.Password, Path: s.ZK.Path, SessionTimeout: s.ZK.SessionTimeout,
 			TLS: zkTLS(s.ZK.SSL), AnyHost: s.ZK.AnyHost,
 			BrokerName: n.cfg.BrokerName, Container: s.Container, Weight: s.Weight, Replicas: s.Replicas, Seat: s.Seat(), Logger: log,
-			Remember: n.remember, Remembered: n.remembered(), KeepRecord: n.keepRecord, KeptRecord: n.kept(recordFile),
+			Remember: n.savePeers, Remembered: n.loadPeers(), KeepRecord: n.saveBootstrapRecord, KeptRecord: n.readHintFile(recordFile),
 		}), nil
 	}
 	return nil, fmt.Errorf("election %q is not known, %s, %s and %s are", s.Election, config.ZooKeeper, config.Peers, config.Alone)

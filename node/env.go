@@ -31,7 +31,7 @@ func (w World) withDefaults() World {
 		w.Now = time.Now
 	}
 	if w.OpenFiles == 0 {
-		w.OpenFiles = openFiles()
+		w.OpenFiles = maxOpenFiles()
 	}
 	return w
 }

@@ -9,21 +9,21 @@ import (
 )
 
 // TestDivide has a client get nothing that the node itself may need.
-func TestDivide(t *testing.T) {
+func TestFileBudget(t *testing.T) {
 	for _, c := range []struct{ limit, held, peers, clients int }{
-		{limit: 64, held: 6, peers: 2, clients: fewestClients},
+		{limit: 64, held: 6, peers: 2, clients: minClients},
 		{limit: 200, held: 6, peers: 2, clients: 59},
-		{limit: 200, held: 56, peers: 4, clients: fewestClients},
+		{limit: 200, held: 56, peers: 4, clients: minClients},
 		{limit: 1024, held: 6, peers: 2, clients: 630},
 		{limit: 4096, held: 6, peers: 2, clients: 3080},
-		{limit: 1 << 20, held: 6, peers: 0, clients: 1<<20 - 6 - filesBesides - 2*mostTables - 32 - 100 - access.MostAsking},
+		{limit: 1 << 20, held: 6, peers: 0, clients: 1<<20 - 6 - baseFiles - 2*maxOpenTables - 32 - 100 - access.MostAsking},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			f := divide(c.limit, c.held, c.peers)
+			f := newFileBudget(c.limit, c.held, c.peers)
 			if f.clients != c.clients {
 				t.Errorf("%d clients", f.clients)
 			}
-			if all := c.held + filesBesides + filesForPeer*c.peers + f.index + f.spill + f.refused + f.clients; all > c.limit && f.clients > fewestClients {
+			if all := c.held + baseFiles + filesPerPeer*c.peers + f.index + f.spill + f.refused + f.clients; all > c.limit && f.clients > minClients {
 				t.Errorf("%d files are given away", all)
 			}
 		})
@@ -31,13 +31,13 @@ func TestDivide(t *testing.T) {
 }
 
 // TestWithoutFiles has a node that ran out of descriptors come back by itself.
-func TestWithoutFiles(t *testing.T) {
+func TestDescriptorExhaustionIsTransient(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.ENFILE} {
-		if err := fmt.Errorf("log: make segment 7: %w", cause); !passes(err) {
+		if err := fmt.Errorf("log: make segment 7: %w", cause); !isTransient(err) {
 			t.Errorf("%v is final", err)
 		}
 	}
-	if passes(syscall.EIO) {
+	if isTransient(syscall.EIO) {
 		t.Error("a broken disk mends itself")
 	}
 }

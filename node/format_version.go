@@ -12,11 +12,11 @@ import (
 
 // older returns why the log must not have yet what the latest format brought: a member that
 // does not read it would stop, and would stop again after each restart. nil if all do.
-func older(st replica.Status) error { return olderThan(st, store.BatchVersion, false) }
+func checkPeerVersions(st replica.Status) error { return checkPeersRead(st, store.BatchVersion, false) }
 
 // olderThan returns why a member may not read a version. If trustAbsent is set, only a member that has
 // reported an earlier version counts.
-func olderThan(st replica.Status, version uint64, trustAbsent bool) error {
+func checkPeersRead(st replica.Status, version uint64, trustAbsent bool) error {
 	if st.Table == nil {
 		return fmt.Errorf("the members of the cluster are not known yet")
 	}
@@ -38,13 +38,13 @@ func olderThan(st replica.Status, version uint64, trustAbsent bool) error {
 
 // olderPayloads returns the broker's OlderPayloads. Once the level is raised, it still notices a node
 // that was downgraded, within a second.
-func olderPayloads(status func() replica.Status) func(raised bool) error {
+func payloadVersionCheck(status func() replica.Status) func(raised bool) error {
 	var checked atomic.Pointer[time.Time] // when all members last read the version
 	return func(raised bool) error {
 		if at := checked.Load(); raised && at != nil && time.Since(*at) < time.Second {
 			return nil
 		}
-		err := olderThan(status(), store.PayloadVersion, raised)
+		err := checkPeersRead(status(), store.PayloadVersion, raised)
 		if now := time.Now(); err == nil {
 			checked.Store(&now)
 		}

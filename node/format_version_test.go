@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-func TestOlder(t *testing.T) {
+func TestCheckPeerVersions(t *testing.T) {
 	table := &seat.Table{Seats: []seat.Seat{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
 	peer := func(id replica.ID, up bool, reads uint64) replica.PeerStatus {
 		return replica.PeerStatus{ID: id, Up: up, Reads: reads}
@@ -23,7 +23,7 @@ func TestOlder(t *testing.T) {
 		{"node b is away", []replica.PeerStatus{peer(2, false, store.BatchVersion), peer(3, true, store.BatchVersion)}},
 		{"node b is away", []replica.PeerStatus{peer(3, true, store.BatchVersion)}},
 	} {
-		err := older(replica.Status{ID: 1, Table: table, Peers: c.peers})
+		err := checkPeerVersions(replica.Status{ID: 1, Table: table, Peers: c.peers})
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: %v, want %q", c.peers, err, c.want)
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 // master gives the broker, if this node is the master.
-func (n *Node) master() (*broker.Broker, error) {
+func (n *Node) masterBroker() (*broker.Broker, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.mu.broker == nil {

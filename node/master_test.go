@@ -13,13 +13,13 @@ import (
 
 // TestClientsAreCutAtOnce: at the end of a reign a login that waits for a directory does not hold
 // the clients of other connectors.
-func TestClientsAreCutAtOnce(t *testing.T) {
-	r := &reign{
-		n:      &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)},
-		broker: broker.New(broker.Config{}),
-		broken: make(chan error, 1),
+func TestConnectorsCloseConcurrently(t *testing.T) {
+	r := &master{
+		n:            &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)},
+		broker:       broker.New(broker.Config{}),
+		connectorErr: make(chan error, 1),
 	}
-	r.ending, r.hasten = context.WithCancel(t.Context())
+	r.demotion, r.startDemotion = context.WithCancel(t.Context())
 	began, cut := make(chan struct{}), make(chan struct{})
 	for _, handler := range []transport.Handler{
 		func(context.Context, net.Conn) {
@@ -32,7 +32,7 @@ func TestClientsAreCutAtOnce(t *testing.T) {
 			close(cut)
 		},
 	} {
-		c := &connector{reign: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: handler})}
+		c := &connector{master: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: handler})}
 		address, err := c.server.Listen()
 		if err != nil {
 			t.Fatal(err)
@@ -46,5 +46,5 @@ func TestClientsAreCutAtOnce(t *testing.T) {
 		<-began
 		r.connectors = append(r.connectors, c)
 	}
-	r.end(nil) // it waits for both
+	r.stop(nil) // it waits for both
 }

@@ -16,15 +16,15 @@ import (
 //	POST /members {"do": "replace", "node": "SEAT"}  or {"do": "init"}
 
 // A decision is the body of a request, and of an answer what became of it.
-type decision struct {
+type memberRequest struct {
 	Do    string `json:"do"`
 	Node  string `json:"node,omitempty"`
 	Done  string `json:"done,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-func (n *Node) decideMembers(w http.ResponseWriter, r *http.Request) {
-	var d decision
+func (n *Node) handleMembers(w http.ResponseWriter, r *http.Request) {
+	var d memberRequest
 	code := http.StatusOK
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4<<10)).Decode(&d)
 	if err == nil {
@@ -38,8 +38,8 @@ func (n *Node) decideMembers(w http.ResponseWriter, r *http.Request) {
 		default:
 			err = fmt.Errorf("%q is no decision: want replace or init", d.Do)
 		}
-		who, source := console.Caller(r.Context())
-		n.Changed(console.Change{User: who, Source: source, Do: "cluster-" + d.Do, On: d.Node, Err: err})
+		user, source := console.Caller(r.Context())
+		n.Changed(console.Change{User: user, Source: source, Do: "cluster-" + d.Do, On: d.Node, Err: err})
 	}
 	if err != nil {
 		d.Error, code = err.Error(), http.StatusConflict
@@ -65,7 +65,7 @@ func (n *Node) replaceMember(name string) (string, error) {
 		}
 		return "", fmt.Errorf("no node is called %q, there are %s", name, strings.Join(names, ", "))
 	}
-	if _, gone := links(st); !containsFold(gone, s.Name) {
+	if _, missing := connectedMembers(st); !containsFold(missing, s.Name) {
 		return "", fmt.Errorf("%s is there: stop it first, and start the one that takes its place", s.Name)
 	}
 	switch {
@@ -82,7 +82,7 @@ func (n *Node) replaceMember(name string) (string, error) {
 		return "", err
 	}
 	n.log.Warn("A person gave up the store of " + s.Name + ": this node starts anew and goes on alone, with all that was confirmed")
-	n.renewOnce.Do(func() { close(n.renew) })
+	n.restartOnce.Do(func() { close(n.restart) })
 	return "this node has all that was confirmed, and goes on alone in a few seconds. Start " + s.Name + " without a store, and it is fed", nil
 }
 
@@ -96,7 +96,7 @@ func containsFold(names []string, name string) bool {
 }
 
 // A founder can be told to found without waiting for all nodes.
-type founder interface{ Init() }
+type bootstrapper interface{ Init() }
 
 // initCluster founds the cluster now, or has a node that ran alone go on with its messages.
 func (n *Node) initCluster() (string, error) {
@@ -111,7 +111,7 @@ func (n *Node) initCluster() (string, error) {
 	case !st.Empty:
 		return "", errors.New("this node has a store without a cluster, and founds none: the master of the others feeds it")
 	}
-	f, ok := n.driver.(founder)
+	f, ok := n.driver.(bootstrapper)
 	if !ok {
 		return "", errors.New("nodes that meet at ZooKeeper found their cluster by themselves, as soon as a majority is there")
 	}

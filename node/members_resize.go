@@ -29,7 +29,7 @@ func replicaLimits(s config.Store) replica.Limits {
 
 // inForce returns the store's configuration with the number of nodes that there
 // really are.
-func (n *Node) inForce(t *seat.Table) config.Store {
+func (n *Node) effectiveStoreConfig(t *seat.Table) config.Store {
 	s := n.cfg.Store
 	if t != nil {
 		s.Replicas = t.Replicas
@@ -39,10 +39,10 @@ func (n *Node) inForce(t *seat.Table) config.Store {
 
 // errOthers is returned for the store of a cluster that is started as that of a
 // node alone. It could neither serve nor find the others.
-var errOthers = errors.New("the configuration names no other nodes")
+var errNoPeers = errors.New("the configuration names no other nodes")
 
 // checkSeats refuses to run a cluster's store alone.
-func (n *Node) checkSeats() error {
+func (n *Node) checkStandalone() error {
 	t := n.replica.Table()
 	if t == nil || t.Replicas == 1 || n.cfg.Store.Election != config.Alone {
 		return nil
@@ -53,7 +53,7 @@ func (n *Node) checkSeats() error {
 	}
 	return fmt.Errorf("the store in %s belongs to a cluster of %d nodes (%s), and %w: start it with the same peers or zkAddress as before. "+
 		"To go on with the messages of this node alone, stop the others for good, and run: quorate cluster recover %s",
-		n.cfg.Store.Dir, t.Replicas, strings.Join(names, ", "), errOthers, quoted(n.cfg.Store.Dir))
+		n.cfg.Store.Dir, t.Replicas, strings.Join(names, ", "), errNoPeers, shellQuote(n.cfg.Store.Dir))
 }
 
 // whyAlone says why a node with the only copy does not serve, and what to do.
@@ -76,7 +76,7 @@ func (n *Node) whyAlone(st *replica.Status) string {
 	return fmt.Sprintf("this node does not serve: it and %s have messages of their own, and a cluster can go on with those of one node only. "+
 		"This node has %d messages, in %s. If the others serve, or one of them is the one to keep, put these messages aside. For that, run: "+
 		"quorate stop --data %s && mv %s %s; then start it as before. If this is the one to keep, do the same with the others",
-		strings.Join(names, " and "), n.store.Usage().Messages, dir, quoted(n.cfg.DataDir), quoted(dir), quoted(dir+".old"))
+		strings.Join(names, " and "), n.store.Usage().Messages, dir, shellQuote(n.cfg.DataDir), shellQuote(dir), shellQuote(dir+".old"))
 }
 
 // whyChosen says what a node waits for that a person made a new cluster of.
@@ -111,7 +111,7 @@ func whyChosen(st *replica.Status) string {
 }
 
 // quoted returns a path as a shell takes it.
-func quoted(path string) string {
+func shellQuote(path string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+@%=:,", r)
 	}
@@ -122,7 +122,7 @@ func quoted(path string) string {
 }
 
 // seatNotes returns what an operator should know of the seats.
-func (n *Node) seatNotes(st *replica.Status) []string {
+func (n *Node) memberNotes(st *replica.Status) []string {
 	var notes []string
 	if st.Table != nil && st.Table.Replicas != n.cfg.Store.Replicas && !st.Alone {
 		seats := "seats"
@@ -141,7 +141,7 @@ func (n *Node) seatNotes(st *replica.Status) []string {
 	for _, addr := range slices.Sorted(maps.Keys(st.NoLinks)) {
 		notes = append(notes, fmt.Sprintf("no link to %s: %s", addr, st.NoLinks[addr]))
 	}
-	notes = append(notes, n.bareLinks(st)...)
+	notes = append(notes, n.unencryptedPeerNotes(st)...)
 	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // else this one has to go
 		for _, s := range st.Strangers {
 			notes = append(notes, fmt.Sprintf("%s at %s has a store of another cluster and takes no part: move its store directory away, and it is fed by the master", s.Seat, s.Address))
@@ -151,7 +151,7 @@ func (n *Node) seatNotes(st *replica.Status) []string {
 }
 
 // newcomers lists the nodes that are caught up for seats which are still to be made.
-func newcomers(st *replica.Status) []console.Member {
+func joiningMembers(st *replica.Status) []console.Member {
 	var ms []console.Member
 	for _, id := range st.Learners {
 		if st.Table.Seat(uint64(id)) != nil {
@@ -168,18 +168,18 @@ func newcomers(st *replica.Status) []console.Member {
 }
 
 // seatsFollowed tells what a confirmation means whenever the number of seats changes.
-func (f *follower) seatsFollowed(st *replica.Status) {
+func (f *roleLoop) logMembership(st *replica.Status) {
 	n := f.n
-	if s := n.inForce(st.Table); st.Table != nil && s.Replicas != f.seats {
-		f.seats = s.Replicas
+	if s := n.effectiveStoreConfig(st.Table); st.Table != nil && s.Replicas != f.replicas {
+		f.replicas = s.Replicas
 		n.log.Info("Guarantee: " + s.Guarantee())
 	}
 	why := ""
 	if st.Alone {
 		why = n.whyAlone(st)
 	}
-	if why != "" && why != f.alone {
+	if why != "" && why != f.aloneReason {
 		n.log.Warn("Clients are not served: " + why)
 	}
-	f.alone = why
+	f.aloneReason = why
 }

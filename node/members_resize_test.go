@@ -56,17 +56,17 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := alone.Run(t.Context()); !errors.Is(err, errOthers) {
+		if err := alone.Run(t.Context()); !errors.Is(err, errNoPeers) {
 			t.Errorf("it ends with: %v", err)
 		}
-		who, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
+		identity, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Remove(filepath.Join(cfg.Store.Dir, "IDENTITY")); err != nil {
 			t.Fatal(err)
 		}
-		if err := replica.Refound(vfs.Default, cfg.Store.Dir, who.Cluster); err != nil {
+		if err := replica.Refound(vfs.Default, cfg.Store.Dir, identity.Cluster); err != nil {
 			t.Fatal(err)
 		}
 		if alone, err = New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {

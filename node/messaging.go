@@ -47,13 +47,13 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	if n.guard.Load() != nil {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
-	c.Store, c.Spill, c.Room = n.reigning(term), n.spill, n.roomForClients
+	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
 	c.URL = n.brokerURL()
 	c.Statistics.BrokerID, c.Statistics.SSL = n.id, n.connectorURL("ssl", "tcp", true)
 	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)
-	c.Older = func() error { return older(n.replica.Status()) }
-	c.OlderPayloads, c.Limits.InflatedSize = olderPayloads(n.replica.Status), n.cfg.Messaging.MaxInflated
-	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.world.Now
+	c.Older = func() error { return checkPeerVersions(n.replica.Status()) }
+	c.OlderPayloads, c.Limits.InflatedSize = payloadVersionCheck(n.replica.Status), n.cfg.Messaging.MaxInflated
+	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.env.Now
 	if slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") }) {
 		c.TempGrace = tempGrace
 	}
@@ -66,7 +66,7 @@ const tempGrace = 10 * time.Second
 
 // announce says what holds for messages, a line for each thing that was
 // configured.
-func (n *Node) announce() {
+func (n *Node) logMessagingConfig() {
 	m := &n.cfg.Messaging
 	c := &n.messaging
 	if len(m.Policies) > 0 || m.DefaultPolicy != nil {

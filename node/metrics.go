@@ -14,49 +14,49 @@ import (
 )
 
 // figures count what a node has seen since its process began.
-type figures struct {
+type metrics struct {
 	sync.Mutex
 	elections, promotions, failures uint64
 	term                            uint64    // whose master was counted
-	lost                            time.Time // when the last master was; zero: there is one, or none was yet
-	headless, failover              time.Duration
+	lostAt                          time.Time // when the last master was; zero: there is one, or none was yet
+	noMasterTime, failover          time.Duration
 	last                            []console.Failover       // the newest first
 	logins                          map[string]*model.Logins // by protocol
 }
 
 // look follows the role of the node.
-func (f *figures) look(st *replica.Status, now time.Time) {
+func (f *metrics) observe(st *replica.Status, now time.Time) {
 	f.Lock()
 	defer f.Unlock()
 	switch served := st.Leader != 0 || st.Role == replica.Leader; {
 	case served && st.Term != f.term:
-		f.changed(st, now)
+		f.recordFailover(st, now)
 		f.term = st.Term
 		f.elections++
 		fallthrough
 	case served:
-		if !f.lost.IsZero() {
-			f.headless += now.Sub(f.lost)
-			f.lost = time.Time{}
+		if !f.lostAt.IsZero() {
+			f.noMasterTime += now.Sub(f.lostAt)
+			f.lostAt = time.Time{}
 		}
-	case f.lost.IsZero() && f.term != 0:
-		f.lost = now
+	case f.lostAt.IsZero() && f.term != 0:
+		f.lostAt = now
 	}
 }
 
 // mostFailovers is how many changes of the master are shown.
-const mostFailovers = 10
+const maxFailovers = 10
 
 // changed notes a new master. The first one that a node knows is no change.
-func (f *figures) changed(st *replica.Status, now time.Time) {
+func (f *metrics) recordFailover(st *replica.Status, now time.Time) {
 	if f.term == 0 {
 		return
 	}
 	c := console.Failover{At: now, Term: st.Term, Master: masterOf(st)}
-	if !f.lost.IsZero() {
-		c.Gap = now.Sub(f.lost).Milliseconds()
+	if !f.lostAt.IsZero() {
+		c.Gap = now.Sub(f.lostAt).Milliseconds()
 	}
-	f.last = append([]console.Failover{c}, f.last[:min(len(f.last), mostFailovers-1)]...)
+	f.last = append([]console.Failover{c}, f.last[:min(len(f.last), maxFailovers-1)]...)
 }
 
 // masterOf returns the seat of the master, if it is known.
@@ -76,14 +76,14 @@ func masterOf(st *replica.Status) string {
 }
 
 // failovers lists the last changes of the master that this node has seen.
-func (f *figures) failovers() []console.Failover {
+func (f *metrics) failovers() []console.Failover {
 	f.Lock()
 	defer f.Unlock()
 	return slices.Clone(f.last)
 }
 
 // promoted notes how a promotion has ended, and for how long clients had no master.
-func (f *figures) promoted(since, now time.Time, err error) {
+func (f *metrics) recordPromotion(since, now time.Time, err error) {
 	f.Lock()
 	defer f.Unlock()
 	if err != nil {
@@ -98,17 +98,17 @@ func (f *figures) promoted(since, now time.Time, err error) {
 }
 
 // without returns since when there is no master; now if there is one.
-func (f *figures) without(now time.Time) time.Time {
+func (f *metrics) noMasterSince(now time.Time) time.Time {
 	f.Lock()
 	defer f.Unlock()
-	if f.lost.IsZero() {
+	if f.lostAt.IsZero() {
 		return now
 	}
-	return f.lost
+	return f.lostAt
 }
 
 // login counts a login.
-func (f *figures) login(protocol string, failed bool) {
+func (f *metrics) recordLogin(protocol string, failed bool) {
 	protocol, _, _ = strings.Cut(protocol, "+")
 	f.Lock()
 	defer f.Unlock()
@@ -129,19 +129,19 @@ func (f *figures) login(protocol string, failed bool) {
 
 // Figures implements model.Node.
 func (n *Node) Figures() model.Figures {
-	f := n.figures.shown(time.Now())
+	f := n.metrics.snapshot(time.Now())
 	f.Flushes, f.Commits = n.replica.Latencies()
-	f.DiskSize, f.DiskRoom = n.room.total.Load(), max(n.room.left.Load(), 0)
+	f.DiskSize, f.DiskRoom = n.space.total.Load(), max(n.space.available.Load(), 0)
 	if f.DiskSize == 0 || f.DiskRoom == math.MaxInt64 {
 		f.DiskSize, f.DiskRoom = -1, -1
 	}
-	shown := n.certificates()
+	contexts := n.certificates()
 	for _, p := range n.cfg.Console.Ports {
 		if p.TLS != nil {
-			shown = append(shown, p.TLS)
+			contexts = append(contexts, p.TLS)
 		}
 	}
-	for _, c := range shown {
+	for _, c := range contexts {
 		for _, own := range c.Own() {
 			f.Certificates = append(f.Certificates, model.Certificate{Subject: own.Subject.String(), Expires: own.NotAfter})
 		}
@@ -149,12 +149,12 @@ func (n *Node) Figures() model.Figures {
 	return f
 }
 
-func (f *figures) shown(now time.Time) model.Figures {
+func (f *metrics) snapshot(now time.Time) model.Figures {
 	f.Lock()
 	defer f.Unlock()
-	out := model.Figures{Elections: f.elections, Promotions: f.promotions, Failures: f.failures, Headless: f.headless, Failover: f.failover}
-	if !f.lost.IsZero() {
-		out.Headless += now.Sub(f.lost)
+	out := model.Figures{Elections: f.elections, Promotions: f.promotions, Failures: f.failures, Headless: f.noMasterTime, Failover: f.failover}
+	if !f.lostAt.IsZero() {
+		out.Headless += now.Sub(f.lostAt)
 	}
 	for _, l := range f.logins {
 		out.Logins = append(out.Logins, *l)

@@ -9,27 +9,27 @@ import (
 )
 
 // TestFigures follows a slave whose master is lost twice: once it takes over, once it fails to.
-func TestFigures(t *testing.T) {
-	var f figures
+func TestMetrics(t *testing.T) {
+	var f metrics
 	now := time.Unix(1_800_000_000, 0)
 	look := func(after time.Duration, st replica.Status) {
 		now = now.Add(after)
-		f.look(&st, now)
+		f.observe(&st, now)
 	}
 	look(0, replica.Status{})                                                   // waits for its first master
 	look(time.Hour, replica.Status{Term: 1, Leader: 7})                         // which is no time without one
 	look(time.Hour, replica.Status{Term: 1})                                    // the master is lost
 	look(time.Second, replica.Status{Term: 2, Leader: 9, Role: replica.Leader}) // this node is elected
 	since := now.Add(-time.Second)
-	f.promoted(since, now.Add(time.Second/2), nil)
+	f.recordPromotion(since, now.Add(time.Second/2), nil)
 	look(time.Minute, replica.Status{Term: 2})
-	if got := f.without(now.Add(time.Minute)); !got.Equal(now) {
+	if got := f.noMasterSince(now.Add(time.Minute)); !got.Equal(now) {
 		t.Errorf("there is no master since %s, want %s", got, now)
 	}
-	f.promoted(now, now, errors.New("no port"))
-	f.login("stomp+1.2", false)
-	f.login("stomp+1.0", true)
-	got := f.shown(now.Add(2 * time.Second))
+	f.recordPromotion(now, now, errors.New("no port"))
+	f.recordLogin("stomp+1.2", false)
+	f.recordLogin("stomp+1.0", true)
+	got := f.snapshot(now.Add(2 * time.Second))
 	if got.Elections != 2 || got.Promotions != 1 || got.Failures != 1 || got.Headless != 3*time.Second || got.Failover != 1500*time.Millisecond {
 		t.Errorf("%+v", got)
 	}

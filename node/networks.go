@@ -20,12 +20,12 @@ type networks struct {
 }
 
 // bridges connects to the brokers that the configuration names.
-func (n *Node) bridges(b *broker.Broker) *networks {
+func (n *Node) startBridges(b *broker.Broker) *networks {
 	if len(n.cfg.Networks) == 0 {
 		return nil
 	}
 	all := &networks{}
-	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.world.Now, Logger: n.log,
+	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
 	var names []string
 	for i := range n.cfg.Networks {
@@ -35,18 +35,18 @@ func (n *Node) bridges(b *broker.Broker) *networks {
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
-			all.serving.Go(func() { _ = openwire.Serve(context.Background(), inner{far, n.cfg.BrokerName}, b, o) }) // the bridge tells why it ends
+			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName}, b, o) }) // the bridge tells why it ends
 			return near
 		}})
 	for i := range n.cfg.Networks {
 		c := &n.cfg.Networks[i]
-		all.Connect(terms(c), brokers(c))
+		all.Connect(bridgeTerms(c), remoteBrokers(c))
 	}
 	return all
 }
 
 // cut is stop for a node that is not the master any more.
-func (ns *networks) cut() {
+func (ns *networks) abort() {
 	if ns != nil {
 		ns.Cut()
 		ns.serving.Wait()
@@ -62,18 +62,18 @@ func (ns *networks) stop() {
 }
 
 // An inner connection is one within this process.
-type inner struct {
+type innerConn struct {
 	net.Conn
 	broker string
 }
 
 // RemoteAddr returns what ActiveMQ calls such a connection.
-func (c inner) RemoteAddr() net.Addr { return vm(c.broker) }
+func (c innerConn) RemoteAddr() net.Addr { return vmAddr(c.broker) }
 
-type vm string
+type vmAddr string
 
-func (vm) Network() string  { return "vm" }
-func (a vm) String() string { return "vm://" + string(a) }
+func (vmAddr) Network() string  { return "vm" }
+func (a vmAddr) String() string { return "vm://" + string(a) }
 
 func durables(b *broker.Broker) (all []bridge.Durable) {
 	for _, d := range b.Destinations() {
@@ -85,7 +85,7 @@ func durables(b *broker.Broker) (all []bridge.Durable) {
 }
 
 // terms translates what was configured into the words of a bridge.
-func terms(c *config.Network) *bridge.Terms {
+func bridgeTerms(c *config.Network) *bridge.Terms {
 	t := &bridge.Terms{
 		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
 		DynamicOnly: c.DynamicOnly, StaticOnly: c.StaticOnly, Temporary: c.Temporary, LowPriority: c.LowPriority, Priority: c.Priority, OnceQueues: c.OnceQueues, OnceTopics: c.OnceTopics,
@@ -99,7 +99,7 @@ func terms(c *config.Network) *bridge.Terms {
 	return t
 }
 
-func brokers(c *config.Network) (all []bridge.Far) {
+func remoteBrokers(c *config.Network) (all []bridge.Far) {
 	for _, b := range c.Brokers {
 		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: b.Inactivity, Stores: c.Stores}}
 		far.Target.Stores.AnyHost = b.AnyHost

@@ -16,7 +16,7 @@ import (
 )
 
 // guarded is a broker where users log in, over TLS and with a certificate.
-const guarded = `<broker brokerName="%s" dataDirectory="%s">
+const securedBrokerXML = `<broker brokerName="%s" dataDirectory="%s">
   <plugins><simpleAuthenticationPlugin><users>
     <authenticationUser username="ann" password="a" groups="all"/><authenticationUser username="net" password="%s" groups="all"/>
   </users></simpleAuthenticationPlugin></plugins>
@@ -26,7 +26,7 @@ const guarded = `<broker brokerName="%s" dataDirectory="%s">
 </broker>`
 
 // running starts a node from a file, and returns it when it serves.
-func running(t *testing.T, xml string) *Node {
+func runXML(t *testing.T, xml string) *Node {
 	t.Helper()
 	cfg, report, err := config.Load(config.Sources{File: ca.File(t, t.TempDir(), "activemq.xml", []byte(xml))})
 	if err != nil {
@@ -58,8 +58,8 @@ func TestNetworkWithLogins(t *testing.T) {
 		all := n.Status().Connectors
 		return all[slices.IndexFunc(all, func(c console.Connector) bool { return c.Name == name })].Address
 	}
-	far := running(t, fmt.Sprintf(guarded, "far", t.TempDir(), "theirs", key, trust, ""))
-	near := running(t, fmt.Sprintf(guarded, "near", t.TempDir(), "ours", key, trust, `<networkConnectors>
+	far := runXML(t, fmt.Sprintf(securedBrokerXML, "far", t.TempDir(), "theirs", key, trust, ""))
+	near := runXML(t, fmt.Sprintf(securedBrokerXML, "near", t.TempDir(), "ours", key, trust, `<networkConnectors>
 		<networkConnector name="good" userName="net" password="ours" remoteUserName="net" remotePassword="theirs" uri="static:(ssl://`+address(far, "ssl")+`)"/>
 		<networkConnector name="bad" userName="net" password="ours" uri="static:(ssl://`+address(far, "ssl")+`)"/>
 	</networkConnectors>`))

@@ -40,31 +40,31 @@ type Node struct {
 	messaging broker.Config  // without what belongs to a reign
 	log       *slog.Logger
 	version   string
-	world     World
+	env       World
 	started   time.Time
-	files     files
+	files     fileBudget
 	id        string // as ActiveMQ's lines show a broker
 
-	audit   *audit.Log
-	guard   atomic.Pointer[access.Guard] // nil: everybody may do everything
-	realm   atomic.Pointer[access.Guard] // of the console; nil: it has no users of its own
-	asked   chan struct{}                // closed when a directory was asked for permissions
-	room    room
-	figures figures
-	model   *model.Model // what all consoles show
-	store   *store.Store
-	spill   *store.Spill
-	replica *replica.Node
-	driver  driver
-	copies  *backup.Keeper
+	audit       *audit.Log
+	guard       atomic.Pointer[access.Guard] // nil: everybody may do everything
+	realm       atomic.Pointer[access.Guard] // of the console; nil: it has no users of its own
+	ldapQueried chan struct{}                // closed when a directory was asked for permissions
+	space       diskSpace
+	metrics     metrics
+	model       *model.Model // what all consoles show
+	store       *store.Store
+	spill       *store.Spill
+	replica     *replica.Node
+	driver      driver
+	backups     *backup.Keeper
 
-	permitted sync.Once // closes asked
+	ldapQueriedOnce sync.Once // closes asked
 
 	tokenKeys *oauth.Cache // the keys of token issuers
 
-	rival     atomic.Pointer[string] // the warning of watchOtherSite
-	renewOnce sync.Once
-	renew     chan struct{} // closed when the node has to start anew, as a person decided
+	splitBrainNote atomic.Pointer[string] // the warning of watchOtherSite
+	restartOnce    sync.Once
+	restart        chan struct{} // closed when the node has to start anew, as a person decided
 
 	stopOnce sync.Once
 	stop     chan struct{} // closed when a graceful stop was asked for
@@ -100,10 +100,10 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	world = world.withDefaults()
 	now := world.Now()
 	n := &Node{
-		files: divide(world.OpenFiles, inherited(), cfg.Store.Replicas-1),
-		cfg:   cfg, report: report, messaging: messaging, log: log, version: version, world: world, started: now,
-		id:    fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
-		asked: make(chan struct{}), stop: make(chan struct{}), renew: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
+		files: newFileBudget(world.OpenFiles, inheritedFiles(), cfg.Store.Replicas-1),
+		cfg:   cfg, report: report, messaging: messaging, log: log, version: version, env: world, started: now,
+		id:          fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
+		ldapQueried: make(chan struct{}), stop: make(chan struct{}), restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
 	n.tokenKeys = oauth.NewCache(cfg.DataDir, log)
 	n.guard.Store(cfg.Access)
@@ -122,28 +122,28 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.audit = audit.Open(n.cfg.Audit.File, n.cfg.Audit.Size, n.log)
 	defer n.audit.Close()
-	defer n.keepTokenKeys(ctx)()
-	if follows, err := n.follows(); err != nil || follows {
-		return n.followSite(ctx, endpoint, err)
+	defer n.refreshTokenKeys(ctx)()
+	if follows, err := n.isStandby(); err != nil || follows {
+		return n.runStandby(ctx, endpoint, err)
 	}
 	if err := n.open(); err != nil {
 		err = errors.Join(err, n.close())
-		if passes(err) {
+		if isTransient(err) {
 			return n.awaitDisk(ctx, endpoint, err)
 		}
 		endpoint.Close()
 		return err
 	}
-	if why := n.closedPort(); n.notePorts(why) {
+	if why := n.checkPorts(); n.setPortProblem(why) {
 		n.log.Warn("This node could not serve if it were elected: " + why)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	problems := make(chan error, 4)
-	run := func(what string, f func(context.Context) error) {
+	run := func(name string, f func(context.Context) error) {
 		wg.Go(func() {
 			if err := f(ctx); err != nil && !errors.Is(err, context.Canceled) {
-				problems <- fmt.Errorf("%s: %w", what, err)
+				problems <- fmt.Errorf("%s: %w", name, err)
 				cancel()
 			}
 		})
@@ -152,32 +152,32 @@ func (n *Node) Run(ctx context.Context) error {
 	run("election", n.driver.Run)
 	run("management", func(ctx context.Context) error {
 		s := console.New(n, n.log)
-		s.Mount("/members", http.HandlerFunc(n.decideMembers))
+		s.Mount("/members", http.HandlerFunc(n.handleMembers))
 		s.Mount("/api/", web.Local(n.model))
 		return s.Run(ctx, endpoint)
 	})
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
-	run("disk", n.mend)
-	run("room", n.watchRoom)
-	run("copies", n.copies.Run)
+	run("disk", n.retryDisk)
+	run("room", n.watchDiskSpace)
+	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)
 	for _, c := range n.certificates() {
 		run("certificates", func(ctx context.Context) error { c.Watch(ctx, n.log); return nil })
 	}
 	run("ports", n.watchPorts)
 	run("other site", n.watchOtherSite)
-	n.follow(ctx)
+	n.runRoleLoop(ctx)
 	cancel()
 	wg.Wait()
 	close(problems)
 	err = n.close()
 	for p := range problems {
-		if !errors.Is(p, ErrAgain) || !n.told() {
+		if !errors.Is(p, ErrAgain) || !n.stopRequested() {
 			err = errors.Join(p, err)
 		}
 	}
 	if !n.storeStopped {
-		n.say(logline.StoreStopped, n.cfg.Store.Dir)
+		n.logLine(logline.StoreStopped, n.cfg.Store.Dir)
 	}
 	return err
 }
@@ -187,7 +187,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) Stop() { n.stopOnce.Do(func() { close(n.stop) }) }
 
 // told reports whether a graceful stop was asked for.
-func (n *Node) told() bool {
+func (n *Node) stopRequested() bool {
 	select {
 	case <-n.stop:
 		return true
@@ -202,43 +202,43 @@ func (n *Node) Done() <-chan struct{} { return n.done }
 // open opens store, log and driver, in this order.
 func (n *Node) open() error {
 	s := n.cfg.Store
-	n.greet()
-	n.announce()
-	if err := durable.MakeDir(n.world.FS, s.Dir, 0o750); err != nil {
+	n.logStartup()
+	n.logMessagingConfig()
+	if err := durable.MakeDir(n.env.FS, s.Dir, 0o750); err != nil {
 		return err
 	}
-	err := replica.Finished(n.world.FS, s.Dir)
+	err := replica.Finished(n.env.FS, s.Dir)
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
 	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), store.Options{
-		FS: n.world.FS, GenerationLog: s.GenerationSize, Spare: n.spared, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
+		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 	})
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
 	// Its limit holds senders back: what was confirmed before is always taken.
-	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, storedir.Spill), store.SpillOptions{FS: n.world.FS, Spare: n.spared, OpenTables: n.files.spill, Logger: n.log})
+	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, storedir.Spill), store.SpillOptions{FS: n.env.FS, Spare: n.logHeadroom, OpenTables: n.files.spill, Logger: n.log})
 	if err != nil {
 		return fmt.Errorf("open the temporary store in %s: %w", s.Dir, err)
 	}
 	n.replica, err = replica.Open(replica.Config{
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
-		TLS: n.linkTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Machine: n.store, Reads: store.PayloadVersion, Logger: n.log, FS: n.world.FS,
+		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
+		Machine: n.store, Reads: store.PayloadVersion, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s),
 	})
 	if err != nil {
-		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, takenBy(s.Bind, err))
+		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, portOwnerSuffix(s.Bind, err))
 	}
-	if err := n.checkSeats(); err != nil {
+	if err := n.checkStandalone(); err != nil {
 		return err
 	}
-	n.store.SetLog(replicated{Node: n.replica})
-	n.copies = n.newCopies()
-	n.copies.Tidy()
-	n.tellRoom()
+	n.store.SetLog(storeLog{Node: n.replica})
+	n.backups = n.newBackupKeeper()
+	n.backups.Tidy()
+	n.warnLimitsExceedDisk()
 	n.driver, err = n.newDriver()
 	return err
 }
@@ -294,4 +294,4 @@ func (n *Node) fail(err error) {
 	}
 }
 
-func (n *Node) say(l *logline.Line, args ...any) { l.Log(n.log, args...) }
+func (n *Node) logLine(l *logline.Line, args ...any) { l.Log(n.log, args...) }

@@ -20,21 +20,21 @@ const knownFile = "KNOWN"
 // empty node that has it does not found another cluster.
 const recordFile = "RECORD"
 
-func (n *Node) remember(addrs []string) error {
-	return n.keep(knownFile, []byte(strings.Join(addrs, "\n")+"\n"))
+func (n *Node) savePeers(addrs []string) error {
+	return n.writeHintFile(knownFile, []byte(strings.Join(addrs, "\n")+"\n"))
 }
 
-func (n *Node) remembered() []string {
-	return strings.Fields(string(n.kept(knownFile)))
+func (n *Node) loadPeers() []string {
+	return strings.Fields(string(n.readHintFile(knownFile)))
 }
 
-func (n *Node) keepRecord(record []byte) error { return n.keep(recordFile, record) }
+func (n *Node) saveBootstrapRecord(record []byte) error { return n.writeHintFile(recordFile, record) }
 
 // keep replaces a file in the store directory. Unlike atomicfile.Replace it does not flush,
 // so a power cut can lose the file. A node starts without these files.
-func (n *Node) keep(name string, data []byte) error {
+func (n *Node) writeHintFile(name string, data []byte) error {
 	path := filepath.Join(n.cfg.Store.Dir, name)
-	f, err := n.world.FS.Create(path+".tmp", vfs.DiskWriteCategory("node"))
+	f, err := n.env.FS.Create(path+".tmp", vfs.DiskWriteCategory("node"))
 	if err != nil {
 		return err
 	}
@@ -42,13 +42,13 @@ func (n *Node) keep(name string, data []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	return n.world.FS.Rename(path+".tmp", path)
+	return n.env.FS.Rename(path+".tmp", path)
 }
 
 // kept returns what keep wrote, nothing if that cannot be read.
-func (n *Node) kept(name string) []byte {
+func (n *Node) readHintFile(name string) []byte {
 	path := filepath.Join(n.cfg.Store.Dir, name)
-	f, err := n.world.FS.Open(path)
+	f, err := n.env.FS.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -33,7 +33,7 @@ func sourceOf(cfg *config.Config) source { return source{cfg} }
 
 func (s source) line(n int) string { return s.cfg.At(n) }
 
-func (s source) said(lines config.Said) map[string]string {
+func (s source) locations(lines config.Said) map[string]string {
 	out := map[string]string{}
 	for name, n := range lines {
 		out[name] = s.line(n)
@@ -77,20 +77,20 @@ func entry(p *config.Policy, src source) broker.Entry {
 	for _, s := range h.Stamps {
 		stamps = append(stamps, broker.Stamp(s))
 	}
-	return broker.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.said(p.Said), At: src.line(p.Line),
+	return broker.Entry{Kind: kinds[p.Kind], Pattern: p.Pattern, Policy: policy(p), Said: src.locations(p.Said), At: src.line(p.Line),
 		Interceptor: broker.Interceptor{ForcePersistent: h.ForcePersistent, Stamps: stamps}}
 }
 
 // redelivery has all values from its entry: what is not written is the entry's
 // default, and not the policy's.
 func redelivery(r *config.Redelivery, src source) broker.Redelivery {
-	said := map[string]string{}
+	locations := map[string]string{}
 	for _, name := range broker.RedeliveryNames() {
-		said[name] = src.line(r.Line) + ", default of redeliveryPolicy"
+		locations[name] = src.line(r.Line) + ", default of redeliveryPolicy"
 	}
-	maps.Copy(said, src.said(r.Said))
+	maps.Copy(locations, src.locations(r.Said))
 	return broker.Redelivery{Kind: kinds[r.Kind], Pattern: r.Pattern,
-		Max: r.Max, Delay: r.Delay, Next: r.Next, BackOff: r.BackOff, MaxDelay: r.MaxDelay, Said: said, At: src.line(r.Line)}
+		Max: r.Max, Delay: r.Delay, Next: r.Next, BackOff: r.BackOff, MaxDelay: r.MaxDelay, Said: locations, At: src.line(r.Line)}
 }
 
 // policy translates field by field; a test sees that none is forgotten.

@@ -41,7 +41,7 @@ func TestDefaultPolicy(t *testing.T) {
 
 // TestPolicyIsWhole sets every field of a configured policy and looks for one
 // that did not arrive.
-func TestPolicyIsWhole(t *testing.T) {
+func TestPolicyTranslatesAllFields(t *testing.T) {
 	var p config.Policy
 	fill(reflect.ValueOf(&p).Elem())
 	out := policy(&p)

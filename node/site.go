@@ -28,23 +28,23 @@ import (
 
 // following is a node that follows another cluster instead of being one of its own. It tells how
 // far it is, and serves no clients. [backup/site/DESIGN.md]
-type following struct {
+type standby struct {
 	*Node
-	f        *site.Follower
+	follower *site.Follower
 	leaders  []site.Leader
 	promoted chan struct{} // closed when it is to lead
 	once     sync.Once
 }
 
 // errFollows is why a node that follows does nothing else.
-var errFollows = fmt.Errorf("%w: it follows another cluster; quorate site promote makes it lead", console.ErrNotMaster)
+var errStandby = fmt.Errorf("%w: it follows another cluster; quorate site promote makes it lead", console.ErrNotMaster)
 
 // follows reports whether this node follows another cluster.
-func (n *Node) follows() (bool, error) {
+func (n *Node) isStandby() (bool, error) {
 	if len(n.cfg.Store.Follow) == 0 {
 		return false, nil
 	}
-	member, err := site.Member(n.world.FS, n.cfg.Store.Dir)
+	member, err := site.Member(n.env.FS, n.cfg.Store.Dir)
 	if member && err == nil {
 		n.log.Warn(memberNote)
 	}
@@ -55,12 +55,12 @@ const memberNote = "This node has a store of its own, so it does not follow the 
 
 // followSite follows another cluster until ctx ends, the node is told to stop, or it is promoted:
 // then it is ErrAgain.
-func (n *Node) followSite(ctx context.Context, endpoint net.Listener, err error) error {
-	f := &following{Node: n, promoted: make(chan struct{}), leaders: Leaders(n.cfg)}
+func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error) error {
+	f := &standby{Node: n, promoted: make(chan struct{}), leaders: Leaders(n.cfg)}
 	if err == nil {
-		f.f, err = site.Open(f.config())
+		f.follower, err = site.Open(f.config())
 	}
-	if err != nil && passes(err) {
+	if err != nil && isTransient(err) {
 		return n.awaitDisk(ctx, endpoint, err)
 	}
 	if err != nil {
@@ -68,47 +68,47 @@ func (n *Node) followSite(ctx context.Context, endpoint net.Listener, err error)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	all := model.New(f, n.world.Now)
-	var shown sync.WaitGroup
-	shown.Go(func() {
+	all := model.New(f, n.env.Now)
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		s := console.New(f, n.log)
 		s.Mount("/api/", web.Local(all))
 		if err := s.Run(ctx, endpoint); err != nil {
 			n.log.Warn("The management socket is closed", "error", err)
 		}
 	})
-	shown.Go(func() { _ = n.serveConsole(ctx, all) })
+	wg.Go(func() { _ = n.serveConsole(ctx, all) })
 	err = f.run(ctx)
 	cancel()
-	shown.Wait()
+	wg.Wait()
 	return err
 }
 
 // run follows, and promotes when that is asked for.
-func (f *following) run(ctx context.Context) error {
+func (f *standby) run(ctx context.Context) error {
 	run, stop := context.WithCancel(ctx)
 	defer stop()
 	done := make(chan error, 1)
-	go func() { done <- f.f.Run(run) }()
+	go func() { done <- f.follower.Run(run) }()
 	select {
 	case err := <-done:
 		if ctx.Err() != nil {
 			err = nil
 		}
-		if err = errors.Join(err, f.f.Close()); err != nil && passes(err) {
-			return f.awaitRoom(ctx, err)
+		if err = errors.Join(err, f.follower.Close()); err != nil && isTransient(err) {
+			return f.awaitSpace(ctx, err)
 		}
 		return err
 	case <-f.stop:
 		stop()
 		<-done
-		return f.f.Close()
+		return f.follower.Close()
 	case <-f.promoted:
 	}
 	stop()
 	<-done
-	s, err := f.f.Promote()
-	if err = errors.Join(err, f.f.Close()); err != nil {
+	s, err := f.follower.Promote()
+	if err = errors.Join(err, f.follower.Close()); err != nil {
 		return fmt.Errorf("promote this site: %w", err)
 	}
 	f.log.Warn("This node leads from now on, as a person decided, and starts anew", "position", s.Position, "cluster", fmt.Sprintf("%x", s.Cluster))
@@ -116,9 +116,9 @@ func (f *following) run(ctx context.Context) error {
 }
 
 // awaitRoom tells why nothing more can be written, and returns ErrAgain when the disk works again.
-func (f *following) awaitRoom(ctx context.Context, why error) error {
+func (f *standby) awaitSpace(ctx context.Context, why error) error {
 	f.fail(why)
-	tick := time.NewTicker(mendEvery)
+	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -128,7 +128,7 @@ func (f *following) awaitRoom(ctx context.Context, why error) error {
 			return nil
 		case <-tick.C:
 		}
-		err := f.tryDisk()
+		err := f.probeDisk()
 		if err == nil {
 			f.log.Warn("The disk works again: this node starts anew")
 			return ErrAgain
@@ -137,13 +137,13 @@ func (f *following) awaitRoom(ctx context.Context, why error) error {
 	}
 }
 
-func (f *following) config() site.Config {
+func (f *standby) config() site.Config {
 	s := f.cfg.Store
 	host, _ := os.Hostname()
 	return site.Config{
-		FS: f.world.FS, Dir: s.Dir, Leaders: f.leaders, Reader: "site " + host + ":" + s.Dir, Now: f.world.Now, Logger: f.log,
-		Store: store.Options{FS: f.world.FS, GenerationLog: s.GenerationSize, Cache: s.CacheSize, OpenTables: f.files.index, Logger: f.log, Fatal: f.fail},
-		Log:   wal.Options{FS: f.world.FS, SegmentSize: s.SegmentSize},
+		FS: f.env.FS, Dir: s.Dir, Leaders: f.leaders, Reader: "site " + host + ":" + s.Dir, Now: f.env.Now, Logger: f.log,
+		Store: store.Options{FS: f.env.FS, GenerationLog: s.GenerationSize, Cache: s.CacheSize, OpenTables: f.files.index, Logger: f.log, Fatal: f.fail},
+		Log:   wal.Options{FS: f.env.FS, SegmentSize: s.SegmentSize},
 	}
 }
 
@@ -161,7 +161,7 @@ func Leaders(cfg *config.Config) (all []site.Leader) {
 			if err != nil {
 				return nil, err
 			}
-			return secured(ctx, c, conf, addr)
+			return tlsHandshake(ctx, c, conf, addr)
 		},
 		ResponseHeaderTimeout: time.Minute, MaxIdleConnsPerHost: 2, IdleConnTimeout: 30 * time.Second,
 	}}
@@ -173,7 +173,7 @@ func Leaders(cfg *config.Config) (all []site.Leader) {
 
 // secured puts TLS on a connection to a console, whose certificate has to be for its address: the
 // password goes there, and whatever comes back is taken for the other cluster.
-func secured(ctx context.Context, c net.Conn, conf *tls.Config, addr string) (net.Conn, error) {
+func tlsHandshake(ctx context.Context, c net.Conn, conf *tls.Config, addr string) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	host, _, err := net.SplitHostPort(addr)
 	if err == nil {
@@ -194,14 +194,14 @@ func secured(ctx context.Context, c net.Conn, conf *tls.Config, addr string) (ne
 }
 
 // Promote implements model.Follower: this node leads from its next start, which comes at once.
-func (f *following) Promote(ctx context.Context, force bool) error {
+func (f *standby) Promote(ctx context.Context, force bool) error {
 	if failure := f.failure(); failure != nil {
 		return fmt.Errorf("this node cannot lead: %w", failure)
 	}
-	if st := f.f.Status(); st.Position == 0 {
+	if st := f.follower.Status(); st.Position == 0 {
 		return errors.New("nothing has come from the other cluster yet: there is nothing to go on with")
 	}
-	if err := f.serving(ctx); err != nil && !force {
+	if err := f.checkPrimaryStopped(ctx); err != nil && !force {
 		return fmt.Errorf("%w: what it confirms from now on would be lost. Stop its nodes first, or force it", err)
 	}
 	f.once.Do(func() { close(f.promoted) })
@@ -210,9 +210,9 @@ func (f *following) Promote(ctx context.Context, force bool) error {
 
 // serving returns an error if the cluster that is followed serves clients, or may do so. All nodes are
 // asked at once: those that are gone may take all the time.
-func (f *following) serving(ctx context.Context) error {
-	var asking sync.WaitGroup
-	defer asking.Wait()
+func (f *standby) checkPrimaryStopped(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	type answer struct {
@@ -221,12 +221,12 @@ func (f *following) serving(ctx context.Context) error {
 	}
 	answers := make(chan answer, len(f.leaders))
 	for _, l := range f.leaders {
-		asking.Go(func() {
+		wg.Go(func() {
 			var st console.Status
 			err := l.Source.(*backup.Remote).Ask(ctx, http.MethodGet, "/cluster", &st)
 			switch {
 			case err == nil:
-			case unanswered(err):
+			case isUnreachable(err):
 				err = nil
 			default:
 				err = fmt.Errorf("%s runs, and does not say whether it serves clients (%w)", l.Name, err)
@@ -246,7 +246,7 @@ func (f *following) serving(ctx context.Context) error {
 }
 
 // unanswered reports whether an error means that nobody was there. One who refuses a login or a certificate is.
-func unanswered(err error) bool {
+func isUnreachable(err error) bool {
 	var failed net.Error
 	if !errors.As(err, &failed) {
 		return false
@@ -256,13 +256,13 @@ func unanswered(err error) bool {
 }
 
 // siteSilence is the time without an answer after which the lag is unknown. An idle first site answers ten times a second.
-const siteSilence = 5 * time.Second
+const siteTimeout = 5 * time.Second
 
 // Status implements console.Node.
-func (f *following) Status() console.Status {
-	s, st := f.cfg.Store, f.f.Status()
-	late, entries := st.Behind(f.world.Now())
-	if silent := f.world.Now().Sub(st.Heard); st.Problem == "" && !st.Fetching && !st.Heard.IsZero() && silent > siteSilence {
+func (f *standby) Status() console.Status {
+	s, st := f.cfg.Store, f.follower.Status()
+	late, entries := st.Behind(f.env.Now())
+	if silent := f.env.Now().Sub(st.Heard); st.Problem == "" && !st.Fetching && !st.Heard.IsZero() && silent > siteTimeout {
 		st.Problem = fmt.Sprintf("%s: no answer for %v", st.Leader, silent.Round(time.Second))
 	}
 	out := console.Status{
@@ -290,18 +290,18 @@ func (f *following) Status() console.Status {
 }
 
 // Serving implements model.Node.
-func (f *following) Serving() (*broker.Broker, error) { return nil, errFollows }
+func (f *standby) Serving() (*broker.Broker, error) { return nil, errStandby }
 
 // Transfer implements console.Node.
-func (f *following) Transfer(context.Context, string) error { return errFollows }
+func (f *standby) Transfer(context.Context, string) error { return errStandby }
 
 // Figures implements model.Node: there are none of a log that raft keeps.
-func (f *following) Figures() model.Figures { return model.Figures{DiskSize: -1, DiskRoom: -1} }
+func (f *standby) Figures() model.Figures { return model.Figures{DiskSize: -1, DiskRoom: -1} }
 
 // Copies implements model.Copied: what is copied is the cluster that is followed.
-func (f *following) Copies() backup.Source { return nil }
+func (f *standby) Copies() backup.Source { return nil }
 
 // Succeeded implements model.Successor.
 func (n *Node) Succeeded() (*site.Succession, error) {
-	return site.Succeeded(n.world.FS, filepath.Clean(n.cfg.Store.Dir))
+	return site.Succeeded(n.env.FS, filepath.Clean(n.cfg.Store.Dir))
 }

@@ -12,25 +12,25 @@ import (
 )
 
 // rivalEvery is how often a node asks the other site whether it serves.
-const rivalEvery = 10 * time.Second
+const splitBrainCheckInterval = 10 * time.Second
 
 // watchOtherSite warns if the cluster in the key follow serves clients while this node's cluster does too.
 // That happens if a second site was promoted while only the network between the sites was down.
 func (n *Node) watchOtherSite(ctx context.Context) error {
 	others := Leaders(n.cfg)
-	for len(others) > 0 && wait(ctx, rivalEvery) {
+	for len(others) > 0 && wait(ctx, splitBrainCheckInterval) {
 		note := ""
 		for _, other := range others {
-			var theirs console.Status
-			asking, cancel := context.WithTimeout(ctx, rivalEvery/2)
-			err := other.Source.(*backup.Remote).Ask(asking, http.MethodGet, "/cluster", &theirs)
+			var remote console.Status
+			asking, cancel := context.WithTimeout(ctx, splitBrainCheckInterval/2)
+			err := other.Source.(*backup.Remote).Ask(asking, http.MethodGet, "/cluster", &remote)
 			cancel()
-			if err == nil && rivals(n.Status(), theirs) {
-				note = fmt.Sprintf("both sites serve clients: the cluster at %s has the master %s. Stop one of the sites; their messages diverge", other.Name, theirs.Master)
+			if err == nil && isSplitBrain(n.Status(), remote) {
+				note = fmt.Sprintf("both sites serve clients: the cluster at %s has the master %s. Stop one of the sites; their messages diverge", other.Name, remote.Master)
 				break
 			}
 		}
-		if before := n.rival.Swap(&note); note != "" && (before == nil || *before == "") {
+		if before := n.splitBrainNote.Swap(&note); note != "" && (before == nil || *before == "") {
 			n.log.Error("Split brain: " + note)
 		}
 	}
@@ -38,7 +38,7 @@ func (n *Node) watchOtherSite(ctx context.Context) error {
 }
 
 // rivals reports whether two statuses are of different clusters that both have a master.
-func rivals(own, theirs console.Status) bool {
-	member := slices.ContainsFunc(own.Members, func(m console.Member) bool { return m.Seat == theirs.Node })
-	return own.Master != "" && theirs.Master != "" && !member
+func isSplitBrain(own, remote console.Status) bool {
+	member := slices.ContainsFunc(own.Members, func(m console.Member) bool { return m.Seat == remote.Node })
+	return own.Master != "" && remote.Master != "" && !member
 }

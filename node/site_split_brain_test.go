@@ -6,17 +6,17 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-func TestRivals(t *testing.T) {
+func TestIsSplitBrain(t *testing.T) {
 	own := console.Status{Master: "a", Members: []console.Member{{Seat: "a"}, {Seat: "b"}}}
 	for name, c := range map[string]struct {
-		theirs console.Status
+		remote console.Status
 		want   bool
 	}{
 		"the other site serves":     {console.Status{Node: "x", Master: "y"}, true},
 		"the other site follows":    {console.Status{Node: "x"}, false},
 		"follow names this cluster": {console.Status{Node: "b", Master: "a"}, false},
 	} {
-		if got := rivals(own, c.theirs); got != c.want {
+		if got := isSplitBrain(own, c.remote); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -24,9 +24,9 @@ import (
 )
 
 // filled is a disk without room for what arrives from the other site.
-type filled struct{ vfs.FS }
+type fullFS struct{ vfs.FS }
 
-func (f filled) MkdirAll(dir string, perm os.FileMode) error {
+func (f fullFS) MkdirAll(dir string, perm os.FileMode) error {
 	if strings.HasSuffix(dir, "arriving") {
 		return syscall.ENOSPC
 	}
@@ -41,7 +41,7 @@ func TestFollowOnFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := New(World{FS: filled{vfs.Default}}, cfg, report, slog.New(slog.DiscardHandler), "test")
+	n, err := New(World{FS: fullFS{vfs.Default}}, cfg, report, slog.New(slog.DiscardHandler), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestFollowOnFullDisk(t *testing.T) {
 }
 
 // A node of the first site that does not answer hides no master that others know of.
-func TestServingBesideSilence(t *testing.T) {
+func TestPrimaryCheckWithSilentNode(t *testing.T) {
 	over := make(chan struct{})
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {
@@ -63,28 +63,28 @@ func TestServingBesideSilence(t *testing.T) {
 	defer close(over)
 	slave := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"master":"node3"}`)) }))
 	defer slave.Close()
-	f := &following{}
+	f := &standby{}
 	for _, s := range []*httptest.Server{silent, slave} {
 		f.leaders = append(f.leaders, site.Leader{Source: &backup.Remote{Client: s.Client(), URL: s.URL}})
 	}
-	if err := f.serving(t.Context()); err == nil || !strings.Contains(err.Error(), "node3 still serves") {
+	if err := f.checkPrimaryStopped(t.Context()); err == nil || !strings.Contains(err.Error(), "node3 still serves") {
 		t.Errorf("got %v, want that node3 serves", err)
 	}
 }
 
 // A first site that runs and tells nothing may serve: a changed password does not make a second master. One
 // that is gone does not.
-func TestServingInDoubt(t *testing.T) {
+func TestPrimaryCheckWithUnknownState(t *testing.T) {
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer refusing.Close()
 	strange := httptest.NewTLSServer(http.NotFoundHandler())
 	strange.Config.ErrorLog = log.New(io.Discard, "", 0)
 	defer strange.Close()
-	gone := httptest.NewServer(http.NotFoundHandler())
-	gone.Close()
-	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {strange.URL, "certificate"}, {gone.URL, ""}} {
-		f := &following{leaders: []site.Leader{{Name: "first", Source: &backup.Remote{Client: &http.Client{}, URL: c.url}}}}
-		if err := f.serving(t.Context()); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+	stopped := httptest.NewServer(http.NotFoundHandler())
+	stopped.Close()
+	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {strange.URL, "certificate"}, {stopped.URL, ""}} {
+		f := &standby{leaders: []site.Leader{{Name: "first", Source: &backup.Remote{Client: &http.Client{}, URL: c.url}}}}
+		if err := f.checkPrimaryStopped(t.Context()); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
 	}

@@ -16,21 +16,21 @@ import (
 )
 
 // greet says what was configured and what is guaranteed.
-func (n *Node) greet() {
+func (n *Node) logStartup() {
 	s := n.cfg.Store
 	switch {
 	case s.Replicas == 1:
-		n.say(logline.UsingLocal, "LevelDB", s.Dir)
+		n.logLine(logline.UsingLocal, "LevelDB", s.Dir)
 	default:
-		n.say(logline.UsingReplicated, s.Dir, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
+		n.logLine(logline.UsingReplicated, s.Dir, strings.Join(s.ZK.Addresses, ","), s.ZK.Path)
 	}
-	n.tellHeritage()
+	n.warnActiveMQStore()
 }
 
 // Status gives what console shows of this node.
 func (n *Node) Status() console.Status {
 	st := n.replica.Status()
-	store := n.inForce(st.Table)
+	store := n.effectiveStoreConfig(st.Table)
 	s := console.Status{
 		Broker: n.cfg.BrokerName, Version: n.version, PID: os.Getpid(), Started: n.started,
 		Node: st.Seat, Election: string(n.cfg.Store.Election), Replicas: store.Replicas,
@@ -42,7 +42,7 @@ func (n *Node) Status() console.Status {
 	s.Console = n.mu.console
 	n.mu.Unlock()
 	s.Role, s.Ready, s.Reason = n.state(st, serving, stopping, failure)
-	n.blame(&s, &st, serving)
+	n.addFaults(&s, &st, serving)
 	s.Members = members(st)
 	for _, m := range s.Members {
 		if m.Role == console.Master {
@@ -61,19 +61,19 @@ func (n *Node) Status() console.Status {
 		s.Connectors = append(s.Connectors, shown)
 	}
 	s.Bridges = networks.status()
-	s.Clients = n.clientsReach(&st, serving)
+	s.Clients = n.masterURLs(&st, serving)
 	s.Store = n.storeStatus()
-	s.Failovers = n.figures.failovers()
+	s.Failovers = n.metrics.failovers()
 	if st.Unfit != "" {
 		s.Notes = append(s.Notes, "this node does not stand for master: "+st.Unfit)
 	}
-	s.Notes = append(s.Notes, n.seatNotes(&st)...)
-	s.Notes = append(s.Notes, n.agedCertificates()...)
-	if note := n.rival.Load(); note != nil && *note != "" {
+	s.Notes = append(s.Notes, n.memberNotes(&st)...)
+	s.Notes = append(s.Notes, n.expiryNotes()...)
+	if note := n.splitBrainNote.Load(); note != nil && *note != "" {
 		s.Notes = append(s.Notes, *note)
 	}
-	if st.Founded && lost(st) {
-		s.Notes = append(s.Notes, fmt.Sprintf("no quorum: %d of %d nodes are needed, missing: %s", s.Quorum, s.Replicas, missing(st)))
+	if st.Founded && quorumLost(st) {
+		s.Notes = append(s.Notes, fmt.Sprintf("no quorum: %d of %d nodes are needed, missing: %s", s.Quorum, s.Replicas, missingMembers(st)))
 	}
 	return s
 }
@@ -156,7 +156,7 @@ func members(st replica.Status) []console.Member {
 		}
 		ms = append(ms, m)
 	}
-	ms = append(ms, newcomers(&st)...)
+	ms = append(ms, joiningMembers(&st)...)
 	slices.SortFunc(ms, func(a, b console.Member) int { return strings.Compare(a.Seat, b.Seat) })
 	return ms
 }
@@ -172,24 +172,24 @@ func memberRole(r replica.Role, id replica.ID, st replica.Status) console.Role {
 }
 
 // lost reports whether fewer voters than a quorum are linked to this node.
-func lost(st replica.Status) bool {
+func quorumLost(st replica.Status) bool {
 	if st.Table == nil {
 		return false
 	}
-	up, _ := links(st)
+	up, _ := connectedMembers(st)
 	return up < st.Table.Replicas/2+1
 }
 
 // missing names the seats without a link.
-func missing(st replica.Status) string {
-	_, gone := links(st)
-	if len(gone) == 0 {
+func missingMembers(st replica.Status) string {
+	_, missing := connectedMembers(st)
+	if len(missing) == 0 {
 		return "none"
 	}
-	return strings.Join(gone, ", ")
+	return strings.Join(missing, ", ")
 }
 
-func links(st replica.Status) (up int, gone []string) {
+func connectedMembers(st replica.Status) (up int, missing []string) {
 	if st.Table == nil {
 		return 0, nil
 	}
@@ -203,14 +203,14 @@ func links(st replica.Status) (up int, gone []string) {
 		if linked[s.ID] {
 			up++
 		} else {
-			gone = append(gone, s.Name)
+			missing = append(missing, s.Name)
 		}
 	}
-	return up, gone
+	return up, missing
 }
 
 // successorPatience is how long a hand-over may take until the next master is known here.
-const successorPatience = 10 * time.Second
+const transferTimeout = 10 * time.Second
 
 // Transfer hands the mastership to the named seat, or to the best slave. It
 // returns nil once another node is the master. When no other node can take over,
@@ -220,11 +220,11 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	if st.Role != replica.Leader {
 		return fmt.Errorf("this node is not the master; %s is", masterName(st))
 	}
-	ctx, cancel := context.WithTimeout(ctx, successorPatience)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	err := n.handOver(ctx, &st, to)
+	err := n.transferTo(ctx, &st, to)
 	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
-		err = n.handOver(ctx, &st, to) // a node that has just come is there in a moment
+		err = n.transferTo(ctx, &st, to) // a node that has just come is there in a moment
 	}
 	if err != nil {
 		return err
@@ -242,7 +242,7 @@ func wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (n *Node) handOver(ctx context.Context, st *replica.Status, to string) error {
+func (n *Node) transferTo(ctx context.Context, st *replica.Status, to string) error {
 	if to == "" {
 		return n.replica.HandOver(ctx)
 	}

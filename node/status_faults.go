@@ -10,24 +10,24 @@ import (
 // blame adds to a status what a person has to mend: ports that are taken, a ZooKeeper that
 // does not answer, nodes with another configuration. A slave whose ports are closed is not
 // ready: it could not take over.
-func (n *Node) blame(s *console.Status, st *replica.Status, serving bool) {
-	ports, meeting := n.portTrouble(), n.driver.Trouble()
+func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
+	ports, discovery := n.portProblem(), n.driver.Trouble()
 	switch {
 	case s.Role == console.Failed || s.Role == console.Stopping:
 		s.Fault = s.Role == console.Failed
 	case ports != "" && !serving:
 		s.Ready, s.Fault, s.Reason = false, true, ports
-		if meeting != "" {
-			s.Notes = append(s.Notes, meeting)
+		if discovery != "" {
+			s.Notes = append(s.Notes, discovery)
 		}
-	case meeting != "" && s.Ready:
-		s.Notes = append(s.Notes, meeting)
-	case meeting != "":
-		s.Fault, s.Reason = true, meeting
+	case discovery != "" && s.Ready:
+		s.Notes = append(s.Notes, discovery)
+	case discovery != "":
+		s.Fault, s.Reason = true, discovery
 	case !s.Ready && st.Unfit != "" && st.Leader == 0:
 		s.Fault, s.Reason = true, "this node does not stand for master: "+st.Unfit
 	case !s.Ready:
-		s.Fault = st.Refused != "" || len(st.Strangers) > 0 || !st.Founded && n.forgotten(st)
+		s.Fault = st.Refused != "" || len(st.Strangers) > 0 || !st.Founded && n.needsRecovery(st)
 	}
 	if len(n.cfg.Transports) == 0 {
 		s.Notes = append(s.Notes, "no client can connect to this node: its configuration has no transportConnector of a protocol that is served")
@@ -36,7 +36,7 @@ func (n *Node) blame(s *console.Status, st *replica.Status, serving bool) {
 
 // clientsReach returns the URLs by which clients reach the master. Another node knows the
 // master's machine, and takes its own connectors for the master's.
-func (n *Node) clientsReach(st *replica.Status, serving bool) []string {
+func (n *Node) masterURLs(st *replica.Status, serving bool) []string {
 	host := n.cfg.Store.Hostname
 	if !serving {
 		var err error

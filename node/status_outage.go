@@ -12,34 +12,34 @@ import (
 
 // outagePatience is how long a node is without a master before it warns: an
 // election takes less.
-const outagePatience = 3 * time.Second
+const outageWarnDelay = 3 * time.Second
 
 // An outage is the time without a master, as this node sees it. It is told as a
 // warning, so that whoever watches the log for warnings hears of it.
 type outage struct {
-	began time.Time // zero: there is a master, or this node waits for its first one
-	told  bool
-	had   bool // there was a master since this node started
-	timer *time.Timer
+	began     time.Time // zero: there is a master, or this node waits for its first one
+	logged    bool
+	hadMaster bool // there was a master since this node started
+	timer     *time.Timer
 }
 
 // look follows the status of the node. The channel of the timer wakes the caller
 // when something is to be told.
-func (o *outage) look(n *Node, st *replica.Status) {
+func (o *outage) observe(n *Node, st *replica.Status) {
 	served := st.Leader != 0 || st.Role == replica.Leader
 	switch {
-	case served && o.told && !o.had:
+	case served && o.logged && !o.hadMaster:
 		n.log.Info("There is a master", "after", time.Since(o.began).Round(time.Second/10))
 		o.end()
-	case served && o.told:
+	case served && o.logged:
 		n.log.Warn("There is a master again", "after", time.Since(o.began).Round(time.Second/10))
 		fallthrough
 	case served:
 		o.end()
 	case o.began.IsZero():
-		o.began, o.timer = time.Now(), time.NewTimer(outagePatience)
-	case !o.told && time.Since(o.began) >= outagePatience:
-		o.told = true
+		o.began, o.timer = time.Now(), time.NewTimer(outageWarnDelay)
+	case !o.logged && time.Since(o.began) >= outageWarnDelay:
+		o.logged = true
 		n.log.Warn("There is no master, and clients are not served: " + n.whyNoMaster(st))
 	}
 }
@@ -48,7 +48,7 @@ func (o *outage) end() {
 	if o.timer != nil {
 		o.timer.Stop()
 	}
-	*o = outage{had: true}
+	*o = outage{hadMaster: true}
 }
 
 func (o *outage) due() <-chan time.Time {
@@ -65,15 +65,15 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 		return "this node has failed: " + st.Failed.Error()
 	case st.Refused != "":
 		return "the master gives this node no seat: " + st.Refused
-	case !st.Founded && n.forgotten(st):
-		return n.whyForgotten()
+	case !st.Founded && n.needsRecovery(st):
+		return n.recoveryAdvice()
 	case !st.Founded:
 		return whyEmpty(st)
-	case !lost(*st):
+	case !quorumLost(*st):
 		return "the nodes elect one"
 	}
-	text := fmt.Sprintf("%d of %d nodes are needed, missing: %s", n.inForce(st.Table).Quorum(), st.Table.Replicas, missing(*st))
-	if emptied := emptied(st); len(emptied) > 0 {
+	text := fmt.Sprintf("%d of %d nodes are needed, missing: %s", n.effectiveStoreConfig(st.Table).Quorum(), st.Table.Replicas, missingMembers(*st))
+	if emptied := membersWithoutStore(st); len(emptied) > 0 {
 		text += fmt.Sprintf(". %s started without the store that it had: look whether its disk is mounted, and do not delete another node's store. "+
 			"If the disks are lost, see quorate cluster recover --help", strings.Join(emptied, " and "))
 	}
@@ -82,19 +82,19 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 
 // forgotten reports whether this node has put a damaged log aside, and nobody is there who
 // could feed it.
-func (n *Node) forgotten(st *replica.Status) bool {
+func (n *Node) needsRecovery(st *replica.Status) bool {
 	return st.Remains && !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Founded })
 }
 
 // whyForgotten says what a person can do for such a node.
-func (n *Node) whyForgotten() string {
+func (n *Node) recoveryAdvice() string {
 	others := "To"
 	if n.cfg.Store.Election != config.Alone {
 		others = "If another node has the messages, start that one: it feeds this one. Otherwise, to"
 	}
 	dir := n.cfg.Store.Dir
 	return fmt.Sprintf("the log of this node was damaged or incomplete, and is kept. %s go on with what can be read of it, run: "+
-		"quorate stop --data %s && quorate cluster recover %s; then start it as before", others, quoted(n.cfg.DataDir), quoted(dir))
+		"quorate stop --data %s && quorate cluster recover %s; then start it as before", others, shellQuote(n.cfg.DataDir), shellQuote(dir))
 }
 
 // whyEmpty says what a node without a store waits for.
@@ -118,7 +118,7 @@ func whyEmpty(st *replica.Status) string {
 
 // emptied names the seats whose nodes are there, under the same names, without
 // their stores.
-func emptied(st *replica.Status) []string {
+func membersWithoutStore(st *replica.Status) []string {
 	var names []string
 	for _, s := range st.Table.Seats {
 		for _, p := range st.Peers {

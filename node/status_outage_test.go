@@ -35,14 +35,14 @@ func TestOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var warned []string
-				n := &Node{cfg: &config.Config{}, log: slog.New(hearer(func(text string) { warned = append(warned, text) }))}
+				n := &Node{cfg: &config.Config{}, log: slog.New(logFunc(func(text string) { warned = append(warned, text) }))}
 				var o outage
-				o.look(n, &c.status)
+				o.observe(n, &c.status)
 				if <-o.due(); len(warned) > 0 {
 					t.Errorf("warned at once: %s", warned)
 				}
 				for range 3 {
-					o.look(n, &c.status)
+					o.observe(n, &c.status)
 				}
 				if len(warned) != 1 {
 					t.Fatalf("%d warnings: %s", len(warned), warned)
@@ -53,13 +53,13 @@ func TestOutage(t *testing.T) {
 					}
 				}
 				c.status.Leader = 2
-				o.look(n, &c.status)
+				o.observe(n, &c.status)
 				if len(warned) != 2 || o.due() != nil {
 					t.Errorf("after the end: %s", warned)
 				}
-				o.look(n, &replica.Status{Founded: true, Table: table}) // an election
-				time.Sleep(outagePatience / 2)
-				o.look(n, &c.status)
+				o.observe(n, &replica.Status{Founded: true, Table: table}) // an election
+				time.Sleep(outageWarnDelay / 2)
+				o.observe(n, &c.status)
 				if len(warned) != 2 {
 					t.Errorf("an election is told: %s", warned[2:])
 				}

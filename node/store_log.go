@@ -10,34 +10,36 @@ import (
 
 // replicated is the replicated log as the store knows it. The two stand on one
 // floor and do not know each other; the words for outcomes are translated here.
-type replicated struct {
+type storeLog struct {
 	*replica.Node
 	term uint64 // of the only reign that it proposes in, 0: any
 }
 
 // Propose hands a batch to the log.
-func (r replicated) Propose(batch []byte, done func(result any, err error)) {
-	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, outcome(err)) })
+func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
+	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
 }
 
 // Entry reads a committed entry.
-func (r replicated) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
+func (r storeLog) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
 
 // reigning is the store as it is handed to what serves in one reign: nothing
 // that outlives the reign can write in the next one.
-type reigning struct {
+type termStore struct {
 	*store.Store
-	log replicated
+	log storeLog
 }
 
-func (n *Node) reigning(term uint64) reigning { return reigning{n.store, replicated{n.replica, term}} }
+func (n *Node) storeForTerm(term uint64) termStore {
+	return termStore{n.store, storeLog{n.replica, term}}
+}
 
 // Propose hands a batch to the log in this reign only.
-func (r reigning) Propose(b *store.Batch, done func(store.Result, error)) {
+func (r termStore) Propose(b *store.Batch, done func(store.Result, error)) {
 	r.ProposeTo(r.log, b, done)
 }
 
-func outcome(err error) error {
+func storeError(err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -9,7 +9,7 @@ import (
 )
 
 // linkTLS returns what links between nodes are encrypted with, nil if they are not.
-func (n *Node) linkTLS() *tls.Config {
+func (n *Node) replicationTLS() *tls.Config {
 	if !n.cfg.Store.TLS {
 		return nil
 	}
@@ -28,9 +28,9 @@ func (n *Node) certificates() (all []*sslcontext.Context) {
 }
 
 // agedCertificates tells of certificates and lists that have ended, or do so soon.
-func (n *Node) agedCertificates() (notes []string) {
+func (n *Node) expiryNotes() (notes []string) {
 	for _, c := range n.certificates() {
-		for _, r := range c.Remarks(n.world.Now()) {
+		for _, r := range c.Remarks(n.env.Now()) {
 			notes = append(notes, r.String())
 		}
 	}
@@ -38,7 +38,7 @@ func (n *Node) agedCertificates() (notes []string) {
 }
 
 // bareLinks tells of links without TLS on a node that has it.
-func (n *Node) bareLinks(st *replica.Status) (notes []string) {
+func (n *Node) unencryptedPeerNotes(st *replica.Status) (notes []string) {
 	for _, p := range st.Peers {
 		if n.cfg.Store.TLS && p.Up && !p.Encrypted {
 			notes = append(notes, fmt.Sprintf("the link to %s is not encrypted: the log says why", p.Seat))

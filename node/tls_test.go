@@ -33,7 +33,7 @@ func TestClientsOverTLS(t *testing.T) {
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
 	ann := ca.File(t, dir, "ann.pem", root.Issue(t, "ann").PEM(t))
 	other := ca.File(t, dir, "other.pem", ca.Certificates(ca.New(t, "other").Cert))
-	n := alone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, secureFile, dir)))
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, secureFile, dir)))
 	stomp, openwire := n.Status().Connectors[0].Address, n.Status().Connectors[1].Address
 
 	dial := func(url string) (*client.Client, error) {
@@ -91,13 +91,13 @@ func TestClientsOverTLS(t *testing.T) {
 }
 
 // alone runs a node of a configuration file, as a master, until the test ends.
-func alone(t *testing.T, file string) *Node {
+func runStandalone(t *testing.T, file string) *Node {
 	t.Helper()
-	return aloneFrom(t, config.Sources{File: file}, slog.New(slog.DiscardHandler))
+	return runStandaloneFrom(t, config.Sources{File: file}, slog.New(slog.DiscardHandler))
 }
 
 // aloneFrom is alone with other sources of the configuration, and with a log.
-func aloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
+func runStandaloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
 	t.Helper()
 	load := func() (*config.Config, *config.Report, error) { return config.Load(sources) }
 	cfg, report, err := load()

@@ -31,15 +31,15 @@ func TestStopDuringPromotion(t *testing.T) {
 	hangs.Lock()
 	defer hangs.Unlock()
 	ended := make(chan error, 1)
-	go func() { ended <- n.record(context.Background(), n.replica.Status()) }()
+	go func() { ended <- n.commitTermRecord(context.Background(), n.replica.Status()) }()
 	n.Stop()
-	if err := <-ended; !errors.Is(err, errDeposed) {
+	if err := <-ended; !errors.Is(err, errLeadershipLost) {
 		t.Errorf("the promotion ends with %v", err)
 	}
 }
 
 // A hand-over to nobody is an error, and the master goes on in the same term.
-func TestTransferToNobody(t *testing.T) {
+func TestTransferWithoutCandidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas int
 		self     bool // the master is asked to hand over to itself
@@ -57,7 +57,7 @@ func TestTransferToNobody(t *testing.T) {
 				before := nodes[master].Status()
 				for seat, n := range nodes {
 					if seat != master {
-						n.replica.SetUnfit("a test says so", unfitFor)
+						n.replica.SetUnfit("a test says so", ineligibleFor)
 					}
 				}
 				if c.self {
